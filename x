@@ -29,14 +29,14 @@ help() {
 ./x bench cluster [--rounds N] [--only PD1,PD3] [--kills N] [--pauses N] [--help]
                      three nodes beside three of NATS JetStream, which is unpacked beside the tree; writes docs/evidence/cluster-bench.md
 ./x fix              what check would complain about and a tool can mend
-./x cargo ARGS       cargo in exactly CI's environment
+./x cargo ARGS       cargo in exactly CI's environment; BASCULE_INCREMENTAL=1 makes rebuilds faster and uses more disk
 TEXT
 }
 
 # The environment of every build, here and in CI. Another CC, CXX or flag would rebuild RocksDB.
 build_env() {
     export CC="${BASCULE_CC:-clang-14}" CXX="${BASCULE_CXX:-clang++-14}"
-    export CARGO_INCREMENTAL=0 CARGO_TERM_COLOR="${CARGO_TERM_COLOR:-auto}"
+    export CARGO_INCREMENTAL="${BASCULE_INCREMENTAL:-0}" CARGO_TERM_COLOR="${CARGO_TERM_COLOR:-auto}"
     cache="${XDG_CACHE_HOME:-$HOME/.cache}/bascule"
     # Of the lock file only what comes from outside: a changed arrow between rooms must not rebuild RocksDB.
     key=$( { rustc -V; grep '^checksum' Cargo.lock; } | sha256sum | cut -c1-16)
