@@ -1,14 +1,15 @@
 //! The peers of a node without any: none can be reached, and no vote is ever granted in their name.
 
+use bascule_statemachine::ports::propose::Change;
+use bascule_statemachine::ports::ask::question::Question;
 use bascule_api::peer::v1::{
-    AppendAnswer, AppendRequest, AskAnswer, AskRequest, GreetAnswer, GreetRequest, HandOverAnswer, HandOverRequest,
-    ProposeAnswer, ProposeRequest, ReadIndexAnswer, ReadIndexRequest, SnapshotAnswer, SnapshotPart, TransferAnswer,
+    AppendAnswer, AppendRequest, GreetAnswer, GreetRequest, HandOverAnswer, HandOverRequest, ReadIndexAnswer, ReadIndexRequest, SnapshotAnswer, SnapshotPart, TransferAnswer,
     TransferRequest, VoteAnswer, VoteRequest,
 };
 use bascule_model::ambient::Pending;
 use bascule_model::uid::NodeId;
 
-use crate::peers::{Flow, PeerError, Peers};
+use crate::peers::{AskResult, ControlResult, ShardProposal, ShardResult, Flow, PeerError, Peers};
 
 /// Leads nowhere.
 #[derive(Debug, Clone, Copy, Default)]
@@ -47,7 +48,11 @@ impl Peers for Alone {
         nowhere(peer)
     }
 
-    fn propose(&self, peer: NodeId, _: ProposeRequest) -> Pending<'_, Result<ProposeAnswer, PeerError>> {
+    fn propose_control(&self, peer: NodeId, _: Change) -> Pending<'_, Result<ControlResult, PeerError>> {
+        nowhere(peer)
+    }
+
+    fn propose_shard(&self, peer: NodeId, _: ShardProposal) -> Pending<'_, Result<ShardResult, PeerError>> {
         nowhere(peer)
     }
 
@@ -55,7 +60,7 @@ impl Peers for Alone {
         nowhere(peer)
     }
 
-    fn ask(&self, peer: NodeId, _: AskRequest) -> Pending<'_, Result<AskAnswer, PeerError>> {
+    fn ask(&self, peer: NodeId, _: Question) -> Pending<'_, Result<AskResult, PeerError>> {
         nowhere(peer)
     }
 

@@ -15,6 +15,7 @@ pub mod logstore;
 pub mod machine;
 pub mod machines;
 pub mod network;
+pub mod peer_codec;
 pub mod peers;
 pub mod placement;
 mod proposer;

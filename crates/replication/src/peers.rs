@@ -7,16 +7,39 @@ use std::pin::Pin;
 
 use futures_util::Stream;
 
+use bascule_statemachine::shard::reply::Reply as ShardReply;
+use bascule_statemachine::control::reply::Reply as ControlReply;
+use bascule_statemachine::codec::shard::Command;
+use bascule_statemachine::ports::ask::AskError;
+use bascule_statemachine::ports::propose::{Change, ProposeError};
+use bascule_statemachine::ports::ask::question::{Answer, Question};
 use bascule_api::peer::v1::{
-    AppendAnswer, AppendRequest, AskAnswer, AskRequest, GreetAnswer, GreetRequest, HandOverAnswer, HandOverRequest,
-    ProposeAnswer, ProposeRequest, ReadIndexAnswer, ReadIndexRequest, SnapshotAnswer, SnapshotPart, TransferAnswer,
+    AppendAnswer, AppendRequest, GreetAnswer, GreetRequest, HandOverAnswer, HandOverRequest, ReadIndexAnswer, ReadIndexRequest, SnapshotAnswer, SnapshotPart, TransferAnswer,
     TransferRequest, VoteAnswer, VoteRequest,
 };
 use bascule_model::ambient::Pending;
-use bascule_model::uid::NodeId;
+use bascule_model::uid::{GroupId, NodeId};
 
 /// A stream that crosses the port.
 pub type Flow<T> = Pin<Box<dyn Stream<Item = T> + Send>>;
+
+/// Commands for one log entry of a shard group.
+#[derive(Debug, Clone, PartialEq)]
+pub struct ShardProposal {
+/// The shard group.
+pub group: GroupId,
+/// If set, the commands take effect only in this term.
+pub only_in_term: Option<u64>,
+/// The commands, in order.
+pub commands: Vec<Command>,
+}
+
+/// The leader's response to a change of the control group.
+pub type ControlResult = Result<ControlReply, ProposeError>;
+/// The leader's response to a [`ShardProposal`]: one reply for each command.
+pub type ShardResult = Result<Vec<ShardReply>, ProposeError>;
+/// The leader's response to a question.
+pub type AskResult = Result<Answer, AskError>;
 
 /// Why a peer gave no answer.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -88,14 +111,17 @@ pub trait Peers: Send + Sync + 'static {
     /// Who is there.
     fn greet(&self, peer: NodeId, request: GreetRequest) -> Pending<'_, Result<GreetAnswer, PeerError>>;
 
-    /// Commands for a group that the receiver leads.
-    fn propose(&self, peer: NodeId, request: ProposeRequest) -> Pending<'_, Result<ProposeAnswer, PeerError>>;
+    /// Proposes a change to the control group, which the receiver leads.
+    fn propose_control(&self, peer: NodeId, change: Change) -> Pending<'_, Result<ControlResult, PeerError>>;
+
+    /// Proposes commands to a shard group that the receiver leads.
+    fn propose_shard(&self, peer: NodeId, proposal: ShardProposal) -> Pending<'_, Result<ShardResult, PeerError>>;
 
     /// The index of a linearizable read of the control group.
     fn read_index(&self, peer: NodeId, request: ReadIndexRequest) -> Pending<'_, Result<ReadIndexAnswer, PeerError>>;
 
     /// A question that a leader answers.
-    fn ask(&self, peer: NodeId, request: AskRequest) -> Pending<'_, Result<AskAnswer, PeerError>>;
+    fn ask(&self, peer: NodeId, question: Question) -> Pending<'_, Result<AskResult, PeerError>>;
 
     /// A group is to be led by another.
     fn hand_over(&self, peer: NodeId, request: HandOverRequest) -> Pending<'_, Result<HandOverAnswer, PeerError>>;

@@ -8,7 +8,6 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 
-use bascule_api::peer::v1::AskRequest;
 use bascule_model::ambient::Pending;
 use bascule_model::id::EventId;
 use bascule_model::uid::{ControlIndex, GroupId, NodeId, Sequence, Uid};
@@ -81,10 +80,10 @@ impl Carrier {
     }
 
     async fn send(&self, leader: NodeId, group: GroupId, question: Question) -> Result<Answer, AskError> {
-        let request = AskRequest { question: question.write() };
-        let call = self.groups.peers().ask(leader, request);
+        
+        let call = self.groups.peers().ask(leader, question);
         let why = match tokio::time::timeout(Duration::from_millis(ASK_LIMIT_MS), call).await {
-            Ok(Ok(answer)) => return question.read_answer(&answer.answer),
+            Ok(Ok(answer)) => return answer,
             Ok(Err(error)) if error.nothing_done() => return Err(AskError::NoLeader { group }),
             Ok(Err(error)) => error.to_string(),
             Err(_) => format!("node {} gave no answer within {ASK_LIMIT_MS} ms", leader.0),
@@ -104,9 +103,9 @@ impl Carrier {
             .leaders()
             .into_iter()
             .map(|leader| async move {
-                let call = self.groups.peers().ask(leader, AskRequest { question: question.write() });
+                let call = self.groups.peers().ask(leader, question);
                 let answer = tokio::time::timeout(limit, call).await.ok()?.ok()?;
-                match question.read_answer(&answer.answer) {
+                match answer {
                     Ok(Answer::Groups(groups)) => Some(groups),
                     _ => None,
                 }
@@ -124,9 +123,9 @@ impl Carrier {
             .leaders()
             .into_iter()
             .map(|leader| async move {
-                let call = self.groups.peers().ask(leader, AskRequest { question: question.write() });
+                let call = self.groups.peers().ask(leader, question);
                 let answer = tokio::time::timeout(limit, call).await.ok()?.ok()?;
-                match question.read_answer(&answer.answer) {
+                match answer {
                     Ok(Answer::Groups(groups)) if !groups.is_empty() => Some(()),
                     _ => None,
                 }

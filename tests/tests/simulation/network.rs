@@ -11,16 +11,19 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
+use bascule_replication::peer_codec;
+use bascule_statemachine::ports::propose::Change;
+use bascule_statemachine::ports::ask::question::Question;
 use bascule_api::peer::v1::append_answer;
 use bascule_api::peer::v1::{
-    AppendAnswer, AppendRequest, AskAnswer, AskRequest, GreetAnswer, GreetRequest, HandOverAnswer, HandOverRequest,
-    Matched, ProposeAnswer, ProposeRequest, ReadIndexAnswer, ReadIndexRequest, SnapshotAnswer, SnapshotPart,
+    AppendAnswer, AppendRequest, GreetAnswer, GreetRequest, HandOverAnswer, HandOverRequest,
+    Matched, ReadIndexAnswer, ReadIndexRequest, SnapshotAnswer, SnapshotPart,
     TransferAnswer, TransferRequest, VoteAnswer, VoteRequest,
 };
 use bascule_model::ambient::Pending;
 use bascule_model::uid::NodeId;
 use bascule_replication::groups::Groups;
-use bascule_replication::peers::{Flow, PeerError, Peers};
+use bascule_replication::peers::{AskResult, ControlResult, ShardProposal, ShardResult, Flow, PeerError, Peers};
 
 use super::chance::Chance;
 use super::plants::Plant;
@@ -376,9 +379,14 @@ impl Peers for End {
         Box::pin(self.call(peer, move |groups| Box::pin(async move { groups.greet(node, request).await })))
     }
 
-    fn propose(&self, peer: NodeId, request: ProposeRequest) -> Pending<'_, Result<ProposeAnswer, PeerError>> {
-        let node = self.node;
-        Box::pin(self.call(peer, move |groups| Box::pin(async move { Peers::propose(&*groups, node, request).await })))
+    fn propose_control(&self, peer: NodeId, change: Change) -> Pending<'_, Result<ControlResult, PeerError>> {
+let node = self.node;
+        Box::pin(peer_codec::send_change(change, move |request| self.call(peer, move |groups| Box::pin(async move { peer_codec::serve_proposal(&*groups, node, request).await }))))
+    }
+
+    fn propose_shard(&self, peer: NodeId, proposal: ShardProposal) -> Pending<'_, Result<ShardResult, PeerError>> {
+let node = self.node;
+        Box::pin(peer_codec::send_commands(proposal, move |request| self.call(peer, move |groups| Box::pin(async move { peer_codec::serve_proposal(&*groups, node, request).await }))))
     }
 
     fn read_index(&self, peer: NodeId, request: ReadIndexRequest) -> Pending<'_, Result<ReadIndexAnswer, PeerError>> {
@@ -386,9 +394,9 @@ impl Peers for End {
         Box::pin(self.call(peer, move |groups| Box::pin(async move { groups.read_index(node, request).await })))
     }
 
-    fn ask(&self, peer: NodeId, request: AskRequest) -> Pending<'_, Result<AskAnswer, PeerError>> {
-        let node = self.node;
-        Box::pin(self.call(peer, move |groups| Box::pin(async move { groups.ask(node, request).await })))
+    fn ask(&self, peer: NodeId, question: Question) -> Pending<'_, Result<AskResult, PeerError>> {
+let node = self.node;
+        Box::pin(peer_codec::send_question(question, move |request| self.call(peer, move |groups| Box::pin(async move { peer_codec::serve_question(&*groups, node, request).await }))))
     }
 
     fn hand_over(&self, peer: NodeId, request: HandOverRequest) -> Pending<'_, Result<HandOverAnswer, PeerError>> {

@@ -7,14 +7,15 @@ use tokio::net::TcpListener;
 use tokio::runtime::Runtime;
 use tokio::sync::watch;
 
+use bascule_statemachine::ports::propose::Change;
+use bascule_statemachine::ports::ask::question::Question;
 use bascule_api::peer::v1::{
-    AppendAnswer, AppendRequest, AskAnswer, AskRequest, GreetAnswer, GreetRequest, HandOverAnswer, HandOverRequest,
-    ProposeAnswer, ProposeRequest, ReadIndexAnswer, ReadIndexRequest, SnapshotAnswer, SnapshotPart, TransferAnswer,
+    AppendAnswer, AppendRequest, GreetAnswer, GreetRequest, HandOverAnswer, HandOverRequest, ReadIndexAnswer, ReadIndexRequest, SnapshotAnswer, SnapshotPart, TransferAnswer,
     TransferRequest, VoteAnswer, VoteRequest,
 };
 use bascule_model::ambient::Pending;
 use bascule_pki::authority::Validity;
-use bascule_replication::peers::{Flow, PeerError, Peers};
+use bascule_replication::peers::{AskResult, ControlResult, ShardProposal, ShardResult, Flow, PeerError, Peers};
 use bascule_replication::transport::admission::{self, Admission};
 use bascule_replication::transport::service::{Options, Service};
 
@@ -96,13 +97,17 @@ impl Peers for Silent {
     fn greet(&self, peer: NodeId, _: GreetRequest) -> Pending<'_, Result<GreetAnswer, PeerError>> {
         silent(peer)
     }
-    fn propose(&self, peer: NodeId, _: ProposeRequest) -> Pending<'_, Result<ProposeAnswer, PeerError>> {
+    fn propose_control(&self, peer: NodeId, _: Change) -> Pending<'_, Result<ControlResult, PeerError>> {
+        silent(peer)
+    }
+
+    fn propose_shard(&self, peer: NodeId, _: ShardProposal) -> Pending<'_, Result<ShardResult, PeerError>> {
         silent(peer)
     }
     fn read_index(&self, peer: NodeId, _: ReadIndexRequest) -> Pending<'_, Result<ReadIndexAnswer, PeerError>> {
         silent(peer)
     }
-    fn ask(&self, peer: NodeId, _: AskRequest) -> Pending<'_, Result<AskAnswer, PeerError>> {
+    fn ask(&self, peer: NodeId, _: Question) -> Pending<'_, Result<AskResult, PeerError>> {
         silent(peer)
     }
     fn hand_over(&self, peer: NodeId, _: HandOverRequest) -> Pending<'_, Result<HandOverAnswer, PeerError>> {

@@ -3,19 +3,21 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 
-use bascule_api::peer::v1::{ProposeRequest, ReadIndexRequest, propose_answer};
+use bascule_model::ambient::Pending;
+use bascule_api::peer::v1::{ ReadIndexRequest,};
 use bascule_model::uid::{GroupId, NodeId};
-use bascule_statemachine::codec;
 use bascule_statemachine::codec::shard::Command;
 use bascule_statemachine::control::reply::Reply as ControlReply;
 use bascule_statemachine::ports::propose::{Change, ProposeError};
-use bascule_statemachine::shard::forward;
 use bascule_statemachine::shard::reply::Reply as ShardReply;
 
+use crate::peers::{PeerError, ShardProposal};
 use crate::groups::Groups;
 use crate::limits::{LEADER_LOOK_MS, LEADER_WAIT_LIMIT_MS, PROPOSE_LIMIT_MS, READ_APPLY_LIMIT_MS};
+
+/// A proposal being forwarded to a leader.
+type ProposeCall<'a, T> = Pending<'a, Result<Result<T, ProposeError>, PeerError>>;
 
 impl Groups {
     /// Changes the control group, wherever it is led; waits for an election if need be.
@@ -25,7 +27,7 @@ impl Groups {
         loop {
             let tried = match self.led_by(GroupId::CONTROL, &self.control.group, &self.control.heard) {
                 Some(leader) if leader != self.node && change.only_in_term.is_none() => {
-                    self.change_there(leader, change.clone()).await
+                    self.send(leader, group, self.peers.propose_control(leader, change.clone())).await
                 }
                 Some(_) => self.change_here(change.clone()).await,
                 None => Err(ProposeError::NotLeading { group, leader: None }),
@@ -53,7 +55,8 @@ impl Groups {
         match self.led_by(group, &shard.group, &shard.heard) {
             // What only one term's leader may write is written by itself.
             Some(leader) if leader != self.node && only_in_term.is_none() => {
-                self.commands_there(leader, group, commands).await
+                let proposal = ShardProposal { group, only_in_term, commands };
+self.send(leader, group, self.peers.propose_shard(leader, proposal)).await
             }
             Some(_) => {
                 self.unless_paused(group)?;
@@ -113,27 +116,11 @@ impl Groups {
         let _ = tokio::time::timeout(look, self.control.group.changed()).await;
     }
 
-    async fn change_there(&self, leader: NodeId, change: Change) -> Result<ControlReply, ProposeError> {
-        let group = GroupId::CONTROL;
-        let replies = self.send(leader, group, change.write()).await?;
-        let reply = codec::decode(&replies).map_err(|error| unknown(group, &error))?;
-        Ok(ControlReply::from_wire(&reply))
-    }
 
-    async fn commands_there(
-        &self,
-        leader: NodeId,
-        group: GroupId,
-        commands: Vec<Command>,
-    ) -> Result<Vec<ShardReply>, ProposeError> {
-        let count = commands.len();
-        let replies = self.send(leader, group, forward::write_commands(commands)).await?;
-        forward::read_replies(&replies, count).map_err(|error| unknown(group, &error))
-    }
 
-    async fn send(&self, leader: NodeId, group: GroupId, commands: Bytes) -> Result<Bytes, ProposeError> {
+    async fn send<T>(&self, leader: NodeId, group: GroupId, call: ProposeCall<'_, T>) -> Result<T, ProposeError> {
         self.unanswered.sent(leader, self.clock.boot());
-        let answer = self.send_once(leader, group, commands).await;
+        let answer = Self::send_once(leader, group, call).await;
         // A leader that says after seconds that no quorum took it owes the answer still.
         if answer.as_ref().err().is_none_or(ProposeError::nothing_written) {
             self.unanswered.answered(leader);
@@ -141,23 +128,15 @@ impl Groups {
         answer
     }
 
-    async fn send_once(&self, leader: NodeId, group: GroupId, commands: Bytes) -> Result<Bytes, ProposeError> {
-        let request = ProposeRequest { group: group.0, only_in_term: 0, commands };
+    async fn send_once<T>( leader: NodeId, group: GroupId, call: ProposeCall<'_, T>) -> Result<T, ProposeError> {
         // A little longer than the leader itself waits, so that mostly its own word comes.
         let limit = Duration::from_millis(PROPOSE_LIMIT_MS + 500);
-        let answer = match tokio::time::timeout(limit, self.peers.propose(leader, request)).await {
+        match tokio::time::timeout(limit, call).await {
             Ok(Ok(answer)) => answer,
             Ok(Err(error)) if error.nothing_done() => {
                 tracing::debug!(%group, leader = leader.0, %error, "a proposal did not leave");
-                return Err(ProposeError::NotLeading { group, leader: None });
-            }
-            Ok(Err(error)) => return Err(unknown(group, &error)),
-            Err(_) => return Err(unknown(group, &format!("node {} gave no answer", leader.0))),
-        };
-        match answer.result {
-            Some(propose_answer::Result::Replies(replies)) => Ok(replies),
-            Some(propose_answer::Result::Error(error)) => Err(ProposeError::read(group, &error)),
-            None => Err(unknown(group, &"an empty answer")),
+                Err(ProposeError::NotLeading { group, leader: None }) } Ok(Err(error)) => Err(unknown(group, &error)),
+            Err(_) => Err(unknown(group, &format!("node {} gave no answer", leader.0))),
         }
     }
 }

@@ -13,9 +13,10 @@ use futures_util::{StreamExt, future};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
+use bascule_statemachine::ports::propose::Change;
+use bascule_statemachine::ports::ask::question::Question;
 use bascule_api::peer::v1::{
-    AppendAnswer, AppendRequest, AskAnswer, AskRequest, GreetAnswer, GreetRequest, HandOverAnswer, HandOverRequest,
-    ProposeAnswer, ProposeRequest, ReadIndexAnswer, ReadIndexRequest, SnapshotAnswer, SnapshotPart, TransferAnswer,
+    AppendAnswer, AppendRequest, GreetAnswer, GreetRequest, HandOverAnswer, HandOverRequest, ReadIndexAnswer, ReadIndexRequest, SnapshotAnswer, SnapshotPart, TransferAnswer,
     TransferRequest, VoteAnswer, VoteRequest,
 };
 use bascule_model::ambient::{Clock, Pending};
@@ -23,7 +24,7 @@ use bascule_model::time::BootMillis;
 use bascule_model::uid::NodeId;
 
 use crate::limits::GATE_WAIT_LIMIT_MS;
-use crate::peers::{Flow, PeerError, Peers};
+use crate::peers::{AskResult, ControlResult, ShardProposal, ShardResult, Flow, PeerError, Peers};
 
 /// Who has been greeted since the start. Bounded by the nodes that the transport lets in.
 pub(super) struct Gate {
@@ -190,16 +191,20 @@ impl Peers for Gated {
         self.peers.greet(peer, request)
     }
 
-    fn propose(&self, peer: NodeId, request: ProposeRequest) -> Pending<'_, Result<ProposeAnswer, PeerError>> {
-        self.peers.propose(peer, request)
+    fn propose_control(&self, peer: NodeId, change: Change) -> Pending<'_, Result<ControlResult, PeerError>> {
+self.peers.propose_control(peer, change)
+    }
+
+    fn propose_shard(&self, peer: NodeId, proposal: ShardProposal) -> Pending<'_, Result<ShardResult, PeerError>> {
+self.peers.propose_shard(peer, proposal)
     }
 
     fn read_index(&self, peer: NodeId, request: ReadIndexRequest) -> Pending<'_, Result<ReadIndexAnswer, PeerError>> {
         self.peers.read_index(peer, request)
     }
 
-    fn ask(&self, peer: NodeId, request: AskRequest) -> Pending<'_, Result<AskAnswer, PeerError>> {
-        self.peers.ask(peer, request)
+    fn ask(&self, peer: NodeId, question: Question) -> Pending<'_, Result<AskResult, PeerError>> {
+self.peers.ask(peer, question)
     }
 
     fn hand_over(&self, peer: NodeId, request: HandOverRequest) -> Pending<'_, Result<HandOverAnswer, PeerError>> {

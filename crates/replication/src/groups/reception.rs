@@ -2,26 +2,21 @@
 
 use std::sync::{Arc, Weak};
 
-use bytes::Bytes;
-use futures_util::{StreamExt, stream};
+use futures_util::{FutureExt, StreamExt, stream};
 
+use bascule_statemachine::ports::propose::{Change, ProposeError};
+use bascule_statemachine::ports::ask::question::Question;
 use bascule_api::peer::v1::{
-    AppendAnswer, AppendRequest, AskAnswer, AskRequest, GreetAnswer, GreetRequest, HandOverAnswer, HandOverRequest,
-    ProposeAnswer, ProposeRequest, ReadIndexAnswer, ReadIndexRequest, SnapshotAnswer, SnapshotPart, TransferAnswer,
-    TransferRequest, VoteAnswer, VoteRequest, propose_answer,
+    AppendAnswer, AppendRequest, GreetAnswer, GreetRequest, HandOverAnswer, HandOverRequest, ReadIndexAnswer, ReadIndexRequest, SnapshotAnswer, SnapshotPart, TransferAnswer,
+    TransferRequest, VoteAnswer, VoteRequest,
 };
 use bascule_model::ambient::Pending;
 use bascule_model::uid::{GroupId, NodeId};
-use bascule_statemachine::codec;
-use bascule_statemachine::ports::ask::question::Question;
-use bascule_statemachine::ports::ask::wire::write_answer;
-use bascule_statemachine::ports::propose::{Change, ProposeError};
-use bascule_statemachine::shard::forward;
 
 use crate::group::Inbound;
 use crate::groups::Groups;
 use crate::groups::space::no_room;
-use crate::peers::{Flow, PeerError, Peers};
+use crate::peers::{AskResult, ControlResult, ShardProposal, ShardResult, Flow, PeerError, Peers};
 use crate::questions;
 
 impl Groups {
@@ -33,25 +28,6 @@ impl Groups {
         self.shards.get(&GroupId(group)).map(|shard| &shard.group as &dyn Inbound).ok_or_else(missing)
     }
 
-    /// What a peer proposes is proposed here or nowhere: a node that does not lead says who does, and sends nothing on.
-    async fn proposed(&self, peer: NodeId, request: ProposeRequest) -> Result<Bytes, ProposeError> {
-        let group = GroupId(request.group);
-        let only_in_term = (request.only_in_term > 0).then_some(request.only_in_term);
-        let strange = |why: String| {
-            tracing::warn!(peer = peer.0, %group, why, "a proposal of a peer is none");
-            ProposeError::NotLeading { group, leader: None }
-        };
-        if group == GroupId::CONTROL {
-            let change = Change::read(&request.commands).map_err(|error| strange(error.to_string()))?;
-            let only_in_term = change.only_in_term.or(only_in_term);
-            let reply = self.change_here(Change { only_in_term, ..change }).await?;
-            return Ok(codec::encode(&reply.to_wire()));
-        }
-        let commands = forward::read_commands(&request.commands).map_err(|error| strange(error.to_string()))?;
-        self.unless_paused(group)?;
-        let replies = self.shard_of(group)?.handle.propose(only_in_term, commands).await?;
-        Ok(forward::write_replies(&replies))
-    }
 }
 
 impl Peers for Groups {
@@ -116,14 +92,18 @@ impl Peers for Groups {
         Box::pin(async move { self.greeted(peer, &request) })
     }
 
-    fn propose(&self, peer: NodeId, request: ProposeRequest) -> Pending<'_, Result<ProposeAnswer, PeerError>> {
-        Box::pin(async move {
-            let result = match self.proposed(peer, request).await {
-                Ok(replies) => propose_answer::Result::Replies(replies),
-                Err(error) => propose_answer::Result::Error(error.write()),
-            };
-            Ok(ProposeAnswer { result: Some(result) })
-        })
+    fn propose_control(&self, peer: NodeId, change: Change) -> Pending<'_, Result<ControlResult, PeerError>> {
+// A forwarded proposal is never forwarded again: a node that does not lead the group names the leader instead.
+        Box::pin(async move { Ok(self.change_here(change).await) })
+    }
+
+    fn propose_shard(&self, peer: NodeId, proposal: ShardProposal) -> Pending<'_, Result<ShardResult, PeerError>> {
+let ShardProposal { group, only_in_term, commands } = proposal;
+        let result = async move {
+        self.unless_paused(group)?;
+        self.shard_of(group)?.handle.propose(only_in_term, commands).await
+        };
+        Box::pin(result.map(Ok))
     }
 
     fn read_index(&self, _: NodeId, _: ReadIndexRequest) -> Pending<'_, Result<ReadIndexAnswer, PeerError>> {
@@ -145,16 +125,11 @@ impl Peers for Groups {
         })
     }
 
-    fn ask(&self, peer: NodeId, request: AskRequest) -> Pending<'_, Result<AskAnswer, PeerError>> {
-        Box::pin(async move {
-            let refused = |why: String| PeerError::Refused { peer, why };
-            let desk = self
-                .desk
-                .get()
-                .and_then(Weak::upgrade)
-                .ok_or_else(|| refused("this node has only begun to start".to_owned()))?;
-            let question = Question::read(&request.question).map_err(|error| refused(error.to_string()))?;
-            Ok(AskAnswer { answer: write_answer(&questions::answer(&*desk, question).await) })
+    fn ask(&self, peer: NodeId, question: Question) -> Pending<'_, Result<AskResult, PeerError>> {
+Box::pin(async move {
+        let starting = || PeerError::Refused { peer, why: "this node has only begun to start".to_owned() };
+        let desk = self.desk.get().and_then(Weak::upgrade).ok_or_else(starting)?;
+        Ok(questions::answer(&*desk, question).await)
         })
     }
 

@@ -6,9 +6,10 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use bascule_statemachine::ports::propose::Change;
+use bascule_statemachine::ports::ask::question::Question;
 use bascule_api::peer::v1::{
-    AppendAnswer, AppendRequest, AskAnswer, AskRequest, GreetAnswer, GreetRequest, HandOverAnswer, HandOverRequest,
-    ProposeAnswer, ProposeRequest, ReadIndexAnswer, ReadIndexRequest, SnapshotAnswer, SnapshotHead, SnapshotPart,
+    AppendAnswer, AppendRequest, GreetAnswer, GreetRequest, HandOverAnswer, HandOverRequest, ReadIndexAnswer, ReadIndexRequest, SnapshotAnswer, SnapshotHead, SnapshotPart,
     TransferAnswer, TransferRequest, VoteAnswer, VoteRequest,
 };
 use bascule_model::ambient::Pending;
@@ -23,7 +24,7 @@ use crate::encode;
 use crate::group::{Group, Inbound, Role, Timing};
 use crate::limits::UNFINISHED_LIMIT_LOOKS;
 use crate::logstore::LogStore;
-use crate::peers::{Flow, PeerError, Peers};
+use crate::peers::{AskResult, ControlResult, ShardProposal, ShardResult, Flow, PeerError, Peers};
 use crate::raft::Peer;
 use crate::wire;
 
@@ -107,7 +108,11 @@ impl Peers for End {
         none(peer)
     }
 
-    fn propose(&self, peer: NodeId, _: ProposeRequest) -> Pending<'_, Result<ProposeAnswer, PeerError>> {
+    fn propose_control(&self, peer: NodeId, _: Change) -> Pending<'_, Result<ControlResult, PeerError>> {
+        none(peer)
+    }
+
+    fn propose_shard(&self, peer: NodeId, _: ShardProposal) -> Pending<'_, Result<ShardResult, PeerError>> {
         none(peer)
     }
 
@@ -115,7 +120,7 @@ impl Peers for End {
         none(peer)
     }
 
-    fn ask(&self, peer: NodeId, _: AskRequest) -> Pending<'_, Result<AskAnswer, PeerError>> {
+    fn ask(&self, peer: NodeId, _: Question) -> Pending<'_, Result<AskResult, PeerError>> {
         none(peer)
     }
 

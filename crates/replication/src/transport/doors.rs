@@ -23,6 +23,7 @@ use bascule_api::peer::v1::{
 };
 use bascule_model::uid::NodeId;
 
+use crate::peer_codec;
 use crate::peers::{Flow, PeerError, Peers};
 use crate::transport::admission::{Admission, Refusal};
 use crate::transport::limits::{JOIN_MESSAGE_LIMIT_BYTES, MESSAGE_LIMIT_BYTES, NODE_LIMIT_SNAPSHOTS};
@@ -139,7 +140,7 @@ impl Backbone for Node {
     }
 
     async fn propose(&self, request: Request<ProposeRequest>) -> Answered<ProposeAnswer> {
-        answered(self.peers.propose(self.caller, request.into_inner()).await)
+        answered(peer_codec::serve_proposal(&*self.peers, self.caller, request.into_inner()).await)
     }
 
     async fn read_index(&self, request: Request<ReadIndexRequest>) -> Answered<ReadIndexAnswer> {
@@ -147,7 +148,7 @@ impl Backbone for Node {
     }
 
     async fn ask(&self, request: Request<AskRequest>) -> Answered<AskAnswer> {
-        answered(self.peers.ask(self.caller, request.into_inner()).await)
+        answered(peer_codec::serve_question(&*self.peers, self.caller, request.into_inner()).await)
     }
 
     async fn hand_over(&self, request: Request<HandOverRequest>) -> Answered<HandOverAnswer> {

@@ -10,21 +10,24 @@ use parking_lot::Mutex;
 use tokio::net::TcpListener;
 use tokio::sync::{oneshot, watch};
 
+use bascule_statemachine::shard::reply::Reply;
+use bascule_statemachine::ports::propose::{Change, ProposeError};
+use bascule_statemachine::ports::ask::question::{Answer, Question};
 use bascule_api::peer::v1::append_answer::Result as Appended;
 use bascule_api::peer::v1::{
-    AppendAnswer, AppendRequest, AskAnswer, AskRequest, GreetAnswer, GreetRequest, HandOverAnswer, HandOverRequest,
-    JoinAnswer, JoinRequest, LogId, Matched, ProposeAnswer, ProposeRequest, ReadIndexAnswer, ReadIndexRequest,
+    AppendAnswer, AppendRequest, GreetAnswer, GreetRequest, HandOverAnswer, HandOverRequest,
+    JoinAnswer, JoinRequest, LogId, Matched, ReadIndexAnswer, ReadIndexRequest,
     SnapshotAnswer, SnapshotPart, TransferAnswer, TransferRequest, Vote, VoteAnswer, VoteRequest,
 };
 use bascule_model::ambient::{Clock, Entropy, NoEntropy, Pending, Spawn, TaskKind};
 use bascule_model::id::ClusterId;
 use bascule_model::time::{BootMillis, Millis};
-use bascule_model::uid::NodeId;
+use bascule_model::uid::{GroupId, NodeId};
 use bascule_pki::authority::{Authority, Issued, Validity};
 use bascule_pki::peering::PeerTls;
 use bascule_pki::{Source, inventory, node};
 
-use crate::peers::{Flow, PeerError, Peers};
+use crate::peers::{AskResult, ControlResult, ShardProposal, ShardResult, Flow, PeerError, Peers};
 use crate::transport::admission::{Admission, Refusal};
 use crate::transport::connections::{Connections, Directory, Ports};
 use crate::transport::service::{Options, Service};
@@ -206,9 +209,14 @@ impl Peers for Inner {
         Box::pin(future::ready(Ok(GreetAnswer { node: request.node, ..GreetAnswer::default() })))
     }
 
-    fn propose(&self, peer: NodeId, request: ProposeRequest) -> Pending<'_, Result<ProposeAnswer, PeerError>> {
-        self.0.note(peer, format!("propose {}", request.commands.len()));
-        Box::pin(future::ready(Ok(ProposeAnswer::default())))
+    fn propose_control(&self, peer: NodeId, change: Change) -> Pending<'_, Result<ControlResult, PeerError>> {
+self.0.note(peer, format!("change {}", change.record.len()));
+        Box::pin(future::ready(Ok(Err(ProposeError::NotLeading { group: GroupId::CONTROL, leader: Some(peer) }))))
+    }
+
+    fn propose_shard(&self, peer: NodeId, proposal: ShardProposal) -> Pending<'_, Result<ShardResult, PeerError>> {
+self.0.note(peer, format!("propose {}", proposal.commands.len()));
+        Box::pin(future::ready(Ok(Ok(vec![Reply::Deposed; proposal.commands.len()]))))
     }
 
     fn read_index(&self, peer: NodeId, _: ReadIndexRequest) -> Pending<'_, Result<ReadIndexAnswer, PeerError>> {
@@ -216,9 +224,9 @@ impl Peers for Inner {
         Box::pin(future::ready(Ok(ReadIndexAnswer { index: 7, leader: 0 })))
     }
 
-    fn ask(&self, peer: NodeId, request: AskRequest) -> Pending<'_, Result<AskAnswer, PeerError>> {
-        self.0.note(peer, "ask");
-        Box::pin(future::ready(Ok(AskAnswer { answer: request.question })))
+    fn ask(&self, peer: NodeId, _: Question) -> Pending<'_, Result<AskResult, PeerError>> {
+self.0.note(peer, "ask");
+        Box::pin(future::ready(Ok(Ok(Answer::Groups(vec![GroupId(3)])))))
     }
 
     fn hand_over(&self, peer: NodeId, _: HandOverRequest) -> Pending<'_, Result<HandOverAnswer, PeerError>> {
