@@ -17,4 +17,5 @@ mod tidy {
     mod marks;
     mod names;
     mod paths;
+    mod stored_rows;
 }

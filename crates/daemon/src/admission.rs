@@ -132,11 +132,8 @@ impl Registrar {
 
     fn members(&self) -> Vec<Member> {
         let view = self.viewer.now();
-        let of = |row: &Arc<bascule_statemachine::codec::control::rows::NodeRow>| {
-            let address = row.facts.as_ref().map(|facts| facts.address.clone()).unwrap_or_default();
-            view.members.is_member(NodeId(row.id)).then_some(Member { node: row.id, address })
-        };
-        view.members.nodes().filter_map(of).collect()
+        let members = view.members.nodes().filter(|node| view.members.is_member(node.id));
+        members.map(|node| Member { node: node.id.0, address: node.facts.address.clone() }).collect()
     }
 
     async fn handed(&self, node: NodeId, request: String) -> Result<Handed, Refusal> {

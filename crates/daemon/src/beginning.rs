@@ -11,12 +11,12 @@ use bascule_model::principal::NO_PATH;
 use bascule_model::time::BootMillis;
 use bascule_model::uid::{ControlIndex, GroupId};
 use bascule_replication::limits::FORMAT;
-use bascule_statemachine::codec::control::rows::MetaRow;
 use bascule_statemachine::codec::control::{
     self, AdmitFirst, AnnounceNode, Command, CreateUser, IdentityKind, Init, Kind, NodeFacts, Organize,
 };
 use bascule_statemachine::control::reply::Outcome;
 use bascule_statemachine::control::state;
+use bascule_statemachine::control::topology::{self, Cluster};
 use bascule_statemachine::level;
 use bascule_statemachine::ports::propose::{Change, Propose};
 use bascule_statemachine::ports::tables::Tables;
@@ -118,7 +118,7 @@ async fn announce(settings: &Settings, ground: &Ground, lower: &LowerServices) -
     let node = ground.identity.node;
     let view = lower.viewer.now();
     match view.members.node(node) {
-        Some(row) if row.facts.as_ref().is_some_and(|known| is_same(known, &facts)) => Ok(()),
+        Some(row) if is_same(&row.facts, &facts) => Ok(()),
         Some(_) => propose(ground, lower, Kind::AnnounceNode(AnnounceNode { node: node.0, facts: Some(facts) })).await,
         None if view.members.nodes().next().is_none() => {
             let first = AdmitFirst { node: node.0, zone: settings.node.zone.clone(), facts: Some(facts) };
@@ -148,11 +148,12 @@ fn facts(settings: &Settings, lower: &LowerServices) -> Option<NodeFacts> {
 }
 
 /// The cluster's row, and whether it has an organisation.
-fn state_of(disks: &Disks) -> Result<(Option<MetaRow>, bool), Error> {
+fn state_of(disks: &Disks) -> Result<(Option<Cluster>, bool), Error> {
     let failed = |why: String| Error::Rows { group: GroupId::CONTROL, why };
     let rows = disks.tables.view(GroupId::CONTROL).map_err(|error| failed(error.to_string()))?;
     let state = state::all(&*rows).map_err(|error| failed(error.to_string()))?;
-    Ok((state.cluster, state.organization.is_some()))
+    let cluster = topology::cluster(&*rows).map_err(|error| failed(error.to_string()))?;
+    Ok((cluster, state.organization.is_some()))
 }
 
 /// The organisation and its first administrator: whom `tls.operators` names now, and never again.
@@ -216,14 +217,8 @@ async fn propose(ground: &Ground, lower: &LowerServices, kind: Kind) -> Result<(
 }
 
 /// The control group must be the one that the folder was made for.
-fn agree(folder: &Folder, identity: &Identity, row: &MetaRow) -> Result<(), Error> {
-    let Identity { cluster, scope, .. } = identity;
-    let groups: Vec<u32> = identity.shards().into_iter().map(|GroupId(id)| id).collect();
-    let same = row.cluster_id.as_ref() == cluster.0
-        && row.groups == groups
-        && (row.partition.as_str(), row.region.as_str()) == (scope.partition(), scope.region())
-        && row.account == scope.account().number();
-    if same {
+fn agree(folder: &Folder, identity: &Identity, row: &Cluster) -> Result<(), Error> {
+    if row.id == identity.cluster && row.groups == identity.shards() && row.scope == identity.scope {
         return Ok(());
     }
     let why = "its control group belongs to another cluster".to_owned();

@@ -189,6 +189,6 @@ fn has_others(tables: &Database, identity: &Identity) -> Option<bool> {
         return Some(false);
     }
     let rows = tables.view(GroupId::CONTROL).ok()?;
-    let nodes = state::nodes(&*rows).ok()?;
-    Some(nodes.iter().any(|row| row.id != identity.node.0 && row.state() != NodeState::Gone))
+    let nodes = control::topology::nodes(&*rows).ok()?;
+    Some(nodes.iter().any(|node| node.id != identity.node && node.state != NodeState::Gone))
 }

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 
-use bascule_model::id::{ArrivalId, DeliveryId};
+use bascule_model::id::DeliveryId;
 use bascule_model::target::HttpParameters;
 use bascule_model::time::Millis;
 use bascule_model::uid::GroupId;
@@ -15,8 +15,8 @@ use bascule_routing::transform::{self, Refused, Transform};
 use bascule_routing::vault::Place;
 use bascule_routing::view::{Lane, View};
 use bascule_statemachine::codec::payload::Payload;
-use bascule_statemachine::codec::shard::EventRow;
 use bascule_statemachine::shard::read;
+use bascule_statemachine::shard::stored::StoredEvent;
 use bascule_targets::attempted::{Attempted, Scope};
 use bascule_targets::code::Code;
 use bascule_targets::kind::{Order, TargetKind};
@@ -25,7 +25,6 @@ use bascule_targets::{kinds, rights};
 use crate::book::Start;
 use crate::context::Context;
 use crate::limits::{PAYLOADS_LIMIT_BYTES, VIEW_LIMIT_MS};
-use crate::reading::stamped;
 
 /// Makes the attempt and says how it went.
 pub(crate) async fn attempt(
@@ -50,13 +49,13 @@ async fn one(
     let Ok(loading) = context.loading.acquire().await else {
         return ("none", Attempted::internal("the node stops"));
     };
-    let row = match load(context, group, start) {
-        Ok(Some(row)) => row,
+    let event = match load(context, group, start) {
+        Ok(Some(event)) => event,
         // The delivery ended elsewhere, with its row: this leader's word no longer counts.
         Ok(None) => return ("none", Attempted::Settled),
         Err(error) => return ("none", Attempted::internal(&error)),
     };
-    let Some(view) = context.viewer.reached_within(stamped(&row), VIEW_LIMIT_MS).await else {
+    let Some(view) = context.viewer.reached_within(event.stamped_at(), VIEW_LIMIT_MS).await else {
         return ("none", Attempted::internal("this node's view is behind the event's stamp"));
     };
     let Some(lane) = view.lane(start.target).cloned() else {
@@ -68,18 +67,13 @@ async fn one(
     if let Leave::Never(refused) = leave {
         return (kind, Attempted::Forbidden { scope: Scope::Lane, index: view.index, message: refused.told });
     }
-    let bytes = row.event.as_ref().map_or(0, |event| event.frame.len()) * 2;
+    let bytes = event.frame.len() * 2;
     let permits = u32::try_from(bytes.min(PAYLOADS_LIMIT_BYTES)).unwrap_or(u32::MAX);
     let Ok(_payload) = context.payloads.acquire_many(permits).await else {
         return (kind, Attempted::internal("the node stops"));
     };
     drop(loading);
-    let Some((event, place)) = row.event.as_ref().and_then(|event| Some((event, Place::of_event(event)?))) else {
-        return (kind, Attempted::internal("the event's row is torn"));
-    };
-    let Some(arrival) = ArrivalId::from_slice(&event.arrival_id) else {
-        return (kind, Attempted::internal("the event's row is torn"));
-    };
+    let place = Place::of_event(&event);
     let payload = match context.vault.open(&view, place, &event.frame).await {
         Ok(payload) => payload,
         Err(error) if error.is_final() => return (kind, Attempted::Undecryptable),
@@ -92,12 +86,12 @@ async fn one(
         Ok(view) => view,
         Err(refused) => return (kind, refused),
     };
-    let hops = event.stamp.as_ref().map_or(0, |stamp| stamp.hops);
-    let (payload, http) = match made(&view, &lane, payload, row.accepted_ms) {
+    let hops = event.stamp.hops;
+    let (payload, http) = match made(&view, &lane, payload, event.accepted.0) {
         Ok(made) => made,
         Err(refused) => return (kind, refused),
     };
-    let delivery = DeliveryId::of(arrival, start.target);
+    let delivery = DeliveryId::of(event.arrival, start.target);
     if over.load(Ordering::Acquire) {
         // Nobody would hear how it went, and another leader makes it.
         return (kind, Attempted::Settled);
@@ -165,7 +159,7 @@ fn load(
     context: &Context,
     group: GroupId,
     start: Start,
-) -> Result<Option<EventRow>, bascule_statemachine::shard::Error> {
+) -> Result<Option<StoredEvent>, bascule_statemachine::shard::Error> {
     let rows = context.tables.view(group)?;
     read::event(&*rows, start.sequence)
 }

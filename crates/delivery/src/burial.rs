@@ -25,10 +25,10 @@ pub(crate) async fn run(context: &Context, mut stop: watch::Receiver<bool>) {
         }
         let Some(term) = context.propose.control_term() else { continue };
         let view = context.viewer.now();
-        for row in view.unconfirmed() {
-            for group in &row.waiting {
-                if let Err(error) = bury(context, term, row.uid, row.account, GroupId(*group)).await {
-                    tracing::info!(uid = row.uid, group, %error, "a group was not told of a deletion, it is told again");
+        for tombstone in view.unconfirmed() {
+            for group in &tombstone.waiting {
+                if let Err(error) = bury(context, term, tombstone.uid.0, tombstone.account.number(), *group).await {
+                    tracing::info!(uid = tombstone.uid.0, group = group.0, %error, "a group was not told of a deletion, it is told again");
                 }
             }
         }

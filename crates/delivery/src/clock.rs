@@ -17,6 +17,7 @@ use futures_util::{StreamExt, stream};
 use tokio::sync::watch;
 
 use bascule_model::time::{BootMillis, Millis};
+use bascule_model::uid::ControlIndex;
 use bascule_model::uid::{ControlIndex, GroupId};
 use bascule_routing::view::{Bus, Rule, View};
 use bascule_statemachine::codec::control::{self, Fired, RuleName};
@@ -36,7 +37,7 @@ pub(crate) struct Due {
 /// What is known of one rule between two looks.
 struct Known {
     /// Since when it counts, what fired last, and its last change: with others everything is new.
-    of: (u64, u64, u64),
+    of: (Millis, Millis, ControlIndex),
     next: Option<Millis>,
     /// Failures in a row, and when it is tried again.
     failures: u32,
@@ -54,12 +55,11 @@ impl Calendar {
         let mut seen = BTreeSet::new();
         for (bus, rule) in view.scheduled() {
             let Some(schedule) = &rule.schedule else { continue };
-            let row = &rule.row;
-            seen.insert(row.uid);
-            let (anchor, of) = (Millis(row.anchored_ms), (row.anchored_ms, row.fired_ms, row.changed_at));
-            let after = anchor.max(Millis(row.fired_ms));
+            seen.insert(rule.uid.0);
+            let (anchor, of) = (rule.anchored, (rule.anchored, rule.fired, rule.changed_at));
+            let after = anchor.max(rule.fired);
             let fresh = || Known { of, next: schedule.next_after(after, anchor), failures: 0, again: BootMillis(0) };
-            let known = self.0.entry(row.uid).or_insert_with(fresh);
+            let known = self.0.entry(rule.uid.0).or_insert_with(fresh);
             if known.of != of {
                 *known = fresh();
             }
@@ -123,8 +123,8 @@ pub(crate) async fn run(context: &Context, mut stop: watch::Receiver<bool>) {
             };
             let Some((due, fired)) = fired else { break };
             if let Err(why) = fired {
-                calendar.failed(due.rule.row.uid, boot);
-                tracing::warn!(rule = due.rule.row.uid, due = %due.at, why, "a scheduled rule is due and has not fired yet");
+                calendar.failed(due.rule.uid.0, boot);
+                tracing::warn!(rule = due.rule.uid.0, due = %due.at, why, "a scheduled rule is due and has not fired yet");
             }
         }
     }
@@ -141,9 +141,9 @@ async fn catch_up(context: &Context) -> Result<(), String> {
 async fn fire(context: &Context, term: u64, view: &View, due: &Due) -> Result<(), String> {
     context.put.scheduled(view, &due.bus, &due.rule, due.at).await.map_err(|error| error.to_string())?;
     let rule = RuleName { bus: due.bus.name.as_str().to_owned(), name: due.rule.name.as_str().to_owned() };
-    let fired = Fired { rule: Some(rule), uid: due.rule.row.uid, due_ms: due.at.0 };
+    let fired = Fired { rule: Some(rule), uid: due.rule.uid.0, due_ms: due.at.0 };
     let command = control::Command {
-        account: due.bus.row.account,
+        account: due.bus.account.number(),
         request_id: String::new(),
         content: Bytes::new(),
         if_changed_at: 0,

@@ -14,17 +14,17 @@ use bascule_model::id::EventId;
 use bascule_model::time::Millis;
 use bascule_model::uid::{ControlIndex, GroupId, Sequence, Uid};
 use bascule_routing::viewer::Viewer;
-use bascule_statemachine::codec::shard::{Command, EventRow, Expire, Item, Kind, Receive, Redrive, Settle, Settlement};
+use bascule_statemachine::codec::shard::{Command, Expire, Item, Kind, Receive, Redrive, Settle, Settlement};
 use bascule_statemachine::control;
 use bascule_statemachine::ports::ask::{Ask, AskError, Depth, Letter, PurgeMark, QueueSize, Standing, Tracked};
 use bascule_statemachine::ports::propose::{Propose, ProposeError};
 use bascule_statemachine::ports::tables::{Read, Tables};
 use bascule_statemachine::shard::reply::{Received, Reply, Settled};
+use bascule_statemachine::shard::stored::StoredEvent;
 use bascule_statemachine::shard::{self, read};
 
 use crate::leads::Leads;
 use crate::limits::{COUNT_LIMIT_ROWS, EVENTS_CHUNK_ROWS, PURGE_CHUNK_ROWS};
-use crate::reading::stamped;
 
 /// What the desk stands on.
 pub struct Ports {
@@ -221,7 +221,7 @@ impl Ask for Desk {
             }
             // The oldest may be hidden, behind all that were counted: it is mostly that of the first event. Dead letters come in any
             // order, but one that was never received is due when it came.
-            let by_event = read::first_message(&*rows, queue).map_err(torn(group))?.map(|row| row.enqueued_ms);
+            let by_event = read::first_message(&*rows, queue).map_err(torn(group))?.map(|message| message.enqueued().0);
             depth.oldest_ms = by_event.into_iter().chain(first_due_ms).min().unwrap_or_default();
             let size = read::counts(&*rows, queue).map_err(torn(group))?.size.filter(|size| size.whole);
             depth.size = size.map(|size| QueueSize { messages: size.messages, bytes: size.bytes });
@@ -239,7 +239,10 @@ impl Ask for Desk {
         Box::pin(async move {
             let rows = self.rows(group)?;
             let letters = read::letters(&*rows, bus, after, limit_rows).map_err(torn(group))?;
-            Ok(letters.into_iter().map(|(sequence, row)| Letter { group, sequence, row }).collect())
+            Ok(letters
+                .into_iter()
+                .map(|(sequence, target, message)| Letter { group, sequence, target, message })
+                .collect())
         })
     }
 
@@ -269,7 +272,7 @@ fn standing(rows: &dyn Read, target: Uid, rule: Uid, minted: ControlIndex) -> Re
     standing.more = references.len() > COUNT_LIMIT_ROWS;
     standing.pending = references.len().min(COUNT_LIMIT_ROWS) as u64;
     if let Some((oldest, _)) = references.first() {
-        standing.oldest_ms = read::event(rows, *oldest)?.map_or(0, |row| row.accepted_ms);
+        standing.oldest_ms = read::event(rows, *oldest)?.map_or(0, |row| row.accepted.0);
     }
     let mut from = Sequence(0);
     let mut walked = 0;
@@ -281,12 +284,13 @@ fn standing(rows: &dyn Read, target: Uid, rule: Uid, minted: ControlIndex) -> Re
         let full = events.len() == EVENTS_CHUNK_ROWS;
         for event in events {
             let is_done = event.done.binary_search(&target).is_ok();
-            if is_done || !owes(&event.row, rule, minted) || read::reference(rows, target, event.sequence)?.is_some() {
+            if is_done || !owes(&event.stored, rule, minted) || read::reference(rows, target, event.sequence)?.is_some()
+            {
                 continue;
             }
             standing.pending += 1;
-            if standing.oldest_ms == 0 || event.row.accepted_ms < standing.oldest_ms {
-                standing.oldest_ms = event.row.accepted_ms;
+            if standing.oldest_ms == 0 || event.stored.accepted.0 < standing.oldest_ms {
+                standing.oldest_ms = event.stored.accepted.0;
             }
         }
         if walked >= COUNT_LIMIT_ROWS && full {
@@ -300,7 +304,6 @@ fn standing(rows: &dyn Read, target: Uid, rule: Uid, minted: ControlIndex) -> Re
     Ok(standing)
 }
 
-fn owes(row: &EventRow, rule: Uid, minted: ControlIndex) -> bool {
-    let stamp = row.event.as_ref().and_then(|event| event.stamp.as_ref());
-    stamped(row) >= minted && stamp.is_some_and(|stamp| stamp.rules.binary_search(&rule.0).is_ok())
+fn owes(event: &StoredEvent, rule: Uid, minted: ControlIndex) -> bool {
+    event.stamped_at() >= minted && event.stamp.rules.binary_search(&rule.0).is_ok()
 }

@@ -47,7 +47,7 @@ fn queue(view: &View, lane: &Lane, now: Millis) -> Option<u64> {
     let arn = lane.target.dead_letter.as_ref()?;
     let queue = view.queue_of(arn)?;
     match invoking::buriable(view, lane, arn, now) {
-        Ok(()) => Some(queue.uid),
+        Ok(()) => Some(queue.uid.0),
         Err(refused) => {
             tracing::warn!(target = %lane.uid, queue = %arn, why = refused.why, "a dead letter goes into its bus's own table");
             None

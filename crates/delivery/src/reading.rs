@@ -2,7 +2,7 @@
 
 use bascule_model::time::Millis;
 use bascule_model::uid::{ControlIndex, Sequence, Uid};
-use bascule_statemachine::codec::shard::{EventRow, Why};
+use bascule_statemachine::codec::shard::Why;
 use bascule_statemachine::ports::tables::Read;
 use bascule_statemachine::shard::{self, read};
 use bascule_targets::code::Code;
@@ -82,7 +82,7 @@ pub fn events(rows: &dyn Read, lookup: &dyn Lookup, book: &mut Book) -> Result<P
         if book.wants_events().is_none() {
             return Ok(Progress::More);
         }
-        let stamped = stamped(&event.row);
+        let stamped = event.stored.stamped_at();
         if stamped > lookup.index() {
             return Ok(Progress::Waits(stamped));
         }
@@ -97,12 +97,10 @@ pub fn events(rows: &dyn Read, lookup: &dyn Lookup, book: &mut Book) -> Result<P
 }
 
 fn one(rows: &dyn Read, lookup: &dyn Lookup, book: &mut Book, event: &read::OwedEvent) -> Result<(), Error> {
-    let stamp = event.row.event.as_ref().and_then(|event| event.stamp.as_ref());
-    let rules = stamp.map(|stamp| stamp.rules.as_slice()).unwrap_or_default();
-    let index = stamped(&event.row);
+    let index = event.stored.stamped_at();
     let is_done = |uid: Uid| event.done.binary_search(&uid).is_ok();
     let mut owed = Vec::new();
-    for rule in rules.iter().copied().map(Uid) {
+    for rule in event.stored.stamp.rules.iter().copied().map(Uid) {
         let Some(targets) = lookup.targets_of(rule) else {
             if !is_done(rule) {
                 book.rule_gone(event.sequence, rule);
@@ -114,13 +112,13 @@ fn one(rows: &dyn Read, lookup: &dyn Lookup, book: &mut Book, event: &read::Owed
             if target.minted > index || is_done(target.uid) {
                 continue;
             }
-            let referenced = event.row.owners > 0 && read::reference(rows, target.uid, event.sequence)?.is_some();
+            let referenced = event.stored.owners > 0 && read::reference(rows, target.uid, event.sequence)?.is_some();
             if !referenced {
                 owed.push(target);
             }
         }
     }
-    book.event(event.sequence, Millis(event.row.accepted_ms), &owed)?;
+    book.event(event.sequence, event.stored.accepted, &owed)?;
     Ok(())
 }
 
@@ -156,12 +154,12 @@ pub fn references(
             let torn = shard::Error::Torn { table: bascule_statemachine::register::Table::Refs, invariant: "SH-2" };
             return Err(Error::Rows(torn));
         };
-        let stamped = stamped(&event);
+        let stamped = event.stamped_at();
         if stamped > lookup.index() {
             (next, progress) = (Some(sequence), Progress::Waits(stamped));
             break;
         }
-        let accepted = Millis(event.accepted_ms);
+        let accepted = event.accepted;
         owed.push(Owed { sequence, accepted, attempts: row.attempts, due, refused });
     }
     if full && next.is_none() {
@@ -181,7 +179,7 @@ pub fn aged(rows: &dyn Read, book: &mut Book, (target, age_ms): (Uid, u64), now:
     let mut more = found.len() == REFS_CHUNK_ROWS;
     let mut old = Vec::new();
     for (sequence, row) in found {
-        let accepted = Millis(read::event(rows, sequence)?.map_or(0, |event| event.accepted_ms));
+        let accepted = read::event(rows, sequence)?.map_or(Millis(0), |event| event.accepted);
         // Sequences grow with time.
         if now.since(accepted) <= age_ms {
             more = false;
@@ -192,10 +190,4 @@ pub fn aged(rows: &dyn Read, book: &mut Book, (target, age_ms): (Uid, u64), now:
     }
     book.aged(target, &old, more, now);
     Ok(())
-}
-
-/// The index of the view that stamped an event.
-pub(crate) fn stamped(row: &EventRow) -> ControlIndex {
-    let stamp = row.event.as_ref().and_then(|event| event.stamp.as_ref());
-    ControlIndex(stamp.map_or(0, |stamp| stamp.control_index))
 }

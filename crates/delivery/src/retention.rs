@@ -44,8 +44,8 @@ pub(crate) async fn run(context: &Context, leads: &Leads, mut stop: watch::Recei
 
 /// How long each queue and bus keeps what lies there.
 fn kept(view: &View) -> Vec<(Uid, u64)> {
-    let queues = view.every_queue().filter_map(|row| Some((Uid(row.uid), row.queue.as_ref()?.retention_ms)));
-    let buses = view.every_bus().map(|bus| (Uid(bus.row.uid), BUS_DEAD_LETTERS_KEPT_MS));
+    let queues = view.every_queue().map(|queue| (queue.uid, u64::from(queue.settings.retention_s) * 1_000));
+    let buses = view.every_bus().map(|bus| (bus.uid, BUS_DEAD_LETTERS_KEPT_MS));
     queues.chain(buses).collect()
 }
 

@@ -34,7 +34,10 @@ where
 ///
 /// # Errors
 /// The error of `call`.
-pub async fn send_commands<F>(proposal: ShardProposal, call: impl FnOnce(ProposeRequest) -> F) -> Result<ShardResult, PeerError>
+pub async fn send_commands<F>(
+    proposal: ShardProposal,
+    call: impl FnOnce(ProposeRequest) -> F,
+) -> Result<ShardResult, PeerError>
 where
     F: Future<Output = Result<ProposeAnswer, PeerError>>,
 {
@@ -75,7 +78,11 @@ fn decode_response<T>(
 ///
 /// # Errors
 /// The error of `local`.
-pub async fn serve_proposal(local: &dyn Peers, peer: NodeId, request: ProposeRequest) -> Result<ProposeAnswer, PeerError> {
+pub async fn serve_proposal(
+    local: &dyn Peers,
+    peer: NodeId,
+    request: ProposeRequest,
+) -> Result<ProposeAnswer, PeerError> {
     let group = GroupId(request.group);
     let only_in_term = (request.only_in_term > 0).then_some(request.only_in_term);
     let reject = |error: FormError| {
@@ -112,7 +119,8 @@ pub async fn serve_proposal(local: &dyn Peers, peer: NodeId, request: ProposeReq
 /// # Errors
 /// [`PeerError::Refused`] if the question is invalid, or the error of `local`.
 pub async fn serve_question(local: &dyn Peers, peer: NodeId, request: AskRequest) -> Result<AskAnswer, PeerError> {
-    let question = Question::read(&request.question).map_err(|error| PeerError::Refused { peer, why: error.to_string() })?;
+    let question =
+        Question::read(&request.question).map_err(|error| PeerError::Refused { peer, why: error.to_string() })?;
     Ok(AskAnswer { answer: write_answer(&local.ask(peer, question).await?) })
 }
 

@@ -7,18 +7,18 @@ use std::pin::Pin;
 
 use futures_util::Stream;
 
-use bascule_statemachine::shard::reply::Reply as ShardReply;
-use bascule_statemachine::control::reply::Reply as ControlReply;
-use bascule_statemachine::codec::shard::Command;
-use bascule_statemachine::ports::ask::AskError;
-use bascule_statemachine::ports::propose::{Change, ProposeError};
-use bascule_statemachine::ports::ask::question::{Answer, Question};
 use bascule_api::peer::v1::{
-    AppendAnswer, AppendRequest, GreetAnswer, GreetRequest, HandOverAnswer, HandOverRequest, ReadIndexAnswer, ReadIndexRequest, SnapshotAnswer, SnapshotPart, TransferAnswer,
-    TransferRequest, VoteAnswer, VoteRequest,
+    AppendAnswer, AppendRequest, GreetAnswer, GreetRequest, HandOverAnswer, HandOverRequest, ReadIndexAnswer,
+    ReadIndexRequest, SnapshotAnswer, SnapshotPart, TransferAnswer, TransferRequest, VoteAnswer, VoteRequest,
 };
 use bascule_model::ambient::Pending;
 use bascule_model::uid::{GroupId, NodeId};
+use bascule_statemachine::codec::shard::Command;
+use bascule_statemachine::control::reply::Reply as ControlReply;
+use bascule_statemachine::ports::ask::AskError;
+use bascule_statemachine::ports::ask::question::{Answer, Question};
+use bascule_statemachine::ports::propose::{Change, ProposeError};
+use bascule_statemachine::shard::reply::Reply as ShardReply;
 
 /// A stream that crosses the port.
 pub type Flow<T> = Pin<Box<dyn Stream<Item = T> + Send>>;
@@ -26,12 +26,12 @@ pub type Flow<T> = Pin<Box<dyn Stream<Item = T> + Send>>;
 /// Commands for one log entry of a shard group.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ShardProposal {
-/// The shard group.
-pub group: GroupId,
-/// If set, the commands take effect only in this term.
-pub only_in_term: Option<u64>,
-/// The commands, in order.
-pub commands: Vec<Command>,
+    /// The shard group.
+    pub group: GroupId,
+    /// If set, the commands take effect only in this term.
+    pub only_in_term: Option<u64>,
+    /// The commands, in order.
+    pub commands: Vec<Command>,
 }
 
 /// The leader's response to a change of the control group.

@@ -29,7 +29,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bascule_model::uid::{GroupId, NodeId};
 use bascule_statemachine::codec::control::NodeState;
-use bascule_statemachine::codec::control::rows::NodeRow;
+use bascule_statemachine::control::topology::ClusterNode;
 use bascule_statemachine::ports::cluster::{Assignment, Plan};
 
 pub use step::{Membership, next_step};
@@ -51,10 +51,10 @@ pub struct Node {
 }
 
 impl Node {
-    /// The node of a row.
+    /// The part of a cluster node that placement uses.
     #[must_use]
-    pub fn of(row: &NodeRow) -> Self {
-        Self { id: NodeId(row.id), zone: row.zone.clone(), state: row.state() }
+    pub fn of(node: &ClusterNode) -> Self {
+        Self { id: node.id, zone: node.zone.clone(), state: node.state }
     }
 
     const fn is_usable(&self) -> bool {

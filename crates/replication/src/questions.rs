@@ -80,7 +80,6 @@ impl Carrier {
     }
 
     async fn send(&self, leader: NodeId, group: GroupId, question: Question) -> Result<Answer, AskError> {
-        
         let call = self.groups.peers().ask(leader, question);
         let why = match tokio::time::timeout(Duration::from_millis(ASK_LIMIT_MS), call).await {
             Ok(Ok(answer)) => return answer,
@@ -179,7 +178,7 @@ impl Carrier {
                 return surprise(group);
             };
             let Some(last) = some.last() else { break };
-            after = (last.sequence, Uid(last.row.target));
+            after = (last.sequence, last.target);
             let all = !more && some.len() < asked;
             letters.extend(some);
             if all {

@@ -64,8 +64,8 @@ impl Times {
     fn last(&self, group: GroupId) -> Millis {
         let Ok(rows) = self.tables.view(group) else { return Millis(0) };
         if group == GroupId::CONTROL {
-            let meta = control::state::meta(&*rows).ok().flatten();
-            return Millis(meta.map_or(0, |meta| meta.time_ms));
+            let cluster = control::topology::cluster(&*rows).ok().flatten();
+            return Millis(cluster.map_or(0, |cluster| cluster.time_ms));
         }
         Millis(shard::read::meta(&*rows).map_or(0, |meta| meta.time_ms))
     }

@@ -8,12 +8,10 @@ use std::sync::Arc;
 
 use bascule_model::connection::Secret;
 use bascule_model::name::{AccessKeyId, AccountId, BusName};
-use bascule_model::uid::Uid;
-use bascule_statemachine::codec::control::rows::AccessKey;
 use bytes::Bytes;
 
 use crate::error::SealError;
-use crate::realm::User;
+use crate::realm::{AccessKey, User};
 use crate::vault::{Place, Vault};
 use crate::view::View;
 
@@ -68,7 +66,7 @@ pub async fn draw(vault: &Arc<Vault>, view: &View, user: &User) -> Result<Drawn,
     let id = AccessKeyId::parse(&text).map_err(|error| SealError::Seal(error.to_string()))?;
     let secret = Secret::new(spelt(&secret, LETTERS_OF_SECRETS));
     let key = view.bus(user.account, BusName::DEFAULT).ok_or(SealError::NoKey)?.key;
-    let place = Place::of_access_key(user.account, Uid(user.row.uid), id.as_str());
+    let place = Place::of_access_key(user.account, user.uid, id.as_str());
     let sealed = vault.seal_bytes(view, key, place, secret.reveal().as_bytes()).await?;
     Ok(Drawn { id, secret, sealed })
 }
@@ -88,8 +86,8 @@ pub async fn open(vault: &Arc<Vault>, view: &View, id: &str) -> Result<Option<Op
 /// # Errors
 /// [`SealError`].
 pub async fn secret(vault: &Arc<Vault>, view: &View, user: &User, key: &AccessKey) -> Result<Secret, SealError> {
-    let place = Place::of_access_key(user.account, Uid(user.row.uid), &key.id);
-    let opened = vault.open_bytes(view, place, &key.sealed).await?;
+    let place = Place::of_access_key(user.account, user.uid, &key.id);
+    let opened = vault.open_bytes(view, place, &key.encrypted_secret).await?;
     let text = String::from_utf8(opened.to_vec()).map_err(|_| SealError::Seal("a secret is no text".to_owned()))?;
     Ok(Secret::new(text))
 }

@@ -2,11 +2,11 @@
 
 use bascule_model::connection::{Auth, AuthKind, Connection, Parameter, Place, Secret};
 use bascule_model::destination::Method;
-use bascule_model::name::ConnectionName;
 use bascule_statemachine::codec;
 use bascule_statemachine::codec::control as wire;
 use bascule_statemachine::codec::control::credentials::{self, Credentials};
-use bascule_statemachine::codec::control::rows::ConnectionRow;
+
+use crate::view;
 
 /// The message of what a connection authenticates with.
 #[must_use]
@@ -58,8 +58,8 @@ fn parameter_to_wire(parameter: &Parameter) -> credentials::Parameter {
 
 /// What of a connection may be shown: its kind, and its credentials without secrets. `None` once deauthorised.
 #[must_use]
-pub fn shown(row: &ConnectionRow) -> Option<(AuthKind, Credentials)> {
-    let auth = row.auth.as_ref()?;
+pub fn shown(stored: &view::Connection) -> Option<(AuthKind, Credentials)> {
+    let auth = stored.auth.as_ref()?;
     Some((kind(auth)?, codec::decode(&auth.shown).ok()?))
 }
 
@@ -75,8 +75,8 @@ fn kind(auth: &wire::Auth) -> Option<AuthKind> {
 
 /// The connection with its secrets, for delivery; `None` if it is deauthorised or of a later build.
 #[must_use]
-pub fn connection(row: &ConnectionRow) -> Option<Connection> {
-    let auth = row.auth.as_ref().filter(|_| row.authorized)?;
+pub fn connection(stored: &view::Connection) -> Option<Connection> {
+    let auth = stored.auth.as_ref().filter(|_| stored.authorized)?;
     let whole: Credentials = codec::decode(&auth.secret).ok()?;
     let name = whole.name.clone();
     let secret = || whole.secrets.first().cloned().map(Secret::new);
@@ -93,8 +93,8 @@ pub fn connection(row: &ConnectionRow) -> Option<Connection> {
         AuthKind::Signing => Auth::Signing { secrets: whole.secrets.iter().cloned().map(Secret::new).collect() },
     };
     Some(Connection {
-        name: ConnectionName::parse(&row.name).ok()?,
-        description: row.description.clone(),
+        name: stored.name.clone(),
+        description: stored.description.clone(),
         auth,
         parameters: parameters(&whole.parameters)?,
     })
@@ -116,6 +116,8 @@ fn parameters(messages: &[credentials::Parameter]) -> Option<Vec<Parameter>> {
 
 #[cfg(test)]
 mod tests {
+    use bascule_statemachine::codec::control::rows::ConnectionRow;
+
     use super::*;
 
     #[test]
@@ -142,14 +144,15 @@ mod tests {
                 authorized: true,
                 ..ConnectionRow::default()
             };
-            let (kind, shown) = shown(&row).unwrap();
+            let stored = view::Connection::from_row(row).unwrap();
+            let (kind, shown) = shown(&stored).unwrap();
             assert_eq!(kind, auth.kind());
             assert_eq!(shown.secret_count as usize, if kind == AuthKind::Signing { 2 } else { 1 });
             let bytes = codec::encode(&shown);
             assert!(!bytes.windows(6).any(|window| window == b"s3cret"), "{auth:?}");
-            let read = connection(&row).unwrap();
+            let read = connection(&stored).unwrap();
             assert_eq!((&read.auth, &read.parameters), (&auth, &parameters));
-            assert_eq!(connection(&ConnectionRow { authorized: false, ..row }), None);
+            assert_eq!(connection(&view::Connection { authorized: false, ..stored }), None);
         }
     }
 }

@@ -20,6 +20,7 @@ pub mod revocations;
 pub mod rights;
 pub mod shipped;
 pub mod stamp;
+mod stored_fields;
 pub mod tap;
 pub mod transform;
 pub mod vault;

@@ -3,29 +3,59 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use bytes::Bytes;
-
+use bascule_model::time::Millis;
 use bascule_model::uid::{GroupId, NodeId, Uid};
 use bascule_statemachine::codec::control::NodeState;
 use bascule_statemachine::codec::control::rows::{AssignmentRow, JoinTokenRow, NodeRow};
+use bascule_statemachine::control::topology::ClusterNode;
 use bascule_statemachine::ports::cluster::Assignment;
+
+/// A join token, without the hash of its secret.
+#[derive(Debug, Clone, Default)]
+pub struct JoinToken {
+    /// Its uid.
+    pub uid: Uid,
+    /// Its public id.
+    pub id: String,
+    /// The zone that the joining node must be in; empty for any zone.
+    pub zone: String,
+    /// When it was created.
+    pub created: Millis,
+    /// When it expires.
+    pub expires: Millis,
+    /// The node that joined with it.
+    pub used_by: Option<NodeId>,
+}
+
+impl JoinToken {
+    fn from_row(row: JoinTokenRow) -> Self {
+        Self {
+            uid: Uid(row.uid),
+            id: row.id,
+            zone: row.zone,
+            created: Millis(row.created_ms),
+            expires: Millis(row.expires_ms),
+            used_by: (row.used_by > 0).then_some(NodeId(row.used_by)),
+        }
+    }
+}
 
 /// Everything about nodes as of one control index.
 #[derive(Debug, Clone, Default)]
 pub struct Members {
-    nodes: BTreeMap<NodeId, Arc<NodeRow>>,
-    tokens: BTreeMap<Uid, Arc<JoinTokenRow>>,
+    nodes: BTreeMap<NodeId, Arc<ClusterNode>>,
+    tokens: BTreeMap<Uid, Arc<JoinToken>>,
     assignments: BTreeMap<GroupId, Arc<Assignment>>,
 }
 
 impl Members {
     pub(crate) fn put_node(&mut self, row: NodeRow) {
-        self.nodes.insert(NodeId(row.id), Arc::new(row));
+        self.nodes.insert(NodeId(row.id), Arc::new(ClusterNode::from_row(row)));
     }
 
     /// What tells a good secret from a bad one is apply's alone.
     pub(crate) fn put_token(&mut self, row: JoinTokenRow) {
-        self.tokens.insert(Uid(row.uid), Arc::new(JoinTokenRow { secret_hash: Bytes::new(), ..row }));
+        self.tokens.insert(Uid(row.uid), Arc::new(JoinToken::from_row(row)));
     }
 
     pub(crate) fn put_assignment(&mut self, row: &AssignmentRow) {
@@ -40,19 +70,19 @@ impl Members {
 
     /// A node, also one that is gone.
     #[must_use]
-    pub fn node(&self, id: NodeId) -> Option<&Arc<NodeRow>> {
+    pub fn node(&self, id: NodeId) -> Option<&Arc<ClusterNode>> {
         self.nodes.get(&id)
     }
 
     /// Every node that ever was, ascending.
-    pub fn nodes(&self) -> impl Iterator<Item = &Arc<NodeRow>> {
+    pub fn nodes(&self) -> impl Iterator<Item = &Arc<ClusterNode>> {
         self.nodes.values()
     }
 
     /// Whether the node is one of the cluster: known, and not gone.
     #[must_use]
     pub fn is_member(&self, id: NodeId) -> bool {
-        self.node(id).is_some_and(|row| row.state() != NodeState::Gone)
+        self.node(id).is_some_and(|node| node.state != NodeState::Gone)
     }
 
     /// Whether the node may be one of the cluster: it is known and not gone, or it came after everybody whom this view knows. A view
@@ -66,17 +96,17 @@ impl Members {
     /// Where the node's peers find it, `host:port`.
     #[must_use]
     pub fn address(&self, id: NodeId) -> Option<&str> {
-        self.node(id)?.facts.as_ref().map(|facts| facts.address.as_str())
+        self.node(id).map(|node| node.facts.address.as_str())
     }
 
     /// Join tokens in order of creation, without what tells a good secret.
-    pub fn tokens(&self) -> impl Iterator<Item = &Arc<JoinTokenRow>> {
+    pub fn tokens(&self) -> impl Iterator<Item = &Arc<JoinToken>> {
         self.tokens.values()
     }
 
     /// The join token of this uid, the same way.
     #[must_use]
-    pub fn token(&self, uid: Uid) -> Option<&Arc<JoinTokenRow>> {
+    pub fn token(&self, uid: Uid) -> Option<&Arc<JoinToken>> {
         self.tokens.get(&uid)
     }
 
@@ -98,6 +128,7 @@ mod tests {
     use bascule_model::uid::ControlIndex;
     use bascule_statemachine::codec::control as wire;
     use bascule_statemachine::control::state::{Effect, Row, State};
+    use bytes::Bytes;
 
     use super::*;
     use crate::view::View;
@@ -132,7 +163,7 @@ mod tests {
             assert_eq!([1, 2, 3].map(|id| members.may_be_member(NodeId(id))), [true, false, true]);
             assert_eq!((members.nodes().count(), members.address(NodeId(2))), (2, Some("n2:6473")));
             let token = members.token(Uid(9)).unwrap();
-            assert_eq!((token.id.as_str(), token.secret_hash.len(), members.tokens().count()), ("t", 0, 1));
+            assert_eq!((token.id.as_str(), token.used_by, members.tokens().count()), ("t", None, 1));
             let assignment = members.assignment(GroupId(1)).unwrap();
             assert_eq!(assignment.voters, [2, 1, 3].map(NodeId));
             assert_eq!((members.assignments().count(), members.assignment(GroupId(0))), (1, None));

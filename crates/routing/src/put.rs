@@ -209,7 +209,7 @@ impl Put {
         let envelope = Envelope::of(entry, id, &scope, self.clock.wall())?;
         let stamp = stamp::stamp(view, bus, Arriving::Entry(&envelope), &self.scratches, self.may(view))?;
         // What nobody wants and nobody looks at is not written at all.
-        let watched = self.taps.is_watched(Uid(bus.row.uid));
+        let watched = self.taps.is_watched(bus.uid);
         if mode == Mode::ValidateOnly || (stamp.is_none() && !watched) {
             return Ok(Prepared { id, event: None, seen: None });
         }
@@ -231,7 +231,7 @@ impl Put {
         (id, arrival): (EventId, ArrivalId),
         payload: &Payload,
     ) -> Result<Event, EntryError> {
-        let uid = Uid(bus.row.uid);
+        let uid = bus.uid;
         let place = Place::of_stamp(uid, id, &stamp);
         let sealed = self.vault.seal(view, bus.key, place, payload).await;
         let frame = sealed.map_err(|error| match error {
@@ -298,9 +298,9 @@ impl Put {
         let (Some(stamp), Some(cluster)) = (stamp::of_rule(view, rule, self.may(view)), &view.cluster) else {
             return Ok(());
         };
-        let account = AccountId::from_number(bus.row.account).unwrap_or_default();
+        let account = bus.account;
         let scope = cluster.scope.of_account(account);
-        let (name, before) = (due_name(rule.row.uid, due), due_name(rule.row.uid, Millis(rule.row.fired_ms)));
+        let (name, before) = (due_name(rule.uid.0, due), due_name(rule.uid.0, rule.fired));
         let id = EventId::from_random(name);
         let entry = Entry {
             source: "aws.events".to_owned(),
@@ -316,10 +316,10 @@ impl Put {
         // The name is nobody's secret, so that it is its own MAC; content follows from it.
         let token = Bytes::copy_from_slice(&name);
         // All due times of a rule go one way, so that the token of the last one can go with the next.
-        let group = pick::bound(&cluster.groups, account, Uid(bus.row.uid), &rule.row.uid.to_be_bytes());
+        let group = pick::bound(&cluster.groups, account, bus.uid, &rule.uid.0.to_be_bytes());
         let group = group.ok_or(EntryError::NoLeader)?;
         let token = Token {
-            bus: bus.row.uid,
+            bus: bus.uid.0,
             mac: token.clone(),
             content: token,
             event_id: Bytes::copy_from_slice(&id.0),
@@ -401,7 +401,7 @@ impl Put {
 
 /// What whoever looks at the bus is shown. It shares the text, so that it costs nothing where nobody looks.
 fn seen(bus: &Bus, id: EventId, text: &Bytes) -> (Uid, Passing) {
-    (Uid(bus.row.uid), Passing { id, text: text.clone() })
+    (bus.uid, Passing { id, text: text.clone() })
 }
 
 fn why(error: &ProposeError) -> EntryError {

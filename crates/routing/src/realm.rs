@@ -6,96 +6,24 @@
 use std::sync::Arc;
 
 use bascule_model::fault::Kind;
-use bascule_model::identity::{Identity, IdentityKind};
+use bascule_model::identity::Identity;
 use bascule_model::name::{AccountId, PolicyName};
 use bascule_model::organization::OrganizationId;
 use bascule_model::policy::{PolicyArn, PolicyKind, PolicyOwner};
 use bascule_model::uid::Uid;
 use bascule_policy::{Kind as Document, Policy};
-use bascule_statemachine::codec::control as wire;
-use bascule_statemachine::codec::control::rows::{
-    AccessKey, AccountRow, Grants, OrganizationRow, PolicyRow, RoleRow, UnitRow, UserRow,
-};
+use bascule_statemachine::codec::control::rows::{AccountRow, OrganizationRow, PolicyRow, RoleRow, UnitRow, UserRow};
 
 use crate::persistent::Map;
 use crate::shipped;
 
+mod entities;
+
+use entities::kind_of;
+pub use entities::{AccessKey, Account, Attached, Grants, Managed, Organization, Role, Unit, User, Version};
+
 /// Deeper than any tree that apply makes, so that a row that it did not make ends no search late.
 const TREE_LIMIT_DEPTH: usize = 8;
-
-/// The organisation, which is its root as well.
-#[derive(Debug, Clone)]
-pub struct Organization {
-    /// Its row.
-    pub row: OrganizationRow,
-    attached: Vec<Attached>,
-}
-
-/// A unit.
-#[derive(Debug, Clone)]
-pub struct Unit {
-    /// Its row.
-    pub row: UnitRow,
-    attached: Vec<Attached>,
-}
-
-/// An account.
-#[derive(Debug, Clone)]
-pub struct Account {
-    /// Its row.
-    pub row: AccountRow,
-    attached: Vec<Attached>,
-}
-
-/// What a principal holds, compiled.
-#[derive(Debug, Clone, Default)]
-pub struct Held {
-    pub(crate) inline: Vec<Arc<Policy>>,
-    pub(crate) attached: Vec<Attached>,
-    pub(crate) boundary: Option<Attached>,
-}
-
-/// A managed policy by ARN; one whose ARN nobody can read is none.
-#[derive(Debug, Clone)]
-pub(crate) struct Attached {
-    text: Arc<str>,
-    arn: Option<PolicyArn>,
-}
-
-/// A role.
-#[derive(Debug, Clone)]
-pub struct Role {
-    /// Its row.
-    pub row: RoleRow,
-    /// Its ARN.
-    pub arn: String,
-    /// Its account.
-    pub account: AccountId,
-    pub(crate) trust: Arc<Policy>,
-    pub(crate) held: Held,
-}
-
-/// A user: a service with certificates.
-#[derive(Debug, Clone)]
-pub struct User {
-    /// Its row.
-    pub row: UserRow,
-    /// Its ARN.
-    pub arn: String,
-    /// Its account.
-    pub account: AccountId,
-    pub(crate) held: Held,
-}
-
-/// A managed policy with a row.
-#[derive(Debug, Clone)]
-pub struct Managed {
-    /// Its row.
-    pub row: PolicyRow,
-    /// Its ARN.
-    pub arn: PolicyArn,
-    compiled: Arc<Policy>,
-}
 
 /// All of them.
 #[derive(Debug, Clone, Default)]
@@ -147,9 +75,9 @@ impl Realm {
     #[must_use]
     pub fn path(&self, account: AccountId) -> Option<String> {
         let organization = self.organization.as_ref()?;
-        let mut path = format!("{}/{}/", organization.row.id, organization.row.root);
+        let mut path = format!("{}/{}/", organization.id, organization.root);
         for unit in self.units_above(account)? {
-            path.push_str(&unit.row.id);
+            path.push_str(&unit.id);
             path.push('/');
         }
         Some(path)
@@ -159,7 +87,7 @@ impl Realm {
     #[must_use]
     pub fn role(&self, account: AccountId, name: &str) -> Option<&Arc<Role>> {
         let uid = self.role_names.get(&(account, name.to_ascii_lowercase()))?;
-        self.roles.get(uid).filter(|role| role.row.name == name)
+        self.roles.get(uid).filter(|role| role.name == name)
     }
 
     /// The role of an ARN, path and all.
@@ -180,7 +108,7 @@ impl Realm {
     #[must_use]
     pub fn user(&self, account: AccountId, name: &str) -> Option<&Arc<User>> {
         let uid = self.user_names.get(&(account, name.to_ascii_lowercase()))?;
-        self.users.get(uid).filter(|user| user.row.name == name)
+        self.users.get(uid).filter(|user| user.name == name)
     }
 
     /// All users of an account, by name.
@@ -198,7 +126,7 @@ impl Realm {
     #[must_use]
     pub fn access_key(&self, id: &str) -> Option<(&Arc<User>, &AccessKey)> {
         let user = self.users.get(self.access_keys.get(id)?)?;
-        Some((user, user.row.access_keys.iter().find(|key| key.id == id)?))
+        Some((user, user.access_keys.iter().find(|key| key.id == id)?))
     }
 
     /// The managed policy of this ARN, if it has a row: shipped ones have none.
@@ -233,7 +161,7 @@ impl Realm {
     /// organisation, or it is its management account.
     pub(crate) fn levels(&self, account: AccountId, kind: PolicyKind) -> Option<Vec<Box<[Arc<Policy>]>>> {
         let organization = self.organization.as_ref()?;
-        if organization.row.management == account.number() {
+        if organization.management == account {
             return None;
         }
         // One whose ARN nobody can read may be of any kind.
@@ -253,12 +181,12 @@ impl Realm {
 
     /// Units from the root down to an account; `None` if the account does not stand below the root.
     fn units_above(&self, account: AccountId) -> Option<Vec<&Arc<Unit>>> {
-        let root = &self.organization.as_ref()?.row.root;
-        let mut parent = &self.account(account)?.row.parent;
+        let root = &self.organization.as_ref()?.root;
+        let mut parent = &self.account(account)?.parent;
         let mut units = Vec::new();
         while parent != root {
             let unit = self.units.get(parent).filter(|_| units.len() < TREE_LIMIT_DEPTH)?;
-            parent = &unit.row.parent;
+            parent = &unit.parent;
             units.push(unit);
         }
         units.reverse();
@@ -267,69 +195,59 @@ impl Realm {
 
     /// The account's epoch; zero if the organisation has no such account.
     pub(crate) fn epoch(&self, account: AccountId) -> u64 {
-        self.account(account).map_or(0, |account| account.row.epoch)
+        self.account(account).map_or(0, |account| account.epoch)
     }
 
     /// The organisation's epoch; zero without one.
     pub(crate) fn organization_epoch(&self) -> u64 {
-        self.organization.as_ref().map_or(0, |organization| organization.row.epoch)
+        self.organization.as_ref().map_or(0, |organization| organization.epoch)
     }
 
     pub(crate) fn put_organization(&mut self, row: OrganizationRow) {
-        let attached = Attached::all(&row.attached);
-        self.organization = Some(Arc::new(Organization { row, attached }));
+        self.organization = Some(Arc::new(Organization::from_row(row)));
     }
 
     pub(crate) fn put_unit(&mut self, row: UnitRow) {
-        let attached = Attached::all(&row.attached);
-        self.unit_ids.insert(Uid(row.uid), row.id.clone());
-        self.units.insert(row.id.clone(), Arc::new(Unit { row, attached }));
+        let unit = Unit::from_row(row);
+        self.unit_ids.insert(unit.uid, unit.id.clone());
+        self.units.insert(unit.id.clone(), Arc::new(unit));
     }
 
     pub(crate) fn put_account(&mut self, row: AccountRow) {
-        let Some(number) = AccountId::from_number(row.number) else { return };
-        let attached = Attached::all(&row.attached);
-        self.accounts.insert(number, Arc::new(Account { row, attached }));
+        let Some(account) = Account::from_row(row) else { return };
+        self.accounts.insert(account.id, Arc::new(account));
     }
 
     pub(crate) fn put_role(&mut self, partition: &str, row: RoleRow) {
-        let Some(account) = AccountId::from_number(row.account) else { return };
-        let uid = Uid(row.uid);
-        let arn = format!("arn:{partition}:iam::{account}:role{}{}", row.path, row.name);
-        let trust = read(Document::Trust, &arn, &row.trust);
-        let held = Held::of(row.grants.as_ref());
-        self.role_names.insert((account, row.name.to_ascii_lowercase()), uid);
-        self.roles.insert(uid, Arc::new(Role { row, arn, account, trust, held }));
+        let Some(role) = Role::from_row(row, partition) else { return };
+        self.role_names.insert((role.account, role.name.to_ascii_lowercase()), role.uid);
+        self.roles.insert(role.uid, Arc::new(role));
     }
 
     pub(crate) fn put_user(&mut self, partition: &str, row: UserRow) {
-        let Some(account) = AccountId::from_number(row.account) else { return };
-        let uid = Uid(row.uid);
-        let arn = format!("arn:{partition}:iam::{account}:user{}{}", row.path, row.name);
-        self.forget_credentials(uid);
-        // What this build cannot read is nobody's.
-        for identity in row.identities.iter().filter_map(identity) {
-            self.identities.insert(identity, uid);
+        let Some(user) = User::from_row(row, partition) else { return };
+        self.forget_credentials(user.uid);
+        for identity in user.identities.iter().flatten() {
+            self.identities.insert(identity.clone(), user.uid);
         }
-        for key in &row.access_keys {
-            self.access_keys.insert(key.id.clone(), uid);
+        for key in &user.access_keys {
+            self.access_keys.insert(key.id.clone(), user.uid);
         }
-        let held = Held::of(row.grants.as_ref());
-        self.user_names.insert((account, row.name.to_ascii_lowercase()), uid);
-        self.users.insert(uid, Arc::new(User { row, arn, account, held }));
+        self.user_names.insert((user.account, user.name.to_ascii_lowercase()), user.uid);
+        self.users.insert(user.uid, Arc::new(user));
     }
 
     /// A user's identities may have become another's before this one's row comes, so that only its own go; and so with access keys.
     fn forget_credentials(&mut self, uid: Uid) {
         let Some(user) = self.users.get(&uid) else { return };
-        for key in &user.row.access_keys {
+        for key in &user.access_keys {
             if self.access_keys.get(&key.id) == Some(&uid) {
                 self.access_keys.remove(&key.id);
             }
         }
-        for identity in user.row.identities.iter().filter_map(identity) {
-            if self.identities.get(&identity) == Some(&uid) {
-                self.identities.remove(&identity);
+        for identity in user.identities.iter().flatten() {
+            if self.identities.get(identity) == Some(&uid) {
+                self.identities.remove(identity);
             }
         }
     }
@@ -340,20 +258,15 @@ impl Realm {
             tracing::error!(%uid, "a policy of a later build is passed over, so that whoever has it is denied");
             return;
         };
-        let organization = self.organization.as_ref().and_then(|all| OrganizationId::parse(&all.row.id).ok());
+        let organization = self.organization.as_ref().and_then(|all| OrganizationId::parse(&all.id).ok());
         let arn = match (kind, organization) {
             (PolicyKind::Identity, _) => PolicyArn::of_account(partition, account, &row.path, name),
             (_, Some(id)) => PolicyArn::of_organization(partition, account, id, kind, name),
             (_, None) => return,
         };
-        let text = document(&row);
-        let old = self.policies.get(&uid).filter(|old| document(&old.row) == text && old.arn == arn);
-        let compiled = match old {
-            Some(old) => Arc::clone(&old.compiled),
-            None => read(shipped::kind(kind), &arn.to_string(), text),
-        };
-        self.policy_names.insert((account, kind, row.name.to_ascii_lowercase()), uid);
-        self.policies.insert(uid, Arc::new(Managed { row, arn, compiled }));
+        let managed = Managed::from_row(row, account, arn, self.policies.get(&uid).map(Arc::as_ref));
+        self.policy_names.insert((account, kind, managed.name.to_ascii_lowercase()), uid);
+        self.policies.insert(uid, Arc::new(managed));
     }
 
     pub(crate) fn delete(&mut self, kind: Kind, uid: Uid) {
@@ -365,19 +278,18 @@ impl Realm {
             }
             Kind::Role => {
                 if let Some(role) = self.roles.remove(&uid) {
-                    forget(&mut self.role_names, &(role.account, role.row.name.to_ascii_lowercase()), uid);
+                    forget(&mut self.role_names, &(role.account, role.name.to_ascii_lowercase()), uid);
                 }
             }
             Kind::User => {
                 self.forget_credentials(uid);
                 if let Some(user) = self.users.remove(&uid) {
-                    forget(&mut self.user_names, &(user.account, user.row.name.to_ascii_lowercase()), uid);
+                    forget(&mut self.user_names, &(user.account, user.name.to_ascii_lowercase()), uid);
                 }
             }
             Kind::Policy => {
                 if let Some(managed) = self.policies.remove(&uid) {
-                    let account = AccountId::from_number(managed.row.account).unwrap_or_default();
-                    let key = (account, managed.arn.kind(), managed.row.name.to_ascii_lowercase());
+                    let key = (managed.account, managed.arn.kind(), managed.name.to_ascii_lowercase());
                     forget(&mut self.policy_names, &key, uid);
                 }
             }
@@ -395,65 +307,6 @@ fn forget<K: Ord + Clone>(names: &mut Map<K, Uid>, key: &K, uid: Uid) {
 
 fn named(names: &Map<(AccountId, String), Uid>, account: AccountId) -> impl Iterator<Item = &Uid> {
     names.range((account, String::new())..).take_while(move |((of, _), _)| *of == account).map(|(_, uid)| uid)
-}
-
-impl Held {
-    fn of(grants: Option<&Grants>) -> Self {
-        let Some(grants) = grants else { return Self::default() };
-        let inline = grants.inline.iter();
-        Self {
-            inline: inline.map(|inline| read(Document::Identity, &inline.name, &inline.document)).collect(),
-            attached: grants.attached.iter().map(|arn| Attached::of(arn)).collect(),
-            boundary: (!grants.boundary.is_empty()).then(|| Attached::of(&grants.boundary)),
-        }
-    }
-}
-
-impl Attached {
-    pub(crate) fn of(text: &str) -> Self {
-        Self { text: text.into(), arn: PolicyArn::parse("PolicyArn", text).ok() }
-    }
-
-    fn all(texts: &[String]) -> Vec<Self> {
-        texts.iter().map(|text| Self::of(text)).collect()
-    }
-}
-
-/// What a user's certificate says; `None` for what this build cannot read.
-fn identity(identity: &wire::Identity) -> Option<Identity> {
-    let kind = match identity.kind() {
-        wire::IdentityKind::Spiffe => IdentityKind::Spiffe,
-        wire::IdentityKind::Dns => IdentityKind::Dns,
-        wire::IdentityKind::Uri => IdentityKind::Uri,
-        wire::IdentityKind::Unspecified => return None,
-    };
-    Identity::new(kind, &identity.value).ok()
-}
-
-fn kind_of(kind: i32) -> Option<PolicyKind> {
-    match wire::PolicyKind::try_from(kind).ok()? {
-        wire::PolicyKind::Identity => Some(PolicyKind::Identity),
-        wire::PolicyKind::ServiceControl => Some(PolicyKind::ServiceControl),
-        wire::PolicyKind::ResourceControl => Some(PolicyKind::ResourceControl),
-        wire::PolicyKind::Unspecified => None,
-    }
-}
-
-/// The document in force.
-fn document(row: &PolicyRow) -> &str {
-    let in_force = row.versions.iter().find(|version| version.number == row.in_force);
-    in_force.map_or("", |version| version.document.as_str())
-}
-
-/// What was stored was within its limit when it was, so that none is asked here.
-pub(crate) fn read(kind: Document, name: &str, text: &str) -> Arc<Policy> {
-    match Policy::parse_within(kind, name, text, text.len()) {
-        Ok(policy) => Arc::new(policy),
-        Err(why) => {
-            tracing::error!(policy = name, %why, "a policy cannot be read, so that whoever it is about is denied");
-            Arc::new(Policy::unreadable(kind, name))
-        }
-    }
 }
 
 #[cfg(test)]

@@ -6,22 +6,48 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use bascule_model::time::Millis;
 use bascule_statemachine::codec::control::rows::RevokedCertificateRow;
+
+/// A revoked certificate.
+#[derive(Debug, Clone)]
+pub struct Revocation {
+    /// Its serial number, without leading zeros.
+    pub serial: Bytes,
+    /// The identity it was issued to; empty if unknown.
+    pub identity: String,
+    /// Why it was revoked.
+    pub reason: String,
+    /// When it was revoked.
+    pub revoked: Millis,
+}
+
+impl Revocation {
+    fn from_row(row: RevokedCertificateRow) -> Option<Self> {
+        let certificate = row.certificate?;
+        Some(Self {
+            serial: certificate.serial,
+            identity: certificate.identity,
+            reason: certificate.reason,
+            revoked: Millis(row.revoked_ms),
+        })
+    }
+}
 
 /// All that are revoked as of one control index. A copy shares the rows.
 #[derive(Debug, Clone, Default)]
-pub struct Revocations(Arc<BTreeMap<Bytes, RevokedCertificateRow>>);
+pub struct Revocations(Arc<BTreeMap<Bytes, Revocation>>);
 
 impl Revocations {
     pub(crate) fn put(&mut self, row: RevokedCertificateRow) {
-        if let Some(serial) = row.certificate.as_ref().map(|certificate| certificate.serial.clone()) {
-            Arc::make_mut(&mut self.0).insert(serial, row);
+        if let Some(revocation) = Revocation::from_row(row) {
+            Arc::make_mut(&mut self.0).insert(revocation.serial.clone(), revocation);
         }
     }
 
     /// The row of a serial number without zeros before it.
     #[must_use]
-    pub fn get(&self, serial: &[u8]) -> Option<&RevokedCertificateRow> {
+    pub fn get(&self, serial: &[u8]) -> Option<&Revocation> {
         self.0.get(serial)
     }
 
@@ -38,12 +64,12 @@ impl Revocations {
     }
 
     /// Serial numbers with their rows, in their order.
-    pub fn iter(&self) -> impl Iterator<Item = (&Bytes, &RevokedCertificateRow)> {
+    pub fn iter(&self) -> impl Iterator<Item = (&Bytes, &Revocation)> {
         self.0.iter()
     }
 
     /// The same behind a serial number.
-    pub fn after<'it>(&'it self, serial: &'it [u8]) -> impl Iterator<Item = (&'it Bytes, &'it RevokedCertificateRow)> {
+    pub fn after<'it>(&'it self, serial: &'it [u8]) -> impl Iterator<Item = (&'it Bytes, &'it Revocation)> {
         self.0.range::<[u8], _>((Bound::Excluded(serial), Bound::Unbounded))
     }
 
@@ -84,7 +110,7 @@ mod tests {
         for view in [&kept, &View::of(ControlIndex(5), state)] {
             let serials: Vec<&[u8]> = view.revocations.iter().map(|(serial, _)| &serial[..]).collect();
             assert_eq!(serials, [&[1, 7][..], &[2]]);
-            assert_eq!(view.revocations.get(&[2]).map(|row| row.revoked_ms), Some(5));
+            assert_eq!(view.revocations.get(&[2]).map(|found| found.revoked), Some(Millis(5)));
             assert!(view.revocations.get(&[1]).is_none());
             assert_eq!(view.revocations.after(&[1, 7]).count(), 1);
         }

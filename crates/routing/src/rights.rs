@@ -26,10 +26,11 @@ use bascule_policy::decision::{Decision, Denial};
 use bascule_policy::explain::{Explanation, explain};
 use bascule_policy::request::{Entry, Membership, Principal, PrincipalKind, Resource, Tag, Value, Values};
 use bascule_policy::{Kind, Layers, Policy, Request, decide};
-use bascule_statemachine::codec::control::{AccountEpoch, Epochs, Pair};
+use bascule_statemachine::codec::control::{AccountEpoch, Epochs};
 
-use crate::realm::{Held, Realm, Role, User};
+use crate::realm::{Grants, Realm, Role, User};
 use crate::shipped;
+use crate::stored_fields::compile_policy;
 use crate::view::{self, Bus, Rule, View};
 
 /// The service that invokes targets, as policies know it.
@@ -183,9 +184,9 @@ impl Caller {
     /// # Errors
     /// [`Unknown::Closed`].
     pub fn of_user(realm: &Realm, user: &User) -> Result<Self, Unknown> {
-        let tags = pairs(user.row.grants.as_ref().map_or(&[][..], |grants| &grants.tags));
-        let who = Who::User { arn: user.arn.clone(), name: user.row.name.clone() };
-        Ok(Self { tags, id: format!("{:016x}", user.row.uid), ..Self::holding(realm, who, user.account, &user.held)? })
+        let tags = user.grants.tags.clone().into_iter().collect();
+        let who = Who::User { arn: user.arn.clone(), name: user.name.clone() };
+        Ok(Self { tags, id: format!("{:016x}", user.uid.0), ..Self::holding(realm, who, user.account, &user.grants)? })
     }
 
     /// A session of a role that was given before; whether it may still be used is decided here.
@@ -193,9 +194,9 @@ impl Caller {
     /// # Errors
     /// [`Unknown`].
     pub fn of_session(realm: &Realm, session: &Session) -> Result<Self, Unknown> {
-        let role = realm.role_of(&session.role_arn).filter(|role| role.row.uid == session.role_uid.0);
+        let role = realm.role_of(&session.role_arn).filter(|role| role.uid == session.role_uid);
         let role = role.ok_or(Unknown::RoleGone)?;
-        if session.issued.0 < role.row.sessions_revoked_before_ms {
+        if role.sessions_revoked_before.is_some_and(|revoked| session.issued < revoked) {
             return Err(Unknown::Revoked);
         }
         let mut caller = Self::of_role(realm, role, &session.name, session.issued)?;
@@ -204,7 +205,7 @@ impl Caller {
             caller.tags.push((key.clone(), value.clone()));
         }
         if !session.policy.is_empty() {
-            caller.session = Some(vec![crate::realm::read(Kind::Session, "the session's", &session.policy)]);
+            caller.session = Some(vec![compile_policy(Kind::Session, "the session's", &session.policy)]);
         }
         if !session.source_identity.is_empty() {
             caller.keys.push(("aws:SourceIdentity", session.source_identity.clone()));
@@ -217,12 +218,12 @@ impl Caller {
     /// # Errors
     /// [`Unknown::Closed`].
     pub fn of_role(realm: &Realm, role: &Role, session: &str, issued: Millis) -> Result<Self, Unknown> {
-        let (partition, name) = (role.arn.split(':').nth(1).unwrap_or("aws"), &role.row.name);
+        let (partition, name) = (role.arn.split(':').nth(1).unwrap_or("aws"), &role.name);
         let session_arn = format!("arn:{partition}:sts::{}:assumed-role/{name}/{session}", role.account);
         let who = Who::Session { role_arn: role.arn.clone(), session_arn, issued };
-        let tags = pairs(role.row.grants.as_ref().map_or(&[][..], |grants| &grants.tags));
-        let id = format!("{:016x}:{session}", role.row.uid);
-        Ok(Self { tags, id, ..Self::holding(realm, who, role.account, &role.held)? })
+        let tags = role.grants.tags.clone().into_iter().collect();
+        let id = format!("{:016x}:{session}", role.uid.0);
+        Ok(Self { tags, id, ..Self::holding(realm, who, role.account, &role.grants)? })
     }
 
     /// The service that invokes targets, asking for itself.
@@ -255,7 +256,7 @@ impl Caller {
             action: ASSUME_ROLE,
             arn: role_arn,
             owner: role.account,
-            on: On::Role(&role.row.name),
+            on: On::Role(&role.name),
             tags: &[],
             keys,
             from: None,
@@ -267,12 +268,12 @@ impl Caller {
         Self::of_role(&view.realm, role, DELIVERY_SESSION, now).map_err(|unknown| refused(unknown.to_string()))
     }
 
-    fn holding(realm: &Realm, who: Who, account: AccountId, held: &Held) -> Result<Self, Unknown> {
-        if realm.account(account).is_some_and(|account| account.row.closed) {
+    fn holding(realm: &Realm, who: Who, account: AccountId, grants: &Grants) -> Result<Self, Unknown> {
+        if realm.account(account).is_some_and(|account| account.closed) {
             return Err(Unknown::Closed(account));
         }
-        let mut identity = held.inline.clone();
-        identity.extend(held.attached.iter().map(|attached| realm.compiled(attached, Kind::Identity)));
+        let mut identity = grants.compiled.clone();
+        identity.extend(grants.attached.iter().map(|attached| realm.compiled(attached, Kind::Identity)));
         Ok(Self {
             who,
             account: Some(account),
@@ -281,7 +282,7 @@ impl Caller {
             keys: Vec::new(),
             id: String::new(),
             identity,
-            boundary: held.boundary.as_ref().map(|boundary| realm.compiled(boundary, Kind::Boundary)),
+            boundary: grants.boundary.as_ref().map(|boundary| realm.compiled(boundary, Kind::Boundary)),
             session: None,
             scps: realm.levels(account, PolicyKind::ServiceControl).unwrap_or_default(),
         })
@@ -341,7 +342,7 @@ impl Caller {
 /// # Errors
 /// [`Refused`].
 pub fn may(view: &View, caller: &Caller, question: &Question<'_>) -> Result<(), Refused> {
-    if view.realm.account(question.owner).is_some_and(|owner| owner.row.closed) {
+    if view.realm.account(question.owner).is_some_and(|owner| owner.closed) {
         let why = Unknown::Closed(question.owner).to_string();
         return Err(Refused { told: NOT_ADMITTED.to_owned(), why });
     }
@@ -471,7 +472,7 @@ fn is_of_trust(action: &str) -> bool {
 }
 
 fn place(realm: &Realm, account: AccountId) -> Option<Place> {
-    let organization = realm.organization()?.row.id.clone();
+    let organization = realm.organization()?.id.clone();
     Some(Place { organization, path: realm.path(account)? })
 }
 
@@ -479,10 +480,6 @@ impl Place {
     fn membership(&self) -> Membership<'_> {
         Membership { id: &self.organization, path: &self.path }
     }
-}
-
-fn pairs(pairs: &[Pair]) -> Vec<(String, String)> {
-    pairs.iter().map(|pair| (pair.name.clone(), pair.value.clone())).collect()
 }
 
 fn borrowed(tags: &[(String, String)]) -> Vec<Tag<'_>> {
@@ -513,7 +510,7 @@ impl<'a> Found<'a> {
             }
             On::Queue(name) => {
                 let queue = view.queue(owner, name);
-                queue.map_or(Self::Nothing, |row| Self::Queue(view.queue_policy(Uid(row.uid))))
+                queue.map_or(Self::Nothing, |queue| Self::Queue(queue.policy.as_ref()))
             }
             On::Resource { kind, name } => {
                 view.resource(kind, owner, name).map_or(Self::Nothing, |resource| Self::Resource(resource))
@@ -555,22 +552,20 @@ impl<'a> Found<'a> {
     fn tags(&self) -> Vec<Tag<'a>> {
         let pairs = match self {
             Self::Nothing | Self::Queue(_) => return Vec::new(),
-            Self::Resource(resource) => {
-                return resource.tags.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect();
-            }
-            Self::Bus(bus) => &bus.row.tags,
+            Self::Resource(resource) => &resource.tags,
+            Self::Bus(bus) => &bus.tags,
             Self::Rule(_, None) => return Vec::new(),
-            Self::Rule(_, Some(rule)) => &rule.row.tags,
-            Self::Role(role) => role.row.grants.as_ref().map_or(&[][..], |grants| &grants.tags),
-            Self::User(user) => user.row.grants.as_ref().map_or(&[][..], |grants| &grants.tags),
+            Self::Rule(_, Some(rule)) => &rule.tags,
+            Self::Role(role) => &role.grants.tags,
+            Self::User(user) => &user.grants.tags,
         };
-        pairs.iter().map(|pair| (pair.name.as_str(), pair.value.as_str())).collect()
+        pairs.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect()
     }
 
     /// Who made a rule; of one that is yet to be made it is who asks.
     fn creator(&self, question: &Question<'_>, caller: &Caller) -> Option<Entry<'static>> {
         let creator = match self {
-            Self::Rule(bus, Some(rule)) => rule.creator(bus)?,
+            Self::Rule(_, Some(rule)) => rule.creator,
             _ if question.action.eq_ignore_ascii_case("events:PutRule") => caller.account?,
             _ => return None,
         };

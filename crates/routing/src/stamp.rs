@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use bascule_model::target::Input;
 use bascule_pattern::matcher::Unmatched;
-use bascule_statemachine::codec::control::rows::QueueRow;
 use bascule_statemachine::codec::shard::{Direct, Stamp};
 use bascule_statemachine::limits::STAMP_UIDS_LIMIT_COUNT;
 
@@ -72,13 +71,13 @@ fn add(stamp: &mut Stamp, view: &View, rule: &Rule, may: &impl Fn(&Rule, &Arc<La
     let mut others = false;
     for lane in rule.targets.values() {
         match direct(view, lane).filter(|_| may(rule, lane)) {
-            Some(queue) => stamp.direct.push(Direct { target: lane.uid.0, queue, rule: rule.row.uid }),
+            Some(queue) => stamp.direct.push(Direct { target: lane.uid.0, queue, rule: rule.uid.0 }),
             None => others = true,
         }
     }
     // A rule whose targets all become messages at once needs no row of its own to be followed.
     if others {
-        stamp.rules.push(rule.row.uid);
+        stamp.rules.push(rule.uid.0);
     }
 }
 
@@ -88,6 +87,5 @@ fn direct(view: &View, lane: &Lane) -> Option<u64> {
     if lane.target.input != Input::Event {
         return None;
     }
-    let takes_all = |queue: &&Arc<QueueRow>| queue.queue.as_ref().is_none_or(|queue| !queue.has_limit());
-    view.queue_of(&lane.target.arn).filter(takes_all).map(|queue| queue.uid)
+    view.queue_of(&lane.target.arn).filter(|queue| !queue.has_limit()).map(|queue| queue.uid.0)
 }

@@ -18,8 +18,9 @@ use bascule_model::id::{self, ClusterId, EventId};
 use bascule_model::name::AccountId;
 use bascule_model::uid::Uid;
 use bascule_statemachine::codec::payload::Payload;
-use bascule_statemachine::codec::shard::{Event, KIND_BODY, KIND_EVENT, MessageRow, Stamp, stamp_hash};
+use bascule_statemachine::codec::shard::{Stamp, stamp_hash};
 use bascule_statemachine::codec::{self, control as wire};
+use bascule_statemachine::shard::stored::{BodyKind, StoredEvent, StoredMessage};
 
 use crate::error::SealError;
 use crate::view::View;
@@ -38,11 +39,10 @@ pub struct Place {
 }
 
 impl Place {
-    /// The place of an event's own payload; `None` for a row that is none.
+    /// The encryption context of an event's payload.
     #[must_use]
-    pub fn of_event(event: &Event) -> Option<Self> {
-        let stamp = event.stamp.as_ref()?;
-        Self::of_stamp(Uid(event.bus), EventId::from_slice(&event.event_id)?, stamp).into()
+    pub fn of_event(event: &StoredEvent) -> Self {
+        Self::of_stamp(event.bus, event.id, &event.stamp)
     }
 
     /// The place of the payload of an event with this stamp.
@@ -53,14 +53,12 @@ impl Place {
 
     /// The place of a message's body; `None` for a row that is none, or of a later build.
     #[must_use]
-    pub fn of_message(row: &MessageRow) -> Option<Self> {
-        let kind = match row.kind {
-            KIND_EVENT => RecordKind::Event,
-            KIND_BODY => RecordKind::Input,
-            _ => return None,
+    pub fn of_message(message: &StoredMessage) -> Option<Self> {
+        let kind = match message.body_kind()? {
+            BodyKind::Event => RecordKind::Event,
+            BodyKind::Input => RecordKind::Input,
         };
-        let stamp_hash = row.stamp_hash.as_ref().try_into().ok()?;
-        Some(Self { bus: Uid(row.bus), event: EventId::from_slice(&row.event_id)?, kind, stamp_hash })
+        Some(Self { bus: message.bus(), event: message.event_id()?, kind, stamp_hash: message.stamp_hash()? })
     }
 
     /// The place of an access key's secret: its account, its user and its id, so that it opens in no other row.
@@ -137,8 +135,8 @@ impl Vault {
             return Ok(key);
         }
         let cluster = view.cluster.as_ref().ok_or(SealError::NoKey)?.id;
-        let row = view.data_key(id).ok_or(SealError::NoKey)?;
-        let wrapped = WrappedKey::new(row.wrapped.to_vec()).ok_or(SealError::NoKey)?;
+        let wrapped = view.data_key(id).ok_or(SealError::NoKey)?;
+        let wrapped = WrappedKey::new(wrapped.to_vec()).ok_or(SealError::NoKey)?;
         let context = key_context(cluster, id);
         let vault = Arc::clone(self);
         let opened = self.off(move || vault.keys.insert(&*vault.provider, &context, &wrapped, vault.clock.boot()));

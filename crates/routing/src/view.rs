@@ -7,119 +7,37 @@
 //! Out: buses, rules, lanes, queues, keys by name, number or ARN; pieces of matchers to be merged elsewhere.
 //! Never: a clock, a lock, or a change of what somebody reads.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use bytes::Bytes;
+
 use bascule_keyring::secret::KeyId;
-use bascule_model::arn::{Arn, Scope};
 use bascule_model::fault::{Fault, Kind};
-use bascule_model::id::ClusterId;
-use bascule_model::limits::Quotas;
-use bascule_model::name::{AccountId, BusName, RuleName, TargetId};
-use bascule_model::schedule::Schedule;
-use bascule_model::target::{HttpParameters, Input, RetryPolicy, Target};
-use bascule_model::uid::{ControlIndex, GroupId, Uid};
-use bascule_pattern::Pattern;
+use bascule_model::name::AccountId;
+use bascule_model::target::Target;
+use bascule_model::uid::{ControlIndex, Uid};
 use bascule_pattern::matcher::{Merge, Merged};
-use bascule_policy::{Kind as Document, Policy};
-use bascule_statemachine::codec::control as wire;
-use bascule_statemachine::codec::control::rows::{
-    BusRow, ConnectionRow, DataKeyRow, DeletedRow, MetaRow, QueueRow, RuleRow, TargetRow,
-};
+use bascule_statemachine::codec::control::rows::{BusRow, ConnectionRow, QueueRow, RuleRow, TargetRow};
 use bascule_statemachine::control::destination;
-use bascule_statemachine::control::state::{self, Effect, Row, State};
+use bascule_statemachine::control::state::{Effect, Row, State};
+use bascule_statemachine::control::topology::Cluster;
 
 use crate::membership::Members;
 use crate::persistent::Map;
-use crate::realm::{self, Realm};
+use crate::realm::Realm;
 use crate::revocations::Revocations;
 use crate::transform::Transform;
-use crate::wanted::Wanted;
 
+mod buses;
+mod entries;
 mod lookup;
 mod resources;
 
+pub use buses::{Bus, Lane, Rule, target_of};
+pub use entries::{Connection, Queue, Tombstone};
 pub use resources::Resource;
 use resources::Resources;
-
-/// What the whole cluster has.
-#[derive(Debug, Clone)]
-pub struct Cluster {
-    /// Its id.
-    pub id: ClusterId,
-    /// Where its default account's resources stand.
-    pub scope: Scope,
-    /// Its shard groups, ascending.
-    pub groups: Vec<GroupId>,
-    /// Its quotas.
-    pub quotas: Quotas,
-    /// Group time of the last control entry.
-    pub time_ms: u64,
-    /// Control index of the last change of which nodes there are, of a node's state, or of an assignment: a plan names it.
-    pub placement: ControlIndex,
-    /// The feature level that it works at: `statemachine::level`.
-    pub level: u32,
-}
-
-/// A bus and, by name, its rules.
-#[derive(Debug, Clone)]
-pub struct Bus {
-    /// Its row.
-    pub row: BusRow,
-    /// Its name.
-    pub name: BusName,
-    /// Its rules.
-    pub rules: Map<Arc<str>, Arc<Rule>>,
-    /// The key that seals what is put on it now.
-    pub key: KeyId,
-    /// Its policy, if it has one.
-    pub policy: Option<Arc<Policy>>,
-    /// Which of its rules want an event.
-    pub wanted: Arc<Wanted>,
-}
-
-/// A rule, compiled, and by id its targets.
-#[derive(Debug, Clone)]
-pub struct Rule {
-    /// Its row.
-    pub row: RuleRow,
-    /// Its name.
-    pub name: RuleName,
-    /// What it wants; `None` for a rule with a schedule alone.
-    pub pattern: Option<Arc<Pattern>>,
-    /// When it is due by itself.
-    pub schedule: Option<Arc<Schedule>>,
-    /// Whether it picks events, and is due.
-    pub on: bool,
-    /// Its targets.
-    pub targets: BTreeMap<String, Arc<Lane>>,
-}
-
-impl Rule {
-    /// The account that created it: that of its bus, unless another was let in.
-    #[must_use]
-    pub fn creator(&self, bus: &Bus) -> Option<AccountId> {
-        let creator = self.row.rule.as_ref().and_then(|rule| rule.creator);
-        AccountId::from_number(creator.unwrap_or(bus.row.account))
-    }
-}
-
-/// A target, whose uid names its lane.
-#[derive(Debug, Clone)]
-pub struct Lane {
-    /// Its uid.
-    pub uid: Uid,
-    /// Its rule's.
-    pub rule: Uid,
-    /// Its rule's bus's.
-    pub bus: Uid,
-    /// Control index at which it was minted.
-    pub minted: ControlIndex,
-    /// The target.
-    pub target: Target,
-    /// Its input, read.
-    pub transform: Transform,
-}
 
 /// Everything as of one control index.
 #[derive(Debug, Clone, Default)]
@@ -135,7 +53,7 @@ pub struct View {
     /// Certificates that every node refuses.
     pub revocations: Revocations,
     buses: Map<Uid, Arc<Bus>>,
-    bus_names: Map<(u64, String), Uid>,
+    bus_names: Map<(AccountId, String), Uid>,
     /// Rules by bus and name that changed since the buses' matchers were built; none between two changes.
     touched: BTreeSet<(Uid, Arc<str>)>,
     /// Buses whose matchers have changed since somebody asked for what is to be merged.
@@ -145,14 +63,13 @@ pub struct View {
     /// Those with a schedule: few among many.
     scheduled: Map<Uid, ()>,
     lanes: Map<Uid, Arc<Lane>>,
-    connections: Map<Uid, Arc<ConnectionRow>>,
-    connection_names: Map<(u64, String), Uid>,
+    connections: Map<Uid, Arc<Connection>>,
+    connection_names: Map<(AccountId, String), Uid>,
     resources: Resources,
-    queues: Map<Uid, Arc<QueueRow>>,
-    queue_names: Map<(u64, String), Uid>,
-    queue_policies: Map<Uid, Arc<Policy>>,
-    data_keys: Map<KeyId, Arc<DataKeyRow>>,
-    deleted: Map<Uid, Arc<DeletedRow>>,
+    queues: Map<Uid, Arc<Queue>>,
+    queue_names: Map<(AccountId, String), Uid>,
+    data_keys: Map<KeyId, Bytes>,
+    deleted: Map<Uid, Arc<Tombstone>>,
 }
 
 impl View {
@@ -214,7 +131,8 @@ impl View {
             let Some(bus) = self.buses.get_mut(uid) else { continue };
             let bus = Arc::make_mut(bus);
             let rules = &bus.rules;
-            let picks = |name: &str| rules.get(name).filter(|rule| rule.on && !rule.targets.is_empty());
+            let picks =
+                |name: &str| rules.get(name).filter(|rule| rule.settings.state.is_on() && !rule.targets.is_empty());
             let changed = same.iter().map(|(_, name)| (name, picks(name).and_then(|rule| rule.pattern.clone())));
             Arc::make_mut(&mut bus.wanted).change(changed);
             self.unsettled.insert(*uid);
@@ -245,14 +163,11 @@ impl View {
 
     fn upsert(&mut self, row: Row) {
         match row {
-            Row::Cluster(row) => self.cluster = cluster(&row).map(Arc::new),
+            Row::Cluster(row) => self.cluster = Cluster::from_row(&row).map(Arc::new),
             Row::Bus(row) => self.put_bus(row),
             Row::Rule(row) => self.put_rule(row),
             Row::Target(row) => self.put_target(row),
-            Row::Connection(row) => {
-                self.connection_names.insert((row.account, row.name.clone()), Uid(row.uid));
-                self.connections.insert(Uid(row.uid), Arc::new(row));
-            }
+            Row::Connection(row) => self.put_connection(row),
             Row::Destination(row) => {
                 // One of before feature level 1 is shown as it will be.
                 let scope = self.cluster.as_ref().map(|cluster| &cluster.scope);
@@ -261,10 +176,14 @@ impl View {
             }
             Row::Resource(row) => self.resources.put(row),
             Row::Queue(row) => self.put_queue(row),
-            Row::Deleted(row) => drop(self.deleted.insert(Uid(row.uid), Arc::new(row))),
+            Row::Deleted(row) => {
+                if let Some(tombstone) = Tombstone::from_row(row) {
+                    self.deleted.insert(tombstone.uid, Arc::new(tombstone));
+                }
+            }
             Row::DataKey(row) => {
                 if let Some(id) = KeyId::from_slice(&row.key_id) {
-                    self.data_keys.insert(id, Arc::new(row));
+                    self.data_keys.insert(id, row.wrapped);
                 }
             }
             Row::Organization(row) => self.realm.put_organization(row),
@@ -280,68 +199,50 @@ impl View {
         }
     }
 
+    fn put_connection(&mut self, row: ConnectionRow) {
+        let uid = Uid(row.uid);
+        let Some(connection) = Connection::from_row(row) else {
+            tracing::error!(%uid, "ignoring a connection that this build cannot read; upgrade this node");
+            return;
+        };
+        self.connection_names.insert((connection.account, connection.name.to_string()), uid);
+        self.connections.insert(uid, Arc::new(connection));
+    }
+
     fn put_queue(&mut self, row: QueueRow) {
-        let (uid, name) = (Uid(row.uid), row.queue.as_ref().map(|queue| queue.name.clone()).unwrap_or_default());
-        let old = self.queues.get(&uid).is_some_and(|old| old.policy == row.policy);
-        if row.policy.is_empty() {
-            self.queue_policies.remove(&uid);
-        } else if !old {
-            self.queue_policies.insert(uid, realm::read(Document::Resource, &format!("queue/{name}"), &row.policy));
-        }
-        self.queue_names.insert((row.account, name), uid);
-        self.queues.insert(uid, Arc::new(row));
+        let uid = Uid(row.uid);
+        let Some(queue) = Queue::from_row(row, self.queues.get(&uid).map(Arc::as_ref)) else {
+            tracing::error!(%uid, "ignoring a queue that this build cannot read; upgrade this node");
+            return;
+        };
+        self.queue_names.insert((queue.account, queue.settings.name.to_string()), uid);
+        self.queues.insert(uid, Arc::new(queue));
     }
 
     fn put_bus(&mut self, row: BusRow) {
         let uid = Uid(row.uid);
-        // Names and keys were checked before they were proposed; a row of a later build that is not is left out.
-        let (Ok(name), Some(key)) = (BusName::parse(&row.name), KeyId::from_slice(&row.key_id)) else {
-            tracing::error!(%uid, "a bus of a later build is passed over");
+        let Some(bus) = Bus::from_row(row, self.buses.get(&uid).map(Arc::as_ref)) else {
+            tracing::error!(%uid, "ignoring a bus that this build cannot read; upgrade this node");
             return;
         };
-        let old = self.buses.get(&uid);
-        let rules = old.map(|old| old.rules.clone()).unwrap_or_default();
-        let wanted = old.map(|old| Arc::clone(&old.wanted)).unwrap_or_default();
-        let policy = match old.filter(|old| old.row.policy == row.policy) {
-            _ if row.policy.is_empty() => None,
-            Some(old) => old.policy.clone(),
-            // It has no name of its own: decisions call it as the bus.
-            None => Some(realm::read(Document::Resource, &format!("event-bus/{name}"), &row.policy)),
-        };
-        self.bus_names.insert((row.account, row.name.clone()), uid);
-        self.buses.insert(uid, Arc::new(Bus { row, name, rules, key, policy, wanted }));
+        self.bus_names.insert((bus.account, bus.name.to_string()), uid);
+        self.buses.insert(uid, Arc::new(bus));
     }
 
     fn put_rule(&mut self, row: RuleRow) {
         let (uid, bus_uid) = (Uid(row.uid), Uid(row.bus_uid));
-        let (Some(bus), Some(rule)) = (self.buses.get_mut(&bus_uid), row.rule.as_ref()) else {
+        let Some(bus) = self.buses.get_mut(&bus_uid) else { return };
+        let Some(rule) = Rule::from_row(row, bus) else {
+            tracing::error!(%uid, "ignoring a rule that this build cannot read; upgrade this node");
             return;
         };
-        let Ok(name) = RuleName::parse(&rule.name) else {
-            tracing::error!(%uid, "a rule of a later build is passed over");
-            return;
-        };
-        let old = bus.rules.get(name.as_str());
-        let same = |old: &&Arc<Rule>| old.row.rule.as_ref().is_some_and(|before| before.pattern == rule.pattern);
-        let pattern = match old.filter(same) {
-            Some(old) => old.pattern.clone(),
-            None => compile(uid, &rule.pattern),
-        };
-        let same = |old: &&Arc<Rule>| old.row.rule.as_ref().is_some_and(|before| before.schedule == rule.schedule);
-        let schedule = match old.filter(same) {
-            Some(old) => old.schedule.clone(),
-            None => calendar(uid, &rule.schedule),
-        };
-        let targets = old.map(|old| old.targets.clone()).unwrap_or_default();
-        let on = matches!(rule.state(), wire::RuleState::Enabled | wire::RuleState::EnabledWithAllManagementEvents);
         let key: Arc<str> = rule.name.as_str().into();
         self.rules.insert(uid, (bus_uid, Arc::clone(&key)));
-        match schedule {
+        match rule.schedule {
             Some(_) => self.scheduled.insert(uid, ()),
             None => self.scheduled.remove(&uid),
         };
         self.touched.insert((bus_uid, Arc::clone(&key)));
-        let rule = Rule { row, name, pattern, schedule, on, targets };
         Arc::make_mut(bus).rules.insert(key, Arc::new(rule));
     }
 
@@ -375,7 +276,7 @@ impl View {
         match kind {
             Kind::Bus => {
                 if let Some(bus) = self.buses.remove(&uid) {
-                    self.bus_names.remove(&(bus.row.account, bus.row.name.clone()));
+                    self.bus_names.remove(&(bus.account, bus.name.to_string()));
                 }
             }
             Kind::Rule => {
@@ -398,16 +299,14 @@ impl View {
                 }
             }
             Kind::Connection => {
-                if let Some(row) = self.connections.remove(&uid) {
-                    self.connection_names.remove(&(row.account, row.name.clone()));
+                if let Some(connection) = self.connections.remove(&uid) {
+                    self.connection_names.remove(&(connection.account, connection.name.to_string()));
                 }
             }
             Kind::Destination | Kind::Resource => self.resources.delete(uid),
             Kind::Queue => {
-                if let Some(row) = self.queues.remove(&uid) {
-                    let name = row.queue.as_ref().map(|queue| queue.name.clone());
-                    self.queue_names.remove(&(row.account, name.unwrap_or_default()));
-                    self.queue_policies.remove(&uid);
+                if let Some(queue) = self.queues.remove(&uid) {
+                    self.queue_names.remove(&(queue.account, queue.settings.name.to_string()));
                 }
             }
             Kind::Unit | Kind::Role | Kind::User | Kind::Policy => self.realm.delete(kind, uid),
@@ -430,76 +329,4 @@ impl View {
 /// The partition of ARNs.
 fn partition(cluster: Option<&Cluster>) -> &str {
     cluster.map_or("aws", |cluster| cluster.scope.partition())
-}
-
-fn cluster(row: &MetaRow) -> Option<Cluster> {
-    let account = AccountId::from_number(row.account)?;
-    Some(Cluster {
-        id: ClusterId::from_slice(&row.cluster_id)?,
-        scope: Scope::new(&row.partition, &row.region, account).ok()?,
-        groups: row.groups.iter().map(|group| GroupId(*group)).collect(),
-        quotas: row.quotas.map(state::quotas).unwrap_or_default(),
-        time_ms: row.time_ms,
-        placement: ControlIndex(row.placement_at),
-        level: row.level,
-    })
-}
-
-/// A pattern that this build does not understand matches nothing, and says so once.
-fn compile(uid: Uid, pattern: &str) -> Option<Arc<Pattern>> {
-    if pattern.is_empty() {
-        return None;
-    }
-    match Pattern::parse(pattern) {
-        Ok(pattern) => Some(Arc::new(pattern)),
-        Err(why) => {
-            tracing::error!(rule = %uid, %why, "the pattern of a rule does not compile, so it matches nothing");
-            None
-        }
-    }
-}
-
-/// A schedule that this build does not understand is never due, and says so once.
-fn calendar(uid: Uid, schedule: &str) -> Option<Arc<Schedule>> {
-    if schedule.is_empty() {
-        return None;
-    }
-    match Schedule::parse(schedule) {
-        Ok(schedule) => Some(Arc::new(schedule)),
-        Err(why) => {
-            tracing::error!(rule = %uid, %why, "the schedule of a rule cannot be read, so it is never due");
-            None
-        }
-    }
-}
-
-fn pairs(pairs: &[wire::Pair]) -> Vec<(String, String)> {
-    pairs.iter().map(|pair| (pair.name.clone(), pair.value.clone())).collect()
-}
-
-/// A target as its message holds it.
-///
-/// # Errors
-/// [`Fault`] for what no target can be.
-pub fn target_of(message: &wire::Target) -> Result<Target, Fault> {
-    let arn = |field: &str, text: &str| if text.is_empty() { Ok(None) } else { Arn::parse(field, text).map(Some) };
-    let input = match (&message.input, &message.input_path, &message.template) {
-        (Some(input), _, _) => Input::Constant(input.clone()),
-        (_, Some(path), _) => Input::Path(path.clone()),
-        (_, _, Some(template)) => Input::Template { paths: pairs(&message.input_paths), template: template.clone() },
-        (None, None, None) => Input::Event,
-    };
-    let target = Target::new(TargetId::parse(&message.id)?, Arn::parse("Arn", &message.arn)?)?;
-    Ok(Target {
-        role: arn("RoleArn", &message.role)?,
-        input,
-        retry: RetryPolicy::new(message.retry_attempts, message.retry_age_s)?,
-        dead_letter: arn("DeadLetterConfig", &message.dead_letter)?,
-        http: HttpParameters {
-            path_values: message.path_values.clone(),
-            headers: pairs(&message.headers),
-            query: pairs(&message.query),
-        },
-        ..target
-    })
 }

@@ -232,7 +232,7 @@ impl Client {
             let Some(Ok(replies)) = answer else { continue };
             let [Reply::Received(messages)] = replies.as_slice() else { continue };
             for message in messages {
-                let event = message.row.event_id.as_ref().try_into().unwrap();
+                let event = message.message.event_id().unwrap().0;
                 self.history.see(event, Seen::Received(began));
                 if self.chance.per_mille(150) {
                     continue;

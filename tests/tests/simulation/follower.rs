@@ -236,7 +236,7 @@ impl Follower {
             if !begin.groups.holds(group, term) {
                 return (start, Attempted::Held { message: "no quorum confirms this lead".to_owned() });
             }
-            let event = row.event.unwrap_or_default().event_id.as_ref().try_into().unwrap_or_default();
+            let event = row.id.0;
             // On its way to the target.
             let came =
                 Came { event, target: start.target.0, group, term, from: begin.node, at_ms: begin.clock.boot().0 };

@@ -11,19 +11,18 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use bascule_replication::peer_codec;
-use bascule_statemachine::ports::propose::Change;
-use bascule_statemachine::ports::ask::question::Question;
 use bascule_api::peer::v1::append_answer;
 use bascule_api::peer::v1::{
-    AppendAnswer, AppendRequest, GreetAnswer, GreetRequest, HandOverAnswer, HandOverRequest,
-    Matched, ReadIndexAnswer, ReadIndexRequest, SnapshotAnswer, SnapshotPart,
-    TransferAnswer, TransferRequest, VoteAnswer, VoteRequest,
+    AppendAnswer, AppendRequest, GreetAnswer, GreetRequest, HandOverAnswer, HandOverRequest, Matched, ReadIndexAnswer,
+    ReadIndexRequest, SnapshotAnswer, SnapshotPart, TransferAnswer, TransferRequest, VoteAnswer, VoteRequest,
 };
 use bascule_model::ambient::Pending;
 use bascule_model::uid::NodeId;
 use bascule_replication::groups::Groups;
-use bascule_replication::peers::{AskResult, ControlResult, ShardProposal, ShardResult, Flow, PeerError, Peers};
+use bascule_replication::peer_codec;
+use bascule_replication::peers::{AskResult, ControlResult, Flow, PeerError, Peers, ShardProposal, ShardResult};
+use bascule_statemachine::ports::ask::question::Question;
+use bascule_statemachine::ports::propose::Change;
 
 use super::chance::Chance;
 use super::plants::Plant;
@@ -380,13 +379,21 @@ impl Peers for End {
     }
 
     fn propose_control(&self, peer: NodeId, change: Change) -> Pending<'_, Result<ControlResult, PeerError>> {
-let node = self.node;
-        Box::pin(peer_codec::send_change(change, move |request| self.call(peer, move |groups| Box::pin(async move { peer_codec::serve_proposal(&*groups, node, request).await }))))
+        let node = self.node;
+        Box::pin(peer_codec::send_change(change, move |request| {
+            self.call(peer, move |groups| {
+                Box::pin(async move { peer_codec::serve_proposal(&*groups, node, request).await })
+            })
+        }))
     }
 
     fn propose_shard(&self, peer: NodeId, proposal: ShardProposal) -> Pending<'_, Result<ShardResult, PeerError>> {
-let node = self.node;
-        Box::pin(peer_codec::send_commands(proposal, move |request| self.call(peer, move |groups| Box::pin(async move { peer_codec::serve_proposal(&*groups, node, request).await }))))
+        let node = self.node;
+        Box::pin(peer_codec::send_commands(proposal, move |request| {
+            self.call(peer, move |groups| {
+                Box::pin(async move { peer_codec::serve_proposal(&*groups, node, request).await })
+            })
+        }))
     }
 
     fn read_index(&self, peer: NodeId, request: ReadIndexRequest) -> Pending<'_, Result<ReadIndexAnswer, PeerError>> {
@@ -395,8 +402,12 @@ let node = self.node;
     }
 
     fn ask(&self, peer: NodeId, question: Question) -> Pending<'_, Result<AskResult, PeerError>> {
-let node = self.node;
-        Box::pin(peer_codec::send_question(question, move |request| self.call(peer, move |groups| Box::pin(async move { peer_codec::serve_question(&*groups, node, request).await }))))
+        let node = self.node;
+        Box::pin(peer_codec::send_question(question, move |request| {
+            self.call(peer, move |groups| {
+                Box::pin(async move { peer_codec::serve_question(&*groups, node, request).await })
+            })
+        }))
     }
 
     fn hand_over(&self, peer: NodeId, request: HandOverRequest) -> Pending<'_, Result<HandOverAnswer, PeerError>> {

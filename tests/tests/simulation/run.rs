@@ -350,7 +350,7 @@ fn unsettled(scene: &Scene) -> Option<String> {
             ));
         }
         if let Some(message) = read::first_message(&*rows, bascule_model::uid::Uid(QUEUE)).unwrap() {
-            return Some(format!("{group}: a message lies in the queue since {}", message.enqueued_ms));
+            return Some(format!("{group}: a message lies in the queue since {}", message.enqueued().0));
         }
     }
     None

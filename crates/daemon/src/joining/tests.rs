@@ -7,17 +7,17 @@ use tokio::net::TcpListener;
 use tokio::runtime::Runtime;
 use tokio::sync::watch;
 
-use bascule_statemachine::ports::propose::Change;
-use bascule_statemachine::ports::ask::question::Question;
 use bascule_api::peer::v1::{
-    AppendAnswer, AppendRequest, GreetAnswer, GreetRequest, HandOverAnswer, HandOverRequest, ReadIndexAnswer, ReadIndexRequest, SnapshotAnswer, SnapshotPart, TransferAnswer,
-    TransferRequest, VoteAnswer, VoteRequest,
+    AppendAnswer, AppendRequest, GreetAnswer, GreetRequest, HandOverAnswer, HandOverRequest, ReadIndexAnswer,
+    ReadIndexRequest, SnapshotAnswer, SnapshotPart, TransferAnswer, TransferRequest, VoteAnswer, VoteRequest,
 };
 use bascule_model::ambient::Pending;
 use bascule_pki::authority::Validity;
-use bascule_replication::peers::{AskResult, ControlResult, ShardProposal, ShardResult, Flow, PeerError, Peers};
+use bascule_replication::peers::{AskResult, ControlResult, Flow, PeerError, Peers, ShardProposal, ShardResult};
 use bascule_replication::transport::admission::{self, Admission};
 use bascule_replication::transport::service::{Options, Service};
+use bascule_statemachine::ports::ask::question::Question;
+use bascule_statemachine::ports::propose::Change;
 
 use super::*;
 use crate::config::{self, Sources};

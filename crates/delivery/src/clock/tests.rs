@@ -83,23 +83,23 @@ impl World {
             ..Put::default()
         }));
         let account = bascule_model::name::AccountId::from_number(ACCOUNT).unwrap();
-        self.view.buses(account).next().unwrap().rules.get(name).unwrap().row.uid
+        self.view.buses(account).next().unwrap().rules.get(name).unwrap().uid.0
     }
 
     /// The put of a due time, as the put path says it to the shard's machine.
     fn put(&mut self, due: &Due) {
-        let row = &due.rule.row;
-        let [name, before] = [due.at, Millis(row.fired_ms)]
-            .map(|due| Bytes::copy_from_slice(&bascule_routing::put::due_name(row.uid, due)));
+        let uid = due.rule.uid.0;
+        let [name, before] =
+            [due.at, due.rule.fired].map(|due| Bytes::copy_from_slice(&bascule_routing::put::due_name(uid, due)));
         let event = shard::Event {
             event_id: name.clone(),
             arrival_id: name.clone(),
-            bus: row.bus_uid,
-            stamp: Some(shard::Stamp { rules: vec![row.uid], ..shard::Stamp::default() }),
+            bus: due.bus.uid.0,
+            stamp: Some(shard::Stamp { rules: vec![uid], ..shard::Stamp::default() }),
             frame: Bytes::from_static(b"sealed"),
         };
         let token = shard::Token {
-            bus: row.bus_uid,
+            bus: due.bus.uid.0,
             mac: name.clone(),
             content: name.clone(),
             event_id: name,
@@ -116,7 +116,7 @@ impl World {
         let replies = bascule_statemachine::shard::apply(&mut overlay, 1, &entry).unwrap().replies;
         let batch = overlay.into_batch();
         self.shard.write(batch);
-        let put = self.puts.entry((row.uid, due.at)).or_default();
+        let put = self.puts.entry((uid, due.at)).or_default();
         match replies.as_slice() {
             [Reply::Appended(_)] => put.0 += 1,
             [Reply::Repeated(_)] => put.1 += 1,
@@ -133,7 +133,7 @@ impl World {
                 return;
             }
             let rule = Some(RuleName { bus: "default".to_owned(), name: due.rule.name.as_str().to_owned() });
-            self.change(Kind::Fired(Fired { rule, uid: due.rule.row.uid, due_ms: due.at.0 }));
+            self.change(Kind::Fired(Fired { rule, uid: due.rule.uid.0, due_ms: due.at.0 }));
         }
     }
 
@@ -223,7 +223,7 @@ fn rules_that_are_off_or_changed_begin_anew() {
     world.change(Kind::Fired(Fired { rule: Some(name()), uid: rule, due_ms: world.now.0 }));
     world.now = Millis::parse("2026-11-20T10:50:00Z").unwrap();
     world.look(None);
-    assert_eq!((world.times(other).len(), world.view.rule(Uid(other)).unwrap().row.fired_ms), (1, world.now.0));
+    assert_eq!((world.times(other).len(), world.view.rule(Uid(other)).unwrap().fired.0), (1, world.now.0));
 }
 
 #[test]
@@ -234,7 +234,7 @@ fn a_clock_that_is_wrong_for_a_moment_silences_nothing() {
     let rule = world.rule("r", "rate(5 minutes)", RuleState::Enabled);
     let name = || Some(RuleName { bus: "default".to_owned(), name: "r".to_owned() });
     world.change(Kind::Fired(Fired { rule: name(), uid: rule, due_ms: at("2030-01-01T00:00:00Z").0 }));
-    assert_eq!(world.view.rule(Uid(rule)).unwrap().row.fired_ms, 0);
+    assert_eq!(world.view.rule(Uid(rule)).unwrap().fired.0, 0);
     world.now = world.now.plus(5 * MINUTE_MS);
     world.look(None);
     assert_eq!(world.times(rule), ["2026-11-26T08:05:00Z"]);

@@ -3,14 +3,14 @@
 use bascule_model::id::EventId;
 use bascule_model::uid::{ControlIndex, GroupId, Sequence, Uid};
 use bascule_routing::view::View;
-use bascule_statemachine::codec::shard::{EventRow, Stamp};
+use bascule_statemachine::codec::shard::Stamp;
 use bascule_statemachine::ports::ask::{AskError, Delivery, Tracked};
 use bascule_statemachine::ports::tables::Read;
+use bascule_statemachine::shard::stored::StoredEvent;
 use bascule_statemachine::shard::{self, read};
 
 use crate::desk::{Desk, torn};
 use crate::limits::ARRIVALS_LIMIT_ROWS;
-use crate::reading::stamped;
 
 impl Desk {
     /// The first arrival of the id that somebody is owed.
@@ -31,8 +31,8 @@ impl Desk {
         let rows = self.rows(group)?;
         let mut arrivals = Vec::new();
         for sequence in read::sequences_of(&*rows, bus, id, ARRIVALS_LIMIT_ROWS).map_err(torn(group))? {
-            let row = read::event(&*rows, sequence).map_err(torn(group))?;
-            arrivals.extend(row.map(|row| (sequence, stamped(&row))));
+            let event = read::event(&*rows, sequence).map_err(torn(group))?;
+            arrivals.extend(event.map(|event| (sequence, event.stamped_at())));
         }
         Ok(arrivals)
     }
@@ -41,9 +41,9 @@ impl Desk {
 /// None if nobody is owed the event any more; its row can stay a moment longer, until the watermark has passed it.
 fn tracked(rows: &dyn Read, view: &View, sequence: Sequence) -> Result<Option<Tracked>, shard::Error> {
     // It may have gone while the view was waited for.
-    let Some(row) = read::event(rows, sequence)? else { return Ok(None) };
-    let targets = owed(view, &row);
-    let mut open = read::open(rows, sequence, &row, &targets)?;
+    let Some(event) = read::event(rows, sequence)? else { return Ok(None) };
+    let targets = owed(view, &event);
+    let mut open = read::open(rows, sequence, &event, &targets)?;
     if open.is_empty() {
         return Ok(None);
     }
@@ -53,16 +53,16 @@ fn tracked(rows: &dyn Read, view: &View, sequence: Sequence) -> Result<Option<Tr
         Some(Some(reference)) => (target, Delivery::Parked(reference)),
     });
     let deliveries = deliveries.collect();
-    Ok(Some(Tracked { row, deliveries }))
+    Ok(Some(Tracked { event, deliveries }))
 }
 
 /// The targets that the event was owed to: those of the stamp's rules that were minted at or before it, without the direct ones.
-fn owed(view: &View, row: &EventRow) -> Vec<Uid> {
-    let Some(stamp) = row.event.as_ref().and_then(|event| event.stamp.as_ref()) else { return Vec::new() };
+fn owed(view: &View, event: &StoredEvent) -> Vec<Uid> {
+    let stamp = &event.stamp;
     let is_direct = |stamp: &Stamp, target: Uid| stamp.direct.iter().any(|direct| direct.target == target.0);
     let rules = stamp.rules.iter().filter_map(|rule| view.rule(Uid(*rule)));
     let lanes = rules.flat_map(|rule| rule.targets.values());
-    let lanes = lanes.filter(|lane| lane.minted <= stamped(row) && !is_direct(stamp, lane.uid));
+    let lanes = lanes.filter(|lane| lane.minted <= event.stamped_at() && !is_direct(stamp, lane.uid));
     lanes.map(|lane| lane.uid).collect()
 }
 

@@ -8,11 +8,10 @@ use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
 use bascule_api::time::timestamp;
 use bascule_model::fault::Fault;
-use bascule_model::time::Millis;
 use bascule_pki::authority;
 use bascule_pki::inventory::{self, Issuance};
 use bascule_pki::revoked::{hex, parse_serial};
-use bascule_statemachine::codec::control::rows::RevokedCertificateRow;
+use bascule_routing::revocations::Revocation;
 use bascule_statemachine::codec::control::{self, Kind, RevokeCertificates};
 use bascule_statemachine::control::limits::REVOKED_TEXT_LIMIT_CHARS;
 use bytes::Bytes;
@@ -74,10 +73,9 @@ fn check_list(permit: &Permitted, request: ListRevokedCertificatesRequest) -> Re
     Ok(List { page, allow_stale: request.allow_stale })
 }
 
-fn shown(row: &RevokedCertificateRow) -> RevokedCertificate {
-    let control::RevokedCertificate { serial, identity, reason } = row.certificate.clone().unwrap_or_default();
-    let revocation_time = Some(timestamp(Millis(row.revoked_ms)));
-    RevokedCertificate { serial_number: hex(&serial), identity, reason, revocation_time }
+fn shown(revocation: &Revocation) -> RevokedCertificate {
+    let Revocation { serial, identity, reason, revoked } = revocation.clone();
+    RevokedCertificate { serial_number: hex(&serial), identity, reason, revocation_time: Some(timestamp(revoked)) }
 }
 
 impl Front {
@@ -105,8 +103,8 @@ impl Front {
         let (tried, serial) = (writing.validate_only, certificate.serial.clone());
         let kind = Kind::RevokeCertificates(RevokeCertificates { certificates: vec![certificate] });
         let changed = self.rooms.change(&permit, writing, [0; 16], kind).await?;
-        let row = changed.view.revocations.get(&serial).filter(|_| !tried);
-        let revoked_certificate = row.map(shown);
+        let revocation = changed.view.revocations.get(&serial).filter(|_| !tried);
+        let revoked_certificate = revocation.map(shown);
         Ok(RevokeCertificateResponse { revoked_certificate, covers_callers, control_index: changed.index.0 })
     }
 

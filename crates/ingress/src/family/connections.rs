@@ -18,12 +18,9 @@ use bascule_model::destination::Method;
 use bascule_model::fault::{Fault, Kind as Noun};
 use bascule_model::limits::{DESCRIPTION_LIMIT_CHARS, NAME_LIMIT_CHARS};
 use bascule_model::name::{AccountId, ConnectionName};
-use bascule_model::time::Millis;
-use bascule_model::uid::Uid;
 use bascule_routing::credentials;
-use bascule_routing::view::View;
+use bascule_routing::view::{self, View};
 use bascule_statemachine::codec::control::credentials::{Parameter as Held, Place as HeldPlace};
-use bascule_statemachine::codec::control::rows::ConnectionRow;
 use bascule_statemachine::codec::control::{self, Kind, Named, UpdateConnection};
 
 use crate::family::{Front, Handle, given};
@@ -158,8 +155,8 @@ fn shown_parameters(held: &[Held]) -> Vec<ConnectionParameterView> {
     shown.collect()
 }
 
-fn shown_auth(row: &ConnectionRow) -> Option<ConnectionAuthorizationView> {
-    let (kind, held) = credentials::shown(row)?;
+fn shown_auth(connection: &view::Connection) -> Option<ConnectionAuthorizationView> {
+    let (kind, held) = credentials::shown(connection)?;
     let kept = |of: AuthKind, text: &str| if kind == of { text.to_owned() } else { String::new() };
     let authorization_type = match kind {
         AuthKind::ApiKey => AuthorizationType::ApiKey,
@@ -180,24 +177,23 @@ fn shown_auth(row: &ConnectionRow) -> Option<ConnectionAuthorizationView> {
     })
 }
 
-fn state(row: &ConnectionRow) -> ConnectionState {
-    if row.authorized { ConnectionState::Authorized } else { ConnectionState::Deauthorized }
+fn state(connection: &view::Connection) -> ConnectionState {
+    if connection.authorized { ConnectionState::Authorized } else { ConnectionState::Deauthorized }
 }
 
-fn shown(view: &View, row: &ConnectionRow) -> Result<Connection, Refusal> {
-    let scope = Rooms::cluster(view)?.scope.of_account(AccountId::from_number(row.account).unwrap_or_default());
-    let name = ConnectionName::parse(&row.name).map_err(wire::fault)?;
+fn shown(view: &View, connection: &view::Connection) -> Result<Connection, Refusal> {
+    let scope = Rooms::cluster(view)?.scope.of_account(connection.account);
     Ok(Connection {
-        name: row.name.clone(),
-        arn: Arn::connection(&scope, &name).to_string(),
-        description: row.description.clone(),
-        state: state(row).into(),
+        name: connection.name.to_string(),
+        arn: Arn::connection(&scope, &connection.name).to_string(),
+        description: connection.description.clone(),
+        state: state(connection).into(),
         state_reason: String::new(),
-        authorization: shown_auth(row),
+        authorization: shown_auth(connection),
         kms_key_identifier: String::new(),
-        creation_time: Some(timestamp(Millis(row.created_ms))),
-        last_modified_time: Some(timestamp(Millis(row.changed_ms))),
-        last_authorized_time: Some(timestamp(Millis(row.authorized_ms))),
+        creation_time: Some(timestamp(connection.created)),
+        last_modified_time: Some(timestamp(connection.changed)),
+        last_authorized_time: Some(timestamp(connection.last_authorized)),
     })
 }
 
@@ -220,7 +216,7 @@ impl Front {
     async fn unless_used(&self, account: AccountId, name: &str) -> Result<(), Refusal> {
         let view = self.rooms.view(false).await?;
         let Some(connection) = view.connection(account, name) else { return Ok(()) };
-        let Some(user) = view.users_of(account, Uid(connection.uid)).next() else { return Ok(()) };
+        let Some(user) = view.users_of(account, connection.uid).next() else { return Ok(()) };
         Err(wire::fault(connection::in_use(name, &user.name)))
     }
 
@@ -230,15 +226,15 @@ impl Front {
     ) -> Result<DescribeConnectionResponse, Refusal> {
         let (permit, (name, allow_stale)) = checked.into_parts();
         let view = self.rooms.view(allow_stale).await?;
-        let row = view.connection(permit.account(), name.as_str());
-        let row = row.ok_or_else(|| wire::fault(Fault::not_found(Noun::Connection, name.as_str())))?;
-        Ok(DescribeConnectionResponse { connection: Some(shown(&view, row)?) })
+        let connection = view.connection(permit.account(), name.as_str());
+        let connection = connection.ok_or_else(|| wire::fault(Fault::not_found(Noun::Connection, name.as_str())))?;
+        Ok(DescribeConnectionResponse { connection: Some(shown(&view, connection)?) })
     }
 
     async fn list_the_connections(&self, checked: Checked<List>) -> Result<ListConnectionsResponse, Refusal> {
         let (permit, List { page, prefix, state: wanted, allow_stale }) = checked.into_parts();
         let view = self.rooms.view(allow_stale).await?;
-        let rows = view.connections(permit.account()).filter(|row| row.name.starts_with(&prefix));
+        let rows = view.connections(permit.account()).filter(|row| row.name.as_str().starts_with(&prefix));
         let rows = rows.filter(|row| wanted == ConnectionState::Unspecified || wanted == state(row));
         let (rows, next_page_token) = page.take(&self.rooms.handles, rows.map(|row| (row.name.as_str(), row)))?;
         let connections = rows.into_iter().map(|row| shown(&view, row)).collect::<Result<_, _>>()?;

@@ -6,13 +6,11 @@ use bascule_api::status::Refusal;
 use bascule_api::time::timestamp;
 use bascule_model::arn::Arn;
 use bascule_model::fault::{Fault, Kind as Noun};
-use bascule_model::id::EventId;
-use bascule_model::time::Millis;
 use bascule_model::uid::{GroupId, Sequence, Uid};
 use bascule_routing::vault::Place;
 use bascule_routing::view::View;
-use bascule_statemachine::codec::shard::MessageRow;
 use bascule_statemachine::ports::ask::Letter;
+use bascule_statemachine::shard::stored::StoredMessage;
 
 use crate::family::{Front, Handle, given};
 use crate::limits::LETTERS_LIMIT_BYTES;
@@ -40,7 +38,7 @@ impl Behind {
     const START: Self = Self { group: GroupId(0), sequence: Sequence(0), target: Uid(0) };
 
     fn of(letter: &Letter) -> Self {
-        Self { group: letter.group, sequence: letter.sequence, target: Uid(letter.row.target) }
+        Self { group: letter.group, sequence: letter.sequence, target: letter.target }
     }
 
     fn write(self) -> String {
@@ -61,8 +59,8 @@ fn check(permit: &Permitted, request: ListDeadLettersRequest) -> Result<List, Re
     Ok(List { page, bus, rule, omit_event: request.omit_event })
 }
 
-fn attribute<'row>(row: &'row MessageRow, name: &str) -> &'row str {
-    row.attributes.iter().find(|pair| pair.name == name).map_or("", |pair| pair.value.as_str())
+fn attribute<'row>(row: &'row StoredMessage, name: &str) -> &'row str {
+    row.attributes().find(|(key, _)| *key == name).map_or("", |(_, value)| value)
 }
 
 impl Front {
@@ -83,7 +81,7 @@ impl Front {
             }
             loop {
                 let place = (behind.sequence, behind.target);
-                let found = self.rooms.ask.letters(group, Uid(bus.row.uid), place, page.size()).await;
+                let found = self.rooms.ask.letters(group, bus.uid, place, page.size()).await;
                 let found = found.map_err(|error| wire::asked(&error))?;
                 let full = found.len() == page.size();
                 for letter in found {
@@ -92,9 +90,9 @@ impl Front {
                         return Ok(ListDeadLettersResponse { dead_letters: letters, next_page_token });
                     }
                     behind = Behind::of(&letter);
-                    let row = letter.row.message.unwrap_or_default();
+                    let row = letter.message;
                     if rule.as_ref().is_none_or(|rule| rule == attribute(&row, "RULE_ARN")) {
-                        let shown = self.shown_letter(&view, Uid(letter.row.target), &row, omit_event).await?;
+                        let shown = self.shown_letter(&view, letter.target, &row, omit_event).await?;
                         bytes += shown.event.len();
                         letters.push(shown);
                     }
@@ -111,11 +109,11 @@ impl Front {
         &self,
         view: &View,
         target: Uid,
-        row: &MessageRow,
+        row: &StoredMessage,
         omit_event: bool,
     ) -> Result<DeadLetter, Refusal> {
         let event = match Place::of_message(row) {
-            Some(place) if !omit_event => match self.rooms.vault.open(view, place, &row.frame).await {
+            Some(place) if !omit_event => match self.rooms.vault.open(view, place, row.frame()).await {
                 Ok(event) => String::from_utf8_lossy(&event.body).into_owned(),
                 // It is listed all the same: that it cannot be read is what its reader must know.
                 Err(error) if error.is_final() => String::new(),
@@ -130,7 +128,7 @@ impl Front {
         };
         let target_id = view.lane(target).map(|lane| lane.target.id.as_str().to_owned()).unwrap_or_default();
         Ok(DeadLetter {
-            event_id: EventId::from_slice(&row.event_id).unwrap_or_default().to_string(),
+            event_id: row.event_id().unwrap_or_default().to_string(),
             rule_arn: attribute(row, "RULE_ARN").to_owned(),
             target_arn: attribute(row, "TARGET_ARN").to_owned(),
             error_code: attribute(row, "ERROR_CODE").to_owned(),
@@ -138,7 +136,7 @@ impl Front {
             exhausted_retry_condition: condition.into(),
             retry_attempts: attribute(row, "RETRY_ATTEMPTS").parse().unwrap_or_default(),
             event,
-            dead_lettered_time: Some(timestamp(Millis(row.enqueued_ms))),
+            dead_lettered_time: Some(timestamp(row.enqueued())),
             target_id,
         })
     }

@@ -7,7 +7,7 @@ use bascule_model::arn::Arn;
 use bascule_model::fault::{Fault, Kind as Noun};
 use bascule_model::id::EventId;
 use bascule_model::time::Millis;
-use bascule_model::uid::{ControlIndex, Uid};
+use bascule_model::uid::Uid;
 use bascule_routing::vault::Place;
 use bascule_routing::view::View;
 use bascule_statemachine::ports::ask::{Delivery, Tracked};
@@ -39,20 +39,16 @@ impl Front {
         let name = bus.here(scope, permit.account(), Noun::Bus)?;
         let bus = view.bus(permit.account(), name).ok_or_else(|| wire::fault(Fault::not_found(Noun::Bus, name)))?;
         let event_bus_arn = Arn::bus(&scope.of_account(permit.account()), &bus.name).to_string();
-        let tracked = self.tracked(Uid(bus.row.uid), id).await?;
+        let tracked = self.tracked(bus.uid, id).await?;
         let missing = || wire::fault(Fault::not_found(Noun::Event, id.to_string()));
-        let Tracked { row, deliveries } = tracked.ok_or_else(missing)?;
-        // INVARIANT SH-7: no event's row is without its event and stamp.
-        let torn = || wire::internal("the row of an event contradicts SH-7");
-        let event = row.event.ok_or_else(torn)?;
-        let stamp = event.stamp.ok_or_else(torn)?;
+        let Tracked { event, deliveries } = tracked.ok_or_else(missing)?;
         // Put after this view was taken, it may be owed to targets that are newer.
-        let index = ControlIndex(stamp.control_index);
+        let index = event.stamped_at();
         let view = match index > view.index {
             true => self.rooms.viewer.reached(index).await.ok_or_else(wire::stale)?,
             false => view,
         };
-        let place = Place::of_stamp(Uid(event.bus), id, &stamp);
+        let place = Place::of_event(&event);
         let text = match self.rooms.vault.open(&view, place, &event.frame).await {
             Ok(payload) => String::from_utf8_lossy(&payload.body).into_owned(),
             // How its deliveries stand is answered all the same: its reader must know that it cannot be read.
@@ -63,8 +59,8 @@ impl Front {
             event_id: id.to_string(),
             event_bus_arn,
             event: text,
-            accepted_time: Some(timestamp(Millis(row.accepted_ms))),
-            hops: stamp.hops,
+            accepted_time: Some(timestamp(event.accepted)),
+            hops: event.stamp.hops,
             deliveries: shown(&view, deliveries),
         })
     }

@@ -14,8 +14,7 @@ use bascule_model::arn::Arn;
 use bascule_model::fault::{Fault, Kind as Noun};
 use bascule_model::id;
 use bascule_model::limits::{BUS_NAME_LIMIT_CHARS, DESCRIPTION_LIMIT_CHARS};
-use bascule_model::name::{AccountId, BusName};
-use bascule_model::time::Millis;
+use bascule_model::name::BusName;
 use bascule_routing::view::{Bus, View};
 use bascule_statemachine::codec;
 use bascule_statemachine::codec::control::{self, Kind, Named, UpdateBus};
@@ -112,20 +111,19 @@ fn check_list(permit: &Permitted, request: ListEventBusesRequest) -> Result<(Pag
 }
 
 fn shown(view: &View, bus: &Bus) -> Result<EventBus, Refusal> {
-    let account = AccountId::from_number(bus.row.account).unwrap_or_default();
+    let account = bus.account;
     let scope = Rooms::cluster(view)?.scope.of_account(account);
-    let row = &bus.row;
-    let dead_letter = (!row.dead_letter.is_empty()).then(|| DeadLetterConfig { arn: row.dead_letter.clone() });
+    let dead_letter = bus.settings.dead_letter.as_ref().map(|arn| DeadLetterConfig { arn: arn.to_string() });
     Ok(EventBus {
-        name: row.name.clone(),
+        name: bus.name.to_string(),
         arn: Arn::bus(&scope, &bus.name).to_string(),
-        description: row.description.clone(),
-        kms_key_identifier: row.key_identifier.clone(),
+        description: bus.settings.description.clone(),
+        kms_key_identifier: bus.settings.key_identifier.clone().unwrap_or_default(),
         dead_letter_config: dead_letter,
         log_config: None,
-        policy: row.policy.clone(),
-        creation_time: Some(timestamp(Millis(row.created_ms))),
-        last_modified_time: Some(timestamp(Millis(row.changed_ms))),
+        policy: bus.document.clone(),
+        creation_time: Some(timestamp(bus.created)),
+        last_modified_time: Some(timestamp(bus.changed)),
     })
 }
 
@@ -196,8 +194,8 @@ impl Front {
     async fn list_buses(&self, checked: Checked<(Page, String, bool)>) -> Result<ListEventBusesResponse, Refusal> {
         let (permit, (page, prefix, allow_stale)) = checked.into_parts();
         let view = self.rooms.view(allow_stale).await?;
-        let buses = view.buses(permit.account()).filter(|bus| bus.row.name.starts_with(&prefix));
-        let (buses, next_page_token) = page.take(&self.rooms.handles, buses.map(|bus| (bus.row.name.as_str(), bus)))?;
+        let buses = view.buses(permit.account()).filter(|bus| bus.name.as_str().starts_with(&prefix));
+        let (buses, next_page_token) = page.take(&self.rooms.handles, buses.map(|bus| (bus.name.as_str(), bus)))?;
         // A page of long policies would be no message.
         let shown = |bus| Ok(EventBus { policy: String::new(), ..shown(&view, bus)? });
         let event_buses = buses.into_iter().map(|bus: &Arc<Bus>| shown(bus)).collect::<Result<_, Refusal>>()?;

@@ -96,7 +96,7 @@ impl Deleted {
             Self::Role(_) => target.role.as_ref().filter(|arn| self.is(arn)).map(|_| "")?,
         };
         let (bus, rule) = (view.bus_by_uid(lane.bus)?, view.rule(lane.rule)?);
-        if Some(bus.row.account) != self.account().map(AccountId::number) {
+        if Some(bus.account) != self.account() {
             // Of what another account would send, but may not, the owner learns nothing.
             return (rights::leave(view, lane, now) == Leave::Every).then_some(Use::OtherAccount);
         }
@@ -105,7 +105,7 @@ impl Deleted {
 
     fn of_rule(&self, bus: &Bus, rule: &Rule) -> Option<Use> {
         let Self::Role(role) = self else { return None };
-        rule.row.rule.as_ref().filter(|row| row.role == *role).map(|_| Use::Rule(named(bus, rule)))
+        rule.settings.role.as_ref().filter(|arn| arn.to_string() == *role).map(|_| Use::Rule(named(bus, rule)))
     }
 
     fn of_settings(&self, view: &View) -> Vec<Use> {
@@ -113,11 +113,11 @@ impl Deleted {
         // Only a queue takes dead letters.
         let account = deleted.account().filter(|_| matches!(deleted.queue_name(), Ok(Some(_))));
         let Some(account) = account else { return Vec::new() };
-        let is = |text: &str| Arn::parse("Arn", text).is_ok_and(|arn| self.is(&arn));
-        let buses = view.buses(account).filter(|bus| is(&bus.row.dead_letter));
-        let queues = view.queues(account).filter_map(|row| row.queue.as_ref()).filter(|queue| is(&queue.redrive_to));
-        let buses = buses.map(|bus| Use::Bus(bus.row.name.clone()));
-        buses.chain(queues.map(|queue| Use::Queue(queue.name.clone()))).collect()
+        let buses = view.buses(account).filter(|bus| bus.settings.dead_letter.as_ref().is_some_and(|arn| self.is(arn)));
+        let queues = view.queues(account).map(|queue| &queue.settings);
+        let queues = queues.filter(|queue| queue.redrive.as_ref().is_some_and(|redrive| self.is(&redrive.to)));
+        let buses = buses.map(|bus| Use::Bus(bus.name.to_string()));
+        buses.chain(queues.map(|queue| Use::Queue(queue.name.to_string()))).collect()
     }
 
     /// What names it in a view that still has it.

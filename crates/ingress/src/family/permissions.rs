@@ -428,7 +428,7 @@ impl Front {
         let view = self.rooms.viewer.now();
         let found = view.bus(permit.account(), &bus.name);
         let found = found.ok_or_else(|| wire::fault(Fault::not_found(Noun::Bus, bus.name.as_str())))?;
-        Ok(found.row.policy.clone())
+        Ok(found.document.clone())
     }
 
     /// Whether the state machine remembers an answer under this request id: then the statement went by this very request, and its
@@ -457,8 +457,8 @@ impl Front {
         }
         let kind = change(ResourceKind::Queue, name, &document);
         let changed = self.rooms.change(&permit, writing, [0; 16], kind).await?;
-        let row = changed.view.queue(permit.account(), name);
-        let queue = row.map(|row| super::queues::shown(&changed.view, row)).transpose()?;
+        let queue = changed.view.queue(permit.account(), name);
+        let queue = queue.map(|queue| super::queues::shown(&changed.view, queue)).transpose()?;
         Ok((queue, changed))
     }
 }

@@ -57,8 +57,8 @@ impl Front {
         let name = queue.here(&Rooms::cluster(&view)?.scope, permit.account(), Noun::Queue)?.to_owned();
         let kind = Kind::UpdateQueue(UpdateQueue { name: name.clone(), ..settings });
         let changed = self.rooms.change(&permit, writing, [0; 16], kind).await?;
-        let row = changed.view.queue(permit.account(), &name);
-        let queue = row.map(|row| queues::shown(&changed.view, row)).transpose()?;
+        let queue = changed.view.queue(permit.account(), &name);
+        let queue = queue.map(|queue| queues::shown(&changed.view, queue)).transpose()?;
         Ok(UpdateQueueResponse { queue, control_index: changed.index.0 })
     }
 }

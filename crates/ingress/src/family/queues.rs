@@ -14,16 +14,14 @@ use bascule_api::v1::{
 };
 use bascule_model::arn::Arn;
 use bascule_model::fault::{Fault, Kind as Noun};
-use bascule_model::id::DeliveryId;
 use bascule_model::limits::{QUEUE_NAME_LIMIT_CHARS, VISIBILITY_LIMIT_SECONDS};
-use bascule_model::name::{AccountId, QueueName};
+use bascule_model::name::QueueName;
 use bascule_model::queue::{self, Redrive};
 use bascule_model::time::Millis;
 use bascule_model::uid::{GroupId, Uid};
 use bascule_routing::error::SealError;
 use bascule_routing::vault::Place;
-use bascule_routing::view::View;
-use bascule_statemachine::codec::control::rows::QueueRow;
+use bascule_routing::view::{self, View};
 use bascule_statemachine::codec::control::{self, Kind, Named};
 use bascule_statemachine::codec::shard::{self, Settlement};
 use bascule_statemachine::ports::ask::QueueSize;
@@ -118,33 +116,34 @@ fn check_receive(_: &Permitted, request: ReceiveMessageRequest) -> Result<Receiv
     Ok(Receive { queue, limit, visibility_s, wait_s })
 }
 
-pub(super) fn shown(view: &View, row: &QueueRow) -> Result<Queue, Refusal> {
-    let scope = Rooms::cluster(view)?.scope.of_account(AccountId::from_number(row.account).unwrap_or_default());
-    let queue = row.queue.clone().unwrap_or_default();
-    let seconds = |ms: u64| u32::try_from(ms / 1_000).unwrap_or(u32::MAX);
-    let redrive =
-        RedrivePolicy { dead_letter_target_arn: queue.redrive_to.clone(), max_receive_count: queue.redrive_after };
+pub(super) fn shown(view: &View, queue: &view::Queue) -> Result<Queue, Refusal> {
+    let scope = Rooms::cluster(view)?.scope.of_account(queue.account);
+    let settings = &queue.settings;
+    let redrive = |redrive: &Redrive| RedrivePolicy {
+        dead_letter_target_arn: redrive.to.to_string(),
+        max_receive_count: redrive.after,
+    };
     Ok(Queue {
-        redrive_policy: (queue.redrive_after > 0).then_some(redrive),
-        arn: Arn::queue(&scope, &QueueName::parse(&queue.name).map_err(wire::fault)?).to_string(),
-        visibility_timeout_seconds: seconds(queue.visibility_ms),
-        message_retention_seconds: seconds(queue.retention_ms),
-        name: queue.name,
+        redrive_policy: settings.redrive.as_ref().map(redrive),
+        arn: Arn::queue(&scope, &settings.name).to_string(),
+        visibility_timeout_seconds: settings.visibility_s,
+        message_retention_seconds: settings.retention_s,
+        name: settings.name.to_string(),
         kms_key_identifier: String::new(),
-        creation_time: Some(timestamp(Millis(row.created_ms))),
-        policy: row.policy.clone(),
-        max_messages: queue.max_messages,
-        max_bytes: queue.max_bytes,
+        creation_time: Some(timestamp(queue.created)),
+        policy: queue.document.clone(),
+        max_messages: settings.max_messages,
+        max_bytes: settings.max_bytes,
     })
 }
 
 /// Where the queue's messages go that were received too often; nowhere while that queue is gone.
 pub(super) fn redrive(view: &View, queue: Uid) -> Option<shard::Redrive> {
-    let row = view.queue_by_uid(queue)?;
-    let settings = row.queue.as_ref().filter(|queue| queue.redrive_after > 0)?;
-    let to = view.queue_of(&Arn::parse("Arn", &settings.redrive_to).ok()?)?;
-    let source = shown(view, row).ok()?.arn;
-    Some(shard::Redrive { queue: to.uid, after: settings.redrive_after, source })
+    let queue = view.queue_by_uid(queue)?;
+    let settings = queue.settings.redrive.as_ref()?;
+    let to = view.queue_of(&settings.to)?;
+    let source = shown(view, queue).ok()?.arn;
+    Some(shard::Redrive { queue: to.uid.0, after: settings.after, source })
 }
 
 impl Front {
@@ -153,10 +152,10 @@ impl Front {
         view: &View,
         permit: &Permitted,
         queue: &given::NameOrArn,
-    ) -> Result<Arc<QueueRow>, Refusal> {
+    ) -> Result<Arc<view::Queue>, Refusal> {
         let name = queue.here(&Rooms::cluster(view)?.scope, permit.account(), Noun::Queue)?;
-        let row = view.queue(permit.account(), name);
-        row.cloned().ok_or_else(|| wire::fault(Fault::not_found(Noun::Queue, name)))
+        let queue = view.queue(permit.account(), name);
+        queue.cloned().ok_or_else(|| wire::fault(Fault::not_found(Noun::Queue, name)))
     }
 
     async fn create_a_queue(&self, checked: Checked<Create>) -> Result<CreateQueueResponse, Refusal> {
@@ -176,8 +175,8 @@ impl Front {
         }
         let name = kind.name.clone();
         let changed = self.rooms.change(&permit, writing, [0; 16], Kind::CreateQueue(kind)).await?;
-        let row = changed.view.queue(permit.account(), &name);
-        let queue = row.map(|row| shown(&changed.view, row)).transpose()?;
+        let queue = changed.view.queue(permit.account(), &name);
+        let queue = queue.map(|queue| shown(&changed.view, queue)).transpose()?;
         Ok(CreateQueueResponse { queue, control_index: changed.index.0 })
     }
 
@@ -197,7 +196,7 @@ impl Front {
     async fn purge_the_queue(&self, checked: Checked<(given::NameOrArn, bool)>) -> Result<PurgeQueueResponse, Refusal> {
         let (permit, (queue, validate_only)) = checked.into_parts();
         let view = self.rooms.viewer.now();
-        let queue = Uid(Self::find_queue(&view, &permit, &queue)?.uid);
+        let queue = Self::find_queue(&view, &permit, &queue)?.uid;
         let mut deleted_message_count = 0;
         for group in self.rooms.ask.groups().into_iter().filter(|_| !validate_only) {
             let mut mark = None;
@@ -220,11 +219,12 @@ impl Front {
     ) -> Result<DescribeQueueResponse, Refusal> {
         let (permit, (queue, allow_stale)) = checked.into_parts();
         let view = self.rooms.view(allow_stale).await?;
-        let row = Self::find_queue(&view, &permit, &queue)?;
-        let mut answer = DescribeQueueResponse { queue: Some(shown(&view, &row)?), ..DescribeQueueResponse::default() };
+        let queue = Self::find_queue(&view, &permit, &queue)?;
+        let mut answer =
+            DescribeQueueResponse { queue: Some(shown(&view, &queue)?), ..DescribeQueueResponse::default() };
         let (mut oldest_ms, mut sizes) = (u64::MAX, Vec::new());
         for group in self.rooms.ask.groups() {
-            let depth = self.rooms.ask.depth(group, Uid(row.uid)).await.map_err(|error| wire::asked(&error))?;
+            let depth = self.rooms.ask.depth(group, queue.uid).await.map_err(|error| wire::asked(&error))?;
             answer.visible_message_count += depth.visible;
             answer.in_flight_message_count += depth.in_flight;
             answer.counts_are_lower_bounds |= depth.more;
@@ -247,22 +247,22 @@ impl Front {
     async fn list_the_queues(&self, checked: Checked<(Page, String, bool)>) -> Result<ListQueuesResponse, Refusal> {
         let (permit, (page, prefix, allow_stale)) = checked.into_parts();
         let view = self.rooms.view(allow_stale).await?;
-        let rows = view.queues(permit.account()).filter_map(|row| {
-            let name = row.queue.as_ref()?.name.as_str();
-            name.starts_with(&prefix).then_some((name, row))
+        let rows = view.queues(permit.account()).filter_map(|queue| {
+            let name = queue.settings.name.as_str();
+            name.starts_with(&prefix).then_some((name, queue))
         });
         let (rows, next_page_token) = page.take(&self.rooms.handles, rows)?;
-        let shown = |row| Ok(Queue { policy: String::new(), ..shown(&view, row)? });
-        let queues = rows.into_iter().map(|row: &Arc<QueueRow>| shown(row)).collect::<Result<_, Refusal>>()?;
+        let shown = |queue| Ok(Queue { policy: String::new(), ..shown(&view, queue)? });
+        let queues = rows.into_iter().map(|queue: &Arc<view::Queue>| shown(queue)).collect::<Result<_, Refusal>>()?;
         Ok(ListQueuesResponse { queues, next_page_token })
     }
 
     async fn receive(&self, checked: Checked<Receive>) -> Result<ReceiveMessageResponse, Refusal> {
         let (permit, Receive { queue, limit, visibility_s, wait_s }) = checked.into_parts();
         let view = self.rooms.viewer.now();
-        let row = Self::find_queue(&view, &permit, &queue)?;
-        let uid = Uid(row.uid);
-        let own_ms = row.queue.as_ref().map_or(0, |queue| queue.visibility_ms);
+        let queue = Self::find_queue(&view, &permit, &queue)?;
+        let uid = queue.uid;
+        let own_ms = u64::from(queue.settings.visibility_s) * 1_000;
         let visibility_ms = visibility_s.map_or(own_ms, |seconds| u64::from(seconds) * 1_000);
         let began = self.rooms.clock.boot();
         let mut retired = Box::pin(permit.retired());
@@ -347,12 +347,12 @@ impl Front {
         group: GroupId,
         received: &Received,
     ) -> Result<Option<QueueMessage>, Refusal> {
-        let row = &received.row;
-        let Some(place) = Place::of_message(row) else {
+        let message = &received.message;
+        let Some(place) = Place::of_message(message) else {
             tracing::error!(%group, sequence = received.receipt.sequence, "a message of a later build is passed over");
             return Ok(None);
         };
-        let payload = match self.rooms.vault.open(view, place, &row.frame).await {
+        let payload = match self.rooms.vault.open(view, place, message.frame()).await {
             Ok(payload) => payload,
             Err(error @ SealError::Payload(_)) => {
                 tracing::error!(%group, sequence = received.receipt.sequence, %error, "a message of a later build is passed over");
@@ -364,16 +364,16 @@ impl Front {
             }
             Err(error) => return Err(wire::sealed(&error)),
         };
-        let id = DeliveryId::from_slice(&row.delivery_id).unwrap_or_default();
-        let own = row.attributes.iter().map(|pair| (pair.name.clone(), pair.value.clone()));
+        let id = message.delivery_id().unwrap_or_default();
+        let own = message.attributes().map(|(name, value)| (name.to_owned(), value.to_owned()));
         let trace = Some(payload.trace_header).filter(|header| !header.is_empty());
         Ok(Some(QueueMessage {
             message_id: id.to_string(),
             receipt_handle: receipts::write(&self.rooms.handles, group, &received.receipt),
             body: String::from_utf8_lossy(&payload.body).into_owned(),
-            receive_count: row.received,
-            sent_time: Some(timestamp(Millis(row.enqueued_ms))),
-            first_received_time: Some(timestamp(Millis(row.first_received_ms))),
+            receive_count: message.receive_count(),
+            sent_time: Some(timestamp(message.enqueued())),
+            first_received_time: Some(timestamp(message.first_received())),
             attributes: own.chain(trace.map(|header| (TRACE_HEADER.to_owned(), header))).collect(),
         }))
     }

@@ -118,26 +118,24 @@ fn check_test(_: &Permitted, request: TestEventPatternRequest) -> Result<(Patter
 }
 
 fn shown(view: &view::View, bus: &view::Bus, rule: &view::Rule) -> Result<Rule, Refusal> {
-    let account = bascule_model::name::AccountId::from_number(bus.row.account).unwrap_or_default();
-    let scope = Rooms::cluster(view)?.scope.of_account(account);
-    let message = rule.row.rule.clone().unwrap_or_default();
-    let state = match message.state() {
-        control::RuleState::Unspecified => RuleState::Unspecified,
-        control::RuleState::Enabled => RuleState::Enabled,
-        control::RuleState::Disabled => RuleState::Disabled,
-        control::RuleState::EnabledWithAllManagementEvents => RuleState::EnabledWithAllCloudtrailManagementEvents,
+    let scope = Rooms::cluster(view)?.scope.of_account(bus.account);
+    let settings = rule.settings.clone();
+    let state = match settings.state {
+        rule::RuleState::Enabled => RuleState::Enabled,
+        rule::RuleState::Disabled => RuleState::Disabled,
+        rule::RuleState::EnabledWithAllManagementEvents => RuleState::EnabledWithAllCloudtrailManagementEvents,
     };
     Ok(Rule {
-        name: message.name,
+        name: rule.name.to_string(),
         arn: Arn::rule(&scope, &bus.name, &rule.name).to_string(),
-        event_bus_name: message.bus,
-        event_pattern: message.pattern,
-        schedule_expression: message.schedule,
+        event_bus_name: bus.name.to_string(),
+        event_pattern: settings.pattern.unwrap_or_default(),
+        schedule_expression: settings.schedule.unwrap_or_default(),
         state: state.into(),
-        description: message.description,
-        role_arn: message.role,
+        description: settings.description,
+        role_arn: given::text(settings.role.as_ref()),
         managed_by: String::new(),
-        created_by: rule.creator(bus).unwrap_or(account).to_string(),
+        created_by: rule.creator.to_string(),
     })
 }
 

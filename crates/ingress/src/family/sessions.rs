@@ -99,15 +99,15 @@ impl Front {
         // It was there when it was asked for, or nobody would have been let in.
         let gone = || Refusal::new(Reason::AccessDenied, "the role is gone");
         let role = view.realm.role_of(&wanted.role).ok_or_else(gone)?;
-        if wanted.seconds > role.row.max_session_s {
-            let reason = format!("the role's sessions last at most {} seconds", role.row.max_session_s);
+        if wanted.seconds > role.max_session_s {
+            let reason = format!("the role's sessions last at most {} seconds", role.max_session_s);
             return Err(wire::field("DurationSeconds", reason, &wanted.seconds.to_string()));
         }
         let issued = self.rooms.clock.wall();
         let expires_ms = issued.0.saturating_add(u64::from(wanted.seconds) * 1_000);
         let claims = Claims {
             role: wanted.role,
-            role_uid: role.row.uid,
+            role_uid: role.uid.0,
             name: wanted.name,
             issued_ms: issued.0,
             expires_ms,
@@ -127,9 +127,9 @@ impl Front {
             session_token,
             assumed_role_arn: format!(
                 "arn:{partition}:sts::{}:assumed-role/{}/{}",
-                role.account, role.row.name, claims.name
+                role.account, role.name, claims.name
             ),
-            assumed_role_id: format!("{:016x}:{}", role.row.uid, claims.name),
+            assumed_role_id: format!("{:016x}:{}", role.uid.0, claims.name),
             expiration: Some(timestamp(Millis(claims.expires_ms))),
             packed_policy_size_percent: u32::try_from(percent).unwrap_or(u32::MAX),
             warnings,

@@ -60,7 +60,7 @@ impl Front {
     async fn settle(&self, checked: Checked<Settle>) -> Result<(Vec<Judged>, u64), Refusal> {
         let (permit, Settle { queue, handles, visible_in_ms, validate_only }) = checked.into_parts();
         let view = self.rooms.viewer.now();
-        let uid = Uid(Self::find_queue(&view, &permit, &queue)?.uid);
+        let uid = Self::find_queue(&view, &permit, &queue)?.uid;
         let (mut results, of_group) = self.sort(uid, handles, visible_in_ms);
         if !validate_only {
             self.carry_out(&mut results, of_group).await;

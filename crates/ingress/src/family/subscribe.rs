@@ -93,10 +93,10 @@ impl Subscription {
         // Before the look, so that a deletion after it is heard of.
         let changes = front.rooms.viewer.changes();
         let view = front.rooms.viewer.now();
-        let row = Front::find_queue(&view, opened.permit(), &queue).map_err(|refusal| named(refusal, &request_id))?;
-        let own_ms = row.queue.as_ref().map_or(0, |queue| queue.visibility_ms);
+        let found = Front::find_queue(&view, opened.permit(), &queue).map_err(|refusal| named(refusal, &request_id))?;
+        let own_ms = u64::from(found.settings.visibility_s) * 1_000;
         Ok(Self {
-            queue: Uid(row.uid),
+            queue: found.uid,
             name: queue.name,
             visibility_ms: visibility_ms.unwrap_or(own_ms),
             flow: Flow::new(credits),

@@ -130,14 +130,13 @@ impl Front {
         let bus = view.bus(permit.account(), name);
         let bus = bus.ok_or_else(|| wire::fault(Fault::not_found(Noun::Bus, name)))?;
         let tags = match rule {
-            None => &bus.row.tags,
+            None => &bus.tags,
             Some(name) => {
                 let missing = || wire::fault(Fault::not_found(Noun::Rule, name));
-                &bus.rules.get(name.as_str()).ok_or_else(missing)?.row.tags
+                &bus.rules.get(name.as_str()).ok_or_else(missing)?.tags
             }
         };
-        let tags = tags.iter().map(|pair| (pair.name.clone(), pair.value.clone())).collect();
-        Ok(ListTagsForResourceResponse { tags })
+        Ok(ListTagsForResourceResponse { tags: tags.clone() })
     }
 }
 

@@ -98,14 +98,14 @@ impl Tail {
         let scope = Rooms::cluster(&view)?.scope.of_account(account);
         let name = bus.here(&scope, account, Noun::Bus)?;
         let row = view.bus(account, name).ok_or_else(|| wire::fault(Fault::not_found(Noun::Bus, name)))?;
-        let tap = front.rooms.put.taps().open(Uid(row.row.uid)).map_err(|why| {
+        let tap = front.rooms.put.taps().open(row.uid).map_err(|why| {
             let retry = Duration::from_millis(STREAM_RETRY_MS);
             Refusal::new(Reason::Overloaded, why.to_string()).with_retry_after(retry)
         })?;
         let started =
             TailStarted { event_bus_arn: Arn::bus(&scope, &row.name).to_string(), max_events_per_second: rate };
         Ok(Self {
-            bus: Uid(row.row.uid),
+            bus: row.uid,
             name: name.to_owned(),
             pattern,
             pace: Pace::new(rate, front.rooms.clock.boot()),

@@ -285,7 +285,7 @@ impl Front {
         let now = self.rooms.clock.wall();
         let targets = possible(&view, &arn, bus, targets, now, &mut failed)?;
         let found = view.bus(permit.account(), bus).and_then(|bus| bus.rules.get(rule.as_str()));
-        let role = found.and_then(|rule| rule.row.rule.as_ref()).map_or("", |rule| rule.role.as_str());
+        let role = &given::text(found.and_then(|rule| rule.settings.role.as_ref()));
         let mut warnings = Vec::new();
         if !role.is_empty() && targets.iter().any(|target| target.role.is_empty()) {
             // Such a target is invoked in the rule's role, wherever it is.

@@ -147,7 +147,7 @@ impl Sitting {
 
 fn asking(view: &View, scope: &Scope) -> Asking {
     let organization = view.realm.organization();
-    let management = organization.and_then(|all| AccountId::from_number(all.row.management));
+    let management = organization.map(|all| all.management);
     let cluster = || view.cluster.as_ref().map(|cluster| cluster.scope.account());
     let management = management.or_else(cluster).unwrap_or(scope.account());
     Asking::new(scope.clone(), management).of_cluster(view.cluster.as_ref().map(|cluster| cluster.id))

@@ -9,10 +9,9 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 use bascule_model::uid::{GroupId, NodeId};
-use bascule_statemachine::codec::control::rows::{AssignmentRow, NodeRow};
 use bascule_statemachine::codec::control::{Assign, ChangeNode, Command, Kind, NodeState};
 use bascule_statemachine::control::reply::Outcome;
-use bascule_statemachine::control::state;
+use bascule_statemachine::control::topology::{self, ClusterNode};
 use bascule_statemachine::ports::cluster::{Action, Assignment};
 use bascule_statemachine::ports::propose::{Change, ProposeError};
 
@@ -32,21 +31,21 @@ pub(super) struct Score {
     /// The account that the cluster belongs to.
     pub(super) account: u64,
     /// Every node there ever was, ascending.
-    pub(super) nodes: Vec<NodeRow>,
+    pub(super) nodes: Vec<ClusterNode>,
     /// Which nodes are to have which group, ascending.
     pub(super) assignments: Vec<Assignment>,
 }
 
 impl Score {
-    fn in_state(&self, state: NodeState) -> impl Iterator<Item = &NodeRow> {
-        self.nodes.iter().filter(move |row| row.state() == state)
+    fn in_state(&self, state: NodeState) -> impl Iterator<Item = &ClusterNode> {
+        self.nodes.iter().filter(move |row| row.state == state)
     }
 
     /// What a group is to be now. Who joins follows the control group until it has caught up.
     fn wanted(&self, group: GroupId) -> Option<Assignment> {
         let mut wanted = self.assignments.iter().find(|assignment| assignment.group == group).cloned()?;
         if group == GroupId::CONTROL {
-            wanted.learners.extend(self.in_state(NodeState::Joining).map(|row| NodeId(row.id)));
+            wanted.learners.extend(self.in_state(NodeState::Joining).map(|row| row.id));
         }
         Some(wanted)
     }
@@ -66,15 +65,11 @@ impl Groups {
         let rows = self.tables.view(group).map_err(|error| ProposeError::Unknown { group, why: error.to_string() })?;
         let broken =
             |error: bascule_statemachine::control::Error| ProposeError::Unknown { group, why: error.to_string() };
-        let meta = state::meta(&*rows).map_err(broken)?.unwrap_or_default();
-        let assignments: Vec<AssignmentRow> = state::assignments(&*rows).map_err(broken)?;
-        Ok(Score {
-            at: meta.placement_at,
-            level: meta.level,
-            account: meta.account,
-            nodes: state::nodes(&*rows).map_err(broken)?,
-            assignments: assignments.iter().filter_map(|row| row.assignment.as_ref()).map(Assignment::of).collect(),
-        })
+        let cluster = topology::cluster(&*rows).map_err(broken)?;
+        let (at, level, account) =
+            cluster.map_or((0, 0, 0), |cluster| (cluster.placement.0, cluster.level, cluster.scope.account().number()));
+        let nodes = topology::nodes(&*rows).map_err(broken)?;
+        Ok(Score { at, level, account, nodes, assignments: topology::assignments(&*rows).map_err(broken)? })
     }
 
     /// The shard groups, ascending.
@@ -101,11 +96,11 @@ impl Groups {
     async fn plan_anew(&self, score: &Score) {
         let replicas = self.control.group.replicas();
         let caught_up = |id: u64| replicas.iter().any(|replica| replica.node.0 == id && replica.caught_up);
-        for row in score.in_state(NodeState::Joining).filter(|row| caught_up(row.id)) {
+        for row in score.in_state(NodeState::Joining).filter(|row| caught_up(row.id.0)) {
             self.change_node(score, row, NodeState::Active).await;
         }
         for row in score.in_state(NodeState::Leaving) {
-            let node = NodeId(row.id);
+            let node = row.id;
             let named = score.assignments.iter().any(|assignment| assignment.names(node));
             if !named && !self.has_replicas(node) {
                 self.change_node(score, row, NodeState::Gone).await;
@@ -136,9 +131,9 @@ impl Groups {
         !unheard.is_empty()
     }
 
-    async fn change_node(&self, score: &Score, row: &NodeRow, to: NodeState) {
-        tracing::info!(node = row.id, ?to, "a node's state changes");
-        self.direct(score, row.changed_at, Kind::ChangeNode(ChangeNode { node: row.id, state: to.into() })).await;
+    async fn change_node(&self, score: &Score, row: &ClusterNode, to: NodeState) {
+        tracing::info!(node = row.id.0, ?to, "a node's state changes");
+        self.direct(score, row.changed_at.0, Kind::ChangeNode(ChangeNode { node: row.id.0, state: to.into() })).await;
     }
 
     /// Proposes in the name of the cluster itself, in this node's term alone.

@@ -3,18 +3,17 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-
+use bascule_api::peer::v1::ReadIndexRequest;
 use bascule_model::ambient::Pending;
-use bascule_api::peer::v1::{ ReadIndexRequest,};
 use bascule_model::uid::{GroupId, NodeId};
 use bascule_statemachine::codec::shard::Command;
 use bascule_statemachine::control::reply::Reply as ControlReply;
 use bascule_statemachine::ports::propose::{Change, ProposeError};
 use bascule_statemachine::shard::reply::Reply as ShardReply;
 
-use crate::peers::{PeerError, ShardProposal};
 use crate::groups::Groups;
 use crate::limits::{LEADER_LOOK_MS, LEADER_WAIT_LIMIT_MS, PROPOSE_LIMIT_MS, READ_APPLY_LIMIT_MS};
+use crate::peers::{PeerError, ShardProposal};
 
 /// A proposal being forwarded to a leader.
 type ProposeCall<'a, T> = Pending<'a, Result<Result<T, ProposeError>, PeerError>>;
@@ -56,7 +55,7 @@ impl Groups {
             // What only one term's leader may write is written by itself.
             Some(leader) if leader != self.node && only_in_term.is_none() => {
                 let proposal = ShardProposal { group, only_in_term, commands };
-self.send(leader, group, self.peers.propose_shard(leader, proposal)).await
+                self.send(leader, group, self.peers.propose_shard(leader, proposal)).await
             }
             Some(_) => {
                 self.unless_paused(group)?;
@@ -116,8 +115,6 @@ self.send(leader, group, self.peers.propose_shard(leader, proposal)).await
         let _ = tokio::time::timeout(look, self.control.group.changed()).await;
     }
 
-
-
     async fn send<T>(&self, leader: NodeId, group: GroupId, call: ProposeCall<'_, T>) -> Result<T, ProposeError> {
         self.unanswered.sent(leader, self.clock.boot());
         let answer = Self::send_once(leader, group, call).await;
@@ -128,14 +125,16 @@ self.send(leader, group, self.peers.propose_shard(leader, proposal)).await
         answer
     }
 
-    async fn send_once<T>( leader: NodeId, group: GroupId, call: ProposeCall<'_, T>) -> Result<T, ProposeError> {
+    async fn send_once<T>(leader: NodeId, group: GroupId, call: ProposeCall<'_, T>) -> Result<T, ProposeError> {
         // A little longer than the leader itself waits, so that mostly its own word comes.
         let limit = Duration::from_millis(PROPOSE_LIMIT_MS + 500);
         match tokio::time::timeout(limit, call).await {
             Ok(Ok(answer)) => answer,
             Ok(Err(error)) if error.nothing_done() => {
                 tracing::debug!(%group, leader = leader.0, %error, "a proposal did not leave");
-                Err(ProposeError::NotLeading { group, leader: None }) } Ok(Err(error)) => Err(unknown(group, &error)),
+                Err(ProposeError::NotLeading { group, leader: None })
+            }
+            Ok(Err(error)) => Err(unknown(group, &error)),
             Err(_) => Err(unknown(group, &format!("node {} gave no answer", leader.0))),
         }
     }

@@ -13,18 +13,18 @@ use futures_util::{StreamExt, future};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use bascule_statemachine::ports::propose::Change;
-use bascule_statemachine::ports::ask::question::Question;
 use bascule_api::peer::v1::{
-    AppendAnswer, AppendRequest, GreetAnswer, GreetRequest, HandOverAnswer, HandOverRequest, ReadIndexAnswer, ReadIndexRequest, SnapshotAnswer, SnapshotPart, TransferAnswer,
-    TransferRequest, VoteAnswer, VoteRequest,
+    AppendAnswer, AppendRequest, GreetAnswer, GreetRequest, HandOverAnswer, HandOverRequest, ReadIndexAnswer,
+    ReadIndexRequest, SnapshotAnswer, SnapshotPart, TransferAnswer, TransferRequest, VoteAnswer, VoteRequest,
 };
 use bascule_model::ambient::{Clock, Pending};
 use bascule_model::time::BootMillis;
 use bascule_model::uid::NodeId;
+use bascule_statemachine::ports::ask::question::Question;
+use bascule_statemachine::ports::propose::Change;
 
 use crate::limits::GATE_WAIT_LIMIT_MS;
-use crate::peers::{AskResult, ControlResult, ShardProposal, ShardResult, Flow, PeerError, Peers};
+use crate::peers::{AskResult, ControlResult, Flow, PeerError, Peers, ShardProposal, ShardResult};
 
 /// Who has been greeted since the start. Bounded by the nodes that the transport lets in.
 pub(super) struct Gate {
@@ -192,11 +192,11 @@ impl Peers for Gated {
     }
 
     fn propose_control(&self, peer: NodeId, change: Change) -> Pending<'_, Result<ControlResult, PeerError>> {
-self.peers.propose_control(peer, change)
+        self.peers.propose_control(peer, change)
     }
 
     fn propose_shard(&self, peer: NodeId, proposal: ShardProposal) -> Pending<'_, Result<ShardResult, PeerError>> {
-self.peers.propose_shard(peer, proposal)
+        self.peers.propose_shard(peer, proposal)
     }
 
     fn read_index(&self, peer: NodeId, request: ReadIndexRequest) -> Pending<'_, Result<ReadIndexAnswer, PeerError>> {
@@ -204,7 +204,7 @@ self.peers.propose_shard(peer, proposal)
     }
 
     fn ask(&self, peer: NodeId, question: Question) -> Pending<'_, Result<AskResult, PeerError>> {
-self.peers.ask(peer, question)
+        self.peers.ask(peer, question)
     }
 
     fn hand_over(&self, peer: NodeId, request: HandOverRequest) -> Pending<'_, Result<HandOverAnswer, PeerError>> {

@@ -9,7 +9,7 @@ use bascule_api::peer::v1::{GreetAnswer, GreetRequest};
 use bascule_model::time::Millis;
 use bascule_model::uid::{GroupId, NodeId};
 use bascule_statemachine::codec::control::NodeState;
-use bascule_statemachine::codec::control::rows::NodeRow;
+use bascule_statemachine::control::topology::ClusterNode;
 use bascule_statemachine::level;
 
 use crate::group::Members;
@@ -97,12 +97,12 @@ impl Groups {
         if self.has_let_go(peer) {
             return Err(PeerError::Removed { peer });
         }
-        let row = self.cluster_row().unwrap_or_default();
-        let is_too_old = request.highest_level < row.level;
+        let (level, level_build) = self.feature_level().unwrap_or_default();
+        let is_too_old = request.highest_level < level;
         if is_too_old {
             let why = format!(
                 "the cluster works at feature level {}, which build `{}` does not have: start build `{}` or a later one there",
-                row.level, request.build, row.level_build
+                level, request.build, level_build
             );
             // A build without levels reads no level in an answer, and would go on: it gets none.
             if request.highest_level == 0 {
@@ -130,15 +130,15 @@ impl Groups {
             highest_level: level::HIGHEST,
             upgrade_held: hold.held,
             upgrade_held_changed_ms: hold.changed.0,
-            level: row.level,
-            level_build: row.level_build,
+            level,
+            level_build,
             disk: self.space(self.node).map(known::write_space),
         })
     }
 
     /// Whether the rows here show that this node is gone.
     fn has_let_go(&self, node: NodeId) -> bool {
-        let gone = |row: &NodeRow| row.id == node.0 && row.state() == NodeState::Gone;
+        let gone = |member: &ClusterNode| member.id == node && member.state == NodeState::Gone;
         self.score().is_ok_and(|score| score.nodes.iter().any(gone))
     }
 
@@ -186,8 +186,8 @@ impl Groups {
             return false;
         }
         let leaves = |score: Score| {
-            let row = score.nodes.into_iter().find(|row| row.id == self.node.0);
-            row.is_some_and(|row| matches!(row.state(), NodeState::Leaving | NodeState::Gone))
+            let member = score.nodes.into_iter().find(|member| member.id == self.node);
+            member.is_some_and(|member| matches!(member.state, NodeState::Leaving | NodeState::Gone))
         };
         let members = self.control.group.members();
         self.score().is_ok_and(leaves) || is_majority(by, &members)

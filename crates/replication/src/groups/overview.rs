@@ -56,7 +56,7 @@ impl Groups {
         }
         let ids = [GroupId::CONTROL].into_iter().chain(self.shard_ids());
         let groups = ids.map(|id| (id, group_status(id, &states))).collect();
-        let rows = score.nodes.iter().filter(|row| row.state() != NodeState::Gone).map(|row| NodeId(row.id));
+        let rows = score.nodes.iter().filter(|row| row.state != NodeState::Gone).map(|row| row.id);
         // A node that has no row yet stands for itself.
         let nodes: BTreeSet<NodeId> = rows.chain([self.node]).collect();
         let status = |node: NodeId| (node, self.node_status(node, known.get(&node)));

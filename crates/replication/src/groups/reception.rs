@@ -4,19 +4,19 @@ use std::sync::{Arc, Weak};
 
 use futures_util::{FutureExt, StreamExt, stream};
 
-use bascule_statemachine::ports::propose::{Change, ProposeError};
-use bascule_statemachine::ports::ask::question::Question;
 use bascule_api::peer::v1::{
-    AppendAnswer, AppendRequest, GreetAnswer, GreetRequest, HandOverAnswer, HandOverRequest, ReadIndexAnswer, ReadIndexRequest, SnapshotAnswer, SnapshotPart, TransferAnswer,
-    TransferRequest, VoteAnswer, VoteRequest,
+    AppendAnswer, AppendRequest, GreetAnswer, GreetRequest, HandOverAnswer, HandOverRequest, ReadIndexAnswer,
+    ReadIndexRequest, SnapshotAnswer, SnapshotPart, TransferAnswer, TransferRequest, VoteAnswer, VoteRequest,
 };
 use bascule_model::ambient::Pending;
 use bascule_model::uid::{GroupId, NodeId};
+use bascule_statemachine::ports::ask::question::Question;
+use bascule_statemachine::ports::propose::{Change, ProposeError};
 
 use crate::group::Inbound;
 use crate::groups::Groups;
 use crate::groups::space::no_room;
-use crate::peers::{AskResult, ControlResult, ShardProposal, ShardResult, Flow, PeerError, Peers};
+use crate::peers::{AskResult, ControlResult, Flow, PeerError, Peers, ShardProposal, ShardResult};
 use crate::questions;
 
 impl Groups {
@@ -27,7 +27,6 @@ impl Groups {
         let missing = || PeerError::Refused { peer, why: format!("there is no {}", GroupId(group)) };
         self.shards.get(&GroupId(group)).map(|shard| &shard.group as &dyn Inbound).ok_or_else(missing)
     }
-
 }
 
 impl Peers for Groups {
@@ -93,15 +92,15 @@ impl Peers for Groups {
     }
 
     fn propose_control(&self, peer: NodeId, change: Change) -> Pending<'_, Result<ControlResult, PeerError>> {
-// A forwarded proposal is never forwarded again: a node that does not lead the group names the leader instead.
+        // A forwarded proposal is never forwarded again: a node that does not lead the group names the leader instead.
         Box::pin(async move { Ok(self.change_here(change).await) })
     }
 
     fn propose_shard(&self, peer: NodeId, proposal: ShardProposal) -> Pending<'_, Result<ShardResult, PeerError>> {
-let ShardProposal { group, only_in_term, commands } = proposal;
+        let ShardProposal { group, only_in_term, commands } = proposal;
         let result = async move {
-        self.unless_paused(group)?;
-        self.shard_of(group)?.handle.propose(only_in_term, commands).await
+            self.unless_paused(group)?;
+            self.shard_of(group)?.handle.propose(only_in_term, commands).await
         };
         Box::pin(result.map(Ok))
     }
@@ -126,10 +125,10 @@ let ShardProposal { group, only_in_term, commands } = proposal;
     }
 
     fn ask(&self, peer: NodeId, question: Question) -> Pending<'_, Result<AskResult, PeerError>> {
-Box::pin(async move {
-        let starting = || PeerError::Refused { peer, why: "this node has only begun to start".to_owned() };
-        let desk = self.desk.get().and_then(Weak::upgrade).ok_or_else(starting)?;
-        Ok(questions::answer(&*desk, question).await)
+        Box::pin(async move {
+            let starting = || PeerError::Refused { peer, why: "this node has only begun to start".to_owned() };
+            let desk = self.desk.get().and_then(Weak::upgrade).ok_or_else(starting)?;
+            Ok(questions::answer(&*desk, question).await)
         })
     }
 

@@ -7,10 +7,9 @@ use parking_lot::Mutex;
 
 use bascule_model::time::Millis;
 use bascule_model::uid::{GroupId, NodeId};
-use bascule_statemachine::codec::control::rows::MetaRow;
 use bascule_statemachine::codec::control::{Command, Kind, NodeState, RaiseLevel};
 use bascule_statemachine::control::reply::Outcome;
-use bascule_statemachine::control::state;
+use bascule_statemachine::control::topology;
 use bascule_statemachine::level;
 use bascule_statemachine::ports::cluster::Upgrade;
 use bascule_statemachine::ports::propose::{Change, ProposeError};
@@ -55,12 +54,13 @@ impl Remembered {
 }
 
 impl Groups {
-    /// The cluster's row, as far as this node has applied it.
-    pub(super) fn cluster_row(&self) -> Result<MetaRow, ProposeError> {
+    /// The feature level applied on this node, and the build that raised it.
+    pub(super) fn feature_level(&self) -> Result<(u32, String), ProposeError> {
         let group = GroupId::CONTROL;
         let unknown = |why: String| ProposeError::Unknown { group, why };
         let rows = self.tables.view(group).map_err(|error| unknown(error.to_string()))?;
-        Ok(state::meta(&*rows).map_err(|error| unknown(error.to_string()))?.unwrap_or_default())
+        let cluster = topology::cluster(&*rows).map_err(|error| unknown(error.to_string()))?;
+        Ok(cluster.map(|cluster| (cluster.level, cluster.level_build)).unwrap_or_default())
     }
 
     /// Refuses a command that the cluster's feature level does not allow yet: replicas with an older build would stop at it.
@@ -69,7 +69,7 @@ impl Groups {
         if needed == 0 {
             return Ok(());
         }
-        let level = self.cluster_row()?.level;
+        let level = self.feature_level()?.0;
         if level >= needed {
             return Ok(());
         }
@@ -78,7 +78,7 @@ impl Groups {
     }
 
     fn members(&self, score: &Score) -> BTreeMap<NodeId, Member> {
-        let there = score.nodes.iter().filter(|row| row.state() != NodeState::Gone).map(|row| NodeId(row.id));
+        let there = score.nodes.iter().filter(|node| node.state != NodeState::Gone).map(|node| node.id);
         let (known, now) = (self.known.all(), self.clock.boot());
         let member = |node: NodeId| {
             if node == self.node {

@@ -59,7 +59,9 @@ async fn requests_with_unknown_fields_do_not_reach_the_leader() {
         };
         let control = send_change(change(), propose).await;
         let shard = send_commands(proposal(), propose).await;
-        let ask = |request: AskRequest| serve_question(&Alone, PEER, AskRequest { question: append(&request.question, suffix) });
+        let ask = |request: AskRequest| {
+            serve_question(&Alone, PEER, AskRequest { question: append(&request.question, suffix) })
+        };
         let asked = send_question(QUESTION, ask).await;
         if valid {
             for error in [control.unwrap_err(), shard.unwrap_err(), asked.unwrap_err()] {
@@ -76,10 +78,13 @@ async fn requests_with_unknown_fields_do_not_reach_the_leader() {
 #[tokio::test]
 async fn responses_with_unknown_fields_leave_the_outcome_unknown() {
     for (suffix, valid) in [(&[][..], true), (UNKNOWN_FIELD, false)] {
-        let respond = |bytes: Bytes| ready(Ok(ProposeAnswer { result: Some(propose_answer::Result::Replies(append(&bytes, suffix))) }));
+        let respond = |bytes: Bytes| {
+            ready(Ok(ProposeAnswer { result: Some(propose_answer::Result::Replies(append(&bytes, suffix))) }))
+        };
         let reply = control::Reply { index: 9, ..control::Reply::default() };
         let control = send_change(change(), |_| respond(codec::encode(&reply))).await.unwrap();
-        let shard = send_commands(proposal(), |_| respond(forward::write_replies(&[ShardReply::Deposed]))).await.unwrap();
+        let shard =
+            send_commands(proposal(), |_| respond(forward::write_replies(&[ShardReply::Deposed]))).await.unwrap();
         let answer = append(&write_answer(&Ok(Answer::Groups(vec![SHARD]))), suffix);
         let asked = send_question(QUESTION, |_| ready(Ok(AskAnswer { answer }))).await.unwrap();
         if valid {

@@ -6,15 +6,16 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use bascule_statemachine::ports::propose::Change;
-use bascule_statemachine::ports::ask::question::Question;
 use bascule_api::peer::v1::{
-    AppendAnswer, AppendRequest, GreetAnswer, GreetRequest, HandOverAnswer, HandOverRequest, ReadIndexAnswer, ReadIndexRequest, SnapshotAnswer, SnapshotHead, SnapshotPart,
-    TransferAnswer, TransferRequest, VoteAnswer, VoteRequest,
+    AppendAnswer, AppendRequest, GreetAnswer, GreetRequest, HandOverAnswer, HandOverRequest, ReadIndexAnswer,
+    ReadIndexRequest, SnapshotAnswer, SnapshotHead, SnapshotPart, TransferAnswer, TransferRequest, VoteAnswer,
+    VoteRequest,
 };
 use bascule_model::ambient::Pending;
 use bascule_model::uid::NodeId;
+use bascule_statemachine::ports::ask::question::Question;
 use bascule_statemachine::ports::log::Log;
+use bascule_statemachine::ports::propose::Change;
 use bascule_statemachine::ports::snapshots::{Cursor, Snapshots};
 use bascule_statemachine::ports::tables::Tables;
 use futures_util::{StreamExt, stream};
@@ -24,7 +25,7 @@ use crate::encode;
 use crate::group::{Group, Inbound, Role, Timing};
 use crate::limits::UNFINISHED_LIMIT_LOOKS;
 use crate::logstore::LogStore;
-use crate::peers::{AskResult, ControlResult, ShardProposal, ShardResult, Flow, PeerError, Peers};
+use crate::peers::{AskResult, ControlResult, Flow, PeerError, Peers, ShardProposal, ShardResult};
 use crate::raft::Peer;
 use crate::wire;
 

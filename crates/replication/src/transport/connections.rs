@@ -12,18 +12,18 @@ use prost::Message;
 use tokio::sync::{Semaphore, oneshot};
 use tonic::{Response, Status};
 
-use bascule_statemachine::ports::propose::Change;
-use bascule_statemachine::ports::ask::question::Question;
 use bascule_api::peer::v1::{
-    AppendAnswer, AppendRequest, GreetAnswer, GreetRequest, HandOverAnswer, HandOverRequest, ReadIndexAnswer, ReadIndexRequest, SnapshotAnswer, SnapshotPart, TransferAnswer,
-    TransferRequest, VoteAnswer, VoteRequest,
+    AppendAnswer, AppendRequest, GreetAnswer, GreetRequest, HandOverAnswer, HandOverRequest, ReadIndexAnswer,
+    ReadIndexRequest, SnapshotAnswer, SnapshotPart, TransferAnswer, TransferRequest, VoteAnswer, VoteRequest,
 };
 use bascule_model::ambient::{Clock, Entropy, Pending, Spawn};
 use bascule_model::uid::NodeId;
 use bascule_pki::peering::PeerTls;
+use bascule_statemachine::ports::ask::question::Question;
+use bascule_statemachine::ports::propose::Change;
 
 use crate::peer_codec;
-use crate::peers::{AskResult, ControlResult, ShardProposal, ShardResult, Flow, PeerError, Peers};
+use crate::peers::{AskResult, ControlResult, Flow, PeerError, Peers, ShardProposal, ShardResult};
 use crate::transport::doors::{END, is_end};
 use crate::transport::lent;
 use crate::transport::limits::{MESSAGE_LIMIT_BYTES, NODE_LIMIT_SNAPSHOTS};
@@ -198,11 +198,15 @@ impl Peers for Connections {
     }
 
     fn propose_control(&self, peer: NodeId, change: Change) -> Pending<'_, Result<ControlResult, PeerError>> {
-Box::pin(peer_codec::send_change(change, move |request| self.ask_once(peer, request, |wire, request| async move { wire.backbone().propose(request).await })))
+        Box::pin(peer_codec::send_change(change, move |request| {
+            self.ask_once(peer, request, |wire, request| async move { wire.backbone().propose(request).await })
+        }))
     }
 
     fn propose_shard(&self, peer: NodeId, proposal: ShardProposal) -> Pending<'_, Result<ShardResult, PeerError>> {
-Box::pin(peer_codec::send_commands(proposal, move |request| self.ask_once(peer, request, |wire, request| async move { wire.backbone().propose(request).await })))
+        Box::pin(peer_codec::send_commands(proposal, move |request| {
+            self.ask_once(peer, request, |wire, request| async move { wire.backbone().propose(request).await })
+        }))
     }
 
     fn read_index(&self, peer: NodeId, request: ReadIndexRequest) -> Pending<'_, Result<ReadIndexAnswer, PeerError>> {
@@ -210,7 +214,9 @@ Box::pin(peer_codec::send_commands(proposal, move |request| self.ask_once(peer, 
     }
 
     fn ask(&self, peer: NodeId, question: Question) -> Pending<'_, Result<AskResult, PeerError>> {
-Box::pin(peer_codec::send_question(question, move |request| self.ask_once(peer, request, |wire, request| async move { wire.backbone().ask(request).await })))
+        Box::pin(peer_codec::send_question(question, move |request| {
+            self.ask_once(peer, request, |wire, request| async move { wire.backbone().ask(request).await })
+        }))
     }
 
     fn hand_over(&self, peer: NodeId, request: HandOverRequest) -> Pending<'_, Result<HandOverAnswer, PeerError>> {

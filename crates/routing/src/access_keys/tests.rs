@@ -157,7 +157,7 @@ async fn a_key_is_found_by_its_id_with_user_secret_and_whether_it_is_in_force() 
     for active in [true, false] {
         let view = world.with(&[user(5, ACCOUNT, vec![held(id, &key.sealed, active)]), user(6, ACCOUNT, Vec::new())]);
         let opened = open(&world.vault, &view, id).await.unwrap().unwrap();
-        assert_eq!((opened.account, opened.user.row.uid, opened.active), (account(), 5, active));
+        assert_eq!((opened.account, opened.user.uid.0, opened.active), (account(), 5, active));
         assert_eq!(opened.secret, key.secret);
         assert!(!format!("{opened:?}").contains(key.secret.reveal()));
         for other in ["", "AKIA", &id[1..], &id.to_ascii_lowercase()] {

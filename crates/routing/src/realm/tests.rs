@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use bascule_statemachine::codec::control as wire;
 use bascule_policy::decision::Decision;
 use bascule_policy::request::{Principal, PrincipalKind, Request, Resource};
 use bascule_policy::{Layers, decide};
 use bascule_statemachine::codec::control::Identity as WireIdentity;
-use bascule_statemachine::codec::control::rows::VersionRow;
+use bascule_statemachine::codec::control::rows::{AccessKey, VersionRow};
 use proptest::prelude::*;
 
 use super::*;
@@ -218,9 +219,9 @@ proptest! {
             fresh.put_user("aws", user(*uid, *name, identities, keys));
         }
         let shown = |realm: &Realm| {
-            let of = |identity: u8| realm.user_of(&identity_of(identity)).map(|user| user.row.uid);
-            let users: Vec<_> = realm.users(account(3)).map(|user| user.row.uid).collect();
-            let key = |key: u8| realm.access_key(&format!("K{key}")).map(|(user, key)| (user.row.uid, key.id.clone()));
+            let of = |identity: u8| realm.user_of(&identity_of(identity)).map(|user| user.uid.0);
+            let users: Vec<_> = realm.users(account(3)).map(|user| user.uid.0).collect();
+            let key = |key: u8| realm.access_key(&format!("K{key}")).map(|(user, key)| (user.uid.0, key.id.clone()));
             let keys: Vec<_> = (0..6).map(key).collect();
             let counts = (realm.identities.len(), realm.access_keys.len(), realm.user_names.len());
             (users, (0..6).map(of).collect::<Vec<_>>(), keys, counts)

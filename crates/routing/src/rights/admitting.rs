@@ -64,7 +64,7 @@ impl Outsider {
             _ => return None,
         };
         // All accounts of a cluster are of its organisation, those that are not there as well, as far as the owner is told.
-        let place = realm.organization().map(|all| Place { organization: all.row.id.clone(), path: said.path });
+        let place = realm.organization().map(|all| Place { organization: all.id.clone(), path: said.path });
         let known = Caller {
             who,
             account: Some(account),

@@ -67,7 +67,7 @@ pub struct Footing {
     /// The lane as it was: another one of the same uid is another question.
     lane: Arc<Lane>,
     /// The rule's role.
-    role: String,
+    role: Option<Arn>,
     /// Epochs of the rule's account, in which its role is, and of the target's.
     accounts: [(AccountId, u64); 2],
     organization: u64,
@@ -77,11 +77,11 @@ impl Footing {
     /// Of a lane of this rule.
     #[must_use]
     pub fn of(view: &View, rule: &view::Rule, lane: &Arc<Lane>) -> Self {
-        let own = AccountId::from_number(rule.row.account).unwrap_or_default();
+        let own = rule.account;
         let other = lane.target.arn.account().unwrap_or(own);
         Self {
             lane: Arc::clone(lane),
-            role: role(rule).to_owned(),
+            role: rule.settings.role.clone(),
             accounts: [own, other].map(|account| (account, view.realm.epoch(account))),
             organization: view.realm.organization_epoch(),
         }
@@ -90,14 +90,10 @@ impl Footing {
     /// Whether this view shows the same.
     #[must_use]
     pub fn holds(&self, view: &View, rule: &view::Rule, lane: &Arc<Lane>) -> bool {
-        let same = Arc::ptr_eq(&self.lane, lane) && self.role == role(rule);
+        let same = Arc::ptr_eq(&self.lane, lane) && self.role == rule.settings.role;
         let stands = |(account, epoch): &(AccountId, u64)| view.realm.epoch(*account) == *epoch;
         same && self.accounts.iter().all(stands) && view.realm.organization_epoch() == self.organization
     }
-}
-
-fn role(rule: &view::Rule) -> &str {
-    rule.row.rule.as_ref().map_or("", |rule| rule.role.as_str())
 }
 
 /// What may be delivered to the lane's target now, whose kind asks for `action`.
@@ -152,15 +148,14 @@ pub fn foresee(view: &View, rule: &Arn, role: Option<&str>, (action, target): (&
 #[must_use]
 pub fn rule_arn(view: &View, lane: &Lane) -> Option<Arn> {
     let (rule, bus) = (view.rule(lane.rule)?, view.bus_by_uid(lane.bus)?);
-    let account = AccountId::from_number(bus.row.account)?;
+    let account = bus.account;
     Some(Arn::rule(&view.cluster.as_ref()?.scope.of_account(account), &bus.name, &rule.name))
 }
 
 /// The role in which the lane's target is invoked: its own, else its rule's.
 fn role_of(view: &View, lane: &Lane) -> Option<String> {
-    let own = lane.target.role.as_ref().map(ToString::to_string);
-    let of_rule = || view.rule(lane.rule).map(|rule| role(rule).to_owned());
-    own.or_else(of_rule).filter(|role| !role.is_empty())
+    let of_rule = || view.rule(lane.rule)?.settings.role.as_ref();
+    lane.target.role.as_ref().or_else(of_rule).map(ToString::to_string)
 }
 
 /// A rule as its targets' accounts see it.
@@ -312,7 +307,7 @@ fn of_event(about: Option<&About>) -> Vec<Entry<'_>> {
 
 fn is_open(realm: &Realm, account: AccountId) -> Result<(), No> {
     match realm.account(account) {
-        Some(of) if of.row.closed => Err(No::of_every_event(format!("the account `{account}` is closed"))),
+        Some(of) if of.closed => Err(No::of_every_event(format!("the account `{account}` is closed"))),
         _ => Ok(()),
     }
 }

@@ -6,18 +6,16 @@ use bascule_keyring::secret::KeyId;
 use bascule_model::arn::Arn;
 use bascule_model::name::AccountId;
 use bascule_model::uid::Uid;
-use bascule_policy::Policy;
-use bascule_statemachine::codec::control::rows::{ConnectionRow, DataKeyRow, DeletedRow, QueueRow};
 use bascule_statemachine::control::destination;
 
 use crate::persistent::Map;
-use crate::view::{Bus, Lane, Resource, Rule, View};
+use crate::view::{Bus, Connection, Lane, Queue, Resource, Rule, Tombstone, View};
 
 impl View {
     /// The bus of this name in this account.
     #[must_use]
     pub fn bus(&self, account: AccountId, name: &str) -> Option<&Arc<Bus>> {
-        self.buses.get(self.bus_names.get(&(account.number(), name.to_owned()))?)
+        self.buses.get(self.bus_names.get(&(account, name.to_owned()))?)
     }
 
     /// The bus of this uid.
@@ -43,7 +41,7 @@ impl View {
             let bus = self.buses.get(bus)?;
             Some((bus, bus.rules.get(name)?))
         });
-        rules.filter(|(_, rule)| rule.on)
+        rules.filter(|(_, rule)| rule.settings.state.is_on())
     }
 
     /// The rule of this uid.
@@ -66,18 +64,18 @@ impl View {
 
     /// The connection of this name in this account.
     #[must_use]
-    pub fn connection(&self, account: AccountId, name: &str) -> Option<&Arc<ConnectionRow>> {
-        self.connections.get(self.connection_names.get(&(account.number(), name.to_owned()))?)
+    pub fn connection(&self, account: AccountId, name: &str) -> Option<&Arc<Connection>> {
+        self.connections.get(self.connection_names.get(&(account, name.to_owned()))?)
     }
 
     /// The connection of this uid.
     #[must_use]
-    pub fn connection_by_uid(&self, uid: Uid) -> Option<&Arc<ConnectionRow>> {
+    pub fn connection_by_uid(&self, uid: Uid) -> Option<&Arc<Connection>> {
         self.connections.get(&uid)
     }
 
     /// All connections of an account, by name.
-    pub fn connections(&self, account: AccountId) -> impl Iterator<Item = &Arc<ConnectionRow>> {
+    pub fn connections(&self, account: AccountId) -> impl Iterator<Item = &Arc<Connection>> {
         self.of_account(&self.connection_names, account).filter_map(|uid| self.connections.get(uid))
     }
 
@@ -99,35 +97,29 @@ impl View {
 
     /// The queue of this name in this account.
     #[must_use]
-    pub fn queue(&self, account: AccountId, name: &str) -> Option<&Arc<QueueRow>> {
-        self.queues.get(self.queue_names.get(&(account.number(), name.to_owned()))?)
+    pub fn queue(&self, account: AccountId, name: &str) -> Option<&Arc<Queue>> {
+        self.queues.get(self.queue_names.get(&(account, name.to_owned()))?)
     }
 
     /// The queue of this uid.
     #[must_use]
-    pub fn queue_by_uid(&self, uid: Uid) -> Option<&Arc<QueueRow>> {
+    pub fn queue_by_uid(&self, uid: Uid) -> Option<&Arc<Queue>> {
         self.queues.get(&uid)
     }
 
-    /// The policy of the queue of this uid, if it has one.
-    #[must_use]
-    pub fn queue_policy(&self, uid: Uid) -> Option<&Arc<Policy>> {
-        self.queue_policies.get(&uid)
-    }
-
     /// All queues of an account, by name.
-    pub fn queues(&self, account: AccountId) -> impl Iterator<Item = &Arc<QueueRow>> {
+    pub fn queues(&self, account: AccountId) -> impl Iterator<Item = &Arc<Queue>> {
         self.of_account(&self.queue_names, account).filter_map(|uid| self.queues.get(uid))
     }
 
     /// All queues of all accounts.
-    pub fn every_queue(&self) -> impl Iterator<Item = &Arc<QueueRow>> {
+    pub fn every_queue(&self) -> impl Iterator<Item = &Arc<Queue>> {
         self.queues.values()
     }
 
     /// The queue that an ARN of this cluster's region leads to.
     #[must_use]
-    pub fn queue_of(&self, arn: &Arn) -> Option<&Arc<QueueRow>> {
+    pub fn queue_of(&self, arn: &Arn) -> Option<&Arc<Queue>> {
         let name = arn.queue_name().ok()??;
         self.queue(self.account_here(arn)?, name.as_str())
     }
@@ -156,21 +148,20 @@ impl View {
 
     /// A wrapped data key.
     #[must_use]
-    pub fn data_key(&self, key: KeyId) -> Option<&Arc<DataKeyRow>> {
-        self.data_keys.get(&key)
+    pub fn data_key(&self, key: KeyId) -> Option<&[u8]> {
+        self.data_keys.get(&key).map(AsRef::as_ref)
     }
 
     /// What was deleted and is not confirmed by every group.
-    pub fn unconfirmed(&self) -> impl Iterator<Item = &Arc<DeletedRow>> {
-        self.deleted.values().filter(|row| !row.waiting.is_empty())
+    pub fn unconfirmed(&self) -> impl Iterator<Item = &Arc<Tombstone>> {
+        self.deleted.values().filter(|tombstone| !tombstone.waiting.is_empty())
     }
 
     fn of_account<'a>(
         &self,
-        names: &'a Map<(u64, String), Uid>,
+        names: &'a Map<(AccountId, String), Uid>,
         account: AccountId,
     ) -> impl Iterator<Item = &'a Uid> + use<'a> {
-        let number = account.number();
-        names.range((number, String::new())..).take_while(move |((of, _), _)| *of == number).map(|(_, uid)| uid)
+        names.range((account, String::new())..).take_while(move |((of, _), _)| *of == account).map(|(_, uid)| uid)
     }
 }

@@ -8,11 +8,11 @@ use bytes::Bytes;
 use bascule_model::name::AccountId;
 use bascule_model::time::Millis;
 use bascule_model::uid::Uid;
-use bascule_policy::{Kind as Document, Policy};
+use bascule_policy::Policy;
 use bascule_statemachine::codec::control::rows::ResourceRow;
 
 use crate::persistent::Map;
-use crate::realm;
+use crate::stored_fields::{resource_policy, tags};
 
 /// A resource. What its owner says of it is read by whoever knows its kind.
 #[derive(Debug, Clone)]
@@ -45,11 +45,8 @@ pub struct Resource {
 
 impl Resource {
     fn of(row: ResourceRow, old: Option<&Self>) -> Option<Self> {
-        let policy = match old.filter(|old| old.document == row.policy) {
-            _ if row.policy.is_empty() => None,
-            Some(old) => old.policy.clone(),
-            None => Some(realm::read(Document::Resource, &format!("{}/{}", row.kind, row.name), &row.policy)),
-        };
+        let compiled = old.filter(|old| old.document == row.policy).and_then(|old| old.policy.clone());
+        let policy = compiled.or_else(|| resource_policy(&format!("{}/{}", row.kind, row.name), &row.policy));
         let references = row.references.into_iter();
         let references = references.filter_map(|one| {
             let key = one.key?;
@@ -63,7 +60,7 @@ impl Resource {
             name: row.name,
             spec: row.spec,
             references,
-            tags: row.tags.into_iter().map(|pair| (pair.name, pair.value)).collect(),
+            tags: tags(row.tags),
             document: row.policy,
             policy,
             created: Millis(row.created_ms),

@@ -37,6 +37,7 @@ mod tag;
 mod target;
 #[cfg(test)]
 mod tests;
+pub mod topology;
 mod unit;
 mod user;
 

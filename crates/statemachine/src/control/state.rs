@@ -237,7 +237,7 @@ fn each<R: Stored>(read: &dyn Read, table: Table, state: &mut State) -> Result<(
 ///
 /// # Errors
 /// [`Error`].
-pub fn nodes(read: &dyn Read) -> Result<Vec<NodeRow>, Error> {
+pub(crate) fn nodes(read: &dyn Read) -> Result<Vec<NodeRow>, Error> {
     rows(read, Table::Nodes)
 }
 
@@ -245,7 +245,7 @@ pub fn nodes(read: &dyn Read) -> Result<Vec<NodeRow>, Error> {
 ///
 /// # Errors
 /// [`Error`].
-pub fn assignments(read: &dyn Read) -> Result<Vec<AssignmentRow>, Error> {
+pub(crate) fn assignments(read: &dyn Read) -> Result<Vec<AssignmentRow>, Error> {
     rows(read, Table::Assignments)
 }
 
@@ -378,7 +378,7 @@ fn meta_key() -> Key {
 ///
 /// # Errors
 /// [`Error`].
-pub fn meta(rows: &dyn Read) -> Result<Option<MetaRow>, Error> {
+pub(crate) fn meta(rows: &dyn Read) -> Result<Option<MetaRow>, Error> {
     read(rows, &meta_key())
 }
 

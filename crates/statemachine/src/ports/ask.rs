@@ -11,11 +11,12 @@ use bascule_model::ambient::Pending;
 use bascule_model::id::EventId;
 use bascule_model::uid::{ControlIndex, GroupId, Sequence, Uid};
 
-use crate::codec::shard::{CountRow, DeadLetterRow, EventRow, Redrive, RefRow, Settlement, Why};
+use crate::codec::shard::{CountRow, DeadLetterRow, Redrive, RefRow, Settlement, Why};
 use crate::ports::propose::ProposeError;
 use crate::ports::tables::TableError;
 use crate::shard;
 use crate::shard::reply::{Received, Settled};
+use crate::shard::stored::{StoredEvent, StoredMessage};
 
 /// Why a question has no answer.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -94,8 +95,16 @@ pub struct Letter {
     pub group: GroupId,
     /// The event's sequence in that group.
     pub sequence: Sequence,
-    /// The row.
-    pub row: DeadLetterRow,
+    /// The target that the delivery failed for.
+    pub target: Uid,
+    /// The event, with attributes that describe the failure.
+    pub message: StoredMessage,
+}
+
+impl Letter {
+    fn to_row(&self) -> DeadLetterRow {
+        DeadLetterRow { message: Some(self.message.0.clone()), target: self.target.0 }
+    }
 }
 
 /// What is owed to a target in one group, and how the rest ended.
@@ -127,8 +136,8 @@ pub enum Delivery {
 /// An event that somebody is owed.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Tracked {
-    /// Its row.
-    pub row: EventRow,
+    /// The event.
+    pub event: StoredEvent,
     /// By target, every delivery that there ever was to those that still are; direct messages are none.
     pub deliveries: Vec<(Uid, Delivery)>,
 }

@@ -18,6 +18,7 @@ pub mod read;
 pub mod reply;
 mod rows;
 mod size;
+pub mod stored;
 #[cfg(test)]
 mod tests;
 mod token;

@@ -6,6 +6,7 @@ use crate::limits::{RECEIVE_LIMIT_BYTES, VISIBILITY_LIMIT_MS};
 use crate::register::Table;
 use crate::shard::ledger::Ledger;
 use crate::shard::reply::{Received, Reply, Settled};
+use crate::shard::stored::StoredMessage;
 use crate::shard::{Error, rows, size};
 
 /// Attribute of a message that was received too often elsewhere, as SQS calls it
@@ -55,7 +56,7 @@ pub(super) fn receive(ledger: &mut Ledger<'_, '_>, receive: &Receive) -> Result<
         row.received = row.received.saturating_add(1);
         let receipt = Receipt { queue: receive.queue, sequence, target, received: row.received };
         shift(ledger, receipt, &mut row, due_ms);
-        received.push(Received { receipt, row });
+        received.push(Received { receipt, message: StoredMessage(row) });
     }
     ledger.count(receive.queue)?.due_from_ms = due_from_ms;
     Ok(Reply::Received(received))

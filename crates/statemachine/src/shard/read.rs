@@ -13,15 +13,16 @@ use crate::key::Range;
 use crate::limits::LAID_CHUNK_ROWS;
 use crate::ports::tables::Read;
 use crate::register::Table;
-use crate::shard::{Error, ledger, rows};
+use crate::shard::stored::{StoredEvent, StoredMessage};
+use crate::shard::{Error, rows};
 
 /// An event at or above the watermark.
 #[derive(Debug, Clone, PartialEq)]
 pub struct OwedEvent {
     /// Its sequence.
     pub sequence: Sequence,
-    /// Its row. While `owners` is not zero, some targets have references: [`reference`] tells which.
-    pub row: EventRow,
+    /// The event.
+    pub stored: StoredEvent,
     /// Targets that have ended, ascending: those of the stamp's direct messages among them.
     pub done: Vec<Uid>,
 }
@@ -46,17 +47,22 @@ pub fn owed_above(read: &dyn Read, from: Sequence, limit_rows: usize) -> Result<
     let mut events = Vec::new();
     for (key, bytes) in read.scan(&range, limit_rows)? {
         let sequence = rows::number(&key, 0)?;
-        let row: EventRow = codec::decode(&bytes)?;
-        let done = done(read, sequence, &row)?;
-        events.push(OwedEvent { sequence: Sequence(sequence), row, done });
+        let stored = stored_event(codec::decode(&bytes)?)?;
+        let done = done(read, sequence, &stored)?;
+        events.push(OwedEvent { sequence: Sequence(sequence), stored, done });
     }
     Ok(events)
 }
 
+fn stored_event(row: EventRow) -> Result<StoredEvent, Error> {
+    // INVARIANT SH-7: append rejects an event without its ids or stamp.
+    StoredEvent::from_row(row).ok_or(Error::Torn { table: Table::Events, invariant: "SH-7" })
+}
+
 /// Targets of an event at or above the watermark that have ended, ascending.
-fn done(read: &dyn Read, sequence: u64, row: &EventRow) -> Result<Vec<Uid>, Error> {
+fn done(read: &dyn Read, sequence: u64, event: &StoredEvent) -> Result<Vec<Uid>, Error> {
     let exception: Option<ExceptionRow> = rows::fetch(read, &rows::exception(sequence))?;
-    let direct = ledger::stamp(row)?.direct.iter().map(|direct| direct.target);
+    let direct = event.stamp.direct.iter().map(|direct| direct.target);
     let mut done: Vec<Uid> = exception.unwrap_or_default().done.into_iter().chain(direct).map(Uid).collect();
     done.sort_unstable();
     Ok(done)
@@ -80,14 +86,14 @@ pub fn sequences_of(read: &dyn Read, bus: Uid, id: EventId, limit_rows: usize) -
 pub fn open(
     read: &dyn Read,
     sequence: Sequence,
-    row: &EventRow,
+    event: &StoredEvent,
     targets: &[Uid],
 ) -> Result<BTreeMap<Uid, Option<RefRow>>, Error> {
     // INVARIANT SH-1: what is below the watermark and has no reference has ended.
-    let ended = if sequence.0 < meta(read)?.watermark { None } else { Some(done(read, sequence.0, row)?) };
+    let ended = if sequence.0 < meta(read)?.watermark { None } else { Some(done(read, sequence.0, event)?) };
     let mut open = BTreeMap::new();
     for target in targets {
-        let found = if row.owners > 0 { reference(read, *target, sequence)? } else { None };
+        let found = if event.owners > 0 { reference(read, *target, sequence)? } else { None };
         let waits = ended.as_ref().is_some_and(|done| done.binary_search(target).is_err());
         if found.is_some() || waits {
             open.insert(*target, found);
@@ -100,8 +106,8 @@ pub fn open(
 ///
 /// # Errors
 /// [`Error`] for damage.
-pub fn event(read: &dyn Read, sequence: Sequence) -> Result<Option<EventRow>, Error> {
-    rows::fetch(read, &rows::event(sequence.0))
+pub fn event(read: &dyn Read, sequence: Sequence) -> Result<Option<StoredEvent>, Error> {
+    rows::fetch(read, &rows::event(sequence.0))?.map(stored_event).transpose()
 }
 
 /// The reference of one delivery, if it waits outside the watermark.
@@ -168,17 +174,17 @@ pub fn visible_from(
 ///
 /// # Errors
 /// [`Error`] for damage.
-pub fn first_message(read: &dyn Read, queue: Uid) -> Result<Option<MessageRow>, Error> {
+pub fn first_message(read: &dyn Read, queue: Uid) -> Result<Option<StoredMessage>, Error> {
     let found = read.scan(&Range::all(Table::Messages, [queue.0]), 1)?;
-    found.first().map(|(_, bytes)| Ok(codec::decode(bytes)?)).transpose()
+    found.first().map(|(_, bytes)| Ok(StoredMessage(codec::decode(bytes)?))).transpose()
 }
 
 /// One message of a queue.
 ///
 /// # Errors
 /// [`Error`] for damage.
-pub fn message(read: &dyn Read, queue: Uid, sequence: Sequence, target: Uid) -> Result<Option<MessageRow>, Error> {
-    rows::fetch(read, &rows::message(queue.0, sequence.0, target.0))
+pub fn message(read: &dyn Read, queue: Uid, sequence: Sequence, target: Uid) -> Result<Option<StoredMessage>, Error> {
+    Ok(rows::fetch(read, &rows::message(queue.0, sequence.0, target.0))?.map(StoredMessage))
 }
 
 /// At most `limit_rows` dead letters of a bus's own table behind `after`, in order.
@@ -190,7 +196,7 @@ pub fn letters(
     bus: Uid,
     after: (Sequence, Uid),
     limit_rows: usize,
-) -> Result<Vec<(Sequence, DeadLetterRow)>, Error> {
+) -> Result<Vec<(Sequence, Uid, StoredMessage)>, Error> {
     let mut found = Vec::new();
     // A sequence has as many letters as its event had targets, so that one more than those passed over is enough.
     let mut limit = limit_rows.saturating_add(1);
@@ -202,7 +208,8 @@ pub fn letters(
         for (key, bytes) in rows {
             let place = (Sequence(rows::number(&key, 1)?), Uid(rows::number(&key, 2)?));
             if place > after && found.len() < limit_rows {
-                found.push((place.0, codec::decode(&bytes)?));
+                let row: DeadLetterRow = codec::decode(&bytes)?;
+                found.push((place.0, Uid(row.target), StoredMessage(row.message.unwrap_or_default())));
             }
         }
         if all || found.len() == limit_rows {

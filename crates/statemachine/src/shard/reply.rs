@@ -8,7 +8,8 @@ pub mod wire;
 
 use bascule_model::uid::{Sequence, Uid};
 
-use crate::codec::shard::{MessageRow, Receipt, Why};
+use crate::codec::shard::{Receipt, Why};
+use crate::shard::stored::StoredMessage;
 
 /// The answer to one command.
 #[derive(Debug, Clone, PartialEq)]
@@ -103,7 +104,7 @@ pub struct Received {
     /// Names this very receive.
     pub receipt: Receipt,
     /// The message as it lies there now.
-    pub row: MessageRow,
+    pub message: StoredMessage,
 }
 
 /// What became of one settlement.

@@ -124,7 +124,7 @@ fn resolve(view: &View, arn: &Arn) -> Result<Resolved, Attempted> {
     let destination = destination.ok_or_else(|| {
         Attempted::failed(Code::InternalError, format!("API destination `{name}` is of a later build"))
     })?;
-    Ok(Resolved { destination, connection: opened, connection_uid: (Uid(connection.uid), connection.changed_at) })
+    Ok(Resolved { destination, connection: opened, connection_uid: (connection.uid, connection.changed_at.0) })
 }
 
 impl Calls {

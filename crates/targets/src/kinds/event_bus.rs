@@ -9,7 +9,6 @@ use bascule_model::arn::Arn;
 use bascule_model::fault::Fault;
 use bascule_model::id::ArrivalId;
 use bascule_model::target::{Input, Target};
-use bascule_model::uid::Uid;
 use bascule_routing::error::EntryError;
 use bascule_routing::put::Hop;
 use bascule_routing::rights::invoking::PUT_EVENTS;
@@ -85,7 +84,7 @@ struct Hops(Arc<Ports>);
 impl Caller for Hops {
     fn call<'a>(&'a self, target: &'a Target, order: Order<'a>) -> Pending<'a, Attempted> {
         Box::pin(async move {
-            let Some(bus) = order.view.bus_of(&target.arn).map(|bus| Uid(bus.row.uid)) else {
+            let Some(bus) = order.view.bus_of(&target.arn).map(|bus| bus.uid) else {
                 let name = target.arn.bus_name().ok().flatten().map(|name| name.to_string()).unwrap_or_default();
                 return Attempted::missing(&format!("bus `{name}`"));
             };

@@ -13,12 +13,13 @@ use bascule_keyring::context::RecordKind;
 use bascule_model::ambient::Pending;
 use bascule_model::arn::Arn;
 use bascule_model::fault::Fault;
+use bascule_model::queue::Queue as Settings;
 use bascule_model::target::Target;
 use bascule_model::uid::Uid;
 use bascule_routing::rights::invoking::SEND_MESSAGE;
 use bascule_routing::vault::Place;
 use bascule_routing::view::View;
-use bascule_statemachine::codec::control::{NodeState, Queue as Settings};
+use bascule_statemachine::codec::control::NodeState;
 use bascule_statemachine::codec::shard::{Command, Enqueue, Kind};
 use bascule_statemachine::shard::reply::Reply;
 
@@ -82,12 +83,12 @@ impl Caller for Messages {
 
 /// The queue, if it has a limit.
 fn limited(view: &View, queue: Uid) -> Option<&Settings> {
-    view.queue_by_uid(queue)?.queue.as_ref().filter(|queue| queue.has_limit())
+    view.queue_by_uid(queue).filter(|queue| queue.has_limit()).map(|queue| &queue.settings)
 }
 
 impl Messages {
     async fn send(&self, target: &Target, order: &Order<'_>) -> Result<Attempted, Attempted> {
-        let queue = order.view.queue_of(&target.arn).map(|row| Uid(row.uid)).ok_or_else(|| {
+        let queue = order.view.queue_of(&target.arn).map(|queue| queue.uid).ok_or_else(|| {
             let name = target.arn.queue_name().ok().flatten().map(|name| name.to_string()).unwrap_or_default();
             Attempted::missing(&format!("queue `{name}`"))
         })?;
@@ -113,7 +114,7 @@ impl Messages {
     }
 
     async fn reserve(&self, view: &View, queue: (Uid, &Settings), bytes: u64) -> Result<Reserved, Attempted> {
-        let nodes = view.members.nodes().filter(|node| node.state() == NodeState::Active).count() as u64;
+        let nodes = view.members.nodes().filter(|node| node.state == NodeState::Active).count() as u64;
         let reserved = self.spaces.reserve(&self.ports, queue, nodes, bytes);
         // Counting a large queue for the first time takes long, goes on from where it was, and must not hold the event's memory meanwhile.
         let reserved = tokio::time::timeout(Duration::from_millis(QUEUE_SPACE_WAIT_LIMIT_MS), reserved).await;

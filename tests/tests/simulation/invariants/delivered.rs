@@ -31,13 +31,13 @@ pub(super) fn check(scene: &Scene) -> Vec<String> {
         }
         let watermark = read::meta(&*rows).unwrap().watermark;
         for owed in read::owed_above(&*rows, Sequence(watermark), usize::MAX).unwrap() {
-            let event: [u8; 16] = owed.row.event.unwrap_or_default().event_id.as_ref().try_into().unwrap();
+            let event: [u8; 16] = owed.stored.id.0;
             pending.insert((event, Uid(0)));
         }
         for target in TARGETS {
             for (sequence, _) in read::refs_of(&*rows, Uid(target), Sequence(0), usize::MAX).unwrap() {
                 let row = read::event(&*rows, sequence).unwrap().unwrap();
-                let event: [u8; 16] = row.event.unwrap_or_default().event_id.as_ref().try_into().unwrap();
+                let event: [u8; 16] = row.id.0;
                 pending.insert((event, Uid(target)));
             }
         }

@@ -10,8 +10,8 @@ use bascule_api::status::Refusal;
 use bascule_model::fault::{Fault, Kind as Noun};
 use bascule_model::uid::NodeId;
 use bascule_routing::view::View;
-use bascule_statemachine::codec::control::rows::NodeRow;
 use bascule_statemachine::codec::control::{ChangeNode, Kind, NodeState};
+use bascule_statemachine::control::topology::ClusterNode;
 use bascule_statemachine::ports::cluster::Change;
 
 use super::shown;
@@ -104,9 +104,9 @@ impl Front {
         let (_, List { page, gone, allow_stale }) = checked.into_parts();
         let view = self.rooms.view(allow_stale).await?;
         let scope = &Rooms::cluster(&view)?.scope;
-        let listed = |row: &&Arc<NodeRow>| gone == Gone::Listed || shown::is_there(row);
+        let listed = |row: &&Arc<ClusterNode>| gone == Gone::Listed || shown::is_there(row);
         // As wide as the widest, so that their order is that of numbers.
-        let rows: Vec<_> = view.members.nodes().filter(listed).map(|row| (format!("{:020}", row.id), row)).collect();
+        let rows: Vec<_> = view.members.nodes().filter(listed).map(|row| (format!("{:020}", row.id.0), row)).collect();
         let named = rows.iter().map(|(id, row)| (id.as_str(), *row));
         let (rows, next_page_token) = page.take(&self.rooms.handles, named)?;
         Ok(ListNodesResponse { nodes: rows.into_iter().map(|row| shown::node(scope, row)).collect(), next_page_token })

@@ -12,7 +12,7 @@ use bascule_model::uid::{GroupId, NodeId};
 use bascule_pki::revoked::{hex, plain};
 use bascule_routing::view::View;
 use bascule_statemachine::codec::control::NodeState;
-use bascule_statemachine::codec::control::rows::NodeRow;
+use bascule_statemachine::control::topology::ClusterNode;
 use bascule_statemachine::ports::cluster::{self as port, Action, GroupStatus, NodeStatus, Status};
 use bascule_statemachine::ports::space::{Space, Stage};
 
@@ -20,28 +20,28 @@ use crate::endings::{Ending, Whose};
 use crate::rooms::Rooms;
 
 /// Whether a node is one of the cluster still.
-pub(super) fn is_there(row: &NodeRow) -> bool {
-    row.state() != NodeState::Gone
+pub(super) fn is_there(row: &ClusterNode) -> bool {
+    row.state != NodeState::Gone
 }
 
 fn arn(scope: &Scope, kind: &str, id: &str) -> String {
     format!("arn:{}:bascule:{}:{}:{kind}/{id}", scope.partition(), scope.region(), scope.account())
 }
 
-pub(super) fn node(scope: &Scope, row: &NodeRow) -> Node {
-    let facts = row.facts.clone().unwrap_or_default();
+pub(super) fn node(scope: &Scope, row: &ClusterNode) -> Node {
+    let facts = row.facts.clone();
     Node {
-        id: row.id,
-        arn: arn(scope, "node", &row.id.to_string()),
+        id: row.id.0,
+        arn: arn(scope, "node", &row.id.0.to_string()),
         zone: row.zone.clone(),
-        state: state(row.state()).into(),
+        state: state(row.state).into(),
         address: facts.address,
         api_address: facts.api_address,
         names: facts.names,
         build: facts.build,
-        joined_time: Some(timestamp(Millis(row.joined_ms))),
-        last_modified_time: Some(timestamp(Millis(row.changed_ms))),
-        modified_index: row.changed_at,
+        joined_time: Some(timestamp(row.joined)),
+        last_modified_time: Some(timestamp(row.changed)),
+        modified_index: row.changed_at.0,
     }
 }
 
@@ -112,8 +112,8 @@ fn disk(node: NodeId, space: Space) -> NodeDisk {
     NodeDisk { node_id: node.0, free_bytes, total_bytes, refuse_below_bytes, stage: stage.into() }
 }
 
-fn sight(scope: &Scope, row: &NodeRow, status: &Status) -> NodeSight {
-    let id = NodeId(row.id);
+fn sight(scope: &Scope, row: &ClusterNode, status: &Status) -> NodeSight {
+    let id = row.id;
     let unseen = NodeStatus::default();
     let seen = status.nodes.iter().find(|(node, _)| *node == id).map_or(&unseen, |(_, seen)| seen);
     let mut node = node(scope, row);
@@ -189,7 +189,7 @@ mod tests {
 
     use bascule_model::uid::ControlIndex;
     use bascule_statemachine::codec::control as wire;
-    use bascule_statemachine::codec::control::rows::{AssignmentRow, MetaRow};
+    use bascule_statemachine::codec::control::rows::{AssignmentRow, MetaRow, NodeRow};
     use bascule_statemachine::control::state::{Effect, Row, State};
 
     use super::*;

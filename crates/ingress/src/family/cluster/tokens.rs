@@ -10,12 +10,12 @@ use bascule_model::fault::{Fault, Kind as Noun};
 use bascule_model::id;
 use bascule_model::limits::{JOIN_TOKEN_LEAST_SECONDS, JOIN_TOKEN_LIMIT_SECONDS};
 use bascule_model::name::ZoneName;
-use bascule_model::time::Millis;
 use bascule_pki::token::Token;
-use bascule_routing::view::{Cluster, View};
-use bascule_statemachine::codec::control::rows::JoinTokenRow;
+use bascule_routing::membership;
+use bascule_routing::view::View;
 use bascule_statemachine::codec::control::{CreateJoinToken, Kind, Named, NodeState};
 use bascule_statemachine::control::secret_hash;
+use bascule_statemachine::control::topology::Cluster;
 
 use crate::family::{Front, given};
 use crate::limits::{JOIN_TOKEN_ID_LIMIT_CHARS, JOIN_TOKEN_MEMBERS_LIMIT_COUNT};
@@ -72,32 +72,32 @@ pub(super) fn check_delete(_: &Permitted, request: DeleteJoinTokenRequest) -> Re
     Ok(Old { id, writing: given::writing(request.request_id, request.validate_only)? })
 }
 
-fn shown(row: &JoinTokenRow) -> JoinToken {
+fn shown(token: &membership::JoinToken) -> JoinToken {
     JoinToken {
-        id: row.id.clone(),
-        zone: row.zone.clone(),
-        creation_time: Some(timestamp(Millis(row.created_ms))),
-        expiration_time: Some(timestamp(Millis(row.expires_ms))),
-        used_by_node_id: row.used_by,
+        id: token.id.clone(),
+        zone: token.zone.clone(),
+        creation_time: Some(timestamp(token.created)),
+        expiration_time: Some(timestamp(token.expires)),
+        used_by_node_id: token.used_by.map_or(0, |node| node.0),
     }
 }
 
 /// Where a node that joins may ask: members that are there to stay.
 fn members(view: &View) -> Vec<String> {
-    let stays = view.members.nodes().filter(|row| matches!(row.state(), NodeState::Active | NodeState::Draining));
-    let addresses = stays.filter_map(|row| row.facts.as_ref()).map(|facts| facts.address.clone());
+    let stays = view.members.nodes().filter(|node| matches!(node.state, NodeState::Active | NodeState::Draining));
+    let addresses = stays.map(|node| node.facts.address.clone());
     addresses.filter(|address| !address.is_empty()).take(JOIN_TOKEN_MEMBERS_LIMIT_COUNT).collect()
 }
 
 /// The text by which a node joins.
 fn render(
     cluster: &Cluster,
-    row: &JoinTokenRow,
+    token: &membership::JoinToken,
     secret: [u8; 32],
     authority: [u8; 32],
     members: Vec<String>,
 ) -> Result<String, Refusal> {
-    let token = Token::new(cluster.id, row.id.clone(), secret, authority, row.expires_ms / 1_000, members);
+    let token = Token::new(cluster.id, token.id.clone(), secret, authority, token.expires.0 / 1_000, members);
     token.and_then(|token| token.render()).map_err(|error| wire::internal(&error.to_string()))
 }
 
@@ -142,7 +142,7 @@ impl Front {
         let (_, List { page, allow_stale }) = checked.into_parts();
         let view = self.rooms.view(allow_stale).await?;
         // As wide as the widest, so that their order is that of numbers.
-        let rows: Vec<_> = view.members.tokens().map(|row| (format!("{:020}", row.uid), row)).collect();
+        let rows: Vec<_> = view.members.tokens().map(|row| (format!("{:020}", row.uid.0), row)).collect();
         let (rows, next_page_token) =
             page.take(&self.rooms.handles, rows.iter().map(|(uid, row)| (uid.as_str(), *row)))?;
         Ok(ListJoinTokensResponse { join_tokens: rows.into_iter().map(|row| shown(row)).collect(), next_page_token })
@@ -162,6 +162,7 @@ mod tests {
     use bascule_model::id::ClusterId;
     use bascule_model::limits::Quotas;
     use bascule_model::name::AccountId;
+    use bascule_model::time::Millis;
     use bascule_model::uid::ControlIndex;
 
     use super::*;
@@ -169,6 +170,7 @@ mod tests {
     #[test]
     fn a_token_reads_back_as_what_the_cluster_keeps_of_it() {
         let cluster = Cluster {
+            level_build: String::new(),
             id: ClusterId([7; 16]),
             scope: Scope::new("aws", "us-east-1", AccountId::default()).unwrap(),
             groups: Vec::new(),
@@ -177,7 +179,8 @@ mod tests {
             placement: ControlIndex(0),
             level: 0,
         };
-        let row = JoinTokenRow { id: "00ff".to_owned(), expires_ms: 9_999, ..JoinTokenRow::default() };
+        let row =
+            membership::JoinToken { id: "00ff".to_owned(), expires: Millis(9_999), ..membership::JoinToken::default() };
         let text = render(&cluster, &row, [3; 32], [4; 32], vec!["n1:6473".to_owned()]).unwrap();
         let token = Token::parse(&text).unwrap();
         assert_eq!((token.id(), token.cluster(), token.expires_unix_s()), ("00ff", cluster.id, 9));

@@ -15,11 +15,9 @@ use bascule_model::connection::Secret;
 use bascule_model::fault::{Fault, Kind as Noun};
 use bascule_model::id;
 use bascule_model::name::{AccessKeyId, AccountId, UserName};
-use bascule_model::time::Millis;
 use bascule_routing::access_keys::{self, Drawn};
-use bascule_routing::realm::User;
+use bascule_routing::realm::{self, User};
 use bascule_routing::view::View;
-use bascule_statemachine::codec::control::rows::AccessKey as Held;
 use bascule_statemachine::codec::control::{AccessKeyName, CreateAccessKey, Kind, UpdateAccessKey};
 
 use crate::family::iam::{Acted, Change};
@@ -92,20 +90,20 @@ fn check_delete(permit: &Permitted, request: DeleteAccessKeyRequest) -> Result<C
     Ok(Change::new(id, kind, asked::writing(request.request_id, request.validate_only)?))
 }
 
-fn shown(user: &User, key: &Held) -> AccessKey {
+fn shown(user: &User, key: &realm::AccessKey) -> AccessKey {
     let status = if key.active { AccessKeyStatus::Active } else { AccessKeyStatus::Inactive };
     AccessKey {
-        user_name: user.row.name.clone(),
+        user_name: user.name.clone(),
         access_key_id: key.id.clone(),
         status: status.into(),
-        creation_time: Some(timestamp(Millis(key.created_ms))),
+        creation_time: Some(timestamp(key.created)),
     }
 }
 
 /// A key that the view does not have yet.
 fn shown_drawn(user: &User, drawn: &Drawn) -> AccessKey {
     AccessKey {
-        user_name: user.row.name.clone(),
+        user_name: user.name.clone(),
         access_key_id: drawn.id.to_string(),
         status: AccessKeyStatus::Active.into(),
         creation_time: None,
@@ -128,8 +126,8 @@ impl Front {
         let user = existing(&view, permit.account(), &user)?;
         let drawn = access_keys::draw(&self.rooms.vault, &view, &user).await.map_err(|error| wire::sealed(&error))?;
         let kind = Kind::CreateAccessKey(CreateAccessKey {
-            user: user.row.name.clone(),
-            user_uid: user.row.uid,
+            user: user.name.clone(),
+            user_uid: user.uid.0,
             id: drawn.id.to_string(),
             sealed: drawn.sealed.clone(),
         });
@@ -154,8 +152,8 @@ impl Front {
     async fn made_once(&self, user: &User, drawn: Drawn, changed: &Changed) -> Result<Made, Refusal> {
         let Changed { done, index, view, .. } = changed;
         let index_seen = index.0;
-        let holder = existing(view, user.account, &user.row.name)?;
-        let Some(key) = holder.row.access_keys.iter().find(|key| key.uid == done.uid.0) else {
+        let holder = existing(view, user.account, &user.name)?;
+        let Some(key) = holder.access_keys.iter().find(|key| key.uid == done.uid) else {
             if view.index < *index {
                 return Err(wire::stale());
             }
@@ -168,7 +166,7 @@ impl Front {
         if key.id == drawn.id.as_str() {
             return Ok(Made { key: shown, secret: Some(drawn.secret), index: index_seen });
         }
-        let age_ms = self.rooms.clock.wall().0.saturating_sub(key.created_ms);
+        let age_ms = self.rooms.clock.wall().since(key.created);
         let secret = match age_ms < SECRET_SHOWN_AGAIN_LIMIT_MS {
             true => Some(access_keys::secret(&self.rooms.vault, view, &holder, key).await),
             false => None,
@@ -181,7 +179,7 @@ impl Front {
         let (permit, List { user, page, allow_stale }) = checked.into_parts();
         let view = self.rooms.view(allow_stale).await?;
         let user = existing(&view, permit.account(), &user)?;
-        let keys = user.row.access_keys.iter().map(|key| (key.id.as_str(), key));
+        let keys = user.access_keys.iter().map(|key| (key.id.as_str(), key));
         let (keys, next_page_token) = page.take(&self.rooms.handles, keys)?;
         let access_keys = keys.into_iter().map(|key| shown(&user, key)).collect();
         Ok(ListAccessKeysResponse { access_keys, next_page_token })

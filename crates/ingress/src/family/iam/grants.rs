@@ -7,7 +7,7 @@ use bascule_api::status::Refusal;
 use bascule_model::limits::{ROLE_INLINE_LIMIT_CHARS, USER_INLINE_LIMIT_CHARS};
 use bascule_model::name::{PolicyName, RoleName, UserName};
 use bascule_model::policy::PolicyArn;
-use bascule_statemachine::codec::control::rows::Grants;
+use bascule_routing::realm::Grants;
 use bascule_statemachine::codec::control::{
     AttachPolicy, DeleteInlinePolicy, Kind, Principal, PrincipalKind, PutInlinePolicy, TagPrincipal,
 };
@@ -75,10 +75,7 @@ impl Holder {
 /// Inline policies as they are answered.
 pub(super) fn inline(grants: &Grants) -> Vec<InlinePolicy> {
     let shown = grants.inline.iter();
-    shown.map(|one| InlinePolicy { policy_name: one.name.clone(), policy_document: one.document.clone() }).collect()
-}
-
-/// Tags as they are answered.
-pub(super) fn tags(grants: &Grants) -> BTreeMap<String, String> {
-    grants.tags.iter().map(|pair| (pair.name.clone(), pair.value.clone())).collect()
+    shown
+        .map(|(name, document)| InlinePolicy { policy_name: name.clone(), policy_document: document.clone() })
+        .collect()
 }

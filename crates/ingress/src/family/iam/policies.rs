@@ -14,12 +14,10 @@ use bascule_model::fault::{Fault, Kind as Noun};
 use bascule_model::name::PolicyName;
 use bascule_model::policy::{PolicyArn, PolicyKind, PolicyOwner};
 use bascule_model::principal::{NO_PATH, check_description};
-use bascule_model::time::Millis;
 use bascule_policy::Kind as Document;
-use bascule_routing::realm::Managed;
+use bascule_routing::realm::{Managed, Version};
 use bascule_routing::shipped::{self, Shipped};
 use bascule_routing::view::View;
-use bascule_statemachine::codec::control::rows::{PolicyRow, VersionRow};
 use bascule_statemachine::codec::control::{self, CreatePolicy, CreatePolicyVersion, Kind};
 
 use crate::family::iam::{Change, given};
@@ -135,37 +133,30 @@ fn check_set_default(_: &Permitted, request: SetDefaultPolicyVersionRequest) -> 
     Ok(OfPolicy { arn, kind: Kind::SetDefaultPolicyVersion(version), writing })
 }
 
-fn shown_version(row: &PolicyRow, version: &VersionRow) -> PolicyVersion {
+fn shown_version(managed: &Managed, version: &Version) -> PolicyVersion {
     PolicyVersion {
         version_id: version_id(version.number),
-        is_default_version: version.number == row.in_force,
+        is_default_version: version.number == managed.default_version,
         document: version.document.clone(),
-        creation_time: Some(timestamp(Millis(version.created_ms))),
+        creation_time: Some(timestamp(version.created)),
     }
 }
 
 fn shown(managed: &Managed) -> Policy {
-    let row = &managed.row;
     Policy {
-        policy_name: row.name.clone(),
+        policy_name: managed.name.clone(),
         arn: managed.arn.to_string(),
-        path: row.path.clone(),
-        description: row.description.clone(),
-        default_version_id: version_id(row.in_force),
-        policy_document: in_force(row),
-        versions: row.versions.iter().map(|version| shown_version(row, version)).collect(),
-        attachment_count: row.attachments,
-        permissions_boundary_usage_count: row.bounded,
+        path: managed.path.clone(),
+        description: managed.description.clone(),
+        default_version_id: version_id(managed.default_version),
+        policy_document: managed.document().to_owned(),
+        versions: managed.versions.iter().map(|version| shown_version(managed, version)).collect(),
+        attachment_count: managed.attachments,
+        permissions_boundary_usage_count: managed.bounded,
         shipped: false,
-        creation_time: Some(timestamp(Millis(row.created_ms))),
-        last_modified_time: Some(timestamp(Millis(row.changed_ms))),
+        creation_time: Some(timestamp(managed.created)),
+        last_modified_time: Some(timestamp(managed.changed)),
     }
-}
-
-/// The document in force.
-pub(super) fn in_force(row: &PolicyRow) -> String {
-    let version = row.versions.iter().find(|version| version.number == row.in_force);
-    version.map(|version| version.document.clone()).unwrap_or_default()
 }
 
 fn shown_shipped(shipped: &Shipped, arn: &PolicyArn) -> Policy {
@@ -235,7 +226,7 @@ impl Front {
     async fn create_a_policy(&self, checked: Checked<Change>) -> Result<CreatePolicyResponse, Refusal> {
         let acted = self.act(checked).await?;
         let mut policies = acted.changed.view.realm.policies(acted.account, PolicyKind::Identity);
-        let policy = policies.find(|managed| managed.row.name == acted.name).map(|managed| shown(managed));
+        let policy = policies.find(|managed| managed.name == acted.name).map(|managed| shown(managed));
         Ok(CreatePolicyResponse { policy, control_index: acted.index(), warnings: acted.changed.warnings })
     }
 
@@ -250,8 +241,8 @@ impl Front {
         // The newest that says this: another one may have come since.
         let managed = changed.view.realm.policy(&arn).filter(|_| !validate_only);
         let policy_version = managed.and_then(|managed| {
-            let version = managed.row.versions.iter().rfind(|version| version.document == document);
-            version.map(|version| shown_version(&managed.row, version))
+            let version = managed.versions.iter().rfind(|version| version.document == document);
+            version.map(|version| shown_version(managed, version))
         });
         Ok(CreatePolicyVersionResponse { policy_version, control_index: changed.index.0, warnings: changed.warnings })
     }

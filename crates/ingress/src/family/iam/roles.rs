@@ -18,7 +18,6 @@ use bascule_model::id;
 use bascule_model::limits::SESSION_LEAST_SECONDS;
 use bascule_model::name::RoleName;
 use bascule_model::principal::{check_description, check_session};
-use bascule_model::time::Millis;
 use bascule_policy::Kind as Document;
 use bascule_routing::realm;
 use bascule_statemachine::codec::control::{CreateRole, Kind, Named, UpdateRole};
@@ -146,23 +145,21 @@ fn check_untag(_: &Permitted, request: UntagRoleRequest) -> Result<Change, Refus
 }
 
 fn shown(role: &realm::Role) -> Role {
-    let row = &role.row;
-    let grants = row.grants.clone().unwrap_or_default();
-    let revoked = Some(row.sessions_revoked_before_ms).filter(|before_ms| *before_ms > 0);
+    let grants = &role.grants;
     Role {
-        role_name: row.name.clone(),
+        role_name: role.name.clone(),
         arn: role.arn.clone(),
-        path: row.path.clone(),
-        description: row.description.clone(),
-        assume_role_policy_document: row.trust.clone(),
-        max_session_duration_seconds: row.max_session_s,
-        inline_policies: grants::inline(&grants),
-        tags: grants::tags(&grants),
-        permissions_boundary: grants.boundary,
-        attached_policy_arns: grants.attached,
-        sessions_revoked_before_time: revoked.map(|before_ms| timestamp(Millis(before_ms))),
-        creation_time: Some(timestamp(Millis(row.created_ms))),
-        last_modified_time: Some(timestamp(Millis(row.changed_ms))),
+        path: role.path.clone(),
+        description: role.description.clone(),
+        assume_role_policy_document: role.trust_document.clone(),
+        max_session_duration_seconds: role.max_session_s,
+        inline_policies: grants::inline(grants),
+        tags: grants.tags.clone(),
+        permissions_boundary: grants.boundary.as_ref().map(ToString::to_string).unwrap_or_default(),
+        attached_policy_arns: grants.attached.iter().map(ToString::to_string).collect(),
+        sessions_revoked_before_time: role.sessions_revoked_before.map(timestamp),
+        creation_time: Some(timestamp(role.created)),
+        last_modified_time: Some(timestamp(role.changed)),
     }
 }
 
@@ -188,8 +185,8 @@ impl Front {
     async fn list_the_roles(&self, checked: Checked<List>) -> Result<ListRolesResponse, Refusal> {
         let (permit, List { page, prefix, allow_stale }) = checked.into_parts();
         let view = self.rooms.view(allow_stale).await?;
-        let roles = view.realm.roles(permit.account()).filter(|role| role.row.path.starts_with(&prefix));
-        let roles: Vec<_> = roles.map(|role| (role.row.name.to_ascii_lowercase(), role)).collect();
+        let roles = view.realm.roles(permit.account()).filter(|role| role.path.starts_with(&prefix));
+        let roles: Vec<_> = roles.map(|role| (role.name.to_ascii_lowercase(), role)).collect();
         let named = roles.iter().map(|(name, role)| (name.as_str(), *role));
         let (roles, next_page_token) = page.take(&self.rooms.handles, named)?;
         let roles = roles.into_iter().map(|role| listed(shown(role))).collect();
@@ -217,7 +214,7 @@ impl Front {
             Some(role) => {
                 let arn = Arn::parse("RoleName", &role.arn).map_err(wire::fault)?;
                 let deleted = Deleted::Role(role.arn.clone());
-                deleted.warnings(&view, &arn, "Role", &role.row.name, self.rooms.clock.wall()).await
+                deleted.warnings(&view, &arn, "Role", &role.name, self.rooms.clock.wall()).await
             }
             None => Vec::new(),
         };

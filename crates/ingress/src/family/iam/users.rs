@@ -15,7 +15,6 @@ use bascule_model::fault::{Fault, Kind as Noun};
 use bascule_model::identity::{self, Identity};
 use bascule_model::name::UserName;
 use bascule_model::principal::check_description;
-use bascule_model::time::Millis;
 use bascule_routing::realm;
 use bascule_statemachine::codec::control::{self, CreateUser, IdentityKind, Kind, Named, SetIdentities, UpdateUser};
 
@@ -113,31 +112,24 @@ fn check_untag(_: &Permitted, request: UntagUserRequest) -> Result<Change, Refus
 }
 
 /// An identity's text; of a kind of a later build its value, so that it is seen to be there.
-fn shown_identity(identity: &control::Identity) -> String {
-    let kind = match identity.kind() {
-        IdentityKind::Spiffe => identity::IdentityKind::Spiffe,
-        IdentityKind::Dns => identity::IdentityKind::Dns,
-        IdentityKind::Uri => identity::IdentityKind::Uri,
-        IdentityKind::Unspecified => return identity.value.clone(),
-    };
-    Identity::new(kind, &identity.value).map_or_else(|_| identity.value.clone(), |identity| identity.to_string())
+fn shown_identity(identity: &Result<Identity, String>) -> String {
+    identity.as_ref().map_or_else(Clone::clone, ToString::to_string)
 }
 
 fn shown(user: &realm::User) -> User {
-    let row = &user.row;
-    let grants = row.grants.clone().unwrap_or_default();
+    let grants = &user.grants;
     User {
-        user_name: row.name.clone(),
+        user_name: user.name.clone(),
         arn: user.arn.clone(),
-        path: row.path.clone(),
-        description: row.description.clone(),
-        identities: row.identities.iter().map(shown_identity).collect(),
-        inline_policies: grants::inline(&grants),
-        tags: grants::tags(&grants),
-        permissions_boundary: grants.boundary,
-        attached_policy_arns: grants.attached,
-        creation_time: Some(timestamp(Millis(row.created_ms))),
-        last_modified_time: Some(timestamp(Millis(row.changed_ms))),
+        path: user.path.clone(),
+        description: user.description.clone(),
+        identities: user.identities.iter().map(shown_identity).collect(),
+        inline_policies: grants::inline(grants),
+        tags: grants.tags.clone(),
+        permissions_boundary: grants.boundary.as_ref().map(ToString::to_string).unwrap_or_default(),
+        attached_policy_arns: grants.attached.iter().map(ToString::to_string).collect(),
+        creation_time: Some(timestamp(user.created)),
+        last_modified_time: Some(timestamp(user.changed)),
     }
 }
 
@@ -162,8 +154,8 @@ impl Front {
     async fn list_the_users(&self, checked: Checked<List>) -> Result<ListUsersResponse, Refusal> {
         let (permit, List { page, prefix, allow_stale }) = checked.into_parts();
         let view = self.rooms.view(allow_stale).await?;
-        let users = view.realm.users(permit.account()).filter(|user| user.row.path.starts_with(&prefix));
-        let users: Vec<_> = users.map(|user| (user.row.name.to_ascii_lowercase(), user)).collect();
+        let users = view.realm.users(permit.account()).filter(|user| user.path.starts_with(&prefix));
+        let users: Vec<_> = users.map(|user| (user.name.to_ascii_lowercase(), user)).collect();
         let named = users.iter().map(|(name, user)| (name.as_str(), *user));
         let (users, next_page_token) = page.take(&self.rooms.handles, named)?;
         let users = users.into_iter().map(|user| listed(shown(user))).collect();

@@ -47,14 +47,14 @@ impl Front {
             let name = bus.here(&scope, permit.account(), Noun::Bus)?;
             let found = view.bus(permit.account(), name);
             let found = found.ok_or_else(|| wire::fault(Fault::not_found(Noun::Bus, name)))?;
-            let mut stored = Stored::read(&found.row.policy)?;
+            let mut stored = Stored::read(&found.document)?;
             edit(&mut stored, &scope, &found.name)?;
             let policy = stored.write();
             let command = Command {
                 account: permit.account().number(),
                 request_id: writing.request_id.clone(),
                 content: Bytes::copy_from_slice(&content),
-                if_changed_at: found.row.changed_at,
+                if_changed_at: found.changed_at.0,
                 epochs: Some(epochs.clone()),
                 kind: Some(change(ResourceKind::Bus, name, &policy)),
             };

@@ -1,8 +1,8 @@
 //! Calls between nodes: who they are from, their order, their end, and what is known of those that fail.
 
-use bascule_statemachine::codec::{control, shard};
-use bascule_model::uid::Uid;
 use bascule_api::peer::v1::ProposeRequest;
+use bascule_model::uid::Uid;
+use bascule_statemachine::codec::{control, shard};
 
 use super::*;
 use crate::transport::limits::MESSAGE_LIMIT_BYTES;
@@ -13,9 +13,9 @@ const ONE: NodeId = NodeId(1);
 const TWO: NodeId = NodeId(2);
 
 fn change(record_bytes: usize) -> Change {
-let kind = control::Kind::DeleteQueue(control::Named { name: "q".to_owned() });
-let command = control::Command { kind: Some(kind), ..control::Command::default() };
-Change { command, record: vec![0; record_bytes].into(), only_in_term: None }
+    let kind = control::Kind::DeleteQueue(control::Named { name: "q".to_owned() });
+    let command = control::Command { kind: Some(kind), ..control::Command::default() };
+    Change { command, record: vec![0; record_bytes].into(), only_in_term: None }
 }
 
 #[tokio::test]
@@ -28,12 +28,12 @@ async fn calls_arrive_as_the_node_of_the_certificate() {
     assert!(two.vote(ONE, vote(3)).await.unwrap().granted);
     assert_eq!(two.read_index(ONE, ReadIndexRequest {}).await.unwrap().index, 7);
     let asked = two.ask(ONE, Question::Hinted { queue: Uid(5) }).await.unwrap();
-assert_eq!(asked, Ok(Answer::Groups(vec![GroupId(3)])));
-let command = shard::Command { kind: Some(shard::Kind::Checkpoint(shard::Checkpoint::default())) };
-let proposal = ShardProposal { group: GroupId(3), only_in_term: None, commands: vec![command; 5] };
-assert_eq!(two.propose_shard(ONE, proposal).await.unwrap(), Ok(vec![Reply::Deposed; 5]));
-let changed = two.propose_control(ONE, change(4)).await.unwrap();
-assert_eq!(changed, Err(ProposeError::NotLeading { group: GroupId::CONTROL, leader: Some(TWO) }));
+    assert_eq!(asked, Ok(Answer::Groups(vec![GroupId(3)])));
+    let command = shard::Command { kind: Some(shard::Kind::Checkpoint(shard::Checkpoint::default())) };
+    let proposal = ShardProposal { group: GroupId(3), only_in_term: None, commands: vec![command; 5] };
+    assert_eq!(two.propose_shard(ONE, proposal).await.unwrap(), Ok(vec![Reply::Deposed; 5]));
+    let changed = two.propose_control(ONE, change(4)).await.unwrap();
+    assert_eq!(changed, Err(ProposeError::NotLeading { group: GroupId::CONTROL, leader: Some(TWO) }));
     for refused in [
         two.transfer(ONE, TransferRequest::default()).await.map(drop),
         two.hand_over(ONE, HandOverRequest::default()).await.map(drop),
@@ -45,8 +45,18 @@ assert_eq!(changed, Err(ProposeError::NotLeading { group: GroupId::CONTROL, lead
     }
     assert!(matches!(two.vote(ONE, vote(BROKEN)).await, Err(PeerError::Broken { .. })));
     let heard = one.memory.heard();
-    let expected =
-        ["greet of 2", "vote 3", "read index", "ask", "propose 5", "change 4", "transfer", "hand over", "vote 1001", "vote 1002"];
+    let expected = [
+        "greet of 2",
+        "vote 3",
+        "read index",
+        "ask",
+        "propose 5",
+        "change 4",
+        "transfer",
+        "hand over",
+        "vote 1001",
+        "vote 1002",
+    ];
     assert_eq!(heard, expected.map(|what| (TWO, what.to_owned())));
     one.stops().await;
 }
@@ -147,7 +157,7 @@ async fn a_message_that_is_too_large_harms_nobody_else() {
     let refused = two.propose_control(ONE, change(MESSAGE_LIMIT_BYTES)).await;
     assert!(matches!(refused, Err(PeerError::Refused { .. })), "{refused:?}");
     // The transport carries this one, and the decoder rejects it.
-assert!(two.propose_control(ONE, change(8 * 1_048_576)).await.unwrap().unwrap_err().nothing_written());
+    assert!(two.propose_control(ONE, change(8 * 1_048_576)).await.unwrap().unwrap_err().nothing_written());
     // Whoever sends it anyway is refused there, and the other calls of its connection go on.
     let tcp = tokio::net::TcpStream::connect(&one.address).await.unwrap();
     let (stream, _) = world.tls(3).connect(tcp, ONE, PATIENCE).await.unwrap();
@@ -168,7 +178,7 @@ assert!(two.propose_control(ONE, change(8 * 1_048_576)).await.unwrap().unwrap_er
     assert!(!matches!(broken.await, Ok(Some(_))));
     assert!(raft.vote(vote(3)).await.is_ok());
     let heard = one.memory.heard();
-    assert_eq!(heard.iter().filter(|(_, what)| what.starts_with("propose")).count(), 1, "{heard:?}");
+    assert!(!heard.iter().any(|(_, what)| what.starts_with("change")), "{heard:?}");
     one.stops().await;
 }
 

@@ -10,14 +10,11 @@ use parking_lot::Mutex;
 use tokio::net::TcpListener;
 use tokio::sync::{oneshot, watch};
 
-use bascule_statemachine::shard::reply::Reply;
-use bascule_statemachine::ports::propose::{Change, ProposeError};
-use bascule_statemachine::ports::ask::question::{Answer, Question};
 use bascule_api::peer::v1::append_answer::Result as Appended;
 use bascule_api::peer::v1::{
-    AppendAnswer, AppendRequest, GreetAnswer, GreetRequest, HandOverAnswer, HandOverRequest,
-    JoinAnswer, JoinRequest, LogId, Matched, ReadIndexAnswer, ReadIndexRequest,
-    SnapshotAnswer, SnapshotPart, TransferAnswer, TransferRequest, Vote, VoteAnswer, VoteRequest,
+    AppendAnswer, AppendRequest, GreetAnswer, GreetRequest, HandOverAnswer, HandOverRequest, JoinAnswer, JoinRequest,
+    LogId, Matched, ReadIndexAnswer, ReadIndexRequest, SnapshotAnswer, SnapshotPart, TransferAnswer, TransferRequest,
+    Vote, VoteAnswer, VoteRequest,
 };
 use bascule_model::ambient::{Clock, Entropy, NoEntropy, Pending, Spawn, TaskKind};
 use bascule_model::id::ClusterId;
@@ -26,8 +23,11 @@ use bascule_model::uid::{GroupId, NodeId};
 use bascule_pki::authority::{Authority, Issued, Validity};
 use bascule_pki::peering::PeerTls;
 use bascule_pki::{Source, inventory, node};
+use bascule_statemachine::ports::ask::question::{Answer, Question};
+use bascule_statemachine::ports::propose::{Change, ProposeError};
+use bascule_statemachine::shard::reply::Reply;
 
-use crate::peers::{AskResult, ControlResult, ShardProposal, ShardResult, Flow, PeerError, Peers};
+use crate::peers::{AskResult, ControlResult, Flow, PeerError, Peers, ShardProposal, ShardResult};
 use crate::transport::admission::{Admission, Refusal};
 use crate::transport::connections::{Connections, Directory, Ports};
 use crate::transport::service::{Options, Service};
@@ -210,12 +210,12 @@ impl Peers for Inner {
     }
 
     fn propose_control(&self, peer: NodeId, change: Change) -> Pending<'_, Result<ControlResult, PeerError>> {
-self.0.note(peer, format!("change {}", change.record.len()));
+        self.0.note(peer, format!("change {}", change.record.len()));
         Box::pin(future::ready(Ok(Err(ProposeError::NotLeading { group: GroupId::CONTROL, leader: Some(peer) }))))
     }
 
     fn propose_shard(&self, peer: NodeId, proposal: ShardProposal) -> Pending<'_, Result<ShardResult, PeerError>> {
-self.0.note(peer, format!("propose {}", proposal.commands.len()));
+        self.0.note(peer, format!("propose {}", proposal.commands.len()));
         Box::pin(future::ready(Ok(Ok(vec![Reply::Deposed; proposal.commands.len()]))))
     }
 
@@ -225,7 +225,7 @@ self.0.note(peer, format!("propose {}", proposal.commands.len()));
     }
 
     fn ask(&self, peer: NodeId, _: Question) -> Pending<'_, Result<AskResult, PeerError>> {
-self.0.note(peer, "ask");
+        self.0.note(peer, "ask");
         Box::pin(future::ready(Ok(Ok(Answer::Groups(vec![GroupId(3)])))))
     }
 

@@ -563,7 +563,9 @@ fn a_footing_holds_until_something_moves() {
     let footing = Footing::of(&view, &rule, &lane);
     assert!(footing.holds(&view, &rule, &lane));
     let mut moved = view.clone();
-    let row = AccountRow { epoch: 9, ..view.realm.account(AccountId::parse(OWN).unwrap()).unwrap().row.clone() };
+    let own = view.realm.account(AccountId::parse(OWN).unwrap()).unwrap();
+    let (parent, attached) = (own.parent.clone(), own.attached.iter().map(ToString::to_string).collect());
+    let row = AccountRow { epoch: 9, number: own.id.number(), parent, attached, ..AccountRow::default() };
     moved.absorb(state::Effect::Upsert(Box::new(Row::Account(row))));
     assert!(!footing.holds(&moved, &rule, &lane));
     // A put asks once a second, or when something moves.

@@ -123,7 +123,7 @@ impl Answer {
         let mut bytes = 0;
         let room = letters.iter().take(LETTERS_LIMIT_ROWS).take_while(|letter| {
             let is_first = bytes == 0;
-            bytes += codec::size(&LetterMessage { sequence: letter.sequence.0, row: Some(letter.row.clone()) });
+            bytes += codec::size(&LetterMessage { sequence: letter.sequence.0, row: Some(letter.to_row()) });
             is_first || bytes <= LETTERS_LIMIT_BYTES
         });
         let room = room.count();
@@ -137,15 +137,20 @@ mod tests {
     use bytes::Bytes;
 
     use super::*;
-    use crate::codec::shard::{DeadLetterRow, MessageRow};
+    use crate::codec::shard::MessageRow;
+    use crate::shard::stored::StoredMessage;
 
     #[test]
     fn letters_are_cut_by_rows_and_bytes() {
         let check = |sizes: &[usize], expected: (usize, bool)| {
             let letter = |(place, size): (usize, &usize)| {
                 let message = MessageRow { frame: Bytes::from(vec![0; *size]), ..MessageRow::default() };
-                let row = DeadLetterRow { message: Some(message), target: 1 };
-                Letter { group: GroupId(1), sequence: Sequence(place as u64 + 1), row }
+                Letter {
+                    group: GroupId(1),
+                    sequence: Sequence(place as u64 + 1),
+                    target: Uid(1),
+                    message: StoredMessage(message),
+                }
             };
             let all: Vec<Letter> = sizes.iter().enumerate().map(letter).collect();
             let Answer::Letters { letters, more } = Answer::letters(all.clone()) else { panic!("no letters") };

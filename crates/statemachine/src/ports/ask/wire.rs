@@ -18,6 +18,7 @@ use crate::ports::ask::{AskError, Delivery, Depth, Letter, PurgeMark, QueueSize,
 use crate::ports::propose::ProposeError;
 use crate::ports::tables::TableError;
 use crate::shard::reply::wire::whole;
+use crate::shard::stored::{StoredEvent, StoredMessage};
 
 impl Question {
     /// Its bytes.
@@ -149,8 +150,7 @@ pub fn write_answer(answer: &Result<Answer, AskError>) -> Bytes {
             more: *more,
         }),
         Ok(Answer::Letters { letters, more }) => {
-            let letter =
-                |letter: &Letter| message::Letter { sequence: letter.sequence.0, row: Some(letter.row.clone()) };
+            let letter = |letter: &Letter| message::Letter { sequence: letter.sequence.0, row: Some(letter.to_row()) };
             Answered::Letters(message::Letters { letters: letters.iter().map(letter).collect(), more: *more })
         }
         Ok(Answer::Standing(standing)) => Answered::Standing(message::Standing {
@@ -214,15 +214,15 @@ fn letters_from_wire(
     let mut last = after;
     let mut letters = Vec::with_capacity(message.letters.len());
     for message::Letter { sequence, row } in message.letters {
-        let mut row = form::need("the row of a dead letter", row)?;
-        row.message = Some(whole(form::need("the message of a dead letter", row.message)?)?);
+        let row = form::need("the row of a dead letter", row)?;
+        let message = StoredMessage(whole(form::need("the message of a dead letter", row.message)?)?);
         let place = (Sequence(sequence), form::uid("the target of a dead letter", row.target)?);
         // Who goes on behind the last one would go round in a circle.
         if place <= last {
             return Err(FormError::Mismatch { why: "its dead letters do not ascend from where they were asked for" });
         }
         last = place;
-        letters.push(Letter { group, sequence: place.0, row });
+        letters.push(Letter { group, sequence: place.0, target: place.1, message });
     }
     if message.more && letters.is_empty() {
         return Err(FormError::Missing { what: "the first dead letter" });
@@ -255,7 +255,7 @@ fn tracked_to_wire(tracked: &Tracked) -> message::Tracked {
         };
         message::Delivery { target: target.0, stands: Some(stands) }
     });
-    message::Tracked { row: Some(tracked.row.clone()), deliveries: deliveries.collect() }
+    message::Tracked { row: Some(tracked.event.to_row()), deliveries: deliveries.collect() }
 }
 
 fn tracked_from_wire(bus: Uid, id: EventId, message: message::Tracked) -> Result<Tracked, FormError> {
@@ -275,7 +275,7 @@ fn tracked_from_wire(bus: Uid, id: EventId, message: message::Tracked) -> Result
         };
         deliveries.push((form::uid("the target of a delivery", target)?, delivery));
     }
-    Ok(Tracked { row, deliveries })
+    Ok(Tracked { event: form::need("the event of a row", StoredEvent::from_row(row))?, deliveries })
 }
 
 #[cfg(test)]

@@ -10,6 +10,7 @@ use crate::codec::shard::reply as message;
 use crate::codec::shard::{MessageRow, Receipt};
 use crate::limits::{RECEIVE_LIMIT_ROWS, SETTLE_LIMIT_ROWS};
 use crate::shard::reply::{Place, Received, Refusal, Reply, Settled};
+use crate::shard::stored::StoredMessage;
 
 impl Reply {
     /// Its message.
@@ -97,7 +98,7 @@ pub(crate) fn whole(row: MessageRow) -> Result<MessageRow, FormError> {
 }
 
 fn received_to_wire(received: &Received) -> message::ReceivedMessage {
-    message::ReceivedMessage { receipt: Some(received.receipt), row: Some(received.row.clone()) }
+    message::ReceivedMessage { receipt: Some(received.receipt), row: Some(received.message.0.clone()) }
 }
 
 fn received_from_wire(message: message::ReceivedMessage) -> Result<Received, FormError> {
@@ -106,7 +107,7 @@ fn received_from_wire(message: message::ReceivedMessage) -> Result<Received, For
     form::number("the sequence of a receipt", receipt.sequence)?;
     form::uid("the target of a receipt", receipt.target)?;
     form::number("the count of a receipt", u64::from(receipt.received))?;
-    Ok(Received { receipt, row: whole(form::need("the row of a message", message.row)?)? })
+    Ok(Received { receipt, message: StoredMessage(whole(form::need("the row of a message", message.row)?)?) })
 }
 
 const fn refusal_to_wire(refusal: Refusal) -> message::Refusal {
@@ -205,7 +206,7 @@ pub(crate) mod tests {
 
     fn received(receipt: [u64; 3], count: u32, row: MessageRow) -> Received {
         let [queue, sequence, target] = receipt;
-        Received { receipt: Receipt { queue, sequence, target, received: count }, row }
+        Received { receipt: Receipt { queue, sequence, target, received: count }, message: StoredMessage(row) }
     }
 
     /// Every variant, with nothing in it and with as much as there can be.

@@ -376,7 +376,7 @@ fn conservation(rows: &InMemory, naive: &Naive) -> Result<(), TestCaseError> {
         let refs = read::refs_of(rows, Uid(target), Sequence(0), usize::MAX).unwrap();
         let referenced: BTreeSet<u64> = refs.iter().map(|(sequence, _)| sequence.0).collect();
         let open = owed_above.iter().filter(|event| {
-            let stamp = event.row.event.as_ref().unwrap().stamp.as_ref().unwrap();
+            let stamp = &event.stored.stamp;
             stamp.rules.contains(&rule_of(target))
                 && stamp.control_index >= minted(target)
                 && !event.done.contains(&Uid(target))

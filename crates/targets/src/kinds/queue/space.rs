@@ -9,9 +9,9 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use tokio::sync::{Mutex as AsyncMutex, OwnedRwLockReadGuard, RwLock};
 
+use bascule_model::queue::Queue;
 use bascule_model::time::BootMillis;
 use bascule_model::uid::{GroupId, Uid};
-use bascule_statemachine::codec::control::Queue;
 use bascule_statemachine::codec::shard::{Command, Kind, Measure};
 use bascule_statemachine::ports::ask::QueueSize;
 use bascule_statemachine::shard::read;
@@ -167,10 +167,12 @@ async fn elsewhere(ports: &Ports, group: GroupId, queue: Uid) -> Result<QueueSiz
 
 #[cfg(test)]
 mod tests {
+    use bascule_model::name::QueueName;
+
     use super::*;
 
     fn queue(max_messages: u64, max_bytes: u64) -> Queue {
-        Queue { name: "q".to_owned(), max_messages, max_bytes, ..Queue::default() }
+        Queue { max_messages, max_bytes, ..Queue::new(QueueName::parse("q").unwrap()) }
     }
 
     #[test]

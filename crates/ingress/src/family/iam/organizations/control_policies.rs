@@ -10,16 +10,14 @@ use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
 use bascule_api::time::timestamp;
 use bascule_model::limits::POLICY_VERSIONS_LIMIT_COUNT;
-use bascule_model::name::{AccountId, PolicyName};
+use bascule_model::name::PolicyName;
 use bascule_model::organization::Node;
 use bascule_model::policy::{PolicyArn, PolicyKind};
 use bascule_model::principal::{NO_PATH, check_description};
-use bascule_model::time::Millis;
 use bascule_policy::Kind as Document;
-use bascule_routing::realm::Managed;
+use bascule_routing::realm::{Managed, Version};
 use bascule_routing::shipped::Shipped;
 use bascule_routing::view::View;
-use bascule_statemachine::codec::control::rows::PolicyRow;
 use bascule_statemachine::codec::control::{self, AttachControlPolicy, CreatePolicy, CreatePolicyVersion, Kind};
 
 use super::shown;
@@ -137,17 +135,16 @@ pub(super) fn check_detach(_: &Permitted, request: DetachControlPolicyRequest) -
 }
 
 fn shown_policy(managed: &Managed) -> ControlPolicy {
-    let row = &managed.row;
     ControlPolicy {
         arn: managed.arn.to_string(),
-        name: row.name.clone(),
+        name: managed.name.clone(),
         r#type: shown_kind(managed.arn.kind()).into(),
-        description: row.description.clone(),
-        content: policies::in_force(row),
-        attachment_count: row.attachments,
+        description: managed.description.clone(),
+        content: managed.document().to_owned(),
+        attachment_count: managed.attachments,
         shipped: false,
-        creation_time: Some(timestamp(Millis(row.created_ms))),
-        last_modified_time: Some(timestamp(Millis(row.changed_ms))),
+        creation_time: Some(timestamp(managed.created)),
+        last_modified_time: Some(timestamp(managed.changed)),
     }
 }
 
@@ -171,9 +168,9 @@ fn shown_at(view: &View, arn: &PolicyArn) -> Result<ControlPolicy, Refusal> {
 }
 
 /// The version that goes when there is no room for another: the oldest that is not in force.
-fn oldest(row: &PolicyRow) -> Option<u32> {
-    let full = row.versions.len() >= POLICY_VERSIONS_LIMIT_COUNT;
-    let mut others = row.versions.iter().filter(|version| version.number != row.in_force);
+fn oldest(versions: &[Version], default_version: u32) -> Option<u32> {
+    let full = versions.len() >= POLICY_VERSIONS_LIMIT_COUNT;
+    let mut others = versions.iter().filter(|version| version.number != default_version);
     others.next().filter(|_| full).map(|version| version.number)
 }
 
@@ -185,7 +182,7 @@ impl Front {
         let (permit, New { of, change }) = checked.into_parts();
         let acted = self.act_for(&permit, change).await?;
         let mut policies = acted.changed.view.realm.policies(acted.account, of);
-        let policy = policies.find(|managed| managed.row.name == acted.name).map(|managed| shown_policy(managed));
+        let policy = policies.find(|managed| managed.name == acted.name).map(|managed| shown_policy(managed));
         Ok(CreateControlPolicyResponse { policy, control_index: acted.index(), warnings: acted.changed.warnings })
     }
 
@@ -199,7 +196,7 @@ impl Front {
         let arn = change.arn.clone();
         let view = self.rooms.view(false).await?;
         let warnings = warnings::of_command(&change.kind, &view);
-        let full = view.realm.policy(&arn).and_then(|managed| oldest(&managed.row));
+        let full = view.realm.policy(&arn).and_then(|managed| oldest(&managed.versions, managed.default_version));
         let mut changed = None;
         if let Some(version) = full {
             let policy = Some(policies::named(&arn));
@@ -236,7 +233,7 @@ impl Front {
     ) -> Result<ListControlPoliciesResponse, Refusal> {
         let (_, List { page, of, allow_stale }) = checked.into_parts();
         let view = self.rooms.view(allow_stale).await?;
-        let management = AccountId::from_number(shown::organization_of(&view)?.row.management).unwrap_or_default();
+        let management = shown::organization_of(&view)?.management;
         let shipped = policies::shipped_of(of, Rooms::cluster(&view)?.scope.partition()).into_iter();
         let own = view.realm.policies(management, of).map(|managed| managed.arn.clone());
         let all = shipped.map(|(_, arn)| arn).chain(own);
@@ -256,7 +253,6 @@ impl Front {
 
 #[cfg(test)]
 mod tests {
-    use bascule_statemachine::codec::control::rows::VersionRow;
 
     use super::*;
 
@@ -278,10 +274,6 @@ mod tests {
 
     #[test]
     fn the_oldest_makes_room_and_never_what_is_in_force() {
-        let row = |numbers: &[u32], in_force| {
-            let version = |number: &u32| VersionRow { number: *number, ..VersionRow::default() };
-            PolicyRow { versions: numbers.iter().map(version).collect(), in_force, ..PolicyRow::default() }
-        };
         for (numbers, in_force, goes) in [
             (&[1][..], 1, None),
             (&[1, 2, 3, 4][..], 4, None),
@@ -289,7 +281,8 @@ mod tests {
             (&[1, 2, 3, 4, 5][..], 1, Some(2)),
             (&[3, 5, 6, 7, 9][..], 9, Some(3)),
         ] {
-            assert_eq!(oldest(&row(numbers, in_force)), goes, "{numbers:?}");
+            let versions: Vec<_> = numbers.iter().map(|&number| Version { number, ..Version::default() }).collect();
+            assert_eq!(oldest(&versions, in_force), goes, "{numbers:?}");
         }
     }
 

@@ -7,8 +7,6 @@ use bascule_api::status::Refusal;
 use bascule_api::time::timestamp;
 use bascule_model::fault::{Fault, Kind as Noun};
 use bascule_model::limits::UNIT_LIMIT_DEPTH;
-use bascule_model::name::AccountId;
-use bascule_model::time::Millis;
 use bascule_routing::realm;
 use bascule_routing::view::View;
 
@@ -23,20 +21,20 @@ pub(super) fn organization_of(view: &View) -> Result<&Arc<realm::Organization>, 
 
 /// The ARN of one of its nodes, as policies are asked about it: ids are unique without the organisation's.
 fn arn(view: &View, kind: &str, id: &str) -> Result<String, Refusal> {
-    let management = AccountId::from_number(organization_of(view)?.row.management).unwrap_or_default();
+    let management = organization_of(view)?.management;
     Ok(format!("arn:{}:organizations::{management}:{kind}/{id}", Rooms::cluster(view)?.scope.partition()))
 }
 
 /// `o-…/r-…/`, and the units from there down to the one of this id.
 fn path(view: &View, id: &str) -> Result<String, Refusal> {
-    let organization = &organization_of(view)?.row;
+    let organization = organization_of(view)?;
     let mut steps = Vec::new();
     let mut next = id;
     // A tree that apply made is no deeper; what is deeper is cut, and not walked for ever.
     while next != organization.root && steps.len() < UNIT_LIMIT_DEPTH as usize {
         let Some(unit) = view.realm.unit(next) else { break };
-        steps.push(unit.row.id.as_str());
-        next = &unit.row.parent;
+        steps.push(unit.id.as_str());
+        next = &unit.parent;
     }
     let mut path = format!("{}/{}/", organization.id, organization.root);
     for step in steps.into_iter().rev() {
@@ -47,53 +45,50 @@ fn path(view: &View, id: &str) -> Result<String, Refusal> {
 }
 
 pub(super) fn organization(view: &View) -> Result<Organization, Refusal> {
-    let row = &organization_of(view)?.row;
+    let organization = organization_of(view)?;
     Ok(Organization {
-        id: row.id.clone(),
-        arn: arn(view, "organization", &row.id)?,
-        root_id: row.root.clone(),
-        management_account_id: AccountId::from_number(row.management).unwrap_or_default().to_string(),
-        path: path(view, &row.root)?,
-        attached_policy_arns: row.attached.clone(),
-        organizational_unit_count: row.units,
-        account_count: row.accounts,
-        creation_time: Some(timestamp(Millis(row.created_ms))),
+        id: organization.id.clone(),
+        arn: arn(view, "organization", &organization.id)?,
+        root_id: organization.root.clone(),
+        management_account_id: organization.management.to_string(),
+        path: path(view, &organization.root)?,
+        attached_policy_arns: organization.attached.iter().map(ToString::to_string).collect(),
+        organizational_unit_count: organization.units,
+        account_count: organization.accounts,
+        creation_time: Some(timestamp(organization.created)),
     })
 }
 
 pub(super) fn unit(view: &View, unit: &realm::Unit) -> Result<OrganizationalUnit, Refusal> {
-    let row = &unit.row;
     Ok(OrganizationalUnit {
-        id: row.id.clone(),
-        arn: arn(view, "ou", &row.id)?,
-        name: row.name.clone(),
-        parent_id: row.parent.clone(),
-        path: path(view, &row.id)?,
-        attached_policy_arns: row.attached.clone(),
-        organizational_unit_count: row.child_units,
-        account_count: row.child_accounts,
-        creation_time: Some(timestamp(Millis(row.created_ms))),
-        last_modified_time: Some(timestamp(Millis(row.changed_ms))),
+        id: unit.id.clone(),
+        arn: arn(view, "ou", &unit.id)?,
+        name: unit.name.clone(),
+        parent_id: unit.parent.clone(),
+        path: path(view, &unit.id)?,
+        attached_policy_arns: unit.attached.iter().map(ToString::to_string).collect(),
+        organizational_unit_count: unit.child_units,
+        account_count: unit.child_accounts,
+        creation_time: Some(timestamp(unit.created)),
+        last_modified_time: Some(timestamp(unit.changed)),
     })
 }
 
 pub(super) fn account(view: &View, account: &realm::Account) -> Result<Account, Refusal> {
-    let row = &account.row;
-    let number = AccountId::from_number(row.number).unwrap_or_default();
-    let id = number.to_string();
-    let state = if row.closed { AccountState::Closed } else { AccountState::Active };
+    let id = account.id.to_string();
+    let state = if account.closed { AccountState::Closed } else { AccountState::Active };
     Ok(Account {
         arn: arn(view, "account", &id)?,
         id,
-        name: row.name.clone(),
-        parent_id: row.parent.clone(),
-        path: view.realm.path(number).unwrap_or_default(),
+        name: account.name.clone(),
+        parent_id: account.parent.clone(),
+        path: view.realm.path(account.id).unwrap_or_default(),
         state: state.into(),
-        attached_policy_arns: row.attached.clone(),
-        user_count: row.users,
-        role_count: row.roles,
-        policy_count: row.policies,
-        creation_time: Some(timestamp(Millis(row.created_ms))),
-        last_modified_time: Some(timestamp(Millis(row.changed_ms))),
+        attached_policy_arns: account.attached.iter().map(ToString::to_string).collect(),
+        user_count: account.users,
+        role_count: account.roles,
+        policy_count: account.policies,
+        creation_time: Some(timestamp(account.created)),
+        last_modified_time: Some(timestamp(account.changed)),
     })
 }

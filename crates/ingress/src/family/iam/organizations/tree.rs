@@ -110,8 +110,7 @@ pub(super) fn check_create_account(_: &Permitted, request: CreateAccountRequest)
 
 /// The role by which an account is set up: whoever the management account lets assume it administers the account.
 fn first_role(view: &View, partition: &str, name: RoleName) -> Result<(CreateRole, String), Refusal> {
-    let management = shown::organization_of(view)?.row.management;
-    let management = AccountId::from_number(management).unwrap_or_default();
+    let management = shown::organization_of(view)?.management;
     let trust = format!(
         r#"{{"Version":"2012-10-17","Statement":[{{"Effect":"Allow","Principal":{{"AWS":"{management}"}},"Action":["sts:AssumeRole","sts:SetSourceIdentity"]}}]}}"#
     );
@@ -162,7 +161,7 @@ pub(super) fn check_reopen_account(_: &Permitted, request: ReopenAccountRequest)
 /// A parent that a listing is limited to must be there: an empty page would say that nothing stands below it.
 fn parent_there(view: &View, id: &str) -> Result<(), Refusal> {
     let organization = shown::organization_of(view)?;
-    if id.is_empty() || organization.row.root == id || view.realm.unit(id).is_some() {
+    if id.is_empty() || organization.root == id || view.realm.unit(id).is_some() {
         return Ok(());
     }
     let noun = if UnitId::parse(id).is_ok() { Noun::Unit } else { Noun::Organization };
@@ -189,7 +188,7 @@ impl Front {
     ) -> Result<CreateOrganizationalUnitResponse, Refusal> {
         let (permit, NewUnit { parent, name, writing }) = checked.into_parts();
         let view = self.rooms.viewer.now();
-        let root = RootId::parse(&shown::organization_of(&view)?.row.root).map_err(wire::fault)?;
+        let root = RootId::parse(&shown::organization_of(&view)?.root).map_err(wire::fault)?;
         // A repeat comes at another time, so that its id is another, and is the same request.
         let content = id::hash("content", &[parent.as_bytes(), name.as_bytes()]);
         // An id is no secret: what stands below one parent differs in name or in time.
@@ -202,7 +201,7 @@ impl Front {
         let changed = changed.await?;
         let view = &changed.view;
         // By uid: of a repeated request it is the first one's.
-        let found = view.realm.units().find(|unit| unit.row.uid == changed.done.uid.0).filter(|_| !validate_only);
+        let found = view.realm.units().find(|unit| unit.uid == changed.done.uid).filter(|_| !validate_only);
         let organizational_unit = found.map(|unit| shown::unit(view, unit)).transpose()?;
         Ok(CreateOrganizationalUnitResponse { organizational_unit, control_index: changed.index.0 })
     }
@@ -224,8 +223,8 @@ impl Front {
         let (_, List { page, parent, allow_stale }) = checked.into_parts();
         let view = self.rooms.view(allow_stale).await?;
         parent_there(&view, &parent)?;
-        let units = view.realm.units().filter(|unit| parent.is_empty() || unit.row.parent == parent);
-        let named = units.map(|unit| (unit.row.id.as_str(), unit));
+        let units = view.realm.units().filter(|unit| parent.is_empty() || unit.parent == parent);
+        let named = units.map(|unit| (unit.id.as_str(), unit));
         let (units, next_page_token) = page.take(&self.rooms.handles, named)?;
         let organizational_units = units.into_iter().map(|unit| shown::unit(&view, unit)).collect::<Result<_, _>>()?;
         Ok(ListOrganizationalUnitsResponse { organizational_units, next_page_token })
@@ -242,7 +241,7 @@ impl Front {
         let digits = number.number().to_be_bytes();
         let content = id::hash("content", &[&digits, name.as_bytes(), parent.as_bytes(), role.as_str().as_bytes()]);
         let parent = match parent.as_str() {
-            "" => shown::organization_of(&view)?.row.root.clone(),
+            "" => shown::organization_of(&view)?.root.clone(),
             _ => parent,
         };
         let data_key = Some(self.rooms.vault.draw(cluster).await.map_err(|error| wire::sealed(&error))?);
@@ -275,9 +274,8 @@ impl Front {
         let (_, List { page, parent, allow_stale }) = checked.into_parts();
         let view = self.rooms.view(allow_stale).await?;
         parent_there(&view, &parent)?;
-        let accounts = view.realm.accounts().filter(|account| parent.is_empty() || account.row.parent == parent);
-        let digits = |number| AccountId::from_number(number).unwrap_or_default().to_string();
-        let accounts: Vec<_> = accounts.map(|account| (digits(account.row.number), account)).collect();
+        let accounts = view.realm.accounts().filter(|account| parent.is_empty() || account.parent == parent);
+        let accounts: Vec<_> = accounts.map(|account| (account.id.to_string(), account)).collect();
         let named = accounts.iter().map(|(id, account)| (id.as_str(), *account));
         let (accounts, next_page_token) = page.take(&self.rooms.handles, named)?;
         let accounts = accounts.into_iter().map(|account| shown::account(&view, account)).collect::<Result<_, _>>()?;

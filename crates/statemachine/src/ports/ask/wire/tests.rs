@@ -46,8 +46,7 @@ pub(crate) fn questions() -> Vec<Question> {
 }
 
 fn letter(sequence: u64, target: u64) -> Letter {
-    let row = DeadLetterRow { message: Some(row()), target };
-    Letter { group: GROUP, sequence: Sequence(sequence), row }
+    Letter { group: GROUP, sequence: Sequence(sequence), target: Uid(target), message: StoredMessage(row()) }
 }
 
 fn event_row() -> EventRow {
@@ -65,7 +64,7 @@ fn tracked() -> Tracked {
         (Uid(2), Delivery::Parked(parked)),
         (Uid(3), Delivery::Parked(RefRow::default())),
     ];
-    Tracked { row: event_row(), deliveries }
+    Tracked { event: StoredEvent::from_row(event_row()).unwrap(), deliveries }
 }
 
 /// Every answer to its question, with as little and as much in it as there can be.
@@ -98,7 +97,10 @@ pub(crate) fn answers() -> Vec<(Question, Answer)> {
         (standing, Answer::Standing(Standing::default())),
         (event_question(), Answer::Event(None)),
         (event_question(), Answer::Event(Some(tracked()))),
-        (event_question(), Answer::Event(Some(Tracked { row: event_row(), deliveries: Vec::new() }))),
+        (
+            event_question(),
+            Answer::Event(Some(Tracked { event: StoredEvent::from_row(event_row()).unwrap(), deliveries: Vec::new() })),
+        ),
         (purge, Answer::Purged { count: 0, mark: None }),
         (purge, Answer::Purged { count: MOST, mark: Some(PurgeMark { end: Sequence(MOST), due_ms: MOST }) }),
     ];

@@ -1,0 +1,130 @@
+//! Queues, connections and tombstones in the view, converted from their stored rows.
+
+use std::sync::Arc;
+
+use bascule_model::arn::Arn;
+use bascule_model::name::{AccountId, ConnectionName, QueueName};
+use bascule_model::queue::{self, Redrive};
+use bascule_model::time::Millis;
+use bascule_model::uid::{ControlIndex, GroupId, Uid};
+use bascule_policy::Policy;
+use bascule_statemachine::codec::control::Auth;
+use bascule_statemachine::codec::control::rows::{ConnectionRow, DeletedRow, QueueRow};
+
+use crate::stored_fields::resource_policy;
+
+/// A queue.
+#[derive(Debug, Clone)]
+pub struct Queue {
+    /// Its uid.
+    pub uid: Uid,
+    /// The account that owns it.
+    pub account: AccountId,
+    /// What its owner configured.
+    pub settings: queue::Queue,
+    /// The text of its resource policy; empty if it has none.
+    pub document: String,
+    /// Its compiled resource policy.
+    pub policy: Option<Arc<Policy>>,
+    /// When it was created.
+    pub created: Millis,
+}
+
+impl Queue {
+    pub(crate) fn from_row(row: QueueRow, old: Option<&Self>) -> Option<Self> {
+        let stored = row.queue?;
+        let compiled = old.filter(|old| old.document == row.policy).and_then(|old| old.policy.clone());
+        let policy = compiled.or_else(|| resource_policy(&format!("queue/{}", stored.name), &row.policy));
+        // The API accepts only whole seconds, so nothing is lost.
+        let seconds = |ms: u64| u32::try_from(ms / 1_000).unwrap_or(u32::MAX);
+        let redrive = match stored.redrive_after {
+            0 => None,
+            after => Some(Redrive { to: Arn::parse("RedrivePolicy", &stored.redrive_to).ok()?, after }),
+        };
+        let settings = queue::Queue {
+            name: QueueName::parse(&stored.name).ok()?,
+            visibility_s: seconds(stored.visibility_ms),
+            retention_s: seconds(stored.retention_ms),
+            redrive,
+            max_messages: stored.max_messages,
+            max_bytes: stored.max_bytes,
+        };
+        Some(Self {
+            uid: Uid(row.uid),
+            account: AccountId::from_number(row.account)?,
+            settings,
+            document: row.policy,
+            policy,
+            created: Millis(row.created_ms),
+        })
+    }
+
+    /// Whether the number or total size of its messages is limited.
+    #[must_use]
+    pub const fn has_limit(&self) -> bool {
+        self.settings.max_messages > 0 || self.settings.max_bytes > 0
+    }
+}
+
+/// A connection.
+#[derive(Debug, Clone)]
+pub struct Connection {
+    /// Its uid.
+    pub uid: Uid,
+    /// The account that owns it.
+    pub account: AccountId,
+    /// Its name.
+    pub name: ConnectionName,
+    /// The owner's description.
+    pub description: String,
+    /// Its encoded credentials, which only `credentials` reads.
+    pub(crate) auth: Option<Auth>,
+    /// Whether it can be used.
+    pub authorized: bool,
+    /// When it was last authorized.
+    pub last_authorized: Millis,
+    /// When it was created.
+    pub created: Millis,
+    /// When it last changed.
+    pub changed: Millis,
+    /// The control index of its last change.
+    pub changed_at: ControlIndex,
+}
+
+impl Connection {
+    pub(crate) fn from_row(row: ConnectionRow) -> Option<Self> {
+        Some(Self {
+            uid: Uid(row.uid),
+            account: AccountId::from_number(row.account)?,
+            name: ConnectionName::parse(&row.name).ok()?,
+            description: row.description,
+            auth: row.auth,
+            authorized: row.authorized,
+            last_authorized: Millis(row.authorized_ms),
+            created: Millis(row.created_ms),
+            changed: Millis(row.changed_ms),
+            changed_at: ControlIndex(row.changed_at),
+        })
+    }
+}
+
+/// A deleted bus or queue whose data some shard groups may still hold.
+#[derive(Debug, Clone)]
+pub struct Tombstone {
+    /// Its uid.
+    pub uid: Uid,
+    /// The account that owns it.
+    pub account: AccountId,
+    /// The groups that have not confirmed the deletion.
+    pub waiting: Vec<GroupId>,
+}
+
+impl Tombstone {
+    pub(crate) fn from_row(row: DeletedRow) -> Option<Self> {
+        Some(Self {
+            uid: Uid(row.uid),
+            account: AccountId::from_number(row.account)?,
+            waiting: row.waiting.into_iter().map(GroupId).collect(),
+        })
+    }
+}

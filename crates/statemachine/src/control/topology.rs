@@ -1,0 +1,114 @@
+//! The cluster, its nodes and their assignments as domain types, for the view and for code that runs without one.
+
+use bascule_model::arn::Scope;
+use bascule_model::id::ClusterId;
+use bascule_model::limits::Quotas;
+use bascule_model::name::AccountId;
+use bascule_model::time::Millis;
+use bascule_model::uid::{ControlIndex, GroupId, NodeId};
+
+use crate::codec::CodecError;
+use crate::codec::control::rows::{MetaRow, NodeRow};
+use crate::codec::control::{NodeFacts, NodeState};
+use crate::control::{Error, state};
+use crate::ports::cluster::Assignment;
+use crate::ports::tables::Read;
+
+/// What the whole cluster has.
+#[derive(Debug, Clone)]
+pub struct Cluster {
+    /// Its id.
+    pub id: ClusterId,
+    /// Where its default account's resources stand.
+    pub scope: Scope,
+    /// Its shard groups, ascending.
+    pub groups: Vec<GroupId>,
+    /// Its quotas.
+    pub quotas: Quotas,
+    /// Group time of the last control entry.
+    pub time_ms: u64,
+    /// Control index of the last change of which nodes there are, of a node's state, or of an assignment: a plan names it.
+    pub placement: ControlIndex,
+    /// The feature level that it works at: `statemachine::level`.
+    pub level: u32,
+    /// The build that last raised the feature level.
+    pub level_build: String,
+}
+
+impl Cluster {
+    /// Converts the stored row; `None` if its id or scope is invalid.
+    #[must_use]
+    pub fn from_row(row: &MetaRow) -> Option<Self> {
+        let account = AccountId::from_number(row.account)?;
+        Some(Self {
+            id: ClusterId::from_slice(&row.cluster_id)?,
+            scope: Scope::new(&row.partition, &row.region, account).ok()?,
+            groups: row.groups.iter().map(|group| GroupId(*group)).collect(),
+            quotas: row.quotas.map(state::quotas).unwrap_or_default(),
+            time_ms: row.time_ms,
+            placement: ControlIndex(row.placement_at),
+            level: row.level,
+            level_build: row.level_build.clone(),
+        })
+    }
+}
+
+/// A current or former node of the cluster.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ClusterNode {
+    /// Its id, which is never reused.
+    pub id: NodeId,
+    /// Its membership state.
+    pub state: NodeState,
+    /// Its zone.
+    pub zone: String,
+    /// The addresses and build that it last announced.
+    pub facts: NodeFacts,
+    /// When it joined.
+    pub joined: Millis,
+    /// When its state last changed.
+    pub changed: Millis,
+    /// The control index of that change.
+    pub changed_at: ControlIndex,
+}
+
+impl ClusterNode {
+    /// Converts the stored row.
+    #[must_use]
+    pub fn from_row(row: NodeRow) -> Self {
+        Self {
+            id: NodeId(row.id),
+            state: row.state(),
+            zone: row.zone,
+            facts: row.facts.unwrap_or_default(),
+            joined: Millis(row.joined_ms),
+            changed: Millis(row.changed_ms),
+            changed_at: ControlIndex(row.changed_at),
+        }
+    }
+}
+
+/// Reads the cluster; `None` before it is initialized.
+///
+/// # Errors
+/// [`Error`] if a row cannot be read or decoded.
+pub fn cluster(read: &dyn Read) -> Result<Option<Cluster>, Error> {
+    let invalid = || CodecError::Malformed("the cluster id or scope is invalid".to_owned()).into();
+    state::meta(read)?.map(|row| Cluster::from_row(&row).ok_or_else(invalid)).transpose()
+}
+
+/// Reads all nodes, including removed ones, ordered by id.
+///
+/// # Errors
+/// [`Error`] if a row cannot be read or decoded.
+pub fn nodes(read: &dyn Read) -> Result<Vec<ClusterNode>, Error> {
+    Ok(state::nodes(read)?.into_iter().map(ClusterNode::from_row).collect())
+}
+
+/// Reads the assignments, ordered by group.
+///
+/// # Errors
+/// [`Error`] if a row cannot be read or decoded.
+pub fn assignments(read: &dyn Read) -> Result<Vec<Assignment>, Error> {
+    Ok(state::assignments(read)?.iter().filter_map(|row| row.assignment.as_ref()).map(Assignment::of).collect())
+}

@@ -1,0 +1,140 @@
+//! Stored events and queue messages as other crates see them.
+
+use bytes::Bytes;
+
+use bascule_model::id::{ArrivalId, DeliveryId, EventId};
+use bascule_model::time::Millis;
+use bascule_model::uid::{ControlIndex, Uid};
+
+use crate::codec::shard::{Event, EventRow, KIND_BODY, KIND_EVENT, MessageRow, Stamp};
+
+/// An event in a shard group.
+#[derive(Debug, Clone, PartialEq)]
+pub struct StoredEvent {
+    /// Its id.
+    pub id: EventId,
+    /// Identifies this arrival on the bus.
+    pub arrival: ArrivalId,
+    /// The bus it was put on.
+    pub bus: Uid,
+    /// Its match stamp.
+    pub stamp: Stamp,
+    /// Its encrypted payload.
+    pub frame: Bytes,
+    /// When the group accepted it.
+    pub accepted: Millis,
+    /// How many references keep it stored.
+    pub owners: u32,
+}
+
+impl StoredEvent {
+    pub(crate) fn from_row(row: EventRow) -> Option<Self> {
+        let event = row.event?;
+        Some(Self {
+            id: EventId::from_slice(&event.event_id)?,
+            arrival: ArrivalId::from_slice(&event.arrival_id)?,
+            bus: Uid(event.bus),
+            stamp: event.stamp?,
+            frame: event.frame,
+            accepted: Millis(row.accepted_ms),
+            owners: row.owners,
+        })
+    }
+
+    pub(crate) fn to_row(&self) -> EventRow {
+        let event = Event {
+            event_id: Bytes::copy_from_slice(&self.id.0),
+            arrival_id: Bytes::copy_from_slice(&self.arrival.0),
+            bus: self.bus.0,
+            stamp: Some(self.stamp.clone()),
+            frame: self.frame.clone(),
+        };
+        EventRow { event: Some(event), accepted_ms: self.accepted.0, owners: self.owners }
+    }
+
+    /// The index of the view that the event was matched against.
+    #[must_use]
+    pub const fn stamped_at(&self) -> ControlIndex {
+        ControlIndex(self.stamp.control_index)
+    }
+}
+
+/// What the body of a message holds.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum BodyKind {
+    /// The whole event.
+    Event,
+    /// The result of the target's input transformation.
+    Input,
+}
+
+/// A queue message or dead letter.
+///
+/// It is converted on access, because apply creates it: one unreadable message must not stop the group.
+#[derive(Debug, Clone, PartialEq)]
+pub struct StoredMessage(pub(crate) MessageRow);
+
+impl StoredMessage {
+    /// The id of its event; `None` if it is malformed.
+    #[must_use]
+    pub fn event_id(&self) -> Option<EventId> {
+        EventId::from_slice(&self.0.event_id)
+    }
+
+    /// The id of the delivery that created it; `None` if it is malformed.
+    #[must_use]
+    pub fn delivery_id(&self) -> Option<DeliveryId> {
+        DeliveryId::from_slice(&self.0.delivery_id)
+    }
+
+    /// The bus of its event.
+    #[must_use]
+    pub const fn bus(&self) -> Uid {
+        Uid(self.0.bus)
+    }
+
+    /// The hash of its event's match stamp; `None` if it is malformed.
+    #[must_use]
+    pub fn stamp_hash(&self) -> Option<[u8; 16]> {
+        self.0.stamp_hash.as_ref().try_into().ok()
+    }
+
+    /// What its body holds; `None` for a kind that this build does not know.
+    #[must_use]
+    pub const fn body_kind(&self) -> Option<BodyKind> {
+        match self.0.kind {
+            KIND_EVENT => Some(BodyKind::Event),
+            KIND_BODY => Some(BodyKind::Input),
+            _ => None,
+        }
+    }
+
+    /// Its encrypted body.
+    #[must_use]
+    pub const fn frame(&self) -> &Bytes {
+        &self.0.frame
+    }
+
+    /// When it was enqueued.
+    #[must_use]
+    pub const fn enqueued(&self) -> Millis {
+        Millis(self.0.enqueued_ms)
+    }
+
+    /// How often it has been received.
+    #[must_use]
+    pub const fn receive_count(&self) -> u32 {
+        self.0.received
+    }
+
+    /// When it was first received; zero if it never was.
+    #[must_use]
+    pub const fn first_received(&self) -> Millis {
+        Millis(self.0.first_received_ms)
+    }
+
+    /// The names and values of its attributes.
+    pub fn attributes(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.0.attributes.iter().map(|pair| (pair.name.as_str(), pair.value.as_str()))
+    }
+}
