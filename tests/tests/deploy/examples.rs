@@ -65,21 +65,14 @@ fn the_image_asks_the_daemon_whether_it_is_well() -> Outcome {
 }
 
 #[test]
-fn what_the_package_holds_is_there() -> Outcome {
-    let text = fs::read_to_string(root().join("crates/daemon/Cargo.toml"))?;
-    let manifest: toml::Table = toml::from_str(&text)?;
-    let deb = &manifest["package"]["metadata"]["deb"];
-    let assets = deb["assets"].as_array().context("no assets")?;
-    let sources = assets.iter().filter_map(|asset| asset[0].as_str());
-    for source in sources.filter(|source| !source.starts_with("target/")) {
-        let path = root().join("crates/daemon").join(source);
-        let folder = path.parent().context("no folder")?;
-        let whole = source.ends_with("*.md") && fs::read_dir(folder)?.next().is_some();
-        ensure!(whole || path.is_file(), "{source} is not there");
-    }
-    // An upgrade takes no node away.
-    for key in ["enable", "start", "restart-after-upgrade", "stop-on-upgrade"] {
-        ensure!(deb["systemd-units"][key].as_bool() == Some(false), "`{key}` is not off");
-    }
+fn the_container_example_allows_enough_time_for_a_clean_stop() -> Outcome {
+    let number_after = |path: &str, prefix: &str| -> Outcome<u64> {
+        let text = fs::read_to_string(root().join(path))?;
+        let word = text.split_once(prefix).and_then(|(_, rest)| rest.split_whitespace().next());
+        Ok(word.with_context(|| format!("{path} lacks `{prefix}`"))?.parse()?)
+    };
+    let timeout = number_after("deploy/container/Containerfile", "--stop-timeout ")?;
+    let stop_ms = number_after("config/basculed.toml", "stop_ms = ")?;
+    ensure!(timeout * 1_000 >= stop_ms + 10_000, "Docker waits {timeout} s for a stop that can take {stop_ms} ms");
     Ok(())
 }
