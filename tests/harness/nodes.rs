@@ -472,6 +472,9 @@ impl Nodes {
 
 /// What keeps a cluster of so many nodes from being whole.
 fn amiss_in(status: &DescribeClusterResponse, count: usize) -> Option<String> {
+    if status.majority_unconfirmed {
+        return Some("no majority".to_owned());
+    }
     if status.nodes.len() != count {
         return Some(format!("{} nodes of {count}", status.nodes.len()));
     }

@@ -13,6 +13,7 @@ mod tidy {
     mod house;
     mod lengths;
     mod libraries;
+    mod log_fields;
     mod map;
     mod marks;
     mod names;

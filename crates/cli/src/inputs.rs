@@ -2,10 +2,11 @@
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read};
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use bascule_api::v1::Secret;
+use bascule_model::file_mode::is_systemd_credential;
 
 use crate::error::Error;
 use crate::limits::{DOCUMENT_MAX_BYTES, KEY_FILE_OPEN_MODE_BITS, POLICY_MAX_BYTES, SECRET_MAX_BYTES};
@@ -30,9 +31,11 @@ pub fn private(what: &'static str, path: &Path, max_bytes: u64) -> Result<Vec<u8
     let unreadable = |source| Error::Unreadable { what, path: path.to_owned(), source };
     let file = File::open(path).map_err(unreadable)?;
     // Asked of the open file, so that nobody can swap the path between the question and the reading.
-    let mode = file.metadata().map_err(unreadable)?.permissions().mode() & 0o7777;
+    let metadata = file.metadata().map_err(unreadable)?;
+    let mode = metadata.permissions().mode() & 0o7777;
     match mode & KEY_FILE_OPEN_MODE_BITS {
         0 => limited(what, path, file, max_bytes),
+        _ if is_systemd_credential(mode, metadata.uid(), metadata.gid()) => limited(what, path, file, max_bytes),
         _ => Err(Error::KeyOpen { what, path: path.to_owned(), mode }),
     }
 }

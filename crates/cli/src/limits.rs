@@ -92,3 +92,8 @@ const _: () = assert!(LINE_MAX_BYTES > BATCH_MAX_BYTES as u64);
 const _: () = assert!(SUBSCRIBE_ANSWERS_MAX_MS < SUBSCRIBE_END_MAX_MS);
 const _: () = assert!(IN_FLIGHT_COUNT <= IN_FLIGHT_MAX_COUNT);
 const _: () = assert!(TIMEOUT_MAX_SECONDS * 1_000 <= ATTEMPT_DEADLINE_MAX_MS);
+
+/// How long `cluster drain` waits by default until the node can be stopped.
+pub const DRAIN_WAIT_SECONDS: u64 = 60;
+/// How often `cluster drain` asks whether the node can be stopped.
+pub const DRAIN_POLL_MS: u64 = 200;

@@ -289,7 +289,7 @@ where
     F: FnMut(String) -> W,
     W: Future<Output = Result<(Vec<T>, String), Error>>,
 {
-    first(usize::MAX, page).await.map(|(all, _)| all)
+    first(usize::MAX, |_| 0, page).await.map(|(all, _)| all)
 }
 
 /// What follows the items of a list that were asked for.
@@ -301,27 +301,29 @@ pub enum Rest {
     More,
 }
 
-/// The first items of a list, `max_count` at most, and whether there are others. `page` is as for [`every`].
+/// Reads all pages and returns the first `max_count` items in the order of `key`. Items with equal keys keep their order.
 ///
 /// # Errors
-/// As [`every`].
-pub async fn first<T, F, W>(max_count: usize, mut page: F) -> Result<(Vec<T>, Rest), Error>
+/// The error of a page, or [`Error::EndlessList`].
+pub async fn first<T, K: Ord, F, W>(max_count: usize, key: fn(&T) -> K, mut page: F) -> Result<(Vec<T>, Rest), Error>
 where
     F: FnMut(String) -> W,
     W: Future<Output = Result<(Vec<T>, String), Error>>,
 {
     let mut all = Vec::new();
+    let mut rest = Rest::Nothing;
     let mut token = String::new();
     for _ in 0..PAGES_MAX_COUNT {
         let (items, next) = page(token.clone()).await?;
         all.extend(items);
-        let over = all.len() > max_count;
-        all.truncate(max_count);
-        if over || (all.len() == max_count && !next.is_empty()) {
-            return Ok((all, Rest::More));
+        if all.len() > max_count {
+            all.sort_by_key(key);
+            all.truncate(max_count);
+            rest = Rest::More;
         }
         if next.is_empty() {
-            return Ok((all, Rest::Nothing));
+            all.sort_by_key(key);
+            return Ok((all, rest));
         }
         if next == token {
             break;

@@ -14,6 +14,7 @@ use crate::output::record::{Item, Record};
 
 pub mod access_key;
 pub mod authorization;
+mod availability;
 pub mod bus;
 pub mod certificate;
 pub mod cluster;

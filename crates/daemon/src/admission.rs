@@ -77,19 +77,17 @@ impl Registrar {
             zone: request.zone.clone(),
             facts: Some(facts),
         };
-        let account = self.identity.scope.account().number();
-        let command = Command { account, kind: Some(Kind::AdmitNode(admit)), ..Command::default() };
-        let change = Change { command, record: Bytes::new(), only_in_term: None };
         let not_now = |why: String| Refusal::NotNow { why };
-        let reply = self.groups.control(change).await.map_err(|error| not_now(error.to_string()))?;
+        let reply =
+            self.groups.control(self.change(admit.clone())).await.map_err(|error| not_now(error.to_string()))?;
         let node = match reply.outcome {
             Outcome::Done(done) => NodeId(done.uid.0),
-            Outcome::Refused(bascule_model::fault::Fault::AccessDenied { .. }) => return Err(Refusal::Denied),
+            Outcome::Refused(bascule_model::fault::Fault::AccessDenied { .. }) => return Err(self.denial(admit).await),
             Outcome::Refused(fault) => return Err(Refusal::Invalid { why: fault.to_string() }),
             Outcome::Dropped => return Err(not_now("the lead changed".to_owned())),
         };
         let handed = self.handed(node, request.certificate_request).await?;
-        tracing::info!(node = node.0, zone = request.zone, address = request.address, "a node was taken in");
+        tracing::info!(peer = node.0, peer_zone = request.zone, address = request.address, "a node was taken in");
         Ok(JoinAnswer {
             node: node.0,
             groups: self.identity.groups,
@@ -104,6 +102,30 @@ impl Registrar {
             wrapped_keys: handed.wrapped_keys,
             members: self.members(),
         })
+    }
+
+    fn change(&self, admit: AdmitNode) -> Change {
+        let account = self.identity.scope.account().number();
+        let command = Command { account, kind: Some(Kind::AdmitNode(admit)), ..Command::default() };
+        Change { command, record: Bytes::new(), only_in_term: None }
+    }
+
+    /// Names the token's zone only if a dry run in that zone succeeds, so a caller without a valid token learns nothing.
+    async fn denial(&self, admit: AdmitNode) -> Refusal {
+        let view = self.viewer.now();
+        let token = view.members.tokens().find(|token| token.id == admit.token);
+        let Some(zone) = token.map(|token| token.zone.clone()).filter(|zone| !zone.is_empty() && *zone != admit.zone)
+        else {
+            return Refusal::Denied;
+        };
+        let why = format!(
+            "this token is for zone `{zone}`, but this node is in zone `{}`. Correct `node.zone`, or create another token",
+            admit.zone
+        );
+        match self.groups.rehearse(self.change(AdmitNode { zone, ..admit })).await.map(|reply| reply.outcome) {
+            Ok(Outcome::Done(_)) => Refusal::Invalid { why },
+            _ => Refusal::Denied,
+        }
     }
 
     /// Gives the secret that was shown.

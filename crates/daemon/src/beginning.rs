@@ -43,6 +43,8 @@ const INCARNATION: u32 = 1;
 /// Begins the cluster if this is its first start, else sees that it is the one that the folder was made for. Returns when the
 /// view shows it, however long the others take to agree that it does.
 ///
+/// Returns the time at which a majority confirmed the view.
+///
 /// # Errors
 /// [`Error::NotWhole`], [`Error::Rows`], [`Error::Init`].
 pub async fn begin(
@@ -51,7 +53,7 @@ pub async fn begin(
     ground: &Ground,
     disks: &Disks,
     lower: &LowerServices,
-) -> Result<(), Error> {
+) -> Result<BootMillis, Error> {
     let (identity, entropy) = (&ground.identity, &*air.entropy);
     let (row, _) = state_of(disks)?;
     match (&row, identity.begun) {
@@ -69,7 +71,6 @@ pub async fn begin(
         }
     }
     let (began, index) = reached(lower, air).await;
-    lower.viewer.freshness().confirmed(began);
     tracing::info!(%index, "the view shows what a quorum of the control group has committed");
     let (row, organized) = state_of(disks)?;
     let row =
@@ -77,7 +78,8 @@ pub async fn begin(
     agree(folder, identity, &row)?;
     if !organized && !identity.begun.by_others() {
         let organize = organize(&settings.tls, identity, entropy)?;
-        tracing::warn!(administrator = ?organize.administrator, "the cluster is given an organization");
+        let identities = certificates::administrators(&settings.tls, identity.cluster)?.join(", ");
+        tracing::warn!(administrator = identities, "the cluster is given an organization");
         propose(ground, lower, Kind::Organize(organize)).await?;
     }
     announce(settings, ground, lower).await?;
@@ -87,7 +89,7 @@ pub async fn begin(
         folder.set_identity(&Identity { begun, ..identity.clone() })?;
         tracing::info!(cluster = %identity.cluster, "the cluster has begun for this node");
     }
-    Ok(())
+    Ok(began)
 }
 
 /// The view once it shows what was committed when this was asked for; says every few seconds what it waits for.

@@ -22,6 +22,8 @@ const DATA: &str = "data";
 const KEYS: &str = "keys/root.key";
 const PKI: &str = "pki";
 const CONTEXT: &str = "context.toml";
+/// Holds the gRPC and admin addresses in use, for `issue --dev` and `revoke --dev`.
+const ADDRESSES: &str = "addresses";
 
 /// What the command line says.
 #[derive(Debug, Clone)]
@@ -79,7 +81,23 @@ fn open(home: &Path, settings: &Settings) -> Result<Folder, Error> {
 /// What is said to a daemon of this folder, for whoever works on it from beside.
 #[must_use]
 pub fn kept(home: &Path, set: Vec<String>, variables: Vec<(String, String)>) -> Sources {
-    sources(home, &Wish { folder: None, grpc: None, admin: None, set }, variables)
+    let mut sources = sources(home, &Wish { folder: None, grpc: None, admin: None, set }, variables);
+    if let Some([_, admin]) = last_addresses(home) {
+        sources.presumed.push(("listen.admin", admin.to_string()));
+    }
+    sources
+}
+
+/// The API endpoint of the dev node that last ran in this folder.
+#[must_use]
+pub fn last_endpoint(home: &Path) -> Option<String> {
+    last_addresses(home).map(|[grpc, _]| certificates::endpoint(&grpc.ip().to_string(), grpc.port()))
+}
+
+fn last_addresses(home: &Path) -> Option<[SocketAddr; 2]> {
+    let text = fs::read_to_string(home.join(ADDRESSES)).ok()?;
+    let (grpc, admin) = text.trim().split_once(' ')?;
+    Some([grpc.parse().ok()?, admin.parse().ok()?])
 }
 
 fn sources(home: &Path, wish: &Wish, variables: Vec<(String, String)>) -> Sources {
@@ -118,6 +136,8 @@ fn sources(home: &Path, wish: &Wish, variables: Vec<(String, String)>) -> Source
 
 /// Writes the context file and tells people how to go on.
 fn introduce(home: &Path, addresses: &run::Addresses) -> Result<(), Error> {
+    let path = home.join(ADDRESSES);
+    fs::write(&path, format!("{} {}\n", addresses.grpc, addresses.admin)).map_err(file("written", &path))?;
     let context = home.join(CONTEXT);
     let endpoint = certificates::endpoint(&addresses.grpc.ip().to_string(), addresses.grpc.port());
     let text = certificates::context(&endpoint, &format!("{PKI}/"));

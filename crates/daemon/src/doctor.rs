@@ -13,8 +13,9 @@ use std::sync::Arc;
 
 use crate::ambient::Air;
 use crate::ambient::System;
-use crate::config::{self, Sources};
+use crate::config::Sources;
 use crate::error::{EXIT_CONFIG, Error};
+use crate::node_settings;
 use finding::{Report, Status};
 use judge::Asked;
 use readings::Configuration;
@@ -60,8 +61,8 @@ pub struct Wish {
 /// # Errors
 /// [`Error::System`]: the encoder's.
 pub fn doctor(wish: Wish) -> Result<(String, u8), Error> {
-    let Wish { sources, form, fail_on, expiry_seconds } = wish;
-    let read = config::read(&sources);
+    let Wish { mut sources, form, fail_on, expiry_seconds } = wish;
+    let read = node_settings::read(&mut sources);
     let problems = read.as_ref().err().map(|refused| refused.0.iter().map(ToString::to_string).collect());
     let configuration = Configuration { file: sources.file.clone(), problems: problems.unwrap_or_default() };
     let air = Air { clock: Arc::new(System), entropy: Arc::new(System) };

@@ -46,6 +46,16 @@ pub enum Error {
         /// The folder.
         folder: PathBuf,
     },
+    /// The node's keys exist, but its data does not.
+    #[error(
+        "the data folder `{}` holds no data, but this node's keys exist. Is the disk mounted? Do not run `basculed init`. If the data \
+         is lost, restore a backup (single node), or move the keys aside, run `basculed join` and then `bascule cluster replace`",
+        folder.display()
+    )]
+    DataMissing {
+        /// The data folder.
+        folder: PathBuf,
+    },
     /// `init` was asked to write where something is.
     #[error("nothing was made, since this is there already: {}", paths(present))]
     Present {
@@ -305,6 +315,7 @@ impl Error {
             Self::Config(_)
             | Self::Plant { .. }
             | Self::NotInitialised { .. }
+            | Self::DataMissing { .. }
             | Self::Present { .. }
             | Self::NotAdmitted { .. }
             | Self::NotIssued { .. }

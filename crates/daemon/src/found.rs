@@ -74,17 +74,23 @@ pub fn renew(
     (cluster, node): (ClusterId, NodeId),
     clock: &dyn Clock,
     entropy: &dyn Entropy,
-) -> Result<(), Error> {
+) -> Result<Vec<&'static str>, Error> {
     let office = Office::open(&settings.tls.folder, clock, entropy)?;
     office.node(cluster, node, Manner::Anew)?;
+    let mut renewed = vec!["node certificate"];
     if !settings.tls.foreign {
         office.server(&settings.tls.names, Manner::Anew)?;
+        renewed.push("server certificate");
         // Only the node that made the cluster has one.
         if settings.tls.folder.join(OPERATOR).exists() {
             office.operator(certificates::operator(&settings.tls, cluster)?, Manner::Anew)?;
+            renewed.push("operator certificate");
         }
     }
-    office.renew_list()
+    if office.renew_list()? {
+        renewed.push("revocation list");
+    }
+    Ok(renewed)
 }
 
 fn keys(settings: &Settings, folder: &Folder, cluster: ClusterId, entropy: &Arc<dyn Entropy>) -> Result<(), Error> {

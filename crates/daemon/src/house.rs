@@ -2,6 +2,7 @@
 
 use std::future::Future;
 use std::net::SocketAddr;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -36,10 +37,11 @@ use crate::disks::Disks;
 use crate::error::Error;
 use crate::folder::{self, Begun, Folder};
 use crate::ground::Ground;
-use crate::limits::OTHERS_LOOK_MS;
+use crate::limits::{EARLY_API_AFTER_MS, OTHERS_LOOK_MS};
 use crate::lookout::Lookout;
 use crate::lower_services::LowerServices;
 use crate::neighbours::Neighbours;
+use crate::peer_addresses;
 use crate::revocations::{Enforcer, Standing};
 use crate::runtimes::Runtimes;
 use crate::space::watch::Watch;
@@ -184,18 +186,40 @@ impl House {
         telemetry::groups::watch(meter, &lower.groups);
         let enforcer = enforce(settings, ground, &lower, air, runtimes);
         look_after_disk(settings, disks, &lower, air, meter, runtimes);
-        beginning::begin((settings, air), folder, ground, disks, &lower).await?;
-        note_others(folder, &lower.groups, runtimes);
-        let freshness = freshen(ground, &lower, air, runtimes);
-        // The view shows by now what was revoked while this node was away.
+        let open_api = async || {
+            let address = settings.listen.grpc;
+            let failed = |source| Error::Socket { key: "listen.grpc", address, source };
+            let socket = TcpListener::bind(address).await.map_err(failed)?;
+            let bound = socket.local_addr().map_err(failed)?;
+            Ok::<_, Error>((bound, serve(settings, ground, &lower, socket, air, meter, runtimes)))
+        };
+        let mut early_api = None;
+        let confirmed = {
+            let mut begin = pin!(beginning::begin((settings, air), folder, ground, disks, &lower));
+            match tokio::time::timeout(Duration::from_millis(EARLY_API_AFTER_MS), &mut begin).await {
+                Ok(confirmed) => confirmed?,
+                Err(_) => {
+                    // No majority yet. Serve `cluster status`: all other calls fail until the view is confirmed below.
+                    if lower.viewer.now().cluster.is_some() {
+                        enforcer.apply();
+                        early_api = Some(open_api().await?);
+                    }
+                    begin.await?
+                }
+            }
+        };
+        // Certificates that were revoked while this node was down must be rejected before the view authorizes calls.
         enforcer.apply();
-        // Bound only now, so that nobody who connects waits for a recovery.
-        let address = settings.listen.grpc;
-        let failed = |source| Error::Socket { key: "listen.grpc", address, source };
-        let socket = TcpListener::bind(address).await.map_err(failed)?;
-        let grpc = socket.local_addr().map_err(failed)?;
+        lower.viewer.freshness().confirmed(confirmed);
+        note_others(folder, &lower.groups, runtimes);
+        let recorder = peer_addresses::keep_current(folder.path().to_owned(), Arc::downgrade(&lower.viewer));
+        runtimes.tasks().spawn(TaskKind::Upkeep, Box::pin(recorder));
+        let freshness = freshen(ground, &lower, air, runtimes);
+        let (grpc, ingress) = match early_api {
+            Some(api) => api,
+            None => open_api().await?,
+        };
         let delivery = deliver(settings, ground, disks, &lower, air, meter, runtimes);
-        let ingress = serve(settings, ground, &lower, socket, air, meter, runtimes);
         let revocations = Arc::clone(&enforcer.standing);
         Ok(Self { lower, grpc, revocations, ingress, delivery, freshness })
     }
@@ -398,7 +422,15 @@ fn serve(
         endings: Arc::clone(ground.renewal.endings()),
     };
     let (tls, sessions) = (Arc::clone(&ground.tls), Arc::clone(&ground.sessions));
-    let stack = Arc::new(Stack::new(&admission, tls, sessions, viewer, Arc::clone(&air.clock), meter));
+    let stack = Arc::new(Stack::new(
+        &admission,
+        tls,
+        sessions,
+        viewer,
+        Arc::clone(&rooms.nodes),
+        Arc::clone(&air.clock),
+        meter,
+    ));
     let options = grpc::Options {
         socket,
         tls: Arc::clone(&ground.tls),

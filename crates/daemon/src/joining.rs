@@ -34,6 +34,7 @@ use crate::error::{Error, file};
 use crate::folder::{self, Begun, Folder, Identity};
 use crate::found;
 use crate::limits::{GROUPS_LIMIT_COUNT, TOKEN_LIMIT_BYTES};
+use crate::peer_addresses::{self, PeerAddresses};
 
 /// Joins the cluster that the token names; gives what to do next. `number` is what the configuration says of the node's number, if it
 /// says anything.
@@ -141,6 +142,7 @@ struct Given {
     revocations: String,
     root_key: Secret,
     wrapped_keys: Vec<u8>,
+    members: PeerAddresses,
 }
 
 impl Given {
@@ -184,6 +186,7 @@ impl Given {
             authority,
             revocations: answer.revocations,
             wrapped_keys: answer.wrapped_keys.to_vec(),
+            members: answer.members.into_iter().map(|member| (NodeId(member.node), member.address)).collect(),
         })
     }
 
@@ -211,6 +214,7 @@ impl Given {
             let office = Office::open(&settings.tls.folder, &System, &**entropy)?;
             office.server(&settings.tls.names, Manner::New)?;
         }
+        peer_addresses::write(folder.path(), &self.members).map_err(file("written", folder.path()))?;
         folder.set_identity(&self.identity)
     }
 }

@@ -160,3 +160,10 @@ pub const FULL_STOP_LIMIT_MS: u64 = 5_000;
 pub const QUORUM_LOOK_MS: u64 = 100;
 /// How often it says that it waits for one.
 pub const QUORUM_SAID_MS: u64 = 10_000;
+
+/// How long a starting node waits for a majority before it opens the API port to serve `cluster status`.
+pub const EARLY_API_AFTER_MS: u64 = 3_000;
+/// How often the file of peer addresses is compared with the view.
+pub const PEER_ADDRESSES_INTERVAL_MS: u64 = 1_000;
+/// The most that is read of the file of peer addresses.
+pub const PEER_ADDRESSES_LIMIT_BYTES: u64 = 256 * 1_024;

@@ -51,7 +51,9 @@ mod log_target;
 mod lookout;
 mod lower_services;
 mod neighbours;
+mod node_settings;
 mod notify;
+mod peer_addresses;
 mod planted;
 mod readiness;
 mod renewal;
@@ -124,15 +126,9 @@ fn act(arguments: Arguments) -> Result<(), Error> {
 fn run_node(configured: Configured, loss: Loss) -> Result<(), Error> {
     let plant = plant()?;
     let mut sources = sources(configured)?;
-    let mut settings = config::read(&sources)?;
+    let settings = node_settings::read(&mut sources)?;
+    node_settings::check_data_present(&settings)?;
     let folder = Folder::open(&settings.node.data)?;
-    let identity = folder.identity()?;
-    if identity.begun.by_others() {
-        // What the cluster gave it is presumed; a configuration that says something else is still refused.
-        let given = [("node.id", identity.node.0.to_string()), ("node.groups", identity.groups.to_string())];
-        sources.presumed.extend(given);
-        settings = config::read(&sources)?;
-    }
     run::run(Order { settings, sources, folder, loss, plant, bound: None })
 }
 
@@ -193,24 +189,28 @@ fn join(wish: Join) -> Result<(), Error> {
 fn renew(configured: Configured) -> Result<(), Error> {
     let settings = config::read(&sources(configured)?)?;
     let Identity { cluster, node, .. } = folder::identity(&settings.node.data)?;
-    found::renew(&settings, (cluster, node), &System, &System)?;
-    let whose = if settings.tls.foreign {
-        "the node's certificate is issued anew, those of the API are renewed where they come from"
-    } else {
-        "the certificates of node, server and operator are issued anew"
-    };
-    say(&format!("{whose}; a running daemon reads them by itself\n"))
+    let renewed = found::renew(&settings, (cluster, node), &System, &System)?.join(", ");
+    say(&format!("Renewed: {renewed}. A running node loads the new files automatically.\n"))
 }
 
 fn issue_one(wish: Issue) -> Result<(), Error> {
     let Issue { founded, name, dns, valid, out } = wish;
+    let node_arguments = node_arguments(&founded);
+    let endpoint = founded.dev.as_deref().and_then(dev::last_endpoint);
     let (settings, cluster) = own_authority(founded_sources(founded)?)?;
     let whose = match dns {
         Some(dns) => issue::Whose::Dns(dns),
         None => issue::Whose::Name(name.unwrap_or_default()),
     };
-    let wish = issue::Wish { whose, valid_seconds: valid, out };
+    let wish = issue::Wish { whose, valid_seconds: valid, out, endpoint, node_arguments };
     say(&issue::issue(&settings, cluster, &wish, &System, &System)?)
+}
+
+/// The arguments that select the same node in another `basculed` command.
+fn node_arguments(founded: &Founded) -> Vec<String> {
+    let paths = [("--config", &founded.config), ("--dev", &founded.dev)].into_iter();
+    let paths = paths.filter_map(|(flag, path)| Some([flag.to_owned(), path.as_ref()?.display().to_string()]));
+    paths.chain(founded.set.iter().map(|setting| ["--set".to_owned(), setting.clone()])).flatten().collect()
 }
 
 fn revoke_one(wish: Revoke) -> Result<(), Error> {

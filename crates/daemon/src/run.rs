@@ -202,7 +202,7 @@ impl Life<'_> {
             tokio::select! {
                 started = &mut start => started?,
                 name = signals.stop() => {
-                    tracing::warn!(signal = name, "stopped before the start was over");
+                    tracing::info!(signal = name, "stopped before the start was over");
                     return Ok(name);
                 }
                 ended = self.runtimes.ends.first() => {

@@ -93,9 +93,13 @@ async fn one(
         Err(refused) => return (kind, refused),
     };
     let hops = event.stamp.as_ref().map_or(0, |stamp| stamp.hops);
+    let recorded = |attempted| {
+        context.attempts.record(start.target, &attempted, context.clock.wall());
+        (kind, attempted)
+    };
     let (payload, http) = match made(&view, &lane, payload, row.accepted_ms) {
         Ok(made) => made,
-        Err(refused) => return (kind, refused),
+        Err(refused) => return recorded(refused),
     };
     let delivery = DeliveryId::of(arrival, start.target);
     if over.load(Ordering::Acquire) {
@@ -108,7 +112,7 @@ async fn one(
     }
     let (target, sequence) = (start.target, start.sequence);
     let order = Order { group, term, target, sequence, view, delivery, place, hops, payload, http: &http };
-    (kind, context.callers.call(&lane.target, order).await)
+    recorded(context.callers.call(&lane.target, order).await)
 }
 
 /// The newest view, if by it this event may still be delivered: opening it may have taken long. A lane that is not as it was is asked

@@ -18,6 +18,7 @@ use bascule_statemachine::ports::propose::Propose;
 use bascule_statemachine::ports::tables::Tables;
 use bascule_targets::kinds::{self, Callers};
 
+use crate::last_attempts::AttemptTracker;
 use crate::meters::Meters;
 
 /// One for each node.
@@ -34,6 +35,7 @@ pub(crate) struct Context {
     /// How often targets may be called that have a rate: it is shared by all lanes and groups of this node.
     pub(crate) rates: Mutex<Buckets<Uid>>,
     pub(crate) meters: Meters,
+    pub(crate) attempts: Arc<AttemptTracker>,
     pub(crate) unconfirmed_limit: usize,
     /// Rows with frames that are being read.
     pub(crate) loading: Semaphore,

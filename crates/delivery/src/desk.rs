@@ -16,7 +16,9 @@ use bascule_model::uid::{ControlIndex, GroupId, Sequence, Uid};
 use bascule_routing::viewer::Viewer;
 use bascule_statemachine::codec::shard::{Command, EventRow, Expire, Item, Kind, Receive, Redrive, Settle, Settlement};
 use bascule_statemachine::control;
-use bascule_statemachine::ports::ask::{Ask, AskError, Depth, Letter, PurgeMark, QueueSize, Standing, Tracked};
+use bascule_statemachine::ports::ask::{
+    Ask, AskError, Depth, LastAttempts, Letter, PurgeMark, QueueSize, Standing, Tracked,
+};
 use bascule_statemachine::ports::propose::{Propose, ProposeError};
 use bascule_statemachine::ports::tables::{Read, Tables};
 use bascule_statemachine::shard::reply::{Received, Reply, Settled};
@@ -213,19 +215,7 @@ impl Ask for Desk {
     fn depth(&self, group: GroupId, queue: Uid) -> Pending<'_, Result<Depth, AskError>> {
         Box::pin(async move {
             let (rows, now) = self.led(group)?;
-            let messages = read::visible(&*rows, queue, COUNT_LIMIT_ROWS + 1).map_err(torn(group))?;
-            let mut depth = Depth { more: messages.len() > COUNT_LIMIT_ROWS, ..Depth::default() };
-            let first_due_ms = messages.first().map(|(due_ms, ..)| *due_ms);
-            for (due_ms, ..) in messages.into_iter().take(COUNT_LIMIT_ROWS) {
-                if due_ms <= now.0 { depth.visible += 1 } else { depth.in_flight += 1 }
-            }
-            // The oldest may be hidden, behind all that were counted: it is mostly that of the first event. Dead letters come in any
-            // order, but one that was never received is due when it came.
-            let by_event = read::first_message(&*rows, queue).map_err(torn(group))?.map(|row| row.enqueued_ms);
-            depth.oldest_ms = by_event.into_iter().chain(first_due_ms).min().unwrap_or_default();
-            let size = read::counts(&*rows, queue).map_err(torn(group))?.size.filter(|size| size.whole);
-            depth.size = size.map(|size| QueueSize { messages: size.messages, bytes: size.bytes });
-            Ok(depth)
+            queue_depth(&*rows, queue, now).map_err(torn(group))
         })
     }
 
@@ -252,7 +242,11 @@ impl Ask for Desk {
     ) -> Pending<'_, Result<Standing, AskError>> {
         Box::pin(async move {
             let rows = self.rows(group)?;
-            standing(&*rows, target, rule, minted).map_err(torn(group))
+            let stored = standing(&*rows, target, rule, minted).map_err(torn(group))?;
+            // Older nodes reject a response with a field that they do not know.
+            let is_supported = self.0.viewer.now().cluster.as_ref().is_some_and(|cluster| cluster.level >= 1);
+            let last_attempts = self.0.leads.attempts.get(target).or(stored.last_attempts).filter(|_| is_supported);
+            Ok(Standing { last_attempts, ..stored })
         })
     }
 
@@ -271,6 +265,10 @@ fn standing(rows: &dyn Read, target: Uid, rule: Uid, minted: ControlIndex) -> Re
     if let Some((oldest, _)) = references.first() {
         standing.oldest_ms = read::event(rows, *oldest)?.map_or(0, |row| row.accepted_ms);
     }
+    // After a restart or a leader change, only parked deliveries still show that the target failed.
+    let failed = references.iter().rev().find(|(_, row)| row.attempts > 0 && !row.fault.is_empty());
+    standing.last_attempts =
+        failed.map(|(_, row)| LastAttempts { error_code: row.fault.clone(), ..LastAttempts::default() });
     let mut from = Sequence(0);
     let mut walked = 0;
     loop {
@@ -303,4 +301,21 @@ fn standing(rows: &dyn Read, target: Uid, rule: Uid, minted: ControlIndex) -> Re
 fn owes(row: &EventRow, rule: Uid, minted: ControlIndex) -> bool {
     let stamp = row.event.as_ref().and_then(|event| event.stamp.as_ref());
     stamped(row) >= minted && stamp.is_some_and(|stamp| stamp.rules.binary_search(&rule.0).is_ok())
+}
+
+/// What a queue holds in one group at group time `now`.
+pub(crate) fn queue_depth(rows: &dyn Read, queue: Uid, now: Millis) -> Result<Depth, shard::Error> {
+    let messages = read::visible(rows, queue, COUNT_LIMIT_ROWS + 1)?;
+    let mut depth = Depth { more: messages.len() > COUNT_LIMIT_ROWS, ..Depth::default() };
+    let first_due_ms = messages.first().map(|(due_ms, ..)| *due_ms);
+    for (due_ms, ..) in messages.into_iter().take(COUNT_LIMIT_ROWS) {
+        if due_ms <= now.0 { depth.visible += 1 } else { depth.in_flight += 1 }
+    }
+    // The oldest may be hidden, behind all that were counted: it is mostly that of the first event. Dead letters come in any
+    // order, but one that was never received is due when it came.
+    let by_event = read::first_message(rows, queue)?.map(|row| row.enqueued_ms);
+    depth.oldest_ms = by_event.into_iter().chain(first_due_ms).min().unwrap_or_default();
+    let size = read::counts(rows, queue)?.size.filter(|size| size.whole);
+    depth.size = size.map(|size| QueueSize { messages: size.messages, bytes: size.bytes });
+    Ok(depth)
 }

@@ -276,10 +276,12 @@ impl Follower {
         }
         let mut forbidden = self.context.forbidden.lock();
         match permitted {
-            Ok(()) if forbidden.remove(&target) => tracing::info!(%target, "a target may be invoked again"),
+            Ok(()) if forbidden.remove(&target) => {
+                tracing::info!(target_uid = %target, "a target may be invoked again")
+            }
             Err(why) if forbidden.insert(target) => {
                 forbidden.retain(|target| desk.seen.0.lane(*target).is_some());
-                tracing::warn!(%target, why, "a target may not be invoked, so that its events wait");
+                tracing::warn!(target_uid = %target, why, "a target may not be invoked, so that its events wait");
             }
             Ok(()) | Err(_) => {}
         }
@@ -368,7 +370,7 @@ impl Follower {
 
     fn bury(&self, desk: &mut Desk, dead: &Dead) {
         tracing::info!(
-            group = %self.group, target = %dead.target, sequence = dead.sequence.0, code = dead.code.word(),
+            group = %self.group, target_uid = %dead.target, sequence = dead.sequence.0, code = dead.code.word(),
             attempts = dead.attempts, "a delivery is dead"
         );
         let letter = letter(&desk.seen.0, dead, self.context.clock.wall());
@@ -390,6 +392,9 @@ impl Follower {
                     tracing::error!(group = %self.group, full, "dead letters are dropped: their bus's own table is full");
                     self.context.meters.table_full(full as u64);
                 }
+                let written =
+                    replies.iter().filter(|reply| matches!(reply, Reply::Placed(Place::Queue(_) | Place::Bus(_))));
+                self.context.meters.dead_lettered(written.count() as u64);
                 desk.book.answered(&replies, now)?;
             }
             Err(error) => {

@@ -10,6 +10,8 @@ use bascule_model::uid::{GroupId, Sequence, Uid};
 use bascule_statemachine::ports::follow::Follow;
 use bascule_statemachine::shard::reply::Effect;
 
+use crate::last_attempts::AttemptTracker;
+
 /// What a follower has not looked at yet. Bounded by the number of targets.
 #[derive(Debug, Default)]
 pub(crate) struct News {
@@ -52,6 +54,8 @@ pub struct Leads {
     leads: watch::Sender<BTreeMap<GroupId, Lead>>,
     /// Whoever waits for a queue; an entry goes with its last waiter.
     queues: Mutex<BTreeMap<Uid, Arc<Notify>>>,
+    /// Written by attempts and read by queries to the leader.
+    pub(crate) attempts: Arc<AttemptTracker>,
 }
 
 impl Leads {

@@ -49,7 +49,7 @@ fn queue(view: &View, lane: &Lane, now: Millis) -> Option<u64> {
     match invoking::buriable(view, lane, arn, now) {
         Ok(()) => Some(queue.uid),
         Err(refused) => {
-            tracing::warn!(target = %lane.uid, queue = %arn, why = refused.why, "a dead letter goes into its bus's own table");
+            tracing::warn!(target_uid = %lane.uid, queue = %arn, why = refused.why, "a dead letter goes into its bus's own table");
             None
         }
     }

@@ -5,12 +5,14 @@
 //! Never: an attempt for a term that is over, a decision in a shell, a payload opened for anybody but its target.
 
 mod attempt;
+mod backlog;
 pub mod book;
 mod burial;
 mod clock;
 mod context;
 pub mod desk;
 mod follower;
+mod last_attempts;
 pub mod leads;
 mod letter;
 pub mod limits;

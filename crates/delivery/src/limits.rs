@@ -94,3 +94,7 @@ pub const PURGE_CHUNK_ROWS: usize = 64;
 pub const CLOCK_LIMIT_RULES: usize = 32;
 /// Longest wait before a rule that could not fire is tried again.
 pub const CLOCK_RETRY_LIMIT_MS: u64 = 60_000;
+/// The shortest pause between two samples of the backlog metrics.
+pub const BACKLOG_INTERVAL_MS: u64 = 5_000;
+/// The pause is at least this many times as long as the last sample took, which limits sampling to 2 % of one core.
+pub const BACKLOG_PAUSE_FACTOR: u64 = 50;

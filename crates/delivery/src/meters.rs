@@ -3,7 +3,12 @@
 use opentelemetry::KeyValue;
 use opentelemetry::metrics::{Counter, Histogram, Meter};
 
+use bascule_routing::put::delivery_attempts_counter;
 use bascule_targets::attempted::Attempted;
+use bascule_targets::kinds;
+
+/// The values of the `outcome` label.
+const OUTCOMES: [&str; 6] = ["delivered", "retryable", "held", "forbidden", "permanent", "cancelled"];
 
 /// Counts and times of attempts.
 pub(crate) struct Meters {
@@ -11,15 +16,12 @@ pub(crate) struct Meters {
     durations: Histogram<f64>,
     broken: Counter<u64>,
     full: Counter<u64>,
+    dead_letters: Counter<u64>,
 }
 
 impl Meters {
     pub(crate) fn new(meter: &Meter) -> Self {
-        let attempts = meter
-            .u64_counter("bascule.delivery.attempts")
-            .with_description("Attempts by kind of target and outcome.")
-            .with_unit("{attempt}")
-            .build();
+        let attempts = delivery_attempts_counter(meter);
         let durations = meter
             .f64_histogram("bascule.delivery.attempt.duration")
             .with_description("Time of an attempt from its start to its outcome.")
@@ -33,7 +35,24 @@ impl Meters {
             .u64_counter("bascule.delivery.dead_letters.expired")
             .with_description("Dead letters that were dropped since their bus's own table is full.")
             .build();
-        Self { attempts, durations, broken, full }
+        let dead_letters = meter
+            .u64_counter("bascule.delivery.dead_letters")
+            .with_description("Dead letters written to a dead-letter queue or to the table of a bus.")
+            .build();
+        // A counter is exported only once it has a value, and an alert on its rate would miss the first increase.
+        for counter in [&broken, &full, &dead_letters] {
+            counter.add(0, &[]);
+        }
+        for kind in kinds::labels() {
+            for outcome in OUTCOMES {
+                attempts.add(0, &[KeyValue::new("kind", kind), KeyValue::new("outcome", outcome)]);
+            }
+        }
+        Self { attempts, durations, broken, full, dead_letters }
+    }
+
+    pub(crate) fn dead_lettered(&self, letters: u64) {
+        self.dead_letters.add(letters, &[]);
     }
 
     pub(crate) fn broke(&self) {

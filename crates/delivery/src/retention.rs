@@ -29,6 +29,7 @@ pub(crate) async fn run(context: &Context, leads: &Leads, mut stop: watch::Recei
         }
         let view = context.viewer.now();
         context.callers.forget_deleted(&view);
+        context.attempts.forget_deleted(&view);
         let kept = kept(&view);
         for group in leads.led() {
             let Some(term) = leads.term(group) else { continue };

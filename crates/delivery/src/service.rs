@@ -23,6 +23,7 @@ use bascule_targets::kind;
 use bascule_targets::kinds::Callers;
 use bascule_targets::log::Sink;
 
+use crate::backlog::BacklogGauges;
 use crate::context::Context;
 use crate::follower::Follower;
 use crate::leads::{Lead, Leads};
@@ -72,6 +73,7 @@ pub struct Ports {
 pub struct Service {
     context: Arc<Context>,
     leads: Arc<Leads>,
+    backlog: BacklogGauges,
 }
 
 struct Running {
@@ -106,12 +108,13 @@ impl Service {
             callers,
             rates: Mutex::new(Buckets::new(RATES_LIMIT_TARGETS)),
             meters: Meters::new(&ports.meter),
+            attempts: Arc::clone(&ports.leads.attempts),
             unconfirmed_limit: settings.unconfirmed_limit_deliveries,
             loading: Semaphore::new(LOADING_LIMIT_ATTEMPTS),
             payloads: Semaphore::new(PAYLOADS_LIMIT_BYTES),
             forbidden: Mutex::default(),
         });
-        Self { context, leads: ports.leads }
+        Self { context, leads: ports.leads, backlog: BacklogGauges::new(&ports.meter) }
     }
 
     /// Delivers until `stop`; returns when every follower has written what it knows.
@@ -125,6 +128,8 @@ impl Service {
         let (context, ticking) = (Arc::clone(&self.context), stop.clone());
         let clock = async move { clock::run(&context, ticking).await };
         self.context.spawn.spawn(TaskKind::Leading, Box::pin(clock));
+        let sampler = self.backlog.clone().run(Arc::clone(&self.context), Arc::clone(&self.leads), stop.clone());
+        self.context.spawn.spawn(TaskKind::Upkeep, Box::pin(sampler));
         let mut leads = self.leads.watch();
         let mut running: BTreeMap<GroupId, Running> = BTreeMap::new();
         loop {

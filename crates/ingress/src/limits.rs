@@ -181,3 +181,10 @@ const _: () = assert!(CONNECTION_LIMIT_SUBSCRIPTIONS < NODE_LIMIT_SUBSCRIPTIONS)
 const _: () = assert!(NAME_TEXT_LIMIT_CHARS >= bascule_model::limits::BUS_NAME_LIMIT_CHARS);
 const _: () = assert!(RECEIVE_LIMIT_MESSAGES <= SUBSCRIBE_LIMIT_CREDITS);
 const _: () = assert!(SUBSCRIBE_PAUSE_FIRST_MS <= SUBSCRIBE_PAUSE_LIMIT_MS);
+
+/// How long the list of unresponsive nodes is reused in error messages.
+pub const MAJORITY_CACHE_MS: u64 = 500;
+/// How long `DescribeCluster` waits for a majority before it responds with the last known state.
+pub const STATUS_MAJORITY_LIMIT_MS: u64 = 2_000;
+/// How long after its last error a target without pending events still counts as failing.
+pub const FAILING_TARGET_WINDOW_MS: u64 = 5 * 60 * 1_000;

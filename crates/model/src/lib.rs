@@ -11,6 +11,7 @@ pub mod connection;
 pub mod destination;
 pub mod event;
 pub mod fault;
+pub mod file_mode;
 pub mod id;
 pub mod identity;
 pub mod limits;

@@ -3,9 +3,10 @@
 use std::fmt;
 use std::fs::{self, File, OpenOptions};
 use std::io::{Read, Write};
-use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::Path;
 
+use bascule_model::file_mode::is_systemd_credential;
 use rcgen::KeyPair;
 use rustls::pki_types::PrivateKeyDer;
 use rustls::pki_types::pem::PemObject;
@@ -41,8 +42,9 @@ impl PrivateKey {
         let failed = |source| Error::File { path: path.to_owned(), source };
         let file = File::open(path).map_err(failed)?;
         // Asked of the open file, so that nobody can swap the path between the question and the reading.
-        let mode = file.metadata().map_err(failed)?.permissions().mode() & 0o7777;
-        if mode & !KEY_FILE_MAX_MODE_BITS != 0 {
+        let metadata = file.metadata().map_err(failed)?;
+        let mode = metadata.permissions().mode() & 0o7777;
+        if mode & !KEY_FILE_MAX_MODE_BITS != 0 && !is_systemd_credential(mode, metadata.uid(), metadata.gid()) {
             return Err(Error::KeyTooOpen { path: path.to_owned(), mode });
         }
         Self::from_pem(read_capped(file, path)?)

@@ -106,7 +106,7 @@ impl<M: Machine> Group<M> {
         peers: Arc<dyn Peers>,
     ) -> Result<Self, StartError> {
         let config = config(id, timing)?;
-        let network = Network::new(peers, id, node, Duration::from_millis(timing.election_max_ms));
+        let network = Network::new(peers, id, node, Duration::from_millis(timing.election_max_ms), machine.tally());
         let snapshots = machine.snapshots();
         let started = Raft::new(node.0, Arc::new(config), network, log, machine).await;
         let raft = started.map_err(|fatal| stopped(id, &fatal))?;

@@ -140,6 +140,11 @@ impl<M: Machine> GroupMachine<M> {
         Self { tally, ..self }
     }
 
+    /// The counters of its group.
+    pub(crate) fn tally(&self) -> Arc<Tally> {
+        Arc::clone(&self.tally)
+    }
+
     /// Its snapshots, for whoever receives one from a peer.
     #[must_use]
     pub fn snapshots(&self) -> GroupSnapshots {
@@ -240,11 +245,7 @@ impl<M: Machine> RaftStateMachine<Types> for GroupMachine<M> {
     async fn get_current_snapshot(&mut self) -> io::Result<Option<GroupSnapshot>> {
         let (log_id, _) = self.applied_state().await?;
         match log_id {
-            Some(_) => {
-                // openraft asks for it when it sends it.
-                self.tally.sends_snapshot();
-                self.snapshots.pin(false).await.map(Some)
-            }
+            Some(_) => self.snapshots.pin(false).await.map(Some),
             None => Ok(None),
         }
     }

@@ -26,6 +26,7 @@ use crate::limits::{SNAPSHOT_LIMIT_BREAKS, SNAPSHOT_PAUSE_MS};
 use crate::peers::{Flow, PeerError, Peers};
 use crate::raft::{Peer, Types, Vote};
 use crate::snapshot::{GroupSnapshot, PinnedRows, SnapshotRows};
+use crate::tally::Tally;
 use crate::wire::{self, Campaign};
 
 /// Connections of one group's Raft to its peers.
@@ -38,13 +39,14 @@ pub struct Network {
     append_limit: Duration,
     /// How long a peer may think about a vote. Between zones a slow answer is better than none.
     vote_limit: Duration,
+    tally: Arc<Tally>,
 }
 
 impl Network {
     /// The network of `group` at `node`. `election_max` is the group's; whoever takes longer is as good as gone.
     #[must_use]
-    pub fn new(peers: Arc<dyn Peers>, group: GroupId, node: NodeId, election_max: Duration) -> Self {
-        Self { peers, group, node, append_limit: election_max, vote_limit: election_max / 2 }
+    pub fn new(peers: Arc<dyn Peers>, group: GroupId, node: NodeId, election_max: Duration, tally: Arc<Tally>) -> Self {
+        Self { peers, group, node, append_limit: election_max, vote_limit: election_max / 2, tally }
     }
 }
 
@@ -85,11 +87,16 @@ impl Connection {
     async fn send_rows(&self, head: &SnapshotHead, rows: &PinnedRows) -> Result<SnapshotAnswer, PeerError> {
         let (group, peer) = (self.network.group, self.target);
         let (mut breaks, mut reached) = (0, Cursor::new());
+        let mut counted = false;
         loop {
             // Without parts it only asks where the peer stands, which is the beginning unless there was a break.
             let asked = self.network.peers.snapshot(peer, parts(head, stream::empty(), peer)).await;
             let sent = match asked {
                 Ok(SnapshotAnswer { missing: Some(SnapshotMissing { cursor }), .. }) => {
+                    // Counted only once the peer responds: Raft keeps offering snapshots to a peer that is down.
+                    if !std::mem::replace(&mut counted, true) {
+                        self.network.tally.sends_snapshot();
+                    }
                     if cursor != reached {
                         tracing::info!(%group, peer = peer.0, breaks, "a snapshot goes on behind what had come of it");
                         (breaks, reached) = (0, cursor.clone());

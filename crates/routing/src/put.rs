@@ -57,6 +57,7 @@ pub struct Put {
     clock: Arc<dyn Clock>,
     entropy: Arc<dyn Entropy>,
     entries: Counter<u64>,
+    delivery_attempts: Counter<u64>,
     taps: Arc<Taps>,
     verdicts: Verdicts,
     scratches: Scratches,
@@ -126,6 +127,9 @@ impl Put {
             .with_description("Entries of PutEvents by what became of them.")
             .with_unit("{entry}")
             .build();
+        for outcome in ["accepted", "refused"] {
+            entries.add(0, &[KeyValue::new("outcome", outcome)]);
+        }
         Self {
             viewer,
             vault,
@@ -133,6 +137,7 @@ impl Put {
             clock,
             entropy,
             entries,
+            delivery_attempts: delivery_attempts_counter(meter),
             taps: Arc::default(),
             verdicts: Verdicts::default(),
             scratches: Scratches::default(),
@@ -386,10 +391,18 @@ impl Put {
     }
 
     async fn propose(&self, group: GroupId, append: Append) -> Result<Written, EntryError> {
+        let queued: usize =
+            append.events.iter().filter_map(|event| event.stamp.as_ref()).map(|it| it.direct.len()).sum();
         let command = Command { kind: Some(Kind::Append(append)) };
         let replies = self.propose.shard(group, None, vec![command]).await.map_err(|error| why(&error))?;
         match replies.as_slice() {
-            [Reply::Appended(_)] => Ok(Written::Now),
+            [Reply::Appended(_)] => {
+                if queued > 0 {
+                    let labels = [KeyValue::new("kind", "queue"), KeyValue::new("outcome", "delivered")];
+                    self.delivery_attempts.add(queued as u64, &labels);
+                }
+                Ok(Written::Now)
+            }
             [Reply::Repeated(_)] => Ok(Written::Before),
             [Reply::TokensFull] => Err(EntryError::Busy),
             // Dropped by a later term: nothing was written.
@@ -402,6 +415,16 @@ impl Put {
 /// What whoever looks at the bus is shown. It shares the text, so that it costs nothing where nobody looks.
 fn seen(bus: &Bus, id: EventId, text: &Bytes) -> (Uid, Passing) {
     (Uid(bus.row.uid), Passing { id, text: text.clone() })
+}
+
+/// The counter of delivery attempts. It is defined here because the append itself delivers to plain queue targets.
+#[must_use]
+pub fn delivery_attempts_counter(meter: &Meter) -> Counter<u64> {
+    meter
+        .u64_counter("bascule.delivery.attempts")
+        .with_description("Delivery attempts by target kind and outcome.")
+        .with_unit("{attempt}")
+        .build()
 }
 
 fn why(error: &ProposeError) -> EntryError {

@@ -2,7 +2,9 @@
 
 use std::fmt::Display;
 
+use bascule_model::arn::Arn;
 use bascule_model::uid::ControlIndex;
+use bascule_routing::view::View;
 
 use crate::code::Code;
 
@@ -76,6 +78,19 @@ impl Attempted {
     #[must_use]
     pub fn missing(what: &str) -> Self {
         Self::Refused { code: Code::NoResource, message: format!("{what} does not exist") }
+    }
+
+    /// The resource that a target's ARN names was not found. Says so if the cause is the ARN's region.
+    #[must_use]
+    pub fn missing_target(view: &View, arn: &Arn, what: &str) -> Self {
+        match (arn.scope(), &view.cluster) {
+            (Some(scope), Some(cluster)) if scope.region() != cluster.scope.region() => {
+                let (given, own) = (scope.region(), cluster.scope.region());
+                let message = format!("the target's ARN says {given}, but this cluster is in {own}. Correct the ARN");
+                Self::Refused { code: Code::NoResource, message }
+            }
+            _ => Self::missing(what),
+        }
     }
 
     /// A fault of this node, which may pass. What it is goes to the log alone: a dead letter is read by others.

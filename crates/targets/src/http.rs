@@ -45,7 +45,7 @@ impl Http {
     pub async fn call(&self, request: http::Request<Full<Bytes>>, limit_bytes: usize) -> Result<Answer, Failure> {
         // A literal address is not resolved, so it is looked at here.
         if let Some(address) = connect::literal(request.uri()) {
-            self.egress.check(address).map_err(|forbidden| Failure::Forbidden(forbidden.to_string()))?;
+            self.egress.check(address).map_err(|_| Failure::PrivateAddress(address))?;
         }
         let limit = Duration::from_millis(HTTP_LIMIT_MS);
         let response = match tokio::time::timeout(limit, self.client.request(request)).await {
@@ -70,7 +70,11 @@ impl From<Failure> for Attempted {
             Failure::Forbidden(why) => {
                 // Which address it was tells the owner of a target what names resolve to in here.
                 tracing::info!(why, "a target may not be called");
-                (Code::NoPermissions, "the endpoint's address is not one that targets may have".to_owned())
+                let message = "the host name resolves to a private address, shown in the node's log. Allow it in `delivery.allow_private`";
+                (Code::NoPermissions, message.to_owned())
+            }
+            Failure::PrivateAddress(address) => {
+                (Code::NoPermissions, format!("{address} is a private address. Allow it in `delivery.allow_private`"))
             }
             Failure::Connection(why) => (Code::ConnectionFailure, why),
             Failure::Timeout => (Code::Timeout, format!("there was no answer within {HTTP_LIMIT_MS} ms")),

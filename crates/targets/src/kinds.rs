@@ -49,6 +49,11 @@ pub fn checked(arn: &Arn) -> Result<&'static dyn TargetKind, Fault> {
     Ok(kind)
 }
 
+/// The metric label of every kind.
+pub fn labels() -> impl Iterator<Item = &'static str> {
+    KINDS.iter().map(|kind| kind.label())
+}
+
 /// The callers of all kinds, for one node.
 pub struct Callers(Vec<(&'static dyn TargetKind, Box<dyn Caller>)>);
 

@@ -38,7 +38,10 @@ async fn a_token_lets_one_node_in_once_into_its_zone() -> Outcome {
     let mut nodes = Nodes::first(&Plan::zones(3))?;
     let client = nodes.client(1).await?;
     let elsewhere = nodes.token("zone-3").await?;
-    check(&nodes, 2, &elsewhere, "a token of another zone")?;
+    let said = nodes.join(2, &elsewhere)?;
+    let both_zones = "this token is for zone `zone-3`, but this node is in zone `zone-2`";
+    ensure!(said.code == Some(78) && said.errors.contains(both_zones), "{said:?}");
+    check(&nodes, 2, &forged(&elsewhere)?, "a token of another zone with a wrong secret")?;
     let deleted = nodes.join_token("", 0).await?;
     let token_id = deleted.join_token.map(|token| token.id).unwrap_or_default();
     let request = DeleteJoinTokenRequest { token_id, ..DeleteJoinTokenRequest::default() };

@@ -30,7 +30,7 @@ async fn a_node_whose_disk_was_wiped_is_replaced() -> Outcome {
     wiped.kill9()?;
     fs::remove_dir_all(wiped.data())?;
     let refused = format!("{:#}", wiped.start_again().err().context("a node without a disk serves")?);
-    ensure!(refused.contains("78") && refused.contains("is no data folder of a cluster"), "{refused}");
+    ensure!(refused.contains("78") && refused.contains("Is the disk mounted?"), "{refused}");
     ensure!(refused.contains("`bascule cluster replace`"), "it does not say what to do: {refused}");
 
     let asked = nodes.node(1)?;

@@ -72,7 +72,7 @@ async fn a_certificate_that_was_issued_is_known_until_it_is_revoked() -> Outcome
     let out = daemon.home().join("app");
     let at = out.display().to_string();
     let said = done(&config, &["issue", "--name", "app", "--valid", "1h", "--out", &at])?;
-    ensure!(said.contains("bascule user create NAME --identity spiffe://") && said.contains("/app\n"), "{said}");
+    ensure!(said.contains("bascule user create app --identity spiffe://") && said.contains("/app\n"), "{said}");
     let app = context(&daemon, &out)?;
     // Who it is is known; that it may nothing is another matter.
     ensure!(told(&app).await?.as_deref() == Some("ACCESS_DENIED"), "{:?}", told(&app).await?);

@@ -26,7 +26,10 @@ const SCRIPT: &str = include_str!("../../fixtures/commands/script.txt");
 /// How long a `wait` of the script may last.
 const WAIT_LIMIT: Duration = Duration::from_secs(30);
 /// Answers to commands that differ on purpose: the command's first words, and why today's answer is right.
-const CORRECTED: [(&str, &str); 0] = [];
+const CORRECTED: [(&str, &str); 1] = [(
+    "delivery describe --rule all --bus orders --target broken",
+    "a target whose every attempt fails is FAILING, not FLOWING",
+)];
 
 /// Numbers of control commands that the script does not lead to: 36 comes a minute after a schedule at the earliest, 39 and 83 only where
 /// data of a still older build is opened, and 86 where another node is up when groups are placed.

@@ -68,7 +68,10 @@ pub(super) fn reason(reason: Reason) -> &'static str {
         Reason::StorageFull => {
             "try again later; `bascule cluster status` shows whose disk is full, and consuming or deleting messages makes room"
         }
-        Reason::Draining | Reason::NoLeader | Reason::StaleView => "try again; another node takes over",
+        Reason::NoLeader | Reason::StaleView => {
+            "try again, or run `bascule cluster status` to see which nodes are down"
+        }
+        Reason::Draining => "try again; another node takes over",
         Reason::KeyUnavailable => "ask the operators whether the key service can be reached",
         Reason::AuditUnavailable => "ask the operators whether the audit log can be written",
         Reason::OutcomeUnknown | Reason::DeadlineExceeded | Reason::Cancelled => {

@@ -42,18 +42,15 @@ async fn lists_are_followed_to_their_end() {
 }
 
 #[tokio::test]
-async fn a_list_may_end_before_its_end() {
+async fn a_limited_list_has_the_first_items_of_all_pages() {
     let rows =
         [(1, 1, Rest::More), (2, 2, Rest::More), (3, 3, Rest::More), (4, 4, Rest::Nothing), (9, 4, Rest::Nothing)];
     for (max_count, count, rest) in rows {
-        let mut asked_count = 0;
-        let page = |token: String| {
-            asked_count += 1;
-            async move { Ok((vec![(), ()], if token.is_empty() { "more".to_owned() } else { String::new() })) }
+        let page = |token: String| async move {
+            Ok(if token.is_empty() { (vec![4, 2], "more".to_owned()) } else { (vec![3, 1], String::new()) })
         };
-        let (all, left) = first(max_count, page).await.unwrap();
-        assert_eq!((all.len(), left), (count, rest), "{max_count}");
-        assert_eq!(asked_count, if max_count <= 2 { 1 } else { 2 }, "{max_count}");
+        let (all, left) = first(max_count, |item: &u8| *item, page).await.unwrap();
+        assert_eq!((&all[..], left), (&[1, 2, 3, 4][..count], rest), "{max_count}");
     }
 }
 

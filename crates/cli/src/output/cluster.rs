@@ -9,7 +9,7 @@ use bascule_model::size;
 use bascule_model::time::Millis;
 
 use crate::output::record::{Item, Record};
-use crate::output::{Part, View, rows};
+use crate::output::{Part, View, availability, rows};
 
 /// A clock that is off by more gives up the lead of its groups.
 const CLOCK_LIMIT_MS: u64 = 2_000;
@@ -215,25 +215,12 @@ const GROUP_COLUMNS: [(&str, &str); 7] = [
 
 /// What is wrong, each with what to do next; the worst first.
 pub fn wrong(answer: &DescribeClusterResponse) -> Vec<String> {
-    let mut lines = Vec::new();
-    for group in &answer.groups {
-        if group.leader_node_id == 0 || group.quorum_margin < 0 {
-            let voters: Vec<u64> = group.replicas.iter().filter(|it| it.votes).map(|it| it.node_id).collect();
-            let of = if voters.is_empty() { String::new() } else { format!(" of nodes {}", listed(&voters)) };
-            lines.push(format!("{} STANDS STILL: bring back a majority{of}", group.name));
-        }
-    }
+    let mut lines = Vec::from_iter(availability::outage(answer));
     lines.extend(answer.disks.iter().filter_map(full));
     for it in &answer.nodes {
         let node = it.node.clone().unwrap_or_default();
         if !it.reachable && node.state() != NodeState::Joining {
-            let since = it
-                .silent_ms
-                .map_or_else(|| "was never heard of".to_owned(), |ms| format!("is silent for {} s", ms / 1_000));
-            lines.push(format!(
-                "node {} in zone `{}` {since}: look at its machine and its link; if it is lost, `bascule cluster replace {}`",
-                node.id, node.zone, node.id
-            ));
+            lines.push(availability::unresponsive(&node, it.silent_ms));
         }
         if it.clock_ahead_ms.is_some_and(|ahead| ahead.unsigned_abs() > CLOCK_LIMIT_MS) {
             let ahead = it.clock_ahead_ms.unwrap_or_default();
@@ -255,18 +242,7 @@ pub fn wrong(answer: &DescribeClusterResponse) -> Vec<String> {
             ));
         }
     }
-    for group in &answer.groups {
-        let voters = group.replicas.iter().filter(|it| it.votes).count();
-        if group.leader_node_id != 0 && voters >= 3 && group.quorum_margin == 0 {
-            let behind: Vec<u64> =
-                group.replicas.iter().filter(|it| it.votes && !it.caught_up).map(|it| it.node_id).collect();
-            lines.push(format!(
-                "{} stops with one more failure: its replicas on nodes {} are behind or away",
-                group.name,
-                listed(&behind)
-            ));
-        }
-    }
+    lines.extend(availability::at_risk(answer));
     lines.extend(answer.ending_certificates.iter().map(ending));
     lines
 }
@@ -345,18 +321,14 @@ mod tests {
         let well = || node(1, NodeState::Active, true, 0);
         for (nodes, groups, starts) in [
             (vec![well()], vec![group(1, 1, [true; 3])], vec![]),
-            (
-                vec![well()],
-                vec![group(0, 1, [true; 3])],
-                vec!["shard-1 STANDS STILL: bring back a majority of nodes 1, 2, 3"],
-            ),
-            (vec![well()], vec![group(1, -1, [true, false, false])], vec!["shard-1 STANDS STILL"]),
+            (vec![well()], vec![group(0, 1, [true; 3])], vec!["UNAVAILABLE: no leader or no majority in shard-1."]),
+            (vec![well()], vec![group(1, -1, [true, false, false])], vec!["UNAVAILABLE"]),
             (
                 vec![well(), node(2, NodeState::Active, false, 0)],
-                vec![group(1, 0, [true, false, true])],
+                vec![group(1, 0, [true, false, true]); 12],
                 vec![
-                    "node 2 in zone `z2` is silent for 9 s",
-                    "shard-1 stops with one more failure: its replicas on nodes 2 ",
+                    "node 2 in zone `z2` has not responded for 9 s",
+                    "12 groups still work, but would stop with one more failure: node 2 is down or behind",
                 ],
             ),
             (vec![node(3, NodeState::Active, true, -2_001)], vec![], vec!["the clock of node 3 is off by -2001 ms"]),

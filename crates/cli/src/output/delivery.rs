@@ -21,7 +21,8 @@ pub fn list(targets: &[TargetDelivery]) -> View {
     let more = [("REASON", "Reason"), ("ARN", "TargetArn")];
     let none = "the rule has no such targets";
     let view = View::list("Targets", Record::all(targets), &columns, &more, none);
-    let told: Vec<Part> = targets.iter().filter_map(forbidden).map(Part::Line).collect();
+    let told: Vec<Part> =
+        targets.iter().filter_map(|target| forbidden(target).or_else(|| failing(target))).map(Part::Line).collect();
     let above = |below: Vec<Part>| told.iter().cloned().chain(below).collect();
     View { parts: above(view.parts), wide: view.wide.map(above), ..view }
 }
@@ -37,4 +38,12 @@ fn forbidden(target: &TargetDelivery) -> Option<String> {
         reason => reason,
     };
     Some(format!("target `{}` is forbidden, its events wait: {why}", target.target_id))
+}
+
+/// The last error of a failing target.
+fn failing(target: &TargetDelivery) -> Option<String> {
+    let TargetDelivery { target_id, last_error_code: code, last_error_message: message, .. } = target;
+    let separator = if message.is_empty() { "" } else { ": " };
+    (target.state() == DeliveryState::Failing && !code.is_empty())
+        .then(|| format!("target `{target_id}` is failing: {code}{separator}{message}"))
 }

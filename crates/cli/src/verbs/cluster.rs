@@ -5,7 +5,7 @@
 //! Never: a node that is removed without its plan having been shown, or a token that is shown twice.
 
 use bascule_api::admin::v1::{
-    DescribeClusterRequest, DrainNodeRequest, ListNodesRequest, Node, Plan, RemoveNodeRequest, ResumeNodeRequest,
+    DescribeClusterRequest, ListNodesRequest, Node, Plan, RemoveNodeRequest, ResumeNodeRequest,
 };
 use clap::{Args, Subcommand};
 
@@ -15,6 +15,7 @@ use crate::output::record::Record;
 use crate::output::{Part, cluster};
 use crate::verbs::{Desk, Outcome, Reading, Writing, said};
 
+pub mod drain;
 pub mod offline;
 pub mod replace;
 pub mod restart;
@@ -48,8 +49,8 @@ pub enum Verb {
     /// Tokens by which nodes join
     #[command(subcommand)]
     Token(token::Verb),
-    /// Let a node lead nothing, before it is stopped; it keeps its replicas
-    Drain(Turn),
+    /// Move all leadership off a node, and wait until it can be stopped; it keeps its replicas
+    Drain(drain::Drain),
     /// Let a drained node lead again
     Resume(Turn),
     /// Restart one node after the other, each drained before and waited for
@@ -73,7 +74,7 @@ pub struct Members {
     reading: Reading,
 }
 
-/// The node to drain or resume.
+/// The node to resume.
 #[derive(Debug, Args)]
 pub struct Turn {
     /// Its id
@@ -110,13 +111,7 @@ pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
         }
         Verb::Members(it) => Ok(Outcome::done(cluster::nodes(&nodes(&desk.dial.link().await?, &it).await?))),
         Verb::Token(verb) => token::run(verb, &desk.dial.link().await?).await,
-        Verb::Drain(it) => {
-            let link = desk.dial.link().await?;
-            let request = change!(link, it.writing, cluster.drain_node(DrainNodeRequest { node_id: it.node }));
-            let text = said(&it.writing, "node", &it.node.to_string(), "drained");
-            let outcome = moved(text, request.node.as_ref(), request.plan.as_ref(), request.control_index);
-            Ok(outcome.undone_by(&it.writing, format!("bascule cluster resume {}", it.node)))
-        }
+        Verb::Drain(it) => Box::pin(drain::run(it, &desk.dial.link().await?)).await,
         Verb::Resume(it) => {
             let link = desk.dial.link().await?;
             let request = change!(link, it.writing, cluster.resume_node(ResumeNodeRequest { node_id: it.node }));

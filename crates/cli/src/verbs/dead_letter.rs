@@ -1,6 +1,6 @@
 //! `bascule dead-letter list`: events in a bus's own dead-letter table.
 
-use bascule_api::admin::v1::ListDeadLettersRequest;
+use bascule_api::admin::v1::{DeadLetter, ListDeadLettersRequest};
 use clap::{Args, Subcommand};
 
 use crate::error::Error;
@@ -43,12 +43,14 @@ pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
     // A table does not show the events, so they need not travel.
     let omit_event = list.omit_event || desk.format.is_for_people();
     let max_count = list.limit.map_or(usize::MAX, |limit| usize::try_from(limit).unwrap_or(usize::MAX));
-    let (letters, rest) = first(max_count, |page_token| {
+    // The API lists one shard group after another, so the oldest dead letter can be on any page.
+    let time = |letter: &DeadLetter| letter.dead_lettered_time.map(|time| (time.seconds, time.nanos));
+    let (letters, rest) = first(max_count, time, |page_token| {
         let request = ListDeadLettersRequest {
             event_bus_name: list.bus.clone(),
             rule_arn: list.rule_arn.clone(),
             omit_event,
-            page_size: list.limit.unwrap_or(PAGE_MAX_COUNT).min(PAGE_MAX_COUNT),
+            page_size: PAGE_MAX_COUNT,
             page_token,
         };
         let page = ask!(link, dead_letters.list_dead_letters, request);

@@ -1,6 +1,6 @@
 //! `bascule node can-stop`: whether a node can be stopped now.
 
-use bascule_api::admin::v1::CanStopNodeRequest;
+use bascule_api::admin::v1::{CanStopNodeRequest, CanStopNodeResponse};
 use clap::{Args, Subcommand};
 
 use crate::error::Error;
@@ -38,7 +38,12 @@ pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
         return Ok(Outcome::done(View::line(format!("node `{}` can be stopped", it.node), json)));
     }
     let head = format!("node `{}` should not be stopped now:", it.node);
-    let lines = std::iter::once(head).chain(answer.obstacles.iter().map(|why| format!("  {why}")));
+    let lines = std::iter::once(head).chain(reasons(answer).into_iter().map(|why| format!("  {why}")));
     let view = View::new(vec![Part::Block(lines.collect())], json);
     Ok(Outcome { exit: Exit::Negative, ..Outcome::done(view) })
+}
+
+/// Why a node cannot be stopped. Older nodes send no summary.
+pub fn reasons(response: CanStopNodeResponse) -> Vec<String> {
+    if response.summary.is_empty() { response.obstacles } else { response.summary }
 }

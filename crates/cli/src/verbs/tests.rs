@@ -241,7 +241,7 @@ async fn queues_and_the_operators_accounts_are_asked_for_as_said() {
         ),
         (
             "dead-letter list --limit 1",
-            &["page_size: 1,", "page_token: \"\""],
+            &["page_size: 100,", "page_token: \"more\""],
             "SINCE  EVENT  TARGET  CODE  RETRIES  RULE  MESSAGE",
         ),
         ("dead-letter list -o json", &["omit_event: false"], "{"),

@@ -1,9 +1,10 @@
 //! `issue`: a certificate for a caller of the cluster, from its own authority, with what that caller needs to connect.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use bascule_model::ambient::{Clock, Entropy};
 use bascule_model::id::ClusterId;
+use bascule_model::limits::PRINCIPAL_NAME_LIMIT_CHARS;
 use bascule_model::time::Millis;
 use bascule_pki::authority::{Issued, Leaf};
 use bascule_pki::inventory;
@@ -40,6 +41,10 @@ pub struct Wish {
     pub valid_seconds: i64,
     /// The folder for it.
     pub out: PathBuf,
+    /// The endpoint for the context file, if it differs from the configured one.
+    pub endpoint: Option<String>,
+    /// The arguments that select this node, repeated in the printed `revoke` command.
+    pub node_arguments: Vec<String>,
 }
 
 /// Issues it; gives what to do next.
@@ -64,7 +69,7 @@ pub fn issue(
             let identity = id.as_str().to_owned();
             (Leaf::Client(id), identity)
         }
-        Whose::Dns(name) => (Leaf::Named(name.clone()), name.clone()),
+        Whose::Dns(name) => (Leaf::Named(name.clone()), format!("dns:{name}")),
     };
     if !(1..=LEAF_VALID_SECONDS).contains(&wish.valid_seconds) {
         return Err(refused(format!("it may be valid for 1s to {}d", LEAF_VALID_SECONDS / 86_400)));
@@ -91,22 +96,39 @@ pub fn issue(
     folder::write_new(&at(CERTIFICATE), 0o644, certificate_pem.as_bytes())?;
     folder::write_new(&at(AUTHORITY), 0o644, office.authority.certificate_pem().as_bytes())?;
     let host = settings.tls.names.first().map_or("localhost", String::as_str);
-    let context = context_of(&endpoint(host, settings.listen.grpc.port()), AUTHORITY, CERTIFICATE, KEY);
+    let endpoint = wish.endpoint.clone().unwrap_or_else(|| endpoint(host, settings.listen.grpc.port()));
+    let context = context_of(&endpoint, AUTHORITY, CERTIFICATE, KEY);
     folder::write_new(&at(CONTEXT), 0o600, context.as_bytes())?;
-    Ok(told(&identity, &certificate_pem, span.not_after_unix_s, &wish.out))
+    Ok(told(&identity, &certificate_pem, span.not_after_unix_s, wish))
 }
 
-fn told(identity: &str, certificate_pem: &str, until_unix_s: i64, out: &Path) -> String {
+fn told(identity: &str, certificate_pem: &str, until_unix_s: i64, wish: &Wish) -> String {
     let until = Millis(until_unix_s.unsigned_abs().saturating_mul(1_000));
     let facts = inventory::of_pem(certificate_pem).unwrap_or_default();
     let serial = facts.first().map(|facts| hex(&facts.serial)).unwrap_or_default();
+    let (Whose::Name(name) | Whose::Dns(name)) = &wish.whose;
+    let user: String =
+        name.replace('/', "-").trim_start_matches('-').chars().take(PRINCIPAL_NAME_LIMIT_CHARS).collect();
+    let context = wish.out.join(CONTEXT);
+    let context = std::path::absolute(&context).unwrap_or(context);
+    let node: Vec<String> = wish.node_arguments.iter().map(|argument| shell_word(argument)).collect();
     format!(
-        "a certificate of {identity}, valid until {until}, is in {out}\n\
-         Its serial is {serial}: `basculed revoke --serial {serial}` revokes it.\n\
-         Move {CERTIFICATE}, {KEY}, {AUTHORITY} and {CONTEXT} to where it is used, and leave no copy of {KEY} here; there:\n  \
-         export BASCULE_CONTEXT={out}/{CONTEXT}\n\
-         It may do nothing yet. Make its user, and say what it may do:\n  \
-         bascule user create NAME --identity {identity}\n",
-        out = out.display()
+        "Issued a certificate for {identity}, valid until {until}, in {out}\n\
+         As an administrator, create its user. Add `--attach POLICY` to give it permissions:\n  \
+         bascule user create {user} --identity {identity}\n\
+         To use the certificate:\n  \
+         export BASCULE_CONTEXT={context}\n\
+         If it is for another machine, move the folder there and leave no copy of {KEY} here.\n\
+         To revoke it:\n  \
+         basculed revoke --serial {serial} {node}\n",
+        out = wish.out.display(),
+        context = shell_word(&context.to_string_lossy()),
+        node = node.join(" "),
     )
+}
+
+/// Quotes the text for a POSIX shell if it needs quoting.
+fn shell_word(text: &str) -> String {
+    let is_plain = text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-+=./:@,".contains(&byte));
+    if is_plain { text.to_owned() } else { format!("'{}'", text.replace('\'', r"'\''")) }
 }

@@ -106,8 +106,8 @@ impl Office<'_> {
     ///
     /// # Errors
     /// [`Error::File`], [`Error::Pki`].
-    pub fn renew_list(&self) -> Result<(), Error> {
-        self.list([], Sign::Always).map(drop)
+    pub fn renew_list(&self) -> Result<bool, Error> {
+        self.list([], Sign::Always).map(|list| list.is_some())
     }
 
     /// Puts these serial numbers on the list, beside those that are there; none is ever taken off. None where there is no list and

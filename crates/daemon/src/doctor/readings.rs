@@ -131,6 +131,8 @@ pub struct Access {
     pub mode: u32,
     /// The owner's uid.
     pub owner: u32,
+    /// The group's gid.
+    pub group: u32,
 }
 
 /// Who holds a data folder's lock.

@@ -47,7 +47,7 @@ fn node() -> Node {
     let key = |path: &str, needed| KeyFile {
         path: path.into(),
         needed,
-        access: Ok(Some(Access { mode: 0o600, owner: 990 })),
+        access: Ok(Some(Access { mode: 0o600, owner: 990, group: 1 })),
     };
     let port = |key, address: &str| Port { key, address: address.parse().unwrap(), tried: Tried::Held, answer: None };
     let chain = |purpose, path: &str, days| Chain {
@@ -60,7 +60,7 @@ fn node() -> Node {
         folder: DataFolder {
             path: "/var/lib/bascule".into(),
             state: State::Made { cluster: "0707".to_owned() },
-            access: Ok(Access { mode: 0o700, owner: 990 }),
+            access: Ok(Access { mode: 0o700, owner: 990, group: 1 }),
             holder: Holder::Process(4_242),
         },
         log_folder: None,
@@ -222,7 +222,7 @@ fn the_disk_is_judged() {
 }
 
 fn log(inside: bool, access: Seen<Option<(u32, u32)>>) -> Option<LogFolder> {
-    let access = access.map(|access| access.map(|(mode, owner)| Access { mode, owner }));
+    let access = access.map(|access| access.map(|(mode, owner)| Access { mode, owner, group: 1 }));
     Some(LogFolder { path: "/var/log/bascule".into(), inside, access })
 }
 
@@ -241,7 +241,7 @@ fn folder_keys_and_ports_are_judged() {
         (Check::DataFolder, Skipped, "`basculed init` makes it", |node| node.folder.state = State::Unmade),
         (Check::DataFolder, Skipped, "no", |node| node.folder.state = State::Unseen("no".to_owned())),
         (Check::DataFolder, Fail, "bad", |node| node.folder.state = State::Wrong("bad".to_owned())),
-        (Check::DataFolder, Warn, "0755", |node| node.folder.access = Ok(Access { mode: 0o755, owner: 990 })),
+        (Check::DataFolder, Warn, "0755", |node| node.folder.access = Ok(Access { mode: 0o755, owner: 990, group: 1 })),
         (Check::LogFolder, Well, "own log", |_| {}),
         (Check::LogFolder, Well, "made at the start", |node| node.log_folder = log(false, Ok(None))),
         (Check::LogFolder, Well, "is there", |node| node.log_folder = log(false, Ok(Some((0o750, 990))))),
@@ -249,12 +249,18 @@ fn folder_keys_and_ports_are_judged() {
         (Check::LogFolder, Fail, "in the data folder", |node| node.log_folder = log(true, Ok(None))),
         (Check::LogFolder, Skipped, "no", |node| node.log_folder = log(false, Err("no".to_owned()))),
         (Check::KeyFiles, Well, "2 seen", |_| {}),
-        (Check::KeyFiles, Fail, "mode 0640", |node| node.keys[0].access = Ok(Some(Access { mode: 0o640, owner: 990 }))),
-        (Check::KeyFiles, Fail, "mode 0604", |node| node.keys[1].access = Ok(Some(Access { mode: 0o604, owner: 0 }))),
-        (Check::KeyFiles, Fail, "belongs to user 0", |node| {
-            node.keys[0].access = Ok(Some(Access { mode: 0o600, owner: 0 }));
+        (Check::KeyFiles, Fail, "mode 0640", |node| {
+            node.keys[0].access = Ok(Some(Access { mode: 0o640, owner: 990, group: 1 }))
         }),
-        (Check::KeyFiles, Well, "2 seen", |node| node.keys[1].access = Ok(Some(Access { mode: 0o400, owner: 0 }))),
+        (Check::KeyFiles, Fail, "mode 0604", |node| {
+            node.keys[1].access = Ok(Some(Access { mode: 0o604, owner: 0, group: 1 }))
+        }),
+        (Check::KeyFiles, Fail, "belongs to user 0", |node| {
+            node.keys[0].access = Ok(Some(Access { mode: 0o600, owner: 0, group: 1 }));
+        }),
+        (Check::KeyFiles, Well, "2 seen", |node| {
+            node.keys[1].access = Ok(Some(Access { mode: 0o400, owner: 0, group: 1 }))
+        }),
         (Check::KeyFiles, Fail, "root.key` is not there", |node| node.keys[0].access = Ok(None)),
         (Check::KeyFiles, Well, "1 seen", |node| node.keys[1].access = Ok(None)),
         (Check::KeyFiles, Skipped, "none is made yet", |node| {
@@ -369,7 +375,7 @@ fn the_other_nodes_are_judged() {
         }),
         (Check::PeerCertificate, Skipped, "alone", alone),
         (Check::Peers, Well, "node 2 (0.0.0), node 3 (0.0.0)", |_| {}),
-        (Check::Peers, Skipped, "names none", |peers| peers.seeds = Ok(Vec::new())),
+        (Check::Peers, Skipped, "no other nodes", |peers| peers.seeds = Ok(Vec::new())),
         (Check::Peers, Skipped, "alone", alone),
         (Check::Peers, Warn, "node 3 at `n3:6473`: gone", |peers| {
             let gone = Seed { answer: Err("gone".to_owned()), ..seed(3, 0) };
@@ -400,7 +406,7 @@ fn mixed() -> Report {
         readings.host.swaps = Ok(vec!["/dev/dm-1".to_owned()]);
         readings.host.synchronised = Err("nobody says".to_owned());
         let node = readings.node.as_mut().unwrap();
-        node.keys[0].access = Ok(Some(Access { mode: 0o640, owner: 990 }));
+        node.keys[0].access = Ok(Some(Access { mode: 0o640, owner: 990, group: 1 }));
     })
 }
 

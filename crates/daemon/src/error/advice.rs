@@ -59,6 +59,7 @@ impl Error {
             }
             // They say it themselves.
             Self::NotInitialised { .. }
+            | Self::DataMissing { .. }
             | Self::NewerLevel { .. }
             | Self::NotAdmitted { .. }
             | Self::NoMember { .. }

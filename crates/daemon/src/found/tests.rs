@@ -250,7 +250,7 @@ fn one_folder_has_one_daemon() {
 fn issued(place: &Place, whose: Whose, valid_seconds: i64, out: &str) -> Result<String, Error> {
     let settings = place.settings(&[]);
     let cluster = folder::identity(&settings.node.data).unwrap().cluster;
-    let wish = issue::Wish { whose, valid_seconds, out: place.at(out) };
+    let wish = issue::Wish { whose, valid_seconds, out: place.at(out), endpoint: None, node_arguments: Vec::new() };
     issue::issue(&settings, cluster, &wish, &System, &System)
 }
 
@@ -261,7 +261,7 @@ fn a_caller_gets_one_name_and_all_that_it_needs() {
     let cluster = folder::identity(&place.at("data")).unwrap().cluster;
     let rows = [
         (Whose::Name("team/app-1".to_owned()), "app", format!("spiffe://{cluster}/team/app-1")),
-        (Whose::Dns("app.prod.test".to_owned()), "named", "app.prod.test".to_owned()),
+        (Whose::Dns("app.prod.test".to_owned()), "named", "dns:app.prod.test".to_owned()),
     ];
     for (whose, out, identity) in rows {
         let text = issued(&place, whose.clone(), DAY, out).unwrap();
@@ -275,7 +275,7 @@ fn a_caller_gets_one_name_and_all_that_it_needs() {
         let pem = fs::read_to_string(place.at(out).join("client.pem")).unwrap();
         let facts = &inventory::of_pem(&pem).unwrap()[0];
         let names: Vec<_> = facts.uris.iter().chain(&facts.dns).collect();
-        assert_eq!(names, [&identity]);
+        assert_eq!(names, [identity.trim_start_matches("dns:")]);
         assert!(text.contains(&hex(&facts.serial)), "{text}");
         let context = fs::read_to_string(place.at(out).join("context.toml")).unwrap();
         assert!(context.contains("certificate = \"client.pem\"\nkey = \"client.key\"\n"), "{context}");

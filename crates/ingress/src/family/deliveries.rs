@@ -2,15 +2,18 @@
 
 use bascule_api::admin::v1::{DeliveryState, DescribeDeliveryRequest, DescribeDeliveryResponse, TargetDelivery};
 use bascule_api::status::Refusal;
+use bascule_api::time::timestamp;
 use bascule_model::fault::{Fault, Kind as Noun};
 use bascule_model::name::{RuleName, TargetId};
 use bascule_model::time::Millis;
 use bascule_routing::rights::invoking::Leave;
 use bascule_routing::view::{Lane, View};
 use bascule_statemachine::codec::shard::Why;
+use bascule_statemachine::ports::ask::LastAttempts;
 use bascule_targets::rights;
 
 use crate::family::{Front, Handle, given};
+use crate::limits::FAILING_TARGET_WINDOW_MS;
 use crate::rooms::Rooms;
 use crate::stack::{Checked, Incoming, Permitted};
 use crate::wire;
@@ -62,6 +65,7 @@ impl Front {
         }
         let mut state = DeliveryState::Flowing;
         let mut oldest_ms = u64::MAX;
+        let mut attempts = Vec::new();
         for group in self.rooms.ask.groups() {
             let standing = self.rooms.ask.standing(group, lane.uid, lane.rule, lane.minted).await;
             let standing = standing.map_err(|error| wire::asked(&error))?;
@@ -71,10 +75,18 @@ impl Front {
             shown.expired += standing.counts.expired;
             shown.undecryptable += standing.counts.undecryptable;
             shown.pending += standing.pending;
+            attempts.extend(standing.last_attempts);
             state = state.max(standing.detached.map_or(DeliveryState::Flowing, state_of));
             if standing.oldest_ms > 0 {
                 oldest_ms = oldest_ms.min(standing.oldest_ms);
             }
+        }
+        if let Some(last) = newest_failure(attempts) {
+            if is_failing(&last, shown.pending, self.rooms.clock.wall()) {
+                state = state.max(DeliveryState::Failing);
+            }
+            shown.last_error_time = (last.failed_ms > 0).then(|| timestamp(Millis(last.failed_ms)));
+            (shown.last_error_code, shown.last_error_message) = (last.error_code, last.error_message);
         }
         shown.state = state.into();
         if oldest_ms != u64::MAX {
@@ -82,6 +94,18 @@ impl Front {
         }
         Ok(shown)
     }
+}
+
+/// Combines the newest failure and the newest success of all leaders. `None` if no failure is known.
+fn newest_failure(attempts: Vec<LastAttempts>) -> Option<LastAttempts> {
+    let succeeded_ms = attempts.iter().map(|it| it.succeeded_ms).max()?;
+    let failure = attempts.into_iter().filter(|it| !it.error_code.is_empty()).max_by_key(|it| it.failed_ms)?;
+    Some(LastAttempts { succeeded_ms, ..failure })
+}
+
+/// Without pending events no retry can show that the target has recovered, so an old error stops counting.
+fn is_failing(last: &LastAttempts, pending: u64, now: Millis) -> bool {
+    last.failed_ms >= last.succeeded_ms && (pending > 0 || now.since(Millis(last.failed_ms)) < FAILING_TARGET_WINDOW_MS)
 }
 
 /// Graver ones have higher numbers.

@@ -95,6 +95,12 @@ impl Connections {
             .u64_counter("bascule.connections.ended")
             .with_description("Connections that this node ended, by reason.")
             .build();
+        for reason in ["address", "handshake"] {
+            refused.add(0, &[KeyValue::new("reason", reason)]);
+        }
+        for reason in ["flood", "retired", "slow", "unknown"] {
+            ended.add(0, &[KeyValue::new("reason", reason)]);
+        }
         Arc::new(Self { bounds, clock, open: Mutex::default(), refused, ended })
     }
 

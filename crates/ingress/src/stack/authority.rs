@@ -21,6 +21,7 @@ use bascule_routing::view::View;
 use bascule_routing::viewer::Viewer;
 use bascule_statemachine::codec::control::Epochs;
 
+use crate::operation::Operation;
 use crate::stack::access::{Access, Accesses, Asking, Given, Standing};
 use crate::stack::known::{Known, Principal};
 
@@ -53,7 +54,10 @@ impl Authority {
     /// # Errors
     /// [`Reason::StaleView`]: a right that was taken away may still stand in it.
     pub(super) fn sit(&self, known: &Known) -> Result<Sitting, Refusal> {
-        self.fresh()?;
+        // Operators need the status most when there is no majority, so the last known view authorizes this one call.
+        if known.call().operation() != Operation::DescribeCluster {
+            self.fresh()?;
+        }
         Ok(Sitting::of(self.viewer.now(), known.principal(), known.call().from(), self.clock.wall(), &self.scope))
     }
 

@@ -15,6 +15,7 @@ mod call;
 mod checked;
 mod incoming;
 mod known;
+mod majority;
 mod permitted;
 mod places;
 mod rates;
@@ -37,10 +38,12 @@ use bascule_model::ambient::Clock;
 use bascule_model::arn::Scope;
 use bascule_pki::server::ServerTls;
 use bascule_routing::viewer::Viewer;
+use bascule_statemachine::ports::cluster::Cluster;
 
 use crate::limits::{BUSY_RETRY_MS, SIMULATIONS_LIMIT_COUNT};
 use crate::operation::Operation;
 use crate::stack::authority::Authority;
+use crate::stack::majority::MajorityCheck;
 use crate::stack::places::Places;
 use crate::stack::rates::Rates;
 use crate::stack::stalls::Stalls;
@@ -72,6 +75,7 @@ pub struct Settings {
 /// The stack of one node; all listeners share it.
 pub struct Stack {
     authority: Arc<Authority>,
+    majority: MajorityCheck,
     tls: Arc<ServerTls>,
     sessions: Arc<SessionKeys>,
     clock: Arc<dyn Clock>,
@@ -95,6 +99,7 @@ impl Stack {
         tls: Arc<ServerTls>,
         sessions: Arc<SessionKeys>,
         viewer: Arc<Viewer>,
+        cluster: Arc<dyn Cluster>,
         clock: Arc<dyn Clock>,
         meter: &Meter,
     ) -> Self {
@@ -109,8 +114,14 @@ impl Stack {
             .with_description("Streams that are open, by operation.")
             .with_unit("{stream}")
             .build();
+        // A metric is exported only once it has a value.
+        calls.add(0, &[KeyValue::new("operation", Operation::PutEvents.name()), KeyValue::new("outcome", "OK")]);
+        for operation in [Operation::Subscribe, Operation::TailEvents] {
+            streams.add(0, &[KeyValue::new("operation", operation.name())]);
+        }
         let open = Semaphore::new(settings.calls_limit);
         Self {
+            majority: MajorityCheck::new(cluster, Arc::clone(&viewer)),
             authority: Arc::new(Authority::new(settings.scope.clone(), viewer, Arc::clone(&tls), Arc::clone(&clock))),
             tls,
             sessions,
@@ -165,7 +176,10 @@ impl Stack {
         W: Future<Output = Result<A, Refusal>>,
     {
         let (operation, began) = (Q::OPERATION, self.clock.boot());
-        let result = self.stages(operation, incoming, check, handle).await;
+        let mut result = self.stages(operation, incoming, check, handle).await;
+        if let Err(refusal) = &mut result {
+            self.majority.explain(refusal, self.clock.boot()).await;
+        }
         let took_ms = self.clock.boot().since(began);
         let outcome = result.as_ref().err().map_or("OK", |refusal| refusal.reason.name());
         let labels = [KeyValue::new("operation", operation.name()), KeyValue::new("outcome", outcome)];

@@ -6,11 +6,12 @@
 use std::fmt;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Write};
-use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bascule_model::ambient::Entropy;
+use bascule_model::file_mode::is_systemd_credential;
 use zeroize::Zeroizing;
 
 use crate::cipher::{self, COMMITMENT_BYTES, Subkey, TAG_BYTES};
@@ -60,7 +61,7 @@ impl Local {
             return Err(Error::NotAKeyFile { path: path.to_owned() });
         }
         let mode = facts.permissions().mode() & PERMISSION_BITS;
-        if mode & !MODE != 0 {
+        if mode & !MODE != 0 && !is_systemd_credential(mode, facts.uid(), facts.gid()) {
             return Err(Error::KeyFileOpen { path: path.to_owned(), mode });
         }
         let mut text = Zeroizing::new([0; FILE_BYTES + 1]);

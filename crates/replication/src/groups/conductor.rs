@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 
-use bascule_model::uid::{GroupId, NodeId};
+use bascule_model::uid::{GroupId, NodeId, name_nodes};
 use bascule_statemachine::codec::control::rows::{AssignmentRow, NodeRow};
 use bascule_statemachine::codec::control::{Assign, ChangeNode, Command, Kind, NodeState};
 use bascule_statemachine::control::reply::Outcome;
@@ -137,7 +137,8 @@ impl Groups {
     }
 
     async fn change_node(&self, score: &Score, row: &NodeRow, to: NodeState) {
-        tracing::info!(node = row.id, ?to, "a node's state changes");
+        let state = format!("{to:?}").to_lowercase();
+        tracing::info!(peer = row.id, state, "a node's state changes");
         self.direct(score, row.changed_at, Kind::ChangeNode(ChangeNode { node: row.id, state: to.into() })).await;
     }
 
@@ -184,12 +185,16 @@ impl Groups {
         {
             return;
         }
-        tracing::info!(group = %id, ?action, "a group takes a step");
+        tracing::info!(group = %id, step = describe(&action), "a group takes a step");
         let limit = Duration::from_millis(STEP_LIMIT_MS);
         match tokio::time::timeout(limit, self.act(group, &action, score)).await {
             Ok(Ok(())) => {}
-            Ok(Err(error)) => tracing::info!(group = %id, ?action, %error, "a step failed and is looked at anew"),
-            Err(_) => tracing::warn!(group = %id, ?action, limit_ms = STEP_LIMIT_MS, "a step takes too long"),
+            Ok(Err(error)) => {
+                tracing::info!(group = %id, step = describe(&action), %error, "a step failed and is looked at anew")
+            }
+            Err(_) => {
+                tracing::warn!(group = %id, step = describe(&action), limit_ms = STEP_LIMIT_MS, "a step takes too long")
+            }
         }
     }
 
@@ -200,6 +205,18 @@ impl Groups {
             Action::RemoveLearner(node) => group.remove_learner(*node).await,
             Action::TransferLeader(node) => group.hand_over(*node).await,
         }
+    }
+}
+
+/// An action in words, for the log.
+fn describe(action: &Action) -> String {
+    match action {
+        Action::AddLearner(node) => format!("add node {} as a learner", node.0),
+        Action::ChangeVoters(voters) => {
+            format!("change the voters to {}", name_nodes(voters.iter().map(|node| node.0)))
+        }
+        Action::RemoveLearner(node) => format!("remove the learner on node {}", node.0),
+        Action::TransferLeader(node) => format!("transfer leadership to node {}", node.0),
     }
 }
 

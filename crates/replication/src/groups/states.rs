@@ -52,7 +52,7 @@ fn compare<M: Machine>(group: &Group<M>, node: NodeId, theirs: &GroupState) {
     let digest = Digest { index: theirs.digest_index, value: theirs.digest };
     for (node, Difference { from, to }) in group.compare_digest(node, digest) {
         tracing::error!(
-            group = %GroupId(theirs.group), node = node.0, from, to,
+            group = %GroupId(theirs.group), peer = node.0, from, to,
             "this node and node {} store different rows for the same log entries: one of them has a faulty build or disk. Keep the logs of \
              both, run `basculed doctor` on both, and report it",
             node.0

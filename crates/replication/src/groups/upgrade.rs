@@ -115,10 +115,13 @@ impl Groups {
         let change = Change { command, record: bytes::Bytes::new(), only_in_term: self.control.group.term() };
         match self.change_here(change).await.map(|reply| reply.outcome) {
             Ok(Outcome::Done(_)) => tracing::info!(
-                level = upgrade.next,
+                feature_level = upgrade.next,
                 "the cluster works at a new feature level: every node has supported it for a day. Older builds cannot be put back any more"
             ),
-            Ok(outcome) => tracing::info!(?outcome, "the feature level was not raised, and is tried again"),
+            Ok(Outcome::Dropped) => tracing::info!("the leader changed before the feature level was raised"),
+            Ok(Outcome::Refused(error)) => {
+                tracing::info!(%error, "the feature level was not raised, and is tried again")
+            }
             Err(error) => tracing::info!(%error, "the feature level was not raised, and is tried again"),
         }
     }

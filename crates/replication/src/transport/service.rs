@@ -126,11 +126,11 @@ impl Door {
         match arrival {
             Ok(Arrival::Node { node, stream, peer }) => {
                 if !place.settle(node) {
-                    tracing::warn!(node = node.0, %from, "a peer's connection was closed: the node has as many as it may");
+                    tracing::warn!(peer = node.0, %from, "a peer's connection was closed: the node has as many as it may");
                 } else if (self.is_member)(node) {
                     self.serve_node(node, stream, &peer, stop).await;
                 } else {
-                    tracing::info!(node = node.0, %from, "a node that is no member is told so");
+                    tracing::info!(peer = node.0, %from, "a node that is no member is told so");
                     self.serve_removed(stream, stop).await;
                 }
             }
@@ -155,13 +155,13 @@ impl Door {
             loop {
                 tokio::time::sleep(Duration::from_millis(LOOK_INTERVAL_MS)).await;
                 if let Err(error) = self.tls.recheck(peer) {
-                    tracing::warn!(node = node.0, error = chain(&error), "a peer's connection is cut");
+                    tracing::warn!(peer = node.0, error = chain(&error), "a peer's connection is cut");
                     return;
                 }
                 if !(self.is_member)(node) {
                     // Told by its next greeting, it ends in order, and what it has sent on for its callers is answered first.
                     tokio::time::sleep(Duration::from_millis(REMOVED_GRACE_MS)).await;
-                    tracing::warn!(node = node.0, "a peer's connection is cut: the node is no member any more");
+                    tracing::warn!(peer = node.0, "a peer's connection is cut: the node is no member any more");
                     return;
                 }
             }

@@ -272,7 +272,7 @@ pub struct Letter {
 }
 
 /// What is owed to a target in one group, and how the rest ended.
-#[derive(Clone, Copy, PartialEq, Eq, Message)]
+#[derive(Clone, PartialEq, Eq, Message)]
 pub struct Standing {
     /// Ended deliveries.
     #[prost(message, optional, tag = "1")]
@@ -289,6 +289,26 @@ pub struct Standing {
     /// Why its lane is detached, if it is.
     #[prost(enumeration = "Why", optional, tag = "5")]
     pub detached: Option<i32>,
+    /// The leader's newest attempts. Since feature level 1.
+    #[prost(message, optional, tag = "20")]
+    pub last_attempts: Option<LastAttempts>,
+}
+
+/// A node's newest successful and newest failed attempt to deliver to one target.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct LastAttempts {
+    /// Time of the success in Unix milliseconds; zero if none is known.
+    #[prost(uint64, tag = "1")]
+    pub succeeded_ms: u64,
+    /// Time of the failure in Unix milliseconds; zero if it is not known.
+    #[prost(uint64, tag = "2")]
+    pub failed_ms: u64,
+    /// Error code of the failure; empty if none is known.
+    #[prost(string, tag = "3")]
+    pub error_code: String,
+    /// Error message of the failure.
+    #[prost(string, tag = "4")]
+    pub error_message: String,
 }
 
 /// An event, if the group holds one that somebody is owed.

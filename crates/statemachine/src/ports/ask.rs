@@ -11,6 +11,7 @@ use bascule_model::ambient::Pending;
 use bascule_model::id::EventId;
 use bascule_model::uid::{ControlIndex, GroupId, Sequence, Uid};
 
+pub use crate::codec::ask::LastAttempts;
 use crate::codec::shard::{CountRow, DeadLetterRow, EventRow, Redrive, RefRow, Settlement, Why};
 use crate::ports::propose::ProposeError;
 use crate::ports::tables::TableError;
@@ -99,7 +100,7 @@ pub struct Letter {
 }
 
 /// What is owed to a target in one group, and how the rest ended.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Standing {
     /// Ended deliveries.
     pub counts: CountRow,
@@ -111,6 +112,8 @@ pub struct Standing {
     pub more: bool,
     /// Why its lane is detached, if it is.
     pub detached: Option<Why>,
+    /// The leader's newest attempts. Always `None` below feature level 1.
+    pub last_attempts: Option<LastAttempts>,
 }
 
 /// How one delivery of an event stands.

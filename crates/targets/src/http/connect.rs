@@ -36,6 +36,8 @@ pub(super) type HttpClient = Client<HttpsConnector<HttpConnector<Resolver>>, Ful
 pub enum Failure {
     /// The address may not be called.
     Forbidden(String),
+    /// The endpoint is a literal private address that is not allowed.
+    PrivateAddress(IpAddr),
     /// No connection, or one that broke.
     Connection(String),
     /// No answer in time.

@@ -110,7 +110,9 @@ struct Resolved {
 /// What the view says of the target, or how the attempt ends without a call.
 fn resolve(view: &View, arn: &Arn) -> Result<Resolved, Attempted> {
     let name = arn.destination_name().ok().flatten().map(|name| name.to_string()).unwrap_or_default();
-    let row = view.destination_of(arn).ok_or_else(|| Attempted::missing(&format!("API destination `{name}`")))?;
+    let row = view
+        .destination_of(arn)
+        .ok_or_else(|| Attempted::missing_target(view, arn, &format!("API destination `{name}`")))?;
     let connection = row.reference("connection").and_then(|uid| view.connection_by_uid(uid));
     let connection =
         connection.ok_or_else(|| Attempted::missing(&format!("the connection of API destination `{name}`")))?;

@@ -87,7 +87,7 @@ impl Caller for Hops {
         Box::pin(async move {
             let Some(bus) = order.view.bus_of(&target.arn).map(|bus| Uid(bus.row.uid)) else {
                 let name = target.arn.bus_name().ok().flatten().map(|name| name.to_string()).unwrap_or_default();
-                return Attempted::missing(&format!("bus `{name}`"));
+                return Attempted::missing_target(&order.view, &target.arn, &format!("bus `{name}`"));
             };
             let hops = match next(order.hops) {
                 Ok(hops) => hops,

@@ -89,7 +89,7 @@ impl Messages {
     async fn send(&self, target: &Target, order: &Order<'_>) -> Result<Attempted, Attempted> {
         let queue = order.view.queue_of(&target.arn).map(|row| Uid(row.uid)).ok_or_else(|| {
             let name = target.arn.queue_name().ok().flatten().map(|name| name.to_string()).unwrap_or_default();
-            Attempted::missing(&format!("queue `{name}`"))
+            Attempted::missing_target(&order.view, &target.arn, &format!("queue `{name}`"))
         })?;
         let bus = order.view.bus_by_uid(order.place.bus).ok_or(Attempted::Cancelled)?;
         let place = Place { kind: RecordKind::Input, ..order.place };

@@ -1,5 +1,7 @@
 //! The data folder, the files with keys, and the two ports.
 
+use bascule_model::file_mode::is_systemd_credential;
+
 use crate::doctor::finding::{Check, Finding};
 use crate::doctor::judge::peers;
 use crate::doctor::judge::port::port;
@@ -88,6 +90,9 @@ fn complaint(file: &KeyFile, made: bool, owner: Option<u32>) -> Option<(String, 
         let advice = format!("bring {path} back from where its copy is kept: docs/runbooks/key-file.md");
         return missing.then(|| (format!("`{path}` is not there"), advice));
     };
+    if is_systemd_credential(access.mode, access.owner, access.group) {
+        return None;
+    }
     if access.mode & !KEY_MODE != 0 {
         return Some((format!("`{path}` has mode {:04o}", access.mode), format!("chmod 0600 {path}")));
     }

@@ -34,7 +34,7 @@ fn reached(peers: &Peers) -> Finding {
     const CHECK: Check = Check::Peers;
     let seeds = match &peers.seeds {
         Ok(seeds) if seeds.is_empty() => {
-            return Finding::skipped(CHECK, "`peers.seeds` names none: a node knows them from the cluster itself");
+            return Finding::skipped(CHECK, "this node knows of no other nodes");
         }
         Ok(seeds) => seeds,
         Err(why) => return Finding::skipped(CHECK, why),

@@ -18,6 +18,7 @@ use crate::doctor::readings::{Access, DataFolder, Holder, KeyFile, LogFolder, Op
 use crate::error::Error;
 use crate::folder;
 use crate::ground;
+use crate::node_settings;
 
 const PERMISSION_BITS: u32 = 0o7777;
 
@@ -32,10 +33,13 @@ pub fn read(settings: &Settings) -> DataFolder {
 }
 
 fn access(facts: &Metadata) -> Access {
-    Access { mode: facts.permissions().mode() & PERMISSION_BITS, owner: facts.uid() }
+    Access { mode: facts.permissions().mode() & PERMISSION_BITS, owner: facts.uid(), group: facts.gid() }
 }
 
 fn state(settings: &Settings, path: &Path) -> State {
+    if let Err(error) = node_settings::check_data_present(settings) {
+        return State::Wrong(error.chain());
+    }
     match fs::read_dir(path).map(|mut inside| inside.next().is_none()) {
         Ok(true) => return State::Unmade,
         Ok(false) => {}

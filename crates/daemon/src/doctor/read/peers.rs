@@ -22,7 +22,7 @@ use crate::doctor::readings::{Answer, Peers, Seed, Seen};
 use crate::error::Error;
 use crate::folder::{self, Identity};
 use crate::limits::{HANDSHAKE_LIMIT_MS, SEED_LIMIT_MS, SEEDS_LIMIT_COUNT};
-use crate::neighbours;
+use crate::{neighbours, peer_addresses};
 
 /// Looks at everything about peers.
 pub fn read(settings: &Settings, air: &Air) -> Peers {
@@ -51,15 +51,18 @@ pub fn read(settings: &Settings, air: &Air) -> Peers {
     let certificate = runtime.block_on(shake(&tls, identity.node));
     let seeds = match &certificate {
         Ok(_) => {
+            let mut addresses = peer_addresses::read(&settings.node.data);
+            addresses.extend(settings.peers.seeds.clone());
+            addresses.remove(&identity.node);
             let tasks = Arc::new(Tasks::on(runtime.handle(), &Ends::default(), Leads::Terms));
             let peers = Connections::new(connections::Ports {
                 tls,
-                directory: Arc::new(Seeds(settings.peers.seeds.clone())),
+                directory: Arc::new(Seeds(addresses.clone())),
                 spawn: tasks,
                 clock: Arc::clone(&air.clock),
                 entropy: Arc::clone(&air.entropy),
             });
-            let seeds = settings.peers.seeds.iter().take(SEEDS_LIMIT_COUNT);
+            let seeds = addresses.iter().take(SEEDS_LIMIT_COUNT);
             Ok(seeds.map(|(node, address)| runtime.block_on(ask(&peers, &identity, (*node, address), air))).collect())
         }
         Err(_) => Err("no peer believes this node's certificate".to_owned()),
@@ -69,7 +72,7 @@ pub fn read(settings: &Settings, air: &Air) -> Peers {
     Peers { port, certificate: Ok(certificate.map(|()| identity.node.0)), seeds }
 }
 
-/// Where the configuration says that peers are.
+/// The addresses of the peers to check.
 struct Seeds(BTreeMap<NodeId, String>);
 
 impl Directory for Seeds {

@@ -125,6 +125,9 @@ fn handshakes(settings: &Settings, server: &ServerTls, air: &Air) -> Seen<Vec<(S
     if tls.foreign {
         return Err("the certificates come from elsewhere, and no client's is here to try them with".to_owned());
     }
+    if !tls.folder.join(OPERATOR).exists() {
+        return Err("there is no operator certificate to test with, which is normal on a joined node".to_owned());
+    }
     let source = Source::Files {
         chain: tls.folder.join(OPERATOR),
         key: tls.folder.join(OPERATOR_KEY),

@@ -6,6 +6,7 @@
 
 mod nodes;
 mod shown;
+mod stop_summary;
 mod tokens;
 mod upgrade;
 

@@ -1,6 +1,7 @@
 //! Nodes: how they and their groups stand, and their states changed.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bascule_api::admin::v1::{
     self as admin, CanStopNodeRequest, CanStopNodeResponse, DescribeClusterResponse, DrainNodeRequest,
@@ -14,8 +15,9 @@ use bascule_statemachine::codec::control::rows::NodeRow;
 use bascule_statemachine::codec::control::{ChangeNode, Kind, NodeState};
 use bascule_statemachine::ports::cluster::Change;
 
-use super::shown;
+use super::{shown, stop_summary};
 use crate::family::{Front, given};
+use crate::limits::STATUS_MAJORITY_LIMIT_MS;
 use crate::page::Page;
 use crate::rooms::{Rooms, Writing};
 use crate::stack::{Checked, Permitted};
@@ -91,11 +93,13 @@ fn there(view: &View, node: NodeId) -> Result<(), Refusal> {
 
 impl Front {
     pub(super) async fn describe_the_cluster(&self) -> Result<DescribeClusterResponse, Refusal> {
+        // Only the plan needs a majority.
+        let limit = Duration::from_millis(STATUS_MAJORITY_LIMIT_MS);
+        let plan = tokio::time::timeout(limit, self.rooms.nodes.plan(Change::Nothing)).await.ok().and_then(Result::ok);
         let status = self.rooms.nodes.status().await.map_err(|error| wire::asked(&error))?;
-        let plan = self.rooms.nodes.plan(Change::Nothing).await.map_err(|error| wire::asked(&error))?;
         // Nobody may be there to ask when this is wanted most.
         let view = self.rooms.viewer.now();
-        let described = shown::cluster(&view, &status, &plan)?;
+        let described = shown::cluster(&view, &status, plan.as_ref())?;
         let ending_certificates = self.rooms.endings.all().iter().map(shown::ending).collect();
         Ok(DescribeClusterResponse { ending_certificates, ..described })
     }
@@ -129,6 +133,10 @@ impl Front {
         there(&self.rooms.viewer.now(), node)?;
         let status = self.rooms.nodes.status().await.map_err(|error| wire::asked(&error))?;
         let obstacles: Vec<String> = status.obstacles(node).iter().map(ToString::to_string).collect();
-        Ok(CanStopNodeResponse { can_stop: obstacles.is_empty(), obstacles })
+        Ok(CanStopNodeResponse {
+            can_stop: obstacles.is_empty(),
+            obstacles,
+            summary: stop_summary::lines(&status, node),
+        })
     }
 }

@@ -56,7 +56,11 @@ const fn state(state: NodeState) -> Shown {
     }
 }
 
-pub(super) fn cluster(view: &View, status: &Status, plan: &port::Plan) -> Result<DescribeClusterResponse, Refusal> {
+pub(super) fn cluster(
+    view: &View,
+    status: &Status,
+    plan: Option<&port::Plan>,
+) -> Result<DescribeClusterResponse, Refusal> {
     let cluster = Rooms::cluster(view)?;
     let id = cluster.id.to_string();
     let rows = view.members.nodes().filter(|row| is_there(row));
@@ -66,7 +70,8 @@ pub(super) fn cluster(view: &View, status: &Status, plan: &port::Plan) -> Result
         seen_from_node_id: status.seen_from.0,
         nodes: rows.map(|row| sight(&cluster.scope, row, status)).collect(),
         groups: status.groups.iter().map(|(id, group)| self::group(view, *id, group)).collect(),
-        plan: Some(self::plan(plan)),
+        plan: plan.map(self::plan),
+        majority_unconfirmed: plan.is_none(),
         disks: status.nodes.iter().filter_map(|(id, seen)| Some(disk(*id, seen.space?))).collect(),
         upgrade: Some(upgrade(&status.upgrade)),
         ending_certificates: Vec::new(),
@@ -244,7 +249,7 @@ mod tests {
             }],
             steps: vec![port::Step { group: GroupId(1), action: Action::TransferLeader(NodeId(1)) }],
         };
-        let answer = cluster(&view(), &status, &plan).unwrap();
+        let answer = cluster(&view(), &status, Some(&plan)).unwrap();
         let nodes: Vec<_> = answer.nodes.iter().map(|it| (it.node.as_ref().unwrap().id, it.reachable)).collect();
         assert_eq!((nodes, answer.seen_from_node_id), (vec![(1, false), (3, true)], 3));
         let third = &answer.nodes[1];

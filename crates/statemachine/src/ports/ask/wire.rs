@@ -159,6 +159,7 @@ pub fn write_answer(answer: &Result<Answer, AskError>) -> Bytes {
             oldest_ms: standing.oldest_ms,
             more: standing.more,
             detached: standing.detached.map(|why| why as i32),
+            last_attempts: standing.last_attempts.clone(),
         }),
         Ok(Answer::Event(tracked)) => {
             Answered::Event(message::Found { tracked: tracked.as_ref().map(tracked_to_wire) })
@@ -243,6 +244,7 @@ fn standing_from_wire(message: message::Standing) -> Result<Standing, FormError>
         oldest_ms: message.oldest_ms,
         more: message.more,
         detached: detached.transpose()?,
+        last_attempts: message.last_attempts,
     })
 }
 

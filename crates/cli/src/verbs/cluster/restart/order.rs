@@ -84,6 +84,9 @@ pub fn began(seen: &DescribeClusterResponse, node: u64) -> Result<Began, String>
 /// # Errors
 /// What is still amiss.
 pub fn is_back(seen: &DescribeClusterResponse, node: u64, before: Began) -> Result<(), String> {
+    if seen.majority_unconfirmed {
+        return Err(format!("node {} cannot reach a majority", seen.seen_from_node_id));
+    }
     if began(seen, node)? == before {
         return Err("it has not been restarted yet".to_owned());
     }

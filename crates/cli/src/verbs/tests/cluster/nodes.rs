@@ -120,8 +120,8 @@ answers! { Cluster:
     resume_node(ResumeNodeRequest) -> ResumeNodeResponse = |it| unless_needed(it.node_id, ResumeNodeResponse { node: Some(node(it.node_id, NodeState::Active)), plan: None, control_index: 7 });
     remove_node(RemoveNodeRequest) -> RemoveNodeResponse = |it| unless_needed(it.node_id, RemoveNodeResponse { node: Some(node(it.node_id, NodeState::Leaving)), plan: plan(), control_index: 7 });
     can_stop_node(CanStopNodeRequest) -> CanStopNodeResponse = |it| match it.node_id {
-        1 => Ok(CanStopNodeResponse { can_stop: false, obstacles: vec!["it leads control".into()] }),
-        _ => Ok(CanStopNodeResponse { can_stop: true, obstacles: Vec::new() }),
+        1 => Ok(CanStopNodeResponse { can_stop: false, obstacles: vec!["it leads control".into()], summary: Vec::new() }),
+        _ => Ok(CanStopNodeResponse { can_stop: true, ..Default::default() }),
     };
     finish_upgrade(FinishUpgradeRequest) -> FinishUpgradeResponse = |it| match it.request_id.as_str() {
         "early" => Err(Refusal::new(Reason::InvalidState, "cannot finish the upgrade: these nodes run an older build, upgrade them first: 3.").to_status()),

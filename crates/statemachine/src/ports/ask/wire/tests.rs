@@ -84,7 +84,8 @@ pub(crate) fn answers() -> Vec<(Question, Answer)> {
         due_from_ms: MOST,
         size: Some(SizeRow { messages: MOST, bytes: MOST, whole: true, sequence: MOST, target: MOST }),
     };
-    let stands = |why| Standing { counts, pending: MOST, oldest_ms: MOST, more: true, detached: Some(why) };
+    let stands =
+        |why| Standing { counts, pending: MOST, oldest_ms: MOST, more: true, detached: Some(why), last_attempts: None };
     let mut answers = vec![
         (hinted, Answer::Groups(Vec::new())),
         (Question::Visible { queue: Uid(1), limit_ms: 5 }, Answer::Groups(vec![GroupId(9), GroupId(1)])),
@@ -262,9 +263,8 @@ fn what_is_no_answer_is_told() {
     let groups = |groups| Some(Answered::Groups(message::Groups { groups }));
     let letters = |letters, more| Some(Answered::Letters(message::Letters { letters, more }));
     let letter = |row| letters(vec![message::Letter { sequence: 9, row }], false);
-    let stands = |counts, detached| {
-        Some(Answered::Standing(message::Standing { counts, detached, pending: 0, oldest_ms: 0, more: false }))
-    };
+    let stands =
+        |counts, detached| Some(Answered::Standing(message::Standing { counts, detached, ..Default::default() }));
     let found =
         |row, deliveries| Some(Answered::Event(message::Found { tracked: Some(message::Tracked { row, deliveries }) }));
     let event = |change: fn(&mut Event)| {

@@ -1,0 +1,59 @@
+//! The lines of `cluster status` about unresponsive nodes and the groups that they affect.
+
+use std::collections::BTreeSet;
+
+use bascule_api::admin::v1::{DescribeClusterResponse, Group, Node};
+use bascule_model::uid::name_nodes;
+
+/// Reports a lost majority, or the groups that cannot accept writes.
+pub fn outage(status: &DescribeClusterResponse) -> Option<String> {
+    let silent = status.nodes.iter().filter(|it| !it.reachable).filter_map(|it| it.node.as_ref());
+    let silent: Vec<u64> = silent.map(|node| node.id).collect();
+    let own = status.seen_from_node_id;
+    let advice = if silent.is_empty() {
+        "An election may be in progress: ask again in a few seconds"
+    } else {
+        "Start the nodes that are down, or check the network"
+    };
+    if status.majority_unconfirmed {
+        let whom = if silent.is_empty() { "a majority".to_owned() } else { name_nodes(silent) };
+        return Some(format!(
+            "NO MAJORITY: node {own} gets no response from {whom}. This is its last known state. {advice}"
+        ));
+    }
+    let stopped = status.groups.iter().filter(|group| group.leader_node_id == 0 || group.quorum_margin < 0);
+    let stopped: Vec<&str> = stopped.map(|group| group.name.as_str()).collect();
+    (!stopped.is_empty()).then(|| format!("UNAVAILABLE: no leader or no majority in {}. {advice}", stopped.join(", ")))
+}
+
+/// Reports one node that does not respond.
+pub fn unresponsive(node: &Node, silent_ms: Option<u64>) -> String {
+    let Node { id, zone, .. } = node;
+    let duration = silent_ms.map_or_else(|| "yet".to_owned(), |ms| format!("for {} s", ms / 1_000));
+    format!(
+        "node {id} in zone `{zone}` has not responded {duration}. Start it, or check the network. If it is lost, run \
+         `bascule cluster replace {id}`"
+    )
+}
+
+/// Reports, in one line, all replicated groups that cannot survive another failure.
+pub fn at_risk(status: &DescribeClusterResponse) -> Option<String> {
+    if status.majority_unconfirmed {
+        return None;
+    }
+    let is_at_risk = |group: &&Group| {
+        group.leader_node_id != 0
+            && group.quorum_margin == 0
+            && group.replicas.iter().filter(|it| it.votes).count() >= 3
+    };
+    let groups: Vec<&Group> = status.groups.iter().filter(is_at_risk).collect();
+    let subject = match groups.as_slice() {
+        [] => return None,
+        [group] => format!("{} still works", group.name),
+        several => format!("{} groups still work", several.len()),
+    };
+    let replicas = groups.iter().flat_map(|group| &group.replicas);
+    let behind: BTreeSet<u64> = replicas.filter(|it| it.votes && !it.caught_up).map(|it| it.node_id).collect();
+    let are = if behind.len() == 1 { "is" } else { "are" };
+    Some(format!("{subject}, but would stop with one more failure: {} {are} down or behind", name_nodes(behind)))
+}

@@ -1,0 +1,92 @@
+//! `bascule cluster drain`: moves leadership off a node and waits until the node can be stopped.
+
+use std::time::Duration;
+
+use bascule_api::admin::v1::{CanStopNodeRequest, DrainNodeRequest};
+use bascule_api::error::Error as Failure;
+use bascule_api::reasons::Reason;
+use clap::Args;
+
+use super::moved;
+use crate::error::Error;
+use crate::explain::{Exit, explain};
+use crate::limits::{DRAIN_POLL_MS, DRAIN_WAIT_SECONDS};
+use crate::link::{Link, ask, change};
+use crate::output::Part;
+use crate::verbs::node::reasons;
+use crate::verbs::{Outcome, Writing, said};
+
+/// Arguments of `cluster drain`.
+#[derive(Debug, Args)]
+pub struct Drain {
+    /// ID of the node
+    node: u64,
+    /// How long to wait until the node can be stopped; exits with 1 if it still cannot. 0 does not wait
+    #[arg(long, value_name = "SECONDS", default_value_t = DRAIN_WAIT_SECONDS, value_parser = clap::value_parser!(u64).range(..=86_400))]
+    wait: u64,
+    #[command(flatten)]
+    writing: Writing,
+}
+
+/// How the wait ended.
+enum DrainResult {
+    CanStop,
+    /// The caller may drain the node, but may not ask whether it can be stopped.
+    CheckDenied,
+    TimedOut(Vec<String>),
+}
+
+/// Drains the node.
+///
+/// # Errors
+/// The cluster rejected the request or could not be reached.
+pub async fn run(it: Drain, link: &Link) -> Result<Outcome, Error> {
+    let Drain { node, wait, writing } = it;
+    let response = change!(link, writing, cluster.drain_node(DrainNodeRequest { node_id: node }));
+    let text = said(&writing, "node", &node.to_string(), "drained");
+    let mut outcome = moved(text, response.node.as_ref(), response.plan.as_ref(), response.control_index);
+    if wait > 0 && !writing.validate_only {
+        let lines = match wait_until_stoppable(link, node, Duration::from_secs(wait)).await {
+            DrainResult::CanStop => {
+                outcome.view.json = outcome.view.json.flag("CanStop", true);
+                vec![format!("node {node} can be stopped now")]
+            }
+            DrainResult::CheckDenied => {
+                vec![format!("node {node} may still lead groups: waiting needs the permission bascule:CanStopNode")]
+            }
+            DrainResult::TimedOut(reasons) => {
+                outcome.exit = Exit::Negative;
+                outcome.view.json = outcome.view.json.flag("CanStop", false).texts("Reasons", &reasons);
+                let head = format!("do not stop node {node} yet. After {wait} s:");
+                std::iter::once(head).chain(reasons.iter().map(|reason| format!("  {reason}"))).collect()
+            }
+        };
+        outcome.view.add(Part::Block(lines));
+    }
+    Ok(outcome.undone_by(&writing, format!("bascule cluster resume {node}")))
+}
+
+async fn wait_until_stoppable(link: &Link, node_id: u64, limit: Duration) -> DrainResult {
+    let mut last = vec!["the cluster did not respond".to_owned()];
+    let poll = async {
+        loop {
+            last = match ask!(*link, cluster.can_stop_node, CanStopNodeRequest { node_id }).await {
+                Ok(response) if response.can_stop => return DrainResult::CanStop,
+                Ok(response) => reasons(response),
+                Err(error) if is_denied(&error) => return DrainResult::CheckDenied,
+                Err(error) => {
+                    let explanation = explain(&error);
+                    vec![format!("{}: {}", explanation.what, explanation.why)]
+                }
+            };
+            tokio::time::sleep(Duration::from_millis(DRAIN_POLL_MS)).await;
+        }
+    };
+    let result = tokio::time::timeout(limit, poll).await;
+    result.unwrap_or(DrainResult::TimedOut(last))
+}
+
+fn is_denied(error: &Error) -> bool {
+    let Error::Call(failed) = error else { return false };
+    matches!(&failed.source, Failure::Refused(refusal) if refusal.reason == Reason::AccessDenied)
+}

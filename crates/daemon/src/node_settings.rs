@@ -1,0 +1,34 @@
+//! Reconciles a node's configuration with its data folder, in the same way for a start and for `doctor`.
+
+use crate::certificates::NODE_KEY;
+use crate::config::{self, Refused, Settings, Sources};
+use crate::error::Error;
+use crate::folder;
+
+/// Reads the configuration. On a joined node, the values that the cluster assigned become defaults in `sources`.
+///
+/// # Errors
+/// The configuration is invalid. Problems with the data folder are reported when it is opened.
+pub fn read(sources: &mut Sources) -> Result<Settings, Refused> {
+    let settings = config::read(sources)?;
+    match folder::identity(&settings.node.data) {
+        Ok(identity) if identity.begun.by_others() => {
+            let assigned = [("node.id", identity.node.0.to_string()), ("node.groups", identity.groups.to_string())];
+            sources.presumed.extend(assigned);
+            config::read(sources)
+        }
+        _ => Ok(settings),
+    }
+}
+
+/// Detects a wiped or unmounted disk: the keys show that this machine was a node, but its data is gone.
+///
+/// # Errors
+/// [`Error::DataMissing`].
+pub fn check_data_present(settings: &Settings) -> Result<(), Error> {
+    let has_keys = settings.root_key.exists() || settings.tls.folder.join(NODE_KEY).exists();
+    match folder::identity(&settings.node.data) {
+        Err(Error::NotInitialised { folder }) if has_keys => Err(Error::DataMissing { folder }),
+        _ => Ok(()),
+    }
+}

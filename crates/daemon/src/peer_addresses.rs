@@ -1,0 +1,63 @@
+//! Keeps the members' addresses in a text file, because `doctor` cannot open the databases of a running node.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
+use std::sync::Weak;
+use std::time::Duration;
+
+use bascule_model::uid::NodeId;
+use bascule_routing::viewer::Viewer;
+
+use crate::folder;
+use crate::limits::{PEER_ADDRESSES_INTERVAL_MS, PEER_ADDRESSES_LIMIT_BYTES};
+
+/// The file in the data folder, with one line `ID=host:port` per member. The node itself never connects by it.
+const FILE: &str = "peers";
+
+/// Peer addresses by node.
+pub type PeerAddresses = BTreeMap<NodeId, String>;
+
+/// The recorded addresses. Empty if the file is missing or unreadable.
+pub fn read(data: &Path) -> PeerAddresses {
+    let mut text = String::new();
+    if File::open(data.join(FILE))
+        .and_then(|file| file.take(PEER_ADDRESSES_LIMIT_BYTES).read_to_string(&mut text))
+        .is_err()
+    {
+        return PeerAddresses::new();
+    }
+    let pairs = text.lines().filter_map(|line| line.split_once('='));
+    pairs.filter_map(|(id, address)| Some((NodeId(id.parse().ok()?), address.to_owned()))).collect()
+}
+
+/// Replaces the file atomically.
+///
+/// # Errors
+/// The file cannot be written.
+pub fn write(data: &Path, addresses: &PeerAddresses) -> io::Result<()> {
+    let lines: Vec<String> = addresses.iter().map(|(id, address)| format!("{}={address}\n", id.0)).collect();
+    let path = data.join(FILE);
+    folder::replace(&path, &path.with_extension("next"), lines.concat().as_bytes())
+}
+
+/// Rewrites the file whenever the members or their addresses change, until the node stops.
+pub async fn keep_current(data: PathBuf, viewer: Weak<Viewer>) {
+    let mut recorded = read(&data);
+    while let Some(current) = viewer.upgrade().map(|viewer| members(&viewer)) {
+        if current != recorded {
+            match write(&data, &current) {
+                Ok(()) => recorded = current,
+                Err(error) => tracing::debug!(%error, "cannot record the peer addresses; retrying"),
+            }
+        }
+        tokio::time::sleep(Duration::from_millis(PEER_ADDRESSES_INTERVAL_MS)).await;
+    }
+}
+
+fn members(viewer: &Viewer) -> PeerAddresses {
+    let view = viewer.now();
+    let ids = view.members.nodes().map(|node| NodeId(node.id)).filter(|id| view.members.is_member(*id));
+    ids.filter_map(|id| Some((id, view.members.address(id)?.to_owned()))).collect()
+}

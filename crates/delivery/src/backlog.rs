@@ -1,0 +1,128 @@
+//! Samples the backlog of the groups that this node leads, and exports it as gauges.
+//!
+//! The gauges have no labels: the metrics endpoint is unauthenticated and must not reveal the names of queues or buses.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use opentelemetry::metrics::{Gauge, Meter};
+use tokio::sync::{oneshot, watch};
+
+use bascule_model::ambient::TaskKind;
+use bascule_model::time::Millis;
+use bascule_model::uid::{Sequence, Uid};
+use bascule_statemachine::ports::tables::Read;
+use bascule_statemachine::shard::{Error, read};
+
+use crate::context::Context;
+use crate::desk::queue_depth;
+use crate::leads::Leads;
+use crate::limits::{BACKLOG_INTERVAL_MS, BACKLOG_PAUSE_FACTOR};
+
+#[derive(Default)]
+struct Backlog {
+    messages: u64,
+    message_age_ms: u64,
+    pending_age_ms: u64,
+    dead_letters: u64,
+}
+
+/// The gauges of the backlog.
+#[derive(Clone)]
+pub(crate) struct BacklogGauges {
+    messages: Gauge<u64>,
+    message_age: Gauge<u64>,
+    pending_age: Gauge<u64>,
+    dead_letters: Gauge<u64>,
+}
+
+impl BacklogGauges {
+    /// Registers the gauges, each at zero.
+    pub(crate) fn new(meter: &Meter) -> Self {
+        let gauge = |name: &'static str, what: &str| {
+            meter.u64_gauge(name).with_description(format!("{what}, in the groups that this node leads.")).build()
+        };
+        let gauges = Self {
+            messages: gauge("bascule_queue_messages", "Visible and in-flight messages of all queues"),
+            message_age: gauge("bascule_queue_oldest_message_age_seconds", "Age of the oldest message of any queue"),
+            pending_age: gauge(
+                "bascule_delivery_oldest_pending_age_seconds",
+                "Age of the oldest event that waits for a target",
+            ),
+            dead_letters: gauge("bascule_dead_letters_stored", "Dead letters in the tables of all buses"),
+        };
+        gauges.record(&Backlog::default());
+        gauges
+    }
+
+    fn record(&self, backlog: &Backlog) {
+        self.messages.record(backlog.messages, &[]);
+        self.message_age.record(backlog.message_age_ms / 1_000, &[]);
+        self.pending_age.record(backlog.pending_age_ms / 1_000, &[]);
+        self.dead_letters.record(backlog.dead_letters, &[]);
+    }
+
+    /// Samples until `stop`. A scrape never reads the database.
+    pub(crate) async fn run(self, context: Arc<Context>, leads: Arc<Leads>, mut stop: watch::Receiver<bool>) {
+        loop {
+            let began = context.clock.boot();
+            let (done, sampled) = oneshot::channel();
+            let work = {
+                let (context, leads, stop) = (Arc::clone(&context), Arc::clone(&leads), stop.clone());
+                move || drop(done.send(sample(&context, &leads, &stop)))
+            };
+            context.spawn.block(TaskKind::Upkeep, Box::new(work));
+            match sampled.await {
+                Ok(Ok(Some(backlog))) => self.record(&backlog),
+                Ok(Err(error)) => tracing::warn!(%error, "cannot read the backlog; its metrics keep their last values"),
+                Ok(Ok(None)) | Err(_) => {}
+            }
+            let pause_ms = context.clock.boot().since(began).saturating_mul(BACKLOG_PAUSE_FACTOR);
+            // A process that was suspended during a sample must not stop sampling for hours.
+            let pause =
+                Duration::from_millis(pause_ms.clamp(BACKLOG_INTERVAL_MS, BACKLOG_INTERVAL_MS * BACKLOG_PAUSE_FACTOR));
+            if tokio::time::timeout(pause, stop.wait_for(|stop| *stop)).await.is_ok() {
+                return;
+            }
+        }
+    }
+}
+
+/// Reads the backlog. Returns `None` if the node is stopping, so that the databases can be closed.
+fn sample(context: &Context, leads: &Leads, stop: &watch::Receiver<bool>) -> Result<Option<Backlog>, Error> {
+    let (view, mut backlog) = (context.viewer.now(), Backlog::default());
+    for group in leads.led() {
+        let Some(term) = leads.term(group) else { continue };
+        let (rows, now) = (context.tables.view(group)?, context.propose.time(group, term));
+        for queue in view.every_queue() {
+            if *stop.borrow() {
+                return Ok(None);
+            }
+            let depth = queue_depth(&*rows, Uid(queue.uid), now)?;
+            backlog.messages += depth.size.map_or(depth.visible + depth.in_flight, |size| size.messages);
+            if depth.oldest_ms > 0 {
+                backlog.message_age_ms = backlog.message_age_ms.max(now.since(Millis(depth.oldest_ms)));
+            }
+        }
+        for bus in view.every_bus() {
+            backlog.dead_letters += read::counts(&*rows, Uid(bus.row.uid))?.held;
+        }
+        if let Some(accepted) = oldest_pending(&*rows)? {
+            backlog.pending_age_ms = backlog.pending_age_ms.max(now.since(accepted));
+        }
+    }
+    Ok(Some(backlog))
+}
+
+/// When the oldest pending event was accepted. It is at the watermark, or it is some target's first parked delivery.
+fn oldest_pending(rows: &dyn Read) -> Result<Option<Millis>, Error> {
+    let mut oldest = read::owed_above(rows, Sequence(0), 1)?.first().map(|event| event.sequence);
+    let mut from = Uid(0);
+    while let Some(target) = read::referenced(rows, from)? {
+        let parked = read::refs_of(rows, target, Sequence(0), 1)?.first().map(|(sequence, _)| *sequence);
+        oldest = oldest.into_iter().chain(parked).min();
+        from = Uid(target.0 + 1);
+    }
+    let Some(sequence) = oldest else { return Ok(None) };
+    Ok(read::event(rows, sequence)?.map(|row| Millis(row.accepted_ms)))
+}
