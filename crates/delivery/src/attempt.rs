@@ -87,9 +87,13 @@ async fn one(
         Err(refused) => return (kind, refused),
     };
     let hops = event.stamp.hops;
+    let recorded = |attempted| {
+        context.attempts.record(start.target, &attempted, context.clock.wall());
+        (kind, attempted)
+    };
     let (payload, http) = match made(&view, &lane, payload, event.accepted.0) {
         Ok(made) => made,
-        Err(refused) => return (kind, refused),
+        Err(refused) => return recorded(refused),
     };
     let delivery = DeliveryId::of(event.arrival, start.target);
     if over.load(Ordering::Acquire) {
@@ -102,7 +106,7 @@ async fn one(
     }
     let (target, sequence) = (start.target, start.sequence);
     let order = Order { group, term, target, sequence, view, delivery, place, hops, payload, http: &http };
-    (kind, context.callers.call(&lane.target, order).await)
+    recorded(context.callers.call(&lane.target, order).await)
 }
 
 /// The newest view, if by it this event may still be delivered: opening it may have taken long. A lane that is not as it was is asked
