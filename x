@@ -16,6 +16,7 @@ help() {
 ./x check            formatting, lints, bans; writes nothing in the tree
 ./x test [-p CRATE]  set-up, build, every test; last line: N passed, N failed, N skipped
 ./x test --long      with the long ones: 100,000 fuzzed inputs a reader, power cuts (as root), planted faults
+./x released-client  builds the Rust client examples of the last release and runs them against the current daemon
 ./x campaign NAME [--seed N] [--minutes M] [--rounds N] [--messages N] [--life SECONDS] [--planted | --forgetful]
                      crash, power-cut, queue or rotation: hurts a daemon under load, writes docs/evidence/NAME.md
 ./x campaign failover [--kills N] [--cuts N] [--power N] [--seed N] [--minutes M] [--planted]
@@ -466,6 +467,27 @@ tests() {
     run_tests "$@"
 }
 
+# Builds the examples with the release's own client, .proto files and lock file. Needs the git history.
+released_client() {
+    commit=0de5cab
+    sources="$CARGO_TARGET_DIR/sources-$commit"
+    own_folder
+    if [ ! -d "$sources" ]; then
+        git archive --prefix=sources/ -o "$run/sources.tar" "$commit" || {
+            say "cannot read commit $commit. In a shallow clone, run: git fetch --unshallow"
+            exit 1
+        }
+        tar -xf "$run/sources.tar" -C "$run"
+        mv "$run/sources" "$sources"
+    fi
+    say "building the client examples of commit $commit"
+    # --workspace selects the same dependency features as a normal build, so cargo reuses the compiled dependencies.
+    cargo build --manifest-path "$sources/Cargo.toml" --locked -j2 --workspace --example put_events --example follow_queue
+    ln "$CARGO_TARGET_DIR/debug/examples/put_events" "$CARGO_TARGET_DIR/debug/examples/follow_queue" "$run/"
+    cargo build --locked -j2 --workspace --bin basculed --test releases
+    BASCULE_RELEASED_CLIENT="$run" cargo test --locked -j2 --workspace --test releases rust_client
+}
+
 verb="${1:-help}"
 [ $# -gt 0 ] && shift
 case "$verb" in
@@ -503,6 +525,11 @@ test)
     setup
     build_env
     tests "$@"
+    ;;
+released-client)
+    setup
+    build_env
+    released_client
     ;;
 campaign)
     setup
