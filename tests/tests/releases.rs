@@ -9,4 +9,5 @@ mod releases {
     mod format_1;
     mod replay;
     mod rolling;
+    mod rust_client;
 }

@@ -52,6 +52,11 @@ pub const SUBSCRIBE_CREDITS_MAX_COUNT: u32 = 1_000;
 /// Most acks, nacks and extends of a client's stream that wait for their answer; one more waits until one is answered.
 pub const SUBSCRIBE_UNANSWERED_MAX_COUNT: usize = 256;
 
+/// Maximum length of an error reason (AIP-193). Part of the released client API.
+pub const REASON_MAX_CHARS: usize = 63;
+/// Maximum size of the metadata of an error status. Part of the released client API.
+pub const STATUS_MAX_BYTES: usize = 8 * 1024;
+
 /// Most values in one document that is read as JSON, YAML or the like.
 pub const JSON_VALUES_MAX_COUNT: usize = 1_000_000;
 /// Longest part of a wrong value that an error repeats.

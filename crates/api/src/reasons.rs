@@ -175,9 +175,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
-
-    /// Longest reason of the catalogue, by AIP-193.
-    const REASON_MAX_CHARS: usize = 63;
+    use crate::limits::REASON_MAX_CHARS;
 
     /// AWS error names that exist: EventBridge's model, its entry codes, SQS, and the names that front doors share.
     const AWS_ERRORS: &[&str] = &[

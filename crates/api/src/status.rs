@@ -224,9 +224,7 @@ fn cut(text: &str, max: usize) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    /// Most metadata that a status may make.
-    const STATUS_MAX_BYTES: usize = 8 * 1024;
+    use crate::limits::STATUS_MAX_BYTES;
 
     fn full(reason: Reason) -> Refusal {
         Refusal::new(reason, "field `entries[2].detail` is no object")
