@@ -17,7 +17,6 @@ use futures_util::{StreamExt, stream};
 use tokio::sync::watch;
 
 use bascule_model::time::{BootMillis, Millis};
-use bascule_model::uid::ControlIndex;
 use bascule_model::uid::{ControlIndex, GroupId};
 use bascule_routing::view::{Bus, Rule, View};
 use bascule_statemachine::codec::control::{self, Fired, RuleName};

@@ -17,7 +17,7 @@ use bascule_replication::peers::{AskResult, ControlResult, Flow, PeerError, Peer
 use bascule_replication::transport::admission::{self, Admission};
 use bascule_replication::transport::service::{Options, Service};
 use bascule_statemachine::ports::ask::question::Question;
-use bascule_statemachine::ports::propose::Change;
+use bascule_statemachine::ports::propose;
 
 use super::*;
 use crate::config::{self, Sources};
@@ -97,7 +97,7 @@ impl Peers for Silent {
     fn greet(&self, peer: NodeId, _: GreetRequest) -> Pending<'_, Result<GreetAnswer, PeerError>> {
         silent(peer)
     }
-    fn propose_control(&self, peer: NodeId, _: Change) -> Pending<'_, Result<ControlResult, PeerError>> {
+    fn propose_control(&self, peer: NodeId, _: propose::Change) -> Pending<'_, Result<ControlResult, PeerError>> {
         silent(peer)
     }
 

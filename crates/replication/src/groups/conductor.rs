@@ -52,8 +52,8 @@ impl Score {
 
     /// Where a node is, for a membership.
     fn peer(&self, node: NodeId) -> Option<Peer> {
-        let row = self.nodes.iter().find(|row| row.id == node.0)?;
-        let address = row.facts.as_ref().map(|facts| facts.address.clone()).unwrap_or_default();
+        let row = self.nodes.iter().find(|row| row.id == node)?;
+        let address = row.facts.address.clone();
         Some(Peer { address, zone: row.zone.clone() })
     }
 }

@@ -91,12 +91,12 @@ impl Peers for Groups {
         Box::pin(async move { self.greeted(peer, &request) })
     }
 
-    fn propose_control(&self, peer: NodeId, change: Change) -> Pending<'_, Result<ControlResult, PeerError>> {
+    fn propose_control(&self, _: NodeId, change: Change) -> Pending<'_, Result<ControlResult, PeerError>> {
         // A forwarded proposal is never forwarded again: a node that does not lead the group names the leader instead.
         Box::pin(async move { Ok(self.change_here(change).await) })
     }
 
-    fn propose_shard(&self, peer: NodeId, proposal: ShardProposal) -> Pending<'_, Result<ShardResult, PeerError>> {
+    fn propose_shard(&self, _: NodeId, proposal: ShardProposal) -> Pending<'_, Result<ShardResult, PeerError>> {
         let ShardProposal { group, only_in_term, commands } = proposal;
         let result = async move {
             self.unless_paused(group)?;

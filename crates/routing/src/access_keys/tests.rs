@@ -12,7 +12,8 @@ use bascule_model::ambient::{Clock, Entropy, NoEntropy, Pending, Spawn, TaskKind
 use bascule_model::id::{self, ClusterId};
 use bascule_model::time::{BootMillis, Millis};
 use bascule_model::uid::ControlIndex;
-use bascule_statemachine::codec::control::rows::{BusRow, DataKeyRow, MetaRow, UserRow};
+use bascule_model::uid::Uid;
+use bascule_statemachine::codec::control::rows::{AccessKey, BusRow, DataKeyRow, MetaRow, UserRow};
 use bascule_statemachine::control::state::State;
 
 use super::*;

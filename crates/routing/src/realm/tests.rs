@@ -2,15 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use bascule_statemachine::codec::control as wire;
 use bascule_policy::decision::Decision;
 use bascule_policy::request::{Principal, PrincipalKind, Request, Resource};
 use bascule_policy::{Layers, decide};
+use bascule_statemachine::codec::control as wire;
 use bascule_statemachine::codec::control::Identity as WireIdentity;
 use bascule_statemachine::codec::control::rows::{AccessKey, VersionRow};
 use proptest::prelude::*;
 
 use super::*;
+use crate::stored_fields::compile_policy;
 
 const ALLOW: &str = r#"{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"*","Resource":"*"}]}"#;
 const FULL_SCP: &str = "arn:aws:organizations::aws:policy/service_control_policy/p-FullAWSAccess";
@@ -100,11 +101,11 @@ fn allowed(levels: &[Box<[Arc<Policy>]>], identity: &[Arc<Policy>], boundary: Op
 #[test]
 fn what_this_build_cannot_read_denies() {
     let mut realm = tree();
-    let good = [read(Document::Identity, "own", ALLOW)];
+    let good = [compile_policy(Document::Identity, "own", ALLOW)];
     let levels = |realm: &Realm| realm.levels(account(3), PolicyKind::ServiceControl).unwrap();
     assert!(allowed(&levels(&realm), &good, None));
-    assert!(!allowed(&levels(&realm), &[read(Document::Identity, "own", "{}")], None));
-    assert!(!allowed(&levels(&realm), &[good[0].clone(), read(Document::Identity, "own", "")], None));
+    assert!(!allowed(&levels(&realm), &[compile_policy(Document::Identity, "own", "{}")], None));
+    assert!(!allowed(&levels(&realm), &[good[0].clone(), compile_policy(Document::Identity, "own", "")], None));
     // A boundary that is not there limits to nothing, and a policy that is not there is no less.
     for gone in ["arn:aws:iam::000000000003:policy/gone", "arn:aws:iam::aws:policy/BasculeOfLater", "nothing"] {
         let gone = Attached::of(gone);

@@ -12,11 +12,11 @@ use bascule_api::iam::v1::{
 use bascule_api::status::Refusal;
 use bascule_api::time::timestamp;
 use bascule_model::fault::{Fault, Kind as Noun};
-use bascule_model::identity::{self, Identity};
+use bascule_model::identity::Identity;
 use bascule_model::name::UserName;
 use bascule_model::principal::check_description;
 use bascule_routing::realm;
-use bascule_statemachine::codec::control::{self, CreateUser, IdentityKind, Kind, Named, SetIdentities, UpdateUser};
+use bascule_statemachine::codec::control::{CreateUser, Kind, Named, SetIdentities, UpdateUser};
 
 use crate::family::iam::grants::{self, Holder};
 use crate::family::iam::{Acted, Change, given};
