@@ -5,6 +5,7 @@
 //! Never: a setting of whoever runs the tests.
 
 mod cli {
+    mod cases;
     mod contexts;
     mod folders;
     mod patterns;

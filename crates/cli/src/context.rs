@@ -24,8 +24,8 @@ pub const VARIABLE: &str = "BASCULE_CONTEXT";
 const FOLDER: &str = "bascule";
 /// The file of the one context of who keeps no book.
 const FILE: &str = "context.toml";
-/// Every key there is; all are required.
-const KEYS: [&str; 4] = ["endpoint", "ca", "certificate", "key"];
+/// The keys of a context. Only `role` is optional.
+const KEYS: [&str; 5] = ["endpoint", "ca", "certificate", "key", "role"];
 
 /// Reads a variable of the environment.
 pub type Variable = Arc<dyn Fn(&str) -> Option<OsString> + Send + Sync>;
@@ -33,8 +33,10 @@ pub type Variable = Arc<dyn Fn(&str) -> Option<OsString> + Send + Sync>;
 /// A context's values; paths are resolved against the folder of its file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Settings {
-    /// Address of the form `https://host:port`.
-    pub endpoint: String,
+    /// Addresses of the form `https://host:port`, in the order in which they are tried.
+    pub endpoints: Vec<String>,
+    /// Name or ARN of the role to assume for every command.
+    pub role: Option<String>,
     /// PEM file of the authorities that may vouch for the cluster.
     pub ca: PathBuf,
     /// PEM file of the caller's certificate chain.
@@ -117,6 +119,7 @@ pub fn settings(spot: &Spot, book: &Book) -> Result<Settings, Error> {
 /// # Errors
 /// What is wrong with it, with the line.
 pub fn read(path: &Path) -> Result<Settings, Error> {
+    let path = &inputs::resolve(path);
     parse(path, &inputs::text("context file", path, CONTEXT_FILE_MAX_BYTES)?)
 }
 
@@ -124,13 +127,14 @@ pub fn read(path: &Path) -> Result<Settings, Error> {
 ///
 /// # Errors
 /// What is wrong with which of them.
-pub fn load(settings: Settings) -> Result<Context, Error> {
-    Ok(Context {
-        ca: inputs::bytes("CA file", &settings.ca, PEM_FILE_MAX_BYTES)?,
-        cert: inputs::bytes("certificate file", &settings.certificate, PEM_FILE_MAX_BYTES)?,
-        key: inputs::private("key file", &settings.key, PEM_FILE_MAX_BYTES)?,
-        endpoint: settings.endpoint,
-    })
+pub fn load(settings: &Settings) -> Result<Vec<Context>, Error> {
+    let public = |what, path| inputs::pem(what, path, &inputs::bytes(what, path, PEM_FILE_MAX_BYTES)?);
+    let ca = public("CA file", &settings.ca)?.into_bytes();
+    let cert = public("certificate file", &settings.certificate)?.into_bytes();
+    let key = inputs::private("key file", &settings.key, PEM_FILE_MAX_BYTES)?;
+    let key = inputs::pem("key file", &settings.key, &key)?.into_bytes();
+    let context = |endpoint| Context { endpoint, ca: ca.clone(), cert: cert.clone(), key: key.clone() };
+    Ok(settings.endpoints.iter().cloned().map(context).collect())
 }
 
 /// Reads the text of the context file at `path`.
@@ -174,13 +178,24 @@ impl<'a> Page<'a> {
         for (key, value) in table {
             let name: &str = key.get_ref();
             let line = self.line_at(key.span().start);
-            let Some(at) = keys.iter().position(|known| *known == name) else {
+            let canonical = if name == "endpoints" { "endpoint" } else { name };
+            let Some(at) = keys.iter().position(|known| *known == canonical) else {
                 return Err(self.stray(name, line, &keys));
             };
-            let DeValue::String(text) = value.get_ref() else {
-                return Err(Error::ContextValue { path: self.path.to_owned(), line, key: name.to_owned() });
+            let text = match value.get_ref() {
+                DeValue::Array(items) if canonical == "endpoint" => items
+                    .iter()
+                    .map(|item| item.get_ref().as_str())
+                    .collect::<Option<Vec<_>>>()
+                    .map(|all| all.join(",")),
+                other => other.as_str().map(str::to_owned),
             };
-            values[at] = Some(text.clone().into_owned());
+            let text =
+                text.ok_or_else(|| Error::ContextValue { path: self.path.to_owned(), line, key: name.to_owned() })?;
+            if values[at].replace(text).is_some() {
+                let problem = "both `endpoint` and `endpoints` are set; keep one of them".to_owned();
+                return Err(Error::ContextSyntax { path: self.path.to_owned(), line, problem });
+            }
         }
         Ok(values)
     }
@@ -195,16 +210,17 @@ impl<'a> Page<'a> {
         }
     }
 
-    fn settings(&self, values: [Option<String>; 4]) -> Result<Settings, Error> {
+    fn settings(&self, values: [Option<String>; 5]) -> Result<Settings, Error> {
         let folder = self.path.parent().unwrap_or(Path::new(""));
-        let [endpoint, ca, certificate, key] = values;
+        let [endpoint, ca, certificate, key, role] = values;
         let needed = |value: Option<String>, key| {
             let lacks = || Error::ContextLacks { path: self.path.to_owned(), key };
             value.filter(|text| !text.is_empty()).ok_or_else(lacks)
         };
-        let file = |value, key| needed(value, key).map(|name| folder.join(name));
+        let file = |value, key| needed(value, key).map(|name| folder.join(inputs::expand_home(name)));
         Ok(Settings {
-            endpoint: needed(endpoint, "endpoint")?,
+            endpoints: needed(endpoint, "endpoint")?.split(',').map(|it| it.trim().to_owned()).collect(),
+            role: role.filter(|role| !role.is_empty()),
             ca: file(ca, "ca")?,
             certificate: file(certificate, "certificate")?,
             key: file(key, "key")?,

@@ -1,19 +1,25 @@
 //! Entries to publish: read from lines of JSON with EventBridge's names, and gathered into puts within the limits.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use bascule_api::v1::PutEventsRequestEntry;
 use bascule_model::time::Millis;
-use serde::Deserialize;
-use serde_json::value::RawValue;
 
+use crate::error::Error;
+use crate::inputs::Problem;
+use crate::inputs::events::{Events, Origin};
 use crate::limits::{BATCH_MAX_BYTES, BATCH_MAX_COUNT, ENTRY_TIME_BYTES};
+
+mod parse;
+
+/// The hint for a file that cannot be read as events.
+pub const FORM: &str = r#"give JSON objects such as {"Source":"shop","DetailType":"Order","Detail":{"id":1}}, one after another or in an array"#;
 
 /// One entry and where it comes from.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Entry {
-    /// Its line in the file, counted from 1; 1 for an entry of the command line.
-    pub line: u64,
+    /// Its position in the file.
+    pub origin: Origin,
     /// What to publish.
     pub wire: PutEventsRequestEntry,
 }
@@ -23,85 +29,34 @@ pub struct Entry {
 pub enum Source {
     /// One entry, complete.
     One(Box<PutEventsRequestEntry>),
-    /// A file with an entry on each line; `-` for the standard input.
+    /// A file of entries; `-` for the standard input.
     File(PathBuf),
 }
 
-/// An entry as a line of JSON has it. The detail keeps its text: numbers and order are the publisher's.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields, rename_all = "PascalCase")]
-struct Line<'a> {
-    #[serde(default)]
-    source: String,
-    #[serde(default)]
-    detail_type: String,
-    #[serde(borrow, default)]
-    detail: Option<&'a RawValue>,
-    #[serde(default)]
-    resources: Vec<String>,
-    #[serde(borrow, default)]
-    time: Option<&'a RawValue>,
-    #[serde(default)]
-    event_bus_name: String,
-    #[serde(default)]
-    trace_header: String,
-}
-
-/// Reads one line; none for an empty one. The error is for people and quotes nothing of the detail.
+/// Reads the next entry, or `None` at the end.
 ///
 /// # Errors
-/// What is wrong with the line.
-pub fn parse(line: &[u8]) -> Result<Option<PutEventsRequestEntry>, String> {
-    let text = std::str::from_utf8(line).map_err(|_| "the line is no utf-8 text".to_owned())?;
-    // A byte order mark before the first line is an editor's.
-    let text = text.strip_prefix('\u{feff}').unwrap_or(text).trim();
-    if text.is_empty() {
-        return Ok(None);
-    }
-    let read: Line<'_> = serde_json::from_str(text).map_err(|error| unreadable(&error))?;
-    let detail = match read.detail.map(RawValue::get) {
-        None | Some("null") => String::new(),
-        Some(text) if text.starts_with('"') => {
-            serde_json::from_str(text).map_err(|_| "`Detail` is no text of JSON".to_owned())?
+/// Where the unreadable entry starts, and what is wrong.
+pub fn next(events: &mut Events) -> Result<Option<Entry>, (Origin, Problem)> {
+    let Some(item) = events.next().map_err(|problem| (events.unread(), problem))? else { return Ok(None) };
+    match parse::entry(&item) {
+        Ok(wire) => Ok(Some(Entry { origin: item.origin, wire })),
+        Err(problem) => {
+            let entry = item.origin.entry.map(|number| format!("entry {number}: ")).unwrap_or_default();
+            Err((item.origin, Problem { text: entry + &problem.text, ..problem }))
         }
-        Some(text) => text.to_owned(),
-    };
-    let mut wire = PutEventsRequestEntry {
-        source: read.source,
-        detail_type: read.detail_type,
-        detail,
-        resources: read.resources,
-        event_bus_name: read.event_bus_name,
-        trace_header: read.trace_header,
-        ..Default::default()
-    };
-    match read.time.map(RawValue::get) {
-        None | Some("null") => {}
-        Some(text) => at(&mut wire, time(text)?),
-    }
-    Ok(Some(wire))
-}
-
-/// The parser's message without the place, which counts within the line and would be taken for that of the file.
-fn unreadable(error: &serde_json::Error) -> String {
-    let text = error.to_string();
-    let bare = text.split(" at line ").next().unwrap_or(&text);
-    let column = error.column();
-    match error.classify() {
-        serde_json::error::Category::Data => bare.to_owned(),
-        _ => format!("the line is no JSON: {bare}, at column {column}"),
     }
 }
 
-/// The time of an entry, in seconds since 1970: RFC 3339 text, or a number as EventBridge's wire has it.
-fn time(json: &str) -> Result<u64, String> {
-    let wrong = || format!("`Time` {json} is neither an RFC 3339 text nor seconds since 1970");
-    if let Ok(text) = serde_json::from_str::<String>(json) {
-        return seconds(&text).map_err(|_| wrong());
-    }
-    // Fractions are dropped, as the cluster does.
-    let whole = json.split('.').next().unwrap_or(json);
-    whole.parse().map_err(|_| wrong())
+/// Checks a whole file before any of it is sent, so that a corrected file can be sent without duplicates.
+///
+/// # Errors
+/// The first entry that cannot be read.
+pub fn check(path: &Path, mut events: Events) -> Result<(), Error> {
+    let refuse =
+        |(_, it): (Origin, Problem)| Problem { text: it.text + "; nothing was sent", ..it }.in_file(path, FORM);
+    while next(&mut events).map_err(refuse)?.is_some() {}
+    Ok(())
 }
 
 /// Seconds since 1970 of an RFC 3339 text.
@@ -161,6 +116,11 @@ impl Gather {
 mod tests {
     use super::*;
 
+    fn parse(bytes: &[u8]) -> Result<Option<PutEventsRequestEntry>, Problem> {
+        let mut events = Events::new(Box::new(std::io::Cursor::new(bytes.to_vec())));
+        Ok(next(&mut events).map_err(|(_, problem)| problem)?.map(|entry| entry.wire))
+    }
+
     fn told(line: &str) -> String {
         match parse(line.as_bytes()) {
             Ok(None) => "nothing".to_owned(),
@@ -175,8 +135,6 @@ mod tests {
 
     #[test]
     fn lines_are_entries_or_say_why_not() {
-        let names =
-            "expected one of `Source`, `DetailType`, `Detail`, `Resources`, `Time`, `EventBusName`, `TraceHeader`";
         let rows = [
             ("", "nothing".to_owned()),
             ("  \t", "nothing".to_owned()),
@@ -193,23 +151,17 @@ mod tests {
             (r#"{"Source":"a","Time":null,"Detail":null}"#, "a|||[]|None||".to_owned()),
             ("\u{feff}{\"Source\":\"a\"}", "a|||[]|None||".to_owned()),
             (r#"{"Detail":[1]}"#, "||[1]|[]|None||".to_owned()),
-            (r#"{"source":"a"}"#, format!("error: unknown field `source`, {names}")),
-            (r#"{"Source":"a","Source":"b"}"#, "error: duplicate field `Source`".to_owned()),
-            (r#"{"Source":7}"#, "error: invalid type: integer `7`, expected a string".to_owned()),
-            (
-                r#"{"Source":"a","Time":"yesterday"}"#,
-                "error: `Time` \"yesterday\" is neither an RFC 3339 text nor seconds since 1970".to_owned(),
-            ),
-            (
-                r#"{"Source":"a","Time":-5}"#,
-                "error: `Time` -5 is neither an RFC 3339 text nor seconds since 1970".to_owned(),
-            ),
-            (r#"{"Source":"a""#, "error: the line is no JSON: EOF while parsing an object, at column 13".to_owned()),
-            (
-                r#"{"Source":"a"} {"Source":"b"}"#,
-                "error: the line is no JSON: trailing characters, at column 16".to_owned(),
-            ),
+            (r#"{"source":"a","detail-type":"b","Resources":"r"}"#, r#"a|b||["r"]|None||"#.to_owned()),
+            (r#"{"Resources":null,"EventBusName":null,"Time":1767323045123}"#, "|||[]|Some(1767323045)||".to_owned()),
+            (r#"{"Time":1.7e9}"#, "|||[]|Some(1700000000)||".to_owned()),
+            (r#"{"Source":"a","Source":"b"}"#, "error: line 1: the key `Source` appears twice".to_owned()),
+            ("{\n\"Source\":7}", "error: line 2: `Source`: expected a string, found a number".to_owned()),
+            (r#"[{"Sorce":null}]"#, "error: line 1: entry 1: unknown key `Sorce`".to_owned()),
         ];
+        for time in ["\"yesterday\"", "-5", "1767323045123456", "\"20260102\"", "\"2026-01-02T03:04:05\""] {
+            let message = told(&format!("{{\"Time\":{time}}}"));
+            assert!(message.starts_with(&format!("error: line 1: `Time`: found {time}, expected")), "{message}");
+        }
         for (line, expected) in rows {
             assert_eq!(told(line), expected, "{line}");
         }
@@ -222,7 +174,7 @@ mod tests {
 
     fn entry(line: u64, bytes: usize) -> Entry {
         let wire = PutEventsRequestEntry { detail: "x".repeat(bytes), ..Default::default() };
-        Entry { line, wire }
+        Entry { origin: line.into(), wire }
     }
 
     #[test]
@@ -244,7 +196,8 @@ mod tests {
                 puts.extend(gather.add(entry(at as u64 + 1, *bytes)));
             }
             puts.extend(gather.rest());
-            let lines: Vec<Vec<u64>> = puts.iter().map(|put| put.iter().map(|entry| entry.line).collect()).collect();
+            let lines: Vec<Vec<u64>> =
+                puts.iter().map(|put| put.iter().map(|entry| entry.origin.line).collect()).collect();
             assert_eq!(lines, expected, "{sizes:?}");
         }
     }

@@ -181,6 +181,54 @@ pub enum Error {
         /// What to do.
         hint: String,
     },
+    /// A file of events or targets has a mistake.
+    #[error("`{}` line {line}: {problem}", .path.display())]
+    Input {
+        /// The file.
+        path: PathBuf,
+        /// The line, counted from 1.
+        line: u64,
+        /// What is wrong.
+        problem: String,
+        /// What to do.
+        hint: String,
+    },
+    /// A file is in an unsupported encoding.
+    #[error("cannot decode the {what} `{}`", .path.display())]
+    Encoding {
+        /// What the file is.
+        what: &'static str,
+        /// The file.
+        path: PathBuf,
+        /// The line.
+        source: bascule_model::text::BadEncoding,
+    },
+    /// Another error, with the position in the input that caused it.
+    #[error("{source}")]
+    Located {
+        /// The line, column and file.
+        location: String,
+        /// The error.
+        source: Box<Error>,
+    },
+    /// A credential contains a character that cannot be sent.
+    #[error("the secret in `{origin}` contains a line break or another control character")]
+    SecretMultiline {
+        /// The file or environment variable.
+        origin: String,
+    },
+    /// `--prune` would delete resources that an ignored file may define.
+    #[error("`--prune` was refused because ignored files may define what it would delete; nothing was changed")]
+    PruneUnsafe {
+        /// The ignored files.
+        paths: Vec<PathBuf>,
+    },
+    /// All endpoints of a context failed.
+    #[error("cannot connect to any of the context's {} endpoints", .failures.len())]
+    NoEndpoint {
+        /// Each endpoint and its error.
+        failures: Vec<(String, Failure)>,
+    },
     /// Secrets that a folder refers to are not there.
     #[error("secrets that are needed are not there")]
     SecretsMissing {

@@ -18,6 +18,7 @@ use crate::output::record::{Item, Record};
 use crate::output::{self, Format, visible};
 
 mod hints;
+mod input;
 mod settings;
 
 /// How a command ended, as the process says it.
@@ -152,13 +153,11 @@ pub fn explain(error: &Error) -> Explanation {
         Error::StdinTwice { .. } => {
             here("STDIN_TAKEN", String::new(), "give a file for all but one of the arguments that say `-`")
         }
-        Error::Pattern { excess, .. } => {
-            let hint = match excess.is_empty() {
-                true => "mend the pattern; each field has a list of what it may be",
-                false => "write less of it, or two rules with a part each",
-            };
-            here("EVENT_PATTERN_INVALID", excess.clone(), hint)
+        Error::Pattern { .. } | Error::Input { .. } | Error::Encoding { .. } | Error::Located { .. } => {
+            input::explain(error)
         }
+        Error::SecretMultiline { .. } | Error::PruneUnsafe { .. } => input::explain(error),
+        Error::NoEndpoint { failures } => no_endpoint(what, failures),
         Error::Folder { .. }
         | Error::IdUnknown { .. }
         | Error::OwnAccess { .. }
@@ -381,6 +380,12 @@ fn foreign(operation: &str, intent: Intent, code: Code, message: &str) -> Explan
         )
         .ending(Exit::Refused),
     }
+}
+
+fn no_endpoint(what: String, failures: &[(String, Failure)]) -> Explanation {
+    let each = failures.iter().map(|(endpoint, failure)| format!("{endpoint}: {}", connect(failure).why));
+    let why = each.collect::<Vec<_>>().join("; ");
+    Explanation::here("UNREACHABLE", what, &why, hints::unreachable(&why)).ending(Exit::Unreachable)
 }
 
 #[cfg(test)]

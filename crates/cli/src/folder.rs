@@ -13,20 +13,26 @@ use bascule_api::admin::v1::QuotaValues;
 use bascule_api::iam::v1::{Account, ControlPolicy, Organization, OrganizationalUnit, Policy, Role, User};
 
 use crate::error::Error;
-use crate::folder::document::{Bus, Connection, Destination, Document, Queue};
+use crate::folder::document::{Bus, Connection, Document, Queue};
+use crate::folder::generic::Definitions;
 use crate::folder::ids::Ids;
+use crate::folder::listing::Listing;
 use crate::folder::message::Written;
 use crate::folder::resource::{Part, Resource};
 use crate::folder::words::PatternText;
 use crate::inputs;
-use crate::limits::{FOLDER_FILE_MAX_BYTES, FOLDER_FILES_MAX_COUNT};
+use crate::inputs::yaml::Node;
+use crate::limits::FOLDER_FILE_MAX_BYTES;
 use crate::output::yaml;
+use crate::verbs::RESOURCE_TYPES;
 
 pub mod caller;
 pub mod cluster;
 pub mod differ;
 pub mod document;
+pub mod generic;
 pub mod ids;
+pub mod listing;
 pub mod live;
 pub mod message;
 pub mod missing;
@@ -66,8 +72,8 @@ pub struct Setup {
     pub buses: BTreeMap<String, Bus>,
     /// Connections.
     pub connections: BTreeMap<String, Connection>,
-    /// API destinations.
-    pub destinations: BTreeMap<String, Destination>,
+    /// Resources of the types in [`RESOURCE_TYPES`].
+    pub generic: Definitions,
     /// Quotas; 0 for those that stay as they are.
     pub quotas: Option<QuotaValues>,
     /// What is attached to the organisation's root.
@@ -91,33 +97,32 @@ impl Setup {
     ///
     /// # Errors
     /// What is wrong with which file, and the line.
-    pub fn read(dir: &Path) -> Result<Self, Error> {
-        let mut paths = Vec::new();
-        files(dir, &mut paths)?;
-        if paths.is_empty() {
+    pub fn read(dir: &Path) -> Result<(Self, Listing), Error> {
+        let listing = Listing::of(dir)?;
+        if listing.files.is_empty() {
             let problem = format!("there is no `.yaml` file in `{}`", dir.display());
             return Err(Error::Argument { flag: "DIR", problem });
         }
         let (mut setup, mut places) = (Self::default(), BTreeMap::new());
-        for path in paths {
-            let text = inputs::text("file", &path, FOLDER_FILE_MAX_BYTES)?;
-            for document in parse::documents(&path, &text)? {
-                setup.add(document, &path, &mut places)?;
+        for path in &listing.files {
+            let text = inputs::text("file", path, FOLDER_FILE_MAX_BYTES)?;
+            for document in parse::documents(path, &text)? {
+                setup.add(document, path, &mut places)?;
             }
         }
-        Ok(setup)
+        Ok((setup, listing))
     }
 
     fn add(
         &mut self,
-        document: Document,
+        (document, node): (Document, Node),
         path: &Path,
         places: &mut BTreeMap<(&'static str, String), PathBuf>,
     ) -> Result<(), Error> {
         let mut once = |kind: &'static str, name: &str| match places.insert((kind, name.to_owned()), path.to_owned()) {
             Some(before) => Err(Error::Folder {
                 path: path.to_owned(),
-                line: 1,
+                line: parse::line_of(&node, name),
                 problem: format!("the {kind} `{name}` is there twice, also in `{}`", before.display()),
                 hint: "keep one of them".to_owned(),
             }),
@@ -141,9 +146,9 @@ impl Setup {
             once("connection", &connection.name)?;
             self.connections.insert(connection.name.clone(), connection.normal());
         }
-        for destination in document.api_destinations {
-            once("destination", &destination.name)?;
-            self.destinations.insert(destination.name.clone(), destination.normal());
+        for definition in document.generic {
+            once(definition.kind.noun, &definition.name)?;
+            self.generic.insert(definition);
         }
         if let Some(Written(quotas)) = document.quotas {
             once(QuotaValues::KIND, &quotas.name())?;
@@ -220,10 +225,6 @@ impl Setup {
             let connections = self.connections.values().cloned().collect();
             add("connections.yaml".into(), Document { connections, ..Document::default() })?;
         }
-        if !self.destinations.is_empty() {
-            let api_destinations = self.destinations.values().cloned().collect();
-            add("destinations.yaml".into(), Document { api_destinations, ..Document::default() })?;
-        }
         if self.has_organization() || self.quotas.is_some() {
             let document = Document {
                 quotas: self.quotas.map(Written),
@@ -243,6 +244,13 @@ impl Setup {
         }
         if self.users.is_some() {
             add(USERS.into(), Document { users: section(&self.users), ..Document::default() })?;
+        }
+        for kind in RESOURCE_TYPES {
+            let all: Vec<_> = self.generic.of(kind).collect();
+            if !all.is_empty() {
+                let text = yaml::text(&BTreeMap::from([(kind.section, all)]))?;
+                files.insert(format!("{}.yaml", kind.plural.replace(' ', "-")).into(), format!("{HEAD}{text}"));
+            }
         }
         Ok(files)
     }
@@ -269,10 +277,13 @@ impl Setup {
         };
         let files = self.files()?;
         fs::create_dir_all(dir.join(BUSES)).map_err(unwritable(dir))?;
-        let mut before = Vec::new();
-        self::files(dir, &mut before)?;
-        let is_ours =
-            |path: &Path| inputs::text("file", path, FOLDER_FILE_MAX_BYTES).is_ok_and(|text| text.starts_with(HEAD));
+        let mut before = Listing::of(dir)?.files;
+        // The listing leaves out hidden files, which must not be overwritten either.
+        before.extend(files.keys().map(|within| dir.join(within)).filter(|path| path.exists()));
+        let is_ours = |path: &Path| {
+            inputs::text("file", path, FOLDER_FILE_MAX_BYTES)
+                .is_ok_and(|text| text.lines().next() == HEAD.lines().next())
+        };
         let is_written = |path: &Path| path.strip_prefix(dir).is_ok_and(|within| files.contains_key(within));
         if let Some(path) = before.iter().find(|path| over == Over::OwnFiles && is_written(path) && !is_ours(path)) {
             let problem = format!("`{}` was not written by an export; `--overwrite` replaces it", path.display());
@@ -312,26 +323,6 @@ fn insert<M: Resource>(
 /// A part as a section of a file.
 fn section<M: Resource>(part: &Part<M>) -> Option<Vec<Written<M>>> {
     part.as_ref().map(|things| things.values().cloned().map(Written).collect())
-}
-
-/// The YAML files of a folder, in the order of their paths. Links are not followed, so that the walk ends.
-fn files(dir: &Path, found: &mut Vec<PathBuf>) -> Result<(), Error> {
-    let unreadable = |source| Error::Unreadable { what: "folder", path: dir.to_owned(), source };
-    let mut entries = fs::read_dir(dir).and_then(Iterator::collect::<io::Result<Vec<_>>>).map_err(unreadable)?;
-    entries.sort_by_key(fs::DirEntry::file_name);
-    for entry in entries {
-        let (path, kind) = (entry.path(), entry.file_type().map_err(unreadable)?);
-        if kind.is_dir() {
-            files(&path, found)?;
-        } else if path.extension().is_some_and(|end| end == "yaml" || end == "yml") {
-            found.push(path);
-        }
-        if found.len() > FOLDER_FILES_MAX_COUNT {
-            let problem = format!("there are more than {FOLDER_FILES_MAX_COUNT} files in it");
-            return Err(Error::Argument { flag: "DIR", problem });
-        }
-    }
-    Ok(())
 }
 
 #[cfg(test)]

@@ -10,8 +10,65 @@ use bascule_api::v1::Secret;
 use crate::error::Error;
 use crate::limits::{DOCUMENT_MAX_BYTES, KEY_FILE_OPEN_MODE_BITS, POLICY_MAX_BYTES, SECRET_MAX_BYTES};
 
+mod encoding;
+pub mod events;
+pub mod json;
+pub mod pattern;
+mod problem;
+pub mod yaml;
+
+pub use problem::Problem;
+
 /// The word that stands for the standard input.
 pub const STDIN: &str = "-";
+
+/// Replaces a leading `~` by the home folder. A shell does not do that in a file, or after `@` or `=`.
+pub fn expand_home(path: impl AsRef<Path>) -> PathBuf {
+    let path = path.as_ref();
+    match (path.strip_prefix("~"), std::env::home_dir()) {
+        (Ok(rest), Some(home)) => home.join(rest),
+        _ => path.to_owned(),
+    }
+}
+
+/// The file that an argument names as `@FILE`, as `-`, or as `file://FILE` like in the AWS CLI.
+fn file_argument(value: &str) -> Option<&Path> {
+    // With a placeholder it is an input template.
+    let url = value.strip_prefix("file://").filter(|path| !path.contains('<'));
+    value.strip_prefix('@').or(url).or((value == STDIN).then_some(value)).map(Path::new)
+}
+
+/// The file that a path argument means.
+pub fn resolve(path: &Path) -> PathBuf {
+    match path.is_file() {
+        true => path.to_owned(),
+        false => expand_home(path.to_str().and_then(file_argument).unwrap_or(path)),
+    }
+}
+
+/// Whether the input can be read only once, like a pipe.
+pub fn is_stream(path: &Path) -> bool {
+    path.as_os_str() == STDIN || resolve(path).metadata().is_ok_and(|it| !it.is_file())
+}
+
+/// Extracts the PEM blocks from the bytes of a file.
+///
+/// # Errors
+/// [`Error::Unreadable`] with the line of a damaged block.
+pub fn pem(what: &'static str, path: &Path, bytes: &[u8]) -> Result<String, Error> {
+    bascule_pki::pem::normalize(bytes).map_err(|source| Error::Unreadable { what, path: path.to_owned(), source })
+}
+
+/// Checks that a secret can be used as a credential or header value. `origin` names its file or variable.
+///
+/// # Errors
+/// [`Error::SecretMultiline`].
+pub fn single_line(secret: Secret, origin: impl std::fmt::Display) -> Result<Secret, Error> {
+    match secret.value.contains(|c: char| c.is_control() && c != '\t') {
+        true => Err(Error::SecretMultiline { origin: origin.to_string() }),
+        false => Ok(secret),
+    }
+}
 
 /// The bytes of a file.
 ///
@@ -19,7 +76,7 @@ pub const STDIN: &str = "-";
 /// [`Error::Unreadable`] or [`Error::TooLarge`].
 pub fn bytes(what: &'static str, path: &Path, max_bytes: u64) -> Result<Vec<u8>, Error> {
     let unreadable = |source| Error::Unreadable { what, path: path.to_owned(), source };
-    limited(what, path, File::open(path).map_err(unreadable)?, max_bytes)
+    limited(what, path, File::open(resolve(path)).map_err(unreadable)?, max_bytes)
 }
 
 /// The bytes of a file that only its owner may read.
@@ -28,7 +85,7 @@ pub fn bytes(what: &'static str, path: &Path, max_bytes: u64) -> Result<Vec<u8>,
 /// As [`bytes`], and [`Error::KeyOpen`].
 pub fn private(what: &'static str, path: &Path, max_bytes: u64) -> Result<Vec<u8>, Error> {
     let unreadable = |source| Error::Unreadable { what, path: path.to_owned(), source };
-    let file = File::open(path).map_err(unreadable)?;
+    let file = File::open(resolve(path)).map_err(unreadable)?;
     // Asked of the open file, so that nobody can swap the path between the question and the reading.
     let mode = file.metadata().map_err(unreadable)?.permissions().mode() & 0o7777;
     match mode & KEY_FILE_OPEN_MODE_BITS {
@@ -40,7 +97,7 @@ pub fn private(what: &'static str, path: &Path, max_bytes: u64) -> Result<Vec<u8
 /// The text of a file.
 ///
 /// # Errors
-/// As [`bytes`], and [`Error::NotText`].
+/// As [`bytes`], and [`Error::Encoding`].
 pub fn text(what: &'static str, path: &Path, max_bytes: u64) -> Result<String, Error> {
     utf8(what, path, bytes(what, path, max_bytes)?)
 }
@@ -56,8 +113,7 @@ fn limited(what: &'static str, path: &Path, from: impl Read, max_bytes: u64) -> 
 }
 
 fn utf8(what: &'static str, path: &Path, bytes: Vec<u8>) -> Result<String, Error> {
-    // The conversion's own error holds the bytes, which may be a secret.
-    String::from_utf8(bytes).map_err(|_| Error::NotText { what, path: path.to_owned() })
+    bascule_model::text::decode(&bytes).map_err(|source| Error::Encoding { what, path: path.to_owned(), source })
 }
 
 /// Something to be read line by line.
@@ -84,12 +140,22 @@ impl Inputs {
     /// # Errors
     /// [`Error::Unreadable`], [`Error::StdinTwice`].
     pub fn lines(&mut self, flag: &'static str, path: &Path) -> Result<Lines, Error> {
+        let Lines { from, size_bytes } = self.open(flag, path)?;
+        let from = encoding::decoded(from).map_err(|source| Error::Unreadable {
+            what: "file",
+            path: path.to_owned(),
+            source,
+        })?;
+        Ok(Lines { from, size_bytes })
+    }
+
+    fn open(&mut self, flag: &'static str, path: &Path) -> Result<Lines, Error> {
         if path.as_os_str() == STDIN {
             let from = self.stdin.take().ok_or(Error::StdinTwice { flag })?;
             return Ok(Lines { from, size_bytes: None });
         }
         let unreadable = |source| Error::Unreadable { what: "file", path: path.to_owned(), source };
-        let file = File::open(path).map_err(unreadable)?;
+        let file = File::open(resolve(path)).map_err(unreadable)?;
         let about = file.metadata().map_err(unreadable)?;
         let size_bytes = about.is_file().then_some(about.len());
         Ok(Lines { from: Box::new(BufReader::new(file)), size_bytes })
@@ -100,12 +166,23 @@ impl Inputs {
     /// # Errors
     /// What is wrong with the file.
     pub fn document(&mut self, flag: &'static str, value: &str) -> Result<String, Error> {
-        let path = match value.strip_prefix('@') {
-            Some(path) => PathBuf::from(path),
-            None if value == STDIN => PathBuf::from(STDIN),
-            None => return Ok(value.to_owned()),
-        };
-        self.whole(flag, &path)
+        file_argument(value).map_or_else(|| Ok(value.to_owned()), |path| self.whole(flag, path))
+    }
+
+    /// The PEM blocks of a file, or of the standard input for `-`.
+    ///
+    /// # Errors
+    /// The file cannot be read, or has a damaged block.
+    pub fn pem(&mut self, flag: &'static str, path: &Path) -> Result<String, Error> {
+        pem("file", path, &limited("file", path, self.open(flag, path)?.from, DOCUMENT_MAX_BYTES)?)
+    }
+
+    /// Like [`Self::secret`], for a credential or header value.
+    ///
+    /// # Errors
+    /// Also [`Error::SecretMultiline`].
+    pub fn credential(&mut self, flag: &'static str, path: &Path) -> Result<Secret, Error> {
+        single_line(self.secret(flag, path)?, path.display())
     }
 
     /// The document of a policy from a file, or from the standard input for `-`.
@@ -192,13 +269,15 @@ mod tests {
         let long = [vec![b'x'; 8_192], b"\r\n".to_vec()].concat();
         let longer = vec![b'x'; 8_193];
         type Row<'a> = (&'a [u8], Result<&'a [u8], &'a str>);
-        let rows: [Row<'_>; 8] = [
+        let rows: [Row<'_>; 10] = [
+            (b"\xef\xbb\xbfhunter2\r\n", Ok(b"hunter2")),
+            (b"\xff\xfea\0\r\0\n\0", Ok(b"a")),
             (b"hunter2", Ok(b"hunter2")),
             (b"hunter2\n", Ok(b"hunter2")),
             (b"hunter2\r\n", Ok(b"hunter2")),
             (b" hunter2\n\n", Ok(b" hunter2\n")),
             (b"\n", Err("the secret file `-` is empty")),
-            (b"hunter2\xff", Err("the secret file `-` is no utf-8 text")),
+            (b"hunter2\xff", Err("cannot decode the secret file `-`")),
             (&long, Ok(&long[..8_192])),
             (&longer, Err("the secret file `-` is larger than `8192` bytes")),
         ];

@@ -11,6 +11,14 @@ pub const CONTEXT_NAME_MAX_CHARS: usize = 64;
 pub const FOLDER_FILES_MAX_COUNT: usize = 10_000;
 /// Largest of them.
 pub const FOLDER_FILE_MAX_BYTES: u64 = 16 * 1024 * 1024;
+/// Most entries of hidden folders that are searched for definitions before `--prune` deletes anything.
+pub const FOLDER_HIDDEN_MAX_COUNT: usize = 100_000;
+/// Deepest nesting in a YAML file.
+pub const YAML_MAX_DEPTH: usize = 64;
+/// Most memory that the nodes of a YAML file may take, with aliases expanded.
+pub const YAML_TREE_MAX_BYTES: usize = 64 * 1024 * 1024;
+/// Longest wait for a connection to one of several endpoints.
+pub const ENDPOINT_CONNECT_MAX_MS: u64 = 3_000;
 /// Largest file with certificates or a key.
 pub const PEM_FILE_MAX_BYTES: u64 = 1024 * 1024;
 /// What a key file's mode may not grant: anything to anybody but its owner.

@@ -4,20 +4,22 @@ use std::error::Error as _;
 use std::future::Future;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
 
 use bascule_api::client::retry::Repeat;
 use bascule_api::client::{Deadlines, Session};
-use bascule_api::error::Error as Failure;
+use bascule_api::iam::v1::AssumeRoleRequest;
 use bascule_model::ambient::Entropy;
-use tonic::{Request, Response, Status};
+use tonic::{Code, Request, Response, Status};
 
 use crate::chance;
 use crate::context::book::Book;
 use crate::context::{self, Variable};
 use crate::error::{Error, FailedCall, Intent};
 use crate::limits::PAGES_MAX_COUNT;
+use crate::link::failover::Failover;
 use crate::session::Source;
+
+mod failover;
 
 /// What is needed to open a session.
 pub enum Dial {
@@ -56,30 +58,30 @@ impl Dial {
     pub async fn link(&self) -> Result<Link, Error> {
         // Before there is a connection: what is wrong here is told at once.
         let token = self.source().token()?;
-        let link = self.open().await?;
-        match token {
-            Some(token) => Ok(Link { session: token.worn_by(link.session)?, ..link }),
-            None => Ok(link),
+        let (link, role) = Box::pin(self.open()).await?;
+        match (token, role) {
+            (Some(token), _) => Ok(Link { session: token.worn_by(link.session)?, ..link }),
+            (None, Some(role)) => Box::pin(link.assume(role)).await,
+            (None, None) => Ok(link),
         }
     }
 
-    async fn open(&self) -> Result<Link, Error> {
+    /// Connects, and also returns the context's role.
+    async fn open(&self) -> Result<(Link, Option<String>), Error> {
         let (named, timeout_seconds, variable, entropy) = match self {
             Dial::Context { named, timeout_seconds, variable, entropy, .. } => {
                 (named, timeout_seconds, variable, entropy)
             }
             #[cfg(test)]
-            Dial::Open(session, _, entropy) => return Ok(Link::over(session.clone(), entropy.clone())),
+            Dial::Open(session, _, entropy) => return Ok((Link::over(session.clone(), entropy.clone()), None)),
         };
         let book = Book::read(context::folder(&**variable).as_deref())?;
         let spot = context::find(named.as_deref(), &**variable, &book, Path::is_file)?;
-        let context = context::load(context::settings(&spot, &book)?)?;
+        let settings = context::settings(&spot, &book)?;
         let deadlines = deadlines(*timeout_seconds);
-        // Who takes the connection and then says nothing would otherwise be waited for without end.
-        let opened = tokio::time::timeout(Duration::from_millis(deadlines.call_ms), context.connect(entropy.clone()));
-        let late = |_| Failure::Deadline { deadline_ms: deadlines.call_ms };
-        let session = opened.await.map_err(late).flatten().map_err(|source| Error::Connect { source })?;
-        Ok(Link { session: session.with_deadlines(deadlines), entropy: entropy.clone(), deadlines })
+        let (session, failover) = Failover::connect(context::load(&settings)?, entropy, deadlines.call_ms).await?;
+        let link = Link { session: session.with_deadlines(deadlines), entropy: entropy.clone(), deadlines, failover };
+        Ok((link, settings.role))
     }
 }
 
@@ -99,6 +101,7 @@ pub struct Link {
     pub session: Session,
     entropy: Arc<dyn Entropy>,
     deadlines: Deadlines,
+    failover: Failover,
 }
 
 /// How a call is made.
@@ -118,7 +121,22 @@ impl Link {
     /// A link over a session that is open already.
     #[cfg(test)]
     pub fn over(session: Session, entropy: Arc<dyn Entropy>) -> Self {
-        Self { session, entropy, deadlines: Deadlines::default() }
+        Self { session, entropy, deadlines: Deadlines::default(), failover: Failover::default() }
+    }
+
+    /// Starts a session of the role, and uses it for all further requests.
+    async fn assume(self, role: String) -> Result<Self, Error> {
+        let role_arn = match role.starts_with("arn:") {
+            true => role,
+            false => {
+                crate::verbs::whoami::own(&self, &format!("role/{}", role.strip_prefix("role/").unwrap_or(&role)))
+                    .await?
+            }
+        };
+        let request = AssumeRoleRequest { role_arn, role_session_name: "bascule-cli".to_owned(), ..Default::default() };
+        let token = ask!(self, sessions.assume_role, request).await?.session_token;
+        let session = self.session.with_session_token(&token).map_err(|source| Error::Connect { source })?;
+        Ok(Self { session, ..self })
     }
 
     /// The same link whose attempts last at least `ms`; for calls that wait on purpose.
@@ -126,7 +144,7 @@ impl Link {
     pub fn patient(self, ms: u64) -> Self {
         let deadlines =
             Deadlines { attempt_ms: self.deadlines.attempt_ms.max(ms), call_ms: self.deadlines.call_ms.max(ms) };
-        Self { session: self.session.with_deadlines(deadlines), entropy: self.entropy, deadlines }
+        Self { session: self.session.with_deadlines(deadlines), deadlines, ..self }
     }
 
     /// The request id that was given, or a new one: with it a write may be repeated safely.
@@ -152,8 +170,16 @@ impl Link {
     {
         let broken = Broken::default();
         let noted = |request| {
-            let answer = send(request);
-            async { answer.await.inspect_err(|status| broken.note(status)) }
+            let (endpoint, answer, broken) = (self.failover.current(), send(request), &broken);
+            async move {
+                let answer = answer.await.inspect_err(|status| broken.note(status));
+                // This only changes the connection. The session still decides whether a retry is safe.
+                if answer.as_ref().is_err_and(|status| status.code() == Code::Unavailable || status.source().is_some())
+                {
+                    Box::pin(self.failover.switch(&self.session, endpoint)).await;
+                }
+                answer
+            }
         };
         let answer = self.session.call(manner.repeat, request, noted).await;
         answer.map_err(|source| {

@@ -68,11 +68,11 @@ impl Source {
             Self::Variable(value) => (value.to_str().ok_or_else(unusable)?.to_owned(), VARIABLE),
             Self::File(path) => {
                 let bytes = inputs::private("session token file", path, SESSION_TOKEN_MAX_BYTES)?;
-                (String::from_utf8(bytes).map_err(|_| unusable())?, FLAG)
+                (bascule_model::text::decode(&bytes).map_err(|_| unusable())?, FLAG)
             }
         };
         // Whoever wrote it down mostly ended the line.
-        match text.trim() {
+        match text.trim_start_matches(bascule_model::text::BOM).trim() {
             "" => Err(Error::Argument { flag, problem: "there is no token in it".to_owned() }),
             token if token.bytes().all(|byte| byte.is_ascii_graphic()) => Ok(Some(Token(token.to_owned()))),
             _ => Err(unusable()),

@@ -50,6 +50,9 @@ pub mod user;
 pub mod version;
 pub mod whoami;
 
+/// The resource types that `commands!` describes. `apply` creates them in this order, so list a type after those it refers to.
+pub static RESOURCE_TYPES: &[&crate::folder::generic::ResourceType] = &[&destination::TYPE];
+
 /// What a verb works with.
 pub struct Desk {
     /// The way to the cluster.

@@ -133,7 +133,7 @@ impl<'a> Office<'a> {
     /// [`Error::File`], [`Error::Pki`].
     pub fn open(folder: &Path, clock: &'a dyn Clock, entropy: &'a dyn Entropy) -> Result<Self, Error> {
         let path = folder.join(AUTHORITY);
-        let certificate = fs::read_to_string(&path).map_err(file("read", &path))?;
+        let certificate = bascule_pki::pem::read(&path).map_err(file("read", &path))?;
         let key = PrivateKey::read(&folder.join(AUTHORITY_KEY))?;
         let authority = Authority::from_pem(&certificate, key, now_unix_s(clock))?;
         Ok(Self { authority, folder: folder.to_owned(), clock, entropy })
@@ -166,7 +166,7 @@ impl<'a> Office<'a> {
     /// [`Error::File`].
     pub fn whole(&self) -> Result<(String, String, String), Error> {
         let list = own_crl(&self.folder);
-        let list = match fs::read_to_string(&list) {
+        let list = match bascule_pki::pem::read(&list) {
             Ok(text) => text,
             Err(error) if error.kind() == ErrorKind::NotFound => String::new(),
             Err(error) => return Err(file("read", &list)(error)),

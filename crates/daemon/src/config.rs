@@ -136,14 +136,14 @@ fn settings_of(values: Values) -> Result<Settings, Refused> {
 }
 
 fn text_of(path: &Path) -> Result<String, String> {
-    let mut text = String::new();
+    let mut bytes = Vec::new();
     let file = std::fs::File::open(path).map_err(|error| format!("it cannot be read: {error}"))?;
-    let read = file.take(CONFIG_LIMIT_BYTES + 1).read_to_string(&mut text);
+    let read = file.take(CONFIG_LIMIT_BYTES + 1).read_to_end(&mut bytes);
     read.map_err(|error| format!("it cannot be read: {error}"))?;
-    if text.len() as u64 > CONFIG_LIMIT_BYTES {
+    if bytes.len() as u64 > CONFIG_LIMIT_BYTES {
         return Err(format!("it is larger than {CONFIG_LIMIT_BYTES} bytes"));
     }
-    Ok(text)
+    bascule_model::text::decode(&bytes).map_err(|error| error.to_string())
 }
 
 #[cfg(test)]

@@ -42,7 +42,11 @@ pub struct Wish {
 /// As [`run::run`]; [`Error::NotLoopback`].
 pub fn dev(wish: Wish, variables: Vec<(String, String)>, plant: Plant) -> Result<(), Error> {
     let home = match &wish.folder {
-        Some(folder) => Home::kept(folder)?,
+        Some(folder) => {
+            let problem = |text| config::Problem { place: config::Place::Flag("--data".to_owned()), text };
+            config::layers::path(&folder.to_string_lossy()).map_err(|text| config::Refused(vec![problem(text)]))?;
+            Home::kept(folder)?
+        }
         None => Home::passing()?,
     };
     let sources = sources(&home.path, &wish, variables);

@@ -16,6 +16,8 @@ use crate::config::settings::Node;
 use crate::error::Error;
 use crate::folder::{self, Begun, Folder, Identity};
 
+pub mod preflight;
+
 /// What was made. The folder stays locked until it is dropped.
 #[derive(Debug)]
 pub struct Founded {
@@ -34,6 +36,7 @@ pub fn found(settings: &Settings, clock: &dyn Clock, entropy: &Arc<dyn Entropy>)
     if !present.is_empty() {
         return Err(Error::Present { present });
     }
+    preflight::check(settings)?;
     let folder = Folder::create(&settings.node.data)?;
     let mut cluster = [0; 16];
     entropy.fill(&mut cluster)?;

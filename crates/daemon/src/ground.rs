@@ -1,7 +1,5 @@
 //! What stands before any disk is touched: whose folder it is, keys, certificates, ways out. Whatever is wrong here stops the start.
 
-use std::fs::File;
-use std::io::Read;
 use std::sync::Arc;
 
 use bascule_keyring::atrest::AtRest;
@@ -26,7 +24,6 @@ use crate::config::Settings;
 use crate::config::settings::Tls;
 use crate::error::{Error, file};
 use crate::folder::{Folder, Identity};
-use crate::limits::ROOTS_LIMIT_BYTES;
 use crate::log_target::{Files, OwnLog};
 use crate::planted::Plant;
 use crate::renewal::Renewal;
@@ -154,8 +151,6 @@ pub fn trusted(settings: &Settings, clock: &Arc<dyn Clock>) -> Result<OutboundCo
     let Some(path) = &settings.delivery.roots else {
         return Ok(outbound(Roots::System, clock)?);
     };
-    let mut bundle = String::new();
-    let opened = File::open(path).map_err(file("read", path))?;
-    opened.take(ROOTS_LIMIT_BYTES).read_to_string(&mut bundle).map_err(file("read", path))?;
+    let bundle = bascule_pki::pem::read(path).map_err(file("read", path))?;
     Ok(outbound(Roots::SystemAnd(&bundle), clock)?)
 }

@@ -282,7 +282,7 @@ fn enforce(
         viewer: Arc::clone(&lower.viewer),
         listeners: std::iter::once(callers).chain(lower.peer_tls.clone()).collect(),
         // Where the API's certificates come from elsewhere it need not be there.
-        authority: std::fs::read_to_string(folder.join(AUTHORITY)).unwrap_or_default(),
+        authority: bascule_pki::pem::read(folder.join(AUTHORITY)).unwrap_or_default(),
         folder,
         propose: Arc::clone(&lower.groups) as _,
         account: ground.identity.scope.account().number(),

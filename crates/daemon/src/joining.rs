@@ -51,6 +51,7 @@ pub fn join(
     if !present.is_empty() {
         return Err(Error::Present { present });
     }
+    found::preflight::check(settings)?;
     let token = read(token, &System)?;
     let (certificate_request, key) = certificate_request()?;
     let answer = ask(settings, &token, certificate_request)?;
@@ -76,12 +77,12 @@ pub fn join(
 fn read(text: &str, clock: &dyn Clock) -> Result<Token, Error> {
     let refused = |why: String| Error::NotAdmitted { why };
     let token = if text == "-" {
-        let mut text = String::new();
-        let input = io::stdin().lock().take(TOKEN_LIMIT_BYTES).read_to_string(&mut text);
+        let mut bytes = Vec::new();
+        let input = io::stdin().lock().take(TOKEN_LIMIT_BYTES).read_to_end(&mut bytes);
         input.map_err(file("read", Path::new("standard input")))?;
-        Token::parse(&text)
+        Token::parse(&bascule_model::text::decode(&bytes).map_err(|error| refused(error.to_string()))?)
     } else {
-        Token::parse(text)
+        Token::parse(text.trim_start_matches(bascule_model::text::BOM))
     };
     let token = token.map_err(|error| refused(error.to_string()))?;
     if clock.wall().0 / 1_000 > token.expires_unix_s() {

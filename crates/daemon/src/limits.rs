@@ -26,8 +26,6 @@ pub const CONFIG_LIMIT_BYTES: u64 = 1_048_576;
 pub const TOKEN_LIMIT_BYTES: u64 = 16_384;
 /// Bytes of the `identity` file.
 pub const IDENTITY_LIMIT_BYTES: u64 = 4_096;
-/// Bytes of a bundle of authorities for targets.
-pub const ROOTS_LIMIT_BYTES: u64 = 8 * 1_048_576;
 /// Characters of a zone's name.
 pub const ZONE_LIMIT_CHARS: usize = 64;
 /// Validity of an authority that `init` makes.

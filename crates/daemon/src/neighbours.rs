@@ -108,7 +108,7 @@ impl Neighbours {
         let clock = Arc::clone(&air.clock);
         let tls = Arc::new(PeerTls::load(identity.cluster, source(settings), clock)?);
         let path = settings.tls.folder.join(AUTHORITY);
-        let text = std::fs::read_to_string(&path).map_err(file("read", &path))?;
+        let text = bascule_pki::pem::read(&path).map_err(file("read", &path))?;
         let authority = Some(inventory::fingerprint_sha256(&text)?);
         let failed = |source| Error::Socket { key: "listen.peer", address, source };
         // Accepted by the runtime of Raft, so that no busy room delays a heartbeat.

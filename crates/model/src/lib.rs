@@ -25,5 +25,6 @@ pub mod schedule;
 pub mod size;
 pub mod tag;
 pub mod target;
+pub mod text;
 pub mod time;
 pub mod uid;

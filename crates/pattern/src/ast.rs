@@ -75,4 +75,10 @@ impl Pattern {
     pub fn parse(text: &str) -> Result<Self, Invalid> {
         parse::pattern(text)
     }
+
+    /// The byte offset of the mistake in an invalid pattern. `None` if the pattern is valid, or too complex as a whole.
+    #[must_use]
+    pub fn error_offset(text: &str) -> Option<usize> {
+        parse::error_offset(text)
+    }
 }

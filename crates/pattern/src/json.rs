@@ -56,6 +56,11 @@ impl<'t> Reader<'t> {
         Self { text, at: 0, objects: Vec::new(), wants: Wants::Value }
     }
 
+    /// The number of bytes read so far.
+    pub const fn offset(&self) -> usize {
+        self.at
+    }
+
     /// The next token; `None` behind the first value.
     pub fn next(&mut self) -> Result<Option<Token<'t>>, Invalid> {
         if self.wants == Wants::Nothing {

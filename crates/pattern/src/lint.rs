@@ -17,6 +17,7 @@ mod code;
 mod cover;
 mod envelope;
 mod field;
+mod syntax;
 
 pub use code::{Code, Severity};
 
@@ -43,6 +44,7 @@ pub fn lint(text: &str) -> Result<Vec<Finding>, Invalid> {
             say all of it in one list, or repeat in `$or` what is to hold as well";
         findings.add(Code::FieldReplaced, path, message);
     }
+    syntax::check(text, &mut findings);
     let chars = text.chars().count();
     if chars > PATTERN_USUAL_CHARS {
         let message = format!(

@@ -35,13 +35,28 @@ pub fn pattern(text: &str) -> Result<Pattern, Invalid> {
 
 /// The pattern, and the fields of which it says something again, so that the earlier is lost.
 pub fn whole(text: &str) -> Result<(Pattern, Vec<Path>), Invalid> {
-    let mut parser =
-        Parser { reader: Reader::new(text), path: Path::new(), depth: 0, taken_bytes: 0, replaced: Vec::new() };
+    read(&mut Parser::new(text))
+}
+
+/// The byte offset at which an invalid pattern is refused.
+pub fn error_offset(text: &str) -> Option<usize> {
+    let mut parser = Parser::new(text);
+    match read(&mut parser).err()? {
+        Invalid::Complex(_) => None,
+        Invalid::Character { .. } | Invalid::Ended => Some(parser.reader.offset()),
+        _ => {
+            let token = text.get(parser.token_offset..)?.trim_start_matches([' ', '\t', '\r', '\n', ',']);
+            Some(text.len() - token.len())
+        }
+    }
+}
+
+fn read(parser: &mut Parser<'_>) -> Result<(Pattern, Vec<Path>), Invalid> {
     match parser.token()? {
         Token::ObjectStart => {
             let Alternatives { all, .. } = parser.object(Alternatives::one(), false)?;
             cost::check(&all).map_err(Invalid::Complex)?;
-            Ok((Pattern { alternatives: all }, parser.replaced))
+            Ok((Pattern { alternatives: all }, std::mem::take(&mut parser.replaced)))
         }
         _ => Err(Invalid::NotAnObject),
     }
@@ -49,6 +64,8 @@ pub fn whole(text: &str) -> Result<(Pattern, Vec<Path>), Invalid> {
 
 struct Parser<'t> {
     reader: Reader<'t>,
+    /// Where the reader was before the latest token.
+    token_offset: usize,
     path: Path,
     depth: usize,
     /// What all alternatives take that are held now.
@@ -71,7 +88,19 @@ impl Alternatives {
 }
 
 impl<'t> Parser<'t> {
+    fn new(text: &'t str) -> Self {
+        Self {
+            reader: Reader::new(text),
+            token_offset: 0,
+            path: Path::new(),
+            depth: 0,
+            taken_bytes: 0,
+            replaced: Vec::new(),
+        }
+    }
+
     fn token(&mut self) -> Result<Token<'t>, Invalid> {
+        self.token_offset = self.reader.offset();
         self.reader.next()?.ok_or(Invalid::Ended)
     }
 

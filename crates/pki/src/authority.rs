@@ -275,3 +275,9 @@ fn alternative(name: &str) -> Result<SanType, Error> {
         _ => name.try_into().map(SanType::DnsName).map_err(|_| bad()),
     }
 }
+
+/// Whether a server certificate can be issued for this host name or IP address.
+#[must_use]
+pub fn is_server_name(name: &str) -> bool {
+    alternative(name).is_ok()
+}

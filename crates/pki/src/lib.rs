@@ -17,6 +17,7 @@ mod material;
 pub mod node;
 pub mod peer;
 pub mod peering;
+pub mod pem;
 pub mod request;
 pub mod revoked;
 pub mod secret;

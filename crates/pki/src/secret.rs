@@ -97,12 +97,12 @@ pub(crate) fn read_public(path: &Path) -> Result<String, Error> {
 }
 
 fn read_capped(file: File, path: &Path) -> Result<String, Error> {
-    let mut text = String::new();
+    let mut bytes = Zeroizing::new(Vec::new());
     file.take(PEM_FILE_MAX_BYTES + 1)
-        .read_to_string(&mut text)
+        .read_to_end(&mut bytes)
         .map_err(|source| Error::File { path: path.to_owned(), source })?;
-    if text.len() as u64 > PEM_FILE_MAX_BYTES {
+    if bytes.len() as u64 > PEM_FILE_MAX_BYTES {
         return Err(Error::TooLarge { path: path.to_owned(), limit_bytes: PEM_FILE_MAX_BYTES });
     }
-    Ok(text)
+    crate::pem::normalize(&bytes).map_err(|source| Error::File { path: path.to_owned(), source })
 }

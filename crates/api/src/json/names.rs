@@ -25,6 +25,13 @@ pub(super) fn members(message: &MessageDescriptor) -> Option<&'static Members> {
     CONTRACT.messages.get(message.full_name())
 }
 
+/// Returns the JSON name of a message's field, given its protobuf name.
+#[must_use]
+pub fn member_name<M: prost::Name>(field: &str) -> Option<&'static str> {
+    let message = message(&M::full_name())?;
+    members(&message)?.name_of(&message.get_field_by_name(field)?)
+}
+
 /// The values of an enum by number, without the unspecified one.
 pub(super) fn values(of: &EnumDescriptor) -> &'static [(i32, String)] {
     CONTRACT.enums.get(of.full_name()).map(Vec::as_slice).unwrap_or_default()

@@ -23,7 +23,7 @@ pub const FILE: &str = "contexts.toml";
 /// What stands at the file's head.
 const HEAD: &str = "# Written by `bascule context`; notes of your own would be lost.\n";
 /// What an entry may say.
-const ENTRY_KEYS: [&str; 5] = ["file", KEYS[0], KEYS[1], KEYS[2], KEYS[3]];
+const ENTRY_KEYS: [&str; 6] = ["file", KEYS[0], KEYS[1], KEYS[2], KEYS[3], KEYS[4]];
 
 /// A named context.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -79,7 +79,14 @@ impl Book {
                         let DeValue::Table(entry) = entry.get_ref() else { return Err(wrong()) };
                         let [file, settings @ ..] = page.texts(entry, ENTRY_KEYS)?;
                         let entry = match file {
-                            Some(file) => Entry::File(path.parent().unwrap_or(Path::new("")).join(file)),
+                            // Ignoring a `role` here would run commands with other permissions than intended.
+                            Some(_) if matches!(settings, [.., Some(_)]) => {
+                                let problem = "`role` cannot be combined with `file`; set it in that file".to_owned();
+                                return Err(Error::ContextSyntax { path: path.to_owned(), line, problem });
+                            }
+                            Some(file) => {
+                                Entry::File(path.parent().unwrap_or(Path::new("")).join(inputs::expand_home(file)))
+                            }
                             None => Entry::Settings(page.settings(settings)?),
                         };
                         book.entries.insert(name.to_owned(), entry);
@@ -143,12 +150,18 @@ impl Book {
                 Entry::Settings(it) => writeln!(
                     text,
                     "endpoint = {}\nca = {}\ncertificate = {}\nkey = {}",
-                    quoted(&it.endpoint),
+                    match &it.endpoints[..] {
+                        [one] => quoted(one),
+                        all => toml::Value::from(all.to_vec()).to_string(),
+                    },
                     path(&it.ca),
                     path(&it.certificate),
                     path(&it.key)
                 ),
             };
+            if let Entry::Settings(Settings { role: Some(role), .. }) = entry {
+                let _ = writeln!(text, "role = {}", quoted(role));
+            }
         }
         text
     }
@@ -181,7 +194,8 @@ mod tests {
         let mut book = Book::default();
         book.put("dev", Entry::File("/home/me/my \"bus\"/context.toml".into()));
         let settings = Settings {
-            endpoint: "https://a:1".into(),
+            endpoints: vec!["https://a:1".into(), "https://b:1".into()],
+            role: Some("deploy".into()),
             ca: "/ca.pem".into(),
             certificate: "/c.pem".into(),
             key: "/k.pem".into(),

@@ -4,7 +4,7 @@ use super::*;
 
 fn told(text: &str) -> String {
     match parse(Path::new("/etc/b/context.toml"), text) {
-        Ok(settings) => format!("{} {}", settings.endpoint, settings.ca.display()),
+        Ok(settings) => format!("{} {}", settings.endpoints.join(" "), settings.ca.display()),
         Err(error @ Error::ContextKey { .. }) => {
             let hint = crate::explain::explain(&error).hint;
             format!("{error} | {}", hint.split_once("? ").map_or("", |(first, _)| first))
@@ -17,6 +17,8 @@ fn told(text: &str) -> String {
 fn files_are_read_or_refused_with_their_line() {
     let rest = "ca = \"ca.pem\"\ncertificate = \"c.pem\"\nkey = \"k.pem\"\n";
     let rows = [
+        (format!("endpoints = ['a', 'b']\n{rest}"), "a b /etc/b/ca.pem"),
+        (format!("endpoint = []\n{rest}"), "`/etc/b/context.toml` lacks `endpoint`"),
         (format!("endpoint = \"https://a:1\"\n{rest}"), "https://a:1 /etc/b/ca.pem"),
         (
             format!("# mine\n\nendpont = \"https://a:1\"\n{rest}"),

@@ -122,13 +122,13 @@ fn contexts_and_folders_are_told_of_alike() {
         (
             Error::Pattern { reason: "Empty objects are not allowed".into(), excess: String::new() },
             "error: the pattern is invalid: Empty objects are not allowed (EVENT_PATTERN_INVALID)\n\
-             \x20 hint: mend the pattern; each field has a list of what it may be\n",
+             \x20 hint: correct the pattern; each field needs a list of the values to match\n",
         ),
         (
             Error::Pattern { reason: "Rule is too complex".into(), excess: "`a` has 5 stars, the limit is 4".into() },
             "error: the pattern is invalid: Rule is too complex (EVENT_PATTERN_INVALID)\n\
              \x20 why: `a` has 5 stars, the limit is 4\n\
-             \x20 hint: write less of it, or two rules with a part each\n",
+             \x20 hint: simplify the pattern, or split it into two rules\n",
         ),
     ];
     for (error, expected) in rows {

@@ -8,11 +8,13 @@ use serde::Serialize;
 
 use crate::error::Error;
 use crate::folder::Setup;
-use crate::folder::document::{Bus, Connection, Destination, Queue, Rule};
+use crate::folder::document::{Bus, Connection, Queue, Rule};
+use crate::folder::generic::Definition;
 use crate::folder::message::Written;
 use crate::folder::quota;
 use crate::folder::resource::{Part, Resource, Text, compact};
 use crate::folder::words::PatternText;
+use crate::verbs::RESOURCE_TYPES;
 use crate::verbs::target::file::One as Target;
 
 /// The bus that is always there.
@@ -71,8 +73,8 @@ pub enum Thing {
     Bus(Bus),
     /// A connection.
     Connection(Connection),
-    /// An API destination.
-    Destination(Destination),
+    /// A resource of a type in [`RESOURCE_TYPES`].
+    Generic(Definition),
     /// A rule of a bus, without its targets.
     Rule(String, Rule),
     /// A target of a bus's rule.
@@ -94,7 +96,7 @@ impl Thing {
             Self::Queue(_) => "queue",
             Self::Bus(_) => "bus",
             Self::Connection(_) => "connection",
-            Self::Destination(_) => "destination",
+            Self::Generic(it) => it.kind.noun,
             Self::Rule(..) => "rule",
             Self::Target(..) => "target",
         }
@@ -114,7 +116,7 @@ impl Thing {
             Self::Queue(it) => it.name.clone(),
             Self::Bus(it) => it.name.clone(),
             Self::Connection(it) => it.name.clone(),
-            Self::Destination(it) => it.name.clone(),
+            Self::Generic(it) => it.name.clone(),
             Self::Rule(bus, it) => format!("{bus}/{}", it.name),
             Self::Target(bus, rule, it) => format!("{bus}/{rule}/{}", it.id),
         }
@@ -257,9 +259,8 @@ fn resources(steps: &mut Vec<Step>, wanted: &Setup, live: &Setup, manner: Manner
         }
         put(steps, changes, Thing::Connection(connection.clone()));
     }
-    for destination in wanted.destinations.values() {
-        let changes = differing(live.destinations.get(&destination.name), destination);
-        put(steps, changes, Thing::Destination(destination.clone()));
+    for it in RESOURCE_TYPES.iter().flat_map(|kind| wanted.generic.of(kind)) {
+        put(steps, differing(live.generic.find(it), it), Thing::Generic(it.clone()));
     }
     for bus in wanted.buses.values() {
         let before = live.buses.get(&bus.name);
@@ -344,16 +345,15 @@ fn surplus(wanted: &Setup, live: &Setup) -> Vec<Thing> {
         }
     }
     let unwanted = |is_kept: bool, thing: Thing| (!is_kept).then_some(thing);
-    let destinations = live.destinations.values();
-    let destinations = destinations
-        .filter_map(|it| unwanted(wanted.destinations.contains_key(&it.name), Thing::Destination(it.clone())));
+    let generic = RESOURCE_TYPES.iter().rev().flat_map(|kind| live.generic.of(kind));
+    let generic = generic.filter_map(|it| unwanted(wanted.generic.find(it).is_some(), Thing::Generic(it.clone())));
     let connections = live.connections.values();
     let connections =
         connections.filter_map(|it| unwanted(wanted.connections.contains_key(&it.name), Thing::Connection(it.clone())));
     let queues = after_their_dead_letters(&live.queues).into_iter().rev();
     let queues = queues.filter_map(|it| unwanted(wanted.queues.contains_key(&it.name), Thing::Queue(it.clone())));
     let mut all: Vec<Thing> = targets.into_iter().chain(rules).collect();
-    all.extend(destinations.chain(connections).chain(buses).chain(queues));
+    all.extend(generic.chain(connections).chain(buses).chain(queues));
     unwanted_messages(&mut all, (&wanted.users, &live.users), Thing::User);
     unwanted_messages(&mut all, (&wanted.roles, &live.roles), Thing::Role);
     unwanted_messages(&mut all, (&wanted.policies, &live.policies), Thing::Policy);

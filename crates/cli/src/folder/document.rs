@@ -11,6 +11,7 @@ use bascule_api::iam::v1::{Account, ControlPolicy, Organization, OrganizationalU
 use bascule_api::v1::{ConnectionState, HttpMethod, LogDetail, LogLevel, ParameterPlace, RuleState};
 use serde::{Deserialize, Serialize};
 
+use crate::folder::generic::Definition;
 use crate::folder::message::Written;
 use crate::folder::secret::Reference;
 use crate::folder::words::{PatternText, Word};
@@ -19,7 +20,6 @@ use crate::verbs::target::file::One as Target;
 /// The service's defaults.
 pub const VISIBILITY_TIMEOUT_SECONDS: u32 = 30;
 pub const MESSAGE_RETENTION_SECONDS: u32 = 345_600;
-const RATE_PER_SECOND: u32 = 300;
 
 /// A file.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -34,9 +34,9 @@ pub struct Document {
     /// Connections.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub connections: Vec<Connection>,
-    /// API destinations.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub api_destinations: Vec<Destination>,
+    /// Resources of the generic types, which read and write their own sections.
+    #[serde(skip)]
+    pub generic: Vec<Definition>,
     /// What an account may have; what is not said stays.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub quotas: Option<Written<QuotaValues>>,
@@ -177,26 +177,6 @@ pub struct Redrive {
     pub dead_letter_target_arn: String,
     /// Receives after which a message goes there.
     pub max_receive_count: u32,
-}
-
-/// An API destination.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, rename_all = "PascalCase")]
-pub struct Destination {
-    /// Name.
-    pub name: String,
-    /// Description.
-    #[serde(default, skip_serializing_if = "String::is_empty")]
-    pub description: String,
-    /// The connection that authorises its requests.
-    pub connection_arn: String,
-    /// Address.
-    pub invocation_endpoint: String,
-    /// Method.
-    pub http_method: Word<HttpMethod>,
-    /// Most requests a second.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub invocation_rate_limit_per_second: Option<u32>,
 }
 
 /// A connection.
@@ -353,20 +333,6 @@ impl Queue {
         self.max_messages.take_if(|limit| *limit == 0);
         self.max_bytes.take_if(|limit| *limit == 0);
         self
-    }
-}
-
-impl Destination {
-    /// The same without what is the default anyhow.
-    #[must_use]
-    pub fn normal(mut self) -> Self {
-        self.invocation_rate_limit_per_second.take_if(|rate| matches!(*rate, 0 | RATE_PER_SECOND));
-        self
-    }
-
-    /// Most requests a second, said or by default.
-    pub fn rate_per_second(&self) -> u32 {
-        self.invocation_rate_limit_per_second.unwrap_or(RATE_PER_SECOND)
     }
 }
 

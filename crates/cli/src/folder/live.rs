@@ -7,9 +7,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bascule_api::v1::{
-    self, AuthorizationType, ConnectionParameterView, ConnectionState, ListApiDestinationsRequest,
-    ListConnectionsRequest, ListEventBusesRequest, ListQueuesRequest, ListRulesRequest, ListTagsForResourceRequest,
-    ListTargetsByRuleRequest,
+    self, AuthorizationType, ConnectionParameterView, ConnectionState, ListConnectionsRequest, ListEventBusesRequest,
+    ListQueuesRequest, ListRulesRequest, ListTagsForResourceRequest, ListTargetsByRuleRequest,
 };
 
 use bascule_model::arn::{Arn, Scope};
@@ -19,7 +18,7 @@ use crate::folder::Setup;
 use crate::folder::caller::Caller;
 use crate::folder::cluster::Cluster;
 use crate::folder::document::{
-    ApiKey, Auth, Basic, Bus, Client, Connection, DeadLetter, Destination, Log, OAuth, Parameter, Queue, Redrive, Rule,
+    ApiKey, Auth, Basic, Bus, Client, Connection, DeadLetter, Log, OAuth, Parameter, Queue, Redrive, Rule,
 };
 use crate::folder::ids::Ids;
 use crate::folder::live::parts::LeftOut;
@@ -27,6 +26,7 @@ use crate::folder::secret::{self, Reference};
 use crate::folder::words::{PatternText, Word};
 use crate::limits::PAGE_MAX_COUNT;
 use crate::link::{Link, ask, every};
+use crate::verbs::RESOURCE_TYPES;
 
 mod iam;
 mod organization;
@@ -82,9 +82,11 @@ async fn account(link: &Link) -> Result<(Setup, Option<Scope>), Error> {
         setup.connections.insert(connection.name.clone(), self::connection(connection));
     }
     secret::name(&mut setup.connections);
-    let destinations =
-        listed!(link, api_destinations.list_api_destinations, ListApiDestinationsRequest {}, api_destinations)?;
-    setup.destinations = destinations.into_iter().map(|it| (it.name.clone(), destination(it))).collect();
+    for kind in RESOURCE_TYPES {
+        for definition in (kind.list)(link).await? {
+            setup.generic.insert(definition);
+        }
+    }
     for bus in listed!(link, event_buses.list_event_buses, ListEventBusesRequest {}, event_buses)? {
         let rules = rules(link, &bus.name).await?;
         let tags = tags(link, bus.arn.clone()).await?;
@@ -161,19 +163,6 @@ fn queue(queue: v1::Queue) -> Queue {
         policy: None,
     };
     queue.normal()
-}
-
-fn destination(it: v1::ApiDestination) -> Destination {
-    let http_method = Word(it.http_method());
-    let destination = Destination {
-        name: it.name,
-        description: it.description,
-        connection_arn: it.connection_arn,
-        invocation_endpoint: it.invocation_endpoint,
-        http_method,
-        invocation_rate_limit_per_second: Some(it.invocation_rate_limit_per_second),
-    };
-    destination.normal()
 }
 
 fn connection(it: v1::Connection) -> Connection {

@@ -9,6 +9,7 @@ use bascule_model::arn::{Arn, Scope};
 use crate::folder::Setup;
 use crate::folder::differ::{Action, Step, Thing};
 use crate::folder::document::Bus;
+use crate::verbs::RESOURCE_TYPES;
 
 /// Something that can be named by an ARN: what it is, and its name.
 type Named = (&'static str, String);
@@ -50,9 +51,12 @@ impl After {
             }
         }
         self.there.extend(setup.connections.keys().map(|name| ("connection", name.clone())));
-        for destination in setup.destinations.values().filter(|it| !hidden.destinations.contains_key(&it.name)) {
-            self.there.insert(("API destination", destination.name.clone()));
-            self.note(&destination.connection_arn, || format!("API destination `{}`", destination.name));
+        let generic = RESOURCE_TYPES.iter().flat_map(|kind| setup.generic.of(kind));
+        for it in generic.filter(|it| hidden.generic.find(it).is_none()) {
+            self.there.insert((it.kind.title, it.name.clone()));
+            for arn in it.references() {
+                self.note(arn, || format!("{} `{}`", it.kind.title, it.name));
+            }
         }
         self.there.extend(setup.roles.iter().flatten().map(|(name, _)| ("role", name.clone())));
         for bus in setup.buses.values() {
@@ -98,8 +102,11 @@ impl After {
         }
         let queue = arn.queue_name().ok()?.map(|name| ("queue", name.to_string()));
         let bus = arn.bus_name().ok()?.map(|name| ("event bus", name.to_string()));
-        let destination = arn.destination_name().ok()?.map(|name| ("API destination", name.to_string()));
-        queue.or(bus).or(destination)
+        queue.or(bus).or_else(|| {
+            let mut parts = arn.resource().split('/');
+            let (arn_type, name) = (parts.next()?, parts.next()?);
+            RESOURCE_TYPES.iter().find(|kind| kind.arn_type == arn_type).map(|kind| (kind.title, name.to_owned()))
+        })
     }
 
     /// What is wrong with a step, for people.
@@ -115,14 +122,14 @@ impl After {
                 let arn = bus.dead_letter_config.as_ref().map_or("", |it| it.arn.as_str());
                 self.missing(arn, "dead letters go to the bus's own table").into_iter().collect()
             }
-            (Thing::Destination(it), Action::Create | Action::Update) => {
-                self.missing(&it.connection_arn, "the cluster refuses it").into_iter().collect()
+            (Thing::Generic(it), Action::Create | Action::Update) => {
+                it.references().filter_map(|arn| self.missing(arn, "the cluster refuses it")).collect()
             }
             (Thing::Connection(it), Action::Delete) => self.used("connection", &it.name, "the cluster keeps it"),
             (Thing::Role(it), Action::Delete) => self.used("role", &it.wanted.role_name, UNDELIVERABLE),
             (Thing::Queue(it), Action::Delete) => self.used("queue", &it.name, UNDELIVERABLE),
             (Thing::Bus(it), Action::Delete) => self.used("event bus", &it.name, UNDELIVERABLE),
-            (Thing::Destination(it), Action::Delete) => self.used("API destination", &it.name, UNDELIVERABLE),
+            (Thing::Generic(it), Action::Delete) => self.used(it.kind.title, &it.name, UNDELIVERABLE),
             _ => Vec::new(),
         }
     }
@@ -171,7 +178,7 @@ mod tests {
 
     fn rule(target: &str, more: &str) -> String {
         format!(
-            "EventBus:\n  Name: b\n  Rules:\n  - Name: r\n    EventPattern: '{{}}'\n    Targets:\n    - {{Id: t, Arn: '{target}'{more}}}\n"
+            "EventBus:\n  Name: b\n  Rules:\n  - Name: r\n    EventPattern: {{source: [a]}}\n    Targets:\n    - {{Id: t, Arn: '{target}'{more}}}\n"
         )
     }
 

@@ -2,56 +2,104 @@
 
 use std::path::Path;
 
+use bascule_pattern::Pattern;
 use bascule_policy::limits::DOCUMENT_LIMIT_BYTES;
 use bascule_policy::{Kind, Policy};
-use serde_saphyr::Error as Yaml;
 
-use crate::context::nearest;
 use crate::error::Error;
 use crate::folder::document::Document;
 use crate::folder::message::Written;
 use crate::folder::resource::{Resource, Text};
 use crate::folder::words::PatternText;
+use crate::inputs::yaml::{self, Node, Value};
+use crate::inputs::{Problem, pattern};
+use crate::verbs::RESOURCE_TYPES;
+
+/// All top-level keys of a file.
+pub fn sections() -> Vec<&'static str> {
+    let mut keys = vec!["EventBus", "Queues", "Connections"];
+    keys.extend(RESOURCE_TYPES.iter().map(|kind| kind.section));
+    keys.extend([
+        "Quotas",
+        "Organization",
+        "ControlPolicies",
+        "OrganizationalUnits",
+        "Accounts",
+        "Policies",
+        "Roles",
+        "Users",
+    ]);
+    keys
+}
 
 /// Reads the text of the file at `path`: one document, or several between lines of `---`. References to files are resolved against its folder.
 ///
 /// # Errors
 /// [`Error::Folder`]; no value that can be a secret is repeated.
-pub fn documents(path: &Path, text: &str) -> Result<Vec<Document>, Error> {
-    // A plain account number such as 000000000001 is text where the type is not known, as in a policy.
-    let options = serde_saphyr::options! { with_snippet: false, leading_zero_numbers_as_strings: true };
-    let mut documents: Vec<Document> = serde_saphyr::from_multiple_with_options(text, options)
-        .map_err(|error| refused(path, error.without_snippet()))?;
-    for document in &mut documents {
-        check(document, path, text)?;
-    }
-    Ok(documents)
+pub fn documents(path: &Path, text: &str) -> Result<Vec<(Document, Node)>, Error> {
+    let read = |node: Node| Ok((document(&node, path.parent().unwrap_or(Path::new("")))?, node));
+    yaml::documents(text).and_then(|nodes| nodes.into_iter().map(read).collect()).map_err(|problem: Problem| {
+        let hint = problem.hint.unwrap_or_else(|| "run `bascule export DIR` to see valid files".to_owned());
+        Error::Folder { path: path.to_owned(), line: problem.line, problem: problem.text, hint }
+    })
 }
 
-/// Finds what the form of a document alone allows, and puts it into its one form.
-fn check(document: &mut Document, path: &Path, text: &str) -> Result<(), Error> {
-    // The text that was read has no places any more: a name tells where something begins.
-    let wrong = |name: &str, problem: String| {
-        let name = name.rsplit('/').next().unwrap_or(name);
-        let named = |line: &str| line.contains("Name:") && line.contains(name);
-        let line = text.lines().position(named).map_or(1, |at| at as u64 + 1);
-        let hint = "`bascule export DIR` shows how such files look".to_owned();
-        Error::Folder { path: path.to_owned(), line, problem, hint }
-    };
-    let folder = path.parent().unwrap_or(Path::new(""));
-    for connection in &mut document.connections {
+fn document(node: &Node, folder: &Path) -> Result<Document, Problem> {
+    node.check_keys(&sections())?;
+    let built_in = node.children().iter().filter(|entry| RESOURCE_TYPES.iter().all(|kind| kind.section != entry.key));
+    let mut document: Document =
+        Node { line: node.line, key: String::new(), value: Value::Map(built_in.cloned().collect()) }.read()?;
+    for kind in RESOURCE_TYPES {
+        document.generic.extend(kind.read(node)?);
+    }
+    for (connection, node) in document.connections.iter_mut().zip(node.items("Connections")) {
         *connection = connection.clone().normal();
-        connection.check().map_err(|problem| wrong(&connection.name, problem))?;
+        connection.check().map_err(|problem| Problem::new(node.line, problem))?;
         for (_, reference) in connection.secrets_mut() {
             reference.settle(folder);
         }
     }
-    for policy in policies(document) {
+    for policy in policies(&mut document) {
         if let Err(invalid) = Policy::parse_within(policy.kind, "", &policy.text, DOCUMENT_LIMIT_BYTES) {
-            return Err(wrong(&policy.name, format!("{} `{}`: {invalid}", policy.of, policy.name)));
+            return Err(Problem::new(
+                line_of(node, &policy.name),
+                format!("{} `{}`: {invalid}", policy.of, policy.name),
+            ));
         }
     }
-    Ok(())
+    let rules = node.get("EventBus").into_iter().flat_map(|bus| bus.items("Rules"));
+    rules.filter_map(|rule| rule.get("EventPattern")).try_for_each(check_pattern)?;
+    Ok(document)
+}
+
+/// Checks a pattern's form. The cluster checks its complexity, because a stored pattern may exceed the current limits.
+fn check_pattern(node: &Node) -> Result<(), Problem> {
+    let PatternText(text) = node.read()?;
+    match (Pattern::parse(&text), pattern::error_position(&text)) {
+        (Err(invalid), Some(position)) if !text.is_empty() => {
+            let position = if matches!(node.value, Value::Map(_)) {
+                String::new()
+            } else {
+                format!(" ({position} of the pattern)")
+            };
+            let hint = "each field of a pattern needs a list of the values to match";
+            Err(Problem::new(node.line, format!("`EventPattern`: {invalid}{position}")).with_hint(hint))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// The last line that defines a resource with this name. A name such as `bus/rule/target` is followed level by level.
+pub fn line_of(document: &Node, name: &str) -> u64 {
+    fn find<'a>(node: &'a Node, name: &str) -> Option<(&'a Node, u64)> {
+        let is_name =
+            |it: &&Node| (it.key.ends_with("Name") || it.key == "Id") && it.read::<String>().is_ok_and(|it| it == name);
+        node.children().iter().rev().find_map(|child| match child.children().iter().find(is_name) {
+            Some(entry) => Some((child, entry.line)),
+            None => find(child, name),
+        })
+    }
+    name.split('/').fold((document, document.line), |found, part| find(found.0, part).unwrap_or(found)).1
 }
 
 /// A policy, and what has it.
@@ -91,42 +139,4 @@ fn add<M: Resource>(section: &mut Option<Vec<Written<M>>>, found: &mut Vec<Found
         });
         found.extend(texts);
     }
-}
-
-fn refused(path: &Path, error: &Yaml) -> Error {
-    let line = error.location().map_or(1, |location| location.line()).max(1);
-    let all = |words: &[&str]| format!("`{}`", words.join("`, `"));
-    let text = error.to_string();
-    let (problem, hint) = match error {
-        Yaml::SerdeUnknownField { field, expected, .. } => {
-            let hint = match nearest(field, expected.iter().copied()) {
-                Some(nearest) => format!("did you mean `{nearest}`? the keys here are {}", all(expected)),
-                None => format!("remove it; the keys here are {}", all(expected)),
-            };
-            (format!("there is no key `{field}` here"), hint)
-        }
-        Yaml::SerdeMissingField { field, .. } => (format!("`{field}` is missing"), format!("add `{field}`")),
-        Yaml::SerdeInvalidType { expected, .. } | Yaml::SerdeInvalidValue { expected, .. } => {
-            ("a value is of the wrong type".to_owned(), format!("give {expected}"))
-        }
-        Yaml::DuplicateMappingKey { .. } => {
-            ("a key is there twice in one mapping".to_owned(), "keep one of them".to_owned())
-        }
-        Yaml::NullIntoString { .. } => {
-            ("a value is missing".to_owned(), "write it behind the key, or `''` for an empty text".to_owned())
-        }
-        Yaml::InvalidScalar { .. } => {
-            ("a value is of the wrong type".to_owned(), "give a number, or what stands in an export".to_owned())
-        }
-        // Its first line; a place is told already.
-        _ => {
-            let first = text.lines().next().unwrap_or_default();
-            let first = first.rsplit_once(" at line ").map_or(first, |(problem, _)| problem);
-            let problem = first
-                .split_once(": there is no choice")
-                .map_or(first.to_owned(), |(_, rest)| format!("there is no choice{rest}"));
-            (problem, "mend this line; `bascule export DIR` shows how such files look".to_owned())
-        }
-    };
-    Error::Folder { path: path.to_owned(), line, problem, hint }
 }

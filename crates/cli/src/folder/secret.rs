@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
-use bascule_api::v1::Secret;
+use bascule_api::v1::{ParameterPlace, Secret};
 use serde::{Deserialize, Serialize};
 
 use crate::error::Error;
 use crate::folder::document::Connection;
-use crate::inputs::Inputs;
+use crate::inputs::{self, Inputs};
 use crate::limits::SECRET_MAX_BYTES;
 
 /// What the names of variables begin with that an export makes up.
@@ -37,7 +37,7 @@ impl Reference {
     /// Resolves a file against the folder of the file that names it.
     pub fn settle(&mut self, folder: &Path) {
         if let Self::File(path) = self {
-            *path = folder.join(&*path);
+            *path = folder.join(inputs::expand_home(&*path));
         }
     }
 }
@@ -59,6 +59,7 @@ impl Secrets {
         let (mut found, mut missing) = (Self::default(), BTreeSet::new());
         for connection in connections {
             let mut copy = connection.clone();
+            let credentials = credentials(connection);
             for (_, reference) in copy.secrets_mut() {
                 let secret = match &*reference {
                     Reference::File(path) => inputs.secret("File", path)?,
@@ -72,8 +73,13 @@ impl Secrets {
                             let problem = format!("it has more than {SECRET_MAX_BYTES} bytes");
                             return Err(Error::SecretVariable { name: name.clone(), problem });
                         }
-                        Secret { value }
+                        Secret { value: value.trim_start_matches(bascule_model::text::BOM).to_owned() }
                     }
+                };
+                let secret = match &*reference {
+                    _ if !credentials.contains(reference) => secret,
+                    Reference::File(path) => inputs::single_line(secret, path.display())?,
+                    Reference::Env(name) => inputs::single_line(secret, name)?,
                 };
                 found.0.insert(reference.clone(), secret);
             }
@@ -106,4 +112,15 @@ pub fn name(connections: &mut BTreeMap<String, Connection>) {
             *reference = Reference::Env(unique);
         }
     }
+}
+
+/// The secrets that must fit on one line: all except query and body parameters.
+fn credentials(connection: &Connection) -> Vec<Reference> {
+    let mut connection = connection.clone();
+    let auth = &mut connection.auth_parameters;
+    let oauth = auth.oauth_parameters.iter_mut().map(|it| &mut it.oauth_http_parameters);
+    for parameters in oauth.chain([&mut auth.invocation_http_parameters]) {
+        parameters.retain(|it| it.place.0 == ParameterPlace::Header);
+    }
+    connection.secrets_mut().into_iter().map(|(_, reference)| reference.clone()).collect()
 }

@@ -7,19 +7,16 @@
 use std::collections::BTreeMap;
 
 use bascule_api::v1::{
-    CreateApiDestinationRequest, CreateEventBusRequest, CreateQueueRequest, DeadLetterConfig,
-    DeleteApiDestinationRequest, DeleteEventBusRequest, DeleteQueueRequest, DeleteRuleRequest, DescribeEventBusRequest,
-    DescribeRuleRequest, LogConfig, LogDetail, PolicyWarning, PutRuleRequest, PutTargetsRequest, RedrivePolicy,
-    RemoveTargetsRequest, RuleState, TagResourceRequest, TargetFailure, UntagResourceRequest,
-    UpdateApiDestinationRequest, UpdateEventBusRequest, UpdateQueueRequest, Warning,
+    CreateEventBusRequest, CreateQueueRequest, DeadLetterConfig, DeleteEventBusRequest, DeleteQueueRequest,
+    DeleteRuleRequest, DescribeEventBusRequest, DescribeRuleRequest, LogConfig, LogDetail, PolicyWarning,
+    PutRuleRequest, PutTargetsRequest, RedrivePolicy, RemoveTargetsRequest, RuleState, TagResourceRequest,
+    TargetFailure, UntagResourceRequest, UpdateEventBusRequest, UpdateQueueRequest, Warning,
 };
 
 use crate::error::Error;
 use crate::folder::cluster::Cluster;
 use crate::folder::differ::{Action, Change, POLICY, Step, TAGS, Thing};
-use crate::folder::document::{
-    Bus, Destination, Log, MESSAGE_RETENTION_SECONDS, Queue, Rule, VISIBILITY_TIMEOUT_SECONDS,
-};
+use crate::folder::document::{Bus, Log, MESSAGE_RETENTION_SECONDS, Queue, Rule, VISIBILITY_TIMEOUT_SECONDS};
 use crate::folder::resource::Resource;
 use crate::folder::secret::Secrets;
 use crate::folder::{ids, live};
@@ -54,6 +51,7 @@ pub async fn take(step: &Step, mode: Mode, secrets: &Secrets, cluster: &mut Clus
         Thing::Quotas(_) | Thing::ControlPolicy(_) | Thing::Unit(_) | Thing::Account(_) | Thing::Organization(_) => {
             take_organization(step, &writing, cluster).await
         }
+        Thing::Generic(it) => (it.kind.write)(&cluster.link, step.action, it, &writing).await,
         Thing::Connection(it) => {
             connection::take(step, it, secrets, &writing, &cluster.link).await.map(|()| Vec::new())
         }
@@ -146,13 +144,6 @@ async fn take_resource(step: &Step, mode: Mode, link: &Link) -> Result<Vec<Warni
         (Thing::Bus(it), Action::Delete) => {
             let request = DeleteEventBusRequest { name: it.name.clone(), request_id: call.request_id, validate_only };
             warnings = tell!(*link, event_buses.delete_event_bus, request).await?.warnings;
-        }
-        (Thing::Destination(it), Action::Create) => call.create_destination(it).await?,
-        (Thing::Destination(it), Action::Update) => call.update_destination(it).await?,
-        (Thing::Destination(it), Action::Delete) => {
-            let request =
-                DeleteApiDestinationRequest { name: it.name.clone(), request_id: call.request_id, validate_only };
-            warnings = tell!(*link, api_destinations.delete_api_destination, request).await?.warnings;
         }
         (Thing::Rule(bus, it), Action::Delete) => call.delete_rule(bus, it).await?,
         (Thing::Rule(bus, it), Action::Create) => call.put_rule(bus, it).await?,
@@ -277,34 +268,6 @@ impl Call<'_> {
             validate_only: self.validate_only,
         };
         Ok(tell!(*self.link, event_buses.update_event_bus, request).await?.warnings)
-    }
-
-    async fn create_destination(self, it: &Destination) -> Result<(), Error> {
-        let request = CreateApiDestinationRequest {
-            name: it.name.clone(),
-            description: it.description.clone(),
-            connection_arn: it.connection_arn.clone(),
-            invocation_endpoint: it.invocation_endpoint.clone(),
-            http_method: it.http_method.0.into(),
-            invocation_rate_limit_per_second: it.rate_per_second(),
-            request_id: self.request_id,
-            validate_only: self.validate_only,
-        };
-        tell!(*self.link, api_destinations.create_api_destination, request).await.map(drop)
-    }
-
-    async fn update_destination(self, it: &Destination) -> Result<(), Error> {
-        let request = UpdateApiDestinationRequest {
-            name: it.name.clone(),
-            description: Some(it.description.clone()),
-            connection_arn: Some(it.connection_arn.clone()),
-            invocation_endpoint: Some(it.invocation_endpoint.clone()),
-            http_method: it.http_method.0.into(),
-            invocation_rate_limit_per_second: Some(it.rate_per_second()),
-            request_id: self.request_id,
-            validate_only: self.validate_only,
-        };
-        tell!(*self.link, api_destinations.update_api_destination, request).await.map(drop)
     }
 
     async fn put_rule(self, bus: &str, it: &Rule) -> Result<(), Error> {

@@ -32,7 +32,7 @@ ApiDestinations:
 fn setup(text: &str) -> Result<Setup, Error> {
     let folder = tempfile::tempdir().unwrap();
     fs::write(folder.path().join("all.yml"), text).unwrap();
-    Setup::read(folder.path())
+    Setup::read(folder.path()).map(|(setup, _)| setup)
 }
 
 fn told(text: &str) -> String {
@@ -51,7 +51,7 @@ fn a_folder_reads_back_as_the_same_bytes() {
     let first = setup(WHOLE).unwrap();
     let folder = tempfile::tempdir().unwrap();
     first.write(folder.path(), Over::OwnFiles).unwrap();
-    let second = Setup::read(folder.path()).unwrap();
+    let second = Setup::read(folder.path()).unwrap().0;
     assert_eq!(second.files().unwrap(), first.files().unwrap());
     let orders = fs::read_to_string(folder.path().join("buses/orders.yaml")).unwrap();
     let at = |part: &str| orders.find(part).unwrap_or_else(|| panic!("`{part}` is not in {orders}"));
@@ -76,15 +76,28 @@ fn a_folder_reads_back_as_the_same_bytes() {
 #[test]
 fn mistakes_are_named_with_line_and_suggestion() {
     let rows = [
-        ("Queues:\n  - Name: a\n    Visibilty: 3\n", "line 3: there is no key `Visibilty` here | "),
-        ("EventBus:\n  Name: a\n  Rulez: []\n", "line 3: there is no key `Rulez` here | did you mean `Rules`?"),
-        ("EventBus:\n  Description: a\n", "line 2: `Name` is missing | add `Name`"),
-        ("Queues:\n  - Name: a\n    VisibilityTimeout: soon\n", "line 3: "),
-        ("EventBus:\n  Name: a\n  Rules:\n    - {Name: r, State: ON}\n", "line 4: there is no choice `ON` here"),
-        ("Queues:\n  - Name: a\n  - Name: a\n", "line 1: the queue `a` is there twice"),
+        ("Queues:\n  - Name: a\n    Visibilty: 3\n", "line 3: unknown key `Visibilty` | "),
+        ("EventBus:\n  Name: a\n  Rulez: []\n", "line 3: unknown key `Rulez` | did you mean `Rules`?"),
+        ("EventBus:\n  Description: a\n", "line 1: `EventBus`: `Name` is missing | add `Name`"),
+        (
+            "Queues:\n  - Name: a\n    VisibilityTimeout: soon\n",
+            "line 3: `VisibilityTimeout`: expected a whole number of seconds, found `soon`",
+        ),
+        (
+            "EventBus:\n  Name: a\n  Rules:\n    - {Name: r, State: ON}\n",
+            "line 4: `State`: found `ON`, expected one of ENABLED, DISABLED",
+        ),
+        ("Queues:\n  - Name: a\n  - Name: a\n", "line 3: the queue `a` is there twice"),
         ("Queues: [\n", "line "),
-        ("---\nQueues: []\n---\nEventBus:\n  Name: a\n  Description:\n", "line 6: a value is missing | "),
-        ("Queue: []\n", "line 1: there is no key `Queue` here | did you mean `Queues`?"),
+        ("---\nQueues: []\n---\nEventBus:\n  Name: a\n  Description:\n", "fine"),
+        ("EventBus: {Name: a, Tags: , Rules: [{Name: r, State: disabled, Targets: }]}\nApiDestinations:", "fine"),
+        (
+            "EventBus:\n  Name: a\n  Rules:\n  - Name: r\n    EventPattern: {a: [1], b: }",
+            "line 5: `EventPattern`: \"b\" must",
+        ),
+        ("ApiDestinations:\n- Name: d", "line 2: `ConnectionArn` is missing"),
+        ("ApiDestinations:\n- ValidateOnly: true", "line 2: unknown key `ValidateOnly`"),
+        ("Queue: []\n", "line 1: unknown key `Queue` | did you mean `Queues`?"),
     ];
     for (text, begin) in rows {
         let told = told(text);
@@ -219,7 +232,7 @@ fn parts_read_back_as_the_same_bytes_and_empty_ones_stay() {
     let folder = tempfile::tempdir().unwrap();
     let first = setup(PARTS).unwrap();
     first.write(folder.path(), Over::OwnFiles).unwrap();
-    assert_eq!(Setup::read(folder.path()).unwrap().files().unwrap(), first.files().unwrap());
+    assert_eq!(Setup::read(folder.path()).unwrap().0.files().unwrap(), first.files().unwrap());
     let users = fs::read_to_string(folder.path().join("users.yaml")).unwrap();
     let expected = "Users:\n- UserName: ci\n  Identities:\n  - spiffe://shop/ci\n  AttachedPolicyArns:\n  - arn:aws:iam::000000000001:policy/p\n";
     assert_eq!(users.strip_prefix(HEAD), Some(expected));
@@ -233,10 +246,19 @@ fn parts_read_back_as_the_same_bytes_and_empty_ones_stay() {
 #[test]
 fn mistakes_in_parts_are_named_with_line_and_value() {
     let rows = [
-        ("Users:\n- {UserName: a}\n- UserNam: b\n", "line 3: there is no such member, did you mean `UserName`?"),
+        (
+            "Users:\n- {UserName: a}\n- UserNam: b\n",
+            "line 3: `UserNam`: there is no such member, did you mean `UserName`?",
+        ),
         ("Users:\n- Description: a\n", "line 2: `UserName` is missing | add `UserName`"),
-        ("Quotas:\n  QueuesPerAccount: many\n", "line 2: \"many\" is not allowed, give a whole number from 0 to"),
-        ("Accounts:\n- Id: 000000000002\n  State: SHUT\n", "line 3: \"SHUT\" is not allowed, give ACTIVE or CLOSED"),
+        (
+            "Quotas:\n  QueuesPerAccount: many\n",
+            "line 2: `QueuesPerAccount`: \"many\" is not allowed, give a whole number from 0 to",
+        ),
+        (
+            "Accounts:\n- Id: 000000000002\n  State: SHUT\n",
+            "line 3: `State`: \"SHUT\" is not allowed, give ACTIVE or CLOSED",
+        ),
         ("Users: [{UserName: a}, {UserName: a}]\n", "line 1: the user `a` is there twice"),
         (
             "Policies:\n- PolicyName: p\n  PolicyDocument: {Version: 2012-10-17, Statement: {Effect: Alow}}\n",
@@ -263,4 +285,14 @@ fn connections_without_secrets_can_be_applied() {
     let plan = plan(&setup(without).unwrap(), &Setup::default(), manner).unwrap();
     assert!(plan.steps[0].needs_secrets().is_none());
     assert!(told("Connections:\n- {Name: c}\n").contains("or `State: DEAUTHORIZED`"));
+}
+
+#[test]
+fn generic_resources_keep_their_file_format() {
+    let text = "ApiDestinations:\n- Name: d\n  Description: e\n  ConnectionArn: c\n  InvocationEndpoint: h\n  HttpMethod: PUT\n";
+    let with_rate = |rate| format!("{text}  InvocationRateLimitPerSecond: {rate}\n");
+    for (read, written) in [(with_rate(5), with_rate(5)), (with_rate(300), text.to_owned())] {
+        assert_eq!(setup(&read).unwrap().files().unwrap()[Path::new("destinations.yaml")], format!("{HEAD}{written}"));
+    }
+    assert_eq!(steps(text, &with_rate(5), Manner::default()), ["Update destination d InvocationRateLimitPerSecond"]);
 }

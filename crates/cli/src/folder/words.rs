@@ -9,13 +9,11 @@ use serde::ser::{Serialize, Serializer};
 use crate::output::yaml::Verbatim;
 
 /// A choice of the contract.
-pub trait Choice: Copy {
+pub trait Choice: Copy + TryFrom<i32> {
     /// What its names begin with on the wire.
     const PREFIX: &'static str;
     /// Its name on the wire.
     fn wire_name(self) -> &'static str;
-    /// The choice of that name on the wire.
-    fn of_wire_name(name: &str) -> Option<Self>;
 }
 
 macro_rules! choices {
@@ -24,9 +22,6 @@ macro_rules! choices {
             const PREFIX: &'static str = $prefix;
             fn wire_name(self) -> &'static str {
                 self.as_str_name()
-            }
-            fn of_wire_name(name: &str) -> Option<Self> {
-                Self::from_str_name(name)
             }
         }
     )*};
@@ -55,8 +50,13 @@ impl<C: Choice> Serialize for Word<C> {
 impl<'de, C: Choice> Deserialize<'de> for Word<C> {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
         let word = String::deserialize(from)?;
-        let found = C::of_wire_name(&format!("{}{word}", C::PREFIX)).filter(|_| word != "UNSPECIFIED");
-        found.map(Word).ok_or_else(|| de::Error::custom(format!("there is no choice `{word}` here")))
+        let name = |choice: &C| choice.wire_name().trim_start_matches(C::PREFIX);
+        // 0 is the unspecified value.
+        let choices = || (1..=i32::from(u8::MAX)).filter_map(|number| C::try_from(number).ok());
+        choices().find(|choice| name(choice).eq_ignore_ascii_case(&word)).map(Word).ok_or_else(|| {
+            let allowed: Vec<_> = choices().map(|choice| name(&choice)).collect();
+            de::Error::custom(format!("found `{word}`, expected one of {}", allowed.join(", ")))
+        })
     }
 }
 
@@ -82,7 +82,7 @@ impl<'de> Visitor<'de> for PatternVisitor {
     type Value = PatternText;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("an event pattern, as text or as a mapping")
+        f.write_str("JSON text or a mapping")
     }
 
     fn visit_str<E: de::Error>(self, text: &str) -> Result<PatternText, E> {

@@ -194,7 +194,7 @@ async fn what_stands_between_is_told() {
             let began = Instant::now();
             let (out, exit) = run(&context(endpoint, ca, leaf, leaf), "bus delete o --timeout 1").await;
             assert_eq!((exit, gist(&out)), (expected, (code, hint)), "{endpoint}: {out}");
-            assert!(began.elapsed() < Duration::from_secs(3), "{endpoint}: {out}");
+            assert!(began.elapsed() < std::time::Duration::from_secs(3), "{endpoint}: {out}");
         }
         let (out, exit) = run(&context(&at_secure, &ours, &good, &late), "bus delete o").await;
         assert_eq!((exit, gist(&out).0), (2, "CREDENTIALS_UNUSABLE"), "{out}");

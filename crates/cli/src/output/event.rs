@@ -5,9 +5,10 @@ use std::io::{self, Write};
 use bascule_api::v1::TailedEvent;
 use serde_json::Value;
 
+use crate::inputs::events::Origin;
 use crate::limits::FAILURES_SHOWN_MAX_COUNT;
 use crate::output::record::{Item, Record};
-use crate::output::{Format, Part, View, cut, program, rows, safe, visible};
+use crate::output::{Format, Part, View, cut, program, safe, visible, whole_rows};
 
 /// What became of one entry.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -38,9 +39,9 @@ pub struct Report {
     /// Entries whose outcome is unknown.
     pub unknown_count: u64,
     /// Lines and fates: those of failed and unknown entries, and of accepted ones where ids are kept.
-    pub fates: Vec<(u64, Fate)>,
+    pub fates: Vec<(Origin, Fate)>,
     /// From this line on nothing was sent.
-    pub not_sent_from: Option<u64>,
+    pub not_sent_from: Option<Origin>,
     /// Highest control index of the views that decided.
     pub control_index: u64,
     /// Whether the ids of accepted entries are kept.
@@ -51,14 +52,14 @@ pub struct Report {
 
 impl Report {
     /// Writes down what became of the entry of a line.
-    pub fn add(&mut self, line: u64, fate: Fate) {
+    pub fn add(&mut self, origin: Origin, fate: Fate) {
         match &fate {
             Fate::Accepted { .. } => self.accepted_count += 1,
             Fate::Failed { .. } => self.failed_count += 1,
             Fate::Unknown => self.unknown_count += 1,
         }
         if self.keeps_ids || !matches!(fate, Fate::Accepted { .. }) {
-            self.fates.push((line, fate));
+            self.fates.push((origin, fate));
         }
     }
 
@@ -83,17 +84,26 @@ impl Report {
             parts.push(Part::Line(format!("event id {id}")));
         }
         if self.unknown_count > 0 {
-            let lines = ranges(self.fates.iter().filter(|(_, fate)| *fate == Fate::Unknown).map(|(line, _)| *line));
+            let unknown = self.fates.iter().filter(|(_, fate)| *fate == Fate::Unknown).map(|(origin, _)| origin);
+            let lines = match unknown.clone().map(|origin| origin.entry).collect::<Option<Vec<_>>>() {
+                Some(entries) => ranges(entries.into_iter(), ("entry", "entries")),
+                None => ranges(unknown.map(|origin| origin.line), ("line", "lines")),
+            };
             parts.push(Part::Line(format!("unknown, maybe published: {lines}; not repeated")));
         }
-        if let Some(line) = self.not_sent_from {
+        if let Some(Origin { entry: Some(entry), .. }) = self.not_sent_from {
+            parts.push(Part::Line(format!("not sent: from entry {entry} on")));
+        } else if let Some(Origin { line, .. }) = self.not_sent_from {
             parts.push(Part::Line(format!("not sent: from line {line} on")));
         }
         let failures: Vec<Record> =
             self.fates.iter().filter(|(_, fate)| matches!(fate, Fate::Failed { .. })).map(record).collect();
         if !failures.is_empty() {
-            let columns = [("LINE", "Line"), ("CODE", "ErrorCode"), ("MESSAGE", "ErrorMessage")];
-            parts.push(rows(&failures[..failures.len().min(FAILURES_SHOWN_MAX_COUNT)], &columns));
+            let mut columns = vec![("LINE", "Line"), ("CODE", "ErrorCode"), ("MESSAGE", "ErrorMessage")];
+            if failures.iter().any(|it| it.get("Entry").is_some()) {
+                columns.insert(1, ("ENTRY", "Entry"));
+            }
+            parts.push(whole_rows(&failures[..failures.len().min(FAILURES_SHOWN_MAX_COUNT)], &columns));
         }
         if let Some(more) = failures.len().checked_sub(FAILURES_SHOWN_MAX_COUNT).filter(|more| *more > 0) {
             parts.push(Part::Line(format!("and {more} more failures; `-o json` lists them all")));
@@ -108,15 +118,21 @@ impl Report {
             .number("UnknownEntryCount", self.unknown_count)
             .items("Entries", self.fates.iter().map(|fate| Item::Record(record(fate))).collect());
         let json = match self.not_sent_from {
-            Some(line) => json.number("NotSentFromLine", line),
+            Some(Origin { line, entry: None }) => json.number("NotSentFromLine", line),
+            Some(Origin { line, entry: Some(entry) }) => {
+                json.number("NotSentFromLine", line).number("NotSentFromEntry", entry)
+            }
             None => json,
         };
         json.number("ControlIndex", self.control_index)
     }
 }
 
-fn record((line, fate): &(u64, Fate)) -> Record {
-    let record = Record::new().number("Line", *line);
+fn record((origin, fate): &(Origin, Fate)) -> Record {
+    let mut record = Record::new().number("Line", origin.line);
+    if let Some(entry) = origin.entry {
+        record = record.number("Entry", entry);
+    }
     match fate {
         Fate::Accepted { id } => record.text("EventId", id),
         Fate::Failed { code, message } => record.text("ErrorCode", code).text("ErrorMessage", message),
@@ -125,11 +141,11 @@ fn record((line, fate): &(u64, Fate)) -> Record {
 }
 
 /// Line numbers in order, neighbours joined: `lines 3, 11 to 20`.
-fn ranges(lines: impl Iterator<Item = u64>) -> String {
+fn ranges(lines: impl Iterator<Item = u64>, (one, many): (&str, &str)) -> String {
     let mut joined: Vec<(u64, u64)> = Vec::new();
     for line in lines {
         match joined.last_mut() {
-            Some((_, last)) if *last + 1 == line => *last = line,
+            Some((_, last)) if *last + 1 >= line => *last = line,
             _ => joined.push((line, line)),
         }
     }
@@ -137,7 +153,7 @@ fn ranges(lines: impl Iterator<Item = u64>) -> String {
         true => first.to_string(),
         false => format!("{first} to {last}"),
     };
-    let word = if matches!(joined.as_slice(), [(first, last)] if first == last) { "line" } else { "lines" };
+    let word = if matches!(joined.as_slice(), [(first, last)] if first == last) { one } else { many };
     format!("{word} {}", joined.iter().map(text).collect::<Vec<_>>().join(", "))
 }
 

@@ -90,13 +90,15 @@ pub fn steps(plan: &Plan, fates: &[Fate], warnings: &[Vec<String>]) -> View {
 /// What was exported, and where to.
 pub fn exported(setup: &Setup, paths: &[PathBuf]) -> View {
     let rules = setup.buses.values().map(|bus| bus.rules.len()).sum::<usize>();
-    let text = format!(
-        "buses: {}, rules: {rules}, queues: {}, connections: {}, destinations: {}",
+    let mut text = format!(
+        "buses: {}, rules: {rules}, queues: {}, connections: {}",
         setup.buses.len(),
         setup.queues.len(),
-        setup.connections.len(),
-        setup.destinations.len()
+        setup.connections.len()
     );
+    for kind in crate::verbs::RESOURCE_TYPES {
+        text += &format!(", {}: {}", kind.plural, setup.generic.of(kind).count());
+    }
     let files: Vec<String> = paths.iter().map(|path| path.to_string_lossy().into_owned()).collect();
     let mut parts = vec![Part::Line(text)];
     parts.extend(files.iter().map(|file| Part::Line(file.clone())));

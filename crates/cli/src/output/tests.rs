@@ -462,7 +462,7 @@ fn reports() {
     let failed = |code: &str| Fate::Failed { code: code.into(), message: "no".into() };
     let one = Report {
         accepted_count: 1,
-        fates: vec![(1, Fate::Accepted { id: "e1".into() })],
+        fates: vec![(1.into(), Fate::Accepted { id: "e1".into() })],
         control_index: 7,
         ..Default::default()
     };
@@ -477,14 +477,14 @@ fn reports() {
         failed_count: 2,
         unknown_count: 4,
         fates: vec![
-            (12, Fate::Unknown),
-            (30, failed("ENTRY_INVALID")),
-            (11, Fate::Unknown),
-            (13, Fate::Unknown),
-            (15, Fate::Unknown),
-            (2, failed("ENTRY_DETAIL_MALFORMED")),
+            (12.into(), Fate::Unknown),
+            (30.into(), failed("ENTRY_INVALID")),
+            (11.into(), Fate::Unknown),
+            (13.into(), Fate::Unknown),
+            (15.into(), Fate::Unknown),
+            (2.into(), failed("ENTRY_DETAIL_MALFORMED")),
         ],
-        not_sent_from: Some(41),
+        not_sent_from: Some(41.into()),
         ..Default::default()
     };
     check(
@@ -504,7 +504,7 @@ LINE  CODE                    MESSAGE
             {"Line": 30, "ErrorCode": "ENTRY_INVALID", "ErrorMessage": "no"}], "NotSentFromLine": 41, "ControlIndex": 0}"#,
     );
     let mut crowd = Report { is_validated_only: true, ..Default::default() };
-    (1..=103).for_each(|line| crowd.add(line, failed("X")));
+    (1..=103).for_each(|line| crowd.add(line.into(), failed("X")));
     let written = text(&crowd.view(), Format::Table);
     assert!(written.starts_with("0 would be accepted, 103 failed\n"), "{written}");
     assert!(written.contains("100   X") && !written.contains("101   X"), "{written}");

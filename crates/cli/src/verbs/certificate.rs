@@ -72,7 +72,7 @@ fn certificate_alone(text: &str) -> Option<&str> {
 async fn revoke(it: Revoke, desk: &mut Desk) -> Result<Outcome, Error> {
     const FILE: &str = "FILE";
     let (serial_number, pem) = if is_file(&it.certificate) {
-        let text = desk.inputs.whole(FILE, Path::new(&it.certificate))?;
+        let text = desk.inputs.pem(FILE, Path::new(&it.certificate))?;
         let problem = format!("`{}` holds no certificate", it.certificate);
         let none = || Error::Argument { flag: FILE, problem };
         (String::new(), certificate_alone(&text).ok_or_else(none)?.to_owned())

@@ -51,11 +51,14 @@ pub struct Add {
     name: String,
     /// Context file, such as `basculed dev` and `basculed init` write; it is read whenever the context is used
     #[arg(long, value_name = "PATH", required_unless_present = "endpoint",
-        conflicts_with_all = ["endpoint", "ca", "certificate", "key"])]
+        conflicts_with_all = ["endpoint", "ca", "certificate", "key", "role"])]
     file: Option<PathBuf>,
-    /// Address of the cluster, `https://HOST:PORT`
-    #[arg(long, value_name = "URL", requires_all = ["ca", "certificate", "key"])]
-    endpoint: Option<String>,
+    /// Address of a node, `https://HOST:PORT`; repeat it to add nodes that are tried in order
+    #[arg(long, value_name = "URL", value_delimiter = ',', requires_all = ["ca", "certificate", "key"])]
+    endpoint: Vec<String>,
+    /// Name or ARN of a role to assume for every command, unless a session token is given
+    #[arg(long, requires = "endpoint")]
+    role: Option<String>,
     /// PEM file of the authorities that may vouch for the cluster
     #[arg(long, value_name = "PATH", requires = "endpoint")]
     ca: Option<PathBuf>,
@@ -112,7 +115,7 @@ pub fn run(verb: Verb, desk: &Desk) -> Result<Outcome, Error> {
                 book.current = Some(name.clone());
             }
             // What cannot be used is better told now than at the first call.
-            context::load(context::settings(&Spot::Named(name.clone()), &book)?)?;
+            context::load(&context::settings(&Spot::Named(name.clone()), &book)?)?;
             book.write(&written(folder)?)?;
             let mut outcome = Outcome::done(said(desk, &name, "written down"));
             outcome.undo = is_new.then(|| format!("bascule context remove {name}"));
@@ -131,12 +134,17 @@ pub fn run(verb: Verb, desk: &Desk) -> Result<Outcome, Error> {
 impl Add {
     fn entry(self) -> Result<Entry, Error> {
         let absolute = |path: PathBuf| {
-            std::path::absolute(&path).map_err(|source| Error::Unreadable { what: "file", path, source })
+            std::path::absolute(crate::inputs::resolve(&path)).map_err(|source| Error::Unreadable {
+                what: "file",
+                path,
+                source,
+            })
         };
         match (self.file, self.endpoint, self.ca, self.certificate, self.key) {
             (Some(file), ..) => Ok(Entry::File(absolute(file)?)),
-            (None, Some(endpoint), Some(ca), Some(certificate), Some(key)) => Ok(Entry::Settings(Settings {
-                endpoint,
+            (None, endpoints, Some(ca), Some(certificate), Some(key)) => Ok(Entry::Settings(Settings {
+                endpoints,
+                role: self.role.filter(|role| !role.is_empty()),
                 ca: absolute(ca)?,
                 certificate: absolute(certificate)?,
                 key: absolute(key)?,
@@ -178,7 +186,14 @@ fn list(book: &Book, chosen: Option<Spot>) -> View {
     };
     let records = book.entries().map(one).collect();
     let columns = [("NAME", "Name"), ("IN USE", "InUse"), ("ENDPOINT", "Endpoint"), ("FILE", "File")];
-    let more = [("CA", "Ca"), ("CERTIFICATE", "Certificate"), ("KEY", "Key"), ("ERROR", "Error")];
+    let more = [
+        ("ENDPOINTS", "Endpoints"),
+        ("ROLE", "Role"),
+        ("CA", "Ca"),
+        ("CERTIFICATE", "Certificate"),
+        ("KEY", "Key"),
+        ("ERROR", "Error"),
+    ];
     View::list("Contexts", records, &columns, &more, "no contexts; `bascule context add NAME --file PATH` adds one")
 }
 
@@ -193,7 +208,9 @@ fn record(spot: &Spot, book: &Book, settings: &Settings) -> Record {
     Record::new()
         .text("Name", name)
         .text("File", &file)
-        .text("Endpoint", &settings.endpoint)
+        .text("Endpoint", settings.endpoints.first().map_or("", String::as_str))
+        .texts("Endpoints", if settings.endpoints.len() > 1 { &settings.endpoints } else { &[] })
+        .text("Role", settings.role.as_deref().unwrap_or_default())
         .text("Ca", &settings.ca.to_string_lossy())
         .text("Certificate", &settings.certificate.to_string_lossy())
         .text("Key", &settings.key.to_string_lossy())

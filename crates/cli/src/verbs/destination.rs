@@ -12,6 +12,9 @@ use crate::verbs::resource::{Field, commands};
 commands! {
     one: "a" "destination",
     many: "destinations",
+    title: "API destination",
+    section: "ApiDestinations",
+    arn_type: "api-destination",
     columns: destination::list,
     calls: api_destinations {
         create_api_destination CreateApiDestinationRequest,
@@ -35,7 +38,7 @@ commands! {
     optional: {
         /// Most requests a second, from each node; a new destination has 300 unless you say another number
         #[arg(long, value_name = "COUNT")]
-        rate_limit_per_second: u32 => invocation_rate_limit_per_second,
+        rate_limit_per_second: u32 => invocation_rate_limit_per_second = 300,
     },
     filters: {
         /// Only those of this connection

@@ -12,7 +12,8 @@ use clap::{Args, Subcommand};
 
 use crate::entries::{self, Source};
 use crate::error::Error;
-use crate::inputs::Inputs;
+use crate::inputs::events::Events;
+use crate::inputs::{self, Inputs};
 use crate::limits::{IN_FLIGHT_COUNT, IN_FLIGHT_MAX_COUNT};
 use crate::verbs::event::progress::Progress;
 use crate::verbs::event::publish::{Feed, Plan};
@@ -59,9 +60,9 @@ pub struct Put {
     /// When it happened, RFC 3339 [default: when it is accepted]
     #[arg(long, value_parser = entries::seconds)]
     time: Option<u64>,
-    /// File with one JSON entry on each line (Source, DetailType, Detail, Resources, Time, EventBusName, TraceHeader), `-` for the
-    /// standard input; a put leaves when it is full or the file ends
-    #[arg(long, value_name = "FILE",
+    /// File of entries (Source, DetailType, Detail, Resources, Time, EventBusName, TraceHeader) as JSON Lines, a JSON array or
+    /// `{"Entries": [...]}`; `-` for stdin. A file is checked before anything is sent; a pipe stops at the first unreadable entry
+    #[arg(long, alias = "entries", value_name = "FILE",
         conflicts_with_all = ["source", "detail_type", "detail", "bus", "resources", "time"])]
     file: Option<PathBuf>,
     /// Puts on their way at the same time; with 1, lines are published in order
@@ -122,8 +123,11 @@ async fn publish(put: Put, desk: &mut Desk) -> Result<Outcome, Error> {
             publish::one(&link, *wire, plan).await
         }
         Source::File(path) => {
-            let lines = desk.inputs.lines("--file", &path)?;
+            if !inputs::is_stream(&path) {
+                entries::check(&path, Events::new(desk.inputs.lines("--file", &path)?.from))?;
+            }
             let link = desk.dial.link().await?;
+            let lines = desk.inputs.lines("--file", &path)?;
             let progress = match desk.watched {
                 true => Progress::on_stderr(lines.size_bytes),
                 false => Progress::hidden(),

@@ -15,11 +15,13 @@ use crate::explain::{Exit, explain};
 use crate::folder::cluster::Cluster;
 use crate::folder::differ::{Action, Manner, Plan as Steps, Step, Thing, plan};
 use crate::folder::document::Queue;
+use crate::folder::listing::Listing;
 use crate::folder::live::Live;
 use crate::folder::missing::After;
 use crate::folder::secret::Secrets;
 use crate::folder::step::{Mode, take};
 use crate::folder::{Over, Setup, ids, live, report};
+use crate::inputs::{self, pattern};
 use crate::link::Link;
 use crate::output::folder::{Fate, exported, steps};
 use crate::output::visible;
@@ -70,11 +72,14 @@ pub struct Export {
 
 impl Given {
     /// The steps, what there will be when all are taken, and the cluster.
-    async fn steps(&self, wanted: Setup, link: Link) -> Result<(Steps, After, Cluster), Error> {
+    async fn steps(&self, wanted: Setup, listing: &Listing, link: Link) -> Result<(Steps, After, Cluster), Error> {
         let manner = Manner { prune: self.prune, renew_secrets: self.renew_secrets };
         let Live { setup, cluster, caller, .. } = live::read(link, Some(&wanted)).await?;
         let wanted = wanted.written(&cluster.ids);
         let plan = plan(&wanted, &setup, manner)?;
+        if plan.steps.iter().any(|step| step.action == Action::Delete) {
+            listing.check_prune()?;
+        }
         caller.map_or(Ok(()), |caller| caller.check(&plan))?;
         let after = After::of(&wanted, &setup, self.prune, cluster.home.clone());
         Ok((plan, after, cluster))
@@ -102,9 +107,9 @@ pub async fn show(given: Plan, desk: &mut Desk) -> Result<Outcome, Error> {
 
 async fn dry_run(given: &Plan, desk: &mut Desk) -> Result<Outcome, Error> {
     // A mistake in the folder is told even where there is no cluster.
-    let wanted = Setup::read(&given.given.dir)?;
+    let (wanted, listing) = Setup::read(&inputs::expand_home(&given.given.dir))?;
     let link = desk.dial.link().await?;
-    let (plan, after, mut cluster) = given.given.steps(wanted, link).await?;
+    let (plan, after, mut cluster) = given.given.steps(wanted, &listing, link).await?;
     cluster.expect(&plan.steps)?;
     let (mut fates, mut warnings, mut exit) = (Vec::new(), Vec::new(), Exit::Done);
     for step in &plan.steps {
@@ -120,7 +125,7 @@ async fn dry_run(given: &Plan, desk: &mut Desk) -> Result<Outcome, Error> {
         }
         fates.push(fate);
     }
-    Ok(Outcome { exit, ..Outcome::done(steps(&plan, &fates, &warnings)) })
+    Ok(Outcome { exit, ..report_steps(&plan, &fates, warnings, &listing) })
 }
 
 /// Lets the cluster check a step. What is refused only since an earlier step is not taken yet is told as such.
@@ -199,9 +204,9 @@ fn why(error: &Error) -> String {
 /// # Errors
 /// Why it could not begin. What stops it later stands in the outcome, with what was done before.
 pub async fn apply(apply: Apply, desk: &mut Desk) -> Result<Outcome, Error> {
-    let wanted = Setup::read(&apply.given.dir)?;
+    let (wanted, listing) = Setup::read(&inputs::expand_home(&apply.given.dir))?;
     let link = desk.dial.link().await?;
-    let (plan, _, mut cluster) = apply.given.steps(wanted, link).await?;
+    let (plan, _, mut cluster) = apply.given.steps(wanted, &listing, link).await?;
     let needed: Vec<_> = plan.steps.iter().filter_map(Step::needs_secrets).cloned().collect();
     let secrets = Secrets::find(&needed, &*desk.variable, &mut desk.inputs)?;
     let (mut fates, mut warnings, mut trouble) = (Vec::new(), Vec::new(), None);
@@ -223,7 +228,26 @@ pub async fn apply(apply: Apply, desk: &mut Desk) -> Result<Outcome, Error> {
     }
     fates.resize(plan.steps.len(), Fate::NotDone);
     let exit = trouble.as_ref().map_or(Exit::Done, |error| explain(error).exit);
-    Ok(Outcome { exit, trouble, ..Outcome::done(steps(&plan, &fates, &warnings)) })
+    Ok(Outcome { exit, trouble, ..report_steps(&plan, &fates, warnings, &listing) })
+}
+
+/// Reports the steps, with warnings about their patterns and about skipped files.
+fn report_steps(plan: &Steps, fates: &[Fate], mut warnings: Vec<Vec<String>>, listing: &Listing) -> Outcome {
+    for (step, warnings) in plan.steps.iter().zip(&mut warnings) {
+        if let (Thing::Rule(_, rule), Action::Create | Action::Update) = (&step.thing, step.action) {
+            let found = rule.event_pattern.iter().flat_map(|text| pattern::warnings(&text.0));
+            warnings.extend(found.map(|it| it.warning_message));
+        }
+    }
+    let skipped = listing.skipped.iter().map(|path| Warning {
+        warning_code: "FILE_IGNORED".to_owned(),
+        warning_message: format!(
+            "ignored `{}`: only `.yaml` and `.yml` files are read, and links to folders are not followed",
+            path.display()
+        ),
+        ..Warning::default()
+    });
+    Outcome::done(steps(plan, fates, &warnings)).with_warnings(&skipped.collect::<Vec<_>>())
 }
 
 fn done(step: &Step) -> &'static str {
@@ -242,7 +266,7 @@ pub async fn export(export: Export, desk: &mut Desk) -> Result<Outcome, Error> {
     let link = desk.dial.link().await?;
     let Live { setup, left_out, .. } = live::read(link, None).await?;
     let over = if export.overwrite { Over::Anything } else { Over::OwnFiles };
-    let paths = setup.write(&export.dir, over)?;
+    let paths = setup.write(&inputs::expand_home(&export.dir), over)?;
     Ok(Outcome::done(report::added(exported(&setup, &paths), &setup, &left_out)))
 }
 

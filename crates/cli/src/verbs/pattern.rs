@@ -13,8 +13,10 @@ use clap::{Args, Subcommand};
 
 use crate::error::Error;
 use crate::explain::Exit;
-use crate::inputs::{self, Inputs};
-use crate::limits::{EVENTS_TESTED_MAX_COUNT, LINE_MAX_BYTES, PAGE_MAX_COUNT};
+use crate::inputs::Inputs;
+use crate::inputs::events::Events;
+use crate::inputs::pattern::locate;
+use crate::limits::{EVENTS_TESTED_MAX_COUNT, PAGE_MAX_COUNT};
 use crate::link::{ask, every};
 use crate::output::View;
 use crate::output::pattern::{self, Verdict};
@@ -47,7 +49,7 @@ pub struct Test {
     /// Whole event: JSON, `@FILE`, or `-`; may be repeated
     #[arg(long = "event", value_name = "JSON", required_unless_present = "files")]
     events: Vec<String>,
-    /// File with one JSON event on each line, `-` for the standard input; may be repeated
+    /// File of events as JSON Lines or a JSON array, `-` for the standard input; may be repeated
     #[arg(long = "events", value_name = "FILE", conflicts_with_all = ["bus", "remote"])]
     files: Vec<PathBuf>,
     /// Name or ARN of a bus: test the event against all of its rules
@@ -81,7 +83,7 @@ pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
 /// One pattern, many events.
 fn here(test: &Test, inputs: &mut Inputs) -> Result<Outcome, Error> {
     let text = inputs.document("--pattern", test.pattern.as_deref().unwrap_or_default())?;
-    let pattern = Pattern::parse(&text).map_err(|why| refused(&why))?;
+    let pattern = Pattern::parse(&text).map_err(|why| refused(&why, test.pattern.as_deref(), &text))?;
     let mut verdicts = Vec::new();
     for (at, event) in test.events.iter().enumerate() {
         let text = inputs.document("--event", event)?;
@@ -99,30 +101,24 @@ fn here(test: &Test, inputs: &mut Inputs) -> Result<Outcome, Error> {
     Ok(ended(view, &verdicts, test.all))
 }
 
-/// The events of a file, a line each; empty lines are passed over.
+/// Tests each event of a file.
 fn lines(
     path: &Path,
     inputs: &mut Inputs,
     pattern: &Pattern,
     verdicts: &mut Vec<(String, Verdict)>,
 ) -> Result<(), Error> {
-    let mut from = inputs.lines("--events", path)?.from;
-    let unreadable = |source| Error::Unreadable { what: "file", path: path.to_owned(), source };
-    let mut number = 0;
-    while let Some(line) = inputs::line(&mut *from, LINE_MAX_BYTES).map_err(unreadable)? {
-        number += 1;
-        if line.trim_ascii().is_empty() {
-            continue;
-        }
+    let mut events = Events::new(inputs.lines("--events", path)?.from);
+    let form = "give JSON objects, one after another or in an array";
+    while let Some(item) = events.next().map_err(|problem| problem.in_file(path, form))? {
         if verdicts.len() == EVENTS_TESTED_MAX_COUNT {
             let problem = format!("there are more than {EVENTS_TESTED_MAX_COUNT} events; test them in parts");
             return Err(Error::Argument { flag: "--events", problem });
         }
-        let verdict = match std::str::from_utf8(&line) {
-            Ok(text) => judge(pattern, text),
-            Err(_) => Verdict::Wrong("the line is no utf-8 text".to_owned()),
-        };
-        verdicts.push((format!("{}:{number}", path.display()), verdict));
+        let verdict =
+            item.json().map_or_else(|problem| Verdict::Wrong(problem.to_string()), |text| judge(pattern, text));
+        let entry = item.origin.entry.map(|number| format!("#{number}")).unwrap_or_default();
+        verdicts.push((format!("{}:{}{entry}", path.display(), item.origin.line), verdict));
     }
     Ok(())
 }
@@ -130,7 +126,7 @@ fn lines(
 fn judge(pattern: &Pattern, event: &str) -> Verdict {
     let event = match Event::parse(event) {
         Ok(event) => event,
-        Err(error) => return Verdict::Wrong(error.to_string()),
+        Err(error) => return Verdict::Wrong(bad_event(&error, event)),
     };
     match explain(pattern, &event) {
         Ok(None) => Verdict::Match,
@@ -140,8 +136,10 @@ fn judge(pattern: &Pattern, event: &str) -> Verdict {
 }
 
 /// Why a pattern is refused: the service's words, and what there is too much of if they say no more than that.
-fn refused(why: &Invalid) -> Error {
-    Error::Pattern { reason: why.to_string(), excess: why.excess().map(ToString::to_string).unwrap_or_default() }
+fn refused(why: &Invalid, argument: Option<&str>, text: &str) -> Error {
+    let error =
+        Error::Pattern { reason: why.to_string(), excess: why.excess().map(ToString::to_string).unwrap_or_default() };
+    locate(error, argument.unwrap_or_default(), text)
 }
 
 /// All rules of a bus.
@@ -167,7 +165,8 @@ async fn rules(bus: &str, test: &Test, desk: &mut Desk) -> Result<Outcome, Error
         return Err(Error::Argument { flag: "--event", problem });
     };
     let text = desk.inputs.document("--event", event)?;
-    let event = Event::parse(&text).map_err(|error| Error::Argument { flag: "--event", problem: error.to_string() })?;
+    let event =
+        Event::parse(&text).map_err(|error| Error::Argument { flag: "--event", problem: bad_event(&error, &text) })?;
     let rules = rules_of(bus, desk).await?;
     let verdict = |rule: &Rule| {
         if rule.event_pattern.is_empty() {
@@ -194,7 +193,9 @@ async fn remote(test: &Test, desk: &mut Desk) -> Result<Outcome, Error> {
         event: desk.inputs.document("--event", event)?,
     };
     let link = desk.dial.link().await?;
-    let answer = ask!(link, rules.test_event_pattern, request).await?;
+    let answer = ask!(link, rules.test_event_pattern, request.clone()).await;
+    let answer =
+        answer.map_err(|error| locate(error, test.pattern.as_deref().unwrap_or_default(), &request.event_pattern))?;
     let json = Record::new().flag("Result", answer.result);
     let (text, exit) = if answer.result { ("match", Exit::Done) } else { ("no match", Exit::Negative) };
     Ok(Outcome { exit, ..Outcome::done(View::line(text, json)) })
@@ -210,6 +211,13 @@ fn ended(view: View, verdicts: &[Verdict], all: bool) -> Outcome {
         false => Exit::Negative,
     };
     Outcome { exit, ..Outcome::done(view) }
+}
+
+fn bad_event(error: &bascule_pattern::BadEvent, text: &str) -> String {
+    match crate::inputs::json::syntax_error(text) {
+        Some(syntax) => format!("the event is not a JSON object: {syntax}"),
+        None => error.to_string(),
+    }
 }
 
 #[cfg(test)]

@@ -23,6 +23,16 @@ impl<T: Default> Field<T> for Option<T> {
     }
 }
 
+/// Clears a field that has the server's default value.
+pub(super) fn without_default<T: Default + PartialEq>(value: T, default: T) -> T {
+    if value == default { T::default() } else { value }
+}
+
+/// Fills an unset field with the server's default value.
+pub(super) fn with_default<T: Default + PartialEq>(value: T, default: T) -> T {
+    if value == T::default() { default } else { value }
+}
+
 /// The operation of a request of this name.
 pub(super) fn operation(request: &'static str) -> &'static str {
     request.trim_end_matches("Request")
@@ -33,10 +43,16 @@ pub(super) fn operation(request: &'static str) -> &'static str {
 /// `one` and `many` are what people call it, `calls` are the functions of its service with their requests, and `answers` the fields of
 /// their answers that hold it. `required` and `optional` are flags for what its owner says beside name and description, and `filters`
 /// what `list` chooses by, each with the field of the requests that it sets.
+///
+/// It also defines `TYPE` for `plan`, `apply` and `export`; see `ResourceType` for `title`, `section` and `arn_type`. An optional field
+/// ends with `= VALUE` if the server's default is not zero or empty.
 macro_rules! commands {
     (
         one: $article:literal $one:literal,
         many: $many:literal,
+        title: $title:literal,
+        section: $section:literal,
+        arn_type: $arn_type:literal,
         columns: $columns:path,
         calls: $service:ident {
             $create:ident $creates:ident, $describe:ident $describes:ident, $update:ident $updates:ident,
@@ -44,18 +60,92 @@ macro_rules! commands {
         },
         answers: $answer:ident $answers:ident,
         required: { $($(#[$must_meta:meta])+ $must:ident: $must_type:ty => $must_field:ident,)* },
-        optional: { $($(#[$may_meta:meta])+ $may:ident: $may_type:ty => $may_field:ident,)* },
+        optional: { $($(#[$may_meta:meta])+ $may:ident: $may_type:ty => $may_field:ident $(= $default:expr)?,)* },
         filters: { $($(#[$filter_meta:meta])+ $filter:ident => $filter_field:ident,)* }
     ) => {
         use clap::{ArgGroup, Args, Subcommand};
 
         use $crate::error::Error;
+        use $crate::folder::differ::Action;
+        use $crate::folder::generic::{Definition, Presence, ResourceType};
         use $crate::limits::PAGE_MAX_COUNT;
-        use $crate::link::{ask, every, tell};
+        use $crate::link::{Link, ask, every, tell};
         use $crate::output::View;
         use $crate::output::record::Record;
         use $crate::verbs::resource::operation;
         use $crate::verbs::{Desk, Outcome, Reading, Writing, held, said, shown};
+
+        /// This type's description for `plan`, `apply` and `export`.
+        pub static TYPE: ResourceType = ResourceType {
+            noun: $one,
+            plural: $many,
+            title: $title,
+            section: $section,
+            arn_type: $arn_type,
+            fields: &[
+                ("name", Presence::Required),
+                ("description", Presence::Optional),
+                $((stringify!($must_field), Presence::Required),)*
+                $((stringify!($may_field), Presence::Optional),)*
+            ],
+            key: bascule_api::json::member_name::<$creates>,
+            parse: |node| bascule_api::json::decode(node).map(definition).map_err(|error| error.source),
+            list: |link| Box::pin(definitions(link)),
+            write: |link, action, it, writing| Box::pin(write(link, action, it, writing)),
+        };
+
+        fn definition(it: $creates) -> Definition {
+            let it = $creates { $($($may_field: $crate::verbs::resource::without_default(it.$may_field, $default),)?)* ..it };
+            TYPE.definition(&it.name, &it)
+        }
+
+        async fn definitions(link: &Link) -> Result<Vec<Definition>, Error> {
+            let all = every(|page_token| {
+                let request = $lists { page_size: PAGE_MAX_COUNT, page_token, ..Default::default() };
+                let page = ask!(*link, $service.$list, request);
+                async move { page.await.map(|page| (page.$answers, page.next_page_token)) }
+            });
+            let requests = all.await?.into_iter().map(|it| $creates {
+                name: it.name,
+                description: it.description,
+                $($must_field: it.$must_field,)*
+                $($may_field: it.$may_field,)*
+                ..Default::default()
+            });
+            Ok(requests.map(definition).collect())
+        }
+
+        async fn write(
+            link: &Link,
+            action: Action,
+            it: &Definition,
+            writing: &Writing,
+        ) -> Result<Vec<bascule_api::v1::Warning>, Error> {
+            let (request_id, validate_only) = (link.request_id(None)?, writing.validate_only);
+            let it: $creates = it.request()?;
+            let it = $creates { $($($may_field: $crate::verbs::resource::with_default(it.$may_field, $default),)?)* ..it };
+            match action {
+                Action::Create => {
+                    let request = $creates { request_id, validate_only, ..it };
+                    tell!(*link, $service.$create, request).await.map(|_| Vec::new())
+                }
+                Action::Update => {
+                    let request = $updates {
+                        name: it.name,
+                        description: Some(it.description),
+                        $($must_field: it.$must_field.into(),)*
+                        $($may_field: it.$may_field.into(),)*
+                        request_id,
+                        validate_only,
+                    };
+                    tell!(*link, $service.$update, request).await.map(|_| Vec::new())
+                }
+                Action::Delete => {
+                    let request = $deletes { name: it.name, request_id, validate_only };
+                    Ok(tell!(*link, $service.$delete, request).await?.warnings)
+                }
+            }
+        }
 
         #[doc = concat!("What to do with ", $many, ".")]
         #[derive(Debug, Subcommand)]

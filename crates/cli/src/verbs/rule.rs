@@ -7,6 +7,7 @@ use bascule_api::v1::{
 use clap::{ArgGroup, Args, Subcommand, ValueEnum};
 
 use crate::error::Error;
+use crate::inputs::pattern::{locate, warnings};
 use crate::limits::PAGE_MAX_COUNT;
 use crate::link::{ask, every, tell};
 use crate::output::record::Record;
@@ -196,7 +197,7 @@ async fn put(put: Put, desk: &mut Desk) -> Result<Outcome, Error> {
     let request = PutRuleRequest {
         name: put.name.clone(),
         event_bus_name: put.bus,
-        event_pattern: pattern,
+        event_pattern: pattern.clone(),
         schedule_expression: put.schedule.unwrap_or_default(),
         state: state.into(),
         description: put.description,
@@ -205,9 +206,11 @@ async fn put(put: Put, desk: &mut Desk) -> Result<Outcome, Error> {
         request_id: link.request_id(put.writing.request_id.as_ref())?,
         validate_only: put.writing.validate_only,
     };
-    let answer = tell!(link, rules.put_rule, request).await?;
+    let answer = tell!(link, rules.put_rule, request).await;
+    let answer = answer.map_err(|error| locate(error, put.pattern.as_deref().unwrap_or_default(), &pattern))?;
     let json = Record::new().text("RuleArn", &answer.rule_arn);
-    Ok(Outcome::changed(said(&put.writing, "rule", &put.name, "written"), json, answer.control_index))
+    Ok(Outcome::changed(said(&put.writing, "rule", &put.name, "written"), json, answer.control_index)
+        .with_warnings(&warnings(&pattern)))
 }
 
 async fn list(list: List, desk: &mut Desk) -> Result<Outcome, Error> {

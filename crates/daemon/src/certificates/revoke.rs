@@ -63,12 +63,12 @@ fn read_certificate(path: &Path, own: &Path) -> Result<Vec<u8>, Error> {
     if size > PEM_LIMIT_BYTES {
         return Err(refused("is too large for a certificate"));
     }
-    let text = fs::read_to_string(path).map_err(file("read", path))?;
+    let text = bascule_pki::pem::read(path).map_err(file("read", path))?;
     if inventory::of_pem(&text)?.is_empty() {
         return Err(refused("holds no certificate"));
     }
     let issuance = inventory::issuance(&text)?;
-    let own = fs::read_to_string(own).map_err(file("read", own))?;
+    let own = bascule_pki::pem::read(own).map_err(file("read", own))?;
     let own = inventory::of_pem(&own)?.into_iter().next().map(|facts| facts.subject).unwrap_or_default();
     if issuance.issuer != own {
         let why = format!(
@@ -169,7 +169,7 @@ fn lock(folder: &Path) -> Result<File, Error> {
 /// [`Error::File`], [`Error::Pki`]: one that cannot be read must not be replaced by one that knows less.
 pub fn read(folder: &Path) -> Result<Option<ListFacts>, Error> {
     let path = own_crl(folder);
-    match fs::read_to_string(&path) {
+    match bascule_pki::pem::read(&path) {
         Ok(text) => Ok(Some(inventory::of_list(&text)?)),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
         Err(error) => Err(file("read", &path)(error)),

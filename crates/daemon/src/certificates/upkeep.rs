@@ -5,7 +5,6 @@
 //! Out: new files, which listeners read by themselves; what could not be renewed, until when it holds, and what to do.
 //! Never: a certificate that is revoked or of another authority renewed, or a file replaced that cannot be read.
 
-use std::fs;
 use std::path::Path;
 
 use bascule_model::ambient::{Clock, Entropy};
@@ -176,7 +175,7 @@ impl Keeper<'_> {
 
     /// The first certificate of a file; none where there is none. One that cannot be read is whoever's who loads it.
     fn read(&self, name: &str) -> Result<Option<(Issuance, Facts)>, Error> {
-        let Ok(text) = fs::read_to_string(self.tls.folder.join(name)) else { return Ok(None) };
+        let Ok(text) = bascule_pki::pem::read(self.tls.folder.join(name)) else { return Ok(None) };
         let facts = inventory::of_pem(&text)?.into_iter().next();
         Ok(facts.map(|facts| inventory::issuance(&text).map(|issuance| (issuance, facts))).transpose()?)
     }
@@ -184,7 +183,7 @@ impl Keeper<'_> {
     /// Whether the key is another certificate's: a renewal replaces both files, one after the other, and may have been cut short.
     fn is_half_renewed(&self, certificate: &str, key: &str) -> bool {
         let at = |name: &str| self.tls.folder.join(name);
-        let (Ok(text), Ok(key)) = (fs::read_to_string(at(certificate)), PrivateKey::read(&at(key))) else {
+        let (Ok(text), Ok(key)) = (bascule_pki::pem::read(at(certificate)), PrivateKey::read(&at(key))) else {
             return false;
         };
         secret::belongs(&key, &text).is_ok_and(|belongs| !belongs)

@@ -165,7 +165,8 @@ impl Values {
 
     fn text(&mut self, name: &'static str, text: &str, place: Place) {
         let Some(key) = register::find(name) else { return };
-        match parse(key.kind, text) {
+        // An environment file with Windows line endings leaves a carriage return in each value.
+        match parse(key.kind, text.trim_end_matches('\r')) {
             Ok(value) => drop(self.said.insert(name, (value, place))),
             Err(why) => self.problem(place, format!("`{name}` {why}")),
         }
@@ -183,7 +184,10 @@ impl Values {
             (Kind::Count(..), DeValue::Integer(number)) if number.radix() == 10 => parse(key.kind, number.as_str()),
             (Kind::Flag, DeValue::Boolean(flag)) => Ok(Value::Flag(*flag)),
             (Kind::Text | Kind::Path | Kind::Address | Kind::OneOf(_), DeValue::String(text)) => parse(key.kind, text),
-            _ => Err(wanted(key.kind)),
+            (Kind::Count(..) | Kind::Flag, DeValue::String(_)) => Err(with_found(key.kind, "a value in quotes")),
+            (Kind::Texts | Kind::Paths, _) => Err(with_found(key.kind, "a value without `[` and `]`")),
+            (Kind::Text | Kind::Address, DeValue::Integer(_)) => Err(with_found(key.kind, "a number without quotes")),
+            _ => Err(with_found(key.kind, &format!("a TOML {}", value.type_str()))),
         };
         match parsed {
             Ok(value) => drop(self.said.insert(key.name, (based(value, folder), place))),
@@ -197,29 +201,31 @@ impl Values {
 /// # Errors
 /// What it must be.
 pub fn parse(kind: Kind, text: &str) -> Result<Value, String> {
-    let refused = || Err(wanted(kind));
+    let refused = || Err(with_found(kind, &format!("`{}`", text.escape_debug())));
     match kind {
         Kind::Texts | Kind::Paths => {
             let items: Vec<&str> = text.split(',').map(str::trim).filter(|item| !item.is_empty()).collect();
             list(kind, &items)
         }
-        _ if text.is_empty() || text.contains('\0') => refused(),
+        _ if text.is_empty() || text.contains('\0') => Err(wanted(kind)),
         Kind::Text => Ok(Value::Text(text.to_owned())),
-        Kind::Path => Ok(Value::Path(PathBuf::from(text))),
+        Kind::Path => path(text).map(Value::Path),
         Kind::Address => text.parse().map(Value::Address).or_else(|_| refused()),
         Kind::Count(least, most) => match text.replace('_', "").parse() {
             Ok(count) if (least..=most).contains(&count) => Ok(Value::Count(count)),
             _ => refused(),
         },
-        Kind::Flag => text.parse().map(Value::Flag).or_else(|_| refused()),
-        Kind::OneOf(words) if words.contains(&text) => Ok(Value::Text(text.to_owned())),
+        Kind::Flag => text.to_ascii_lowercase().parse().map(Value::Flag).or_else(|_| refused()),
+        Kind::OneOf(words) if words.iter().any(|word| word.eq_ignore_ascii_case(text)) => {
+            Ok(Value::Text(text.to_ascii_lowercase()))
+        }
         Kind::OneOf(_) => refused(),
     }
 }
 
 fn list(kind: Kind, items: &[&str]) -> Result<Value, String> {
     Ok(match kind {
-        Kind::Paths => Value::Paths(items.iter().map(PathBuf::from).collect()),
+        Kind::Paths => Value::Paths(items.iter().map(|item| path(item)).collect::<Result<_, _>>()?),
         _ => Value::Texts(items.iter().map(|item| (*item).to_owned()).collect()),
     })
 }
@@ -274,4 +280,19 @@ fn no_key(section: &str, name: &str) -> String {
 fn strsim_upper<'a>(name: &str, known: &'a [String]) -> Option<&'a str> {
     let ranked = known.iter().map(|known| (strsim::damerau_levenshtein(name, known), known.as_str()));
     ranked.filter(|(edits, _)| *edits <= 4).min().map(|(_, known)| known)
+}
+
+fn with_found(kind: Kind, found: &str) -> String {
+    format!("{}; found {found}", wanted(kind))
+}
+
+/// Parses a path. `~` is refused because `init` and the service often run as different users, and would use different folders.
+///
+/// # Errors
+/// The path starts with something that only a shell expands.
+pub fn path(text: &str) -> Result<PathBuf, String> {
+    match text.starts_with(['~', '$']) {
+        true => Err(format!("is `{text}`, but basculed does not expand `~` or variables; write the full path")),
+        false => Ok(PathBuf::from(text)),
+    }
 }

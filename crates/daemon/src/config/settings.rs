@@ -309,6 +309,13 @@ impl Reading {
 
     fn names(&mut self) -> Vec<String> {
         let (names, place) = self.texts("tls.names");
+        for name in names.iter().filter(|name| !bascule_pki::authority::is_server_name(name)) {
+            let text = format!(
+                "`tls.names`: `{name}` is not a host name or IP address; list each name separately, without scheme or port, \
+                 as in `[\"localhost\", \"127.0.0.1\"]`"
+            );
+            self.values.problem(place.clone(), text);
+        }
         if names.is_empty() {
             self.values.problem(place, "`tls.names` must name at least one".to_owned());
         }

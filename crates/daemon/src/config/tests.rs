@@ -41,21 +41,27 @@ fn what_is_wrong_is_told_with_its_line() {
     check(&node("[lsten]\ngrpc = 1"), &["b.toml:4: there is no section `[lsten]`; did you mean `listen`?"]);
     check(&node("[elsewhere]"), &["b.toml:4: there is no section `[elsewhere]`"]);
     check(&format!("zone = \"a\"\n{NEEDED}"), &["b.toml:1: `zone` stands in no section; did you mean `node.zone`?"]);
-    check(&node("id = 0"), &["b.toml:4: `node.id` must be a whole number of at least 1"]);
-    check(&node("id = \"1\""), &["b.toml:4: `node.id` must be a whole number of at least 1"]);
-    check(&node("id = -1"), &["b.toml:4: `node.id` must be a whole number of at least 1"]);
-    check(&node("groups = 257"), &["b.toml:4: `node.groups` must be a whole number from 1 to 256"]);
+    check(&node("id = 0"), &["b.toml:4: `node.id` must be a whole number of at least 1; found `0`"]);
+    check(&node("id = \"1\""), &["b.toml:4: `node.id` must be a whole number of at least 1; found a value in quotes"]);
+    check(&node("id = -1"), &["b.toml:4: `node.id` must be a whole number of at least 1; found `-1`"]);
+    check(&node("groups = 257"), &["b.toml:4: `node.groups` must be a whole number from 1 to 256; found `257`"]);
     check(&node("zone = \"a b\""), &["b.toml:4: `node.zone` must match `[A-Za-z0-9._-]{1,64}`"]);
     check(&node("zone = \"\""), &["b.toml:4: `node.zone` must be a text that is not empty"]);
     check(&node("partition = \"gcp\""), &["b.toml:4: `node.partition` must match `aws[\\w-]*`"]);
-    let address = "must be `address:port`, for example `127.0.0.1:6470` or `[::1]:6470`";
+    let address = "must be `address:port`, for example `127.0.0.1:6470` or `[::1]:6470`; found `localhost:1`";
     check(&node("[listen]\ngrpc = \"localhost:1\""), &[&format!("b.toml:5: `listen.grpc` {address}")]);
     check(
         &node("[log]\nlevel = \"loud\""),
-        &["b.toml:5: `log.level` must be one of `error`, `warn`, `info`, `debug`, `trace`"],
+        &["b.toml:5: `log.level` must be one of `error`, `warn`, `info`, `debug`, `trace`; found `loud`"],
     );
-    check(&node("[listen]\nadmin_exposed = \"yes\""), &["b.toml:5: `listen.admin_exposed` must be `true` or `false`"]);
-    check(&node("[tls]\ncrls = \"a.pem\""), &["b.toml:5: `tls.crls` must be a list of texts"]);
+    check(
+        &node("[listen]\nadmin_exposed = \"yes\""),
+        &["b.toml:5: `listen.admin_exposed` must be `true` or `false`; found a value in quotes"],
+    );
+    check(
+        &node("[tls]\ncrls = \"a.pem\""),
+        &["b.toml:5: `tls.crls` must be a list of texts; found a value without `[` and `]`"],
+    );
     check(&node("[tls]\ncrls = [1]"), &["b.toml:5: `tls.crls` must be a list of texts that are not empty"]);
     check(&node("[tls]\nnames = []"), &["b.toml:5: `tls.names` must name at least one"]);
     check("", &["configuration: `node.account` must be set", "configuration: `node.region` must be set"]);
@@ -70,9 +76,9 @@ fn everything_wrong_is_told_at_once() {
     check(
         text,
         &[
-            "b.toml:2: `node.region` must be a text that is not empty",
+            "b.toml:2: `node.region` must be a text that is not empty; found a number without quotes",
             "b.toml:3: there is no key `zoen` in `[node]`; did you mean `zone`?",
-            "b.toml:5: `limits.calls` must be a whole number from 1 to 1000000",
+            "b.toml:5: `limits.calls` must be a whole number from 1 to 1000000; found `0`",
             "b.toml:6: there is no section `[nowhere]`",
             "configuration: `node.account` must be set",
         ],
@@ -141,7 +147,7 @@ fn each_layer_covers_those_below() {
         problems,
         [
             "environment BASCULE__NODE__DAAT: no key has this name; did you mean `BASCULE__NODE__DATA`?",
-            "environment BASCULE__LOG__LEVEL: `log.level` must be one of `error`, `warn`, `info`, `debug`, `trace`",
+            "environment BASCULE__LOG__LEVEL: `log.level` must be one of `error`, `warn`, `info`, `debug`, `trace`; found `loud`",
             "environment BASCULE__: no key has this name",
             "flag node.zne: there is no key `node.zne`; did you mean `node.zone`?",
             "flag zone: it must have the form `section.key=value`",
@@ -321,4 +327,20 @@ fn every_value_is_told_with_its_layer() {
     assert_eq!(json["limits.calls"], serde_json::json!({"value": 4096, "layer": "default", "place": null}));
     let wrong = Sources { flags: vec!["node.id=0".into()], ..sources };
     assert!(told::told(&wrong, told::Form::Toml).is_err());
+}
+
+#[test]
+fn unexpanded_paths_and_invalid_names_are_refused() {
+    for (more, expected) in [
+        ("data = '~/x'", "b.toml:4: `node.data` is `~/x`"),
+        ("[tls]\ncrls = ['$HOME/x']", "b.toml:5: `tls.crls` is `$HOME/x`"),
+        ("[tls]\nnames = ['a, b']", "b.toml:5: `tls.names`: `a, b` is not"),
+        ("[tls]\nnames = ['a:6470']", "b.toml:5: `tls.names`: `a:6470` is not"),
+    ] {
+        let problems = told(&format!("{NEEDED}{more}"), &[], &[]).unwrap_err();
+        assert!(problems[0].starts_with(expected), "{problems:?}");
+    }
+    let windows = format!("\u{feff}{}", NEEDED.replace('\n', "\r\n"));
+    let settings = told(&windows, &[("BASCULE__LOG__LEVEL", "DEBUG\r")], &[]).unwrap();
+    assert_eq!(settings.log.level, tracing::Level::DEBUG);
 }

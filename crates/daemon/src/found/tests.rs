@@ -370,3 +370,15 @@ fn the_list_of_the_revoked_only_grows() {
     assert_eq!(fs::read_to_string(place.at("pki/revoked.pem")).unwrap(), "no list");
     place.check(&[], "the certificates are refused");
 }
+
+#[test]
+fn init_writes_nothing_if_a_path_is_unusable() {
+    let place = Place::new();
+    fs::write(place.at("file"), "").unwrap();
+    for (key, path) in [("tls.folder", "file/pki"), ("keys.root", "x/../data/root.key"), ("keys.root", "pki")] {
+        let error = place.init(&[&format!("{key}={}", place.at(path).display())]).unwrap_err();
+        assert!(format!("{error:?}").contains(key), "{error:?}");
+        assert_eq!(fs::read_dir(place.outer.path()).unwrap().count(), 1, "{path}");
+    }
+    place.init(&[]).unwrap();
+}

@@ -63,9 +63,10 @@ impl Local {
         if mode & !MODE != 0 {
             return Err(Error::KeyFileOpen { path: path.to_owned(), mode });
         }
-        let mut text = Zeroizing::new([0; FILE_BYTES + 1]);
+        let mut text = Zeroizing::new([0; 2 * FILE_BYTES]);
         let length = read_up_to(&mut file, &mut text[..]).map_err(io_at(path))?;
-        let secret = parse(&text[..length]).ok_or_else(|| Error::NotAKeyFile { path: path.to_owned() })?;
+        let secret = (length < text.len()).then(|| parse(&canonical_line(&text[..length]))).flatten();
+        let secret = secret.ok_or_else(|| Error::NotAKeyFile { path: path.to_owned() })?;
         Ok(Self::new(secret, entropy))
     }
 
@@ -227,6 +228,12 @@ fn parse(text: &[u8]) -> Option<Secret> {
     let secret = Secret::new(*key);
     let id = hex::encode(id_of(&secret));
     cipher::equal(rest.strip_prefix(b" ")?, id.as_bytes()).then_some(secret)
+}
+
+/// Removes the byte order mark and white space that an editor adds when a key is restored from a copy.
+fn canonical_line(text: &[u8]) -> Zeroizing<Vec<u8>> {
+    let text = text.strip_prefix(b"\xef\xbb\xbf").unwrap_or(text);
+    Zeroizing::new([text.trim_ascii(), b"\n"].concat())
 }
 
 #[cfg(test)]

@@ -41,6 +41,10 @@ pub enum Code {
     CombinationsMany,
     /// More characters than a rule may have unless its quota was raised.
     PatternLong,
+    /// A key appears twice in one object.
+    KeyRepeated,
+    /// Text follows the end of the pattern.
+    TextIgnored,
 }
 
 /// How bad it is.
@@ -56,7 +60,7 @@ pub enum Severity {
 
 impl Code {
     /// All of them.
-    pub const ALL: [Self; 19] = [
+    pub const ALL: [Self; 21] = [
         Self::MatchesNothing,
         Self::MatchesEverything,
         Self::FieldImpossible,
@@ -76,6 +80,8 @@ impl Code {
         Self::NothingSelective,
         Self::CombinationsMany,
         Self::PatternLong,
+        Self::KeyRepeated,
+        Self::TextIgnored,
     ];
 
     /// Its word, as programs read it.
@@ -101,6 +107,8 @@ impl Code {
             Self::NothingSelective => "NOTHING_SELECTIVE",
             Self::CombinationsMany => "COMBINATIONS_MANY",
             Self::PatternLong => "PATTERN_LONG",
+            Self::KeyRepeated => "KEY_REPEATED",
+            Self::TextIgnored => "TEXT_IGNORED",
         }
     }
 
@@ -111,6 +119,8 @@ impl Code {
             Self::MatchesNothing | Self::FieldImpossible | Self::ValueImpossible => Severity::Error,
             Self::MatchesEverything
             | Self::FieldReplaced
+            | Self::KeyRepeated
+            | Self::TextIgnored
             | Self::AlwaysTrue
             | Self::AnyValue
             | Self::ValueCovered

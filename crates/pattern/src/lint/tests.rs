@@ -305,3 +305,16 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn repeated_keys_and_trailing_text_are_found() {
+    for (text, expected) in [
+        (r#"{"detail":{"a":["x"]},"detail":{"b":["y"]}}"#, "KEY_REPEATED detail"),
+        (r#"{"detail":{"a":{"b":["x"]},"a":{"c":["y"]}}}"#, "KEY_REPEATED detail.a"),
+        (r#"{"source":["a"]},"detail":{"b":["y"]}}"#, "TEXT_IGNORED "),
+        ("{\"source\":[\"a\"]}\r\n", ""),
+    ] {
+        let found: Vec<_> = lint(text).unwrap().iter().map(|it| format!("{} {}", it.code.word(), it.path)).collect();
+        assert_eq!(found.concat(), expected, "{text}");
+    }
+}

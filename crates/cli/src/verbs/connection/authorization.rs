@@ -6,7 +6,7 @@ use bascule_api::v1::connection_authorization::Method;
 use bascule_api::v1::connection_parameter::Value;
 use bascule_api::v1::{
     ApiKeyAuthorization, BasicAuthorization, ConnectionAuthorization, ConnectionParameter, HttpMethod,
-    OAuthClientCredentials, SigningSecrets,
+    OAuthClientCredentials, ParameterPlace, SigningSecrets,
 };
 use clap::{ArgGroup, Args, ValueEnum};
 
@@ -98,11 +98,11 @@ impl Authorization {
     // The parser demands each way whole, and one at most.
     fn method(&self, inputs: &mut Inputs) -> Result<Option<Method>, Error> {
         if let (Some(name), Some(file)) = (&self.api_key_name, &self.api_key_value_file) {
-            let api_key_value = Some(inputs.secret("--api-key-value-file", file)?);
+            let api_key_value = Some(inputs.credential("--api-key-value-file", file)?);
             return Ok(Some(Method::ApiKey(ApiKeyAuthorization { api_key_name: name.clone(), api_key_value })));
         }
         if let (Some(user), Some(file)) = (&self.basic_user, &self.basic_password_file) {
-            let password = Some(inputs.secret("--basic-password-file", file)?);
+            let password = Some(inputs.credential("--basic-password-file", file)?);
             return Ok(Some(Method::Basic(BasicAuthorization { username: user.clone(), password })));
         }
         if let (Some(id), Some(file)) = (&self.oauth_client_id, &self.oauth_client_secret_file) {
@@ -111,7 +111,7 @@ impl Authorization {
         if self.signing_secret_file.is_empty() {
             return Ok(None);
         }
-        let secrets = self.signing_secret_file.iter().map(|file| inputs.secret("--signing-secret-file", file));
+        let secrets = self.signing_secret_file.iter().map(|file| inputs.credential("--signing-secret-file", file));
         Ok(Some(Method::Signing(SigningSecrets { secrets: secrets.collect::<Result<_, _>>()? })))
     }
 
@@ -121,7 +121,7 @@ impl Authorization {
             TokenMethod::Get => HttpMethod::Get,
             TokenMethod::Put => HttpMethod::Put,
         };
-        let client_secret = Some(inputs.secret("--oauth-client-secret-file", file)?);
+        let client_secret = Some(inputs.credential("--oauth-client-secret-file", file)?);
         let mut parameters = plain("--oauth-parameter", &self.oauth_parameters)?;
         parameters.extend(secret("--oauth-secret-parameter", &self.oauth_secret_parameters, inputs)?);
         Ok(OAuthClientCredentials {
@@ -146,7 +146,8 @@ fn plain(flag: &'static str, given: &[String]) -> Result<Vec<ConnectionParameter
 fn secret(flag: &'static str, given: &[String], inputs: &mut Inputs) -> Result<Vec<ConnectionParameter>, Error> {
     let read = given.iter().map(|text| {
         let (place, key, file) = placed(flag, text, "PLACE:NAME=FILE")?;
-        let value = Some(Value::Secret(inputs.secret(flag, Path::new(file))?));
+        let read = if place == ParameterPlace::Header { Inputs::credential } else { Inputs::secret };
+        let value = Some(Value::Secret(read(inputs, flag, Path::new(file))?));
         Ok(ConnectionParameter { place: place.into(), key: key.to_owned(), value })
     });
     read.collect()

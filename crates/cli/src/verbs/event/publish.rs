@@ -10,14 +10,15 @@ use std::task::Poll;
 
 use bascule_api::client::retry::Repeat;
 use bascule_api::error::Error as Failure;
+use bascule_api::reasons::Reason;
 use bascule_api::v1::{PutEventsRequest, PutEventsRequestEntry, PutEventsResponse};
 use tonic::Code;
 
 use crate::entries::{self, Entry, Gather};
 use crate::error::{Error, Intent};
 use crate::explain::{Exit, explain};
-use crate::inputs;
-use crate::limits::LINE_MAX_BYTES;
+use crate::inputs::events::{self, Origin};
+use crate::inputs::{Problem, json};
 use crate::link::{Link, Manner};
 use crate::output::event::{Fate, Report};
 use crate::verbs::Outcome;
@@ -39,11 +40,9 @@ pub struct Plan {
 /// Entries of a file, gathered into puts as they are asked for.
 pub struct Feed {
     path: PathBuf,
-    lines: Box<dyn BufRead>,
-    /// Lines read so far.
-    read_count: u64,
-    /// Their bytes, each line break counted as one.
-    read_bytes: u64,
+    events: events::Events,
+    /// The entry at which reading stopped.
+    unreadable: Option<(Origin, Problem)>,
     gather: Gather,
     ready: VecDeque<Vec<Entry>>,
     ended: bool,
@@ -54,44 +53,37 @@ impl Feed {
     pub fn new(path: PathBuf, lines: Box<dyn BufRead>) -> Self {
         Self {
             path,
-            lines,
-            read_count: 0,
-            read_bytes: 0,
+            events: events::Events::new(lines),
+            unreadable: None,
             gather: Gather::default(),
             ready: VecDeque::new(),
             ended: false,
         }
     }
 
-    /// The next put, none at the end; lines that are no entries go to the report.
-    fn next(&mut self, report: &mut Report) -> Result<Option<Vec<Entry>>, Error> {
+    /// The next put, or `None` at the end. The entries before an unreadable one are returned before the error.
+    fn next(&mut self) -> Result<Option<Vec<Entry>>, Error> {
         while self.ready.is_empty() && !self.ended {
-            let line = inputs::line(&mut *self.lines, LINE_MAX_BYTES);
-            let line = line.map_err(|source| Error::Unreadable { what: "file", path: self.path.clone(), source })?;
-            let Some(line) = line else {
-                self.ended = true;
-                self.ready.extend(self.gather.rest());
-                break;
-            };
-            self.read_count += 1;
-            self.read_bytes += line.len() as u64 + 1;
-            match entries::parse(&line) {
-                Ok(None) => {}
-                Ok(Some(wire)) => self.ready.extend(self.gather.add(Entry { line: self.read_count, wire })),
-                Err(message) => {
-                    let fate = Fate::Failed { code: "ENTRY_INVALID".to_owned(), message };
-                    report.add(self.read_count, fate);
+            match entries::next(&mut self.events) {
+                Ok(Some(entry)) => self.ready.extend(self.gather.add(entry)),
+                end => {
+                    (self.ended, self.unreadable) = (true, end.err());
+                    self.ready.extend(self.gather.rest());
                 }
             }
         }
-        Ok(self.ready.pop_front())
+        match (self.ready.pop_front(), &self.unreadable) {
+            (None, Some((_, problem))) => Err(problem.clone().in_file(&self.path, entries::FORM)),
+            (put, _) => Ok(put),
+        }
     }
 
-    /// The first line that was not handed out; none when all were.
-    fn left(&mut self) -> Option<u64> {
-        let first = |put: Vec<Entry>| put.first().map(|entry| entry.line);
+    /// The first entry that was not sent, if any.
+    fn left(&mut self) -> Option<Origin> {
+        let first = |put: Vec<Entry>| put.first().map(|entry| entry.origin);
         let held = self.ready.pop_front().or_else(|| self.gather.rest()).and_then(first);
-        held.or((!self.ended).then_some(self.read_count + 1))
+        let unreadable = self.unreadable.as_ref().map(|(origin, _)| *origin);
+        held.or(unreadable).or((!self.ended).then(|| self.events.unread()))
     }
 }
 
@@ -100,9 +92,9 @@ impl Feed {
 /// # Errors
 /// Why the call as a whole failed.
 pub async fn one(link: &Link, wire: PutEventsRequestEntry, plan: Plan) -> Result<Outcome, Error> {
-    let answer = put(link, vec![wire], plan).await?;
+    let answer = put(link, vec![wire.clone()], plan).await?;
     let mut report = plan.report();
-    record(&mut report, &[1], Ok(answer));
+    record(&mut report, &[Entry { origin: 1.into(), wire }], Ok(answer));
     Ok(outcome(report, None))
 }
 
@@ -137,11 +129,11 @@ impl Plan {
 async fn lane(link: &Link, desk: &RefCell<(Feed, Report, Option<Error>)>, plan: Plan, progress: &Progress) {
     loop {
         let entries = {
-            let (feed, report, trouble) = &mut *desk.borrow_mut();
+            let (feed, _, trouble) = &mut *desk.borrow_mut();
             if trouble.is_some() {
                 return;
             }
-            match feed.next(report) {
+            match feed.next() {
                 Ok(Some(entries)) => entries,
                 Ok(None) => return,
                 Err(error) => {
@@ -150,14 +142,14 @@ async fn lane(link: &Link, desk: &RefCell<(Feed, Report, Option<Error>)>, plan: 
                 }
             }
         };
-        let (lines, wires): (Vec<u64>, Vec<_>) = entries.into_iter().map(|entry| (entry.line, entry.wire)).unzip();
+        let wires = entries.iter().map(|entry| entry.wire.clone()).collect();
         let answer = put(link, wires, plan).await;
         let (feed, report, trouble) = &mut *desk.borrow_mut();
-        if let Some(error) = record(report, &lines, answer) {
+        if let Some(error) = record(report, &entries, answer) {
             // The first failure is the cause; those of puts beside it mostly follow from it.
             trouble.get_or_insert(error);
         }
-        progress.show(feed.read_bytes, report);
+        progress.show(feed.events.read_bytes, report);
     }
 }
 
@@ -189,18 +181,18 @@ async fn put(link: &Link, entries: Vec<PutEventsRequestEntry>, plan: Plan) -> Re
 }
 
 /// Writes down what became of the entries of one put; answers the error that ends it all.
-fn record(report: &mut Report, lines: &[u64], answer: Result<PutEventsResponse, Error>) -> Option<Error> {
+fn record(report: &mut Report, entries: &[Entry], answer: Result<PutEventsResponse, Error>) -> Option<Error> {
     let error = match answer {
         Ok(answer) => {
             report.control_index = report.control_index.max(answer.control_index);
             let mut results = answer.entries.into_iter();
-            for line in lines {
+            for entry in entries {
                 let fate = match results.next() {
                     Some(result) if result.error_code.is_empty() => Fate::Accepted { id: result.event_id },
-                    Some(result) => Fate::Failed { code: result.error_code, message: result.error_message },
+                    Some(result) => failed(result.error_code, result.error_message, &entry.wire),
                     None => Fate::Unknown,
                 };
-                report.add(*line, fate);
+                report.add(entry.origin, fate);
             }
             return None;
         }
@@ -209,12 +201,26 @@ fn record(report: &mut Report, lines: &[u64], answer: Result<PutEventsResponse, 
     let told = explain(&error);
     let fate = match told.exit {
         Exit::Unknown => Fate::Unknown,
-        _ => Fate::Failed { code: told.code, message: told.why },
+        _ => {
+            let fields = told.violations.iter().filter(|it| !told.why.contains(&it.description));
+            let fields: Vec<_> = fields.map(|it| format!("; `{}`: {}", it.subject, it.description)).collect();
+            Fate::Failed { code: told.code, message: told.why + &fields.concat() }
+        }
     };
-    for line in lines {
-        report.add(*line, fate.clone());
+    for entry in entries {
+        report.add(entry.origin, fate.clone());
     }
     (!is_about_entries(&error)).then_some(error)
+}
+
+/// The server rejects a malformed detail with EventBridge's fixed text, so the cause is added here.
+fn failed(code: String, mut message: String, entry: &PutEventsRequestEntry) -> Fate {
+    if code == Reason::EntryDetailMalformed.name()
+        && let Some(problem) = json::object_problem(&entry.detail)
+    {
+        message = format!("{message} It must be a JSON object, such as {{\"id\":1}}. In the detail: {problem}.");
+    }
+    Fate::Failed { code, message }
 }
 
 /// Whether another put may go better: this one was refused for what its entries say.

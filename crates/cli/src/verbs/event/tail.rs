@@ -44,10 +44,12 @@ pub async fn run(asked: Arguments, desk: &mut Desk) -> Result<Outcome, Error> {
     let link = desk.dial.link().await?;
     let request = TailEventsRequest {
         event_bus_name: asked.bus.unwrap_or_default(),
-        event_pattern,
+        event_pattern: event_pattern.clone(),
         max_events_per_second: asked.max_rate,
     };
-    let mut tail = link.session.tail(request).await.map_err(failed)?;
+    let locate =
+        |error| crate::inputs::pattern::locate(error, asked.pattern.as_deref().unwrap_or_default(), &event_pattern);
+    let mut tail = link.session.tail(request).await.map_err(failed).map_err(locate)?;
     let mut stop = Stop::heed();
     tokio::select! {
         biased;

@@ -27,7 +27,7 @@ async fn an_export_has_nothing_to_do_and_less_of_it_leaves_the_rest_alone() {
 async fn a_step_that_fails_ends_it_and_what_was_done_is_told() {
     let folder = tempfile::tempdir().unwrap();
     let at = folder.path().display();
-    let text = "Queues:\n- Name: a\nEventBus:\n  Name: b\n  Rules:\n  - Name: r\n    EventPattern: '{}'\n";
+    let text = "Queues:\n- Name: a\nEventBus:\n  Name: b\n  Rules:\n  - Name: r\n    EventPattern: {source: [a]}\n";
     fs::write(folder.path().join("a.yaml"), text).unwrap();
     let (out, code, seen) = run_line(&format!("apply {at}"), "").await;
     assert_eq!(code, 0, "{out}");
@@ -59,4 +59,27 @@ async fn secrets_that_are_missing_are_named_before_anything_is_done() {
     assert_eq!(code, 0, "{out}");
     let last = seen.last().unwrap();
     assert!(last.contains("Some(Secret(..))") && !last.contains("hunter2") && !out.contains("hunter2"), "{last}");
+}
+
+#[tokio::test]
+async fn ignored_definitions_prevent_pruning() {
+    for (name, text, is_refused) in [
+        ("queues.yaml.txt", "Queues: [{Name: one}]", true),
+        ("queues.json", "{\"Queues\": []}", true),
+        (".old/queues.yaml", "Queues: []", true),
+        ("queues.YML", "Queues: []", false),
+        ("buses/.dot.yaml", "EventBus: {Name: .dot}", false),
+        (".github/ci.yml", "on: push", false),
+        ("README.md", "Queues: two", false),
+        ("password", "hunter2", false),
+    ] {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join(name);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(path, text).unwrap();
+        fs::write(folder.path().join("a.yaml"), "Queues: []").unwrap();
+        let (out, code, seen) = run_line(&format!("apply {} --prune", folder.path().display()), "").await;
+        assert_eq!((code == 2, out.contains(name)), (is_refused, is_refused), "{name}: {out}");
+        assert_eq!(seen.iter().all(|request| request.starts_with("List")), is_refused, "{name}");
+    }
 }

@@ -64,7 +64,7 @@ pub async fn lint(lint: &Lint, desk: &mut Desk) -> Result<Outcome, Error> {
             let problem = format!("the pattern has {chars} characters, and a rule takes at most {PATTERN_LIMIT_CHARS}");
             return Err(Error::Argument { flag: "--pattern", problem });
         }
-        let mut findings = find(&text).map_err(|why| refused(&why))?;
+        let mut findings = find(&text).map_err(|why| refused(&why, lint.pattern.as_deref(), &text))?;
         findings.retain(told);
         return Ok(ended(pattern::findings(&findings), findings.len(), 0));
     };

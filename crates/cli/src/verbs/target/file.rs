@@ -7,7 +7,7 @@ use bascule_api::v1::{DeadLetterConfig, HttpParameters, InputTransformer, RetryP
 use serde::{Deserialize, Serialize, Serializer};
 
 use crate::error::Error;
-use crate::inputs::Inputs;
+use crate::inputs::{Inputs, Problem, json, yaml};
 use crate::output::yaml::Verbatim;
 
 /// The service's defaults.
@@ -169,30 +169,32 @@ impl One {
 /// # Errors
 /// What is wrong with the file, with its line; no value of it is repeated.
 pub fn read(inputs: &mut Inputs, path: &Path) -> Result<Vec<Target>, Error> {
-    parse(&inputs.whole("--file", path)?).map_err(|problem| Error::Argument { flag: "--file", problem })
+    let form = r#"give a list of targets in JSON or YAML, such as [{"Id":"a","Arn":"arn:..."}]"#;
+    parse(&inputs.whole("--file", path)?).map_err(|problem| problem.in_file(path, form))
 }
 
-fn parse(text: &str) -> Result<Vec<Target>, String> {
-    let text = text.strip_prefix('\u{feff}').unwrap_or(text);
-    let read: Result<Vec<One>, _> = match text.trim_start().starts_with('[') {
-        true => serde_json::from_str(text),
-        false => serde_json::from_str(text).map(|whole: Whole| whole.targets),
-    };
-    match read {
-        Ok(targets) if targets.is_empty() => Err("there is no target in it".to_owned()),
-        Ok(targets) => Ok(targets.into_iter().map(Target::from).collect()),
-        Err(error) => Err(problem(&error)),
+fn parse(text: &str) -> Result<Vec<Target>, Problem> {
+    // YAML would accept some broken JSON, with another meaning.
+    if text.trim_start().starts_with(['[', '{'])
+        && let Some(error) = json::syntax_error(text)
+    {
+        return Err(Problem::new(
+            error.line as u64,
+            format!("invalid JSON at column {}: {}", error.column, error.problem),
+        ));
     }
-}
-
-/// The parser's message, in which a value of the wrong type is left out: a header may hold a secret.
-fn problem(error: &serde_json::Error) -> String {
-    let text = error.to_string();
-    let quotes = text.starts_with("invalid type: ") || text.starts_with("invalid value: ");
-    match text.rsplit_once(", expected ") {
-        Some((_, wanted)) if quotes => format!("a value is of the wrong type, expected {wanted}"),
-        _ => text,
+    let mut targets: Vec<One> = Vec::new();
+    for document in yaml::documents(text)? {
+        match document.value {
+            yaml::Value::List(_) => targets.extend(document.read::<Vec<One>>()?),
+            _ if document.get("Id").or(document.get("Arn")).is_some() => targets.push(document.read()?),
+            _ => targets.extend(document.read::<Whole>()?.targets),
+        }
     }
+    if targets.is_empty() {
+        return Err(Problem::new(1, "the file contains no targets"));
+    }
+    Ok(targets.into_iter().map(Target::from).collect())
 }
 
 #[cfg(test)]
@@ -209,30 +211,23 @@ mod tests {
 
     #[test]
     fn files_are_lists_or_objects_or_say_why_not() {
-        let fields = "expected one of `Id`, `Arn`, `RoleArn`, `RetryPolicy`, `DeadLetterConfig`, `HttpParameters`, \
-            `Input`, `InputPath`, `InputTransformer`";
         let rows = [
-            (r#"[{"Id": "a", "Arn": "x"}]"#, "a=x ".to_owned()),
+            (r#"[{"Id": "a", "Arn": "x"}]"#, "a=x "),
+            (r#"{"Targets": [{"Id": "a", "Arn": "x"}, {"Id": "b", "Arn": "y"}]}"#, "a=x b=y "),
+            (r#"{"Id": "a", "Arn": "x", "RoleArn": null}"#, "a=x "),
+            ("Targets:\n- Id: 1\n  Arn: x", "1=x "),
+            ("[]", "error: line 1: the file contains no targets"),
+            ("", "error: line 1: the file contains no targets"),
+            ("[{\"Id\": \"a\",\n\"Arm\": \"x\"}]", "error: line 2: unknown key `Arm`"),
+            (r#"[{"Id": "a"}]"#, "error: line 1: `Arn` is missing"),
+            (r#"[{"Id": None}]"#, "error: line 1: invalid JSON at column 9: unexpected `N` (expected value)"),
             (
-                "\u{feff}\n {\"Targets\": [{\"Id\": \"a\", \"Arn\": \"x\"}, {\"Id\": \"b\", \"Arn\": \"y\"}]}",
-                "a=x b=y ".to_owned(),
-            ),
-            ("[]", "error: there is no target in it".to_owned()),
-            (r#"{"Targets": []}"#, "error: there is no target in it".to_owned()),
-            ("", "error: EOF while parsing a value at line 1 column 0".to_owned()),
-            ("[{\"Id\": \"a\",\n\"Arm\": \"x\"}]", format!("error: unknown field `Arm`, {fields} at line 2 column 5")),
-            (r#"[{"Id": "a"}]"#, "error: missing field `Arn` at line 1 column 12".to_owned()),
-            (
-                r#"{"Id": "a", "Arn": "x"}"#,
-                "error: unknown field `Id`, expected `Targets` at line 1 column 5".to_owned(),
-            ),
-            (
-                r#"[{"Id": "a", "Arn": "x", "RetryPolicy": {"MaximumRetryAttempts": -1}}]"#,
-                "error: a value is of the wrong type, expected u32 at line 1 column 67".to_owned(),
+                r#"[{"RetryPolicy": {"MaximumRetryAttempts": -1}}]"#,
+                "error: line 1: `MaximumRetryAttempts`: expected a whole number, found `-1`",
             ),
             (
-                r#"[{"Id": "a", "Arn": "x", "HttpParameters": {"HeaderParameters": "a: hunter2, expected"}}]"#,
-                "error: a value is of the wrong type, expected a map at line 1 column 86".to_owned(),
+                r#"[{"HttpParameters": {"HeaderParameters": "a: hunter2"}}]"#,
+                "error: line 1: `HeaderParameters`: expected a mapping, found a single value",
             ),
         ];
         for (text, expected) in rows {

@@ -1,7 +1,7 @@
 //! Certificates: read as a listener reads them, and tried in a whole handshake inside this process, as the operator.
 
 use std::fs::{self, File};
-use std::io::{self, ErrorKind, Read};
+use std::io::{self, ErrorKind};
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::sync::Arc;
@@ -23,7 +23,7 @@ use crate::doctor::readings::{CLIENTS, Chain, OWN_AUTHORITY, Seen, Trust};
 use crate::error::Error;
 use crate::folder;
 use crate::ground;
-use crate::limits::{HANDSHAKE_LIMIT_MS, HANDSHAKE_LIMIT_NAMES, ROOTS_LIMIT_BYTES};
+use crate::limits::{HANDSHAKE_LIMIT_MS, HANDSHAKE_LIMIT_NAMES};
 
 const TARGETS: &str = "authority of targets";
 /// The bit of a mode by which the owner may write.
@@ -95,9 +95,7 @@ fn facts(path: &Path) -> Seen<Vec<Facts>> {
 }
 
 fn text_of(path: &Path) -> io::Result<String> {
-    let mut text = String::new();
-    File::open(path)?.take(ROOTS_LIMIT_BYTES).read_to_string(&mut text)?;
-    Ok(text)
+    bascule_pki::pem::read(path)
 }
 
 /// The listener's side, if there is anything and this user may see it.

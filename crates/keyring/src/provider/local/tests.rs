@@ -122,7 +122,7 @@ fn only_whole_key_files_are_taken() {
         assert!(parse(bytes).is_none(), "row {place}");
     }
     let path = secrets.join("bad.key");
-    fs::write(&path, &rows[1]).unwrap();
+    fs::write(&path, HEAD).unwrap();
     set_mode(&path, 0o600);
     assert!(matches!(Local::load(&path, &data, steps(1)), Err(Error::NotAKeyFile { .. })));
     assert!(matches!(Local::load(&secrets.join("none"), &data, steps(1)), Err(Error::Io { .. })));
@@ -190,5 +190,14 @@ proptest! {
             bytes[1..=ID_BYTES].copy_from_slice(&local.id);
         }
         prop_assert!(local.unwrap(&context(), &WrappedKey::new(bytes).unwrap()).is_err());
+    }
+}
+
+#[test]
+fn a_key_that_an_editor_saved_is_read() {
+    let line = render(&Secret::new([1; 32]));
+    for (before, after) in [("", ""), ("\u{feff}", "\r\n"), ("\n", " \n\n")] {
+        let saved = [before.as_bytes(), line.trim_ascii(), after.as_bytes()].concat();
+        assert_eq!(parse(&canonical_line(&saved)).unwrap().expose(), &[1; 32]);
     }
 }

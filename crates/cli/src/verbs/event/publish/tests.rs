@@ -103,16 +103,14 @@ fn file(runs: &[(&str, usize)]) -> String {
 
 #[tokio::test]
 async fn files_are_published_and_told_by_line() {
-    let bad = "{\"Source\":\"ok\",\"DetailType\":\"bad\"}\n";
+    let bad = "{\"Source\":\"ok\",\"DetailType\":\"bad\",\"Detail\":{}}\n";
     let rows = [
         (String::new(), "0 accepted, 0 failed\n", 0, 0),
         (file(&[("ok", 25)]), "25 accepted, 0 failed\n", 0, 3),
         (
-            format!("{}\nnonsense\n{bad}", file(&[("ok", 2)])),
-            "2 accepted, 2 failed\n\nLINE  CODE                    MESSAGE\n\
-             4     ENTRY_INVALID           the line is no JSON: expected ident, at column 2\n\
-             5     ENTRY_DETAIL_MALFORMED  -\n",
-            1,
+            format!("{}{bad}\nnonsense\n{bad}", file(&[("ok", 2)])),
+            "2 accepted, 1 failed\nnot sent: from line 5 on\n\nLINE  CODE                    MESSAGE\n3     ENTRY_DETAIL_MALFORMED  -\n",
+            2,
             1,
         ),
         // Refused for its entries: the next put may go better.
@@ -204,6 +202,13 @@ async fn who_stops_learns_what_was_sent() {
 async fn a_line_without_end_stops_the_feed() {
     let file = format!("{}{}", file(&[("ok", 12)]), "x".repeat(3 * 1024 * 1024));
     let (told, exit, seen) = publish(&file, PLAN).await;
-    assert!(told.starts_with("10 accepted, 0 failed\nnot sent: from line 11 on\n"), "{told}");
-    assert_eq!((exit, seen.len()), (2, 1));
+    assert!(told.starts_with("12 accepted, 0 failed\nnot sent: from line 13 on\n"), "{told}");
+    assert_eq!((exit, seen.len()), (2, 2));
+}
+
+#[tokio::test]
+async fn entries_of_an_array_are_reported_by_number() {
+    let array = format!("[{}]", file(&[("ok", 10), ("OUTCOME_UNKNOWN", 10), ("ok", 1)]).trim().replace('\n', ","));
+    let (output, ..) = publish(&array, PLAN).await;
+    assert!(output.contains("entries 11 to 20") && output.contains("from entry 21 on"), "{output}");
 }

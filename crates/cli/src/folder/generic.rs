@@ -1,0 +1,152 @@
+//! `plan`, `apply` and `export` for every resource type that `commands!` describes.
+
+use std::collections::BTreeMap;
+use std::future::Future;
+use std::pin::Pin;
+
+use bascule_api::json::{self, ContractMessage, Style, Times, Value};
+use bascule_api::v1::Warning;
+use serde::{Serialize, Serializer};
+
+use crate::error::Error;
+use crate::folder::differ::Action;
+use crate::inputs::Problem;
+use crate::inputs::yaml::{self, Node};
+use crate::link::Link;
+use crate::verbs::Writing;
+
+/// A request in progress.
+pub type Pending<'a, T> = Pin<Box<dyn Future<Output = Result<T, Error>> + 'a>>;
+
+/// What folders need to know about a resource type.
+#[derive(Debug)]
+pub struct ResourceType {
+    /// Its name in plans.
+    pub noun: &'static str,
+    /// The plural, which also names the exported file.
+    pub plural: &'static str,
+    /// Its name in warnings.
+    pub title: &'static str,
+    /// Its top-level key in a file.
+    pub section: &'static str,
+    /// What comes before `/NAME` in its ARNs.
+    pub arn_type: &'static str,
+    /// Its fields in file order, by protobuf name.
+    pub fields: &'static [(&'static str, Presence)],
+    /// Returns a field's key in a file.
+    pub key: fn(&str) -> Option<&'static str>,
+    /// Reads one resource from a file.
+    pub parse: fn(&Node) -> Result<Definition, Problem>,
+    /// Lists the resources in the cluster.
+    pub list: for<'a> fn(&'a Link) -> Pending<'a, Vec<Definition>>,
+    /// Creates, updates or deletes one resource.
+    pub write: Write,
+}
+
+type Write = for<'a> fn(&'a Link, Action, &'a Definition, &'a Writing) -> Pending<'a, Vec<Warning>>;
+
+/// Whether a file must have a field.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Presence {
+    /// It must.
+    Required,
+    /// The field has a default, which is never exported.
+    Optional,
+}
+
+impl PartialEq for ResourceType {
+    fn eq(&self, other: &Self) -> bool {
+        self.section == other.section
+    }
+}
+
+impl ResourceType {
+    fn keys(&self) -> impl Iterator<Item = (&'static str, Presence)> {
+        self.fields.iter().filter_map(|(field, presence)| Some(((self.key)(field)?, *presence)))
+    }
+
+    /// Reads this type's section of a document.
+    ///
+    /// # Errors
+    /// The first unknown key, missing key or invalid value.
+    pub fn read(&self, document: &Node) -> Result<Vec<Definition>, Problem> {
+        let Some(section) = document.get(self.section) else { return Ok(Vec::new()) };
+        let yaml::Value::List(items) = &section.value else { return Err(section.expected("a list")) };
+        let keys: Vec<_> = self.keys().map(|(key, _)| key).collect();
+        let read = |item: &Node| {
+            item.check_keys(&keys)?;
+            match self.keys().find(|(key, presence)| *presence == Presence::Required && item.get(key).is_none()) {
+                Some((key, _)) => Err(Problem::missing_key(item.line, key)),
+                None => (self.parse)(item),
+            }
+        };
+        items.iter().map(read).collect()
+    }
+
+    /// Builds a definition from a create request whose default values have been cleared.
+    pub fn definition(&'static self, name: &str, request: &impl ContractMessage) -> Definition {
+        let encode = |all| json::encode(request, Style { times: Times::Text, zeros: all, empty: all });
+        let (full, sparse) = (encode(true), encode(false));
+        let fields = self.keys().filter_map(|(key, presence)| {
+            let object = if presence == Presence::Required { &full } else { &sparse };
+            Some((key, object.get(key)?.clone()))
+        });
+        Definition { kind: self, name: name.to_owned(), fields: fields.collect() }
+    }
+}
+
+/// One resource, in the form that is compared and exported.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Definition {
+    /// Its type.
+    pub kind: &'static ResourceType,
+    /// Its name.
+    pub name: String,
+    fields: Vec<(&'static str, Value)>,
+}
+
+impl Definition {
+    /// The ARNs of the resources that it refers to.
+    pub fn references(&self) -> impl Iterator<Item = &str> {
+        self.fields.iter().filter_map(|(key, value)| match value {
+            Value::Text(arn) if key.ends_with("Arn") => Some(arn.as_str()),
+            _ => None,
+        })
+    }
+
+    /// Converts it back to the create request.
+    ///
+    /// # Errors
+    /// `M` is the request of another type.
+    pub fn request<M: ContractMessage>(&self) -> Result<M, Error> {
+        let request = serde_json::to_value(self).and_then(|value| json::decode(value).map_err(|error| error.source));
+        request.map_err(|error| Error::Argument { flag: "DIR", problem: format!("`{}`: {error}", self.name) })
+    }
+}
+
+impl Serialize for Definition {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        to.collect_map(self.fields.iter().map(|(key, value)| (key, value)))
+    }
+}
+
+/// Resources by type and name.
+#[derive(Debug, Clone, PartialEq, Default)]
+pub struct Definitions(BTreeMap<&'static str, BTreeMap<String, Definition>>);
+
+impl Definitions {
+    /// Adds or replaces a resource.
+    pub fn insert(&mut self, it: Definition) {
+        self.0.entry(it.kind.section).or_default().insert(it.name.clone(), it);
+    }
+
+    /// The resource with the same type and name as `other`.
+    pub fn find(&self, other: &Definition) -> Option<&Definition> {
+        self.0.get(other.kind.section)?.get(&other.name)
+    }
+
+    /// The resources of one type, in name order.
+    pub fn of(&self, kind: &ResourceType) -> impl Iterator<Item = &Definition> {
+        self.0.get(kind.section).into_iter().flat_map(BTreeMap::values)
+    }
+}
