@@ -114,7 +114,7 @@ impl Arguments {
                 other.unwrap_or_default()
             ),
         };
-        let evidence = Some(PathBuf::from("docs/evidence"));
+        let evidence = Some(bascule_tests::binaries::reports_folder());
         let mut read = Self {
             name,
             seed: drawn()?,

@@ -69,3 +69,9 @@ fn newer_source(program: &Path) -> Option<PathBuf> {
     });
     newer.next()
 }
+
+/// The folder for the reports of campaigns, inside the build folder.
+#[must_use]
+pub fn reports_folder() -> PathBuf {
+    PathBuf::from(env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into())).join("reports")
+}

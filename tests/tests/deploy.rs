@@ -8,6 +8,5 @@ mod deploy {
     mod doctor;
     mod examples;
     mod offline;
-    mod runbooks;
     mod units;
 }

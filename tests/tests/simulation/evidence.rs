@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
-use std::path::Path;
 use std::process::Command;
 use std::thread::available_parallelism;
 
@@ -131,8 +130,9 @@ impl Sums {
         }
         page.push('\n');
         page.push_str(FOUND);
-        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/evidence/simulation.md");
-        std::fs::write(path, page).unwrap();
+        let folder = bascule_tests::binaries::reports_folder();
+        std::fs::create_dir_all(&folder).unwrap();
+        std::fs::write(folder.join("simulation.md"), page).unwrap();
     }
 
     fn tell_failed(&self, page: &mut String) {

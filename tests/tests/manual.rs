@@ -1,0 +1,13 @@
+//! Checks the README and the manual against the product.
+//!
+//! In: the Markdown pages, the source code and the built programs.
+//! Out: a failure for each command, setting, metric, log line or link that does not exist.
+//! Never: a changed file, unless `BASCULE_BLESS` asks to regenerate a page.
+
+mod manual {
+    mod commands;
+    mod links;
+    mod names;
+    mod pages;
+    mod walkthrough;
+}

@@ -1,0 +1,68 @@
+//! Reads the pages and the source files, and extracts code from Markdown.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use anyhow::ensure;
+use bascule_tests::Outcome;
+
+/// File contents by path from the repository's root.
+pub type Files = BTreeMap<String, String>;
+
+pub fn root() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
+}
+
+/// Reads the text files below `folder` whose names end with `suffix`.
+pub fn files(folder: &str, suffix: &str) -> Outcome<Files> {
+    let mut found = Files::new();
+    for entry in fs::read_dir(root().join(folder))? {
+        let entry = entry?;
+        let path = format!("{folder}/{}", entry.file_name().display());
+        if entry.file_type()?.is_dir() {
+            found.append(&mut files(&path, suffix)?);
+        } else if path.ends_with(suffix) {
+            found.insert(path, fs::read_to_string(entry.path())?);
+        }
+    }
+    Ok(found)
+}
+
+pub fn pages() -> Outcome<Files> {
+    let mut pages = files("docs", ".md")?;
+    for name in ["README.md", "CHANGELOG.md"] {
+        pages.insert(name.to_owned(), fs::read_to_string(root().join(name))?);
+    }
+    Ok(pages)
+}
+
+/// The source of all crates without their tests, with continued string literals joined.
+pub fn product_code() -> Outcome<String> {
+    let sources = files("crates", ".rs")?;
+    let product = sources.iter().filter(|(path, _)| !path.contains("/tests"));
+    let code = product.filter_map(|(_, text)| text.split("#[cfg(test)]\nmod tests {").next());
+    Ok(code.flat_map(|text| text.split("\\\n")).map(str::trim_start).collect())
+}
+
+/// The fenced code blocks in `language`.
+pub fn blocks<'a>(page: &'a str, language: &str) -> Vec<&'a str> {
+    let fenced = page.split("```").skip(1).step_by(2);
+    fenced.filter_map(|block| block.strip_prefix(language)?.strip_prefix('\n')).collect()
+}
+
+/// The parts of a page outside fenced code blocks.
+pub fn prose(page: &str) -> impl Iterator<Item = &str> {
+    page.split("```").step_by(2)
+}
+
+pub fn inline_code(page: &str) -> impl Iterator<Item = &str> {
+    prose(page).flat_map(|text| text.split('`').skip(1).step_by(2))
+}
+
+/// Fails with all problems, or if so few items were checked that the extraction must be broken.
+pub fn report(problems: &[String], checked: usize, at_least: usize) -> Outcome {
+    ensure!(problems.is_empty(), "\n{}", problems.join("\n"));
+    ensure!(checked >= at_least, "only {checked} items were found to check");
+    Ok(())
+}
