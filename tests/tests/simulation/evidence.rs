@@ -9,7 +9,7 @@ use super::plants::Plant;
 use super::run::Report;
 
 /// Failures that were found by earlier runs, by hand.
-const FOUND: &str = include_str!("found.md");
+const NOT_COVERED: &str = include_str!("not_covered.md");
 /// Failed seeds that the page tells of.
 const TOLD_LIMIT_SEEDS: usize = 50;
 
@@ -129,7 +129,7 @@ impl Sums {
             writeln!(page, "| {} | {found} of {seeds} | {first} | {by} |", plant.words()).unwrap();
         }
         page.push('\n');
-        page.push_str(FOUND);
+        page.push_str(NOT_COVERED);
         let folder = bascule_tests::binaries::reports_folder();
         std::fs::create_dir_all(&folder).unwrap();
         std::fs::write(folder.join("simulation.md"), page).unwrap();
