@@ -9,7 +9,6 @@ mod tidy {
     mod ambient;
     mod arrows;
     mod doorplates;
-    mod guide;
     mod house;
     mod lengths;
     mod libraries;

@@ -4,8 +4,8 @@ use std::fs;
 
 use super::house::{self, Finding};
 
-const MAP: &str = "docs/ARCHITECTURE.md";
-const HEADING: &str = "## Rooms";
+const MAP: &str = "docs/architecture.md";
+const HEADING: &str = "## Crates";
 
 /// `crates` are the folders under crates/. A room is listed in the table's first column; a crate that is only a
 /// doorplate yet may be named in the text under the same heading instead.
@@ -50,7 +50,7 @@ fn the_map_matches_the_tree() {
 
 #[test]
 fn planted_gaps_are_found() {
-    let map = "# House\n\n`c` elsewhere\n\n## Rooms\n\n| room | is |\n|---|---|\n| `a` | one |\n\nBegun: `b`.\n\n## After\n`c`\n";
+    let map = "# House\n\n`c` elsewhere\n\n## Crates\n\n| room | is |\n|---|---|\n| `a` | one |\n\nBegun: `b`.\n\n## After\n`c`\n";
     let rows: [(&[&str], &[usize]); 5] =
         [(&["a"], &[]), (&["a", "b"], &[]), (&["a", "c"], &[5]), (&["b"], &[9]), (&["c"], &[9, 5])];
     for (crates, expected) in rows {
