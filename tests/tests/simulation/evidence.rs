@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
-use std::path::Path;
 use std::process::Command;
 use std::thread::available_parallelism;
 
@@ -10,7 +9,7 @@ use super::plants::Plant;
 use super::run::Report;
 
 /// Failures that were found by earlier runs, by hand.
-const FOUND: &str = include_str!("found.md");
+const NOT_COVERED: &str = include_str!("not_covered.md");
 /// Failed seeds that the page tells of.
 const TOLD_LIMIT_SEEDS: usize = 50;
 
@@ -130,9 +129,10 @@ impl Sums {
             writeln!(page, "| {} | {found} of {seeds} | {first} | {by} |", plant.words()).unwrap();
         }
         page.push('\n');
-        page.push_str(FOUND);
-        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/evidence/simulation.md");
-        std::fs::write(path, page).unwrap();
+        page.push_str(NOT_COVERED);
+        let folder = bascule_tests::binaries::reports_folder();
+        std::fs::create_dir_all(&folder).unwrap();
+        std::fs::write(folder.join("simulation.md"), page).unwrap();
     }
 
     fn tell_failed(&self, page: &mut String) {
