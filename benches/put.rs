@@ -1,8 +1,9 @@
-//! Put → acknowledgement at 1, 16 and 128 in flight, beside a bare append and fdatasync on the same disk at the same moment.
+//! Benchmarks put latency with 1, 16 and 128 calls in flight, compared with a raw append and fdatasync on the same
+//! disk.
 //!
-//! Events of 1 KiB that one rule of 300 matches, one entry a call, over mTLS from this process to a daemon on loopback; the
-//! rule's target is a queue, so that an acknowledgement means matched, sealed, synced and laid. Rounds are interleaved; shown are
-//! medians over the rounds, and their range.
+//! Each call sends one 1 KiB event over mTLS to a daemon on loopback. One of 300 rules matches and targets a queue, so
+//! an acknowledged event has been matched, encrypted, synced and enqueued. Rounds are interleaved; results are medians
+//! and ranges.
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -25,7 +26,7 @@ use stretch::Stretch;
 
 const ROUNDS: usize = 5;
 const STRETCH: Duration = Duration::from_secs(3);
-/// As many as a bus may have.
+/// The default quota of rules per bus.
 const RULES: usize = 300;
 const EVENT_BYTES: usize = 1_024;
 const IN_FLIGHT: [usize; 3] = [1, 16, 128];
@@ -121,7 +122,7 @@ async fn run(folder: &Path) -> Outcome {
 }
 
 fn main() -> Outcome {
-    // Beside the build, so that it is the disk of the work and no memory file system.
+    // Use the build folder, because the temporary folder may be in memory.
     let near = std::env::current_exe()?;
     let near = near.parent().context("the benchmark's own binary lies nowhere")?;
     let folder = tempfile::Builder::new().prefix("bench-").tempdir_in(near)?;

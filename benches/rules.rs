@@ -1,8 +1,8 @@
-//! A bus of a million rules: how fast they are taken in, what they cost those who put events, and how soon a change counts.
+//! Benchmarks a bus with a million rules: creation rate, effect on puts, and the time until a change takes effect.
 //!
-//! All through the public API to one daemon on loopback, by `PutRule` and `PutTargets` as users call them. Each rule names a customer and one of a
-//! thousand sources; an event is one customer's, so that one rule wants it. At each size: puts alone, then puts beside single rules that come and
-//! go. Each change is followed by a put that must know of it: what a rule wanted when it was put must arrive, and nothing else. `BASCULE_BENCH_RULES` is how many rules there are in the end, 1,000,000 unless told otherwise.
+//! Uses `PutRule` and `PutTargets` on one daemon on loopback. Each rule names a customer and one of 1,000 sources, and
+//! each event matches one rule. At each size, puts are measured with and without concurrent rule changes. A put after
+//! each change verifies that it took effect. `BASCULE_BENCH_RULES` sets the final number of rules (default 1,000,000).
 
 use std::io::{self, Write};
 use std::path::Path;
@@ -25,11 +25,11 @@ use stretch::Stretch;
 
 const RULES: u32 = 1_000_000;
 const STRETCH: Duration = Duration::from_secs(5);
-/// Calls that change rules at once while they are taken in.
+/// The number of concurrent calls that create rules.
 const LOADERS: u32 = 64;
 const PUTTERS: u32 = 16;
 const CONNECTIONS: usize = 4;
-/// Rules that come and go at each size.
+/// The number of add-and-delete cycles at each size.
 const CHANGES: u32 = 200;
 const SOURCES: u32 = 1_000;
 
@@ -44,7 +44,7 @@ fn detail(customer: u32) -> String {
     )
 }
 
-/// Takes the rules of this range in.
+/// Creates the rules in this range.
 async fn load(clients: &[Arc<Client>], rules: std::ops::Range<u32>, queue: &str) -> Outcome {
     let next = Arc::new(AtomicU32::new(rules.start));
     let mut loaders = JoinSet::new();
@@ -79,7 +79,7 @@ async fn puts(clients: &[Arc<Client>], rules: u32, stop: Arc<AtomicBool>) -> Out
         callers.spawn(async move {
             let (mut times, mut customer) = (Vec::new(), caller);
             while !stop.load(Ordering::Relaxed) {
-                // A prime, so that customers far from each other follow.
+                // A large prime stride spreads the puts across customers.
                 customer = (customer + 15_485_863) % rules;
                 let event = entry(&format!("shop-{}", customer % SOURCES), "OrderPlaced", &detail(customer));
                 let at = Instant::now();
@@ -92,13 +92,13 @@ async fn puts(clients: &[Arc<Client>], rules: u32, stop: Arc<AtomicBool>) -> Out
     Stretch::gather(callers, began).await
 }
 
-/// What single changes cost, each with the put that knows of it.
+/// The latencies of rule changes, each including the put that observes it.
 struct Changes {
     add: Stretch,
     delete: Stretch,
 }
 
-/// Adds a rule and deletes it, again and again. What is put while it is there must arrive, and nothing else.
+/// Repeatedly adds and deletes a rule. Exactly the events put while it exists must arrive.
 async fn change(client: &Client, queue: &str) -> Outcome<Changes> {
     let (began, mut adds, mut deletes) = (Instant::now(), Vec::new(), Vec::new());
     for _ in 0..CHANGES {
@@ -108,7 +108,7 @@ async fn change(client: &Client, queue: &str) -> Outcome<Changes> {
         let index = client.targets("", "probe", vec![target("queue", queue)]).await?;
         let wanted = client.put_after(index, event()).await?;
         adds.push(u64::try_from(at.elapsed().as_micros())?);
-        // A rule that goes takes with it what is on its way.
+        // Receive first, because deleting a rule cancels its pending deliveries.
         let arrived = client.receive("probes", None).await?;
         client.delete("probes", arrived.iter().map(|one| one.receipt_handle.clone()).collect()).await?;
         let ids: Vec<String> = arrived.iter().filter_map(|one| Some(read_event(&one.body)?.id)).collect();
@@ -143,7 +143,7 @@ async fn run(folder: &Path, rules: u32) -> Outcome {
     for size in [1_000, 10_000, 100_000, RULES].into_iter().filter(|size| *size < rules).chain([rules]) {
         writeln!(io::stderr(), "{size} rules")?;
         let began = Instant::now();
-        // One is left for the rule that comes and goes.
+        // Leave one slot for the rule that is added and deleted.
         load(&clients, there..size - 1, &queue).await?;
         let rate = f64::from(size - 1 - there) / began.elapsed().as_secs_f64();
         there = size - 1;
@@ -187,7 +187,7 @@ fn main() -> Outcome {
         Err(_) => RULES,
     };
     ensure!((1_000..=RULES).contains(&rules), "BASCULE_BENCH_RULES is 1,000 to 1,000,000, not {rules}");
-    // Beside the build, so that it is the disk of the work and no memory file system.
+    // Use the build folder, because the temporary folder may be in memory.
     let near = std::env::current_exe()?;
     let near = near.parent().context("the benchmark's own binary lies nowhere")?;
     let folder = tempfile::Builder::new().prefix("bench-").tempdir_in(near)?;

@@ -1,4 +1,4 @@
-//! Times of calls, and what they say together.
+//! Latency and throughput statistics of one measurement.
 
 use std::time::{Duration, Instant};
 
@@ -6,10 +6,10 @@ use anyhow::ensure;
 use bascule_tests::Outcome;
 use tokio::task::JoinSet;
 
-/// Times of one stretch, in microseconds, ascending, and how many there were a second.
+/// The sorted latencies of one measurement in microseconds, and its throughput.
 pub struct Stretch {
     times_us: Vec<u64>,
-    /// So many a second.
+    /// Calls per second.
     pub rate: f64,
 }
 
@@ -21,7 +21,7 @@ impl Stretch {
         Ok(Self { times_us, rate })
     }
 
-    /// Waits for callers that began together, and takes the times of all.
+    /// Waits for callers that started at `began`, and merges their latencies.
     pub async fn gather(mut callers: JoinSet<Outcome<Vec<u64>>>, began: Instant) -> Outcome<Self> {
         let mut times = Vec::new();
         while let Some(one) = callers.join_next().await {
@@ -30,7 +30,7 @@ impl Stretch {
         Self::of(times, began.elapsed())
     }
 
-    /// The time that this share of them is below or at.
+    /// Returns the latency quantile `share`.
     pub fn at(&self, share: f64) -> f64 {
         let place = ((self.times_us.len() - 1) as f64 * share).round() as usize;
         self.times_us[place.min(self.times_us.len() - 1)] as f64

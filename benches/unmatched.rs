@@ -1,8 +1,8 @@
-//! Events that no rule of a full bus wants: what looking costs those who put them, beside a bus without rules.
+//! Benchmarks puts that match none of a bus's 300 rules, compared with a bus without rules.
 //!
-//! Events of 1 KiB, one entry a call, over mTLS from this process to a daemon on loopback. The 300 rules, as many as a bus may have by
-//! default, ask for several things each, and no event has all of them. Nothing is kept of such an event, so that no disk is waited for.
-//! `BASCULE_BENCH_BESIDE` names another `basculed`, for instance an older one: both are measured in turns.
+//! Each call sends one 1 KiB event over mTLS to a daemon on loopback. The rules (the default quota) have several
+//! conditions each, and no event meets all of them. Unmatched events are not stored, so the disk is not involved. Set
+//! `BASCULE_BENCH_BESIDE` to another `basculed`, such as an older build, to measure both in turn.
 
 use std::env;
 use std::io::{self, Write};
@@ -27,7 +27,7 @@ const RULES: u32 = 300;
 const IN_FLIGHT: usize = 32;
 const CONNECTIONS: usize = 4;
 
-/// What rule `number` asks for: of each event all but one thing.
+/// Returns the pattern of rule `number`, which events almost match.
 fn pattern(number: u32) -> String {
     let shop = number % 20;
     match number % 4 {
@@ -69,7 +69,7 @@ async fn puts(clients: &[Arc<Client>]) -> Outcome<Stretch> {
     Stretch::gather(callers, began).await
 }
 
-/// One daemon with so many rules, and what was measured of it.
+/// A daemon under test and its measurements.
 struct Subject {
     name: String,
     clients: Vec<Arc<Client>>,
@@ -81,7 +81,7 @@ impl Subject {
     async fn start(folder: &Path, build: &str, binary: Option<&PathBuf>, rules: u32) -> Outcome<Self> {
         let name = format!("{build}, {rules} rules");
         let mut options = Options::default().home(&folder.join(name.replace([' ', ','], "-")));
-        // One caller puts all that the machine takes.
+        // Raise the rate limits, since all load comes from one principal.
         let limits = ["limits.principal_calls_per_second=1000000", "limits.bus_events_per_second=10000000"];
         options.settings.extend(limits.map(str::to_owned));
         options.binary = binary.cloned();

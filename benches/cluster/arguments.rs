@@ -1,4 +1,4 @@
-//! What can be asked for.
+//! The benchmark's command-line arguments.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -22,32 +22,32 @@ const HELP: &str = "\
 pub struct Arguments {
     /// Rounds of load.
     pub rounds: usize,
-    /// The goals that are looked at; none: all.
+    /// The goals to measure. Empty means all.
     pub only: Vec<String>,
-    /// Length of a stretch.
+    /// The duration of one measurement.
     pub span: Duration,
-    /// Leaders that are killed.
+    /// The number of leader kills.
     pub kills: usize,
-    /// Leaders that stand still.
+    /// The number of leader pauses.
     pub pauses: usize,
     /// Whether syncs are counted.
     pub counts: bool,
-    /// Where the page goes.
+    /// The output path for the report.
     pub evidence: Option<PathBuf>,
 }
 
 impl Arguments {
-    /// Reads them; `None` if all that was asked for is the help, which is shown.
+    /// Parses the arguments. Returns `None` after printing the help.
     ///
     /// # Errors
-    /// What nobody knows.
+    /// Fails on an unknown or invalid argument.
     pub fn read(mut words: impl Iterator<Item = String>) -> Outcome<Option<Self>> {
         let (only, span, evidence) = (Vec::new(), Duration::from_secs(3), None);
         let mut read = Self { rounds: 5, only, span, kills: 20, pauses: 10, counts: true, evidence };
         while let Some(word) = words.next() {
             let mut value = || words.next().with_context(|| format!("`{word}` needs a value"));
             match word.as_str() {
-                // What cargo says to every bench.
+                // Cargo passes this flag to every benchmark.
                 "--bench" => {}
                 "--rounds" => read.rounds = value()?.parse()?,
                 "--seconds" => read.span = Duration::from_secs_f64(value()?.parse()?),
@@ -73,7 +73,7 @@ impl Arguments {
         self.only.is_empty() || goals.iter().any(|goal| self.only.iter().any(|named| named == goal))
     }
 
-    /// Whether anything under load is asked for.
+    /// Whether any load measurement is selected.
     pub fn wants_load(&self) -> bool {
         self.rounds > 0 && self.wants(&["PD1", "PD2", "PD3", "PD5"])
     }
@@ -83,7 +83,7 @@ impl Arguments {
         self.wants(&["PD7a", "PD7b"])
     }
 
-    /// Whether leaders are to stand still.
+    /// Whether leaders are to be paused.
     pub fn wants_pauses(&self) -> bool {
         self.wants(&["PD8"])
     }

@@ -1,16 +1,16 @@
-//! Everything that was measured, and what the goals say of it. Pure.
+//! Holds all measurements and compares them with the performance goals.
 
 use std::time::Duration;
 
 use crate::gaps::Gaps;
 use crate::rows::{ROWS, Round, Sample};
 
-/// Syncs of one side while a row ran under the tracer.
+/// The syncs of one system during a traced workload.
 #[derive(Debug, Clone)]
 pub struct Synced {
-    /// The row.
+    /// The workload's name.
     pub row: &'static str,
-    /// Of all its servers.
+    /// The total syncs of all servers.
     pub syncs: u64,
     /// Events that were acknowledged.
     pub events: u64,
@@ -18,19 +18,19 @@ pub struct Synced {
     pub took: Duration,
 }
 
-/// Median, least and most.
+/// The median, minimum and maximum.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Spread {
-    /// Half are below.
+    /// The median.
     pub median: f64,
-    /// The least.
+    /// The minimum.
     pub least: f64,
-    /// The most.
+    /// The maximum.
     pub most: f64,
 }
 
 impl Spread {
-    /// Of these; `None` of none.
+    /// Summarizes the finite values. Returns `None` if there are none.
     pub fn of(figures: impl IntoIterator<Item = f64>) -> Option<Self> {
         let mut all: Vec<f64> = figures.into_iter().filter(|figure| figure.is_finite()).collect();
         all.sort_by(f64::total_cmp);
@@ -45,32 +45,32 @@ pub struct Verdict {
     pub goal: &'static str,
     /// What is measured.
     pub what: &'static str,
-    /// Our figure.
+    /// Bascule's result.
     pub ours: Option<Spread>,
-    /// The peer's, or what it is held against.
+    /// The result of NATS, or another baseline.
     pub beside: Option<Spread>,
-    /// What the goal speaks of.
+    /// The value that the goal limits.
     pub figure: Option<Spread>,
     /// The goal in words.
     pub limit: &'static str,
-    /// Whether the median is within it; unknown where something is missing.
+    /// Whether the median meets the goal. `None` if a measurement is missing.
     pub is_reached: Option<bool>,
 }
 
-/// Everything.
+/// All results of a benchmark run.
 #[derive(Debug, Clone)]
 pub struct Figures {
     /// The commit.
     pub commit: String,
     /// The machine.
     pub machine: String,
-    /// What was asked for.
+    /// The command-line arguments.
     pub words: Vec<String>,
     /// Rounds of load.
     pub rounds: Vec<Round>,
-    /// Leaders killed.
+    /// Gaps after leader kills.
     pub kills: Gaps,
-    /// Leaders that stood still.
+    /// Gaps during leader pauses.
     pub pauses: Gaps,
     /// Syncs.
     pub synced: Vec<Synced>,
@@ -79,26 +79,26 @@ pub struct Figures {
 }
 
 impl Figures {
-    /// Nothing yet.
+    /// Creates an empty result.
     pub fn new(commit: String, machine: String, words: Vec<String>) -> Self {
         let (kills, pauses) = (Gaps::default(), Gaps::default());
         let words = words.into_iter().filter(|word| word != "--bench").collect();
         Self { commit, machine, words, rounds: Vec::new(), kills, pauses, synced: Vec::new(), took: Duration::ZERO }
     }
 
-    /// A figure of a row in each round.
+    /// Returns one statistic of a workload for each round.
     pub fn each<'a>(&'a self, row: &'a str, figure: impl Fn(&Sample) -> f64 + 'a) -> impl Iterator<Item = f64> + 'a {
         let place = ROWS.iter().position(|known| known.name == row);
         let of = move |round: &Round| round.samples.get(place?)?.as_ref().map(&figure);
         self.rounds.iter().map(move |round| of(round).unwrap_or(f64::NAN))
     }
 
-    /// The same over all rounds.
+    /// Summarizes one statistic of a workload across all rounds.
     pub fn over(&self, row: &str, figure: impl Fn(&Sample) -> f64) -> Option<Spread> {
         Spread::of(self.each(row, figure))
     }
 
-    /// What the disk took in each round, in microseconds.
+    /// Returns a quantile of the raw disk latency for each round, in microseconds.
     pub fn bare(&self, share: f64) -> impl Iterator<Item = f64> + '_ {
         self.rounds.iter().map(move |round| round.bare.at(share))
     }
@@ -126,7 +126,7 @@ impl Figures {
         }
     }
 
-    /// What the goals say.
+    /// Evaluates all goals.
     pub fn verdicts(&self) -> Vec<Verdict> {
         let rate = |sample: &Sample| sample.calls.rate();
         let p99 = |sample: &Sample| sample.calls.at(0.99);
@@ -163,7 +163,7 @@ impl Figures {
         all
     }
 
-    /// The median against 1.5 × what the disk took in the same round and half a millisecond.
+    /// Compares the median latency with 1.5 × the same round's disk latency + 0.5 ms.
     fn one_in_flight(&self) -> Verdict {
         let p50 = |sample: &Sample| sample.calls.at(0.5);
         let goals: Vec<f64> = self.bare(0.5).map(|bare| 1.5 * bare + 500.0).collect();
@@ -195,7 +195,7 @@ impl Figures {
     }
 
     fn gaps(&self) -> Vec<Verdict> {
-        // Twice the longest election and half a second, with the timing that is the default.
+        // The bound is two election timeouts plus 500 ms, with default settings.
         let bound = |gaps: &[f64], half: f64, most: f64| {
             Spread::of(gaps.iter().copied()).map(|gap| (half == 0.0 || gap.median < half) && gap.most < most)
         };

@@ -1,4 +1,4 @@
-//! How long nobody is acknowledged when a leader is killed, or stands still: producers at every node that take the next when one fails.
+//! Measures the gap in acknowledgements when a leader is killed or paused, using producers that fail over.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -20,29 +20,29 @@ use tokio::time::{sleep, timeout};
 use crate::nats::Nats;
 use crate::ours::{EVENT_BYTES, Ours};
 
-/// Tasks that put at once, each at a node of its own first.
+/// The number of concurrent producers, initially spread across the nodes.
 const PRODUCERS: usize = 6;
-/// Between two puts of one task: what is looked for are gaps, not throughput.
+/// Pause between two puts of one producer. This benchmark measures gaps, not throughput.
 const PAUSE: Duration = Duration::from_millis(2);
 /// A client's deadline for each call.
 const DEADLINE: Duration = Duration::from_secs(1);
-/// For how long a leader stands still.
+/// How long a leader is paused.
 const STILL: Duration = Duration::from_secs(5);
-/// How long a fault is looked at beyond the first acknowledgement after it.
+/// How long to keep measuring after the first acknowledgement that follows a fault.
 const AFTER: Duration = Duration::from_secs(2);
 /// How long a gap may be before it counts as an outage.
 const OUTAGE: Duration = Duration::from_secs(60);
 
-/// What is done to a leader.
+/// A fault to inject into a leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fault {
-    /// It is killed.
+    /// Kills the leader.
     Kill,
-    /// It stands still for five seconds.
+    /// Pauses the leader for five seconds.
     Pause,
 }
 
-/// When what was acknowledged.
+/// The times of all acknowledgements.
 #[derive(Debug, Clone, Default)]
 struct Times(Arc<Mutex<Vec<Instant>>>);
 
@@ -60,7 +60,7 @@ impl Times {
         longest(&times, from, to).as_secs_f64() * 1e3
     }
 
-    /// Waits until something was acknowledged after `from` and a moment more; answers the end.
+    /// Waits for an acknowledgement after `from`, then a little longer. Returns the end time.
     async fn settled(&self, from: Instant) -> Outcome<Instant> {
         wait::until("puts are acknowledged again", OUTAGE, async || Ok(self.after(from).then_some(()))).await?;
         sleep(AFTER).await;
@@ -68,21 +68,21 @@ impl Times {
     }
 }
 
-/// Longest times without an acknowledgement in milliseconds, one of each fault.
+/// The longest gap between acknowledgements for each fault, in milliseconds.
 #[derive(Debug, Clone, Default)]
 pub struct Gaps {
-    /// Of puts that nothing binds, over all nodes.
+    /// Gaps of unkeyed puts across all nodes.
     pub puts: Vec<f64>,
-    /// Of writes of the control group, whose leader was hit.
+    /// Gaps of control writes after a fault of the control leader.
     pub control: Vec<f64>,
-    /// Of the peer's publishes, whose stream's leader was hit.
+    /// Gaps of NATS publishes after a fault of the stream leader.
     pub peer: Vec<f64>,
 }
 
-/// Hits leaders of both sides in turn.
+/// Injects the fault into Bascule and NATS leaders in turn.
 ///
 /// # Errors
-/// A cluster does not come back.
+/// Fails if a cluster does not recover.
 pub async fn measure(ours: &mut Ours, mut nats: Option<&mut Nats>, fault: Fault, times: usize) -> Outcome<Gaps> {
     let mut gaps = Gaps::default();
     for nth in 1..=times {
@@ -121,7 +121,7 @@ async fn hit_ours(ours: &mut Ours, fault: Fault) -> Outcome<(f64, f64)> {
             ours.nodes.node(victim)?.go_on()?;
         }
     }
-    // What was sent before the fault is not what is waited for.
+    // Ignore acknowledgements of calls sent before the fault.
     let after = from + Duration::from_millis(10);
     let (_, to) = (puts.settled(after).await?, control.settled(after).await?);
     let told = (puts.longest(from, to), control.longest(from, to));

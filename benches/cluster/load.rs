@@ -1,4 +1,4 @@
-//! Callers that each have one call open at a time, for a while; and what such calls were like.
+//! A closed-loop load generator and its latency statistics.
 
 use std::time::{Duration, Instant};
 
@@ -6,10 +6,10 @@ use anyhow::ensure;
 use bascule_tests::Outcome;
 use tokio::task::JoinSet;
 
-/// The calls of one stretch.
+/// The calls of one measurement.
 #[derive(Debug, Clone)]
 pub struct Calls {
-    /// Their times in microseconds, ascending.
+    /// Sorted latencies in microseconds.
     times_us: Vec<u64>,
     /// Events that were acknowledged.
     pub events: u64,
@@ -18,22 +18,22 @@ pub struct Calls {
 }
 
 impl Calls {
-    /// Events a second.
+    /// Events per second.
     pub fn rate(&self) -> f64 {
         self.events as f64 / self.took.as_secs_f64()
     }
 
-    /// The time by which a share of all calls was answered, in microseconds.
+    /// Returns the latency quantile `share`, in microseconds.
     pub fn at(&self, share: f64) -> f64 {
         let last = self.times_us.len().saturating_sub(1);
         let place = (last as f64 * share).round() as usize;
         self.times_us.get(place.min(last)).map_or(f64::NAN, |time| *time as f64)
     }
 
-    /// Calls of these times.
+    /// Builds the statistics from call latencies.
     ///
     /// # Errors
-    /// There are none.
+    /// Fails if there are no latencies.
     pub fn of(mut times_us: Vec<u64>, events: u64, took: Duration) -> Outcome<Self> {
         ensure!(!times_us.is_empty(), "nothing was measured");
         times_us.sort_unstable();
@@ -41,10 +41,11 @@ impl Calls {
     }
 }
 
-/// Calls `call` from so many tasks for `span`; it is given the caller's number and answers how many events were acknowledged.
+/// Runs `call` in a loop on `callers` tasks for `span`. It takes the caller's number and returns the number of
+/// acknowledged events.
 ///
 /// # Errors
-/// The first call that failed: a figure with refusals in it is none.
+/// Fails on the first failed call, since errors would invalidate the measurement.
 pub async fn closed<C, F>(callers: usize, span: Duration, call: C) -> Outcome<Calls>
 where
     C: Fn(usize) -> F + Clone + Send + 'static,

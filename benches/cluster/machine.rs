@@ -1,4 +1,4 @@
-//! What the machine says: processor time of processes and of everybody, load, a bare append and fdatasync, syncs that were traced.
+//! System measurements: CPU time, load, raw fdatasync latency and traced syncs.
 
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader, Write};
@@ -12,25 +12,25 @@ use bascule_tests::Outcome;
 
 use crate::load::Calls;
 
-/// Ticks of `/proc` a second, on every architecture that Linux still has.
+/// Clock ticks per second in `/proc`, on all current Linux architectures.
 const TICKS_PER_SECOND: f64 = 100.0;
-/// Bytes of a bare append: those of an event.
+/// The size of a raw append, equal to that of an event.
 const BLOCK_BYTES: usize = 1_024;
 
 /// Processor time, in seconds.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Spent {
-    /// Of the servers that are measured.
+    /// CPU time of the measured servers.
     pub servers: f64,
-    /// Of this process: all clients.
+    /// CPU time of this process, which runs all clients.
     pub clients: f64,
-    /// Of the servers that stand beside and have nothing to do.
+    /// CPU time of the other system's idle servers.
     pub beside: f64,
-    /// Of everybody else on the machine.
+    /// CPU time of all other processes.
     pub strangers: f64,
 }
 
-/// A moment from which on processor time is counted.
+/// A stopwatch for CPU time.
 pub struct Watch<'a> {
     servers: &'a [u32],
     beside: &'a [u32],
@@ -38,15 +38,15 @@ pub struct Watch<'a> {
 }
 
 impl<'a> Watch<'a> {
-    /// From now on.
+    /// Starts measuring.
     ///
     /// # Errors
-    /// `/proc` is not there, or a process is not.
+    /// Fails if `/proc` is unavailable or a process does not exist.
     pub fn start(servers: &'a [u32], beside: &'a [u32]) -> Outcome<Self> {
         Ok(Self { servers, beside, at: read(servers, beside)? })
     }
 
-    /// What was spent since.
+    /// Returns the CPU time used since the start.
     ///
     /// # Errors
     /// As [`Watch::start`].
@@ -65,14 +65,14 @@ fn read(servers: &[u32], beside: &[u32]) -> Outcome<[f64; 4]> {
 
 fn of(process: &str) -> Outcome<f64> {
     let text = fs::read_to_string(format!("/proc/{process}/stat")).with_context(|| format!("process {process}"))?;
-    // The name may hold spaces: what counts comes behind its closing parenthesis.
+    // The process name may contain spaces, so parse after its closing parenthesis.
     let (_, rest) = text.rsplit_once(')').context("no name")?;
     let fields: Vec<&str> = rest.split_ascii_whitespace().collect();
     let ticks = |at: usize| fields.get(at).and_then(|field| field.parse::<f64>().ok()).context("no times");
     Ok((ticks(11)? + ticks(12)?) / TICKS_PER_SECOND)
 }
 
-/// Of all processors together, idle and waiting left out.
+/// Returns the total time of all CPUs, excluding idle and I/O wait.
 fn busy() -> Outcome<f64> {
     let text = fs::read_to_string("/proc/stat")?;
     let line = text.lines().next().context("no line of all processors")?;
@@ -81,7 +81,7 @@ fn busy() -> Outcome<f64> {
     Ok((ticks.iter().take(8).sum::<f64>() - waiting) / TICKS_PER_SECOND)
 }
 
-/// Processors.
+/// Returns the number of CPUs.
 pub fn processors() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from)
 }
@@ -112,10 +112,10 @@ pub fn commit() -> String {
     }
 }
 
-/// Appends and syncs for `span`, as the least that durability costs here and now.
+/// Appends and syncs for `span`, to measure the minimum cost of durability on this disk.
 ///
 /// # Errors
-/// The disk's.
+/// Fails on an I/O error.
 pub fn fdatasync(folder: &Path, span: Duration) -> Outcome<Calls> {
     let mut file = File::create(folder.join("bare"))?;
     let (block, began, mut times) = ([7_u8; BLOCK_BYTES], Instant::now(), Vec::new());
@@ -129,18 +129,18 @@ pub fn fdatasync(folder: &Path, span: Duration) -> Outcome<Calls> {
     Calls::of(times, count, began.elapsed())
 }
 
-/// A program that is started under a tracer which sees its syncs and nothing else.
+/// A program wrapped in `strace` to count its syncs.
 pub struct Traced {
-    /// What is started in its place: the process has the same number as it would have without.
+    /// The wrapper script to run instead. The program keeps the script's process id.
     pub program: PathBuf,
     folder: PathBuf,
 }
 
 impl Traced {
-    /// For `program`, with everything in `folder`; `None` where there is no tracer.
+    /// Wraps `program`, keeping all files in `folder`. Returns `None` if `strace` is not installed.
     ///
     /// # Errors
-    /// The disk's.
+    /// Fails on an I/O error.
     pub fn of(program: &Path, folder: &Path) -> Outcome<Option<Self>> {
         let there = Command::new("strace").arg("--version").stdin(Stdio::null()).stdout(Stdio::null()).status();
         if !there.is_ok_and(|status| status.success()) {
@@ -148,7 +148,7 @@ impl Traced {
         }
         fs::create_dir_all(folder)?;
         let script = folder.join("traced");
-        // With a filter in the kernel, calls of other kinds run at full speed; `-D` leaves the process a child of ours.
+        // The seccomp filter lets other system calls run at full speed. `-D` keeps the program as our direct child.
         let text = format!(
             "#!/bin/sh\nexec strace -D -f --seccomp-bpf -qq -e trace=fsync,fdatasync,sync_file_range,msync,syncfs -o '{}'/syncs.$$ -- '{}' \"$@\"\n",
             folder.display(),
@@ -162,7 +162,7 @@ impl Traced {
     /// Syncs so far, of all processes.
     ///
     /// # Errors
-    /// The disk's.
+    /// Fails on an I/O error.
     pub fn count(&self) -> Outcome<u64> {
         let mut count = 0;
         for file in fs::read_dir(&self.folder)? {
@@ -171,7 +171,7 @@ impl Traced {
                 continue;
             }
             let lines = BufReader::new(File::open(path)?).lines().map_while(Result::ok);
-            // A call during which another thread called is written twice.
+            // strace splits a call across two lines if another thread's call overlaps it.
             count += lines.filter(|line| line.contains("sync") && !line.contains("resumed>")).count() as u64;
         }
         Ok(count)

@@ -1,9 +1,9 @@
-//! Three nodes of ours beside three NATS servers, on one machine at the same moment: events of 1 KiB, synced on a majority before
-//! every acknowledgement, delivery on, TLS for clients and peers.
+//! Compares three Bascule nodes with three NATS servers on one machine: 1 KiB events, synced on a majority before each
+//! acknowledgement, with delivery and TLS enabled.
 //!
-//! On our side one rule of 1,000 matches each event, it is sealed, and a log target writes it into memory; the peer matches and
-//! encrypts nothing, and one consumer takes what it stores. Rounds are interleaved; shown are medians over the rounds, and their
-//! range; ratios are those of the same round. `./x bench cluster --help` says what can be asked for.
+//! Bascule matches each event against 1,000 rules (one matches), encrypts it, and delivers it to an in-memory log
+//! target. NATS neither matches nor encrypts, and has one consumer. Rounds are interleaved. Results are medians and
+//! ranges across rounds, with ratios taken within each round. See `./x bench cluster --help` for options.
 
 mod arguments;
 mod figures;
@@ -34,22 +34,22 @@ use crate::nats::Nats;
 use crate::ours::Ours;
 use crate::rows::{ROWS, Sides};
 
-/// The variable that names the peer's program.
+/// The variable with the path of the NATS server binary.
 const PEER_ENV: &str = "BASCULE_BENCH_NATS";
-/// Before anything is measured.
+/// Warm-up time before measuring.
 const WARM_UP: Duration = Duration::from_secs(2);
-/// Rows of which syncs are counted: 128 and 1 in flight, batches.
+/// The workloads whose syncs are counted: 128 in flight, 1 in flight, and batches.
 const COUNTED: [usize; 8] = [0, 1, 2, 3, 4, 5, 6, 7];
 
-/// A word to whoever watches.
+/// Prints a progress line to standard error.
 ///
 /// # Errors
-/// The system's.
+/// Fails if the output cannot be written.
 pub fn say(text: &str) -> Outcome {
     Ok(writeln!(io::stderr(), "{text}")?)
 }
 
-/// Folders of a run: on the disk of the work, and in memory for what is discarded.
+/// A run's temporary folders: one on disk for data, and one in memory for discarded deliveries.
 struct Folders {
     disk: tempfile::TempDir,
     memory: tempfile::TempDir,
@@ -57,7 +57,7 @@ struct Folders {
 
 impl Folders {
     fn make() -> Outcome<Self> {
-        // Beside the build, so that it is the disk of the work and no memory file system.
+        // Use the build folder, because the temporary folder may be in memory.
         let near = env::current_exe()?;
         let near = near.parent().context("the benchmark's own binary lies nowhere")?;
         let disk = tempfile::Builder::new().prefix("bench-").tempdir_in(near)?;
@@ -93,7 +93,7 @@ async fn load(arguments: &Arguments, folders: &Folders, peer: Option<&Path>, fig
             say(&format!("round {nth} of {}, load {}", arguments.rounds, load.trim()))?;
             figures.rounds.push(sides.round(&arguments.only, nth, arguments.span, home).await?);
         }
-        // Now already, since what follows takes longer.
+        // Print the results so far, since the remaining steps are slow.
         page::show(figures)?;
     }
     let Sides { ours, nats, .. } = sides;
@@ -109,7 +109,7 @@ async fn load(arguments: &Arguments, folders: &Folders, peer: Option<&Path>, fig
     ours.nodes.end()
 }
 
-/// Counts syncs over clusters of their own, which a tracer slows: nothing is timed there.
+/// Counts syncs on separate clusters. Nothing is timed, because tracing slows them down.
 async fn count(arguments: &Arguments, folders: &Folders, peer: Option<&Path>, figures: &mut Figures) -> Outcome {
     say("counting syncs, each side in a cluster under a tracer")?;
     let home = folders.disk.path();
@@ -169,7 +169,7 @@ async fn run(arguments: &Arguments) -> Outcome {
     Ok(())
 }
 
-/// What was asked for. Where the page goes to does not belong there.
+/// Returns the command-line arguments without the report path.
 fn said() -> Vec<String> {
     let words: Vec<String> = env::args().skip(1).collect();
     let place = words.iter().position(|word| word == "--evidence");

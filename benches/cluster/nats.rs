@@ -1,7 +1,7 @@
-//! The peer: three NATS servers with a JetStream stream of three replicas that is synced at every write, TLS everywhere.
+//! The baseline: three NATS servers with TLS and a three-replica JetStream stream that syncs every write.
 //!
-//! What can be in its favour is: publishers are connected to the stream's leader, everything goes to one subject that nobody
-//! matches, nothing is encrypted on disk, and its consumer confirms a whole batch of messages by one word.
+//! The setup favours NATS: publishers connect to the stream's leader, there is one subject and no matching or
+//! encryption at rest, and the consumer acknowledges whole batches.
 
 use std::fs::{self, File};
 use std::net::{SocketAddr, TcpListener};
@@ -25,19 +25,19 @@ use crate::ours::{CONNECTIONS, EVENT_BYTES};
 
 /// Servers, and replicas of the stream.
 const SERVERS: usize = 3;
-/// What the stream keeps at most; what is older goes.
+/// The stream's size limit. Older messages are discarded.
 const STREAM_BYTES: i64 = 1 << 30;
 /// How long the servers may take to form a cluster.
 const FORM_LIMIT: Duration = Duration::from_secs(60);
 /// How long one call may take.
 const CALL_LIMIT: Duration = Duration::from_secs(10);
-/// Messages that the consumer takes, and confirms, at once.
+/// Messages that the consumer fetches and acknowledges per batch.
 const TAKEN: usize = 500;
-/// The subject of everything.
+/// The subject of all messages.
 const SUBJECT: &str = "bench.event";
 const STREAM: &str = "bench";
 
-/// The servers, their stream and everybody who is connected.
+/// The NATS servers with their stream and clients.
 pub struct Nats {
     servers: Vec<Server>,
     folder: PathBuf,
@@ -60,7 +60,7 @@ struct Server {
 impl Drop for Server {
     fn drop(&mut self) {
         if let Some(mut child) = self.child.take() {
-            // It may have ended already.
+            // The process may have exited already.
             let _ = child.kill();
             let _ = child.wait();
         }
@@ -79,7 +79,7 @@ impl Nats {
     /// Forms the cluster in `folder`.
     ///
     /// # Errors
-    /// A server does not start, or the stream has no leader in time.
+    /// Fails if a server does not start or the stream gets no leader in time.
     pub async fn form(folder: &Path, program: &Path) -> Outcome<Self> {
         fs::create_dir_all(folder)?;
         certify(folder)?;
@@ -115,10 +115,10 @@ impl Nats {
         Ok(nats)
     }
 
-    /// Starts a server that does not run.
+    /// Starts a stopped server.
     ///
     /// # Errors
-    /// The system's.
+    /// Fails if the process cannot be started.
     pub fn start(&mut self, nth: usize) -> Outcome {
         let server = self.servers.get_mut(nth).context("there is no such server")?;
         let log = File::options().create(true).append(true).open(&server.log)?;
@@ -131,7 +131,7 @@ impl Nats {
     /// Kills a server.
     ///
     /// # Errors
-    /// It does not run, or the system's.
+    /// Fails if the server is not running or cannot be killed.
     pub fn kill(&mut self, nth: usize) -> Outcome {
         let server = self.servers.get_mut(nth).context("there is no such server")?;
         let mut child = server.child.take().context("the server does not run")?;
@@ -140,26 +140,26 @@ impl Nats {
         Ok(())
     }
 
-    /// The process of a server that runs.
+    /// Returns a server's process id.
     ///
     /// # Errors
-    /// It does not.
+    /// Fails if the server is not running.
     pub fn pid(&self, nth: usize) -> Outcome<u32> {
         Ok(self.servers.get(nth).and_then(|server| server.child.as_ref()).context("the server does not run")?.id())
     }
 
-    /// All processes.
+    /// Returns the process ids of all servers.
     ///
     /// # Errors
-    /// One does not run.
+    /// Fails if a server is not running.
     pub fn pids(&self) -> Outcome<Vec<u32>> {
         (0..self.servers.len()).map(|nth| self.pid(nth)).collect()
     }
 
-    /// A client that may go to any of these servers, again and again.
+    /// Connects a client that reconnects to any of these servers.
     ///
     /// # Errors
-    /// There is no connection.
+    /// Fails if the connection cannot be established.
     pub async fn connect(&self, servers: &[usize]) -> Outcome<Client> {
         let urls: Vec<String> = servers.iter().map(|nth| format!("tls://{}", self.servers[*nth].address)).collect();
         let file = |name: &str| self.folder.join(name);
@@ -173,10 +173,10 @@ impl Nats {
         Ok(options.connect(urls).await?)
     }
 
-    /// The server that leads the stream, as soon as there is one that all replicas follow.
+    /// Waits until the stream has a leader that all replicas follow, and returns it.
     ///
     /// # Errors
-    /// There is none in time.
+    /// Fails on timeout.
     pub async fn leader(&self) -> Outcome<usize> {
         wait::until("the stream has a leader", FORM_LIMIT, async || {
             for nth in (0..self.servers.len()).filter(|nth| self.servers[*nth].child.is_some()) {
@@ -248,7 +248,7 @@ impl Nats {
                     last = Some(message);
                 }
                 if let Some(last) = last {
-                    // One that is not confirmed comes again, which costs the peer and is no error of ours.
+                    // A failed ack only causes a redelivery.
                     let _ = last.ack().await;
                 }
             }
@@ -256,7 +256,7 @@ impl Nats {
         Ok(())
     }
 
-    /// Messages that the consumer took since the beginning.
+    /// Returns the total number of messages that the consumer has received.
     pub fn delivered(&self) -> u64 {
         self.received.load(Ordering::Relaxed)
     }
@@ -264,17 +264,17 @@ impl Nats {
     /// Publishes one message and waits until it is stored.
     ///
     /// # Errors
-    /// A refusal.
+    /// Fails if a call is rejected.
     pub async fn publish(&self, caller: usize) -> Outcome<u64> {
         let stream = &self.streams[caller % self.streams.len()];
         stream.publish(SUBJECT, self.payload.clone()).await?.await?;
         Ok(1)
     }
 
-    /// Publishes so many messages of which all are stored or none (ADR-50), and waits until they are.
+    /// Publishes an atomic batch of `count` messages (NATS ADR-50) and waits until it is stored.
     ///
     /// # Errors
-    /// A refusal.
+    /// Fails if a call is rejected.
     pub async fn publish_batch(&self, caller: usize, count: usize) -> Outcome<u64> {
         let client = &self.publishers[caller % self.publishers.len()];
         let batch = format!("b{}", self.next.fetch_add(1, Ordering::Relaxed));
@@ -296,10 +296,10 @@ impl Nats {
         Ok(count as u64)
     }
 
-    /// Waits until so many were received since the beginning; answers for how long.
+    /// Waits until `count` messages in total have been received, and returns the time waited.
     ///
     /// # Errors
-    /// They are not within `limit`.
+    /// Fails on timeout.
     pub async fn drained(&self, count: u64, limit: Duration) -> Outcome<Duration> {
         let began = Instant::now();
         while self.delivered() < count {
@@ -327,7 +327,7 @@ fn configuration(folder: &Path, nth: usize, client: SocketAddr, routes: &[Socket
     )
 }
 
-/// An authority, and one certificate for servers, routes and clients.
+/// Creates a CA and one certificate for servers, routes and clients.
 fn certify(folder: &Path) -> Outcome {
     let mut authority = CertificateParams::new(Vec::new())?;
     authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);

@@ -1,4 +1,4 @@
-//! Our three nodes: a rule for each kind of event, a target that discards, and callers at every node.
+//! The Bascule side of the benchmark: three nodes, their rules, a discarding target, and clients.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{BufReader, Read};
@@ -18,11 +18,11 @@ use bascule_tests::client::{Client, entry, target};
 use bascule_tests::nodes::{FORM_LIMIT, Nodes, Plan, Ways};
 use tokio::task::JoinSet;
 
-/// Rules of the one bus: one of them matches each event that is to match.
+/// The number of rules on the bus. An event matches at most one.
 pub const RULES: u64 = 1_000;
-/// Bytes of an event as it is matched, sealed and delivered, about.
+/// The approximate size of an event, including its envelope.
 pub const EVENT_BYTES: usize = 1_024;
-/// What the envelope and the fields beside the filler take of them.
+/// The size of an event without its padding.
 const BESIDE_BYTES: usize = 250;
 /// Nodes, each in a zone of its own.
 pub const NODES: u32 = 3;
@@ -30,15 +30,15 @@ pub const NODES: u32 = 3;
 const GROUPS: u32 = 12;
 /// Connections of the callers to all nodes together.
 pub const CONNECTIONS: usize = 6;
-/// Rules that are made at once.
+/// The number of rules created concurrently.
 const MAKERS: usize = 8;
 
-/// Whether a rule wants what is put.
+/// Whether the events match a rule.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Wanted {
-    /// One rule does.
+    /// Exactly one rule matches.
     ByOne,
-    /// None does.
+    /// No rule matches.
     ByNone,
 }
 
@@ -48,7 +48,7 @@ pub struct Ours {
     pub nodes: Nodes,
     clients: Vec<Client>,
     publishers: Vec<Publisher>,
-    /// Of the publishers.
+    /// The publishers' background tasks.
     _couriers: JoinSet<()>,
     next: AtomicU64,
     discarded: PathBuf,
@@ -56,17 +56,17 @@ pub struct Ours {
 }
 
 impl Ours {
-    /// Forms it in `home`; deliveries are written into `discarded`, a folder in memory.
+    /// Forms the cluster in `home`. Deliveries are written to the in-memory folder `discarded`.
     ///
     /// # Errors
-    /// A daemon's, or a refusal.
+    /// Fails if a daemon does not start or a call is rejected.
     pub async fn form(home: &Path, discarded: &Path, binary: Option<PathBuf>) -> Outcome<Self> {
         fs::create_dir_all(home)?;
         let plan =
             Plan { groups: GROUPS, home: Some(home.to_owned()), binary, ways: Ways::Straight, ..Plan::zones(NODES) };
         let plan = plan
             .set("log.level=warn")
-            // The bench is one principal on one bus, and is to find what the nodes can do, not what they let one do.
+            // Raise the rate limits, since all load comes from one principal on one bus.
             .set("limits.principal_calls_per_second=1000000")
             .set("limits.bus_events_per_second=10000000")
             .set(&format!("delivery.log_folder={}", discarded.display()));
@@ -110,10 +110,10 @@ impl Ours {
         self.nodes.whole(FORM_LIMIT).await
     }
 
-    /// Puts `batch` events in one call; answers how many were acknowledged, which is all of them.
+    /// Puts `batch` events in one call and returns their number.
     ///
     /// # Errors
-    /// A refusal.
+    /// Fails if a call is rejected.
     pub async fn put(&self, caller: usize, batch: usize, wanted: Wanted) -> Outcome<u64> {
         let first = self.next.fetch_add(batch as u64, Ordering::Relaxed);
         let entries = (first..first + batch as u64).map(|number| self.event(number, wanted)).collect();
@@ -122,10 +122,10 @@ impl Ours {
         Ok(ids.len() as u64)
     }
 
-    /// Puts one event by the client's publisher, which sends together what callers hand in at once; answers 1.
+    /// Puts one event through the client's batching publisher, and returns 1.
     ///
     /// # Errors
-    /// A refusal.
+    /// Fails if a call is rejected.
     pub async fn publish(&self, caller: usize) -> Outcome<u64> {
         let event = self.event(self.next.fetch_add(1, Ordering::Relaxed), Wanted::ByOne);
         let told = self.publishers[caller % self.publishers.len()].publish(event).await?;
@@ -142,10 +142,10 @@ impl Ours {
         entry("bench", "Benched", &detail)
     }
 
-    /// The daemons' processes.
+    /// Returns the daemons' process ids.
     ///
     /// # Errors
-    /// One does not run.
+    /// Fails if a daemon is not running.
     pub fn pids(&self) -> Outcome<Vec<u32>> {
         self.nodes.numbers().into_iter().map(|number| self.nodes.node(number)?.pid()).collect()
     }
@@ -153,7 +153,7 @@ impl Ours {
     /// Lines that the target has written since it was emptied.
     ///
     /// # Errors
-    /// The file cannot be read.
+    /// Fails if the file cannot be read.
     pub fn delivered(&self) -> Outcome<u64> {
         let Some(path) = self.file()? else { return Ok(0) };
         let mut file = BufReader::with_capacity(1 << 20, File::open(path)?);
@@ -167,10 +167,10 @@ impl Ours {
         }
     }
 
-    /// Empties it.
+    /// Truncates the target's file.
     ///
     /// # Errors
-    /// The file cannot be written.
+    /// Fails if the file cannot be written.
     pub fn discard(&self) -> Outcome {
         if let Some(path) = self.file()? {
             OpenOptions::new().write(true).open(path)?.set_len(0)?;
@@ -182,10 +182,10 @@ impl Ours {
         Ok(fs::read_dir(&self.discarded)?.next().transpose()?.map(|file| file.path()))
     }
 
-    /// Waits until so many are delivered; answers for how long.
+    /// Waits until `count` events are delivered, and returns the time waited.
     ///
     /// # Errors
-    /// They are not within `limit`.
+    /// Fails on timeout.
     pub async fn drained(&self, count: u64, limit: Duration) -> Outcome<Duration> {
         let began = Instant::now();
         loop {

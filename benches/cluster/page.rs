@@ -1,4 +1,4 @@
-//! The figures as tables: on the terminal and, with where they are from, as a page.
+//! Formats the results as tables for the terminal and as a report.
 
 use std::fmt::Write as _;
 use std::io::{self, Write as _};
@@ -12,12 +12,12 @@ use crate::rows::{ROWS, Sample};
 /// Shows the tables.
 ///
 /// # Errors
-/// The system's.
+/// Fails if the output cannot be written.
 pub fn show(figures: &Figures) -> Outcome {
     Ok(io::stdout().lock().write_all(tables(figures).as_bytes())?)
 }
 
-/// The page.
+/// Formats the report.
 pub fn text(figures: &Figures) -> String {
     let command = ["./x bench cluster"].into_iter().chain(figures.words.iter().map(String::as_str));
     let command: Vec<&str> = command.collect();
@@ -40,7 +40,7 @@ pub fn text(figures: &Figures) -> String {
 
 fn tables(figures: &Figures) -> String {
     let mut out = String::new();
-    // Writing into a text does not fail.
+    // Writing to a String cannot fail.
     let _ = goals(&mut out, figures);
     if !figures.rounds.is_empty() {
         let _ = rows(&mut out, figures);

@@ -1,4 +1,4 @@
-//! What is measured under load: each goal's calls on our side and beside it the peer's, again and again in turn.
+//! Defines the workloads and runs them alternately on Bascule and NATS.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -11,28 +11,28 @@ use crate::machine::{self, Spent, Watch};
 use crate::nats::Nats;
 use crate::ours::{Ours, Wanted};
 
-/// How long whatever is owed may take to be delivered after a stretch.
+/// Timeout for pending deliveries after a measurement.
 const DRAIN_LIMIT: Duration = Duration::from_secs(120);
-/// A bare append and fdatasync takes so long of each round.
+/// The duration of the raw disk measurement in each round.
 const BARE_SPAN: Duration = Duration::from_secs(1);
 
-/// Who is measured, by what calls.
+/// The system and kind of call to measure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Work {
     /// Puts of a batch of events in one call.
     Put { batch: usize, wanted: Wanted },
-    /// One event each, by our client's publisher.
+    /// Single events through Bascule's batching publisher.
     Hand,
-    /// The peer's, one message each.
+    /// Single NATS messages.
     Publish,
-    /// The peer's, a batch that is stored whole or not at all.
+    /// Atomic NATS batches.
     PublishBatch { batch: usize },
 }
 
-/// A row.
+/// A workload.
 #[derive(Debug, Clone, Copy)]
 pub struct Row {
-    /// Under which name its figures are found.
+    /// The name under which its results are reported.
     pub name: &'static str,
     /// The goals that need it.
     pub goals: &'static [&'static str],
@@ -58,58 +58,58 @@ const fn row(name: &'static str, goals: &'static [&'static str], work: Work, in_
 }
 
 impl Row {
-    /// Whether it is of the peer.
+    /// Whether this workload runs on NATS.
     pub const fn is_of_peer(&self) -> bool {
         matches!(self.work, Work::Publish | Work::PublishBatch { .. })
     }
 }
 
-/// One stretch of a row.
+/// One measurement of a workload.
 #[derive(Debug, Clone)]
 pub struct Sample {
     /// Its calls.
     pub calls: Calls,
-    /// Processor time while they ran.
+    /// CPU time used during the calls.
     pub spent: Spent,
-    /// Events that were acknowledged and not delivered when they ended.
+    /// Events that were acknowledged but not yet delivered when the calls ended.
     pub behind: u64,
-    /// How long these took.
+    /// The time it took to deliver that backlog.
     pub drained: Duration,
 }
 
-/// One round: what the disk could do, and a sample of each row that is wanted.
+/// One round: the raw disk latency and a sample of each selected workload.
 #[derive(Debug, Clone)]
 pub struct Round {
     /// Appends and fdatasyncs of one thread.
     pub bare: Calls,
-    /// By the place of the row in [`ROWS`].
+    /// Indexed like [`ROWS`].
     pub samples: Vec<Option<Sample>>,
 }
 
 /// Both clusters.
 pub struct Sides {
-    /// Ours.
+    /// The Bascule cluster.
     pub ours: Arc<Ours>,
-    /// The peer, where it is there.
+    /// The NATS cluster, if available.
     pub nats: Option<Arc<Nats>>,
-    /// Messages that the peer has stored since the beginning.
+    /// The total number of messages that NATS has stored.
     stored: u64,
 }
 
 impl Sides {
-    /// Before the first call.
+    /// Wraps two unused clusters.
     pub const fn new(ours: Arc<Ours>, nats: Option<Arc<Nats>>) -> Self {
         Self { ours, nats, stored: 0 }
     }
 
-    /// Measures the rows that these goals need once, in turn with the disk.
+    /// Measures the disk, then each workload that the selected goals need.
     ///
     /// # Errors
-    /// A call was refused, or what is owed is not delivered.
+    /// Fails if a call is rejected or pending events are not delivered.
     pub async fn round(&mut self, only: &[String], nth: usize, span: Duration, folder: &Path) -> Outcome<Round> {
         let bare = machine::fdatasync(folder, BARE_SPAN)?;
         let mut samples = vec![None; ROWS.len()];
-        // Who comes first changes with the round, so that neither always finds what the other left.
+        // Alternate the order between rounds, so that neither system always runs after the other.
         let order: Vec<usize> =
             if nth.is_multiple_of(2) { (0..ROWS.len()).rev().collect() } else { (0..ROWS.len()).collect() };
         for place in order {

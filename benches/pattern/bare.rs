@@ -1,20 +1,20 @@
-//! A bare structural scan: where brackets, colons, commas and strings stand, as a list of places. What any fast reader has to do, and
-//! nothing else. It knows the peers' usual way and none of our code.
+//! A baseline that only lists the positions of JSON's structural characters, the minimum work of any fast parser. It
+//! uses the common SIMD technique and none of our code.
 
 use std::arch::x86_64::{
     __m256i, _mm_clmulepi64_si128, _mm_cvtsi128_si64, _mm_set_epi64x, _mm_set1_epi8, _mm256_cmpeq_epi8,
     _mm256_loadu_si256, _mm256_movemask_epi8, _mm256_or_si256, _mm256_set1_epi8,
 };
 
-/// Whether this machine can.
+/// Whether the CPU has the required instructions.
 pub fn is_possible() -> bool {
     is_x86_feature_detected!("avx2") && is_x86_feature_detected!("pclmulqdq") && is_x86_feature_detected!("bmi1")
 }
 
-/// Lists the places. For texts without backslashes, which those of the bench are.
+/// Lists the structural positions. The text must have no backslashes, as in this benchmark.
 pub fn scan(text: &[u8], places: &mut Vec<u32>) {
     assert!(is_possible(), "AVX2 is not there");
-    // SAFETY: the line above.
+    // SAFETY: the assertion above checked the CPU features.
     unsafe { places_of(text, places) }
 }
 

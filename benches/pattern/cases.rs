@@ -1,4 +1,4 @@
-//! A rule set and its events, and how long each side takes for one of them.
+//! A benchmark case: a rule set, its events, and each implementation's time per event.
 
 use std::hint::black_box;
 use std::sync::Arc;
@@ -12,14 +12,14 @@ use sonic_rs::LazyValue;
 
 use crate::bare;
 
-/// Who is measured.
+/// The implementation to measure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Side {
-    /// Our matcher, reading no further than rules ask.
+    /// Our matcher in early-exit mode.
     Early,
-    /// Our matcher, with the check that the bytes are UTF-8.
+    /// Our matcher in validating mode, including a UTF-8 check.
     Validating,
-    /// The crate `quamina`, which reads no further than rules ask either.
+    /// The crate `quamina`, which also exits early.
     Quamina,
     /// sonic-rs: the whole text validated, nothing looked up.
     Sonic,
@@ -27,14 +27,14 @@ pub enum Side {
     Bare,
 }
 
-/// All of them.
+/// All implementations.
 pub const SIDES: [Side; 5] = [Side::Early, Side::Validating, Side::Quamina, Side::Sonic, Side::Bare];
 
 /// How long one side is measured in a round.
 const STRETCH: Duration = Duration::from_millis(15);
-/// Events between two looks at the clock.
+/// Events between two clock readings.
 const BATCH: usize = 200;
-/// Rules beyond which the peer is not held to our counts: at 100,000 it is known to report some that do not match.
+/// Above this rule count, quamina's results are not compared with ours. It reports false matches at 100,000 rules.
 const PEER_IS_RIGHT_RULES: usize = 10_000;
 
 /// A case.
@@ -42,7 +42,7 @@ pub struct Case {
     pub name: String,
     pub rules: usize,
     pub matched: usize,
-    /// The peer's, where it takes the rules.
+    /// quamina's match count, if it accepts the rules.
     pub peer_matched: Option<usize>,
     pub allocations: u64,
     pub bytes_a_rule: f64,
@@ -51,19 +51,19 @@ pub struct Case {
     pub patterns: Vec<Arc<Pattern>>,
     events: Arc<[String]>,
     peer: Option<Quamina<u32>>,
-    /// By side, nanoseconds an event, one for each round.
+    /// Nanoseconds per event, by implementation and round.
     pub times: [Vec<f64>; SIDES.len()],
 }
 
 impl Case {
-    /// Builds both sides and holds their matches against each other and against our evaluator.
+    /// Builds both matchers and compares their results with each other and with the reference evaluator.
     ///
     /// # Errors
-    /// A rule that is refused, or a difference.
+    /// Fails if a rule is invalid or the results differ.
     pub fn new(name: &str, rules: &[String], events: &Arc<[String]>, scratch: &mut Scratch) -> Result<Self> {
         let patterns: Vec<Arc<Pattern>> =
             rules.iter().map(|text| Pattern::parse(text).map(Arc::new)).collect::<Result<_, _>>()?;
-        // The kernel tells processor time in steps that are longer than small builds.
+        // Use wall time, because CPU time is too coarse for small builds.
         let began = Instant::now();
         let matcher = Matcher::build((0..).zip(patterns.iter().cloned()));
         let build = began.elapsed();
@@ -112,7 +112,7 @@ impl Case {
         })
     }
 
-    /// All events once in each of our two ways. A profiler finds it by its name.
+    /// Matches all events once in each mode. Not inlined, so that it shows up in profiles.
     #[inline(never)]
     pub fn alone(&mut self, scratch: &mut Scratch) {
         let mut found = Vec::with_capacity(1_000);
@@ -130,7 +130,7 @@ impl Case {
             let time = match (side, peer) {
                 (Side::Early, _) => time(&self.events, |event| drop(matcher.find_early(event, scratch, &mut found))),
                 (Side::Validating, _) => time(&self.events, |event| {
-                    // What comes from outside is bytes.
+                    // Real input arrives as bytes, so include UTF-8 validation.
                     if let Ok(event) = std::str::from_utf8(black_box(event.as_bytes())) {
                         drop(matcher.find(event, scratch, &mut found));
                     }
@@ -157,9 +157,9 @@ impl Case {
     }
 }
 
-/// The peer with the same rules, if it takes all of them.
+/// Builds a quamina matcher, if it accepts all rules.
 fn peer(rules: &[String]) -> Option<Quamina<u32>> {
-    // Its limits are for strangers' rules.
+    // Disable the limits meant for untrusted rules.
     let builder = QuaminaBuilder::new().with_arena_byte_budget(usize::MAX).with_max_states_per_pattern(usize::MAX);
     let mut peer = builder.build().ok()?;
     for (number, rule) in (0..).zip(rules) {
@@ -179,13 +179,13 @@ fn plainly(patterns: &[Arc<Pattern>], line: &str) -> Result<Vec<u32>> {
     Ok(found)
 }
 
-/// Time that this thread had a processor: what others do beside it counts less than with a clock.
+/// Returns this thread's CPU time, which other processes affect less than wall time.
 fn spent() -> Duration {
     let time = rustix::time::clock_gettime(rustix::time::ClockId::ThreadCPUTime);
     Duration::new(time.tv_sec.unsigned_abs(), u32::try_from(time.tv_nsec).unwrap_or(0))
 }
 
-/// Nanoseconds of processor time an event.
+/// Returns the CPU time per event in nanoseconds.
 pub fn time(events: &[String], mut one: impl FnMut(&str)) -> f64 {
     let (began, mut seen) = (spent(), 0);
     for batch in events.chunks(BATCH).cycle() {

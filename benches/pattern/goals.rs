@@ -1,10 +1,10 @@
-//! What the figures say of the goals PM1 to PM12, as a table.
+//! Formats a table that compares the results with the matcher's performance goals PM1 to PM12.
 
 use std::fmt::Write as _;
 
 use crate::cases::{Case, Side};
 
-/// Median, least and most.
+/// The median, minimum and maximum.
 #[derive(Debug, Clone, Copy)]
 pub struct Spread {
     pub median: f64,
@@ -20,16 +20,17 @@ impl Spread {
     }
 }
 
-/// Events a second that event-ruler was measured with beside sonic-rs' 1.52 million, on the same lines: it is not here itself.
+/// The events per second of sonic-rs in an earlier run beside event-ruler on the same input. Scales event-ruler's
+/// recorded results, since it is not run here.
 const SONIC_RECORDED: f64 = 1_520_000.0;
 
-/// What a goal speaks of, and its limit.
+/// A goal's lower or upper bound.
 pub enum Limit {
     AtLeast(f64),
     AtMost(f64),
 }
 
-/// All figures.
+/// All results.
 pub struct Figures<'c> {
     pub cases: &'c [Case],
     out: String,
@@ -52,7 +53,7 @@ impl<'c> Figures<'c> {
         self.cases.iter().find(|case| case.name == name)
     }
 
-    /// The one side's time by the other's, round by round.
+    /// Returns the ratio of two timings, computed per round.
     fn ratio(&self, above: (&str, Side), below: (&str, Side)) -> Option<Spread> {
         let (one, other) = (self.case(above.0)?, self.case(below.0)?);
         Spread::of(
@@ -74,7 +75,7 @@ impl<'c> Figures<'c> {
         let figure = figure.map_or_else(String::new, |Spread { median, least, most }| {
             format!("{median:.digits$} ({least:.digits$}–{most:.digits$})")
         });
-        // Writing into a text does not fail.
+        // Writing to a String cannot fail.
         let _ = writeln!(self.out, "| {goal} | {what} | {figure} | {sign} {limit} | {word} |");
     }
 
@@ -94,7 +95,7 @@ impl<'c> Figures<'c> {
         }
         for (set, recorded) in [("partial combo", 77_000.0), ("combo", 34_000.0)] {
             for name in [set.to_owned(), format!("ruler: {set}")] {
-                // event-ruler's own are not always there.
+                // event-ruler's rule sets are optional.
                 if self.case(&name).is_none() {
                     continue;
                 }
@@ -106,7 +107,7 @@ impl<'c> Figures<'c> {
         }
     }
 
-    /// event-ruler's time by ours, from its recorded factor to sonic-rs.
+    /// Estimates the ratio of event-ruler's time to ours from its recorded ratio to sonic-rs.
     fn by_ruler(&self, ours: (&str, Side), recorded: f64) -> Option<Spread> {
         let factor = SONIC_RECORDED / recorded;
         let Spread { median, least, most } = self.ratio((ours.0, Side::Sonic), ours)?;

@@ -1,4 +1,4 @@
-//! Events of other shapes, drawn from a fixed seed: small ones, and such as CloudTrail writes.
+//! Generates small events and CloudTrail-style events from fixed seeds.
 
 use crate::parcels::Dice;
 
@@ -14,7 +14,7 @@ const NAMES: [&str; 8] = [
 ];
 const SOURCES: [&str; 4] = ["ec2.amazonaws.com", "s3.amazonaws.com", "iam.amazonaws.com", "sts.amazonaws.com"];
 
-/// So many events of about 200 bytes.
+/// Generates `count` events of about 200 bytes.
 pub fn small(count: usize) -> Vec<String> {
     let mut dice = Dice::new(200);
     let mut one = |at: usize| {
@@ -32,7 +32,7 @@ pub fn small(count: usize) -> Vec<String> {
     (0..count).map(&mut one).collect()
 }
 
-/// So many events of about 1,400 bytes.
+/// Generates `count` events of about 1,400 bytes.
 pub fn trails(count: usize) -> Vec<String> {
     let mut dice = Dice::new(1_400);
     (0..count).map(|_| trail(&mut dice)).collect()
@@ -64,14 +64,14 @@ fn trail(dice: &mut Dice) -> String {
     )
 }
 
-/// Rules about small events.
+/// Rules for the small events.
 pub fn about_orders() -> Vec<String> {
     ["c-00001", "c-00002", "c-00003", "c-00004", "c-00005"]
         .map(|customer| format!("{{\"detail\":{{\"customer\":[\"{customer}\"],\"express\":[true]}}}}"))
         .to_vec()
 }
 
-/// Rules about trails.
+/// Rules for the CloudTrail-style events.
 pub fn about_trails() -> Vec<String> {
     NAMES[..5]
         .iter()

@@ -1,6 +1,6 @@
 //! Events and rules in the shape of the San Francisco parcels that event-ruler benchmarks on, drawn from a fixed seed.
 
-/// A stream of numbers that its seed tells.
+/// A seeded random number generator.
 pub struct Dice(u64);
 
 impl Dice {
@@ -25,7 +25,7 @@ impl Dice {
     }
 }
 
-/// A parcel: what rules ask about, and its line.
+/// A parcel's JSON line and the fields that rules use.
 pub struct Parcel {
     pub map_lot: String,
     block: String,
@@ -63,7 +63,7 @@ const STREETS: [&str; 24] = [
 ];
 const TYPES: [&str; 6] = ["ST", "ST", "ST", "AVE", "BLVD", "CT"];
 
-/// So many parcels.
+/// Generates `count` parcels.
 pub fn parcels(count: usize) -> Vec<Parcel> {
     let mut dice = Dice::new(20_260_721);
     (0..count).map(|_| parcel(&mut dice)).collect()
@@ -101,7 +101,7 @@ fn nobody(at: usize) -> String {
     format!("{:07}{}{}", at * 7919 % 10_000_000, char::from(b'B' + (at % 21) as u8), at % 10)
 }
 
-/// So many rules with one exact value each: of the first ten thousand, one in ten is there.
+/// Generates `count` exact-match rules. One in ten of the first 10,000 matches a parcel.
 pub fn exact(parcels: &[Parcel], count: usize) -> Vec<String> {
     (0..count)
         .map(|at| {
@@ -112,7 +112,7 @@ pub fn exact(parcels: &[Parcel], count: usize) -> Vec<String> {
         .collect()
 }
 
-/// So many rules of all kinds.
+/// Generates `count` rules with mixed operators.
 pub fn mixed(parcels: &[Parcel], count: usize) -> Vec<String> {
     let mut dice = Dice::new(11);
     (0..count).map(|at| one(&mut dice, parcels, at)).collect()
@@ -151,7 +151,7 @@ fn one(dice: &mut Dice, parcels: &[Parcel], at: usize) -> String {
     format!("{{\"properties\":{{{fields}}}}}")
 }
 
-/// So many wildcards on one field.
+/// Generates `count` wildcard rules on one field.
 pub fn wild(count: usize) -> Vec<String> {
     let mut dice = Dice::new(7);
     let mut of = |_| {

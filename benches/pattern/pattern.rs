@@ -1,9 +1,11 @@
-//! One event against 1 to 1,000,000 rules, warm: our matcher beside the crate `quamina`, sonic-rs and a bare structural scan.
+//! Benchmarks matching with 1 to 1,000,000 rules, compared with the crate `quamina`, sonic-rs and a bare structural
+//! scan.
 //!
-//! Events and rules are drawn from fixed seeds, most in the shape of the parcels that event-ruler benchmarks on. All sides run in one
-//! process, in interleaved rounds; shown are medians over the rounds, and their range, of the thread's own processor time. Matches
-//! must agree wherever both sides take the rules. `BASCULE_BENCH_ROUNDS` and `BASCULE_BENCH_RULES_MAX` make it shorter. With the name of a
-//! case in `BASCULE_BENCH_PROFILE` our matcher alone is run on it, `BASCULE_BENCH_ROUNDS` times or 500, for a profiler to look at.
+//! Events and rules come from fixed seeds; most resemble the parcels in event-ruler's benchmarks. All implementations
+//! run warm, in one process and in interleaved rounds. Results are medians and ranges of thread CPU time. Matches must
+//! agree wherever both matchers accept the rules. `BASCULE_BENCH_ROUNDS` and `BASCULE_BENCH_RULES_MAX` shorten the run.
+//! For profiling, set `BASCULE_BENCH_PROFILE` to a case name to run only our matcher on it, `BASCULE_BENCH_ROUNDS`
+//! times (default 500).
 
 mod bare;
 mod cases;
@@ -25,7 +27,7 @@ use crate::cases::{Case, SIDES};
 use crate::goals::{Figures, Spread};
 
 const EVENTS: usize = 4_000;
-/// All events, each time in both ways.
+/// The default number of rounds when profiling.
 const PROFILED_ROUNDS: usize = 500;
 
 fn setting(name: &str, default: usize) -> usize {
@@ -117,7 +119,7 @@ fn main() -> Result<()> {
     Ok(())
 }
 
-/// One rule more and one less, 2,000 times: the 99th percentiles in microseconds.
+/// Adds and removes a rule 2,000 times. Returns the 99th percentile of each in microseconds.
 fn changes(case: &Case) -> [f64; 2] {
     let mut matcher = case.matcher.clone();
     let (mut added, mut removed) = (Vec::new(), Vec::new());

@@ -4,10 +4,10 @@ use std::path::Path;
 
 use anyhow::{Context as _, Result};
 
-/// The sets by name, `ruler: exact` for instance; none without the folder.
+/// Returns the sets by name, such as `ruler: exact`. Empty if the variable is unset.
 ///
 /// # Errors
-/// A file that cannot be read.
+/// Fails if a file cannot be read.
 pub fn sets() -> Result<Vec<(String, Vec<String>)>> {
     let Some(vectors) = std::env::var_os("BASCULE_VECTORS") else {
         eprintln!("SKIPPED event-ruler's own sets: BASCULE_VECTORS is not set");

@@ -1,4 +1,4 @@
-//! Small rule sets about parcels, five rules of one operator each, and sets of all operators. Our own, in the manner of the peers'.
+//! Our own small rule sets for parcel events: five rules per operator, and mixed sets.
 
 use crate::parcels::Parcel;
 
@@ -51,7 +51,8 @@ pub fn of_one_operator(parcels: &[Parcel]) -> Vec<(&'static str, Vec<String>)> {
     ]
 }
 
-/// Forty rules of which an event takes about twenty, and five more that look into arrays: operators that only event-ruler has, too.
+/// Returns forty rules, of which an event matches about twenty, and five more on arrays. Among the other matchers, only
+/// event-ruler supports all their operators.
 pub fn of_all_operators(parcels: &[Parcel]) -> [Vec<String>; 2] {
     let mut partial: Vec<String> = of_one_operator(parcels).into_iter().take(7).flat_map(|(_, rules)| rules).collect();
     partial.truncate(20);

@@ -1,4 +1,4 @@
-//! Events and rules made to take long, beside a usual event: time by byte.
+//! Measures the time per byte of worst-case events and rules, relative to a typical event.
 
 use std::sync::Arc;
 
@@ -46,10 +46,10 @@ fn hostile() -> Vec<(&'static str, Vec<&'static str>, String)> {
     ]
 }
 
-/// Of each hostile event, how many times a usual event's time a byte takes.
+/// Returns each hostile event's time per byte as a multiple of a typical event's.
 ///
 /// # Errors
-/// A rule that is refused.
+/// Fails if a rule is invalid.
 pub fn round(scratch: &mut Scratch) -> Result<Vec<(&'static str, f64)>> {
     let matcher = |rules: &[&str]| -> Result<Matcher> {
         let rules: Vec<Arc<Pattern>> =

@@ -1,9 +1,9 @@
-//! One decision, warm: ten statements, a thousand, every layer; the worst that policies at their limits can ask for; beside
-//! them the crate `iam-rs` on policies that both get right, Cedar on policies that say the same, and a look-up in a hash map,
-//! so that no figure stands without one of the same moment.
+//! Benchmarks warm policy decisions: ten statements, a thousand, all layers, and the worst case within the limits.
+//! Baselines from the same run are `iam-rs` (on policies that both engines evaluate correctly), Cedar (on equivalent
+//! policies) and a hash map lookup.
 //!
-//! Each decision is timed by itself, the clock's own cost included. Rounds are interleaved; shown are medians over the rounds,
-//! and their range. Allocations are counted outside the timed rounds, by an allocator that all rows pay for alike.
+//! Each decision is timed individually, including the clock's overhead. Rounds are interleaved; results are medians and
+//! ranges. Allocations are counted outside the timed rounds, and all cases use the same counting allocator.
 
 use std::collections::HashMap;
 use std::hint::black_box;
@@ -26,7 +26,7 @@ const BUS: &str = "arn:aws:events:us-east-1:111122223333:event-bus/orders";
 const USER: &str = "arn:aws:iam::111122223333:user/team/Bob";
 const ALL: &str = r#"{"Version":"2012-10-17","Statement":[{"Effect":"Allow","PRINCIPALAction":"*","Resource":"*"}]}"#;
 
-/// Times of one stretch in nanoseconds, ascending.
+/// The sorted latencies of one measurement, in nanoseconds.
 struct Stretch(Vec<u64>);
 
 impl Stretch {
@@ -36,7 +36,7 @@ impl Stretch {
     }
 }
 
-/// What is timed: `true` if it allows.
+/// The decision to time. Returns true if it allows the request.
 type Asked<'a> = Box<dyn FnMut() -> Result<bool> + 'a>;
 
 struct Row<'a> {
@@ -72,7 +72,7 @@ impl<'a> Row<'a> {
         let mut times = Vec::with_capacity(1 << 20);
         let began = Instant::now();
         while times.is_empty() || began.elapsed() < STRETCH && times.len() < times.capacity() {
-            // One look at the outer clock for several decisions.
+            // Check the overall deadline only every 16 decisions.
             for _ in 0..16 {
                 let at = Instant::now();
                 let allowed = black_box((self.asked)())?;
@@ -116,7 +116,7 @@ fn bus_policy(count: u64) -> String {
     document(&(0..count).map(one).collect::<Vec<String>>())
 }
 
-/// Statements about everybody: no index helps.
+/// Builds statements with a wildcard principal, which the index cannot narrow down.
 fn for_everybody(count: u64) -> String {
     let one = |at: u64| {
         let name = if at + 1 == count { BUS.to_owned() } else { format!("{BUS}-{at}") };
@@ -137,7 +137,8 @@ fn rich() -> String {
     document(&all)
 }
 
-/// What `iam-rs` and this engine both get right: exact, with wildcards, ten statements with a condition each.
+/// Policies that both `iam-rs` and this engine evaluate correctly: exact, with wildcards, and ten conditional
+/// statements.
 fn shared() -> [(&'static str, String); 3] {
     let exact = format!(r#"{{"Effect":"Allow","Action":"events:PutEvents","Resource":"{BUS}"}}"#);
     let wild =
@@ -167,7 +168,7 @@ fn policy(kind: Kind, text: &str) -> Result<Arc<Policy>> {
     Ok(Arc::new(Policy::parse_within(kind, "bench", text, usize::MAX)?))
 }
 
-/// As many of `pattern` as one policy of the kind may list, behind an allow of everything.
+/// Builds a policy that allows everything and then repeats `pattern` up to the size limit.
 fn hostile(kind: Kind, pattern: &str) -> Result<Arc<Policy>> {
     let principal = if kind.names_principals() { r#""Principal":"*","# } else { "" };
     let room = bascule_policy::limits::document_limit_chars(kind) - 250;
@@ -208,7 +209,7 @@ struct Cedar {
 }
 
 impl Cedar {
-    /// The same as [`bus_policy`] in Cedar's words.
+    /// Builds the Cedar equivalent of [`bus_policy`].
     fn new(count: u64) -> Result<Self> {
         let one = |at: u64| {
             let account = 111_122_223_333 - (count - 1 - at);
@@ -235,7 +236,7 @@ impl Cedar {
     }
 }
 
-/// Everything that rows borrow.
+/// The policies that the benchmark cases borrow.
 struct Policies {
     ten: [Arc<Policy>; 1],
     thousand: [Arc<Policy>; 1],
@@ -246,7 +247,7 @@ struct Policies {
     rcps: Vec<Level>,
     shared: Vec<(&'static str, [Arc<Policy>; 1], Iam)>,
     cedar: [Cedar; 2],
-    /// The worst single pattern, and every layer full of patterns that are tried everywhere.
+    /// The worst single pattern. `full` fills every layer with patterns that are tried at every position.
     glob: [Arc<Policy>; 1],
     full: Full,
 }
@@ -404,7 +405,7 @@ fn main() -> Result<()> {
         tags: &[],
         context: &context,
     };
-    // 2 KiB, as long as wildcards are tried on.
+    // 2 KiB is the longest value that wildcards are matched against.
     let name = format!("arn:aws:events:us-east-1:111122223333:{}", "a".repeat(2_010));
     let long = Request { resource: Resource { arn: &name, ..request.resource }, ..request };
     let policies = Policies::read()?;

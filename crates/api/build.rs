@@ -1,17 +1,17 @@
-//! Compiles the contract under `proto/` with a compiler written in Rust, so that no protoc is needed.
+//! Compiles the API definitions in `proto/` with a pure Rust compiler, so that protoc is not needed.
 
 use std::error::Error;
 use std::path::{Path, PathBuf};
 
 use tonic_prost_build::Config;
 
-/// Folders under `proto/` whose files make the contract, one per package.
+/// The folders under `proto/` that define the public API, one per package.
 const PACKAGES: [&str; 3] = ["bascule/v1", "bascule/admin/v1", "bascule/iam/v1"];
 
-/// The private package, spoken between nodes: no part of the contract, of its descriptors or of reflection.
+/// The private node-to-node package, which is excluded from the public descriptors and reflection.
 const PEER: &str = "bascule/peer/v1";
 
-/// Messages that hold a secret or a user's content: `src/redact.rs` writes their Debug by hand.
+/// Messages that contain secrets or user content. `src/redact.rs` implements their `Debug`.
 const REDACTED: [&str; 8] = [
     ".bascule.v1.Secret",
     ".bascule.v1.PutEventsRequestEntry",
@@ -23,7 +23,7 @@ const REDACTED: [&str; 8] = [
     ".bascule.iam.v1.AssumeRoleResponse",
 ];
 
-/// The same of the private package: tokens and keys.
+/// Peer messages that contain tokens or keys.
 const REDACTED_PEER: [&str; 2] = [".bascule.peer.v1.JoinRequest", ".bascule.peer.v1.JoinAnswer"];
 
 fn main() -> Result<(), Box<dyn Error>> {
@@ -32,9 +32,9 @@ fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo::rerun-if-changed={}", root.display());
     let mut compiler = protox::Compiler::new([&root])?;
     compiler.include_imports(true).include_source_info(true).open_files(files)?;
-    let out = PathBuf::from(std::env::var_os("OUT_DIR").ok_or("cargo names no OUT_DIR")?);
-    // Source information stays in: reflection then answers the comments too, and a test demands one on every field. So do the options
-    // of `json.proto`, which the types of prost would drop.
+    let out = PathBuf::from(std::env::var_os("OUT_DIR").ok_or("OUT_DIR is not set")?);
+    // Keep source information, so that reflection includes comments and a test can require one on every field. Encoding
+    // directly also keeps the `json.proto` options, which prost's types would drop.
     std::fs::write(out.join("bascule.bin"), compiler.encode_file_descriptor_set())?;
     let mut named = Config::new();
     named.enable_type_names();
@@ -45,7 +45,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-/// The contract's files in a fixed order, so that equal sources give equal descriptors.
+/// Lists the `.proto` files in sorted order, so that the descriptors are reproducible.
 fn contract(root: &Path, packages: &[&str]) -> Result<Vec<PathBuf>, Box<dyn Error>> {
     let mut files = Vec::new();
     for package in packages {

@@ -1,7 +1,8 @@
-//! `receiver`: takes webhooks over HTTPS, on a port of the system's choice unless it is told one, and writes each down before it answers.
+//! `receiver`: an HTTPS webhook server that records each request before responding.
 //!
-//! `receiver --folder DIR --certificate PEM --key PEM [--secret whsec_…]… [--listen ADDRESS] [--until-stdin-closes]`; it prints where it
-//! listens as one line of JSON. Paths say how they behave, `DIR/behaviour.json` says so anew: see `bascule_tests::receiver`.
+//! Usage: `receiver --folder DIR --certificate PEM --key PEM [--secret whsec_…]… [--listen ADDRESS]
+//! [--until-stdin-closes]`. It prints its address as one line of JSON. The URL path selects the response, unless
+//! `DIR/behaviour.json` overrides it; see `bascule_tests::receiver`.
 
 use std::collections::BTreeMap;
 use std::env;
@@ -32,7 +33,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::TlsAcceptor;
 
-/// On a port of the system's choice.
+/// The default listen address: any free loopback port.
 const ANYWHERE: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
 
 #[derive(Default)]
@@ -107,14 +108,14 @@ fn tls(arguments: &Arguments) -> Outcome<ServerConfig> {
 
 async fn serve(tcp: TcpStream, tls: TlsAcceptor, shop: Arc<Shop>) {
     let _ = tcp.set_nodelay(true);
-    // Strangers who break off are no news here.
+    // Ignore failed handshakes.
     let Ok(stream) = tls.accept(tcp).await else { return };
     let service = service_fn(move |request| answer(request, Arc::clone(&shop)));
-    // A connection that ends in an error was to end so.
+    // Connection errors are expected, since some behaviours cause them.
     let _ = auto::Builder::new(TokioExecutor::new()).serve_connection(TokioIo::new(stream), service).await;
 }
 
-/// An error ends the connection without an answer; of HTTP/2, where calls to others may be on their way, the stream alone.
+/// Handles a request. Returning an error closes the connection without a response, or with HTTP/2 only the stream.
 async fn answer(request: Request<Incoming>, shop: Arc<Shop>) -> Outcome<Response<Full<Bytes>>> {
     let (head, body) = request.into_parts();
     let body = body.collect().await?.to_bytes();
@@ -143,7 +144,7 @@ async fn answer(request: Request<Incoming>, shop: Arc<Shop>) -> Outcome<Response
 }
 
 impl Shop {
-    /// Writes a request down, and says how it is to be answered.
+    /// Records a request and returns the response to send.
     fn write_down(&self, head: &hyper::http::request::Parts, body: &[u8]) -> Outcome<Answer> {
         let header = |name: &str| head.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
         let (path, query) = (head.uri.path(), head.uri.query().unwrap_or_default());
@@ -172,12 +173,12 @@ impl Shop {
             body: String::from_utf8_lossy(body).into_owned(),
         };
         let line = serde_json::to_string(&record)? + "\n";
-        // One write for a line, so that a reader finds whole lines and nothing waits in a buffer.
+        // Write each line with one unbuffered call, so that readers see complete lines.
         self.records.lock().unwrap_or_else(PoisonError::into_inner).write_all(line.as_bytes())?;
         Ok(answer)
     }
 
-    /// What the file says of a path, else what the path itself says, else that all is well.
+    /// Returns the behaviour from the override file, else from the path, else success.
     fn behaviour(&self, path: &str, query: &str) -> Outcome<Behaviour> {
         let rows: BTreeMap<String, String> = match fs::read_to_string(&self.behaviour) {
             Ok(text) => serde_json::from_str(&text)?,

@@ -1,7 +1,7 @@
-//! A start that accepts loss for good, as an operator would do it: once, with `--accept-loss`, over the folder of a `basculed dev`.
+//! Starts a daemon once with `--accept-loss` on a `basculed dev` folder, as an operator would.
 //!
-//! Only a negative control comes here: a daemon that acknowledged without a sync refuses its own disks, which is a finding; what
-//! the account makes of the loss is another, and takes a daemon that runs.
+//! Only negative controls need this. A daemon that acknowledged without syncing refuses to start on its data. Checking
+//! that the ledger also detects the loss needs a running daemon.
 
 use std::fs;
 use std::io::{BufRead, BufReader};
@@ -12,10 +12,10 @@ use anyhow::{Context as _, ensure};
 use bascule_tests::Outcome;
 use rustix::process::{Pid, Signal, kill_process};
 
-/// Starts it, waits until it serves, and stops it in order.
+/// Starts the daemon, waits until it is ready, and stops it gracefully.
 ///
 /// # Errors
-/// It does not serve, or does not end well.
+/// Fails if the daemon does not become ready or does not exit cleanly.
 pub fn accept(binary: &Path, home: &Path, environment: (&str, &str)) -> Outcome {
     let path = home.join("accepting.toml");
     fs::write(&path, configuration(home))?;
@@ -25,7 +25,7 @@ pub fn accept(binary: &Path, home: &Path, environment: (&str, &str)) -> Outcome 
     let mut child = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(log).spawn()?;
     let mut line = String::new();
     let output = child.stdout.take().context("its output is not piped")?;
-    // It serves, or ends and closes its output: either ends the wait.
+    // Returns when the daemon is ready or has exited.
     BufReader::new(output).read_line(&mut line)?;
     if line.contains("\"ready\"") {
         kill_process(Pid::from_child(&child), Signal::TERM)?;
@@ -35,7 +35,7 @@ pub fn accept(binary: &Path, home: &Path, environment: (&str, &str)) -> Outcome 
     Ok(())
 }
 
-/// What `basculed dev` presumes, written out.
+/// Returns a configuration equivalent to the defaults of `basculed dev`.
 fn configuration(home: &Path) -> String {
     let path = |name: &str| home.join(name).display().to_string();
     format!(

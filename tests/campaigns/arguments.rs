@@ -10,19 +10,19 @@ use bascule_tests::chance::Air;
 
 use crate::failover::plan::Wanted;
 
-/// Messages of `queue`, unless the command line says otherwise.
+/// Default number of messages in the `queue` campaign.
 const QUEUE_MESSAGES: u32 = 100_000;
-/// With fewer there would be nothing to see between two kills.
+/// Minimum number of messages. Fewer would leave no work between two kills.
 const QUEUE_MESSAGES_LEAST: u32 = 1_000;
 
-/// How long certificates of `rotation` live, unless the command line says otherwise.
+/// Default certificate lifetime in the `rotation` campaign.
 const LIFE_SECONDS: u32 = 60;
-/// With a shorter life there would be no time between two replacements.
+/// Minimum certificate lifetime. Less would leave no time between two rotations.
 const LIFE_LEAST_SECONDS: u32 = 6;
 
-/// Faults of `failover`, unless the command line says otherwise.
+/// Default fault counts in the `failover` campaign.
 const FAULTS: Wanted = Wanted { kills: 200, cuts: 60, power: 30 };
-/// The most of a kind.
+/// Maximum faults of each kind.
 const FAULTS_LIMIT: u32 = 100_000;
 
 /// Which campaign.
@@ -30,9 +30,9 @@ const FAULTS_LIMIT: u32 = 100_000;
 pub enum Name {
     /// SIGKILL under load.
     Crash,
-    /// The file system goes away without a flush, under load.
+    /// Simulated power loss under load: the file system shuts down without a flush.
     PowerCut,
-    /// SIGKILL under subscribers of a queue.
+    /// SIGKILL while clients subscribe to a queue.
     Queue,
     /// Certificates that are replaced, revoked and removed under load.
     Rotation,
@@ -41,7 +41,7 @@ pub enum Name {
 }
 
 impl Name {
-    /// The word of the command line, and the page of evidence.
+    /// Returns the name used on the command line and for the report.
     #[must_use]
     pub const fn word(self) -> &'static str {
         match self {
@@ -53,12 +53,12 @@ impl Name {
         }
     }
 
-    /// How many rounds, unless the command line says otherwise.
+    /// Returns the default number of rounds.
     const fn rounds(self) -> u32 {
         match self {
             Self::Crash => 100,
             Self::PowerCut => 20,
-            // A fault each.
+            // One round per fault, so the fault counts set the limit.
             Self::Failover => u32::MAX,
             Self::Queue => 1,
             Self::Rotation => 20,
@@ -66,30 +66,30 @@ impl Name {
     }
 }
 
-/// What is to be done.
+/// The parsed command line.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Arguments {
     /// Which campaign.
     pub name: Name,
-    /// From which all moments are drawn.
+    /// The seed for all random timing.
     pub seed: u64,
-    /// Most rounds.
+    /// Maximum number of rounds.
     pub rounds: u32,
-    /// Messages of `queue`.
+    /// The number of messages in the `queue` campaign.
     pub messages: u32,
-    /// How long certificates of `rotation` live.
+    /// The certificate lifetime in the `rotation` campaign.
     pub life_seconds: u32,
-    /// Faults of `failover`.
+    /// The fault counts in the `failover` campaign.
     pub faults: Wanted,
-    /// No round begins after this.
+    /// No new round starts after this time.
     pub limit: Option<Duration>,
-    /// With the binary that acknowledges without a sync, or keeps what it says that it deleted: that must be found.
+    /// Negative control: uses a daemon that acknowledges without syncing, or keeps deleted messages.
     pub planted: bool,
-    /// With a subscriber of `queue` that forgets what it deletes: that loss must be found.
+    /// Negative control for `queue`: uses a subscriber that deletes messages without recording them.
     pub forgetful: bool,
-    /// Where the page of evidence is written; none: nowhere.
+    /// The folder for the report, if one is to be written.
     pub evidence: Option<PathBuf>,
-    /// As it was typed.
+    /// The original command line.
     pub typed: String,
 }
 
@@ -98,7 +98,7 @@ impl Arguments {
     /// [--power N] [--planted | --forgetful] [--evidence DIR | --no-evidence]`.
     ///
     /// # Errors
-    /// What cannot be read.
+    /// Fails if an argument is invalid.
     pub fn read(words: impl Iterator<Item = String>) -> Outcome<Self> {
         let words: Vec<String> = words.collect();
         let typed = words.join(" ");
@@ -155,7 +155,7 @@ impl Arguments {
         read.judged(rounds, messages, life)
     }
 
-    /// What belongs to one campaign stands with no other.
+    /// Rejects options that do not apply to the chosen campaign.
     fn judged(mut self, rounds: Option<u32>, messages: Option<u32>, life: Option<u32>) -> Outcome<Self> {
         let of_rounds = self.name != Name::Queue;
         ensure!(
@@ -168,7 +168,7 @@ impl Arguments {
         ensure!(self.life_seconds >= LIFE_LEAST_SECONDS, "`--life` takes at least {LIFE_LEAST_SECONDS}");
         self.messages = messages.unwrap_or(self.messages);
         ensure!(self.messages >= QUEUE_MESSAGES_LEAST, "`--messages` takes at least {QUEUE_MESSAGES_LEAST}");
-        // With a time and no count, the time alone ends it.
+        // With a time limit but no round count, run until the time is up.
         self.rounds = rounds.unwrap_or(if self.limit.is_some() { u32::MAX } else { self.rounds });
         ensure!(self.rounds > 0, "`--rounds` takes at least 1");
         ensure!(
@@ -182,7 +182,7 @@ impl Arguments {
         Ok(self)
     }
 
-    /// Faults that were not counted on the command line are as many as ever; of a planted one power cuts alone can be the trigger.
+    /// Applies the default fault counts. Only power cuts can expose the injected bug.
     fn count_faults(&mut self, said: [Option<u32>; 3], rounds: Option<u32>) -> Outcome {
         let is_failover = self.name == Name::Failover;
         ensure!(is_failover || said == [None; 3], "`--kills`, `--cuts` and `--power` belong to `failover`");

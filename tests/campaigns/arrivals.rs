@@ -1,4 +1,4 @@
-//! What arrived: the receiver's file, read on from where it was read to, and the messages of queues.
+//! Collects delivered events incrementally from the receiver's file and from queues.
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -19,7 +19,7 @@ use bascule_tests::wait;
 use serde::Deserialize;
 use tokio::task::JoinHandle;
 
-/// How long a message that the running consumer has is hidden from others.
+/// The visibility timeout of the background consumer.
 const HIDDEN_SECONDS: u32 = 2;
 /// How long a queue may take to become empty.
 const DRAIN_LIMIT: Duration = Duration::from_secs(60);
@@ -45,19 +45,19 @@ struct Detail {
     mark: String,
 }
 
-/// Reads an event; its mark is that of all rounds: `SOURCE/MARK`.
+/// Parses an event and qualifies its mark as `SOURCE/MARK`.
 fn arrived(event: &str) -> Outcome<Arrived> {
     let event: Event = serde_json::from_str(event).with_context(|| format!("no event of a campaign: `{event}`"))?;
     Ok(Arrived { id: event.id, mark: mark(&event.source, &event.detail.mark) })
 }
 
-/// A mark among those of all rounds.
+/// Builds a mark that is unique across rounds.
 #[must_use]
 pub fn mark(source: &str, mark: &str) -> String {
     format!("{source}/{mark}")
 }
 
-/// The receiver's file.
+/// An incremental reader of the receiver's request file.
 #[derive(Debug)]
 pub struct Requests {
     path: PathBuf,
@@ -65,16 +65,16 @@ pub struct Requests {
 }
 
 impl Requests {
-    /// From its beginning.
+    /// Starts reading at the beginning of the file.
     #[must_use]
     pub fn of(receiver: &Receiver) -> Self {
         Self { path: receiver.folder().join(RECORDS), read_bytes: 0 }
     }
 
-    /// What was taken since the last time, with its path.
+    /// Returns the events accepted since the last call, with their URL paths.
     ///
     /// # Errors
-    /// The file cannot be read.
+    /// Fails if the file cannot be read.
     pub fn taken(&mut self) -> Outcome<Vec<(String, Arrived)>> {
         let mut all = Vec::new();
         let Ok(mut file) = File::open(&self.path) else { return Ok(all) };
@@ -94,17 +94,17 @@ impl Requests {
     }
 }
 
-/// Messages of one queue, each once: one that is received again is no other message.
+/// Deduplicates the messages of one queue by id.
 #[derive(Debug, Default)]
 pub struct Messages {
     seen: BTreeSet<String>,
 }
 
 impl Messages {
-    /// Those that were not seen before.
+    /// Returns the events of messages not seen before.
     ///
     /// # Errors
-    /// One is no event of a campaign.
+    /// Fails if a message is not a campaign event.
     pub fn fresh(&mut self, messages: Vec<QueueMessage>) -> Outcome<Vec<Arrived>> {
         let fresh = messages.into_iter().filter(|message| self.seen.insert(message.message_id.clone()));
         fresh.map(|message| arrived(&message.body)).collect()
@@ -114,7 +114,7 @@ impl Messages {
 /// Receives and deletes until the queue holds nothing, hidden messages included.
 ///
 /// # Errors
-/// It does not become empty in time, or the daemon refuses.
+/// Fails on timeout, or if a call is rejected.
 pub async fn drain(client: &Client, queue: &str) -> Outcome<Vec<QueueMessage>> {
     let mut drained = Vec::new();
     wait::until(&format!("queue `{queue}` empty"), DRAIN_LIMIT, async || {
@@ -128,7 +128,7 @@ pub async fn drain(client: &Client, queue: &str) -> Outcome<Vec<QueueMessage>> {
             if messages.is_empty() {
                 return Ok(None);
             }
-            // A receipt that is stale by now belongs to a message that comes again.
+            // Ignore stale receipts: their messages will be received again.
             let _ = client.delete(queue, messages.iter().map(|message| message.receipt_handle.clone()).collect()).await;
             drained.extend(messages);
         }
@@ -137,7 +137,7 @@ pub async fn drain(client: &Client, queue: &str) -> Outcome<Vec<QueueMessage>> {
     Ok(drained)
 }
 
-/// Somebody who receives and deletes all the time, through kills.
+/// A background consumer that keeps receiving and deleting across daemon restarts.
 #[derive(Debug)]
 pub struct Consumer {
     task: JoinHandle<Vec<QueueMessage>>,
@@ -146,7 +146,7 @@ pub struct Consumer {
 }
 
 impl Consumer {
-    /// Starts one.
+    /// Starts the consumer.
     #[must_use]
     pub fn start(context: Context, queue: &'static str) -> Self {
         let (stop, context) = (Arc::new(AtomicBool::new(false)), Arc::new(Mutex::new(context)));
@@ -154,15 +154,15 @@ impl Consumer {
         Self { task, stop, context }
     }
 
-    /// The daemon is somewhere else now.
+    /// Points the consumer to the daemon's new address.
     pub fn redirect(&self, context: Context) {
         *self.context.lock().unwrap_or_else(PoisonError::into_inner) = context;
     }
 
-    /// Everything that it received.
+    /// Stops the consumer and returns all received messages.
     ///
     /// # Errors
-    /// It panicked.
+    /// Fails if the consumer panicked.
     pub async fn stop(self) -> Outcome<Vec<QueueMessage>> {
         self.stop.store(true, Ordering::Relaxed);
         Ok(self.task.await?)
@@ -187,7 +187,7 @@ async fn consume(queue: &str, context: Arc<Mutex<Context>>, stop: Arc<AtomicBool
             continue;
         };
         let handles: Vec<String> = messages.iter().map(|message| message.receipt_handle.clone()).collect();
-        // Whatever becomes of the deletion: what was received is received, and comes again at most.
+        // Record the messages even if deleting fails. At worst they are received again.
         if !handles.is_empty() && open.delete(queue, handles).await.is_err() {
             client = None;
         }

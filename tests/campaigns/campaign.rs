@@ -1,4 +1,4 @@
-//! The rounds: traffic, a blow in its middle, the daemon again on what is left, and the account.
+//! Runs the crash and power-cut rounds: apply load, inject a fault, restart the daemon, and check every event.
 
 use std::env;
 use std::path::PathBuf;
@@ -23,44 +23,44 @@ use crate::say;
 use crate::unsynced::Written;
 use crate::world::{World, delete_doomed, see_doomed_gone};
 
-/// The variable that names the planted binary.
+/// The variable with the path of a daemon built with fault injection.
 pub const PLANTED_ENV: &str = "BASCULED_PLANTED";
-/// What makes the planted binary plant.
+/// The environment setting that makes that daemon skip syncs.
 pub const PLANT: (&str, &str) = ("BASCULE_PLANT", "no-sync");
-/// Producers at once.
+/// The number of concurrent producers.
 const PRODUCERS: usize = 8;
-/// Groups of a daemon that nobody told otherwise.
+/// The daemon's default number of shard groups.
 const GROUPS: u64 = 12;
-/// What may be repeated after a blow, a group.
+/// Maximum duplicate deliveries per group and crash.
 const UNCONFIRMED_DELIVERIES: u64 = 1_024;
-/// One in so many power cuts takes all that was not synced; after the others some of it comes back damaged.
+/// One in this many power cuts loses all unsynced data. The others keep some of it, corrupted.
 const PLAIN_CUTS: u64 = 4;
-/// The queue that somebody consumes all the time.
+/// The queue that the background consumer reads.
 const PULLED: &str = "pulled";
 
 /// How a campaign ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Verdict {
-    /// As it must: nothing lost, or with a planted fault the loss found.
+    /// Nothing was lost, or the injected loss was detected.
     Passed,
-    /// Otherwise.
+    /// A check failed, or an injected loss went undetected.
     Failed,
-    /// Not here.
+    /// This machine cannot run the campaign.
     CannotRun,
 }
 
-/// What hurts the daemon.
+/// The way in which the daemon is crashed.
 enum Blow {
     Kill,
     PowerCut(Disk),
 }
 
 impl Blow {
-    /// Strikes, and leaves the daemon dead and its folder as it is found at the next start. Returns how many files came back damaged.
+    /// Crashes the daemon and leaves its folder ready for the next start. Returns the number of corrupted files.
     fn strike(&self, daemon: &mut Daemon, chance: &mut Chance, is_planted: bool) -> Outcome<u64> {
         match self {
             Self::Kill => daemon.kill9().map(|()| 0),
-            // Of a daemon that does not sync what it acknowledges, everything that was not synced has to go.
+            // The negative control must lose all unsynced data, so it skips this case.
             Self::PowerCut(disk) if !is_planted && chance.below(PLAIN_CUTS) != 0 => {
                 daemon.pause()?;
                 let written = Written::read(&daemon.data())?;
@@ -71,7 +71,7 @@ impl Blow {
             }
             Self::PowerCut(disk) => {
                 disk.cut()?;
-                // A daemon whose disk is gone must not acknowledge; it gets a moment in which it could.
+                // Give the daemon a moment without its disk, during which it must not acknowledge anything.
                 std::thread::sleep(Duration::from_millis(chance.below(150)));
                 if daemon.is_running()? {
                     daemon.kill9()?;
@@ -82,7 +82,7 @@ impl Blow {
     }
 }
 
-/// What a campaign does to its daemon, and with which daemon.
+/// The kind of crash, and the faulty daemon of a negative control.
 struct Harm {
     blow: Blow,
     planted: Option<Planted>,
@@ -95,7 +95,7 @@ struct Planted {
 }
 
 impl Harm {
-    /// Starts the daemon again on what is left; what is wrong with it is a finding of the round. `false`: there is no daemon.
+    /// Restarts the daemon and records any failure in the round. Returns false if no daemon is running.
     fn start_again(&self, daemon: &mut Daemon, round: &mut Round) -> bool {
         let Err(refused) = daemon.start_again() else { return true };
         round.wrong.push(format!("the daemon does not start on what is left: {refused:#}"));
@@ -108,7 +108,7 @@ impl Harm {
         true
     }
 
-    /// Before the traffic of a round with a planted fault: what was set up stays, so that there is something to miss.
+    /// In a negative control, flushes the setup before the load starts, so that only events are lost.
     fn prepare(&self) -> Outcome {
         match (&self.blow, &self.planted) {
             (Blow::PowerCut(disk), Some(_)) => disk.flush(),
@@ -128,7 +128,7 @@ enum Doom {
 /// Runs a campaign and writes its page.
 ///
 /// # Errors
-/// What kept it from running; a loss is a verdict.
+/// Fails if the campaign cannot be carried out. Data loss is reported in the verdict instead.
 pub async fn run(arguments: &Arguments) -> Outcome<Verdict> {
     let folder = tempfile::Builder::new().prefix("bascule-campaign-").tempdir()?;
     let home = folder.path().join("daemon");
@@ -194,7 +194,7 @@ async fn rounds(arguments: &Arguments, world: &mut World, harm: &Harm, began: In
         repeats_before = account.repeats();
         round.wrong.extend(judge(&account, &round));
         say(&figures::line(number, &round));
-        // A planted fault is found by what it lost; that the daemon found it too is not enough.
+        // The ledger must detect the injected loss; the daemon's own detection is not enough.
         let is_over = if arguments.planted { !account.lost.is_empty() } else { !round.wrong.is_empty() };
         rounds.push(round);
         if is_over {
@@ -204,7 +204,7 @@ async fn rounds(arguments: &Arguments, world: &mut World, harm: &Harm, began: In
     Ok(rounds)
 }
 
-/// One round. What goes wrong in it is its finding, as long as the round can be told at all.
+/// Runs one round. Problems are recorded as findings where possible.
 async fn round(number: u32, world: &mut World, harm: &Harm, chance: &mut Chance) -> Outcome<Round> {
     let mut round = Round::default();
     let doom = [Doom::Before, Doom::AtTheBlow, Doom::After][usize::try_from(chance.below(3))?];
@@ -221,7 +221,7 @@ async fn round(number: u32, world: &mut World, harm: &Harm, chance: &mut Chance)
         delete_doomed(&Client::operator(&world.daemon).await?, number).await?;
         pause(chance, 0, 500).await;
     }
-    // Now and then a second blow meets the recovery from the first.
+    // Sometimes crash again during recovery.
     let blows = 1 + u64::from(chance.below(4) == 0);
     for nth in 0..blows {
         if nth > 0 {
@@ -266,7 +266,7 @@ async fn round(number: u32, world: &mut World, harm: &Harm, chance: &mut Chance)
     Ok(round)
 }
 
-/// The lane that fails, to its end.
+/// Waits for the failing lane to finish too, and runs the final checks.
 async fn end(world: &mut World) -> Outcome<Vec<String>> {
     if let Err(error) = world.settle(true).await {
         return Ok(vec![format!("it does not settle at the end: {error:#}")]);
@@ -279,7 +279,7 @@ async fn end(world: &mut World) -> Outcome<Vec<String>> {
     Ok(wrong)
 }
 
-/// What is wrong with an account after a round.
+/// Returns the problems in the ledger after a round.
 fn judge(account: &Account, round: &Round) -> Vec<String> {
     let mut wrong = Vec::new();
     if let Err(error) = account.demand_complete() {
@@ -294,7 +294,7 @@ fn judge(account: &Account, round: &Round) -> Vec<String> {
     if !account.both.is_empty() {
         wrong.push(format!("{} are both delivered and dead", account.both.len()));
     }
-    // A message enters a queue in the apply of its event, so it does so once.
+    // A message is enqueued when its event is applied, so it must never be duplicated.
     let queued = |name: &String| lane(name).is_some_and(|lane| matches!(lane.goal, Goal::Queue(_)));
     let twice: Vec<_> = account.repeated.keys().filter(|(name, _)| queued(name)).take(5).collect();
     if !twice.is_empty() {

@@ -1,7 +1,7 @@
-//! A disk whose power can be cut: a file system in a file, mounted over a loop device, that is shut down without a flush.
+//! Simulates power loss with a loop-mounted file system that is shut down without a flush.
 //!
-//! The shutdown is the file system's own (`EXT4_IOC_SHUTDOWN`, without flushing the journal): what was synced is there after the
-//! next mount, what was not is gone. `perl`, which every Debian has, makes the call, since this package has no `unsafe`.
+//! `EXT4_IOC_SHUTDOWN` without a journal flush keeps synced data and loses the rest. The ioctl is made through `perl`,
+//! which every Debian has, to avoid `unsafe` in this package.
 
 use std::env;
 use std::fs;
@@ -14,7 +14,7 @@ use bascule_tests::Outcome;
 
 /// Set in the process that has a mount namespace of its own.
 const OWN_ENV: &str = "BASCULE_OWN_MOUNTS";
-/// The size that the file system believes to have; the file is sparse.
+/// The size of the sparse image file.
 const IMAGE_BYTES: u64 = 4 << 30;
 /// `_IOR('X', 125, __u32)` and `EXT4_GOING_FLAGS_NOLOGFLUSH`.
 const SHUTDOWN: &str = r#"open(my $f, "<", $ARGV[0]) or die "open: $!\n"; my $flags = pack("L", 2);
@@ -27,7 +27,7 @@ pub struct Disk {
     mount: PathBuf,
 }
 
-/// Why power cannot be cut here; none if it can.
+/// Returns why power loss cannot be simulated here, or `None` if it can.
 #[must_use]
 pub fn why_not() -> Option<String> {
     if !rustix::process::getuid().is_root() {
@@ -37,7 +37,7 @@ pub fn why_not() -> Option<String> {
     if let Some(program) = missing {
         return Some(format!("`{program}` is not there"));
     }
-    // Whether loop devices can be had at all is known by trying alone.
+    // The only way to find out whether loop devices work is to try one.
     let tried = tempfile::tempdir().map_err(anyhow::Error::from).and_then(|folder| {
         let run = |words: &[&str]| succeed(Command::new(words[0]).args(&words[1..]).current_dir(folder.path()));
         fs::create_dir(folder.path().join("mnt"))?;
@@ -50,14 +50,14 @@ pub fn why_not() -> Option<String> {
 
 fn is_there(program: &str) -> bool {
     let path = env::var_os("PATH").unwrap_or_default();
-    // A root shell without login may lack the folders of administration.
+    // A non-login root shell may not have the `sbin` folders in its PATH.
     env::split_paths(&path).chain(["/usr/sbin".into(), "/sbin".into()]).any(|folder| folder.join(program).is_file())
 }
 
-/// Goes on as the same program in a mount namespace of its own.
+/// Re-executes this program in a private mount namespace.
 ///
 /// # Errors
-/// The system's.
+/// Fails if the program cannot be re-executed.
 pub fn enter_own_namespace() -> Outcome {
     if env::var_os(OWN_ENV).is_some() {
         return Ok(());
@@ -68,25 +68,25 @@ pub fn enter_own_namespace() -> Outcome {
 }
 
 impl Disk {
-    /// Makes one in the file `image`, mounted and empty at `mount`.
+    /// Creates an empty file system in `image` and mounts it at `mount`.
     ///
     /// # Errors
-    /// The system's.
+    /// Fails if the file system cannot be created or mounted.
     pub fn make(image: &Path, mount: &Path) -> Outcome<Self> {
         fs::create_dir_all(mount)?;
         fs::File::create(image)?.set_len(IMAGE_BYTES)?;
         succeed(Command::new("mkfs.ext4").args(["-q", "-F"]).arg(image))?;
         let disk = Self { image: image.to_owned(), mount: mount.to_owned() };
         disk.mount()?;
-        // The daemon makes its folder only where nothing is.
+        // The daemon initializes only an empty folder.
         fs::remove_dir(mount.join("lost+found"))?;
         Ok(disk)
     }
 
-    /// Writes down everything up to now, so that a cut takes what comes later alone.
+    /// Syncs the file system, so that a power cut loses only later writes.
     ///
     /// # Errors
-    /// The system's.
+    /// Fails if `sync` fails.
     pub fn flush(&self) -> Outcome {
         succeed(Command::new("sync").arg("-f").arg(&self.mount))
     }
@@ -94,15 +94,15 @@ impl Disk {
     /// Cuts the power: nothing that is not synced by now reaches the disk any more.
     ///
     /// # Errors
-    /// The system's.
+    /// Fails if the shutdown ioctl fails.
     pub fn cut(&self) -> Outcome {
         succeed(Command::new("perl").args(["-e", SHUTDOWN]).arg(&self.mount))
     }
 
-    /// Power is back: mounted anew, with what was synced.
+    /// Restores power by remounting the file system.
     ///
     /// # Errors
-    /// The system's; for instance if a process still has a file of it open.
+    /// Fails if remounting fails, for example because a file is still open.
     pub fn back(&self) -> Outcome {
         succeed(Command::new("umount").arg(&self.mount))?;
         self.mount()
@@ -115,7 +115,7 @@ impl Disk {
 
 impl Drop for Disk {
     fn drop(&mut self) {
-        // The namespace takes the mount with it if this fails.
+        // If this fails, the mount disappears with the namespace.
         let _ = succeed(Command::new("umount").arg("-l").arg(&self.mount));
     }
 }

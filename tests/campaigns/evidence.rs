@@ -1,4 +1,4 @@
-//! The page that a campaign leaves: commit, command, machine, seed, figures, verdict.
+//! Writes a campaign's report: commit, command, machine, seed, statistics and verdict.
 
 use std::fs;
 use std::path::Path;
@@ -14,24 +14,24 @@ use crate::arguments::{Arguments, Name};
 use crate::campaign::Verdict;
 use crate::figures::{self, Round};
 
-/// Lines of a finding on a page.
+/// Maximum lines per finding in a report.
 const SHOWN_LINES: usize = 20;
-/// Characters of each.
+/// Maximum characters per line.
 const SHOWN_CHARS: usize = 160;
 
-/// What is told.
+/// The content of a report.
 pub struct Page<'a> {
-    /// The commit that was checked out when it began.
+    /// The commit that was checked out when the campaign started.
     pub commit: &'a str,
-    /// What was asked for.
+    /// The campaign's arguments.
     pub arguments: &'a Arguments,
     /// Every round.
     pub rounds: &'a [Round],
-    /// The account at the end.
+    /// The final ledger report.
     pub account: &'a Account,
-    /// How long it took.
+    /// The campaign's duration.
     pub took: Duration,
-    /// How it ended.
+    /// The campaign's result.
     pub verdict: Verdict,
 }
 
@@ -55,18 +55,18 @@ pub fn verdict(page: &Page<'_>) -> String {
     }
 }
 
-/// Writes the page, if one is wanted.
+/// Writes the report, if one was requested.
 ///
 /// # Errors
-/// It cannot be written.
+/// Fails if the file cannot be written.
 pub fn write(page: &Page<'_>) -> Outcome {
     keep(page.arguments, &text(page))
 }
 
-/// Writes a page of this text, if one is wanted.
+/// Writes `text` as the report, if one was requested.
 ///
 /// # Errors
-/// It cannot be written.
+/// Fails if the file cannot be written.
 pub fn keep(arguments: &Arguments, text: &str) -> Outcome {
     let Some(folder) = &arguments.evidence else { return Ok(()) };
     let planted = match (arguments.planted, arguments.forgetful) {
@@ -118,13 +118,13 @@ fn text(page: &Page<'_>) -> String {
     )
 }
 
-/// A finding, as a page shows it.
+/// Formats a finding for a report.
 #[must_use]
 pub fn finding(wrong: &str) -> String {
     format!("\n```text\n{}\n```\n", shortened(wrong))
 }
 
-/// A page shows the beginning of what is long; the run itself showed all of it.
+/// Truncates long text. The full text was printed during the run.
 fn shortened(text: &str) -> String {
     let lines = text.trim_end().lines().take(SHOWN_LINES).map(|line| match line.char_indices().nth(SHOWN_CHARS) {
         Some((at, _)) => format!("{} …", &line[..at]),
@@ -133,7 +133,7 @@ fn shortened(text: &str) -> String {
     lines.collect::<Vec<_>>().join("\n")
 }
 
-/// The commit that is checked out, and how much differs from it.
+/// Describes the current commit and any uncommitted changes.
 #[must_use]
 pub fn commit() -> String {
     let git = |words: &[&str]| {
@@ -148,7 +148,7 @@ pub fn commit() -> String {
     }
 }
 
-/// How the programs of this run were built, by this one, which is built with them.
+/// Returns this program's build profile, which the programs under test share.
 #[must_use]
 pub const fn profile() -> &'static str {
     if cfg!(debug_assertions) { "development build" } else { "release build" }

@@ -1,9 +1,9 @@
 //! `campaign failover`: daemons of one cluster are killed, paused, cut off and lose their power under load, one after the other.
 //!
-//! In: how many faults of each kind, a seed; the built programs, for a negative control the planted daemon.
-//! Out: a line for each fault; a page with the gaps, the account of every event, and every fault.
-//! Never: a fault without puts that are not answered, a fault before the cluster has healed from the last, an account that waits for
-//! what is missing without an end.
+//! In: fault counts, a seed and the built programs; for a negative control, the daemon with fault injection.
+//! Out: a line per fault, and a report with availability gaps, event totals and all faults.
+//! Never: a fault while no put is in flight, a fault before the cluster has recovered, or an unbounded wait for missing
+//! events.
 
 use std::collections::BTreeMap;
 use std::env;
@@ -40,31 +40,31 @@ mod world;
 
 /// Entries that are acknowledged between two faults, at least.
 const BETWEEN_FAULTS: u64 = 1_000;
-/// Faults between two looks at everything.
+/// The number of faults between full audits.
 const AUDIT_EVERY: usize = 10;
-/// A fault waits so long for a put that its victim has not answered, and takes any that is not answered then.
+/// How long to wait for an in-flight put at the victim before accepting one at any node.
 const UNANSWERED_LIMIT: Duration = Duration::from_secs(2);
 
-/// What takes longer is told as slow: on a machine that does other work too, that is no wrong.
+/// Longer recoveries are reported as slow, but do not fail the campaign, since the machine may be busy.
 const SLOW: Duration = Duration::from_secs(10);
 
-/// A campaign as far as it is.
+/// The state of a running campaign.
 struct Campaign {
     world: World,
     chance: Chance,
     planted: Planted,
-    /// The cluster when it was last whole.
+    /// The cluster's last healthy state.
     sight: Sight,
     acknowledged_before: u64,
     repeats_before: u64,
-    /// What the last fault may still repeat.
+    /// The remaining allowance of duplicates from the last fault.
     repeats_left: u64,
 }
 
 /// Runs a campaign and writes its page.
 ///
 /// # Errors
-/// What kept it from running; a loss is a verdict.
+/// Fails if the campaign cannot be carried out. Data loss is reported in the verdict instead.
 pub async fn run(arguments: &Arguments) -> Outcome<Verdict> {
     let Some(manner) = manner(arguments)? else {
         say(&format!("campaign: `{PLANTED_ENV}` names no binary: `./x campaign failover --planted` makes it"));
@@ -79,7 +79,7 @@ pub async fn run(arguments: &Arguments) -> Outcome<Verdict> {
     verdict
 }
 
-/// How daemons are started; none: a fault is to be planted, and there is no daemon for it.
+/// Returns the launch options, or `None` if a negative control lacks its daemon binary.
 fn manner(arguments: &Arguments) -> Outcome<Option<Manner>> {
     if !arguments.planted {
         return Ok(Some(Manner::default()));
@@ -89,15 +89,15 @@ fn manner(arguments: &Arguments) -> Outcome<Option<Manner>> {
     Ok(Some(Manner { binary: Some(binary), environment: Some(PLANT), has_disks: true }))
 }
 
-/// What a campaign came to so far.
+/// The campaign's accumulated results.
 struct Sums<'a> {
     arguments: &'a Arguments,
     began: Instant,
     chance: Chance,
-    /// Faults that are planned.
+    /// The number of planned faults.
     planned: usize,
     strikes: Vec<Strike>,
-    /// What is wrong, and stands in no strike.
+    /// Findings that belong to no single fault.
     wrong: Vec<String>,
     lost: u64,
     figures: BTreeMap<String, u64>,
@@ -112,7 +112,7 @@ impl Sums<'_> {
         self.is_wrong() || self.arguments.limit.is_some_and(|limit| self.began.elapsed() > limit)
     }
 
-    /// Strikes one cluster with these faults, and takes the account of it.
+    /// Forms a cluster, injects these faults, and audits the result.
     async fn part(&mut self, home: &Path, manner: &Manner, faults: &[(Fault, Role)]) -> Outcome {
         let began = Instant::now();
         let mut world = World::build(home, manner, self.arguments.planted).await?;
@@ -138,7 +138,7 @@ impl Sums<'_> {
                 self.wrong = campaign.audit().await;
             }
         }
-        // The account at the end, also of a run that is over early: it says what is lost.
+        // Always run the final audit, even after an early stop, to report what was lost.
         for wrong in campaign.audit().await {
             if !self.wrong.contains(&wrong) {
                 self.wrong.push(wrong);
@@ -155,7 +155,7 @@ impl Sums<'_> {
         Ok(())
     }
 
-    /// The verdict and the page.
+    /// Computes the verdict and writes the report.
     fn end(self, commit: &str) -> Outcome<Verdict> {
         let Self { arguments, strikes, wrong, .. } = &self;
         let word = if arguments.planted { "FOUND" } else { "WRONG" };
@@ -179,14 +179,14 @@ impl Sums<'_> {
     }
 }
 
-/// Two clusters, one after the other: one on the machine's own file system, whose gaps are what they are there, and one on disks whose
-/// power can be cut, which are files and slower.
+/// Runs two clusters in turn: one on the normal file system, for realistic gaps, and one on slower loop-mounted disks,
+/// for power cuts.
 async fn within(home: &Path, arguments: &Arguments, manner: &Manner) -> Outcome<Verdict> {
     let commit = evidence::commit();
     let mut chance = Chance::seeded(arguments.seed);
     let mut plan = plan::plan(arguments.faults, &mut chance);
     if arguments.planted {
-        // A node that went back alone is refused by itself and by its leaders; what all of them lost nobody else knows.
+        // The cluster detects and rejects a single node that lost data. Only a loss on all nodes goes unnoticed.
         plan = plan.into_iter().map(|(_, role)| (Fault::PowerCutOfAll, role)).collect();
     }
     let (cuts, others): (Vec<_>, Vec<_>) = plan.iter().partition(|(fault, _)| fault.takes_a_disk());
@@ -212,10 +212,10 @@ async fn within(home: &Path, arguments: &Arguments, manner: &Manner) -> Outcome<
 }
 
 impl Campaign {
-    /// One fault, from the load before it to the account after it.
+    /// Injects one fault under load and checks the recovery.
     async fn fault(&mut self, fault: Fault, role: Role) -> Outcome<Strike> {
         if self.planted == Planted::NoSync {
-            // What was set up, and what is accounted for, stays: so that there is something to miss, and a cluster to miss it.
+            // Flush the setup and the verified events, so that the cluster survives and only new events are lost.
             for id in self.world.cluster.nodes.numbers() {
                 tokio::task::block_in_place(|| self.world.cluster.disk(id)?.flush())?;
             }
@@ -234,7 +234,7 @@ impl Campaign {
         let mut wrong = struck.context("the blow")?.wrong;
         let healed = Instant::now();
         let under_load = self.world.whole().await;
-        // Before anybody is held.
+        // Read the gaps before the load is paused.
         let gaps = self.world.board.gaps(Instant::now());
         let at_rest = if under_load.is_ok() { under_load } else { self.world.whole_at_rest().await };
         let after = match at_rest {
@@ -280,7 +280,7 @@ impl Campaign {
         Ok(strike)
     }
 
-    /// Waits for the moment in which puts are not answered, by the victim if that can be had; how many, and how many there.
+    /// Waits until puts are in flight, preferably at the victim. Returns their number in total and at the victim.
     async fn unanswered(&self, victim: u64) -> Outcome<(usize, usize)> {
         let began = Instant::now();
         loop {

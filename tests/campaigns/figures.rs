@@ -1,36 +1,36 @@
-//! The figures of rounds, and what they come to. Pure.
+//! Statistics of campaign rounds, and their formatting.
 
 use std::fmt::Write;
 
-/// What one round was like.
+/// The measurements of one round.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Round {
     /// Entries that were acknowledged.
     pub acknowledged: u64,
-    /// Entries of which nobody knows.
+    /// Entries with an unknown outcome.
     pub unknown: u64,
     /// Entries that were refused.
     pub refused: u64,
-    /// Deliveries that the acknowledged entries were owed.
+    /// Deliveries expected for the acknowledged entries.
     pub owed: u64,
-    /// Deliveries beyond the first.
+    /// Duplicate deliveries.
     pub repeats: u64,
-    /// Blows: kills or power cuts.
+    /// The number of kills or power cuts.
     pub blows: u64,
-    /// Files that came back from a power cut with damage in what was not synced.
+    /// Files whose unsynced data was corrupted by a power cut.
     pub damaged: u64,
-    /// From the blow until the daemon served again, in milliseconds.
+    /// Time from the crash until the daemon was ready again, in milliseconds.
     pub back_ms: u64,
     /// From the last put until nothing was pending, in milliseconds.
     pub settled_ms: u64,
-    /// What was wrong, in words; nothing if all is accounted for.
+    /// The round's findings. Empty if all events are accounted for.
     pub wrong: Vec<String>,
 }
 
-/// A column of the table: its head, and a round's figure.
+/// A statistic's label, and a function that reads it from a round.
 type Column = (&'static str, fn(&Round) -> u64);
 
-/// What a table shows, as sum, least, median and most.
+/// The statistics to report as minimum, median, maximum and sum.
 const COLUMNS: [Column; 9] = [
     ("blows", |round| round.blows),
     ("files damaged where not synced", |round| round.damaged),
@@ -43,7 +43,7 @@ const COLUMNS: [Column; 9] = [
     ("all settled after, ms", |round| round.settled_ms),
 ];
 
-/// One line for whoever watches.
+/// Formats a progress line.
 #[must_use]
 pub fn line(number: u32, round: &Round) -> String {
     let verdict = if round.wrong.is_empty() { "all accounted for" } else { "NOT IN ORDER" };
@@ -53,7 +53,7 @@ pub fn line(number: u32, round: &Round) -> String {
     )
 }
 
-/// The table of a page.
+/// Formats the statistics table of a report.
 #[must_use]
 pub fn table(rounds: &[Round]) -> String {
     let mut text = "| a round | least | median | most | all rounds |\n|---|---|---|---|---|\n".to_owned();
@@ -64,7 +64,7 @@ pub fn table(rounds: &[Round]) -> String {
             .map(|at| figures.get(at).copied().unwrap_or_default());
         let sum: u64 = figures.iter().sum();
         let sum = if head.ends_with("ms") { "–".to_owned() } else { sum.to_string() };
-        // A String takes everything.
+        // Writing to a String cannot fail.
         let _ = writeln!(text, "| {head} | {least} | {median} | {most} | {sum} |");
     }
     text

@@ -1,6 +1,6 @@
-//! The lanes of a campaign: which events each wants, where they go, and what may become of them. Pure.
+//! Defines a campaign's lanes: their events, targets and expected outcomes.
 //!
-//! Which lane an event belongs to is said by the end of its mark, so that an account needs no matcher.
+//! The suffix of an event's mark selects its lanes, so the ledger needs no pattern matcher.
 
 /// Where a lane's events go.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -11,14 +11,14 @@ pub enum Goal {
     Queue(&'static str),
 }
 
-/// How a lane ends.
+/// The expected outcome of a lane's events.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum End {
     /// Everything is delivered soon.
     Delivered,
-    /// Everything is refused for good, and lies in the queue of dead letters.
+    /// All events are rejected permanently and go to the dead-letter queue.
     Refused,
-    /// Its target fails: it is given up at the first failure or by its age, and lies in the bus's own table in the end.
+    /// The target fails. Events go to the bus's dead-letter table after the first failure or when they expire.
     Fails,
 }
 
@@ -29,11 +29,11 @@ pub struct Lane {
     pub rule: &'static str,
     /// The target's id, unique over all rules: the lane's name.
     pub name: &'static str,
-    /// The ends of the marks that it wants.
+    /// The mark suffixes that the rule matches.
     pub ends: &'static [&'static str],
-    /// Where to.
+    /// The lane's target.
     pub goal: Goal,
-    /// What becomes of its events.
+    /// The expected outcome.
     pub end: End,
 }
 
@@ -51,11 +51,11 @@ pub const LANES: [Lane; 8] = [
     Lane { rule: "both", name: "both-queue", ends: &["3", "9"], goal: Goal::Queue("kept"), end: End::Delivered },
 ];
 
-/// The ends that the rule of one round wants, which is deleted in its middle.
+/// The mark suffixes of the temporary rule that is deleted during each round.
 pub const DOOMED_ENDS: &[&str] = &["0", "1", "9"];
-/// Where its events go.
+/// The receiver path of the temporary rule.
 pub const DOOMED_PATH: &str = "/slow/150/doomed";
-/// What its name begins with.
+/// The name prefix of the temporary rule.
 pub const DOOMED: &str = "doomed-";
 
 /// The queue of dead letters.
@@ -67,14 +67,14 @@ pub fn source(round: u32) -> String {
     format!("round.{round}")
 }
 
-/// A pattern for marks with these ends.
+/// Builds a pattern that matches marks with these suffixes.
 #[must_use]
 pub fn pattern(ends: &[&str]) -> String {
     let suffixes: Vec<String> = ends.iter().map(|end| format!(r#"{{"wildcard":"*-*{end}"}}"#)).collect();
     format!(r#"{{"source":[{{"prefix":"round."}}],"detail":{{"mark":[{}]}}}}"#, suffixes.join(","))
 }
 
-/// Whether such a lane wants this mark.
+/// Whether `mark` has one of the suffixes.
 #[must_use]
 pub fn wants(ends: &[&str], mark: &str) -> bool {
     ends.iter().any(|end| mark.ends_with(end))

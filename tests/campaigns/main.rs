@@ -1,8 +1,9 @@
-//! `campaign NAME`: long runs that hurt a daemon on purpose, account for every event after each round, and write down what was seen.
+//! `campaign NAME`: long fault-injection runs that account for every event and write a report.
 //!
-//! In: the name, a seed, how long; the built `basculed` and `receiver`, for a negative control the planted one.
-//! Out: progress on the standard error, a page of evidence, exit code 0 if nothing was lost.
-//! Never: a round without its account, a verdict without its figures, a mount or process that stays behind.
+//! In: a name, a seed and a duration; the built `basculed` and `receiver`; for a negative control, the daemon with
+//! fault injection.
+//! Out: progress on standard error, a report, and exit code 0 if nothing was lost.
+//! Never: an unchecked round, a verdict without statistics, or a leftover mount or process.
 
 use std::env;
 use std::io::{self, Write};
@@ -29,7 +30,7 @@ mod rotation;
 mod unsynced;
 mod world;
 
-/// Says something to whoever watches. Without anybody there is nothing to be done about it.
+/// Prints a line to standard error, ignoring write errors.
 fn say(text: &str) {
     let _ = writeln!(io::stderr(), "{text}");
 }
@@ -45,7 +46,7 @@ fn main() -> ExitCode {
     match run(&arguments) {
         Ok(Verdict::Passed) => ExitCode::SUCCESS,
         Ok(Verdict::Failed) => ExitCode::FAILURE,
-        // The code by which a test knows that it was skipped and did not fail.
+        // Tests treat this exit code as a skip.
         Ok(Verdict::CannotRun) => ExitCode::from(3),
         Err(error) => {
             say(&format!("campaign: {error:#}"));
@@ -60,7 +61,7 @@ fn run(arguments: &Arguments) -> Outcome<Verdict> {
             say(&format!("campaign: power cannot be cut here: {reason}"));
             return Ok(Verdict::CannotRun);
         }
-        // Mounts of a namespace go with its last process, however that ends.
+        // A namespace's mounts disappear with its last process, even after a crash.
         disk::enter_own_namespace()?;
     }
     if arguments.name == Name::Failover && arguments.faults.power > 0 {
@@ -73,7 +74,7 @@ fn run(arguments: &Arguments) -> Outcome<Verdict> {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     runtime.block_on(async {
         tokio::select! {
-            // Signals first: they must be caught before anything is made that would be left behind.
+            // Install the signal handlers before creating anything that needs cleanup.
             biased;
             stopped = stopped() => stopped,
             verdict = Box::pin(campaign(arguments)) => verdict,
@@ -90,7 +91,7 @@ async fn campaign(arguments: &Arguments) -> Outcome<Verdict> {
     }
 }
 
-/// Ends with an error, so that processes and folders go with their owners.
+/// Returns an error on SIGINT or SIGTERM, so that destructors clean up processes and folders.
 async fn stopped() -> Outcome<Verdict> {
     let mut terminate = signal(SignalKind::terminate())?;
     tokio::select! {

@@ -1,7 +1,7 @@
-//! The campaign over a queue: subscribers of every habit, a daemon that is killed in between, and an account of every message.
+//! The queue campaign: kills the daemon under subscribers with varied behaviour and accounts for every message.
 //!
-//! In: a number of messages, a seed; for a negative control the daemon with planted faults.
-//! Out: the account: acknowledged = handed out and deleted; repeats by cause; streams by state and end.
+//! In: a message count and a seed; for a negative control, the daemon with fault injection.
+//! Out: whether every acknowledged message was received and deleted; redeliveries by cause; stream states and endings.
 //! Never: a message that is counted as deleted because the queue is empty.
 
 mod account;
@@ -38,38 +38,39 @@ use crate::queue::subscriber::{Habit, Subscriber};
 use crate::queue::watch::{PLENTY, STUCK, Shared};
 use crate::say;
 
-/// The queue, its rule and its target.
+/// The name of the queue, its rule and its target.
 const QUEUE: &str = "work";
-/// What its rule wants.
+/// The event source that the rule matches.
 const SOURCE: &str = "campaign.queue";
-/// Producers at once, each with one put of ten entries on its way.
+/// Concurrent producers, each with one ten-entry put in flight.
 const PRODUCERS: usize = 8;
-/// With fewer messages it is a short campaign, of few subscribers and one kill.
+/// Below this message count, the campaign uses few subscribers and one kill.
 const LONG_MESSAGES: u32 = 20_000;
-/// Messages for each kill of a long one.
+/// Messages per kill in a long campaign.
 const MESSAGES_A_KILL: u32 = 10_000;
 /// Deletions between two kills, at least.
 const DELETIONS_A_KILL: u64 = 1_000;
 /// Subscribers over one connection.
 const SUBSCRIBERS_A_CONNECTION: usize = 4;
-/// Makes the planted daemon say that it deleted what it keeps.
+/// Makes the faulty daemon acknowledge deletions without deleting.
 const PLANT: (&str, &str) = ("BASCULE_PLANT", "no-delete");
-/// Messages that are put beyond those that were asked for, where there must be plenty until everybody was served.
+/// Extra messages to put when the backlog runs low before every subscriber has received one.
 const MORE: u64 = 2 * PLENTY;
-/// So many at most lie there before the first subscriber comes.
+/// Maximum backlog before the subscribers start.
 const FIRST_MOST: u64 = 10_000;
-/// A time between two kills that takes longer ends without everybody having been served, which is found.
+/// Maximum time between kills. A subscriber that has received nothing by then is a finding.
 const STRETCH_LIMIT: Duration = Duration::from_secs(60);
-/// Between two looks at the queue.
+/// Interval between checks of the queue depth.
 const LOOK: Duration = Duration::from_secs(1);
-/// Between two words for whoever watches.
+/// Interval between progress lines.
 const WORD: Duration = Duration::from_secs(5);
-/// Without a deletion for so long, it is over.
+/// The campaign stops after this long without a deletion.
 const STANDSTILL: Duration = Duration::from_secs(90);
-/// Where ports are drawn from: below those that the system hands out to clients, one of which would else meet itself.
+/// The first port and the number of ports to choose from. Below the ephemeral range, so that a client cannot connect to
+/// itself.
 const PORTS: (u16, u16) = (20_000, 10_000);
 
-/// What a campaign of so many messages is like.
+/// The campaign's parameters, derived from its message count.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Shape {
     /// Events to be acknowledged, at least.
@@ -91,13 +92,13 @@ impl Shape {
         Self { messages: messages.into(), subscribers, kills: kills.into(), hidden_s }
     }
 
-    /// After how many deletions the last kill comes at the latest: what is left then must be plenty.
+    /// The deletion count by which the last kill must happen, so that a large backlog remains.
     fn last_kill(self) -> u64 {
         (self.messages * 9 / 10).min(self.messages.saturating_sub(MORE)).max(self.messages / 2)
     }
 
-    /// After how many deletions the next kill comes, when so many were made after so many: drawn so that the rest is spread over what is
-    /// left, and all come before there is nothing more to delete.
+    /// Picks the deletion count for the next kill, given the kills and deletions so far. Spreads the remaining kills
+    /// over the remaining messages.
     fn next_kill(self, made: u64, deleted: u64, chance: &mut Chance) -> u64 {
         let (left, kills) = (self.last_kill().saturating_sub(deleted), self.kills.saturating_sub(made).max(1));
         let share = left / kills;
@@ -107,12 +108,12 @@ impl Shape {
     }
 }
 
-/// What the kills were like.
+/// Measurements of the kills.
 #[derive(Debug, Default)]
 pub struct Kills {
-    /// Deletions acknowledged before each.
+    /// The number of acknowledged deletions before each kill.
     pub after: Vec<u64>,
-    /// Until the daemon served again, in milliseconds.
+    /// Time until the daemon was ready again, in milliseconds.
     pub back_ms: Vec<u64>,
     /// From each start until every subscriber had a message, in milliseconds.
     pub served_ms: Vec<u64>,
@@ -121,7 +122,7 @@ pub struct Kills {
 /// Runs the campaign and writes its page.
 ///
 /// # Errors
-/// What kept it from running; a loss is a verdict.
+/// Fails if the campaign cannot be carried out. Data loss is reported in the verdict instead.
 pub async fn run(arguments: &Arguments) -> Outcome<Verdict> {
     let shape = Shape::of(arguments.messages);
     say(&format!("campaign queue: seed {}, {} messages, {} kills", arguments.seed, shape.messages, shape.kills));
@@ -164,22 +165,22 @@ pub async fn run(arguments: &Arguments) -> Outcome<Verdict> {
     Ok(if page.has_passed() { Verdict::Passed } else { Verdict::Failed })
 }
 
-/// A campaign that runs.
+/// A running queue campaign.
 pub struct Campaign {
-    /// What it is like.
+    /// The campaign's parameters.
     pub shape: Shape,
-    /// What all subscribers write to.
+    /// The state shared with all subscribers.
     pub shared: Arc<Shared>,
     /// The kills.
     pub kills: Kills,
-    /// What was wrong on the way.
+    /// Findings made during the run.
     pub wrong: Vec<String>,
     daemon: Daemon,
     chance: Chance,
-    /// Since when the daemon serves.
+    /// The time at which the daemon last became ready.
     served_since: Instant,
     was_served: bool,
-    /// Events to be put until the next look at what lies there.
+    /// The number of events to reach before the backlog is checked again.
     wanted: u64,
 }
 
@@ -213,7 +214,7 @@ impl Campaign {
         Ok(tasks)
     }
 
-    /// Puts, kills and looks until all is put and the queue is empty, or nothing moves any more.
+    /// Runs puts and kills until all events are put and the queue is empty, or progress stops.
     async fn play(&mut self) -> Outcome<Vec<Put>> {
         let plan = Plan { producers: PRODUCERS, batch: 10, source: SOURCE.to_owned(), ..Plan::default() };
         let mut producers = Some(Producers::start(self.daemon.context()?, plan));
@@ -268,8 +269,8 @@ impl Campaign {
         Ok(puts)
     }
 
-    /// Waits for half of all messages and lets subscribers in: from then on there is plenty until after the last kill. They take them as
-    /// fast as these come.
+    /// Builds a backlog of up to half the messages before starting the subscribers. They consume about as fast as
+    /// producers put, so it lasts until after the final kill.
     async fn fill(&mut self, client: &Client) {
         let (least, began) = ((self.shape.messages / 2).min(FIRST_MOST), Instant::now());
         while began.elapsed() < STANDSTILL {
@@ -283,8 +284,8 @@ impl Campaign {
         self.served_since = Instant::now();
     }
 
-    /// Whether every subscriber was served since the daemon serves, and there was plenty; or there is nothing more to wait for, and the
-    /// end of this stretch is a finding.
+    /// Whether the period since the last restart is complete: every subscriber got a message and the backlog was large.
+    /// Also true if waiting longer cannot help, which becomes a finding.
     fn is_complete(&mut self) -> bool {
         let (is_served, was_plenty) = self.shared.served();
         if is_served && !self.was_served {
@@ -294,7 +295,7 @@ impl Campaign {
         (is_served && was_plenty) || self.shared.plenty() > STUCK || self.served_since.elapsed() > STRETCH_LIMIT
     }
 
-    /// Whether enough was put. If not, producers go on where there is no plenty any more before everybody was served.
+    /// Whether enough events were put. Raises the goal if the backlog runs low before every subscriber got a message.
     fn is_enough(&mut self, running: &Producers, is_complete: bool, depth: Option<&DescribeQueueResponse>) -> bool {
         let put = running.acknowledged();
         if put >= self.wanted && !is_complete && depth.is_some_and(|depth| depth.visible_message_count < PLENTY) {
@@ -342,7 +343,7 @@ impl Campaign {
         Ok(())
     }
 
-    /// Stops the daemon in order; that it ends well belongs to the verdict.
+    /// Stops the daemon gracefully. An unclean exit is a finding.
     fn end(&mut self) {
         match tokio::task::block_in_place(|| self.daemon.terminate()) {
             Ok(status) if status.success() => say(&format!("the daemon stopped with {status}")),
@@ -356,7 +357,7 @@ fn millis(time: Duration) -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// A place where nobody listens.
+/// Finds an unused loopback port.
 fn free_port() -> Outcome<SocketAddr> {
     for _ in 0..100 {
         let mut bytes = [0; 2];

@@ -1,9 +1,10 @@
-//! The campaign of certificates that live a minute: server's and clients' are replaced under load, again and again, and no call fails;
-//! between two replacements a certificate is revoked, or an authority removed, and whoever has one is cut off in time.
+//! The rotation campaign: repeatedly replaces short-lived server and client certificates under load, without any failed
+//! call. Between rotations it revokes a certificate or removes a CA, and checks that the client is disconnected in
+//! time.
 //!
-//! In: how long certificates live, how many replacements.
-//! Out: calls and how many failed, how streams ended, how long each cut took.
-//! Never: a failure that a repetition by the campaign itself hides: what the client library repeats is all that is.
+//! In: the certificate lifetime and the number of rotations.
+//! Out: call and failure counts, stream endings, and the time to each disconnect.
+//! Never: retries by the campaign that could hide a failure; only the client library retries.
 
 mod callers;
 mod page;
@@ -32,19 +33,19 @@ use crate::say;
 
 /// Callers that put, each over a connection of its own.
 const CALLERS: usize = 4;
-/// The queue that is followed, the one that has nothing, and the bus on which nothing happens.
+/// The names of the subscribed queue, an empty queue and an idle bus.
 const QUEUE: &str = "work";
 const EMPTY: &str = "empty";
 const QUIET: &str = "quiet";
-/// What is put.
+/// The source of all events.
 const SOURCE: &str = "campaign.rotation";
-/// How long everybody may take to end.
+/// Timeout for the callers to stop.
 const END: Duration = Duration::from_secs(60);
 
 /// Runs the campaign and writes its page.
 ///
 /// # Errors
-/// What kept it from running; a failed call is a verdict.
+/// Fails if the campaign cannot be carried out. Failed calls are reported in the verdict instead.
 pub async fn run(arguments: &Arguments) -> Outcome<Verdict> {
     let life = Duration::from_secs(arguments.life_seconds.into());
     say(&format!("campaign rotation: certificates of {} s, replaced each {} s", life.as_secs(), life.as_secs() / 2));
@@ -91,7 +92,7 @@ pub async fn run(arguments: &Arguments) -> Outcome<Verdict> {
     Ok(if campaign.wrong.is_empty() { Verdict::Passed } else { Verdict::Failed })
 }
 
-/// A campaign that runs.
+/// A running rotation campaign.
 struct Campaign {
     daemon: Daemon,
     outsiders: Outsiders,
@@ -103,7 +104,7 @@ struct Campaign {
 }
 
 impl Campaign {
-    /// Half a life: server and clients get other certificates, and somebody is cut off.
+    /// Runs for half a certificate lifetime: rotates all certificates and disconnects one client.
     async fn round(&mut self, callers: &[Caller]) -> Outcome {
         let began = Instant::now();
         self.replace_server()?;
@@ -126,7 +127,7 @@ impl Campaign {
         Ok(())
     }
 
-    /// A certificate of a caller that lives for so long.
+    /// Issues a client certificate with the campaign's lifetime.
     fn fresh(&self) -> Outcome<bascule_api::client::Context> {
         self.outsiders.for_seconds("operator", i64::try_from(self.life.as_secs())?)
     }
@@ -155,7 +156,7 @@ impl Campaign {
     }
 }
 
-/// Replaces a file at once, for its owner alone.
+/// Atomically replaces a file, with mode 0600.
 fn replace(path: &Path, text: &str) -> Outcome {
     use std::os::unix::fs::PermissionsExt;
     let next = path.with_extension("next");

@@ -1,7 +1,7 @@
-//! What a power cut can leave of bytes that were never synced: any of them, in any order, with zeros and rubbish between them.
+//! Simulates the corruption that a power cut can cause in unsynced data: truncation, missing pages and garbage.
 //!
-//! The file system of a campaign loses all of them, which is the kindest cut. Here the ends of the databases' files are read before
-//! the cut, and put back damaged after it, behind all that the disk still had.
+//! The campaign's file system cleanly loses all unsynced bytes, which is the easiest case. This module reads the
+//! database files before the cut, and afterwards restores their unsynced tails in corrupted form.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -14,14 +14,14 @@ use bascule_tests::chance::Chance;
 
 const PAGE_BYTES: usize = 4_096;
 
-/// Files that databases append to, as they were written.
+/// The content of the databases' append-only files before a power cut.
 pub struct Written(BTreeMap<PathBuf, Vec<u8>>);
 
 impl Written {
-    /// Reads them, synced or not. Nobody may write meanwhile.
+    /// Reads the files, including unsynced data. The daemon must not write meanwhile.
     ///
     /// # Errors
-    /// The system's.
+    /// Fails on an I/O error.
     pub fn read(data: &Path) -> Outcome<Self> {
         let mut files = BTreeMap::new();
         for folder in ["log", "tables"].map(|name| data.join(name)) {
@@ -36,14 +36,14 @@ impl Written {
         Ok(Self(files))
     }
 
-    /// Puts back, damaged, what the disk lost of them. Returns how many files it damaged.
+    /// Restores the lost tails in corrupted form. Returns the number of affected files.
     ///
     /// # Errors
-    /// The system's.
+    /// Fails on an I/O error.
     pub fn come_back(self, chance: &mut Chance) -> Outcome<u64> {
         let mut count = 0;
         for (path, written) in self.0 {
-            // A file whose name was not synced is gone as a whole.
+            // A file whose directory entry was not synced is gone entirely.
             let Ok(left) = fs::read(&path) else { continue };
             let synced = left.iter().zip(&written).take_while(|(left, written)| left == written).count();
             if synced < written.len() {
@@ -57,17 +57,17 @@ impl Written {
     }
 }
 
-/// The file with the bytes behind `synced` as chance has them.
+/// Randomly corrupts the bytes after offset `synced`.
 fn damaged(mut written: Vec<u8>, synced: usize, chance: &mut Chance) -> Vec<u8> {
     let mut at = || synced + usize::try_from(chance.below((written.len() - synced) as u64)).unwrap_or_default();
     let (from, to) = (at(), at());
     let (from, to) = (from.min(to), from.max(to) + 1);
     match chance.below(4) {
-        // Short, within a record or between two.
+        // Truncate within or between records.
         0 => written.truncate(from),
-        // As long as it was, and the last pages never came.
+        // Keep the length, but zero the tail.
         1 => written[from..].fill(0),
-        // Pages came in any order.
+        // Lose random pages, as if they were written out of order.
         2 => {
             for page in synced / PAGE_BYTES..=(written.len() - 1) / PAGE_BYTES {
                 if page == from / PAGE_BYTES || chance.below(3) == 0 {

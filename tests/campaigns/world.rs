@@ -1,4 +1,4 @@
-//! A daemon with everything around it that a campaign needs: a receiver, lanes of every kind, and the account of all rounds.
+//! The crash campaign's environment: a daemon, a receiver, lanes of every kind, and the ledger of all rounds.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -15,12 +15,12 @@ use bascule_tests::wait;
 use crate::arrivals::{Messages, Requests, drain, mark};
 use crate::lanes::{DOOMED, DOOMED_ENDS, DOOMED_PATH, End, Goal, LANES, LETTERS, Lane, pattern, wants};
 
-/// How long what is pending may take to end, but for the lane that fails.
+/// Timeout for pending deliveries to finish, except in failing lanes.
 const SETTLE_LIMIT: Duration = Duration::from_secs(120);
-/// The age at which an event of the lane that fails is given up: the least that there is.
+/// The maximum event age in the failing lane. This is the smallest allowed value.
 const FAILING_AGE_SECONDS: u32 = 60;
 
-/// Everything.
+/// The daemon under test with its targets and ledger.
 pub struct World {
     /// The daemon.
     pub daemon: Daemon,
@@ -35,7 +35,7 @@ impl World {
     /// Starts a daemon and makes all lanes.
     ///
     /// # Errors
-    /// The daemon's, or a refusal.
+    /// Fails if the daemon does not start or a call is rejected.
     pub async fn build(options: &Options) -> Outcome<Self> {
         let daemon = Daemon::start(options)?;
         let receiver = Receiver::start(&daemon)?;
@@ -68,10 +68,10 @@ impl World {
         Ok(Self { daemon, _receiver: receiver, requests, queues, doomed, ledger: Ledger::default() })
     }
 
-    /// Makes the rule of a round that will be deleted in its middle.
+    /// Creates the temporary rule that is deleted during this round.
     ///
     /// # Errors
-    /// A refusal.
+    /// Fails if a call is rejected.
     pub async fn make_doomed(&self, round: u32) -> Outcome {
         let (client, rule) = (Client::operator(&self.daemon).await?, doomed(round));
         client.rule("", &rule, &pattern(DOOMED_ENDS)).await?;
@@ -79,7 +79,7 @@ impl World {
         Ok(())
     }
 
-    /// A producer's entries of a round, with the lanes that they belong to.
+    /// Records a round's puts for the lanes that they match.
     pub fn put(&mut self, round: u32, source: &str, puts: &[Put]) {
         let doomed = doomed(round);
         for put in puts {
@@ -88,23 +88,23 @@ impl World {
             let put = Put { mark: mark(source, &put.mark), fate: put.fate.clone() };
             self.ledger.put(&put, &own);
             if wants(DOOMED_ENDS, &put.mark) && !matches!(put.fate, Fate::Refused(_)) {
-                // It may have been put before, or after, and been cancelled: any one delivery is right, and none is.
+                // The rule is deleted concurrently, so zero deliveries and one delivery are both correct.
                 let fate = Fate::Unknown("its rule went away".to_owned());
                 self.ledger.put(&Put { fate, ..put }, &[&doomed]);
             }
         }
     }
 
-    /// Waits until nothing is pending, and takes in everything that arrived. The lanes that fail are waited for at the end alone.
+    /// Waits until nothing is pending and records all arrivals. Waits for failing lanes only if `is_end` is set.
     ///
     /// # Errors
-    /// It does not settle in time, or the daemon refuses.
+    /// Fails on timeout, or if a call is rejected.
     pub async fn settle(&mut self, is_end: bool) -> Outcome {
         let client = Client::operator(&self.daemon).await?;
         for lane in LANES.iter().filter(|lane| is_end || lane.end != End::Fails) {
             let _ = client.settled("", lane.rule, SETTLE_LIMIT).await?;
         }
-        // The daemon's counts first: what arrives between the two looks is then no loss in either.
+        // Read the daemon's counters before the arrivals, so that a delivery in between is not counted as lost.
         for lane in &LANES {
             self.ledger.counted(lane.name, client.counts("", lane.rule, lane.name).await?);
         }
@@ -118,10 +118,10 @@ impl World {
         self.table(&client).await
     }
 
-    /// Messages that were received from a queue.
+    /// Records messages received from a queue.
     ///
     /// # Errors
-    /// One is no event of a campaign.
+    /// Fails if a message is not a campaign event.
     pub fn messages(&mut self, queue: &'static str, messages: Vec<bascule_api::v1::QueueMessage>) -> Outcome {
         for event in self.queues.entry(queue).or_default().fresh(messages)? {
             match LANES.iter().find(|lane| queue_of(**lane) == Some(queue)) {
@@ -159,32 +159,32 @@ impl World {
         Ok(())
     }
 
-    /// The account of all rounds so far.
+    /// Reconciles all rounds so far.
     #[must_use]
     pub fn account(&self) -> Account {
         self.ledger.account()
     }
 }
 
-/// Deletes the rule of a round. It may be half deleted, or gone, or unreachable just now.
+/// Deletes a round's temporary rule, which may already be partly or fully deleted.
 ///
 /// # Errors
-/// It is still there.
+/// Fails if the rule cannot be deleted.
 pub async fn delete_doomed(client: &Client, round: u32) -> Outcome {
     let rule = doomed(round);
     let request =
         RemoveTargetsRequest { rule: rule.clone(), ids: vec!["doomed".to_owned()], ..RemoveTargetsRequest::default() };
-    // What is not there need not be removed; whether it worked is seen below.
+    // The target may be gone already. If it remains, deleting the rule fails below.
     let _ = client.session().targets().remove_targets(request).await;
     let request = DeleteRuleRequest { name: rule, ..DeleteRuleRequest::default() };
     client.session().rules().delete_rule(request).await?;
     Ok(())
 }
 
-/// The same, again and again through a restart.
+/// Retries deleting the temporary rule until it succeeds.
 ///
 /// # Errors
-/// It is still there at the end.
+/// Fails on timeout.
 pub async fn see_doomed_gone(daemon: &Daemon, round: u32) -> Outcome {
     let client = Client::operator(daemon).await?;
     wait::until("the doomed rule gone", wait::PATIENCE, async || Ok(delete_doomed(&client, round).await.ok())).await
@@ -201,7 +201,7 @@ fn queue_of(lane: Lane) -> Option<&'static str> {
     }
 }
 
-/// The path of a lane that a request came to; the doomed lanes' for every other.
+/// Maps a request path to its lane's path. Unknown paths belong to the temporary rules.
 fn static_path(path: &str) -> &'static str {
     let paths = LANES.iter().filter_map(|lane| match lane.goal {
         Goal::Path(known) => Some(known),

@@ -1,4 +1,4 @@
-//! The command line as a newcomer would use it: each command is shown, run, and must succeed.
+//! Prints and runs the demo's CLI commands, each of which must succeed.
 
 use std::fs;
 use std::io::{self, Write};
@@ -15,15 +15,15 @@ use serde_json::Value;
 
 use crate::say;
 
-/// Longest word that is shown whole.
+/// Longer arguments are truncated when printed.
 const SHOWN_CHARS: usize = 110;
 
 /// Whether commands are shown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Shown {
-    /// With all arguments.
+    /// Print the command with its arguments.
     Yes,
-    /// Others like it were shown.
+    /// Do not print the command, because a similar one was printed.
     No,
 }
 
@@ -41,18 +41,18 @@ pub fn told(text: &str) {
 }
 
 impl Commands {
-    /// For this daemon; files are made in `folder`.
+    /// Creates a runner for this daemon that keeps its files in `folder`.
     ///
     /// # Errors
-    /// There is no program.
+    /// Fails if the CLI binary is missing.
     pub fn new(daemon: &Daemon, folder: &Path) -> Outcome<Self> {
         Ok(Self { program: Program::Command.find()?, context: daemon.context_path(), folder: folder.to_owned() })
     }
 
-    /// Runs a command and gives its answer as JSON.
+    /// Runs a command and returns its JSON output.
     ///
     /// # Errors
-    /// It failed; what it said is in the message.
+    /// Fails with the command's error output if it does not succeed.
     pub fn run(&self, words: &[&str], shown: Shown) -> Outcome<Value> {
         if shown == Shown::Yes {
             say(&line(words));
@@ -61,10 +61,10 @@ impl Commands {
         serde_json::from_str(&text).with_context(|| format!("`bascule {}` answered `{text}`", words.join(" ")))
     }
 
-    /// Runs a command and shows what it prints for people.
+    /// Runs a command and prints its text output.
     ///
     /// # Errors
-    /// It failed.
+    /// Fails if a command fails.
     pub fn show(&self, words: &[&str]) -> Outcome {
         say(&line(words));
         let text = self.output(words)?;
@@ -72,10 +72,10 @@ impl Commands {
         Ok(())
     }
 
-    /// Runs a command as somebody else, who must be refused, and shows what they are told.
+    /// Runs a command with another identity, expects a denial, and prints the error.
     ///
     /// # Errors
-    /// It succeeded, or could not be run.
+    /// Fails if the command succeeds or cannot be run.
     pub fn refused(&self, words: &[&str], context: &Context) -> Outcome<String> {
         let file = |name: &str, bytes: &[u8]| self.file(name, &String::from_utf8_lossy(bytes));
         let (ca, certificate) = (file("other-ca.pem", &context.ca)?, file("other.pem", &context.cert)?);
@@ -91,16 +91,16 @@ impl Commands {
         let mut command = Command::new(&self.program);
         command.args(words).args(["--context", &path]).stdin(Stdio::null());
         let output = command.output().with_context(|| format!("`{}` cannot be run", self.program.display()))?;
-        ensure!(!output.status.success(), "`bascule {}` was let", words.join(" "));
+        ensure!(!output.status.success(), "`bascule {}` was allowed, but should have been denied", words.join(" "));
         let said = String::from_utf8_lossy(&output.stderr).into_owned();
         said.lines().for_each(|line| say(&format!("     {line}")));
         Ok(said)
     }
 
-    /// Writes a file for a command to read; gives its path.
+    /// Writes an input file for a command and returns its path.
     ///
     /// # Errors
-    /// It cannot be written.
+    /// Fails if the file cannot be written.
     pub fn file(&self, name: &str, text: &str) -> Outcome<String> {
         let path = self.folder.join(name);
         fs::write(&path, text).with_context(|| format!("`{}`", path.display()))?;
@@ -117,13 +117,13 @@ impl Commands {
     }
 }
 
-/// Writes a key as it must lie: for its owner alone.
+/// Writes a key file with mode 0600.
 fn private(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let mut file = fs::OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(path)?;
     file.write_all(bytes)
 }
 
-/// The command as a shell would take it; long words are cut.
+/// Formats the command with shell quoting, truncating long arguments.
 fn line(words: &[&str]) -> String {
     let quoted = words.iter().map(|word| {
         let plain = word.chars().all(|c| c.is_ascii_alphanumeric() || "-_./:=,@".contains(c)) && !word.is_empty();

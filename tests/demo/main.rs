@@ -1,9 +1,9 @@
-//! `demo`: 1,000 events, 12 rules, and a daemon that is killed in the middle; then every delivery is accounted for. `demo --zones 3`:
-//! the same question to three daemons, of which one is killed and one zone is cut off.
+//! `demo` sends 1,000 events through 12 rules, kills the daemon midway, and accounts for every delivery.
+//! `demo --zones 3` does so with three daemons, killing one and partitioning a zone.
 //!
 //! In: the events, rules and expected counts beside this file; the built `basculed`, `bascule` and `receiver`.
 //! Out: a few lines of narration and progress on the standard error, one table on the standard output; exit code 0 or 1.
-//! Never: a fixed port, a folder that is left behind, or a row that is called right because it was not looked at.
+//! Never: a fixed port, a leftover folder, or a row reported as correct without being checked.
 
 use std::env;
 use std::io::{self, Write};
@@ -28,12 +28,12 @@ mod storm;
 mod tally;
 mod zones;
 
-/// The bus of everything.
+/// The demo's event bus.
 const BUS: &str = "shop";
 /// How long everything that was accepted may take to arrive.
 const ARRIVAL_LIMIT: Duration = Duration::from_secs(90);
 
-/// Says something to whoever watches. Without anybody there is nothing to be done about it.
+/// Prints a line to standard error, ignoring write errors.
 fn say(text: &str) {
     let _ = writeln!(io::stderr(), "{text}");
 }
@@ -41,7 +41,7 @@ fn say(text: &str) {
 #[tokio::main]
 async fn main() -> ExitCode {
     let done = tokio::select! {
-        // Signals first: they must be caught before anything is made that would be left behind.
+        // Install the signal handlers before creating anything that needs cleanup.
         biased;
         stopped = stopped() => stopped,
         done = Box::pin(play()) => done,
@@ -56,7 +56,7 @@ async fn main() -> ExitCode {
     }
 }
 
-/// Ends with an error, so that processes and folders go with their owners.
+/// Returns an error on SIGINT or SIGTERM, so that destructors clean up processes and folders.
 async fn stopped() -> Outcome<bool> {
     let mut terminate = signal(SignalKind::terminate())?;
     tokio::select! {
@@ -66,7 +66,7 @@ async fn stopped() -> Outcome<bool> {
     bail!("stopped")
 }
 
-/// What the words on the command line ask for.
+/// Runs the demo that the arguments select.
 async fn play() -> Outcome<bool> {
     let words: Vec<String> = env::args().skip(1).collect();
     match words.iter().map(String::as_str).collect::<Vec<_>>()[..] {
@@ -79,7 +79,7 @@ async fn play() -> Outcome<bool> {
 async fn demo() -> Outcome<bool> {
     let began = Instant::now();
     let script = Script::read()?;
-    say("1. A daemon, a receiver of webhooks, and the command line as their user:");
+    say("1. Start a daemon and a webhook receiver, and set them up with the CLI:");
     let folder = tempfile::Builder::new().prefix("bascule-demo-").tempdir()?;
     let mut daemon = Daemon::start(&Options::default().home(&folder.path().join("daemon")))?;
     let receiver = Receiver::start(&daemon)?;
@@ -90,18 +90,16 @@ async fn demo() -> Outcome<bool> {
     let publisher = rights::publisher(&commands, &daemon)?;
     rights::refused(&commands, &publisher)?;
 
-    say(
-        "2. The 1,000 events, one put each by that publisher, up to 128 unanswered at once; and a SIGKILL in the middle:",
-    );
+    say("2. Put 1,000 events as the publisher, up to 128 at a time, and kill the daemon midway:");
     let first = storm::until_killed(&script, (&mut daemon, &publisher), &receiver, control_index).await?;
     say(&format!(
-        "   SIGKILL to basculed after {} acknowledged puts, with {} puts unanswered and {} deliveries open",
+        "   SIGKILL to basculed after {} acknowledged puts, with {} puts and {} deliveries in flight",
         first.acknowledged(),
         first.unanswered,
         first.open
     ));
 
-    say("3. The same folder again, and what was not acknowledged once more:");
+    say("3. Restart on the same data folder and resend the unacknowledged events:");
     daemon.start_again()?;
     say(&format!("   $ basculed dev --data {}", daemon.home().display()));
     let again = storm::put_again(&commands, &script, &first, control_index)?;
@@ -114,7 +112,7 @@ async fn demo() -> Outcome<bool> {
     commands.show(&["delivery", "describe", "--bus", BUS, "--rule", "orders-placed"])?;
     commands.show(&["dead-letter", "list", "--bus", BUS, "--limit", "2"])?;
 
-    say("4. The account, from the receiver's own file, the drained queues and the dead letters:");
+    say("4. Count the deliveries in the receiver's log, the queues and the dead letters:");
     let seen = tally::look(&client, &script, &receiver).await?;
     let rows = tally::rows(&script, &first.join(again), &seen);
     let right = tally::write(&rows, &mut io::stdout())?;

@@ -1,5 +1,5 @@
-//! Least privilege: a service with a certificate of its own that may put events and nothing else, and a role by which the rules'
-//! targets are invoked, with just the targets in it.
+//! Demonstrates least privilege: a service that may only put events, and a role that may only invoke the rules'
+//! targets.
 
 use anyhow::{Context as _, ensure};
 use bascule_api::client::Context;
@@ -13,15 +13,15 @@ use crate::{BUS, say};
 
 /// The account of `basculed dev`.
 const ACCOUNT: &str = "000000000000";
-/// The service.
+/// The user name of the publishing service.
 const PUBLISHER: &str = "checkout";
 /// The role of all targets.
 const ROLE: &str = "deliver";
 
-/// Makes the service's user, with the shipped policy for publishers; gives where and as whom it calls.
+/// Creates the service's user with the built-in publisher policy, and returns its context.
 ///
 /// # Errors
-/// A command failed.
+/// Fails if a command fails.
 pub fn publisher(commands: &Commands, daemon: &Daemon) -> Outcome<Context> {
     let (context, identity) = Outsiders::of(daemon)?.named(PUBLISHER)?;
     let words = ["user", "create", PUBLISHER, "--identity", &identity, "--attach", "BasculePublisher"];
@@ -29,10 +29,10 @@ pub fn publisher(commands: &Commands, daemon: &Daemon) -> Outcome<Context> {
     Ok(context)
 }
 
-/// Makes the role that targets are invoked as; gives its ARN.
+/// Creates the role for invoking targets and returns its ARN.
 ///
 /// # Errors
-/// A command failed.
+/// Fails if a command fails.
 pub fn role(commands: &Commands) -> Outcome<String> {
     let made = commands.run(&["role", "create", ROLE, "--for-rules", "--source-account", ACCOUNT], Shown::Yes)?;
     let document = format!(
@@ -46,10 +46,10 @@ pub fn role(commands: &Commands) -> Outcome<String> {
     arn(&made)
 }
 
-/// Shows that the service is refused what is not its work, and which statement lets it do what is.
+/// Shows that the service cannot create rules, and which statement allows its puts.
 ///
 /// # Errors
-/// It was let, or a command failed.
+/// Fails if the service is not denied or a command fails.
 pub fn refused(commands: &Commands, context: &Context) -> Outcome {
     let pattern = r#"{"source":[{"prefix":""}]}"#;
     let told = commands.refused(&["rule", "put", "everything", "--bus", BUS, "--pattern", pattern], context)?;

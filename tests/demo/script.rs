@@ -1,4 +1,4 @@
-//! What is played: the events, the rules with their targets, and how often each rule must match.
+//! Loads the demo's events, rules, targets and expected match counts.
 
 use anyhow::{Context as _, ensure};
 use bascule_api::v1::PutEventsRequestEntry;
@@ -11,16 +11,16 @@ const EVENTS: &str = include_str!("events.jsonl");
 const RULES: &str = include_str!("rules.json");
 const EXPECTED: &str = include_str!("expected.tsv");
 
-/// Everything.
+/// The demo's events and rules.
 #[derive(Debug)]
 pub struct Script {
-    /// One entry a line.
+    /// One event per line of `events.jsonl`.
     pub events: Vec<Event>,
     /// In order of `rules.json`.
     pub rules: Vec<Rule>,
 }
 
-/// An entry of the file. Its detail's text is kept as it stands there.
+/// An event from the file. The detail's text is preserved exactly.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct Event {
@@ -30,7 +30,7 @@ pub struct Event {
     detail: Box<RawValue>,
     #[serde(default)]
     resources: Vec<String>,
-    /// The line as it stands in the file.
+    /// The original line.
     #[serde(skip)]
     line: String,
 }
@@ -41,13 +41,13 @@ pub struct Event {
 pub struct Rule {
     /// Its name.
     pub name: String,
-    /// Which operators it shows.
+    /// Describes the operators that the rule demonstrates.
     pub description: String,
     /// Its pattern.
     pub pattern: Value,
-    /// Where to.
+    /// The rule's targets.
     pub targets: Vec<Target>,
-    /// How many of the events it must match, counted by another program.
+    /// The expected number of matches, computed by an independent program.
     #[serde(skip)]
     pub expected: u64,
 }
@@ -68,7 +68,7 @@ impl Script {
     /// Reads the three files.
     ///
     /// # Errors
-    /// One of them is not what it must be.
+    /// Fails if a file is malformed.
     pub fn read() -> Outcome<Self> {
         let events = EVENTS.lines().enumerate().map(|(at, line)| Event::read(at, line));
         let mut rules: Vec<Rule> = serde_json::from_str(RULES).context("rules.json")?;
@@ -92,7 +92,7 @@ impl Event {
         Ok(event)
     }
 
-    /// As a put of its own, under the mark of the file.
+    /// Converts the event to a PutEvents entry with its original mark.
     #[must_use]
     pub fn entry(&self) -> PutEventsRequestEntry {
         PutEventsRequestEntry {
@@ -105,14 +105,14 @@ impl Event {
         }
     }
 
-    /// As a line of a file, under another mark: so that it can be told from the same event put before.
+    /// Returns the line with a new mark, to distinguish a retry from the first put.
     #[must_use]
     pub fn line_again(&self, number: usize) -> String {
         self.line.replacen(&format!("\"mark\":\"{number}\""), &format!("\"mark\":\"{}\"", again(number)), 1)
     }
 }
 
-/// The mark of the second put of an event; the first one's is the number of its line.
+/// Returns the mark for an event's second put. The first put's mark is its line number.
 #[must_use]
 pub fn again(number: usize) -> String {
     format!("{number}-again")

@@ -1,4 +1,4 @@
-//! Bus, queues, destinations, rules and targets, all through the command line; one command of each kind is shown.
+//! Creates the demo's bus, queues, destinations, rules and targets through the CLI, printing one command of each kind.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use crate::commands::{Commands, Shown};
 use crate::script::{Rule, Script, Target};
 use crate::{BUS, rights, say};
 
-/// Destinations by name, and how the receiver answers there. A target fills the `*` with its rule.
+/// Destination names and their receiver paths. Each target replaces `*` with its rule's name.
 const DESTINATIONS: [(&str, &str); 3] = [("fast", "/ok/*"), ("slow", "/slow/2500/*"), ("gone", "/status/410/*")];
 
 /// The path at which the receiver sees the events of a rule; none for a queue.
@@ -22,10 +22,10 @@ pub fn path(rule: &Rule, target: &Target) -> Option<String> {
     Some(path.replace('*', &rule.name))
 }
 
-/// Makes everything; gives the control index from which on all of it holds.
+/// Creates all resources and returns the control index at which they are in effect.
 ///
 /// # Errors
-/// A command failed.
+/// Fails if a command fails.
 pub fn everything(commands: &Commands, script: &Script, receiver: &Receiver) -> Outcome<u64> {
     commands.run(&["bus", "create", BUS], Shown::Yes)?;
     let secret = commands.file("signing-secret", SECRET)?;
@@ -51,7 +51,7 @@ pub fn everything(commands: &Commands, script: &Script, receiver: &Receiver) -> 
             control_index = made["ControlIndex"].as_u64().context("an answer without `ControlIndex`")?;
         }
     }
-    say(&format!("     … and {} rules more, each with its target: tests/demo/rules.json", script.rules.len() - 1));
+    say(&format!("     … and {} more rules with their targets: see tests/demo/rules.json", script.rules.len() - 1));
     Ok(control_index)
 }
 

@@ -1,4 +1,4 @@
-//! The puts: as fast as they are answered until the daemon is killed, and then again what was not acknowledged.
+//! Puts events at full speed until the daemon is killed, then resends the unacknowledged ones.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
@@ -20,29 +20,29 @@ use crate::commands::{Commands, Shown};
 use crate::say;
 use crate::script::{self, Script};
 
-/// Puts that are open at once.
+/// The number of concurrent puts.
 const OPEN_PUTS: usize = 128;
-/// Connections that they go over.
+/// The number of connections for the puts.
 const CONNECTIONS: usize = 4;
-/// Acknowledged puts before which the daemon is not killed.
+/// Minimum acknowledged puts before the kill.
 const ACKNOWLEDGED_LEAST: u64 = 300;
-/// Puts without an answer, and deliveries without one, that there must be at the kill.
+/// Minimum in-flight puts, and in-flight deliveries, at the time of the kill.
 const OPEN_LEAST: usize = 50;
-/// Between two looks for the moment.
+/// Polling interval while waiting for those conditions.
 const LOOK_PAUSE: Duration = Duration::from_millis(10);
-/// How long the moment may take to come.
+/// Timeout for those conditions.
 const MOMENT_LIMIT: Duration = Duration::from_secs(40);
-/// Puts on their way at once when the rest is put again.
+/// The number of concurrent puts when resending.
 const AGAIN_IN_FLIGHT: &str = "16";
 
-/// What the puts of all events were answered.
+/// The outcomes of all puts.
 #[derive(Debug, Default)]
 pub struct Puts {
     /// By mark, the ids of acknowledged events.
     pub ids: BTreeMap<String, String>,
     /// Puts that were sent and never answered.
     pub unanswered: usize,
-    /// Deliveries that the receiver had and had not answered at the kill.
+    /// Deliveries in flight at the receiver at the time of the kill.
     pub open: usize,
 }
 
@@ -53,7 +53,7 @@ impl Puts {
         self.ids.len()
     }
 
-    /// Both together.
+    /// Merges the acknowledgements of `other` into this result.
     #[must_use]
     pub fn join(mut self, other: Self) -> Self {
         self.ids.extend(other.ids);
@@ -61,7 +61,7 @@ impl Puts {
     }
 }
 
-/// What the putting tasks share.
+/// The state shared by the producer tasks.
 struct Desk {
     entries: Vec<PutEventsRequestEntry>,
     control_index: u64,
@@ -74,10 +74,10 @@ struct Desk {
     refused: Mutex<Option<String>>,
 }
 
-/// Puts until there is enough in the air, kills the daemon, and says what was answered by then.
+/// Puts events until enough work is in flight, kills the daemon, and returns the outcomes so far.
 ///
 /// # Errors
-/// The moment did not come; an entry was refused; or the system's.
+/// Fails on timeout, if an entry is rejected, or if the daemon cannot be killed.
 pub async fn until_killed(
     script: &Script,
     (daemon, publisher): (&mut Daemon, &Context),
@@ -114,7 +114,8 @@ pub async fn until_killed(
         }
         ensure!(
             began.elapsed() < MOMENT_LIMIT && desk.next.load(Ordering::Relaxed) < desk.entries.len(),
-            "the moment did not come: {acknowledged} acknowledged, {in_flight} puts and {open} deliveries open"
+            "timed out waiting for enough load: {acknowledged} acknowledged, {in_flight} puts and {open} \
+             deliveries in flight"
         );
     };
     desk.stop.store(true, Ordering::Relaxed);
@@ -146,7 +147,7 @@ async fn put(desk: Arc<Desk>, client: Client) {
         desk.sent.fetch_add(1, Ordering::Relaxed);
         let answer = client.session().events().put_events(request).await;
         desk.ended.fetch_add(1, Ordering::Relaxed);
-        // A call that broke is unanswered; while the daemon is not killed yet there is none.
+        // A failed call counts as unanswered. Calls fail only after the kill.
         let Ok(answer) = answer else { continue };
         for told in answer.into_inner().entries {
             if told.event_id.is_empty() {
@@ -160,7 +161,7 @@ async fn put(desk: Arc<Desk>, client: Client) {
     }
 }
 
-/// Requests that the receiver holds: it writes each down when it comes, and its path says when it is answered.
+/// Counts the receiver's unanswered requests, from their arrival times and the delays in their paths.
 fn open_deliveries(receiver: &Receiver) -> Outcome<usize> {
     let now = now_ms();
     let open = receiver.records()?.into_iter().filter(|record| {
@@ -171,10 +172,10 @@ fn open_deliveries(receiver: &Receiver) -> Outcome<usize> {
     Ok(open.count())
 }
 
-/// Puts what was not acknowledged, by the command line, under other marks.
+/// Resends the unacknowledged events through the CLI, with new marks.
 ///
 /// # Errors
-/// The command failed, or not every event was accepted.
+/// Fails if the command fails or an event is rejected.
 pub fn put_again(commands: &Commands, script: &Script, first: &Puts, control_index: u64) -> Outcome<Puts> {
     let missing: Vec<usize> = (1..=script.events.len()).filter(|n| !first.ids.contains_key(&n.to_string())).collect();
     let lines: Vec<String> = missing.iter().map(|n| script.events[n - 1].line_again(*n)).collect();
@@ -184,7 +185,7 @@ pub fn put_again(commands: &Commands, script: &Script, first: &Puts, control_ind
     let answer = commands.run(&words, Shown::Yes)?;
     let entries = answer["Entries"].as_array().context("an answer without `Entries`")?;
     let ids: BTreeMap<String, String> = entries.iter().filter_map(|entry| told(entry, &missing)).collect();
-    ensure!(ids.len() == missing.len(), "of {} events put again {} were accepted", missing.len(), ids.len());
+    ensure!(ids.len() == missing.len(), "{} events were resent, but {} were accepted", missing.len(), ids.len());
     let never = missing.len() - first.unanswered.min(missing.len());
     say(&format!(
         "     {} accepted: {} that were unanswered, {never} that had not been put",

@@ -1,7 +1,7 @@
-//! The account: what each rule must match, what arrived where, and whether the two agree.
+//! Compares each rule's expected matches with the delivered events.
 //!
-//! An event that was put twice, since the first put was never answered, may have been stored twice; what arrives of the first is
-//! told apart by its mark and stands in a column of its own.
+//! An event that was resent after an unanswered put may be stored twice. Deliveries of the first copy are recognized by
+//! their mark and counted in a separate column.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
@@ -16,14 +16,14 @@ use crate::script::Script;
 use crate::setup;
 use crate::storm::Puts;
 
-/// What was found of one target.
+/// The observations for one target.
 #[derive(Debug, Default)]
 pub struct Seen {
-    /// Every event that it was given, once for each time it took it.
+    /// The events that the target accepted, including duplicates.
     pub taken: Vec<Arrived>,
-    /// Every event of it among the dead letters.
+    /// The target's dead letters.
     pub dead: Vec<Arrived>,
-    /// What the daemon counts.
+    /// The daemon's counters.
     pub counts: Counts,
 }
 
@@ -38,7 +38,7 @@ pub struct Row {
     pub matched: u64,
     /// Acknowledged events that arrived.
     pub delivered: u64,
-    /// Arrivals beyond an event's first.
+    /// Duplicate deliveries.
     pub repeated: u64,
     /// Acknowledged events that are dead letters.
     pub dead: u64,
@@ -46,22 +46,22 @@ pub struct Row {
     pub unanswered: u64,
     /// Acknowledged and matched, and neither delivered nor dead.
     pub missing: u64,
-    /// Arrived, and nobody put it.
+    /// Events that arrived but were never put.
     pub strange: u64,
 }
 
 impl Row {
-    /// Whether it is as it must be.
+    /// Whether the row meets the expectations.
     #[must_use]
     pub fn is_right(&self) -> bool {
         self.matched == self.expected && self.delivered + self.dead == self.expected && self.missing + self.strange == 0
     }
 }
 
-/// Looks everywhere.
+/// Collects the deliveries, dead letters and counters of all targets.
 ///
 /// # Errors
-/// A file cannot be read, or the daemon refuses.
+/// Fails if a file cannot be read or a call is rejected.
 pub async fn look(client: &Client, script: &Script, receiver: &Receiver) -> Outcome<BTreeMap<String, Seen>> {
     let mut all = BTreeMap::new();
     let letters = client.dead_letters(BUS).await?;
@@ -90,7 +90,7 @@ fn name(rule: &str, target: &str) -> String {
     format!("{rule} → {target}")
 }
 
-/// The table.
+/// Builds the rows of the result table.
 #[must_use]
 pub fn rows(script: &Script, puts: &Puts, seen: &BTreeMap<String, Seen>) -> Vec<Row> {
     let targets = script.rules.iter().flat_map(|rule| rule.targets.iter().map(move |target| (rule, target)));
@@ -114,7 +114,7 @@ fn row(name: String, expected: u64, puts: &Puts, seen: &Seen) -> Row {
     for event in seen.taken.iter().chain(&seen.dead) {
         match puts.ids.get(&event.mark) {
             Some(id) => row.strange += u64::from(*id != event.id),
-            // A first put without an answer has the number of a line; of anything else nothing is known.
+            // A plain line number marks an unanswered first put. Any other mark is unexpected.
             None if event.mark.parse::<usize>().is_ok() => drop(unanswered.insert(event.mark.as_str())),
             None => row.strange += 1,
         }
@@ -131,17 +131,17 @@ fn sum(counts: &Counts) -> u64 {
     counts.delivered + counts.dead_lettered + counts.pending + counts.cancelled + counts.expired
 }
 
-/// Writes the table and gives how many rows are right.
+/// Writes the table and returns the number of correct rows.
 ///
 /// # Errors
-/// Nobody takes it.
+/// Fails if the output cannot be written.
 pub fn write(rows: &[Row], out: &mut dyn Write) -> io::Result<usize> {
     let mut total = Row { name: "all".to_owned(), ..Row::default() };
     let head = ["rule → target", "expected", "matched", "delivered", "repeated", "dead", "unanswered", "missing"];
     line(out, head.map(str::to_owned), "")?;
     for row in rows {
         let verdict = if row.is_right() { "" } else { "  WRONG" };
-        let strange = if row.strange > 0 { format!(" ({} from nowhere)", row.strange) } else { String::new() };
+        let strange = if row.strange > 0 { format!(" ({} unexpected)", row.strange) } else { String::new() };
         line(out, cells(row), &format!("{verdict}{strange}"))?;
         total.expected += row.expected;
         total.matched += row.matched;
@@ -185,7 +185,7 @@ mod tests {
         Arrived { mark: mark.to_owned(), id: id.to_owned() }
     }
 
-    /// Two acknowledged at once, one again after an unanswered put; all three match.
+    /// Builds a row for three matching events: two acknowledged at once, and one resent after an unanswered put.
     fn check(taken: &[(&str, &str)], dead: &[(&str, &str)], counted: u64) -> Row {
         let pairs = [("1", "a"), ("2", "b"), ("3-again", "d")];
         let ids = pairs.map(|(mark, id)| (mark.to_owned(), id.to_owned())).into();

@@ -1,9 +1,10 @@
-//! `demo --zones 3`: three daemons in three zones under load; one is killed, one zone is cut off and healed; then the account.
+//! `demo --zones 3`: runs three daemons under load, kills one, partitions and heals a zone, and accounts for every
+//! event.
 //!
 //! In: the built `basculed`, `bascule` and `receiver`.
-//! Out: narration and progress on the standard error, one table on the standard output; right only if nothing that was acknowledged
-//! is missing and no more was repeated than may be.
-//! Never: a figure that was not counted, or a put of unknown outcome that is called acknowledged.
+//! Out: progress on standard error and a table on standard output; success only if no acknowledged event is missing and
+//! duplicates are within their limit.
+//! Never: an estimated count, or an unknown outcome reported as acknowledged.
 
 use std::io;
 use std::time::{Duration, Instant};
@@ -24,46 +25,45 @@ mod account;
 mod consumers;
 mod setup;
 
-/// Deliveries that a group may have under way without a word of them on disk: what each change of its leader may repeat.
+/// Maximum unconfirmed deliveries per group, which each leader change may duplicate.
 const UNCONFIRMED: u64 = 64;
-/// Tasks that put at once.
+/// The number of concurrent producers.
 const PRODUCERS: usize = 12;
-/// Between two puts of one task.
+/// Pause between two puts of one producer.
 const PUT_PAUSE: Duration = Duration::from_millis(50);
-/// Events acknowledged before a fault, during it, and after the cluster is whole again.
+/// Events to acknowledge in each phase: before a fault, during it, and after recovery.
 const SPELL: usize = 200;
 /// How long the zone stays cut off, at least.
 const CUT_SPAN: Duration = Duration::from_secs(5);
-/// How long a spell may take.
+/// Timeout for one phase.
 const SPELL_LIMIT: Duration = Duration::from_secs(60);
-/// How long the cluster may take to be whole again; seconds where the machine does nothing else.
+/// Timeout for recovery, which takes seconds on an idle machine.
 const BACK_LIMIT: Duration = Duration::from_secs(120);
 /// How long everything that was accepted may take to arrive.
 const ARRIVAL_LIMIT: Duration = Duration::from_secs(60);
 
-/// Plays it; gives whether the account is right.
+/// Runs the demo and returns whether all events are accounted for.
 ///
 /// # Errors
-/// Something could not be started, or did not come within its limit.
+/// Fails if a process cannot be started or a step times out.
 pub async fn demo() -> Outcome<bool> {
     let began = Instant::now();
     let folder = tempfile::Builder::new().prefix("bascule-demo-").tempdir()?;
-    say(
-        "1. Three daemons in three zones: `basculed init` makes the first, the others come in by `basculed join` and a token each:",
-    );
+    say("1. Start three daemons in three zones: the first with `basculed init`, the others with `basculed \
+         join` and a token:");
     let mut plan = Plan::zones(3).set(&format!("delivery.max_unconfirmed_deliveries={UNCONFIRMED}"));
     plan.home = Some(folder.path().join("nodes"));
-    // The same whoever runs it.
+    // Relays behave the same with and without root privileges.
     plan.ways = Ways::Relayed;
     let mut nodes = Nodes::form(&plan).await?;
-    say(&format!("   all vote, and each leads something, after {:.1} s", began.elapsed().as_secs_f32()));
+    say(&format!("   all nodes vote and lead a group after {:.1} s", began.elapsed().as_secs_f32()));
     let commands = Commands::new(nodes.node(1)?, folder.path())?;
     commands.show(&["cluster", "status"])?;
     let receiver = nodes.receiver()?;
     let control_index = setup::everything(&nodes.client(2).await?, &receiver).await?;
     let terms = terms(&nodes).await?;
 
-    say(&format!("2. {PRODUCERS} producers over all three, and a consumer of the queue at each:"));
+    say(&format!("2. Start {PRODUCERS} producers across the nodes, and a queue consumer on each node:"));
     let plan = traffic::Plan {
         producers: PRODUCERS,
         pause: PUT_PAUSE,
@@ -77,11 +77,11 @@ pub async fn demo() -> Outcome<bool> {
     let killed = kill(&mut nodes, &traffic).await?;
     cut_off(&nodes, &traffic, killed).await?;
 
-    say("5. The load ends, and everything that was accepted arrives:");
+    say("5. Stop the load and wait for all accepted events to arrive:");
     let again = traffic.again();
     let puts = Puts::of(traffic.stop().await?);
     say(&format!(
-        "   {} acknowledged, {} of unknown outcome, {} refused; {again} times a put went to the next node, since it was certainly not written",
+        "   {} acknowledged, {} with unknown outcome, {} rejected; {again} safe retries on another node",
         puts.acknowledged(),
         puts.unknown(),
         puts.refused()
@@ -90,18 +90,18 @@ pub async fn demo() -> Outcome<bool> {
     let changes = changes(&terms, &self::terms(&nodes).await?);
     let seen = setup::look(&receiver, consumers.stop().await?)?;
     let account = Account::of(&puts, &seen, changes * UNCONFIRMED);
-    say("6. The account, from the receiver's own file and from what was taken out of the queue:");
+    say("6. Count the deliveries in the receiver's log and the queue:");
     account.write(&mut io::stdout())?;
     told(&format!(
-        "leads changed at most {changes} times (terms), each may repeat {UNCONFIRMED} deliveries; {}, after {:.1} s",
-        if account.is_right() { "nothing that was acknowledged is missing" } else { "this is NOT as it must be" },
+        "at most {changes} leader changes, each of which may repeat {UNCONFIRMED} deliveries; {}, after {:.1} s",
+        if account.is_right() { "nothing that was acknowledged is missing" } else { "the check FAILED" },
         began.elapsed().as_secs_f32()
     ));
     nodes.end()?;
     Ok(account.is_right())
 }
 
-/// Waits until so many more are acknowledged.
+/// Waits until `SPELL` more events are acknowledged.
 async fn spell(traffic: &Traffic, when: &str) -> Outcome {
     let least = traffic.acknowledged() + SPELL;
     wait::until(&format!("{least} acknowledged puts {when}"), SPELL_LIMIT, async || {
@@ -112,12 +112,12 @@ async fn spell(traffic: &Traffic, when: &str) -> Outcome {
     Ok(())
 }
 
-/// Kills a node that leads a group of events, and starts it again; gives which.
+/// Kills and restarts the leader of a shard group, and returns its id.
 async fn kill(nodes: &mut Nodes, traffic: &Traffic) -> Outcome<u64> {
     let victim = nodes.leader(1, &nodes.numbers()).await?;
     say(&format!("3. SIGKILL to node {victim} in {}, {}:", nodes.zone(victim)?, leads(nodes, victim).await?));
     let at = Instant::now();
-    say(&format!("   {} puts were unanswered then", traffic.unanswered()));
+    say(&format!("   {} puts were in flight", traffic.unanswered()));
     nodes.node_mut(victim)?.kill9()?;
     spell(traffic, "while it was dead").await?;
     nodes.node_mut(victim)?.start_again()?;
@@ -131,12 +131,12 @@ async fn cut_off(nodes: &Nodes, traffic: &Traffic, killed: u64) -> Outcome {
     let leader = nodes.leader(0, &nodes.numbers()).await?;
     let victim = if leader == killed { nodes.others(killed)[0] } else { leader };
     say(&format!(
-        "4. {} is cut off, node {victim} in it lives, {}: no byte goes to or from its peers, while producers still reach it:",
+        "4. Partition {} with node {victim}, {}. Producers can still reach it, but its peers cannot:",
         nodes.zone(victim)?,
         leads(nodes, victim).await?
     ));
     let at = Instant::now();
-    say(&format!("   {} puts were unanswered then", traffic.unanswered()));
+    say(&format!("   {} puts were in flight", traffic.unanswered()));
     nodes.links().cut_off(victim)?;
     spell(traffic, "while it was cut off").await?;
     tokio::time::sleep(CUT_SPAN.saturating_sub(at.elapsed())).await;
@@ -145,19 +145,19 @@ async fn cut_off(nodes: &Nodes, traffic: &Traffic, killed: u64) -> Outcome {
     spell(traffic, "after it was healed").await
 }
 
-/// Waits until all is well again, and says for how long nothing was acknowledged.
+/// Waits until the cluster is healthy and prints the longest gap between acknowledgements.
 async fn whole(nodes: &Nodes, traffic: &Traffic, at: Instant, what: &str) -> Outcome {
     nodes.whole(BACK_LIMIT).await.with_context(|| format!("after a node was {what}"))?;
     let whole = Instant::now();
     say(&format!(
-        "   whole again {:.1} s after it was {what}; the longest time without an acknowledgement was {} ms",
+        "   healthy again {:.1} s after the node was {what}; the longest gap between acknowledgements was {} ms",
         whole.duration_since(at).as_secs_f32(),
         traffic.silence(at, whole).as_millis()
     ));
     Ok(())
 }
 
-/// What a node leads, for people.
+/// Describes the groups that a node leads.
 async fn leads(nodes: &Nodes, number: u64) -> Outcome<String> {
     let status = nodes.status(number).await?;
     let led = status.groups.iter().filter(|group| group.leader_node_id == number).map(|group| group.name.as_str());
@@ -169,19 +169,19 @@ async fn terms(nodes: &Nodes) -> Outcome<Vec<u64>> {
     Ok(nodes.status(1).await?.groups.iter().map(|group| group.term).collect())
 }
 
-/// How often leads can have changed between the two: no change goes without a new term.
+/// Returns an upper bound on the leader changes, since each needs a new term.
 fn changes(before: &[u64], after: &[u64]) -> u64 {
     before.iter().zip(after).map(|(before, after)| after.saturating_sub(*before)).sum()
 }
 
-/// Waits until nothing is pending and the queue has given everything.
+/// Waits until nothing is pending and all queue messages have been received.
 async fn settle(nodes: &Nodes, puts: &Puts, consumers: &Consumers) -> Outcome {
     let client = nodes.client(1).await?;
     for rule in RULES {
         client.settled("", rule.name, ARRIVAL_LIMIT).await.context("waiting until nothing is pending")?;
     }
     let owed = puts.owed(setup::queued());
-    // What does not come is missing in the table, which says more than a wait that ends.
+    // Ignore a timeout: the table reports missing events in more detail.
     let _ = wait::until("all messages of the queue", ARRIVAL_LIMIT, async || {
         let taken = consumers.events();
         Ok(owed.iter().all(|id| taken.contains(*id)).then_some(()))

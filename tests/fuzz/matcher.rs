@@ -1,4 +1,5 @@
-//! Patterns, one a line, and an event in the last line: the matcher must find what the evaluator takes, and AddressSanitizer nothing.
+//! Fuzz target that compares the matcher with the reference evaluator under AddressSanitizer. Each input has one
+//! pattern per line, then an event.
 
 #![no_main]
 
@@ -11,11 +12,12 @@ use bascule_pattern::{Event, Pattern, lint};
 use libfuzzer_sys::fuzz_target;
 
 thread_local! {
-    /// One for all inputs, as a node has one for all events: what an event leaves behind must not hurt the next one.
+    /// Reused across inputs, as on a real node, to detect state that leaks between events.
     static MEMORY: RefCell<(Scratch, Vec<u32>, Vec<u32>)> = RefCell::default();
 }
 
-/// Whether a key may come twice in one object, where reading in part says what it likes. Whatever has an escape may.
+/// Whether an object may repeat a key, in which case early exit may give a different result. Conservatively true for
+/// text with escapes.
 fn may_repeat(text: &str) -> bool {
     let parts: Vec<&str> = text.split('"').collect();
     let keys = parts.windows(2).filter(|pair| pair[1].trim_start().starts_with(':')).map(|pair| pair[0]);
@@ -51,7 +53,7 @@ fuzz_target!(|data: &[u8]| {
             (Err(Unmatched::TooManyCombinations(_)), Ok(_)) => {}
             (Err(Unmatched::Event(ours)), Err(expected)) => {
                 assert_eq!(ours, expected);
-                // Says anything, and ends.
+                // Any result is fine, but the call must terminate.
                 let _ = matcher.find_early(text, scratch, again);
             }
             (ours, expected) => panic!("{ours:?}, expected {:?}", expected.map(|_| ())),

@@ -1,8 +1,8 @@
-//! Runs a test on another day: in a process of its own whose wall clock is moved, as is that of every program it starts.
+//! Runs a test in a child process with a shifted wall clock, which the programs it starts inherit.
 //!
-//! The clock is moved by a library that the loader puts before the system's, so that no program needs an option for it. What measures
-//! spans of time, the monotonic clock, stays as it is. `libfaketime` does not do: it allocates when it is first asked for the time, and the
-//! daemon's allocator asks for the time while it starts.
+//! A preloaded library shifts the clock, so programs need no option for it. The monotonic clock is unchanged.
+//! `libfaketime` does not work here: it allocates on its first call, and the daemon's allocator reads the time during
+//! its own initialization.
 
 use std::env;
 use std::path::Path;
@@ -13,15 +13,15 @@ use anyhow::{Context as _, ensure};
 use crate::Outcome;
 use crate::chance::now_s;
 
-/// Seconds that the wall clock is ahead; the library reads it.
+/// The variable that gives the library the clock offset in seconds.
 const OFFSET_ENV: &str = "BASCULE_TEST_CLOCK_OFFSET_S";
 const LIBRARY: &str = include_str!("another_day/wall_clock.c");
 
-/// Runs `body` where the wall clock began at `began_s`, seconds since 1970. `test` is the full name of the test that calls this: it is
-/// started again in a process with that clock, and its outcome is that of the test.
+/// Runs `body` with a wall clock that starts at Unix time `began_s`. `test` is the full name of the calling test, which
+/// is rerun in a child process with that clock.
 ///
 /// # Errors
-/// The body's; or the library cannot be built, or the test cannot be started again.
+/// Fails if `body` fails, the library cannot be built, or the test cannot be rerun.
 pub fn run(test: &str, began_s: i64, body: impl FnOnce() -> Outcome) -> Outcome {
     if env::var_os(OFFSET_ENV).is_some() {
         let off_s = now_s() - began_s;

@@ -1,4 +1,4 @@
-//! Where the programs under test lie: beside the test's own binary, unless the environment names others.
+//! Locates the programs under test: next to the test binary, unless environment variables override the paths.
 
 use std::env;
 use std::fs;
@@ -12,11 +12,11 @@ use crate::Outcome;
 /// A program of the workspace.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Program {
-    /// The daemon; `BASCULED` names another.
+    /// The daemon. `BASCULED` overrides its path.
     Daemon,
-    /// The command line; `BASCULE` names another.
+    /// The CLI. `BASCULE` overrides its path.
     Command,
-    /// The receiver of this package; `BASCULE_RECEIVER` names another.
+    /// The test webhook receiver. `BASCULE_RECEIVER` overrides its path.
     Receiver,
 }
 
@@ -29,10 +29,10 @@ impl Program {
         }
     }
 
-    /// Its path.
+    /// Returns the program's path.
     ///
     /// # Errors
-    /// It is not there; the message says how it is built.
+    /// Fails if the program is missing. The message explains how to build it.
     pub fn find(self) -> Outcome<PathBuf> {
         let (name, variable, package) = self.row();
         if let Some(named) = env::var_os(variable) {
@@ -43,7 +43,7 @@ impl Program {
         let path = folder()?.join(name);
         ensure!(path.is_file(), "`{}` is not there: `./x cargo build -p {package}` makes it", path.display());
         if let Some(newer) = newer_source(&path) {
-            // Said, not refused: others may edit while a test runs, and only cargo knows what a change means.
+            // Only warn: sources may be edited during a test run, and only cargo knows whether a rebuild is needed.
             let text = format!("`{name}` is older than `{}`: `./x cargo build -p {package}`\n", newer.display());
             let _ = io::stderr().write_all(text.as_bytes());
         }
@@ -51,14 +51,14 @@ impl Program {
     }
 }
 
-/// The folder that cargo puts programs into: a test's own binary lies in `deps` below it.
+/// Returns cargo's output folder. Test binaries are in its `deps` subfolder.
 fn folder() -> Outcome<PathBuf> {
     let own = env::current_exe().context("the test's own binary is not known")?;
     let folder = own.parent().context("the test's own binary lies nowhere")?;
     Ok(if folder.ends_with("deps") { folder.parent().unwrap_or(folder).to_owned() } else { folder.to_owned() })
 }
 
-/// A source that cargo says the program is made of, and that is newer than it.
+/// Returns a source file of the program that is newer than the binary, if any.
 fn newer_source(program: &Path) -> Option<PathBuf> {
     let made = fs::metadata(program).ok()?.modified().ok()?;
     let list = fs::read_to_string(program.with_extension("d")).ok()?;

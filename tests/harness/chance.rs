@@ -1,4 +1,4 @@
-//! Chance and time for tests: the ports of `model::ambient`, and numbers from a seed that is printed.
+//! Randomness and time for tests: the `model::ambient` ports and a seeded generator.
 
 use std::env;
 use std::io::{self, Write};
@@ -7,10 +7,10 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use bascule_model::ambient::{Clock, Entropy, NoEntropy};
 use bascule_model::time::{BootMillis, Millis};
 
-/// The variable that sets the seed of a test that uses chance.
+/// The environment variable that sets the seed of a randomized test.
 pub const SEED_ENV: &str = "BASCULE_SEED";
 
-/// The system's chance and time.
+/// The system's randomness and clock.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Air;
 
@@ -48,18 +48,18 @@ pub fn now_s() -> i64 {
     i64::try_from(now_ms() / 1_000).unwrap_or(i64::MAX)
 }
 
-/// Numbers from one seed (SplitMix64).
+/// A seeded random number generator (SplitMix64).
 #[derive(Debug, Clone)]
 pub struct Chance(u64);
 
 impl Chance {
-    /// From `BASCULE_SEED`, else from the system; the seed is printed, so that what failed can be run again.
+    /// Seeds from `BASCULE_SEED`, or randomly if unset. Prints the seed so that a failure can be reproduced.
     #[must_use]
     pub fn printed(test: &str) -> Self {
         let given = env::var(SEED_ENV).ok().and_then(|text| text.parse().ok());
         let seed = given.unwrap_or_else(|| {
             let mut bytes = [0; 8];
-            // Without chance the seed is zero, which is as good as any.
+            // If this fails the seed is zero, which is fine.
             let _ = Air.fill(&mut bytes);
             u64::from_le_bytes(bytes)
         });
@@ -67,7 +67,7 @@ impl Chance {
         Self(seed)
     }
 
-    /// From a seed that is known.
+    /// Creates a generator with the given seed.
     #[must_use]
     pub const fn seeded(seed: u64) -> Self {
         Self(seed)
@@ -82,12 +82,12 @@ impl Chance {
         mixed ^ (mixed >> 31)
     }
 
-    /// A number below `limit`, which is not zero.
+    /// Returns a number below `limit`, which must not be zero.
     pub const fn below(&mut self, limit: u64) -> u64 {
         self.draw() % limit
     }
 
-    /// So many bytes.
+    /// Returns `count` random bytes.
     pub fn bytes(&mut self, count: usize) -> Vec<u8> {
         (0..count).map(|_| self.draw().to_le_bytes()[0]).collect()
     }

@@ -1,4 +1,4 @@
-//! A caller of the daemon: what most tests set up, in a line each. For anything else there is [`Client::session`].
+//! A test client with shortcuts for common API calls; use [`Client::session`] for the rest.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,12 +25,12 @@ use crate::wait;
 
 /// Longest wait of one receive, in seconds.
 const RECEIVE_WAIT_SECONDS: u32 = 1;
-/// Calls a second that a destination allows: the receiver takes what comes, and what waits for its turn would look like a slow cluster.
+/// Rate limit of test destinations. High, because throttling would look like a slow cluster.
 const RATE_PER_SECOND: u32 = 100_000;
-/// Messages of one receive.
+/// Maximum messages per receive call.
 const RECEIVE_MESSAGES: u32 = 10;
 
-/// A connection, as somebody.
+/// An authenticated connection to a daemon.
 #[derive(Debug, Clone)]
 pub struct Client {
     session: Session,
@@ -53,7 +53,7 @@ pub fn target(id: &str, arn: &str) -> Target {
     Target { id: id.to_owned(), arn: arn.to_owned(), ..Target::default() }
 }
 
-/// Retries so often and no longer, in seconds.
+/// Builds a retry policy with a maximum number of attempts and event age.
 #[must_use]
 pub const fn retries(attempts: u32, age_seconds: u32) -> Option<RetryPolicy> {
     Some(RetryPolicy { maximum_retry_attempts: Some(attempts), maximum_event_age_seconds: Some(age_seconds) })
@@ -71,7 +71,7 @@ pub fn signing() -> Method {
     Method::Signing(SigningSecrets { secrets: secret(SECRET).into_iter().collect() })
 }
 
-/// The reason of a refusal, as the catalogue names it; the code and message of a status that has none.
+/// Returns the name of the error reason, or the gRPC code and message if the status has no reason.
 #[must_use]
 pub fn reason(status: &Status) -> String {
     match Refusal::from_status(status) {
@@ -81,50 +81,50 @@ pub fn reason(status: &Status) -> String {
 }
 
 impl Client {
-    /// As the daemon's operator.
+    /// Connects as the daemon's operator.
     ///
     /// # Errors
-    /// It does not run, or refuses.
+    /// Fails if the daemon is not running or rejects the connection.
     pub async fn operator(daemon: &Daemon) -> Outcome<Self> {
         Self::connect(&daemon.context()?).await
     }
 
-    /// As somebody.
+    /// Connects with the identity in `context`.
     ///
     /// # Errors
-    /// There is no connection.
+    /// Fails if the connection cannot be established.
     pub async fn connect(context: &Context) -> Outcome<Self> {
         let session = context.connect(Arc::new(Air)).await?;
         let deadlines = Deadlines { attempt_ms: 30_000, call_ms: 30_000 };
         Ok(Self { session: session.with_deadlines(deadlines) })
     }
 
-    /// Over a session that is there.
+    /// Wraps an existing session.
     #[must_use]
     pub const fn over(session: Session) -> Self {
         Self { session }
     }
 
-    /// The stubs of everything.
+    /// Returns the session, which has stubs for all services.
     #[must_use]
     pub const fn session(&self) -> &Session {
         &self.session
     }
 
-    /// Makes a bus.
+    /// Creates a bus.
     ///
     /// # Errors
-    /// The refusal.
+    /// Fails if the call is rejected.
     pub async fn bus(&self, name: &str) -> Outcome {
         let request = CreateEventBusRequest { name: name.to_owned(), ..CreateEventBusRequest::default() };
         self.session.event_buses().create_event_bus(request).await?;
         Ok(())
     }
 
-    /// Makes or replaces a rule; gives its ARN.
+    /// Creates or replaces a rule and returns its ARN.
     ///
     /// # Errors
-    /// The refusal.
+    /// Fails if the call is rejected.
     pub async fn rule(&self, bus: &str, name: &str, pattern: &str) -> Outcome<String> {
         let request = PutRuleRequest {
             name: name.to_owned(),
@@ -135,10 +135,10 @@ impl Client {
         Ok(self.session.rules().put_rule(request).await?.into_inner().rule_arn)
     }
 
-    /// Makes or replaces targets of a rule; gives the control index from which on they get events.
+    /// Creates or replaces targets of a rule. Returns the control index at which they take effect.
     ///
     /// # Errors
-    /// The refusal of the call or of any target.
+    /// Fails if the call or any target is rejected.
     pub async fn targets(&self, bus: &str, rule: &str, targets: Vec<Target>) -> Outcome<u64> {
         let request = PutTargetsRequest {
             rule: rule.to_owned(),
@@ -151,20 +151,20 @@ impl Client {
         Ok(answer.control_index)
     }
 
-    /// Makes a queue; gives its ARN.
+    /// Creates a queue and returns its ARN.
     ///
     /// # Errors
-    /// The refusal.
+    /// Fails if the call is rejected.
     pub async fn queue(&self, name: &str) -> Outcome<String> {
         let request = CreateQueueRequest { name: name.to_owned(), ..CreateQueueRequest::default() };
         let answer = self.session.queues().create_queue(request).await?.into_inner();
         Ok(answer.queue.context("an answer without the queue")?.arn)
     }
 
-    /// Makes a connection; gives its ARN.
+    /// Creates a connection and returns its ARN.
     ///
     /// # Errors
-    /// The refusal.
+    /// Fails if the call is rejected.
     pub async fn connection(&self, name: &str, method: Method) -> Outcome<String> {
         let authorization = ConnectionAuthorization { method: Some(method), invocation_parameters: Vec::new() };
         let request = CreateConnectionRequest {
@@ -176,19 +176,19 @@ impl Client {
         Ok(answer.connection.context("an answer without the connection")?.arn)
     }
 
-    /// Makes a destination that is called with POST over a connection of the same name, made too; gives its ARN.
+    /// Creates a POST API destination and a connection with the same name. Returns the destination's ARN.
     ///
     /// # Errors
-    /// The refusal.
+    /// Fails if the call is rejected.
     pub async fn destination(&self, name: &str, url: &str, method: Method) -> Outcome<String> {
         let connection = self.connection(name, method).await?;
         self.destination_over(name, url, &connection).await
     }
 
-    /// Makes a destination that is called with POST over this connection; gives its ARN.
+    /// Creates a POST API destination that uses `connection`, and returns its ARN.
     ///
     /// # Errors
-    /// The refusal.
+    /// Fails if the call is rejected.
     pub async fn destination_over(&self, name: &str, url: &str, connection: &str) -> Outcome<String> {
         let request = CreateApiDestinationRequest {
             name: name.to_owned(),
@@ -202,10 +202,11 @@ impl Client {
         Ok(answer.api_destination.context("an answer without the destination")?.arn)
     }
 
-    /// Makes a rule of the default bus with one target: a signed POST to `url`. All three have the name, the target too.
+    /// Creates a rule on the default bus that sends signed POSTs to `url`. The rule, target, destination and connection
+    /// are all called `name`.
     ///
     /// # Errors
-    /// The refusal.
+    /// Fails if the call is rejected.
     pub async fn webhook(&self, name: &str, pattern: &str, url: &str) -> Outcome {
         let arn = self.destination(name, url, signing()).await?;
         self.rule("", name, pattern).await?;
@@ -213,10 +214,11 @@ impl Client {
         Ok(())
     }
 
-    /// Makes a rule of the default bus with one target: a queue. All three have the name.
+    /// Creates a rule on the default bus that delivers to a new queue. The rule, target and queue are all called
+    /// `name`.
     ///
     /// # Errors
-    /// The refusal.
+    /// Fails if the call is rejected.
     pub async fn queued(&self, name: &str, pattern: &str) -> Outcome {
         let arn = self.queue(name).await?;
         self.rule("", name, pattern).await?;
@@ -224,19 +226,19 @@ impl Client {
         Ok(())
     }
 
-    /// Puts entries; gives the answer, whatever it says of each.
+    /// Puts entries and returns the response, even if some entries failed.
     ///
     /// # Errors
-    /// The refusal of the call as a whole.
+    /// Fails if the whole call is rejected.
     pub async fn try_put(&self, entries: Vec<PutEventsRequestEntry>) -> Result<PutEventsResponse, Status> {
         let request = PutEventsRequest { entries, ..PutEventsRequest::default() };
         Ok(self.session.events().put_events(request).await?.into_inner())
     }
 
-    /// Puts entries, by a view that has reached this control index; gives the answer, whatever it says of each.
+    /// Like [`Client::try_put`], but requires the node's view to have reached `min_control_index`.
     ///
     /// # Errors
-    /// The refusal of the call as a whole.
+    /// Fails if the whole call is rejected.
     pub async fn try_put_after(
         &self,
         min_control_index: u64,
@@ -246,10 +248,10 @@ impl Client {
         Ok(self.session.events().put_events(request).await?.into_inner())
     }
 
-    /// Puts one entry, by a view that has reached this control index; gives its event's id.
+    /// Puts one entry once the node's view has reached `min_control_index`. Returns the event id.
     ///
     /// # Errors
-    /// The refusal of the call or of the entry.
+    /// Fails if the call or the entry is rejected.
     pub async fn put_after(&self, min_control_index: u64, entry: PutEventsRequestEntry) -> Outcome<String> {
         let answer = self.try_put_after(min_control_index, vec![entry]).await?;
         let told = answer.entries.into_iter().next().context("an answer without an entry")?;
@@ -257,17 +259,17 @@ impl Client {
         Ok(told.event_id)
     }
 
-    /// Puts entries that must all be accepted; gives their events' ids.
+    /// Puts entries and returns their event ids.
     ///
     /// # Errors
-    /// The refusal of the call or of any entry.
+    /// Fails if the call or any entry is rejected.
     pub async fn put(&self, entries: Vec<PutEventsRequestEntry>) -> Outcome<Vec<String>> {
         let answer = self.try_put(entries).await?;
         ensure!(answer.failed_entry_count == 0, "entries were refused: {:?}", answer.entries);
         Ok(answer.entries.into_iter().map(|entry| entry.event_id).collect())
     }
 
-    /// Puts one entry; gives its event's id.
+    /// Puts one entry and returns its event id.
     ///
     /// # Errors
     /// As [`Client::put`].
@@ -275,10 +277,10 @@ impl Client {
         self.put(vec![entry]).await?.pop().context("an answer without an entry")
     }
 
-    /// Receives up to ten messages, waiting a second for the first; `hidden_s` none: as long as the queue says.
+    /// Receives up to ten messages, waiting up to a second. `hidden_s` overrides the queue's visibility timeout.
     ///
     /// # Errors
-    /// The refusal.
+    /// Fails if the call is rejected.
     pub async fn receive(&self, queue: &str, hidden_s: Option<u32>) -> Outcome<Vec<QueueMessage>> {
         let request = ReceiveMessageRequest {
             queue_name: queue.to_owned(),
@@ -289,10 +291,10 @@ impl Client {
         Ok(self.session.queues().receive_message(request).await?.into_inner().messages)
     }
 
-    /// Receives and deletes until nothing comes for a second.
+    /// Receives and deletes messages until none arrives for a second.
     ///
     /// # Errors
-    /// The refusal of a receive or of a deletion.
+    /// Fails if a receive or delete call is rejected.
     pub async fn drain(&self, queue: &str) -> Outcome<Vec<QueueMessage>> {
         let mut drained = Vec::new();
         loop {
@@ -309,7 +311,7 @@ impl Client {
     /// Drains until at least `count` messages have come.
     ///
     /// # Errors
-    /// They did not come; or as [`Client::drain`].
+    /// Fails on timeout, or if [`Client::drain`] fails.
     pub async fn drain_at_least(&self, queue: &str, count: usize) -> Outcome<Vec<QueueMessage>> {
         let mut drained = Vec::new();
         wait::until(&format!("{count} messages of `{queue}`"), wait::PATIENCE, async || {
@@ -323,7 +325,7 @@ impl Client {
     /// Deletes messages that were received.
     ///
     /// # Errors
-    /// The refusal of the call or of any handle.
+    /// Fails if the call or any receipt handle is rejected.
     pub async fn delete(&self, queue: &str, receipt_handles: Vec<String>) -> Outcome {
         let request =
             DeleteMessageRequest { queue_name: queue.to_owned(), receipt_handles, ..DeleteMessageRequest::default() };
@@ -332,20 +334,20 @@ impl Client {
         Ok(())
     }
 
-    /// What the daemon counts for each target of a rule.
+    /// Returns the delivery counters of each target of a rule.
     ///
     /// # Errors
-    /// The refusal.
+    /// Fails if the call is rejected.
     pub async fn deliveries(&self, bus: &str, rule: &str) -> Outcome<Vec<TargetDelivery>> {
         let request =
             DescribeDeliveryRequest { event_bus_name: bus.to_owned(), rule: rule.to_owned(), target_id: String::new() };
         Ok(self.session.deliveries().describe_delivery(request).await?.into_inner().targets)
     }
 
-    /// The same for one target.
+    /// Returns the delivery counters of one target.
     ///
     /// # Errors
-    /// The refusal, or there is no such target.
+    /// Fails if the call is rejected or the target does not exist.
     pub async fn counts(&self, bus: &str, rule: &str, target: &str) -> Outcome<Counts> {
         let all = self.deliveries(bus, rule).await?;
         let one = all.iter().find(|told| told.target_id == target);
@@ -355,7 +357,7 @@ impl Client {
     /// Waits until nothing is pending for any target of a rule.
     ///
     /// # Errors
-    /// The limit passed, or a refusal.
+    /// Fails on timeout, or if a call is rejected.
     pub async fn settled(&self, bus: &str, rule: &str, limit: Duration) -> Outcome<Vec<TargetDelivery>> {
         wait::until(&format!("nothing pending for `{rule}`"), limit, async || {
             let all = self.deliveries(bus, rule).await?;
@@ -367,7 +369,7 @@ impl Client {
     /// Every dead letter in the table of a bus.
     ///
     /// # Errors
-    /// The refusal.
+    /// Fails if the call is rejected.
     pub async fn dead_letters(&self, bus: &str) -> Outcome<Vec<DeadLetter>> {
         let mut all = Vec::new();
         let mut request =
@@ -383,7 +385,7 @@ impl Client {
     }
 }
 
-/// Undeliverable events go to this queue.
+/// Builds a dead-letter configuration for this queue.
 #[must_use]
 pub fn dead_letters_to(queue_arn: &str) -> Option<DeadLetterConfig> {
     Some(DeadLetterConfig { arn: queue_arn.to_owned() })

@@ -1,4 +1,4 @@
-//! The `bascule` command, run as its users run it.
+//! Runs the `bascule` CLI as a subprocess.
 
 use std::path::Path;
 use std::process::Command;
@@ -10,10 +10,10 @@ use crate::Outcome;
 use crate::binaries::Program;
 use crate::daemon::Daemon;
 
-/// What a command said.
+/// The exit code and output of a command.
 #[derive(Debug, Clone)]
 pub struct Said {
-    /// Its exit code; none if a signal ended it.
+    /// The exit code, or `None` if a signal killed the process.
     pub code: Option<i32>,
     /// Its standard output.
     pub output: String,
@@ -21,15 +21,15 @@ pub struct Said {
     pub errors: String,
 }
 
-/// Runs `bascule WORDS` as the daemon's operator, with answers in JSON.
+/// Runs `bascule` with these arguments as the daemon's operator, with JSON output.
 ///
 /// # Errors
-/// It cannot be started.
+/// Fails if the program cannot be started.
 pub fn run(daemon: &Daemon, words: &[&str]) -> Outcome<Said> {
     run_by(&daemon.context_path(), words)
 }
 
-/// The same as whoever this context file is of.
+/// Like [`run`], with the given context file.
 ///
 /// # Errors
 /// As [`run`].
@@ -37,7 +37,7 @@ pub fn run_by(context: &Path, words: &[&str]) -> Outcome<Said> {
     run_program(&Program::Command.find()?, context, words)
 }
 
-/// The same with another build of the command.
+/// Like [`run_by`], with a different CLI binary.
 ///
 /// # Errors
 /// As [`run`].
@@ -49,10 +49,10 @@ pub fn run_program(program: &Path, context: &Path, words: &[&str]) -> Outcome<Sa
     Ok(Said { code: done.status.code(), output: text(done.stdout), errors: text(done.stderr) })
 }
 
-/// Runs it, sees that it succeeds, and gives its answer.
+/// Runs a command that must succeed and returns its JSON output.
 ///
 /// # Errors
-/// It failed, or answered no JSON.
+/// Fails if the command fails or its output is not JSON.
 pub fn ask(daemon: &Daemon, words: &[&str]) -> Outcome<Value> {
     let said = run(daemon, words)?;
     ensure!(said.code == Some(0), "`bascule {}` ended with {:?}: {}", words.join(" "), said.code, said.errors);

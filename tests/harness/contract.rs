@@ -1,6 +1,6 @@
-//! Calls by a contract as it was written down in an earlier release: what later releases add is not seen, as its clients do not see it.
+//! A gRPC client that uses an earlier release's API descriptors and, like that release's clients, ignores newer fields.
 //!
-//! Requests and answers are JSON with the contract's own field names, as protobuf's JSON mapping writes them.
+//! Requests and responses use protobuf's JSON mapping with the original field names.
 
 use std::collections::BTreeMap;
 
@@ -22,10 +22,10 @@ use tonic::{Request, Status};
 use crate::Outcome;
 
 const TIMESTAMP: &str = "google.protobuf.Timestamp";
-/// Pages of one list: more is a token that leads in a circle.
+/// Maximum pages per listing. More indicates a pagination loop.
 const PAGES_LIMIT: usize = 1_000;
 
-/// Who calls by a contract.
+/// A client driven by API descriptors.
 #[derive(Debug, Clone)]
 pub struct Caller {
     methods: BTreeMap<String, MethodDescriptor>,
@@ -34,10 +34,10 @@ pub struct Caller {
 }
 
 impl Caller {
-    /// Connects as `context` says; `contract` is the encoded set of its files' descriptors.
+    /// Connects using `context`. `contract` is an encoded `FileDescriptorSet`.
     ///
     /// # Errors
-    /// The contract cannot be read, or there is no connection.
+    /// Fails if the descriptors are invalid or the connection cannot be established.
     pub async fn connect(context: &Context, contract: &[u8]) -> Outcome<Self> {
         let pool = DescriptorPool::decode(contract)?;
         let methods = pool.services().flat_map(|service| service.methods().collect::<Vec<_>>());
@@ -49,7 +49,7 @@ impl Caller {
         Ok(Self { methods, channel, session_token: None })
     }
 
-    /// The same connection in the session of a role; none: as the certificate says.
+    /// Returns a clone that sends a role's session token, or uses only the certificate if `token` is `None`.
     #[must_use]
     pub fn with_session_token(&self, token: Option<&str>) -> Self {
         Self { session_token: token.map(str::to_owned), ..self.clone() }
@@ -58,7 +58,7 @@ impl Caller {
     /// Calls the operation of this name.
     ///
     /// # Errors
-    /// The request does not fit the contract, or the refusal.
+    /// Fails if the request does not fit the descriptors or the call is rejected.
     pub async fn ask(&self, operation: &str, request: Value) -> Outcome<Value> {
         let method = self.methods.get(operation).with_context(|| format!("there is no operation `{operation}`"))?;
         let path = format!("/{}/{operation}", method.parent_service().full_name());
@@ -97,7 +97,7 @@ impl Caller {
     }
 }
 
-/// A message of this type with the fields of an object.
+/// Converts a JSON object to a message of the given type.
 fn message(kind: &MessageDescriptor, object: &Value) -> Outcome<DynamicMessage> {
     let mut made = DynamicMessage::new(kind.clone());
     for (name, value) in object.as_object().context("a message is written as an object")? {
@@ -128,7 +128,7 @@ fn read(field: &FieldDescriptor, value: &Value) -> Outcome<Field> {
     })
 }
 
-/// A message as JSON: without fields that have their default.
+/// Converts a message to JSON, omitting fields with default values.
 fn written_message(message: &DynamicMessage) -> Value {
     if message.descriptor().full_name() == TIMESTAMP {
         let part = |name: &str| message.get_field_by_name(name).map(|part| part.into_owned());
@@ -145,7 +145,7 @@ fn written(kind: &Kind, value: &Field) -> Value {
         Field::Bool(value) => json!(value),
         Field::I32(value) => json!(value),
         Field::U32(value) => json!(value),
-        // No number of JSON is sure to hold them.
+        // JSON numbers cannot reliably hold 64-bit integers.
         Field::I64(value) => json!(value.to_string()),
         Field::U64(value) => json!(value.to_string()),
         Field::F32(value) => json!(value),
@@ -179,7 +179,7 @@ fn written_key(key: &MapKey) -> String {
     }
 }
 
-/// Messages that are encoded already, and stay so.
+/// A codec that passes encoded messages through unchanged.
 #[derive(Debug, Clone, Copy)]
 struct Encoded;
 

@@ -1,4 +1,4 @@
-//! A running `basculed`, `dev` or a node with a configuration: started, asked where it listens, killed, stopped and started again; its log is shown at the end.
+//! Starts, stops and inspects a `basculed` process, and prints the end of its log when dropped.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions};
@@ -23,67 +23,68 @@ use crate::binaries::Program;
 const START_LIMIT: Duration = Duration::from_secs(60);
 /// How long an orderly stop may take; the daemon's own limit is 30 s.
 const STOP_LIMIT: Duration = Duration::from_secs(45);
-/// How long its figures may take.
+/// Timeout for reading metrics.
 const FIGURES_LIMIT: Duration = Duration::from_secs(10);
 /// Lines of the log that are shown when a daemon is dropped.
 const SHOWN_LINES: usize = 40;
 
-/// How a daemon is started. What is not said is the daemon's default.
+/// Options for starting a daemon. Unset options use the daemon's defaults.
 #[derive(Debug, Clone, Default)]
 pub struct Options {
-    /// The folder around data, keys and certificates, kept; none: one that is made, and goes with the [`Daemon`].
+    /// The folder for data, keys and certificates. If `None`, uses a temporary folder that is deleted with the
+    /// [`Daemon`].
     pub home: Option<PathBuf>,
-    /// Another binary.
+    /// Overrides the daemon binary.
     pub binary: Option<PathBuf>,
-    /// More environment.
+    /// Additional environment variables.
     pub environment: Vec<(String, String)>,
     /// Settings, `section.key=value`.
     pub settings: Vec<String>,
-    /// Where it serves gRPC, at every start; none: where the system finds a place, at each start another.
+    /// A fixed gRPC address. If `None`, the system picks a new port at each start.
     pub grpc: Option<SocketAddr>,
-    /// The configuration of a node that was made by `init` or `join`; none: `basculed dev`.
+    /// The configuration file of a node created by `init` or `join`. If `None`, runs `basculed dev`.
     pub config: Option<PathBuf>,
-    /// The network namespace in which it runs, `/proc/PID/ns/net`; none: that of the test.
+    /// The network namespace to run in, as `/proc/PID/ns/net`. Defaults to the test's own.
     pub namespace: Option<PathBuf>,
 }
 
 impl Options {
-    /// A node with this configuration, whose folder around everything is `home`.
+    /// Runs a node with this configuration file. Its base folder is `home`.
     #[must_use]
     pub fn config(mut self, config: &Path) -> Self {
         self.config = Some(config.to_owned());
         self
     }
 
-    /// In this folder, which is kept.
+    /// Uses this folder and keeps it afterwards.
     #[must_use]
     pub fn home(mut self, home: &Path) -> Self {
         self.home = Some(home.to_owned());
         self
     }
 
-    /// This binary.
+    /// Uses this daemon binary.
     #[must_use]
     pub fn binary(mut self, binary: &Path) -> Self {
         self.binary = Some(binary.to_owned());
         self
     }
 
-    /// With this in its environment, for instance `BASCULE_PLANT`.
+    /// Sets an environment variable, such as `BASCULE_PLANT`.
     #[must_use]
     pub fn environment(mut self, name: &str, value: &str) -> Self {
         self.environment.push((name.to_owned(), value.to_owned()));
         self
     }
 
-    /// With this setting, for instance `log.level=debug`.
+    /// Adds a setting, such as `log.level=debug`.
     #[must_use]
     pub fn set(mut self, setting: &str) -> Self {
         self.settings.push(setting.to_owned());
         self
     }
 
-    /// At this address, so that its clients find it again.
+    /// Sets a fixed gRPC address, so that clients can reconnect after a restart.
     #[must_use]
     pub const fn grpc(mut self, address: SocketAddr) -> Self {
         self.grpc = Some(address);
@@ -108,13 +109,13 @@ struct Running {
     admin: SocketAddr,
 }
 
-/// A daemon that does not serve yet.
+/// A daemon that is not ready yet.
 #[derive(Debug)]
 pub struct Starting {
     lines: Receiver<String>,
 }
 
-/// The line that `basculed` prints when it serves.
+/// The line that `basculed` prints when it is ready.
 #[derive(Debug, Deserialize)]
 struct Ready {
     event: String,
@@ -122,7 +123,7 @@ struct Ready {
     admin: SocketAddr,
 }
 
-/// `context.toml`, beside which its files lie.
+/// The content of `context.toml`. Paths are relative to that file.
 #[derive(Debug, Deserialize)]
 struct ContextFile {
     endpoint: String,
@@ -131,7 +132,7 @@ struct ContextFile {
     key: PathBuf,
 }
 
-/// A program in a network namespace; none: that of the test. Its process is the child itself.
+/// Builds a command that runs in `namespace`, if given. The child process is the program itself, not a wrapper.
 pub(crate) fn command_in(namespace: Option<&Path>, program: &Path) -> Command {
     let Some(namespace) = namespace else { return Command::new(program) };
     let mut command = Command::new("nsenter");
@@ -140,10 +141,10 @@ pub(crate) fn command_in(namespace: Option<&Path>, program: &Path) -> Command {
 }
 
 impl Daemon {
-    /// Starts a daemon and waits until it serves.
+    /// Starts a daemon and waits until it is ready.
     ///
     /// # Errors
-    /// There is no binary, or it ended or said nothing within a minute.
+    /// Fails if the binary is missing, or the daemon exits or is not ready within a minute.
     pub fn start(options: &Options) -> Outcome<Self> {
         let binary = match &options.binary {
             Some(binary) => binary.clone(),
@@ -161,7 +162,7 @@ impl Daemon {
         Ok(daemon)
     }
 
-    /// Starts it again in the same folder; its ports are others, unless one was given. Does nothing if it runs.
+    /// Starts the daemon again in the same folder, on new ports unless they are fixed. Does nothing if it is running.
     ///
     /// # Errors
     /// As [`Daemon::start`].
@@ -173,10 +174,10 @@ impl Daemon {
         self.serving(&starting)
     }
 
-    /// Starts one that does not run, with these words on its command line; it serves once [`Daemon::serving`] says so.
+    /// Starts a stopped daemon with extra arguments. Call [`Daemon::serving`] to wait until it is ready.
     ///
     /// # Errors
-    /// It runs, or the system's.
+    /// Fails if the daemon is already running or cannot be spawned.
     pub fn launch(&mut self, words: &[&str]) -> Outcome<Starting> {
         ensure!(self.running.is_none(), "the daemon runs");
         let log = OpenOptions::new().create(true).append(true).open(self.log_path())?;
@@ -199,12 +200,12 @@ impl Daemon {
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(log);
         let mut child = command.spawn().with_context(|| format!("`{}` cannot be started", self.binary.display()))?;
         let output = child.stdout.take();
-        // From here on whatever fails kills it: `Running` is dropped.
+        // From here on, any failure drops `Running`, which kills the process.
         let unknown = SocketAddr::from(([0, 0, 0, 0], 0));
         self.running = Some(Running { child, grpc: unknown, admin: unknown });
         let (send, lines) = mpsc::channel();
         let output = output.context("its output is not piped")?;
-        // Reads on to the end, or the daemon would stand still at a full pipe.
+        // Keep reading, or the daemon would block on a full pipe.
         thread::spawn(move || {
             for line in BufReader::new(output).lines().map_while(Result::ok) {
                 let _ = send.send(line);
@@ -213,20 +214,20 @@ impl Daemon {
         Ok(Starting { lines })
     }
 
-    /// From its next start on it is this program: another build.
+    /// Sets the binary for future starts.
     pub fn run_program(&mut self, program: &Path) {
         program.clone_into(&mut self.binary);
     }
 
-    /// From its next start on it runs in this network namespace.
+    /// Sets the network namespace for future starts.
     pub fn run_in(&mut self, namespace: Option<PathBuf>) {
         self.options.namespace = namespace;
     }
 
-    /// Waits until it serves. One that does not is killed.
+    /// Waits until the daemon is ready, and kills it on failure.
     ///
     /// # Errors
-    /// It ended, or said nothing within a minute.
+    /// Fails if the daemon exits or is not ready within a minute.
     pub fn serving(&mut self, starting: &Starting) -> Outcome {
         match self.await_ready(starting) {
             Ok(ready) => {
@@ -263,43 +264,43 @@ impl Daemon {
         self.running.as_ref().context("the daemon does not run")
     }
 
-    /// Where it serves gRPC.
+    /// Returns the gRPC address.
     ///
     /// # Errors
-    /// It does not run.
+    /// Fails if the daemon is not running.
     pub fn grpc(&self) -> Outcome<SocketAddr> {
         Ok(self.alive()?.grpc)
     }
 
-    /// Where it serves health and figures.
+    /// Returns the address of the health and metrics endpoints.
     ///
     /// # Errors
-    /// It does not run.
+    /// Fails if the daemon is not running.
     pub fn admin(&self) -> Outcome<SocketAddr> {
         Ok(self.alive()?.admin)
     }
 
-    /// Its process.
+    /// Returns the process id.
     ///
     /// # Errors
-    /// It does not run.
+    /// Fails if the daemon is not running.
     pub fn pid(&self) -> Outcome<u32> {
         Ok(self.alive()?.child.id())
     }
 
-    /// Whether it has not ended by itself.
+    /// Whether the process is still running.
     ///
     /// # Errors
-    /// The system's.
+    /// Fails if the process status cannot be read.
     pub fn is_running(&mut self) -> Outcome<bool> {
         let Some(running) = &mut self.running else { return Ok(false) };
         Ok(running.child.try_wait()?.is_none())
     }
 
-    /// As the operator: what `context.toml` says.
+    /// Loads the operator's context from `context.toml`.
     ///
     /// # Errors
-    /// A file cannot be read.
+    /// Fails if a file cannot be read.
     pub fn context(&self) -> Outcome<Context> {
         let path = self.context_path();
         let text = fs::read_to_string(&path).with_context(|| format!("`{}`", path.display()))?;
@@ -319,7 +320,7 @@ impl Daemon {
         self.home.join("context.toml")
     }
 
-    /// The folder around everything.
+    /// The base folder for all of the daemon's files.
     #[must_use]
     pub fn home(&self) -> &Path {
         &self.home
@@ -337,16 +338,16 @@ impl Daemon {
         self.home.join("pki")
     }
 
-    /// What it wrote to its standard error, over all starts.
+    /// The file that collects the daemon's standard error across restarts.
     #[must_use]
     pub fn log_path(&self) -> PathBuf {
         self.home.join("daemon.log")
     }
 
-    /// Kills it as a power cut would: no handler runs. One that ended by itself is dead already.
+    /// Kills the daemon with SIGKILL. Also succeeds if the process has already exited.
     ///
     /// # Errors
-    /// It does not run, or the system's.
+    /// Fails if the daemon is not running or cannot be signalled.
     pub fn kill9(&mut self) -> Outcome {
         let mut running = self.running.take().context("the daemon does not run")?;
         running.child.kill()?;
@@ -354,29 +355,29 @@ impl Daemon {
         Ok(())
     }
 
-    /// Stops it in order.
+    /// Stops the daemon gracefully.
     ///
     /// # Errors
-    /// It does not run, does not end in time, or the system's.
+    /// Fails if the daemon is not running, cannot be signalled, or does not exit in time.
     pub fn terminate(&mut self) -> Outcome<ExitStatus> {
         self.ask_to_stop()?;
         self.await_end()
     }
 
-    /// Stops it in order and shows no log: for whoever ends well.
+    /// Stops the daemon gracefully without printing its log. Use after a successful run.
     ///
     /// # Errors
-    /// As [`Daemon::terminate`], or it ends with a failure.
+    /// Fails if [`Daemon::terminate`] fails or the exit code is not zero.
     pub fn end(mut self) -> Outcome {
         let status = self.terminate()?;
         ensure!(status.success(), "basculed ended with {status}:\n{}", self.log_end());
         self._passing = None;
-        // Dropped, it would show the end of its log.
+        // Dropping would print the end of the log.
         std::mem::forget(self);
         Ok(())
     }
 
-    /// Waits for the end of one that was told to stop: told twice, it would stop at once.
+    /// Waits for a stopping daemon to exit. Sends no signal, because a second one would stop it immediately.
     ///
     /// # Errors
     /// As [`Daemon::terminate`].
@@ -392,44 +393,44 @@ impl Daemon {
         }
     }
 
-    /// Stops it in order, sees that it ended well, and starts it again.
+    /// Stops the daemon gracefully, checks its exit code, and starts it again.
     ///
     /// # Errors
-    /// As [`Daemon::terminate`] and [`Daemon::start`]; or it ended with a failure.
+    /// Fails if stopping or starting fails, or the exit code is not zero.
     pub fn restart(&mut self) -> Outcome {
         let status = self.terminate()?;
         ensure!(status.success(), "basculed ended with {status}:\n{}", self.log_end());
         self.start_again()
     }
 
-    /// Tells it to read its certificates anew.
+    /// Sends SIGHUP, which reloads the certificates.
     ///
     /// # Errors
-    /// It does not run, or the system's.
+    /// Fails if the daemon is not running or cannot be signalled.
     pub fn reload(&self) -> Outcome {
         self.signal(Signal::HUP)
     }
 
-    /// Tells it to stop in order, and does not wait.
+    /// Sends SIGTERM without waiting for the exit.
     ///
     /// # Errors
-    /// It does not run, or the system's.
+    /// Fails if the daemon is not running or cannot be signalled.
     pub fn ask_to_stop(&self) -> Outcome {
         self.signal(Signal::TERM)
     }
 
-    /// Holds it where it stands, as a machine that hangs: its connections stay, nobody answers on them.
+    /// Sends SIGSTOP to simulate a hung machine: connections stay open but get no responses.
     ///
     /// # Errors
-    /// It does not run, or the system's.
+    /// Fails if the daemon is not running or cannot be signalled.
     pub fn pause(&self) -> Outcome {
         self.signal(Signal::STOP)
     }
 
-    /// Lets it go on.
+    /// Resumes a paused daemon.
     ///
     /// # Errors
-    /// It does not run, or the system's.
+    /// Fails if the daemon is not running or cannot be signalled.
     pub fn go_on(&self) -> Outcome {
         self.signal(Signal::CONT)
     }
@@ -439,10 +440,10 @@ impl Daemon {
         kill_process(pid, signal).context("the signal was not sent")
     }
 
-    /// Its figures by name and labels, as `/metrics` writes them.
+    /// Reads `/metrics` and returns the values by name and labels.
     ///
     /// # Errors
-    /// It does not run, or does not answer.
+    /// Fails if the daemon is not running or does not respond.
     pub fn figures(&self) -> Outcome<BTreeMap<String, f64>> {
         let mut tcp = TcpStream::connect(self.admin()?)?;
         tcp.set_read_timeout(Some(FIGURES_LIMIT))?;
@@ -453,10 +454,10 @@ impl Daemon {
         Ok(samples.filter_map(|(name, value)| Some((name.to_owned(), value.parse().ok()?))).collect())
     }
 
-    /// Memory that it holds now, in bytes.
+    /// Returns the resident memory in bytes.
     ///
     /// # Errors
-    /// It does not run, or `/proc` is not there.
+    /// Fails if the daemon is not running or `/proc` is unavailable.
     pub fn rss_bytes(&self) -> Outcome<u64> {
         let status = fs::read_to_string(format!("/proc/{}/status", self.pid()?))?;
         let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).context("no VmRSS")?;
@@ -464,7 +465,7 @@ impl Daemon {
         Ok(kilobytes * 1_024)
     }
 
-    /// The end of its log.
+    /// Returns the last lines of the log.
     #[must_use]
     pub fn log_end(&self) -> String {
         let Ok(file) = File::open(self.log_path()) else { return "no log".to_owned() };
@@ -483,7 +484,7 @@ impl Drop for Daemon {
 
 impl Drop for Running {
     fn drop(&mut self) {
-        // It may have ended already.
+        // The process may have exited already.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }

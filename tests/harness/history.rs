@@ -1,8 +1,8 @@
-//! What clients of the control plane asked of buses and were told, written down so that an order can be looked for.
+//! Records concurrent bus operations and checks that they are linearizable.
 //!
 //! In: clients at several nodes; a seed.
-//! Out: every call with its place in one order of all beginnings and ends, and whether an order fits them.
-//! Never: a call that is tried again under the same record, or an answer that is taken for another than it was.
+//! Out: every call with logical start and end times, and whether the history is linearizable.
+//! Never: a retry recorded as the same call, or a misclassified response.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -23,62 +23,62 @@ use crate::chance::Chance;
 use crate::client::Client;
 use crate::linear;
 
-/// How long a call may take; what is not answered by then is unknown.
+/// Call timeout. The outcome of a call that times out is unknown.
 const ANSWER_LIMIT_MS: u64 = 4_000;
-/// How long a connection may take.
+/// Connection timeout.
 const CONNECT_LIMIT: Duration = Duration::from_secs(2);
-/// Between two calls of one client.
+/// Pause between two calls of one client.
 const PAUSE: Duration = Duration::from_millis(50);
-/// Calls about one bus, after which all go on with the next one: an order of many more takes long to find.
+/// Calls per bus before all clients move to the next bus. Longer histories are slow to check.
 const CALLS_COUNT: u64 = 90;
 
-/// What is wanted of a bus. Each value is written once.
+/// An operation on a bus. Each value is written only once.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Wish {
-    /// It is to be there, with this value.
+    /// Creates the bus with this value.
     Create(u64),
-    /// It is to have this value.
+    /// Sets the bus's value.
     Update(u64),
-    /// It is to be gone.
+    /// Deletes the bus.
     Delete,
-    /// What is there?
+    /// Reads the bus's value.
     Read,
 }
 
-/// What was told.
+/// The result of an operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Told {
-    /// It is done.
+    /// The operation succeeded.
     Done,
-    /// It is there already.
+    /// The bus already exists.
     Exists,
-    /// It is not there.
+    /// The bus does not exist.
     Missing,
-    /// It has this value.
+    /// The bus has this value.
     Found(u64),
-    /// It may have been done, or not, or later.
+    /// The operation may have taken effect, or may still do so.
     Unknown,
 }
 
-/// A call. Calls of which it is certain that nothing was done are not written down.
+/// A recorded call. Calls that certainly were not executed are not recorded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Call {
     /// The node that was asked.
     pub node: u64,
     /// The bus.
     pub bus: u64,
-    /// What was wanted.
+    /// The requested operation.
     pub wish: Wish,
-    /// The place of its beginning.
+    /// Logical start time.
     pub began: u64,
-    /// The place of its end.
+    /// Logical end time.
     pub ended: u64,
-    /// What was told.
+    /// The result.
     pub told: Told,
 }
 
 impl linear::Call for Call {
-    /// The value, if the bus is there.
+    /// The value, if the bus exists.
     type There = Option<u64>;
 
     fn began(&self) -> u64 {
@@ -95,7 +95,7 @@ impl linear::Call for Call {
             (Wish::Create(_), Told::Exists | Told::Unknown, Some(_)) => Some(there),
             (Wish::Update(value), Told::Done | Told::Unknown, Some(_)) => Some(Some(value)),
             (Wish::Update(_), Told::Missing | Told::Unknown, None) => Some(there),
-            // A bus that is not there is as good as deleted.
+            // Deleting a missing bus succeeds.
             (Wish::Delete, Told::Done | Told::Unknown, _) => Some(None),
             (Wish::Read, Told::Found(value), Some(is)) => (is == value).then_some(there),
             (Wish::Read, Told::Missing, None) => Some(there),
@@ -121,7 +121,7 @@ struct Desk {
 }
 
 impl Recorder {
-    /// Starts so many clients, which go from one node to the next when they have to, and now and then without.
+    /// Starts the clients. Each switches to the next node after a failure, and occasionally at random.
     #[must_use]
     pub fn start(contexts: Vec<(u64, Context)>, clients: u64, chance: &mut Chance) -> Self {
         let (next, begun, calls) = (AtomicU64::new(1), AtomicU64::new(0), Mutex::default());
@@ -133,16 +133,16 @@ impl Recorder {
         Self { tasks, desk }
     }
 
-    /// Calls that were answered so far.
+    /// Returns the number of calls with a known result.
     #[must_use]
     pub fn answered(&self) -> usize {
         self.desk.calls().iter().filter(|call| call.told != Told::Unknown).count()
     }
 
-    /// Lets open calls end, and gives every call.
+    /// Waits for in-flight calls and returns the history.
     ///
     /// # Errors
-    /// A client panicked.
+    /// Fails if a client panicked.
     pub async fn stop(mut self) -> Outcome<Vec<Call>> {
         self.desk.stop.store(true, Ordering::Relaxed);
         while let Some(ended) = self.tasks.join_next().await {
@@ -152,10 +152,10 @@ impl Recorder {
     }
 }
 
-/// Sees that an order fits the calls about each bus; gives how many buses there are.
+/// Checks that each bus's history is linearizable. Returns the number of buses.
 ///
 /// # Errors
-/// None fits.
+/// Fails if a history is not linearizable.
 pub fn demand_order(calls: &[Call]) -> Outcome<usize> {
     let mut buses: BTreeMap<u64, Vec<Call>> = BTreeMap::new();
     for call in calls {
@@ -173,10 +173,10 @@ fn lines(calls: &[Call]) -> String {
     calls.iter().map(|call| format!("{call:?}")).collect::<Vec<String>>().join("\n")
 }
 
-/// A read of what was overwritten before it began, put behind the last calls of a history: what must be found wrong.
+/// Appends a read of an overwritten value, which the checker must reject.
 ///
 /// # Errors
-/// No bus has two values that were confirmed one after the other.
+/// Fails if no bus has two successive confirmed writes.
 pub fn plant_stale_read(calls: &mut Vec<Call>) -> Outcome {
     let end = calls.iter().map(|call| call.ended).max().unwrap_or_default();
     let wrote = |call: &&Call| call.told == Told::Done && matches!(call.wish, Wish::Create(_) | Wish::Update(_));
@@ -219,7 +219,7 @@ async fn ask(client: u64, desk: Arc<Desk>, mut chance: Chance) {
         };
         let bus = desk.begun.fetch_add(1, Ordering::SeqCst) / CALLS_COUNT;
         let began = desk.place();
-        // Places are never used twice, and so no value is.
+        // Logical times are unique, so the values are too.
         let wish = match chance.below(10) {
             0 | 1 => Wish::Create(began),
             2..=4 => Wish::Update(began),
@@ -230,7 +230,7 @@ async fn ask(client: u64, desk: Arc<Desk>, mut chance: Chance) {
         let ended = desk.place();
         let node = *node;
         let told = answer.as_ref().map_or_else(refused, |told| Some(*told));
-        // A read that nobody answered says nothing.
+        // A read without a response carries no information.
         if let Some(told) = told.filter(|told| wish != Wish::Read || *told != Told::Unknown) {
             let call = Call { node, bus, wish, began, ended, told };
             desk.calls.lock().unwrap_or_else(PoisonError::into_inner).push(call);
@@ -271,19 +271,19 @@ async fn call(client: &Client, bus: u64, wish: Wish) -> Result<Told, Status> {
             let request = DescribeEventBusRequest { name, ..DescribeEventBusRequest::default() };
             let answer = buses.describe_event_bus(request).await?.into_inner();
             let value = answer.event_bus.and_then(|bus| bus.description.parse().ok());
-            // What nobody wrote fits no order.
+            // The default value is never written, so the checker will reject it.
             Ok(Told::Found(value.unwrap_or_default()))
         }
     }
 }
 
-/// Whether the node itself said it, and can be asked again.
+/// Whether the error is a regular response, so the client can keep using this node.
 fn is_answer(status: &Status) -> bool {
     Refusal::from_status(status)
         .is_ok_and(|refusal| matches!(refusal.reason, Reason::ResourceNotFound | Reason::ResourceAlreadyExists))
 }
 
-/// What a refusal tells; none where nothing was done.
+/// Converts an error to a result, or to `None` if the call was not executed.
 fn refused(status: &Status) -> Option<Told> {
     let Ok(refusal) = Refusal::from_status(status) else { return Some(Told::Unknown) };
     match refusal.reason {
@@ -310,15 +310,15 @@ mod tests {
         type Row<'a> = (&'a [(Wish, u64, u64, Told)], bool);
         let rows: [Row<'_>; 10] = [
             (&[(Create(1), 1, 2, Done), (Update(3), 3, 4, Done), (Read, 5, 6, Found(3))], true),
-            // Stale.
+            // A stale read.
             (&[(Create(1), 1, 2, Done), (Update(3), 3, 4, Done), (Read, 5, 6, Found(1))], false),
             (&[(Create(1), 1, 2, Done), (Update(3), 3, 6, Done), (Read, 4, 5, Found(1))], true),
-            // Seen, and then not.
+            // A value is read and then disappears.
             (&[(Create(1), 1, 9, Done), (Read, 2, 3, Found(1)), (Read, 4, 5, Missing)], false),
             (&[(Create(1), 1, 2, Done), (Delete, 3, 4, Unknown), (Read, 5, 6, Found(1)), (Read, 7, 8, Missing)], true),
             (&[(Create(1), 1, 2, Done), (Delete, 3, 4, Done), (Create(5), 5, 6, Exists)], false),
             (&[(Update(1), 1, 2, Missing), (Create(3), 3, 4, Done), (Create(5), 5, 6, Exists)], true),
-            // An update of an unknown outcome that was seen, lost and seen again.
+            // An update with an unknown outcome is seen and then lost.
             (
                 &[(Create(1), 1, 2, Done), (Update(3), 3, 4, Unknown), (Read, 5, 6, Found(3)), (Read, 7, 8, Found(1))],
                 false,

@@ -1,11 +1,11 @@
-//! The account of a run: acknowledged and matched = delivered ∪ dead-lettered ∪ pending ∪ cancelled, for each target.
+//! Checks for each target that every acknowledged, matching event is delivered, dead-lettered, pending or cancelled.
 //!
-//! Events carry a mark of their producer's in `detail.mark`, so that one put twice is not taken for one delivered twice. A lane
-//! is one target of one rule, under a name that the test chose.
+//! Producers tag each event in `detail.mark`, which distinguishes a duplicate put from a duplicate delivery. A lane is
+//! one target of one rule, named by the test.
 //!
-//! In: what producers were told, what arrived at receivers and in queues, dead letters, the daemon's own counts.
-//! Out: what is missing, what was repeated, what nobody put, and which counts do not add up.
-//! Never: an event that is excused because the daemon says nothing of it.
+//! In: put results, arrivals at receivers and queues, dead letters, and the daemon's counters.
+//! Out: missing, duplicate and unexpected events, and counters that do not add up.
+//! Never: overlooking a missing event because the daemon does not report it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -16,23 +16,23 @@ use serde_json::Value;
 
 use crate::Outcome;
 
-/// What became of one put.
+/// The outcome of one put.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Fate {
-    /// It was acknowledged as the event with this id.
+    /// Acknowledged with this event id.
     Acknowledged(String),
-    /// It was refused: nothing was done.
+    /// Rejected without effect.
     Refused(String),
-    /// Nobody knows: it may have happened.
+    /// The event may or may not be stored.
     Unknown(String),
 }
 
 /// One entry as its producer saw it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Put {
-    /// The producer's own name for it.
+    /// The producer's tag for the entry.
     pub mark: String,
-    /// What it was told.
+    /// The outcome reported to the producer.
     pub fate: Fate,
 }
 
@@ -53,18 +53,18 @@ pub fn read_event(text: &str) -> Option<Arrived> {
     Some(Arrived { id: word(&event["id"]), mark: word(&event["detail"]["mark"]) })
 }
 
-/// What the daemon counts for one lane.
+/// The daemon's counters for one lane.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Counts {
     /// Accepted by the target.
     pub delivered: u64,
-    /// Given up and kept.
+    /// Stored as dead letters.
     pub dead_lettered: u64,
-    /// Not yet any of the others.
+    /// Still waiting for delivery.
     pub pending: u64,
-    /// Dropped because what wanted it went away.
+    /// Dropped because the rule or target was removed.
     pub cancelled: u64,
-    /// Dropped from the bus's table, or given up with its key.
+    /// Dropped from the bus's dead-letter table, or discarded with the encryption key.
     pub expired: u64,
 }
 
@@ -85,7 +85,7 @@ impl Counts {
         self.delivered + self.dead_lettered + self.pending + self.cancelled + self.expired
     }
 
-    /// Those of which the daemon says itself that no target and no dead-letter queue has them.
+    /// Events that the daemon reports as neither delivered nor in a dead-letter queue.
     const fn elsewhere(self) -> u64 {
         self.pending + self.cancelled + self.expired
     }
@@ -97,20 +97,20 @@ struct Lane {
     owed: BTreeMap<String, String>,
     /// Marks whose put may have happened.
     possible: BTreeSet<String>,
-    /// Mark → id → how often.
+    /// Mark → id → number of deliveries.
     delivered: BTreeMap<String, BTreeMap<String, u64>>,
     dead: BTreeMap<String, BTreeMap<String, u64>>,
     counts: Option<Counts>,
 }
 
-/// Everything that is known of a run.
+/// All puts, deliveries and counters recorded during a run.
 #[derive(Debug, Default)]
 pub struct Ledger {
     lanes: BTreeMap<String, Lane>,
 }
 
 impl Ledger {
-    /// A producer's word for one entry, and the lanes whose rule matches it.
+    /// Records the outcome of a put for the lanes whose rules match it.
     pub fn put(&mut self, put: &Put, lanes: &[&str]) {
         for lane in lanes {
             let lane = self.lanes.entry((*lane).to_owned()).or_default();
@@ -138,12 +138,12 @@ impl Ledger {
         *lane.dead.entry(arrived.mark.clone()).or_default().entry(arrived.id.clone()).or_insert(0) += 1;
     }
 
-    /// What the daemon counts for a lane.
+    /// Records the daemon's counters for a lane.
     pub fn counted(&mut self, lane: &str, counts: Counts) {
         self.lanes.entry(lane.to_owned()).or_default().counts = Some(counts);
     }
 
-    /// The account.
+    /// Reconciles the puts with the deliveries.
     #[must_use]
     pub fn account(&self) -> Account {
         let mut account = Account::default();
@@ -157,18 +157,18 @@ impl Ledger {
 /// A lane and a mark.
 type Place = (String, String);
 
-/// What the books say.
+/// The result of reconciling puts with deliveries.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Account {
-    /// Acknowledged and matched, over all lanes.
+    /// Expected deliveries: acknowledged, matching events across all lanes.
     pub owed: usize,
-    /// Of those, how many are neither delivered nor dead-lettered: pending or cancelled, or lost.
+    /// Expected events that were neither delivered nor dead-lettered. They are pending, cancelled or lost.
     pub absent: Vec<Place>,
-    /// More absent than the daemon says are pending or cancelled, by lane: lost, and the most that it can be.
+    /// Lost events per lane: absent events beyond those that the daemon's counters explain.
     pub lost: BTreeMap<String, u64>,
     /// Delivered more than once, and how often.
     pub repeated: BTreeMap<Place, u64>,
-    /// Arrived under a mark that nobody put, or under another event's id: acknowledged once, written twice.
+    /// Events that arrived with a mark that was never put, or with a different id, which means they were stored twice.
     pub strangers: Vec<(String, Arrived)>,
     /// Both delivered and dead-lettered.
     pub both: Vec<Place>,
@@ -193,7 +193,7 @@ impl Account {
         }
         for (mark, ids) in lane.delivered.iter().chain(&lane.dead) {
             let right = lane.owed.get(mark);
-            // Of an unknown put any one id is right.
+            // If the put's outcome is unknown, accept any single id.
             let wrong = ids.keys().skip(usize::from(right.is_none())).filter(|id| right != Some(*id));
             let wrong: Vec<&String> = if known(mark) { wrong.collect() } else { ids.keys().collect() };
             let strange = |id: &String| (name.to_owned(), Arrived { id: id.clone(), mark: mark.clone() });
@@ -225,17 +225,18 @@ impl Account {
     /// Fails if anything acknowledged is lost, or anything arrived that was not put.
     ///
     /// # Errors
-    /// The account, as text.
+    /// Fails with the report if events are lost or unexpected, or the counters do not add up.
     pub fn demand_complete(&self) -> Outcome {
         let sound = self.lost.is_empty() && self.strangers.is_empty() && self.unbalanced.is_empty();
         ensure!(sound, "the account is not in order:\n{self}");
         Ok(())
     }
 
-    /// The same, and fails if anything was repeated, is absent, or was both delivered and dead-lettered.
+    /// Like [`Account::demand_complete`], but also rejects events that are duplicated, absent, or both delivered and
+    /// dead-lettered.
     ///
     /// # Errors
-    /// The account, as text.
+    /// Fails with the report if any check fails.
     pub fn demand_exact(&self) -> Outcome {
         self.demand_complete()?;
         let exact = self.repeated.is_empty() && self.absent.is_empty() && self.both.is_empty();

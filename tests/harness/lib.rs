@@ -1,7 +1,7 @@
-//! What the tests over whole daemons share: daemons, clients, receivers, and the account of what was delivered.
+//! The harness for integration tests: daemons, clients, receivers and delivery accounting.
 //!
-//! In: the environment of the test run; binaries beside the test's own.
-//! Out: running processes with everything they wrote; a line that `./x test` counts for each test that cannot run here.
+//! In: environment variables, and the programs built next to the test binary.
+//! Out: running processes and their output; one line per skipped test, which `./x test` counts.
 //! Never: a fixed port, a wait without a deadline, a process that outlives its test, or a test that is silently not run.
 
 use std::env;
@@ -32,19 +32,19 @@ pub mod small_disk;
 pub mod traffic;
 pub mod wait;
 
-/// What a test answers: what goes wrong on the way fails it.
+/// The result type of tests. Any error fails the test.
 pub type Outcome<T = ()> = anyhow::Result<T>;
 
-/// The variable that names the file which `./x test` counts skips in.
+/// The environment variable that names the file of skipped tests for `./x test`.
 pub const SKIPS_ENV: &str = "BASCULE_SKIPS";
 
 /// Records that the test `name` cannot run here, and why; the test then returns.
 ///
-/// One line `name: reason` is appended to the file that `BASCULE_SKIPS` names, in one write, so that tests of many
-/// processes may do it at once. Without that variable the line goes to standard error alone.
+/// Appends `name: reason` to the file named by `BASCULE_SKIPS` in a single write, which is safe across processes. If
+/// the variable is unset, prints only to standard error.
 ///
 /// # Errors
-/// The file cannot be opened or written: let the test fail, for a skip that nobody counts is a lie.
+/// Fails if the file cannot be written. Propagate the error, so that no skip goes unreported.
 pub fn skip(name: &str, reason: &str) -> io::Result<()> {
     let line = format!("{name}: {}\n", reason.replace('\n', " "));
     if let Some(path) = env::var_os(SKIPS_ENV) {

@@ -1,34 +1,35 @@
-//! Whether calls about one thing can be put in an order that agrees with what each was told and with real time.
+//! A linearizability checker for the calls on a single object.
 //!
-//! The search of Wing and Gong ("Testing and verifying concurrent objects", 1993) with the memory of Lowe ("Testing for
-//! linearizability", 2017): a set of calls that are taken, and what is there then, is looked at once.
+//! Uses the search of Wing and Gong ("Testing and verifying concurrent objects", 1993) with the memoization of Lowe
+//! ("Testing for linearizability", 2017): each pair of applied calls and resulting state is visited once.
 
 use std::collections::HashSet;
 use std::fmt::Debug;
 use std::hash::Hash;
 
-/// Calls about one thing that can be looked at together.
+/// Maximum number of calls per check.
 pub const CALLS_LIMIT_COUNT: usize = 128;
 
-/// A call, from its beginning to its end in one order of all that happened.
+/// A call with logical start and end times.
 pub trait Call: Debug {
-    /// What is there between two calls; at first its default.
+    /// The object's state, which starts as the default value.
     type There: Default + Copy + Eq + Hash;
 
-    /// The place of its beginning.
+    /// Logical start time.
     fn began(&self) -> u64;
 
-    /// The place of its end; `None` if nobody knows whether it was done: it may be done at any time later, or never.
+    /// Logical end time. `None` if the outcome is unknown: the call may take effect at any later time, or never.
     fn ended(&self) -> Option<u64>;
 
-    /// What is there after the call, if what it was told fits what was there.
+    /// Returns the state after the call, or `None` if its result is impossible in the given state.
     fn after(&self, there: Self::There) -> Option<Self::There>;
 }
 
-/// Looks for an order. Whoever knows that nothing was done leaves the call out.
+/// Checks that the calls are linearizable. Omit calls that certainly were not executed.
 ///
 /// # Errors
-/// There is none: the calls that are left at best; or there are more than [`CALLS_LIMIT_COUNT`].
+/// Fails if no valid order exists, listing the calls left by the best attempt, or if there are more than
+/// [`CALLS_LIMIT_COUNT`] calls.
 pub fn check<C: Call>(calls: &[C]) -> Result<(), String> {
     if calls.len() > CALLS_LIMIT_COUNT {
         return Err(format!("{} calls about one thing, at most {CALLS_LIMIT_COUNT} are looked at", calls.len()));
@@ -49,7 +50,7 @@ pub fn check<C: Call>(calls: &[C]) -> Result<(), String> {
         if taken.count_ones() > furthest.count_ones() {
             furthest = taken;
         }
-        // A call goes before another only if it did not end before that one began.
+        // A call can come next only if no remaining call ended before it started.
         let open = |(at, _): &(usize, &&C)| taken >> at & 1 == 0;
         let ends = calls.iter().enumerate().filter(open).filter_map(|(_, call)| call.ended());
         let first_end = ends.min().unwrap_or(u64::MAX);

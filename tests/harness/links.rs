@@ -1,8 +1,8 @@
-//! The wires between nodes, which can be cut and healed in each direction.
+//! Network links between nodes, which tests can cut and heal in each direction.
 //!
-//! In: where each node takes its peers.
-//! Out: hosts of their own where network namespaces can be made, whose packets are lost in a cut; elsewhere relays on loopback, which hold
-//! what was sent into a cut, as TCP would send it again.
+//! In: each node's peer address.
+//! Out: network namespaces, where a cut drops packets; or, if those are unavailable, loopback relays that hold data
+//! during a cut to mimic TCP retransmission.
 //! Never: a byte that is lost within a connection, or a cut between a node and the test.
 
 mod carrier;
@@ -19,13 +19,13 @@ use self::carrier::Carrier;
 use self::hosts::Hosts;
 use crate::Outcome;
 
-/// Who calls whom, by number.
+/// The node ids of a caller and a callee.
 pub type Pair = (u64, u64);
 
-/// The ways by which bytes may not go: sender and receiver.
+/// The cut links, as (sender, receiver) pairs.
 type Cuts = BTreeSet<Pair>;
 
-/// What wires are made of.
+/// The implementation of the links.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
     /// A network namespace for each node.
@@ -35,7 +35,7 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// Hosts where they can be made. Where they cannot, it says why.
+    /// Chooses namespaces if available. Otherwise prints the reason and chooses relays.
     #[must_use]
     #[expect(clippy::print_stderr, reason = "which of the two it was belongs to what a test shows")]
     pub fn possible() -> Self {
@@ -44,7 +44,7 @@ impl Kind {
         Self::Relays
     }
 
-    /// Where a node takes its peers, at this port; `move_count` is how often all have moved.
+    /// Returns a node's peer address. `move_count` is how often the whole cluster has changed addresses.
     #[must_use]
     pub fn address(self, number: u64, move_count: u8, port: u16) -> SocketAddr {
         match self {
@@ -54,7 +54,7 @@ impl Kind {
     }
 }
 
-/// All wires. Dropping them closes every connection.
+/// All links of a cluster. Dropping this closes every connection.
 #[derive(Debug)]
 pub struct Links {
     places: BTreeMap<Pair, SocketAddr>,
@@ -69,10 +69,10 @@ enum Means {
 }
 
 impl Links {
-    /// Wires for every ordered pair of these nodes, each with [`Kind::address`] where it takes its peers.
+    /// Creates a link for every ordered pair of nodes. The peer addresses must come from [`Kind::address`].
     ///
     /// # Errors
-    /// The system's.
+    /// Fails if the namespaces or relays cannot be set up.
     pub fn between(kind: Kind, nodes: &[(u64, SocketAddr)]) -> Outcome<Self> {
         let cuts = watch::channel(Cuts::new()).0;
         let pairs = nodes.iter().flat_map(|(caller, _)| {
@@ -91,16 +91,16 @@ impl Links {
         Ok(Self { places, cuts, means: Means::Relays(carrier) })
     }
 
-    /// Where `caller` finds `called`.
+    /// Returns the address that `caller` uses to reach `called`.
     ///
     /// # Errors
-    /// There is no such pair.
+    /// Fails if there is no such link.
     pub fn place(&self, caller: u64, called: u64) -> Outcome<SocketAddr> {
         let place = self.places.get(&(caller, called)).copied();
         place.with_context(|| format!("there is no wire from node {caller} to node {called}"))
     }
 
-    /// The network namespace in which a node is to run; none: that of the test.
+    /// Returns the node's network namespace, or `None` if it shares the test's.
     #[must_use]
     pub fn namespace(&self, number: u64) -> Option<PathBuf> {
         match &self.means {
@@ -109,10 +109,10 @@ impl Links {
         }
     }
 
-    /// Clients on the test's host reach this loopback address of a node.
+    /// Makes a node's loopback address reachable from the test.
     ///
     /// # Errors
-    /// Somebody listens there, or the system's.
+    /// Fails if the address cannot be bound in the test's namespace.
     pub fn let_in(&self, number: u64, address: SocketAddr) -> Outcome {
         match &self.means {
             Means::Hosts(hosts) => hosts.let_in(number, address),
@@ -120,10 +120,10 @@ impl Links {
         }
     }
 
-    /// All nodes reach this loopback address of the test's host.
+    /// Makes a loopback address of the test reachable from all nodes.
     ///
     /// # Errors
-    /// A node listens there, or the system's.
+    /// Fails if the address cannot be bound in a node's namespace.
     pub fn let_out(&self, address: SocketAddr) -> Outcome {
         match &self.means {
             Means::Hosts(hosts) => hosts.let_out(address),
@@ -131,10 +131,10 @@ impl Links {
         }
     }
 
-    /// Lets nothing more go from `sender` to `receiver`; what goes the other way still does.
+    /// Blocks traffic from `sender` to `receiver`, but not the reverse.
     ///
     /// # Errors
-    /// The system's.
+    /// Fails if the network cannot be reconfigured.
     pub fn cut(&self, sender: u64, receiver: u64) -> Outcome {
         self.cut_all(|pair| pair == (sender, receiver))
     }
@@ -142,15 +142,15 @@ impl Links {
     /// Cuts a node off from all others, both ways.
     ///
     /// # Errors
-    /// The system's.
+    /// Fails if the network cannot be reconfigured.
     pub fn cut_off(&self, node: u64) -> Outcome {
         self.cut_all(|(sender, receiver)| sender == node || receiver == node)
     }
 
-    /// Cuts what a node sends to all others; it still hears them.
+    /// Blocks a node's outgoing traffic to all peers. It still receives theirs.
     ///
     /// # Errors
-    /// The system's.
+    /// Fails if the network cannot be reconfigured.
     pub fn cut_outward(&self, node: u64) -> Outcome {
         self.cut_all(|(sender, _)| sender == node)
     }
@@ -167,7 +167,7 @@ impl Links {
     /// Heals every cut.
     ///
     /// # Errors
-    /// The system's.
+    /// Fails if the network cannot be reconfigured.
     pub fn heal(&self) -> Outcome {
         let pairs: Vec<Pair> = self.cuts.send_replace(Cuts::new()).into_iter().collect();
         match &self.means {

@@ -1,4 +1,4 @@
-//! Puts from many clients that retry, with a webhook and a queue behind them, and the account of all of it at the end.
+//! Background load from retrying producers to a webhook and a queue, with a final check that no event was lost.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -14,17 +14,17 @@ use crate::receiver::Receiver;
 use crate::traffic::{self, Sent, Traffic};
 use crate::wait::{self, PATIENCE};
 
-/// Events of one spell.
+/// The number of acknowledgements that counts as progress.
 const SPELL: usize = 60;
-/// Both lanes.
+/// The names of the webhook lane and the queue lane.
 const LANES: [&str; 2] = ["hook", "kept"];
 /// `source` of every event.
 const SOURCE: &str = "test.load";
 
-/// Between two puts of one producer.
+/// Pause between two puts of one producer.
 const PAUSE: Duration = Duration::from_millis(40);
 
-/// Running producers, and what their events go to.
+/// Running producers and their webhook receiver.
 #[derive(Debug)]
 pub struct Load {
     receiver: Receiver,
@@ -32,15 +32,15 @@ pub struct Load {
 }
 
 impl Load {
-    /// Six producers at these places. What they put goes to a webhook and to a queue.
+    /// Starts six producers that use `contexts`. Their events go to a webhook and a queue.
     ///
     /// # Errors
-    /// The receiver does not start, or a refusal.
+    /// Fails if the receiver does not start or a setup call is rejected.
     pub async fn start(nodes: &Nodes, contexts: Vec<Context>) -> Outcome<Self> {
         Self::paced(nodes, contexts, PAUSE).await
     }
 
-    /// The same with this pause between two puts of one producer: what runs for long has less to account for.
+    /// Like [`Load::start`], with a custom pause between puts to limit the number of events in long tests.
     ///
     /// # Errors
     /// As [`Load::start`].
@@ -73,10 +73,10 @@ impl Load {
         self.traffic.begun()
     }
 
-    /// Waits until so many more are acknowledged.
+    /// Waits until `SPELL` more events are acknowledged.
     ///
     /// # Errors
-    /// They were not, within the patience of tests.
+    /// Fails on timeout.
     pub async fn spell(&self, when: &str) -> Outcome {
         let least = self.acknowledged() + SPELL;
         wait::until(&format!("puts are acknowledged {when}"), PATIENCE, async || {
@@ -91,10 +91,10 @@ impl Load {
         self.traffic.silence(from, Instant::now())
     }
 
-    /// Ends the producers and waits until everything is delivered; asks this node. Nothing may be missing.
+    /// Stops the producers, waits for all deliveries using the given client, and checks that none is missing.
     ///
     /// # Errors
-    /// An event is missing, or the node refuses.
+    /// Fails if an event is missing or a call is rejected.
     pub async fn end(self, asked: &Client) -> Outcome<Ended> {
         let Self { receiver, traffic } = self;
         let sent = traffic.stop().await?;
@@ -120,20 +120,20 @@ impl Load {
     }
 }
 
-/// What was put and what the webhook took.
+/// The puts and webhook deliveries of a finished load.
 #[derive(Debug)]
 pub struct Ended {
-    /// Every put, with what became of it.
+    /// Every put with its outcome.
     pub sent: Vec<Sent>,
-    /// Every event that the webhook took.
+    /// Every event that the webhook accepted.
     pub taken: Vec<Arrived>,
 }
 
 impl Ended {
-    /// Sees that every put was acknowledged in the end.
+    /// Checks that every put was eventually acknowledged.
     ///
     /// # Errors
-    /// Some were not.
+    /// Fails if any put was not acknowledged.
     pub fn demand_acknowledged(&self) -> Outcome {
         let failed = self.sent.iter().filter(|sent| !matches!(sent.put.fate, Fate::Acknowledged(_)));
         let failed: Vec<String> = failed.map(|sent| format!("{:?}", sent.put)).collect();

@@ -1,8 +1,8 @@
-//! A cluster: nodes over zones on loopback, made by `init` and `join`, with wires between them that can be cut.
+//! A test cluster on loopback, created with `init` and `join`, whose network links can be cut.
 //!
 //! In: how many nodes in which zones, and how many groups.
-//! Out: running daemons that all vote, with the leads spread over them; how any of them sees the cluster.
-//! Never: a fixed port, a wait without a deadline, or a process of somebody else that is ended.
+//! Out: running daemons that all vote and share the leadership; each node's report of the cluster status.
+//! Never: a fixed port, a wait without a deadline, or killing a process that the test did not start.
 
 mod changes;
 
@@ -31,32 +31,32 @@ use crate::outsiders::Outsiders;
 use crate::receiver::{Receiver, SECRET};
 use crate::wait;
 
-/// How long a cluster may take to form, or to be whole again after a fault.
+/// How long a cluster may take to form or to recover from a fault.
 pub const FORM_LIMIT: Duration = Duration::from_secs(60);
-/// How long one look at the cluster may take; one that is cut off answers late.
+/// Timeout of a status request. A partitioned node responds slowly.
 const LOOK_LIMIT: Duration = Duration::from_secs(5);
-/// Replicas of a group, if there are so many nodes.
+/// Replicas per shard group, given enough nodes.
 const REPLICAS: usize = 3;
-/// The same of the control group.
+/// Replicas of the control group, given enough nodes.
 const CONTROL_REPLICAS: usize = 5;
-/// Ports that are chosen from: below those that the system gives to whoever asks for any.
+/// The ports to choose from, all below the ephemeral range.
 const PORTS: std::ops::Range<u16> = 12_000..32_000;
-/// Ports that are tried before it is given up.
+/// Maximum attempts to find a free port.
 const PORT_TRIES: usize = 1_000;
 
-/// By what way nodes reach each other.
+/// How nodes connect to each other.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Ways {
-    /// Over wires that can be cut, as real as they can be had.
+    /// Through the most realistic links available that can be cut.
     #[default]
     Wired,
-    /// Over relays on loopback, which can be cut too: the same wherever it runs.
+    /// Through loopback relays, which can be cut and behave the same on every machine.
     Relayed,
-    /// By themselves: where the relays' time would be measured too.
+    /// Directly, so that relay latency does not affect measurements.
     Straight,
 }
 
-/// What a cluster is to be.
+/// The specification of a test cluster.
 #[derive(Debug, Clone)]
 pub struct Plan {
     /// The zone of each node, from node 1 on.
@@ -65,18 +65,18 @@ pub struct Plan {
     pub groups: u32,
     /// Settings of every node, `section.key=value`.
     pub settings: Vec<String>,
-    /// More environment of every node.
+    /// Additional environment variables for every node.
     pub environment: Vec<(String, String)>,
-    /// The folder around everything, kept; none: one that is made, and goes with the [`Nodes`].
+    /// The base folder. If `None`, uses a temporary folder that is deleted with the [`Nodes`].
     pub home: Option<PathBuf>,
-    /// The daemon's binary; none: the one that is built.
+    /// Overrides the daemon binary.
     pub binary: Option<PathBuf>,
-    /// By what way they reach each other.
+    /// How the nodes connect to each other.
     pub ways: Ways,
 }
 
 impl Plan {
-    /// A node in each of so many zones, `zone-1` and so on, and as many shard groups.
+    /// Plans `count` nodes, each in its own zone (`zone-1`, …), and `count` shard groups.
     #[must_use]
     pub fn zones(count: u32) -> Self {
         let zones = (1..=count).map(|nth| format!("zone-{nth}")).collect();
@@ -91,7 +91,7 @@ impl Plan {
         }
     }
 
-    /// With this setting on every node, for instance `log.level=debug`.
+    /// Adds a setting for every node, such as `log.level=debug`.
     #[must_use]
     pub fn set(mut self, setting: &str) -> Self {
         self.settings.push(setting.to_owned());
@@ -99,7 +99,7 @@ impl Plan {
     }
 }
 
-/// Where a node is.
+/// A node's zone, folder and addresses.
 #[derive(Debug, Clone)]
 struct Place {
     number: u64,
@@ -119,17 +119,17 @@ pub struct Nodes {
     places: Vec<Place>,
     daemons: Vec<Daemon>,
     wires: Kind,
-    /// How often all have moved.
+    /// How often the whole cluster has changed addresses.
     move_count: u8,
     links: Links,
     _passing: Option<TempDir>,
 }
 
 impl Nodes {
-    /// Makes the first node by `init`, the others by `join`, and waits until the cluster is whole.
+    /// Creates the first node with `init` and the others with `join`, then waits until the cluster is healthy.
     ///
     /// # Errors
-    /// A program is not there or fails, or the cluster is not whole within [`FORM_LIMIT`].
+    /// Fails if a program is missing or fails, or the cluster is not healthy within [`FORM_LIMIT`].
     pub async fn form(plan: &Plan) -> Outcome<Self> {
         let mut nodes = Self::first(plan)?;
         for number in 2..=nodes.places.len() as u64 {
@@ -147,10 +147,10 @@ impl Nodes {
         Ok(nodes)
     }
 
-    /// The first node of the plan alone; the others have a configuration and nothing else, and [`Nodes::join`] makes them.
+    /// Starts only the first node. The others get a configuration file; add them with [`Nodes::join`].
     ///
     /// # Errors
-    /// A program is not there or fails.
+    /// Fails if a program is missing or fails.
     pub fn first(plan: &Plan) -> Outcome<Self> {
         let binary = plan.binary.clone().map_or_else(|| Program::Daemon.find(), Ok)?;
         let passing = match &plan.home {
@@ -175,13 +175,13 @@ impl Nodes {
         Ok(nodes)
     }
 
-    /// The folder around everything.
+    /// The base folder of all nodes.
     #[must_use]
     pub fn home(&self) -> &Path {
         &self.home
     }
 
-    /// The numbers of all nodes.
+    /// The ids of all nodes.
     #[must_use]
     pub fn numbers(&self) -> Vec<u64> {
         self.places.iter().map(|place| place.number).collect()
@@ -190,12 +190,12 @@ impl Nodes {
     /// A node's zone.
     ///
     /// # Errors
-    /// There is no such node.
+    /// Fails if there is no such node.
     pub fn zone(&self, number: u64) -> Outcome<&str> {
         Ok(&self.place(number)?.zone)
     }
 
-    /// The wires between the nodes.
+    /// The network links between the nodes.
     #[must_use]
     pub const fn links(&self) -> &Links {
         &self.links
@@ -204,55 +204,55 @@ impl Nodes {
     /// A node that was started.
     ///
     /// # Errors
-    /// There is none.
+    /// Fails if the node was never started.
     pub fn node(&self, number: u64) -> Outcome<&Daemon> {
         self.daemons.get(index(number)).with_context(|| format!("node {number} was never started"))
     }
 
-    /// The same, to be killed or started again.
+    /// Returns a started node mutably, for example to kill or restart it.
     ///
     /// # Errors
-    /// There is none.
+    /// Fails if the node was never started.
     pub fn node_mut(&mut self, number: u64) -> Outcome<&mut Daemon> {
         self.daemons.get_mut(index(number)).with_context(|| format!("node {number} was never started"))
     }
 
-    /// As the operator, at this node.
+    /// Returns the operator's context for this node.
     ///
     /// # Errors
-    /// It was never started, or a file cannot be read.
+    /// Fails if the node was never started or a file cannot be read.
     pub fn context(&self, number: u64) -> Outcome<Context> {
         self.node(number)?.context()
     }
 
-    /// As the operator, at every node that was started.
+    /// Returns the operator's context for every started node.
     ///
     /// # Errors
-    /// A file cannot be read.
+    /// Fails if a file cannot be read.
     pub fn contexts(&self) -> Outcome<Vec<Context>> {
         self.daemons.iter().map(Daemon::context).collect()
     }
 
-    /// As somebody whose certificate `context` has, at this node.
+    /// Returns a copy of `context` that points to this node.
     ///
     /// # Errors
-    /// There is no such node.
+    /// Fails if there is no such node.
     pub fn at(&self, number: u64, context: &Context) -> Outcome<Context> {
         Ok(Context { endpoint: endpoint(self.place(number)?.grpc), ..context.clone() })
     }
 
-    /// The operator's client at this node.
+    /// Connects to this node as the operator.
     ///
     /// # Errors
-    /// It does not run, or refuses.
+    /// Fails if the node is not running or rejects the connection.
     pub async fn client(&self, number: u64) -> Outcome<Client> {
         Client::connect(&self.context(number)?).await
     }
 
-    /// A receiver of deliveries that all nodes trust, which listens on loopback.
+    /// Starts a webhook receiver on loopback with a certificate that all nodes trust.
     ///
     /// # Errors
-    /// It does not start.
+    /// Fails if the receiver does not start.
     pub fn receiver(&self) -> Outcome<Receiver> {
         let pki = self.node(1)?.pki();
         let (certificate, key) = Outsiders::of(self.node(1)?)?.new_server()?;
@@ -263,18 +263,18 @@ impl Nodes {
         Ok(receiver)
     }
 
-    /// A token by which one node may join; `zone` empty: in any zone.
+    /// Creates a join token for one node. An empty `zone` allows any zone.
     ///
     /// # Errors
-    /// The refusal.
+    /// Fails if the call is rejected.
     pub async fn token(&self, zone: &str) -> Outcome<String> {
         Ok(self.join_token(zone, 0).await?.token)
     }
 
-    /// The same with a life in seconds, 0 for the default, and everything that is told of it.
+    /// Creates a join token with the given lifetime (0 for the default) and returns the full response.
     ///
     /// # Errors
-    /// The refusal.
+    /// Fails if the call is rejected.
     pub async fn join_token(&self, zone: &str, life_seconds: u32) -> Outcome<CreateJoinTokenResponse> {
         let request =
             CreateJoinTokenRequest { zone: zone.to_owned(), life_seconds, ..CreateJoinTokenRequest::default() };
@@ -284,20 +284,20 @@ impl Nodes {
     /// Runs `basculed join` with a node's configuration.
     ///
     /// # Errors
-    /// It cannot be run.
+    /// Fails if the program cannot be run.
     pub fn join(&self, number: u64, token: &str) -> Outcome<Said> {
         let config = self.config_path(number)?;
         self.basculed(number, &["join", "--config", &config.display().to_string(), "--token", token])
     }
 
-    /// Starts a node that was made, for the first time. Nodes are started in order of their numbers.
+    /// Starts a newly created node for the first time. Nodes must be started in id order.
     ///
     /// # Errors
-    /// It does not come to serve.
+    /// Fails if the node does not become ready.
     pub fn start(&mut self, number: u64) -> Outcome {
         ensure!(self.daemons.len() == index(number), "node {number} is not the next to be started");
         let place = self.place(number)?;
-        // Joined nodes have no operator of their own: all are asked with the first one's certificate.
+        // Joined nodes have no operator certificate, so use the first node's.
         let pki = self.places.first().context("no nodes")?.home.join("pki");
         let context = format!(
             "endpoint = \"{}\"\nca = \"{pki}/authority.pem\"\ncertificate = \"{pki}/operator.pem\"\nkey = \"{pki}/operator.key\"\n",
@@ -313,11 +313,11 @@ impl Nodes {
         Ok(())
     }
 
-    /// Starts nodes that are down together, since none of them may serve before a quorum is there, with these words on their command
-    /// lines. Which of them do not come to serve, and why.
+    /// Starts stopped nodes concurrently with extra arguments, since none becomes ready without a majority. Returns the
+    /// nodes that failed, with their errors.
     ///
     /// # Errors
-    /// One was never started or runs, or the system's.
+    /// Fails if a node was never started, is already running, or cannot be spawned.
     pub fn start_together(&mut self, numbers: &[u64], words: &[&str]) -> Outcome<Vec<(u64, anyhow::Error)>> {
         let mut starting = Vec::new();
         for number in numbers {
@@ -335,7 +335,7 @@ impl Nodes {
     /// How a node sees the cluster now.
     ///
     /// # Errors
-    /// It cannot be asked, refuses, or does not answer in time.
+    /// Fails if the node is unreachable, rejects the call or times out.
     pub async fn status(&self, number: u64) -> Outcome<DescribeClusterResponse> {
         let look = async {
             let client = self.client(number).await?;
@@ -345,16 +345,16 @@ impl Nodes {
         tokio::time::timeout(LOOK_LIMIT, look).await.with_context(|| format!("node {number} said nothing"))?
     }
 
-    /// Waits until every node is reached, every group has all its voters with everything in its log, nothing is left to move, and
-    /// every node leads something.
+    /// Waits until the cluster is healthy: all nodes are reachable, all voters have caught up, no moves are pending,
+    /// and every node leads a group.
     ///
     /// # Errors
-    /// The limit passed; what was still amiss is in the message.
+    /// Fails on timeout, naming the remaining problem.
     pub async fn whole(&self, limit: Duration) -> Outcome {
         self.whole_among(&self.numbers(), limit).await
     }
 
-    /// The same of a cluster that has these nodes of the plan and no others.
+    /// Like [`Nodes::whole`], for a cluster of exactly these nodes.
     ///
     /// # Errors
     /// As [`Nodes::whole`].
@@ -376,10 +376,10 @@ impl Nodes {
         done.with_context(|| amiss)
     }
 
-    /// The node that leads a group, as these nodes say who can be asked. Group 0 is the control group.
+    /// Asks the given nodes for the leader of a group. Group 0 is the control group.
     ///
     /// # Errors
-    /// None of them names one within the patience of tests.
+    /// Fails if no node reports a leader in time.
     pub async fn leader(&self, group: u32, asked: &[u64]) -> Outcome<u64> {
         wait::until(&format!("a leader of group {group}"), wait::PATIENCE, async || {
             for number in asked {
@@ -394,10 +394,10 @@ impl Nodes {
         .await
     }
 
-    /// Stops every node in order, all at once, and shows no logs: for whoever ends well.
+    /// Stops all nodes gracefully and concurrently, without printing logs. Use after a successful run.
     ///
     /// # Errors
-    /// One does not end, or ends with a failure.
+    /// Fails if a node does not exit cleanly.
     pub fn end(mut self) -> Outcome {
         for daemon in &self.daemons {
             daemon.ask_to_stop()?;
@@ -405,7 +405,7 @@ impl Nodes {
         for mut daemon in self.daemons.drain(..) {
             let status = daemon.await_end()?;
             ensure!(status.success(), "basculed ended with {status}:\n{}", daemon.log_end());
-            // Dropped, it would show the end of its log.
+            // Dropping would print the end of the log.
             std::mem::forget(daemon);
         }
         Ok(())
@@ -428,7 +428,7 @@ impl Nodes {
     fn configure(&self, place: &Place) -> Outcome {
         let Place { number, zone, home, grpc, peer, admin } = place;
         fs::create_dir_all(home)?;
-        // A node that joins is told its number.
+        // The cluster assigns the id of a joining node.
         let id = if *number == 1 { "id = 1\n" } else { "" };
         let mut seeds = Vec::new();
         for other in self.places.iter().filter(|other| other.number != *number) {
@@ -453,10 +453,10 @@ impl Nodes {
         Ok(fs::write(home.join("node.toml"), text)?)
     }
 
-    /// Runs `basculed` with these words where a node is, and waits for its end.
+    /// Runs `basculed` with these arguments in a node's namespace and waits for it to exit.
     ///
     /// # Errors
-    /// It cannot be run.
+    /// Fails if the program cannot be run.
     pub fn basculed(&self, number: u64, words: &[&str]) -> Outcome<Said> {
         let environment = self.plan.environment.iter().map(|(name, value)| (name, value));
         let done = command_in(self.links.namespace(number).as_deref(), &self.binary)
@@ -470,7 +470,7 @@ impl Nodes {
     }
 }
 
-/// What keeps a cluster of so many nodes from being whole.
+/// Returns why a cluster of `count` nodes is not healthy, or `None` if it is.
 fn amiss_in(status: &DescribeClusterResponse, count: usize) -> Option<String> {
     if status.majority_unconfirmed {
         return Some("no majority".to_owned());
@@ -504,7 +504,7 @@ fn endpoint(grpc: SocketAddr) -> String {
     format!("https://localhost:{}", grpc.port())
 }
 
-/// Wires between nodes, and their client ports on the test's host.
+/// Creates the links between nodes and exposes their client ports to the test.
 fn wired(places: &[Place], wires: Kind) -> Outcome<Links> {
     let peers: Vec<(u64, SocketAddr)> = places.iter().map(|place| (place.number, place.peer)).collect();
     let links = Links::between(wires, &peers)?;
@@ -516,7 +516,7 @@ fn wired(places: &[Place], wires: Kind) -> Outcome<Links> {
 }
 
 fn places(home: &Path, zones: &[String], wires: Kind) -> Outcome<Vec<Place>> {
-    // All are held until all are found, so that no two are the same.
+    // Keep all listeners open until the end, so that the ports are distinct.
     let held = (0..zones.len() * 3).map(|_| free_port()).collect::<Outcome<Vec<TcpListener>>>()?;
     let mut addresses = Vec::new();
     for listener in &held {

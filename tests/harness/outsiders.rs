@@ -1,4 +1,4 @@
-//! Callers who are not the operator: with certificates of another authority, expired ones, good ones of nobody, and none.
+//! Issues test certificates: valid, expired, unknown to IAM, or signed by another CA.
 
 use std::fs;
 
@@ -16,7 +16,7 @@ use crate::daemon::Daemon;
 
 const HOUR_S: i64 = 3_600;
 
-/// Issues certificates that a daemon knows, and such that it does not.
+/// Issues certificates from the cluster's CA and from an untrusted CA.
 #[derive(Debug)]
 pub struct Outsiders {
     own: Authority,
@@ -26,10 +26,10 @@ pub struct Outsiders {
 }
 
 impl Outsiders {
-    /// For this daemon, whose authority's key lies in its folder.
+    /// Loads the cluster's CA from the daemon's folder.
     ///
     /// # Errors
-    /// It cannot be read.
+    /// Fails if the CA's files cannot be read.
     pub fn of(daemon: &Daemon) -> Outcome<Self> {
         let certificate = fs::read_to_string(daemon.pki().join("authority.pem"))?;
         let key = PrivateKey::read(&daemon.pki().join("authority.key"))?;
@@ -41,49 +41,49 @@ impl Outsiders {
         Ok(Self { own, other, operator: daemon.context()?, domain })
     }
 
-    /// A good certificate of the cluster's authority for `path`, for instance `nobody`.
+    /// Issues a valid client certificate for the SPIFFE path `path`, such as `nobody`.
     ///
     /// # Errors
-    /// It cannot be issued.
+    /// Fails if the certificate cannot be issued.
     pub fn known(&self, path: &str) -> Outcome<Context> {
         let id = SpiffeId::parse(&format!("spiffe://{}/{path}", self.domain))?;
         Ok(self.with(self.own.issue(&Leaf::Client(id), around_now(), serial()?)?))
     }
 
-    /// The same, and what it says.
+    /// Like [`Outsiders::known`], but also returns the SPIFFE id.
     ///
     /// # Errors
-    /// It cannot be issued.
+    /// Fails if the certificate cannot be issued.
     pub fn named(&self, path: &str) -> Outcome<(Context, String)> {
         Ok((self.known(path)?, format!("spiffe://{}/{path}", self.domain)))
     }
 
-    /// One for `path` that holds for so many seconds from now.
+    /// Issues a client certificate for `path` that expires in `seconds`.
     ///
     /// # Errors
-    /// It cannot be issued.
+    /// Fails if the certificate cannot be issued.
     pub fn for_seconds(&self, path: &str, seconds: i64) -> Outcome<Context> {
         let id = SpiffeId::parse(&format!("spiffe://{}/{path}", self.domain))?;
         let span = Validity { not_before_unix_s: now_s() - HOUR_S, not_after_unix_s: now_s() + seconds };
         Ok(self.with(self.own.issue(&Leaf::Client(id), span, serial()?)?))
     }
 
-    /// A list of the cluster's authority that revokes these and is over after so many seconds, PEM.
+    /// Returns a PEM revocation list from the cluster's CA that revokes these certificates and expires in `seconds`.
     ///
     /// # Errors
-    /// It cannot be signed.
+    /// Fails if the list cannot be signed.
     pub fn revoking(&self, revoked: &[&Context], number: u64, seconds: i64) -> Outcome<String> {
         let mut serials = Vec::new();
         for context in revoked {
             let leaf = inventory::of_pem(std::str::from_utf8(&context.cert)?)?.into_iter().next();
             serials.push(leaf.context("no certificate")?.serial);
         }
-        // As old as the authority at most.
+        // The list must not be older than the CA.
         let span = Validity { not_before_unix_s: now_s() - 60, not_after_unix_s: now_s() + seconds };
         Ok(self.own.revocation_list(&serials, number, span)?)
     }
 
-    /// The certificate of an authority that is not the cluster's, PEM.
+    /// Returns the untrusted CA's certificate as PEM.
     #[must_use]
     pub fn another_authority(&self) -> String {
         self.other.certificate_pem().to_owned()
@@ -95,48 +95,48 @@ impl Outsiders {
         &self.domain
     }
 
-    /// One for the operator's own name, that ended an hour ago.
+    /// Issues an operator certificate that expired an hour ago.
     ///
     /// # Errors
-    /// It cannot be issued.
+    /// Fails if the certificate cannot be issued.
     pub fn expired(&self) -> Outcome<Context> {
         let id = SpiffeId::parse(&format!("spiffe://{}/operator", self.domain))?;
         let past = Validity { not_before_unix_s: now_s() - 2 * HOUR_S, not_after_unix_s: now_s() - HOUR_S };
         Ok(self.with(self.own.issue(&Leaf::Client(id), past, serial()?)?))
     }
 
-    /// One for the operator's own name, of another authority.
+    /// Issues an operator certificate from the untrusted CA.
     ///
     /// # Errors
-    /// It cannot be issued.
+    /// Fails if the certificate cannot be issued.
     pub fn foreign(&self) -> Outcome<Context> {
         let id = SpiffeId::parse(&format!("spiffe://{}/operator", self.domain))?;
         Ok(self.with(self.other.issue(&Leaf::Client(id), around_now(), serial()?)?))
     }
 
-    /// The server's kind of certificate, of the cluster's authority: good for no caller.
+    /// Returns a context with a server certificate from the cluster's CA, which is not valid for clients.
     ///
     /// # Errors
-    /// It cannot be issued.
+    /// Fails if the certificate cannot be issued.
     pub fn server(&self) -> Outcome<Context> {
         let leaf = Leaf::Server(vec!["localhost".to_owned()]);
         Ok(self.with(self.own.issue(&leaf, around_now(), serial()?)?))
     }
 
-    /// A new certificate for the server, and its key, PEM.
+    /// Issues a server certificate and key as PEM.
     ///
     /// # Errors
-    /// They cannot be issued.
+    /// Fails if the certificate cannot be issued.
     pub fn new_server(&self) -> Outcome<(String, String)> {
         let leaf = Leaf::Server(["localhost", "127.0.0.1", "::1"].map(str::to_owned).to_vec());
         let issued = self.own.issue(&leaf, around_now(), serial()?)?;
         Ok((issued.certificate_pem, issued.key.expose_pem().to_owned()))
     }
 
-    /// A new certificate for the server that holds for so many seconds from now, and its key, PEM.
+    /// Issues a server certificate that expires in `seconds`, and its key, as PEM.
     ///
     /// # Errors
-    /// They cannot be issued.
+    /// Fails if the certificate cannot be issued.
     pub fn server_for_seconds(&self, seconds: i64) -> Outcome<(String, String)> {
         let leaf = Leaf::Server(["localhost", "127.0.0.1", "::1"].map(str::to_owned).to_vec());
         let span = Validity { not_before_unix_s: now_s() - HOUR_S, not_after_unix_s: now_s() + seconds };
@@ -144,10 +144,10 @@ impl Outsiders {
         Ok((issued.certificate_pem, issued.key.expose_pem().to_owned()))
     }
 
-    /// A list of the authority that is not the cluster's, which revokes nothing, PEM.
+    /// Returns an empty PEM revocation list from the untrusted CA.
     ///
     /// # Errors
-    /// It cannot be signed.
+    /// Fails if the list cannot be signed.
     pub fn another_list(&self, number: u64, seconds: i64) -> Outcome<String> {
         let span = Validity { not_before_unix_s: now_s() - 60, not_after_unix_s: now_s() + seconds };
         Ok(self.other.revocation_list(&[], number, span)?)

@@ -1,4 +1,4 @@
-//! Principals of a daemon: users with certificates and just the policies that a test gives them, and accounts of their own.
+//! Creates test principals: users with certificates and policies, roles and accounts.
 
 use anyhow::Context as _;
 use bascule_api::client::Context;
@@ -17,7 +17,7 @@ pub const ACCOUNT: &str = "000000000000";
 /// Name of the one inline policy.
 const POLICY: &str = "test";
 
-/// Everybody.
+/// Creates principals on one daemon.
 #[derive(Debug)]
 pub struct People {
     outsiders: Outsiders,
@@ -49,39 +49,39 @@ pub fn trust(principal: &str) -> String {
 }
 
 impl People {
-    /// Of this daemon.
+    /// Connects to the daemon as its operator.
     ///
     /// # Errors
-    /// Its certificates cannot be read, or it refuses.
+    /// Fails if the certificates cannot be read or the connection is rejected.
     pub async fn of(daemon: &Daemon) -> Outcome<Self> {
         Ok(Self { outsiders: Outsiders::of(daemon)?, operator: Client::operator(daemon).await? })
     }
 
-    /// Who may do everything.
+    /// The operator's client, which has all permissions.
     #[must_use]
     pub const fn operator(&self) -> &Client {
         &self.operator
     }
 
-    /// Certificates.
+    /// The issuer of test certificates.
     #[must_use]
     pub const fn outsiders(&self) -> &Outsiders {
         &self.outsiders
     }
 
-    /// A new user of the daemon's own account, of this name, with this policy (none if empty); and where it calls from.
+    /// Creates a user in the daemon's account, with `policy` unless it is empty, and connects as that user.
     ///
     /// # Errors
-    /// The refusal.
+    /// Fails if the call is rejected.
     pub async fn user(&self, name: &str, policy: &str) -> Outcome<Client> {
         let context = self.user_by(&self.operator, name, policy).await?;
         Client::connect(&context).await
     }
 
-    /// A new user of the account in which `by` acts.
+    /// Creates a user in the account of the client `by`.
     ///
     /// # Errors
-    /// The refusal.
+    /// Fails if the call is rejected.
     pub async fn user_by(&self, by: &Client, name: &str, policy: &str) -> Outcome<Context> {
         let (context, identity) = self.outsiders.named(name)?;
         let request = CreateUserRequest {
@@ -96,10 +96,10 @@ impl People {
         Ok(context)
     }
 
-    /// A new account, and its administrator: a session of its first role.
+    /// Creates an account and returns a session of its administrator role.
     ///
     /// # Errors
-    /// The refusal.
+    /// Fails if the call is rejected.
     pub async fn account(&self, number: &str, parent: &str) -> Outcome<Client> {
         let request = CreateAccountRequest {
             account_id: number.to_owned(),
@@ -117,7 +117,7 @@ impl Client {
     /// Replaces the policy of a user of this caller's account.
     ///
     /// # Errors
-    /// The refusal.
+    /// Fails if the call is rejected.
     pub async fn allow(&self, user: &str, policy: &str) -> Outcome {
         let request = PutUserPolicyRequest {
             user_name: user.to_owned(),
@@ -129,10 +129,10 @@ impl Client {
         Ok(())
     }
 
-    /// A new role of this caller's account; gives its ARN.
+    /// Creates a role in this caller's account and returns its ARN.
     ///
     /// # Errors
-    /// The refusal.
+    /// Fails if the call is rejected.
     pub async fn role(&self, name: &str, trust: &str, policy: &str) -> Outcome<String> {
         let request = CreateRoleRequest {
             role_name: name.to_owned(),
@@ -152,10 +152,10 @@ impl Client {
         Ok(answer.role.context("an answer without the role")?.arn)
     }
 
-    /// The same connection, as a session of this role.
+    /// Assumes the role and returns a client for that session on the same connection.
     ///
     /// # Errors
-    /// The refusal.
+    /// Fails if the call is rejected.
     pub async fn assume(&self, role: &str, session: &str) -> Outcome<Self> {
         let request = AssumeRoleRequest {
             role_arn: role.to_owned(),
@@ -166,10 +166,10 @@ impl Client {
         self.with_token(&answer.session_token)
     }
 
-    /// The same connection, with this token.
+    /// Returns a client that sends this session token on the same connection.
     ///
     /// # Errors
-    /// It can be none.
+    /// Fails if the token is malformed.
     pub fn with_token(&self, token: &str) -> Outcome<Self> {
         Ok(Self::over(self.session().clone().with_session_token(token)?))
     }

@@ -1,4 +1,4 @@
-//! Producers that put at once from many tasks, through kills and restarts, and write down what each entry was told.
+//! Concurrent producers that keep putting events through kills and restarts, and record each entry's outcome.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -18,14 +18,14 @@ use crate::ledger::{Fate, Put};
 /// A pause before a connection is tried again.
 const RECONNECT_PAUSE: Duration = Duration::from_millis(50);
 
-/// What producers do.
+/// The producers' workload.
 #[derive(Debug, Clone)]
 pub struct Plan {
-    /// Tasks that put at once, each over a connection of its own.
+    /// The number of concurrent tasks, each with its own connection.
     pub producers: usize,
     /// Entries of one call, 1 to 10.
     pub batch: usize,
-    /// Calls of each producer, after which it ends; none: until it is stopped.
+    /// Calls per producer. If `None`, producers run until stopped.
     pub calls: Option<usize>,
     /// `source` of every event.
     pub source: String,
@@ -56,7 +56,7 @@ pub struct Producers {
     place: Arc<Place>,
 }
 
-/// A pause of producers that are held.
+/// Polling interval of paused producers.
 const HELD_PAUSE: Duration = Duration::from_millis(10);
 
 #[derive(Debug)]
@@ -69,7 +69,7 @@ struct Place {
 }
 
 impl Producers {
-    /// Starts them. Marks are `P-N`: the producer's number and the entry's.
+    /// Starts the producers. Marks are `P-N`, for producer P and entry N.
     #[must_use]
     pub fn start(context: Context, plan: Plan) -> Self {
         let stop = Arc::new(AtomicBool::new(false));
@@ -82,7 +82,7 @@ impl Producers {
         Self { tasks, stop, place }
     }
 
-    /// The daemon is somewhere else now.
+    /// Points the producers to the daemon's new address.
     pub fn redirect(&self, context: Context) {
         *self.place.context.lock().unwrap_or_else(PoisonError::into_inner) = context;
     }
@@ -93,24 +93,24 @@ impl Producers {
         self.place.acknowledged.load(Ordering::Relaxed)
     }
 
-    /// Lets them put no more, until they may again.
+    /// Pauses or resumes the producers.
     pub fn hold(&self, is_held: bool) {
         self.place.is_held.store(is_held, Ordering::Relaxed);
     }
 
-    /// Lets open calls end, and gives every entry with what its producer was told.
+    /// Stops the producers after their in-flight calls and returns each entry's outcome.
     ///
     /// # Errors
-    /// A producer panicked.
+    /// Fails if a producer panicked.
     pub async fn stop(self) -> Outcome<Vec<Put>> {
         self.stop.store(true, Ordering::Relaxed);
         self.finish().await
     }
 
-    /// Waits until each has made its calls, and gives the same.
+    /// Waits until all producers have made their calls and returns each entry's outcome.
     ///
     /// # Errors
-    /// A producer panicked.
+    /// Fails if a producer panicked.
     pub async fn finish(mut self) -> Outcome<Vec<Put>> {
         while let Some(ended) = self.tasks.join_next().await {
             ended?;
@@ -165,7 +165,7 @@ impl Plan {
     }
 }
 
-/// Whether what was refused for this reason, by its name, may be taken later or elsewhere.
+/// Whether a put rejected for this reason may be retried later or on another node.
 pub(crate) fn may_come_later(reason: &str) -> bool {
     Reason::from_name(reason).is_some_and(|reason| reason.again() == Again::Later)
 }
@@ -182,7 +182,7 @@ pub(crate) fn told_of_entry(id: &str, code: &str) -> Fate {
 
 pub(crate) fn told_of_call(status: &Status) -> Fate {
     match Refusal::from_status(status) {
-        // Whoever withdraws a call does not know what became of it, although repeating it is not advised.
+        // A cancelled call has an unknown outcome, even though it is not marked as retryable.
         Ok(refusal) if refusal.reason.again() != Again::Unknown && refusal.reason != Reason::Cancelled => {
             Fate::Refused(refusal.reason.name().to_owned())
         }

@@ -1,8 +1,8 @@
-//! A receiver of deliveries in a process of its own, and what it has written down.
+//! Runs a webhook receiver process and reads the requests that it recorded.
 //!
 //! In: the daemon's certificate for local receivers; how each path behaves, which may change while it runs.
 //! Out: one record for each request, written before the request is answered.
-//! Never: an answer to a request that is not written down.
+//! Never: a response to a request that was not recorded.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -25,24 +25,24 @@ use crate::daemon::Daemon;
 
 pub mod behaviour;
 
-/// How long its start may take.
+/// Startup timeout.
 const START_LIMIT: Duration = Duration::from_secs(30);
-/// The secret that its requests are signed with, unless the caller says otherwise.
+/// The default secret for verifying signatures.
 pub const SECRET: &str = "whsec_dGVzdHMgb2YgYmFzY3VsZSwgMzIgYnl0ZXMgbG9uZyE=";
-/// Where it writes, in its folder.
+/// The file of recorded requests in the receiver's folder.
 pub const RECORDS: &str = "requests.jsonl";
-/// What it reads how paths behave from, in its folder.
+/// The file of per-path behaviours in the receiver's folder.
 pub const BEHAVIOUR: &str = "behaviour.json";
 
-/// Whether a request's signature is that of the secret.
+/// The result of verifying a request's signature.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Signed {
-    /// It is.
+    /// The signature matches.
     Valid,
-    /// It is another.
+    /// The signature does not match.
     Invalid,
-    /// There is none.
+    /// The request is not signed.
     Absent,
 }
 
@@ -61,40 +61,40 @@ pub struct Record {
     pub webhook_id: String,
     /// `webhook-timestamp`; empty if there is none.
     pub webhook_timestamp: String,
-    /// Its signature.
+    /// The result of verifying the signature.
     pub signature: Signed,
     /// `id` of the event in the body; empty if there is none.
     pub event_id: String,
     /// `detail.mark` of the event in the body; empty if there is none.
     pub mark: String,
-    /// The status that it is answered with; 0 for none.
+    /// The response status, or 0 if there is no response.
     pub status: u16,
-    /// All headers; of several with one name the last.
+    /// All headers. For a repeated name, the last value.
     pub headers: BTreeMap<String, String>,
     /// The body.
     pub body: String,
 }
 
 impl Record {
-    /// Whether the sender was told that the receiver has it.
+    /// Whether the response had a 2xx status.
     #[must_use]
     pub const fn is_taken(&self) -> bool {
         self.status >= 200 && self.status < 300
     }
 }
 
-/// The line that it prints when it listens.
+/// The line that the receiver prints when it is listening.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Ready {
-    /// Where.
+    /// The listen address.
     pub address: SocketAddr,
 }
 
-/// A running receiver. Dropping it ends it.
+/// A running receiver. Dropping it kills the process.
 #[derive(Debug)]
 pub struct Receiver {
     child: Child,
-    // It ends when this closes, also if the test is killed.
+    // The receiver exits when its standard input closes, even if the test is killed.
     _stdin: Option<ChildStdin>,
     _passing: Option<TempDir>,
     folder: PathBuf,
@@ -103,10 +103,10 @@ pub struct Receiver {
 }
 
 impl Receiver {
-    /// Starts one with the daemon's certificate for receivers, in a folder that goes with it.
+    /// Starts a receiver in a temporary folder, using the daemon's receiver certificate.
     ///
     /// # Errors
-    /// There is no binary, or it does not listen within its time.
+    /// Fails if the binary is missing or does not start listening in time.
     pub fn start(daemon: &Daemon) -> Outcome<Self> {
         let passing = tempfile::Builder::new().prefix("bascule-receiver-").tempdir()?;
         let folder = passing.path().to_owned();
@@ -115,8 +115,8 @@ impl Receiver {
         Ok(receiver)
     }
 
-    /// Starts one that writes into `folder`, which is kept, with the receiver's certificate of `pki`; signatures are checked
-    /// against the secrets.
+    /// Starts a receiver that writes to `folder` and keeps it. Uses the receiver certificate in `pki` and verifies
+    /// signatures with `secrets`.
     ///
     /// # Errors
     /// As [`Receiver::start`].
@@ -124,7 +124,7 @@ impl Receiver {
         Self::within_at(folder, pki, secrets, None)
     }
 
-    /// The same at this address, for targets that were stored with it; none: where the system finds a place.
+    /// Like [`Receiver::within`], with an optional fixed address for targets that already point to it.
     ///
     /// # Errors
     /// As [`Receiver::start`].
@@ -162,7 +162,7 @@ impl Receiver {
         Ok(receiver)
     }
 
-    /// Where it listens.
+    /// The listen address.
     #[must_use]
     pub const fn address(&self) -> SocketAddr {
         self.address
@@ -174,16 +174,16 @@ impl Receiver {
         format!("https://{}{path}", self.address)
     }
 
-    /// Its folder.
+    /// The receiver's folder.
     #[must_use]
     pub fn folder(&self) -> &Path {
         &self.folder
     }
 
-    /// From now on requests to `path` are answered as `like` says, for instance `/ok`; all others as before.
+    /// Makes `path` behave like the path `like`, such as `/ok`. Other paths are unchanged.
     ///
     /// # Errors
-    /// The file cannot be written, or `like` is no behaviour.
+    /// Fails if the file cannot be written or `like` is not a known behaviour.
     pub fn behave(&self, path: &str, like: &str) -> Outcome {
         ensure!(behaviour::Behaviour::read(like).is_some(), "`{like}` is no behaviour");
         let file = self.folder.join(BEHAVIOUR);
@@ -197,10 +197,10 @@ impl Receiver {
         Ok(fs::rename(next, file)?)
     }
 
-    /// Everything that it has received so far.
+    /// Returns all requests received so far.
     ///
     /// # Errors
-    /// The file cannot be read.
+    /// Fails if the file cannot be read.
     pub fn records(&self) -> Outcome<Vec<Record>> {
         let mut read = self.read.lock().unwrap_or_else(PoisonError::into_inner);
         let (from, records) = &mut *read;
@@ -218,7 +218,7 @@ impl Receiver {
         Ok(records.clone())
     }
 
-    /// What it has received at `path`.
+    /// Returns the requests received at `path`.
     ///
     /// # Errors
     /// As [`Receiver::records`].
@@ -226,10 +226,10 @@ impl Receiver {
         Ok(self.records()?.into_iter().filter(|record| record.path == path).collect())
     }
 
-    /// Kills it, as a machine that is gone. What it wrote stays.
+    /// Kills the receiver. Its records remain readable.
     ///
     /// # Errors
-    /// The system's.
+    /// Fails if the process cannot be killed.
     pub fn kill(&mut self) -> Outcome {
         self.child.kill()?;
         self.child.wait()?;
@@ -239,7 +239,7 @@ impl Receiver {
 
 impl Drop for Receiver {
     fn drop(&mut self) {
-        // It may have ended already.
+        // The process may have exited already.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }

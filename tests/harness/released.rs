@@ -1,4 +1,4 @@
-//! The programs of a release, for tests that run them beside today's: unpacked once, and checked before each use.
+//! Provides the released binaries for compatibility tests, unpacked once and verified before each use.
 
 use std::env;
 use std::fs::{self, File};
@@ -12,27 +12,27 @@ use crate::{Outcome, skip};
 
 /// The variable that names the folder of all releases.
 pub const RELEASED_ENV: &str = "BASCULE_RELEASED";
-/// The release whose data, programs and clients must go on working: the commit that it was built from.
+/// The commit of the release whose data, programs and clients must keep working.
 const COMMIT: &str = "0de5cab";
-/// The checksums of its programs, as `sha256sum` reads them.
+/// The checksum file of the binaries, in `sha256sum` format.
 const SUMS: &str = "SHA256SUMS";
 const PROGRAMS: [&str; 2] = ["basculed", "bascule"];
 
 /// The programs of one release.
 #[derive(Debug, Clone)]
 pub struct Released {
-    /// Its daemon.
+    /// The released daemon.
     pub basculed: PathBuf,
-    /// Its command line.
+    /// The released CLI.
     pub bascule: PathBuf,
 }
 
 impl Released {
-    /// The release's programs for the test `name`. Where `BASCULE_RELEASED` is not set there are none: the test is counted as skipped, and
-    /// returns.
+    /// Returns the released binaries. If `BASCULE_RELEASED` is unset, records the test `name` as skipped and returns
+    /// `None`.
     ///
     /// # Errors
-    /// The variable is set, and the programs are missing, are not those of the release, or cannot be unpacked.
+    /// Fails if the variable is set but the binaries are missing, have wrong checksums, or cannot be unpacked.
     pub fn find(name: &str) -> Outcome<Option<Self>> {
         let Some(folder) = env::var_os(RELEASED_ENV) else {
             skip(name, &format!("{RELEASED_ENV} is not set"))?;
@@ -61,7 +61,7 @@ fn is_whole(unpacked: &Path, packed: &Path) -> Outcome<bool> {
     Ok(command.stdin(Stdio::null()).status().context("`sha256sum` cannot be run")?.success())
 }
 
-/// Unpacks into a new folder and then gives it its name, since other tests may do the same at the same time.
+/// Unpacks into a temporary folder and renames it, since other tests may be unpacking concurrently.
 fn unpack(packed: &Path, unpacked: &Path) -> Outcome {
     let parent = unpacked.parent().context("there is no folder to unpack into")?;
     let work = tempfile::Builder::new().prefix("released-new-").tempdir_in(parent)?;
@@ -79,7 +79,7 @@ fn unpack(packed: &Path, unpacked: &Path) -> Outcome {
     if fs::rename(&work, unpacked).is_ok() {
         return Ok(());
     }
-    // Another test was faster, or something damaged lies there.
+    // The destination exists: another test was faster, or it is corrupt.
     if !is_whole(unpacked, packed)? {
         fs::remove_dir_all(unpacked)?;
         fs::rename(&work, unpacked)?;

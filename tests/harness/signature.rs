@@ -1,4 +1,4 @@
-//! Standard Webhooks signatures, checked by an HMAC of the harness's own: the house's own code must not vouch for itself.
+//! Verifies Standard Webhooks signatures with an HMAC implementation that is independent of the code under test.
 //!
 //! <https://github.com/standard-webhooks/standard-webhooks/blob/main/spec/standard-webhooks.md>, RFC 2104.
 
@@ -22,7 +22,7 @@ pub fn hmac_sha256(key: &[u8], message: &[u8]) -> [u8; 32] {
     Sha256::new().chain_update(padded(0x5c)).chain_update(inner).finalize().into()
 }
 
-/// Whether one of the signatures in `header` is that of `secret` (`whsec_…`) over the message.
+/// Whether any signature in `header` is valid for the message and `secret` (`whsec_…`).
 #[must_use]
 pub fn verify(secret: &str, id: &str, timestamp: &str, body: &[u8], header: &str) -> bool {
     let Some(key) = secret.strip_prefix("whsec_").and_then(|text| STANDARD.decode(text).ok()) else { return false };

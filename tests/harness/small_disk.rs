@@ -1,7 +1,7 @@
-//! A daemon whose data folder lies on a small disk of its own, which a test can fill and free.
+//! Runs a daemon with its data folder on a small disk that the test can fill and free.
 //!
-//! The disk is a file system in memory, mounted where the daemon alone sees it. It goes with the daemon's process: whatever is there after
-//! a full disk was there without a restart.
+//! The disk is a tmpfs in the daemon's private mount namespace. It disappears with the process, so any recovery that a
+//! test observes happened without a restart.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -15,10 +15,10 @@ use crate::Outcome;
 use crate::binaries::Program;
 use crate::daemon::{Daemon, Options};
 
-/// What fills the disk; a name that the daemon does not know.
+/// The file that fills the disk. The daemon does not use this name.
 const FILLER: &str = "filler";
 
-/// Why there can be no such disk here; none if there can.
+/// Returns why a small disk cannot be mounted here, or `None` if it can.
 #[must_use]
 pub fn why_not() -> Option<String> {
     if !rustix::process::getuid().is_root() {
@@ -33,15 +33,15 @@ pub fn why_not() -> Option<String> {
     }
 }
 
-/// Options of `basculed dev` in `home`, with its data on a disk of so many mebibytes.
+/// Returns options for `basculed dev` in `home`, with its data on a disk of the given size.
 ///
 /// # Errors
-/// There is no binary, or the system's.
+/// Fails if the binary is missing or the wrapper script cannot be written.
 pub fn options(home: &Path, mebibytes: u32) -> Outcome<Options> {
     let data = home.join("data");
     fs::create_dir_all(&data)?;
     let script = home.join("basculed-on-a-small-disk");
-    // Each program takes the place of the one before, so that the process is the daemon's.
+    // Use `exec` throughout, so that the child process is the daemon itself.
     let text = format!(
         "#!/bin/sh\nexec unshare -m sh -c 'mount -t tmpfs -o size={mebibytes}m,mode=700 tmpfs \"$0\" && exec \"$@\"' '{}' '{}' \"$@\"\n",
         data.display(),
@@ -61,16 +61,16 @@ fn data(daemon: &Daemon) -> Outcome<PathBuf> {
 /// Free bytes of the disk.
 ///
 /// # Errors
-/// The daemon does not run, or the system's.
+/// Fails if the daemon is not running, or on an I/O error.
 pub fn free_bytes(daemon: &Daemon) -> Outcome<u64> {
     let seen = rustix::fs::statvfs(data(daemon)?)?;
     Ok(seen.f_bavail * seen.f_frsize)
 }
 
-/// Fills the disk until so many bytes are left, and with 0 to its end.
+/// Fills the disk until only `left_bytes` are free.
 ///
 /// # Errors
-/// The daemon does not run, or the system's.
+/// Fails if the daemon is not running, or on an I/O error.
 pub fn fill(daemon: &Daemon, left_bytes: u64) -> Outcome {
     let mut file = File::options().create(true).append(true).open(data(daemon)?.join(FILLER))?;
     let block = vec![0xB5; 64 << 10];
@@ -84,10 +84,10 @@ pub fn fill(daemon: &Daemon, left_bytes: u64) -> Outcome {
     Ok(())
 }
 
-/// Frees what [`fill`] took.
+/// Frees the space used by [`fill`].
 ///
 /// # Errors
-/// The daemon does not run, or the system's.
+/// Fails if the daemon is not running, or on an I/O error.
 pub fn free(daemon: &Daemon) -> Outcome {
     let path = data(daemon)?.join(FILLER);
     ensure!(path.is_file(), "the disk was not filled");

@@ -1,8 +1,8 @@
-//! Producers over several nodes: a put that was certainly not written goes to the next node, one that may have been is never repeated.
+//! Producers that fail over between nodes, retrying only puts that certainly were not stored.
 //!
-//! In: where the nodes are and as whom; how many put at once, and how often.
-//! Out: what each put was told in the end, and when events were acknowledged.
-//! Never: a put that is repeated although it may have happened, or an unknown one that is called something else.
+//! In: a context per node; the number of producers and their rate.
+//! Out: each put's final outcome, and the times of the acknowledgements.
+//! Never: a retry of a put that may be stored, or an unknown outcome reported as known.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -24,36 +24,36 @@ use crate::producers;
 
 /// How long one node may take to answer a put.
 const ANSWER_LIMIT_MS: u64 = 5_000;
-/// How long one node may take to be connected to.
+/// Connection timeout per node.
 const CONNECT_LIMIT: Duration = Duration::from_secs(2);
-/// How long a producer stays away from its own node after it went elsewhere.
+/// How long after a failover a producer returns to its preferred node.
 const AWAY_SPAN: Duration = Duration::from_secs(1);
-/// How long a put is tried when all are to stop: one that was about to go elsewhere is no refused one.
+/// How long a put is still retried during shutdown, so that a failover in progress does not count as a rejection.
 const LAST_SPAN: Duration = Duration::from_secs(5);
-/// Between two tries of one put.
+/// Pause between two attempts of a put.
 const AGAIN_PAUSE: Duration = Duration::from_millis(20);
 
-/// What is put.
+/// The producers' workload.
 #[derive(Debug, Clone)]
 pub struct Plan {
-    /// Tasks that put at once, each at a node of its own: it leaves it when it has to, and comes back when a second has passed.
+    /// The number of concurrent tasks. Each prefers one node, fails over when needed, and returns after a second.
     pub producers: usize,
-    /// Between two puts of one task.
+    /// Pause between two puts of one task.
     pub pause: Duration,
     /// `source` of every event.
     pub source: String,
     /// `detail-type` of the events, in turn.
     pub detail_types: Vec<String>,
-    /// Every put is decided by a view that has reached this.
+    /// The control index that a node's view must have reached to handle a put.
     pub min_control_index: u64,
 }
 
-/// One put, its detail type, and what became of it.
+/// One put with its detail type and outcome.
 #[derive(Debug, Clone)]
 pub struct Sent {
     /// Which of the plan's detail types it has.
     pub detail_type: String,
-    /// Mark and fate.
+    /// The put's mark and outcome.
     pub put: Put,
 }
 
@@ -77,7 +77,7 @@ struct Desk {
 }
 
 impl Traffic {
-    /// Starts them. Marks are `P-N`: the producer's number and the put's.
+    /// Starts the producers. Marks are `P-N`, for producer P and put N.
     #[must_use]
     pub fn start(contexts: Vec<Context>, plan: Plan) -> Self {
         let desk = Arc::new(Desk {
@@ -103,19 +103,19 @@ impl Traffic {
         self.desk.acknowledged.lock().unwrap_or_else(PoisonError::into_inner).len()
     }
 
-    /// How many puts each producer has begun: the next one's mark has this number.
+    /// Returns how many puts each producer has started, which is also the number in its next mark.
     #[must_use]
     pub fn begun(&self) -> BTreeMap<usize, usize> {
         self.desk.begun.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Puts that have no answer yet.
+    /// Returns the number of puts in flight.
     #[must_use]
     pub fn unanswered(&self) -> u64 {
         self.desk.open.load(Ordering::Relaxed)
     }
 
-    /// Tries beyond a put's first, so far.
+    /// Returns the number of retries so far.
     #[must_use]
     pub fn again(&self) -> u64 {
         self.desk.tries.load(Ordering::Relaxed)
@@ -128,10 +128,10 @@ impl Traffic {
         longest(&times, from, to)
     }
 
-    /// Lets open puts end, and gives every one with what its producer was told.
+    /// Stops the producers after their in-flight puts and returns each put's outcome.
     ///
     /// # Errors
-    /// A producer panicked.
+    /// Fails if a producer panicked.
     pub async fn stop(mut self) -> Outcome<Vec<Sent>> {
         self.desk.stop.store(true, Ordering::Relaxed);
         while let Some(ended) = self.tasks.join_next().await {
@@ -141,7 +141,7 @@ impl Traffic {
     }
 }
 
-/// The longest span from `from` to `to` in which none of these times lies.
+/// Returns the longest gap in `times` between `from` and `to`.
 #[must_use]
 pub fn longest(times: &[Instant], from: Instant, to: Instant) -> Duration {
     let mut inside: Vec<Instant> = times.iter().copied().filter(|time| (from..=to).contains(time)).collect();
@@ -182,13 +182,13 @@ async fn produce(producer: usize, desk: Arc<Desk>) {
     }
 }
 
-/// Tries one node after the other until one says what became of it.
+/// Tries the nodes in turn until the put has a final outcome.
 async fn put(desk: &Desk, clients: &mut BTreeMap<usize, Client>, at: &mut usize, what: (&str, &str)) -> Fate {
     let (detail_type, mark) = what;
     let detail = format!(r#"{{"mark":"{mark}"}}"#);
     let (mut last, began) = (None, Instant::now());
     loop {
-        // Only between tries, where it is known that nothing was written.
+        // Give up only between attempts, when the event certainly is not stored.
         if let Some(reason) = last.take() {
             if desk.stop.load(Ordering::Relaxed) && began.elapsed() > LAST_SPAN {
                 return Fate::Refused(reason);
@@ -218,7 +218,7 @@ async fn put(desk: &Desk, clients: &mut BTreeMap<usize, Client>, at: &mut usize,
         match told(answer) {
             Fate::Refused(reason) if producers::may_come_later(&reason) => last = Some(reason),
             Fate::Unknown(reason) => {
-                // Whatever comes next goes to another node, over another connection.
+                // Send the next put to another node.
                 clients.remove(&node);
                 *at += 1;
                 return Fate::Unknown(reason);
@@ -239,7 +239,7 @@ async fn connected(desk: &Desk, clients: &mut BTreeMap<usize, Client>, node: usi
     Ok(client)
 }
 
-/// Whether there was no connection to put over, or it gave the put back, as the client of every caller sees it.
+/// Whether the put failed in transport before it was processed, according to the client's retry policy.
 fn never_left(status: &Status) -> bool {
     Refusal::from_status(status).is_err() && Schedule::default().wait(1, Repeat::IfRefused, status, 0).is_some()
 }

@@ -1,4 +1,4 @@
-//! Waiting for something to become true: looked at again and again, never longer than a limit, never slept for luck.
+//! Polls for conditions with a timeout, instead of sleeping for a fixed time.
 
 use std::time::{Duration, Instant};
 
@@ -6,16 +6,16 @@ use anyhow::bail;
 
 use crate::Outcome;
 
-/// How long most things may take on a machine that does other work too.
+/// The default timeout, long enough for a busy machine.
 pub const PATIENCE: Duration = Duration::from_secs(30);
 
-/// Between two looks.
+/// Polling interval.
 const PAUSE: Duration = Duration::from_millis(20);
 
-/// Looks with `probe` until it finds something.
+/// Polls `probe` until it returns a value.
 ///
 /// # Errors
-/// `what` did not come within `limit`; or the probe's own.
+/// Fails on timeout, naming `what`, or if the probe fails.
 pub async fn until<T>(what: &str, limit: Duration, mut probe: impl AsyncFnMut() -> Outcome<Option<T>>) -> Outcome<T> {
     let began = Instant::now();
     loop {
@@ -29,10 +29,10 @@ pub async fn until<T>(what: &str, limit: Duration, mut probe: impl AsyncFnMut() 
     }
 }
 
-/// Looks with `probe` for the whole of `span`, and fails as soon as it is not true any more. For what must not happen.
+/// Checks that `probe` stays true for all of `span`. Use it to test that something does not happen.
 ///
 /// # Errors
-/// `what` did not stay true; or the probe's own.
+/// Fails if the probe returns false or an error.
 pub async fn stays(what: &str, span: Duration, mut probe: impl AsyncFnMut() -> Outcome<bool>) -> Outcome {
     let began = Instant::now();
     while began.elapsed() < span {

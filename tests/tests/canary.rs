@@ -1,8 +1,9 @@
-//! Nothing that a user sent lies plain in the data folder: canaries go in everywhere, and are looked for in every spelling.
+//! Tests that no user data is stored in plain text, by sending canary values and searching the data folder for them.
 //!
-//! In: a daemon whose tables are not compressed, and random bytes in every place where a user's words go.
-//! Out: the places whose words are found in its data folder, while it runs, after an orderly stop and after a kill.
-//! Never: trust in a search that finds nothing: with sealing planted away it must find every one of them.
+//! In: a daemon without table compression, and a random canary in every field that users control.
+//! Out: the fields whose canaries are in the data folder while running, after a graceful stop, and after a kill.
+//! Never: trusting an empty result without a control: with encryption disabled by fault injection, the search must find
+//! every stored canary.
 
 mod canary {
     mod plain;

@@ -1,8 +1,8 @@
-//! The `bascule` command as its users run it, against whole daemons.
+//! Tests the `bascule` CLI against real daemons.
 //!
-//! In: a daemon, folders of settings and of YAML, an environment of the test's own.
-//! Out: what the command printed and how it ended.
-//! Never: a setting of whoever runs the tests.
+//! In: a daemon, configuration and YAML folders, and an isolated environment.
+//! Out: the command's output and exit code.
+//! Never: the developer's own CLI configuration.
 
 mod cli {
     mod cases;

@@ -1,8 +1,8 @@
-//! Several nodes as their users see them: one backbone, whichever node is asked, while a minority of them is dead or cut off.
+//! Tests that a cluster behaves as one system through any node, while a minority is down or partitioned.
 //!
-//! In: nodes as processes of their own, with wires between them that are cut.
-//! Out: what was acknowledged, refused and delivered, against what was put.
-//! Never: a look inside a node, or a wait that is not for something that can be seen.
+//! In: node processes, connected by links that can be cut.
+//! Out: acknowledgements, rejections and deliveries, compared with the puts.
+//! Never: inspecting a node's internals, or waiting for anything but an observable condition.
 
 mod cluster {
     mod changing;

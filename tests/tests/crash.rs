@@ -1,7 +1,7 @@
-//! A few rounds of each campaign, so that what a long run checks cannot rot between long runs.
+//! Runs a few rounds of each campaign, so that the campaigns keep working between long runs.
 //!
-//! `./x test` kills the daemon three times under load and once under subscribers, and replaces certificates of six seconds; `./x test --long` cuts its power too, and sees that
-//! planted faults are found.
+//! `./x test` kills the daemon three times under load and once with subscribers, and rotates certificates with a
+//! six-second lifetime. `./x test --long` also simulates power loss and checks that injected faults are detected.
 
 use std::env;
 use std::process::{Command, ExitStatus, Stdio};
@@ -10,12 +10,12 @@ use bascule_tests::{Outcome, skip};
 
 /// Set by `./x test --long`.
 const LONG_ENV: &str = "BASCULE_LONG";
-/// Set by `./x test --long`: the binary with planted faults.
+/// Set by `./x test --long` to the daemon built with fault injection.
 const PLANTED_ENV: &str = "BASCULED_PLANTED";
-/// What a campaign ends with where it cannot run.
+/// The exit code of a campaign that cannot run on this machine.
 const CANNOT_RUN: i32 = 3;
 
-/// Set by `./x test`: the program of this run, which no other build replaces.
+/// Set by `./x test` to a copy of the campaign binary that other builds cannot overwrite.
 const CAMPAIGN_ENV: &str = "BASCULE_CAMPAIGN";
 
 fn campaign(words: &[&str]) -> Outcome<ExitStatus> {
@@ -24,10 +24,10 @@ fn campaign(words: &[&str]) -> Outcome<ExitStatus> {
     Ok(command.args(words).arg("--no-evidence").stdin(Stdio::null()).status()?)
 }
 
-/// Runs one that belongs to long runs, or says why not.
+/// Runs a campaign in long runs only. Records a skip if this machine cannot run it.
 fn long(name: &str, words: &[&str]) -> Outcome {
     if env::var_os(LONG_ENV).is_none() {
-        // Not a test that cannot run, but one that was not asked for.
+        // The test was not requested, so it does not count as skipped.
         return Ok(());
     }
     let ended = campaign(words)?;

@@ -1,8 +1,8 @@
-//! What is shipped beside the programs: the unit, the examples, the pages made by the daemon, and what runbooks name.
+//! Tests the deployment files: the systemd unit, example configurations, generated pages and runbooks.
 //!
-//! In: deploy/, config/, docs/, and the daemon's own words.
-//! Out: a failure for whatever systemd, the daemon or the code does not know.
-//! Never: a unit installed, a service started, a file of the tree changed.
+//! In: deploy/, config/, docs/, and the daemon's output.
+//! Out: a failure for each reference that systemd, the daemon or the code does not recognize.
+//! Never: installing a unit, starting a service, or changing a file in the repository.
 
 mod deploy {
     mod doctor;

@@ -1,8 +1,8 @@
-//! The doors: who is let in, what they may do, and what becomes of bytes that are none of the contract's.
+//! Tests authentication, authorization and the handling of malformed input.
 //!
-//! In: a daemon; callers with certificates of every kind and none; garbage.
-//! Out: refusals, the same for every operation of the contract, and a daemon that goes on.
-//! Never: a list of operations that is not proved complete against the contract's descriptors.
+//! In: a daemon; callers with various certificates or none; malformed requests.
+//! Out: consistent rejections for every API operation, and a daemon that keeps running.
+//! Never: a list of operations that is not checked for completeness against the API descriptors.
 
 mod doors {
     mod accounts;

@@ -1,8 +1,8 @@
-//! One daemon as its users see it: events go in over mTLS, and come out where rules send them.
+//! End-to-end tests of one daemon: events are put over mTLS and delivered to the targets of matching rules.
 //!
-//! In: a daemon, a receiver and the `bascule` command as processes of their own.
-//! Out: what arrived, against what was put.
-//! Never: a look inside the daemon: what cannot be seen from outside is not promised.
+//! In: daemon, receiver and CLI processes.
+//! Out: the delivered events, compared with the puts.
+//! Never: inspecting the daemon's internals; only observable behaviour is guaranteed.
 
 mod end_to_end {
     mod access_keys;

@@ -1,7 +1,7 @@
-//! The clients' examples, run: those in Rust as they stand, the one in Python where grpcio is at hand.
+//! Runs the Rust client examples, and the Python example if grpcio is installed.
 //!
 //! In: the examples' own files, and a daemon.
-//! Out: what they put and got.
+//! Out: the events that the examples put and received.
 //! Never: a copy of an example.
 
 #[expect(dead_code, reason = "its main is what `cargo run --example` calls")]
@@ -23,7 +23,7 @@ use bascule_tests::daemon::{Daemon, Options};
 use bascule_tests::ledger::read_event;
 use bascule_tests::skip;
 
-/// As many as the example in Python puts.
+/// The number of events that the Python example puts.
 const EVENTS: usize = 10_000;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -38,7 +38,7 @@ async fn what_the_rust_examples_put_they_get() -> Outcome {
     let mut failed = BTreeSet::new();
     let followed = follow_queue::follow(&context, "inbox", |body| {
         let id = read_event(body).map(|event| event.id).unwrap_or_default();
-        // Each tenth is not handled the first time.
+        // Fail the first delivery of 25 messages.
         if failed.len() < 25 && failed.insert(id.clone()) {
             return Err("not now".to_owned());
         }

@@ -1,8 +1,8 @@
-//! Mutated inputs for whatever reads strangers' bytes: no panic, no acceptance of what was tampered with, no work without bound.
+//! Mutation fuzzing of all parsers of untrusted input, checking for panics, accepted tampering and unbounded work.
 //!
-//! In: a small corpus of the project's own, and a seed that is printed; `BASCULE_LONG` for 100,000 inputs a reader.
-//! Out: the seed, and the input that was at hand when something failed.
-//! Never: an input of another run that cannot be made again from its seed.
+//! In: a small corpus and a printed seed; set `BASCULE_LONG` for 100,000 inputs per parser.
+//! Out: the seed and the failing input.
+//! Never: an input that cannot be reproduced from its seed.
 
 mod fuzz {
     mod certificates;

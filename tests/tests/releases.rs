@@ -1,8 +1,8 @@
-//! What users of earlier releases were promised: their data opens, their programs go on working, and old and new nodes agree.
+//! Tests compatibility with earlier releases: their data, their programs, and clusters of old and new nodes.
 //!
 //! In: data that an earlier release wrote, and its programs where `BASCULE_RELEASED` names them.
-//! Out: what today's build makes of both, against what the earlier one made of it.
-//! Never: an expectation that was written by hand: whatever is compared was said by the earlier release.
+//! Out: the current build's results, compared with the earlier release's.
+//! Never: hand-written expectations; all expected values come from the earlier release.
 
 mod releases {
     mod commands;

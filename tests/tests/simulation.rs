@@ -1,9 +1,9 @@
-//! Production's replication, statemachines and delivery books under one seed: simulated time, network and disks, faults, and what must
-//! hold whatever happens.
+//! Deterministic simulation of the production replication, state machines and delivery state, with simulated time,
+//! network, disks and faults.
 //!
 //! In: a seed.
-//! Out: what is wrong with the history that follows from it, or nothing.
-//! Never: a real clock, real chance, a file, a socket.
+//! Out: the invariant violations in the resulting history, if any.
+//! Never: real clocks, randomness, files or sockets.
 
 #![expect(clippy::unwrap_used, clippy::panic, reason = "what fails here fails the test")]
 

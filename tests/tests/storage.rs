@@ -1,4 +1,4 @@
-//! Replication over storage: openraft's own suite on RocksDB with real sealing, and a group that comes back from its disks.
+//! Tests replication on real storage: openraft's storage suite on encrypted RocksDB, and recovery of a group from disk.
 
 #![expect(clippy::unwrap_used, reason = "what fails here fails the test")]
 
@@ -39,7 +39,7 @@ use bascule_storage::tables::{Compression, Database};
 const GROUP: GroupId = GroupId(1);
 const NODE: NodeId = NodeId(1);
 const CANARY: &[u8] = b"canary-7d1f0c9a-canary";
-/// Proposed as one that needs no sealing, so that the search has something to find.
+/// A control value that is proposed without encryption, so the search must find it.
 const PLANTED: &[u8] = b"planted-5e21-planted";
 
 struct Still;
@@ -54,7 +54,7 @@ impl Clock for Still {
     }
 }
 
-/// Bytes that differ from draw to draw, also between two runs over one folder.
+/// Counter-based entropy that never repeats, even across runs on the same folder.
 #[derive(Default)]
 struct Steps {
     next: AtomicU64,
@@ -106,7 +106,7 @@ struct Disks {
     disk: Weak<dyn Disk>,
 }
 
-/// Lets go of the folder: openraft's tasks end a little after the group says that it stopped.
+/// Waits until the databases are closed. openraft's tasks exit shortly after the group has stopped.
 async fn close(disks: Disks) {
     let (disk, tables) = (Weak::clone(&disks.disk), Arc::downgrade(&disks.tables));
     drop(disks);
@@ -118,7 +118,7 @@ async fn close(disks: Disks) {
     tokio::time::timeout(Duration::from_secs(20), released).await.unwrap();
 }
 
-/// `run` keeps the sealers of two openings of one folder apart.
+/// Opens the databases. `run` gives each opening of a folder different entropy for encryption.
 fn open(folder: &Path, run: u64) -> Disks {
     let chance = Arc::new(Steps { next: AtomicU64::new(run << 32) });
     let secret = |byte: u8| Secret::from_slice(&[byte; 32]).unwrap();
@@ -127,7 +127,7 @@ fn open(folder: &Path, run: u64) -> Disks {
     for name in ["log", "tables"] {
         std::fs::create_dir_all(folder.join(name)).unwrap();
     }
-    // The last owner of a database lets go of its lock a moment after nobody can reach it any more.
+    // The database lock is released shortly after the last reference is dropped.
     let mut tries = 0;
     let disk: Arc<dyn Disk> = loop {
         tries += 1;
@@ -183,7 +183,7 @@ async fn start(disks: &Disks) -> Group<Recorder> {
     group
 }
 
-/// Rows with the canary in them.
+/// Counts the rows that contain the canary.
 fn kept(disks: &Disks) -> usize {
     let view = disks.tables.view(GROUP).unwrap();
     let rows = view.scan(&Range::all(Table::Deleted, []), usize::MAX).unwrap();
@@ -203,7 +203,7 @@ async fn a_group_comes_back_from_its_disks_and_nothing_lies_there_in_clear() {
         }
         let planted = Proposal { bytes: Bytes::from_static(PLANTED), clear: true };
         group.propose(planted, None).await.unwrap();
-        // Once with rows only in the log, once with rows on disk and the log behind them.
+        // Recover once from the log only, and once from flushed rows plus the later log.
         if run == 2 {
             group.snapshot().await.unwrap();
         }

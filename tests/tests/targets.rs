@@ -1,8 +1,8 @@
-//! Targets that fail in every way: retries as the policy says, dead letters as EventBridge has them, and nobody else held up.
+//! Tests failing targets: retry policies, EventBridge-compatible dead letters, and isolation between targets.
 //!
 //! In: a daemon, and a receiver that answers 500, hangs, closes or asks for a pause, and heals.
-//! Out: what arrived when, and what dead letters say of what did not.
-//! Never: a guess about time: only what must come before what, and what must not come at all.
+//! Out: the deliveries and their times, and the attributes of dead letters.
+//! Never: guesses about timing; only ordering and absence are asserted.
 
 mod targets {
     mod connections;

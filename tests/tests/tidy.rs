@@ -1,8 +1,8 @@
-//! The house rules as tests: each finding names a file, a line and what to do instead.
+//! Enforces the project's coding rules; each finding names a file, a line and a fix.
 //!
-//! In: the tree as text, and the workspace's manifests as `cargo metadata` gives them.
-//! Out: findings; an empty list is a tidy house.
-//! Never: a rule without a test that plants a violation and finds it.
+//! In: the source files, and the workspace manifests from `cargo metadata`.
+//! Out: a list of findings, which must be empty.
+//! Never: a rule without a test that it detects a deliberate violation.
 
 mod tidy {
     mod actions;

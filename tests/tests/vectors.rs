@@ -1,4 +1,4 @@
-//! Patterns judged as the real service judged them: every row of `$BASCULE_VECTORS/event-patterns.jsonl` over gRPC.
+//! Checks over gRPC that each case in `$BASCULE_VECTORS/event-patterns.jsonl` gets the same result as in EventBridge.
 
 use std::env;
 use std::fs;
@@ -14,13 +14,13 @@ use serde::Deserialize;
 
 /// The folder of the vectors.
 const VECTORS_ENV: &str = "BASCULE_VECTORS";
-/// Fewer rows than this, and the file is not what it was.
+/// A file with fewer rows is incomplete.
 const ROWS_LEAST: usize = 100;
 
-/// Rows that are judged otherwise on purpose, each with the reason that decides. There may be twelve.
+/// Rows where we deliberately differ, with the reason. At most twelve are allowed.
 const DEVIATIONS: [(&str, &str); 0] = [];
 
-/// One row, as the vectors' own page describes it.
+/// One row, in the format documented with the vectors.
 #[derive(Debug, Deserialize)]
 struct Row {
     name: String,
@@ -33,7 +33,7 @@ struct Row {
     error_message: String,
 }
 
-/// A verdict: `match`, `nomatch`, or an error's code and what decides it.
+/// A result: `match`, `nomatch`, or an error code with its reason.
 #[derive(Debug, PartialEq, Eq)]
 enum Verdict {
     Match,
@@ -83,7 +83,7 @@ async fn every_vector_is_judged_as_it_was() -> Outcome {
         count += 1;
         let (expected, found) = (expected(&row)?, verdict(&client, &row).await?);
         let deviates = DEVIATIONS.iter().any(|(name, _)| *name == row.name);
-        // A deviation that is none any more is to be struck off.
+        // Also fail if a listed deviation no longer occurs.
         if (expected == found) == deviates {
             wrong.push(format!("{}: expected {expected:?}, found {found:?}", row.name));
         }

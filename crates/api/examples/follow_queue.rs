@@ -1,7 +1,8 @@
-//! Follows a queue: messages come as they are laid, and are deleted once they are handled.
+//! Subscribes to a queue and deletes each message after handling it.
 //!
-//! `cargo run -p bascule-api --features client --example follow_queue -- ENDPOINT CA CERTIFICATE KEY QUEUE`, with the values of the context
-//! file that `basculed dev` writes. A daemon that restarts is waited for.
+//! Run `cargo run -p bascule-api --features client --example follow_queue -- ENDPOINT CA CERTIFICATE KEY
+//! QUEUE` with the values from the context file that `basculed dev` writes. The example reconnects if the daemon
+//! restarts.
 
 use std::error::Error;
 use std::fs::{self, File};
@@ -12,7 +13,7 @@ use bascule_api::client::Context;
 use bascule_api::client::subscription::Following;
 use bascule_model::ambient::{Entropy, NoEntropy};
 
-/// The system's chance, for the jitter of repeats.
+/// System randomness for retry jitter.
 struct System;
 
 impl Entropy for System {
@@ -21,10 +22,10 @@ impl Entropy for System {
     }
 }
 
-/// Hands each message's body to `handle` until that says that it is enough. A message that it fails for comes again.
+/// Passes each message body to `handle` until it returns `true`. If `handle` fails, the message is redelivered.
 ///
 /// # Errors
-/// No connection, or a refusal that does not pass.
+/// Fails if connecting fails or the server returns a permanent error.
 pub async fn follow(
     context: &Context,
     queue: &str,
@@ -40,7 +41,7 @@ pub async fn follow(
             Ok(enough) => {
                 subscription.ack(receipt).await?;
                 if enough {
-                    // Once every receipt is answered; what was not handled comes again for others.
+                    // Waits until every ack is confirmed. Unhandled messages return to the queue.
                     subscription.close().await?;
                     return Ok(());
                 }

@@ -1,4 +1,4 @@
-//! Puts events on the default bus, again where that is safe.
+//! Publishes events to the default bus, retrying when that is safe.
 //!
 //! `cargo run -p bascule-api --features client --example put_events -- ENDPOINT CA CERTIFICATE KEY`, with the values of the context file
 //! that `basculed dev` writes.
@@ -13,7 +13,7 @@ use bascule_api::client::retry::Repeat;
 use bascule_api::v1::{PutEventsRequest, PutEventsRequestEntry};
 use bascule_model::ambient::{Entropy, NoEntropy};
 
-/// The system's chance, for the jitter of repeats.
+/// System randomness for retry jitter.
 struct System;
 
 impl Entropy for System {
@@ -22,10 +22,10 @@ impl Entropy for System {
     }
 }
 
-/// Puts `count` events in calls of ten; gives their ids.
+/// Publishes `count` events in batches of ten and returns their ids.
 ///
 /// # Errors
-/// No connection, a refusal, or an entry that was not taken.
+/// Fails if connecting fails, or if a call or an entry is refused.
 pub async fn put(context: &Context, count: usize) -> Result<Vec<String>, Box<dyn Error + Send + Sync>> {
     let session = context.connect(Arc::new(System)).await?;
     let mut ids = Vec::with_capacity(count);
@@ -37,7 +37,7 @@ pub async fn put(context: &Context, count: usize) -> Result<Vec<String>, Box<dyn
             ..PutEventsRequestEntry::default()
         });
         let request = PutEventsRequest { entries: entries.collect(), ..PutEventsRequest::default() };
-        // An event whose fate is not known may be there already: it is put again only where nothing was written.
+        // An event with an unknown outcome may already be stored, so retry only if nothing was written.
         let answer = session.call(Repeat::IfRefused, request, |request| {
             let mut events = session.events();
             async move { events.put_events(request).await }
@@ -60,6 +60,6 @@ async fn main() -> Result<(), Box<dyn Error + Send + Sync>> {
     };
     let context = Context { endpoint: endpoint.clone(), ca: fs::read(ca)?, cert: fs::read(cert)?, key: fs::read(key)? };
     let ids = put(&context, 100).await?;
-    writeln!(io::stdout(), "{} events are accepted", ids.len())?;
+    writeln!(io::stdout(), "{} events accepted", ids.len())?;
     Ok(())
 }

@@ -1,9 +1,9 @@
-//! The Rust client: one mTLS channel, a deadline on every call, and retry that listens to the server.
+//! The Rust client: an mTLS channel with deadlines and with retries that honour the server's hints.
 //!
-//! In: an endpoint with certificate, key and CA as PEM; a source of chance.
+//! In: an endpoint, PEM certificate, key and CA, and a source of randomness.
 //! Out: a [`Session`] with one stub per service, and [`Session::call`] that retries.
-//! Never: a file, a plain-text connection, a call without a deadline (but for a [`subscription`] and a [`tail`], which live as long as
-//! their client), or a put repeated that may have happened.
+//! Never: reads files, connects without TLS, omits a deadline (except on [`subscription`] and [`tail`] streams), or
+//! retries a publish that may have succeeded.
 
 use std::fmt;
 use std::future::Future;
@@ -51,25 +51,25 @@ mod wire;
 
 pub use wire::{Envelope, Wire};
 
-/// Where to connect, and as whom.
+/// A server's address and the client's credentials.
 #[derive(Clone)]
 pub struct Context {
-    /// Address of the form `https://host:port`; the host is the name that the server's certificate must have.
+    /// The address, as `https://host:port`. The host must match the server's certificate.
     pub endpoint: String,
-    /// Certificates of the authorities that may vouch for the server, PEM.
+    /// The CA certificates used to verify the server, in PEM.
     pub ca: Vec<u8>,
     /// The caller's certificate chain, leaf first, PEM.
     pub cert: Vec<u8>,
-    /// The key of its leaf, PEM.
+    /// The private key of the caller's certificate, in PEM.
     pub key: Vec<u8>,
 }
 
 /// How long calls may take.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Deadlines {
-    /// One attempt, in milliseconds, at most 60,000: longer is cut to that.
+    /// The timeout of one attempt, in milliseconds; capped at 60,000.
     pub attempt_ms: u64,
-    /// A call with all its attempts and waits, in milliseconds.
+    /// The timeout of a whole call, including retries and backoff, in milliseconds.
     pub call_ms: u64,
 }
 
@@ -86,11 +86,11 @@ impl Deadlines {
 }
 
 impl Context {
-    /// Connects and proves who both sides are.
+    /// Connects with mutual TLS.
     ///
     /// # Errors
-    /// [`Error::Endpoint`], [`Error::Credentials`] for what is wrong here; [`Error::Unreachable`] when there is no
-    /// server, or either side refused the other's certificate.
+    /// Fails with [`Error::Endpoint`] or [`Error::Credentials`] if the context is invalid, or with
+    /// [`Error::Unreachable`] if the connection or the TLS handshake fails.
     pub async fn connect(&self, entropy: Arc<dyn Entropy>) -> Result<Session, Error> {
         Ok(Session::over(self.channel().await?, entropy))
     }
@@ -103,7 +103,7 @@ impl Context {
     fn endpoint(&self) -> Result<Endpoint, Error> {
         let wrong = || Error::Endpoint { endpoint: self.endpoint.clone() };
         let endpoint = Endpoint::from_shared(self.endpoint.clone()).map_err(|_| wrong())?;
-        // Anything but https would be sent in the clear, certificate or not.
+        // Any other scheme would send plain text, even with TLS configured.
         if endpoint.uri().scheme_str() != Some("https") || endpoint.uri().host().is_none_or(str::is_empty) {
             return Err(wrong());
         }
@@ -127,10 +127,10 @@ impl fmt::Debug for Context {
     }
 }
 
-/// A connection with its deadlines and retry. Cheap to clone; clones share the connection.
+/// A connection with its deadlines and retry schedule. Cheap to clone; clones share the connection.
 #[derive(Clone)]
 pub struct Session {
-    // Of all clones: whoever renews one renews them all.
+    // Shared, so that renewing one clone renews all of them.
     connection: Connection,
     entropy: Arc<dyn Entropy>,
     deadlines: Deadlines,
@@ -167,7 +167,7 @@ stubs! {
     queues QueuesClient;
     /// Dead letters, for operators.
     dead_letters DeadLettersClient;
-    /// Accounts of delivery, for operators.
+    /// Delivery status, for operators.
     deliveries DeliveriesClient;
     /// Tags.
     tags TagsClient;
@@ -185,43 +185,43 @@ stubs! {
     roles RolesClient;
     /// Managed policies.
     policies PoliciesClient;
-    /// The organisation.
+    /// The organization.
     organizations OrganizationsClient;
-    /// Sessions of roles.
+    /// Role sessions.
     sessions SessionsClient;
-    /// Decisions, explained.
+    /// Simulation of authorization decisions.
     authorization AuthorizationClient;
 }
 
 impl Session {
-    /// A session over a channel that the caller opened and answers for, with the default deadlines and retry.
+    /// Wraps a channel that the caller has opened and secured, using the default deadlines and retry schedule.
     pub fn over(channel: Channel, entropy: Arc<dyn Entropy>) -> Self {
         let connection = Connection::new(channel);
         Self { connection, entropy, deadlines: Deadlines::default(), schedule: Schedule::default() }
     }
 
-    /// Connects anew as this context says, and takes that connection for every call and stream that begins from now on, clones'
-    /// included; what is under way ends on the old one. For a certificate that is about to end: do it once another is there. A
-    /// server retires a connection a little before its certificate ends, so that a subscription comes over by itself.
+    /// Reconnects with `context`, typically to replace an expiring certificate. New calls and streams of all clones use
+    /// the new connection; those in progress finish on the old one. The server drains a connection shortly before its
+    /// certificate expires, so subscriptions switch automatically.
     ///
     /// # Errors
-    /// As [`Context::connect`]; then the old connection stays in use.
+    /// Fails like [`Context::connect`], in which case the old connection stays in use.
     pub async fn renew(&self, context: &Context) -> Result<(), Error> {
         self.connection.replace(context.channel().await?);
         Ok(())
     }
 
-    /// The same connection with other deadlines; a ReceiveMessage that waits needs `attempt_ms` above its wait.
+    /// Sets the deadlines. For a long-polling ReceiveMessage, `attempt_ms` must exceed the wait.
     #[must_use]
     pub fn with_deadlines(mut self, deadlines: Deadlines) -> Self {
         self.deadlines = deadlines;
         self
     }
 
-    /// The same connection, calling as the role of an AssumeRole's token: with every call, and with subscriptions and tails.
+    /// Sends a token from AssumeRole with every call, subscription and tail, to act as that role.
     ///
     /// # Errors
-    /// [`Error::Token`] for what cannot be one.
+    /// Fails with [`Error::Token`] if the token is malformed.
     pub fn with_session_token(self, token: &str) -> Result<Self, Error> {
         let token = SessionToken::read(token)?;
         Ok(self.called_by(Some(token)))
@@ -231,20 +231,20 @@ impl Session {
         Self { connection: self.connection.with_token(token), ..self }
     }
 
-    /// The same connection with another retry.
+    /// Sets the retry schedule.
     #[must_use]
     pub fn with_schedule(mut self, schedule: Schedule) -> Self {
         self.schedule = schedule;
         self
     }
 
-    /// Sends a request until it is answered, refused for good, or out of time. `send` is called once per attempt with
-    /// a request that has its deadline, and mostly reads `|request| { let mut stub = session.rules(); async move {
+    /// Sends a request, retrying until it succeeds, fails permanently or times out. `send` is called for each attempt,
+    /// with the deadline already set. A typical `send` is `|request| { let mut stub = session.rules(); async move {
     /// stub.put_rule(request).await } }`.
     ///
     /// # Errors
-    /// [`Error::Refused`] with the server's reason, [`Error::Foreign`] with a code of something else,
-    /// [`Error::Deadline`] when time is up: after the last two a write may have happened.
+    /// Fails with [`Error::Refused`] for a server error, [`Error::Foreign`] for a transport or proxy error, or
+    /// [`Error::Deadline`] on timeout. After the last two, a write may have taken effect.
     pub async fn call<Q, A, F, W>(&self, repeat: Repeat, request: Q, send: F) -> Result<A, Error>
     where
         Q: Clone,

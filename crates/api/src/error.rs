@@ -1,64 +1,64 @@
-//! What can go wrong between a caller and the contract.
+//! The errors of API calls.
 
 use bascule_model::ambient::NoEntropy;
 use tonic::Code;
 
 use crate::status::Refusal;
 
-/// Why there is no answer, or no answer of ours.
+/// Why a call failed.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The cluster refused, and said why.
+    /// The cluster refused the call with a known reason.
     #[error("{0}")]
     Refused(Box<Refusal>),
-    /// A status that something else made: a proxy, the connection, or a newer catalogue.
-    #[error("the call failed with code `{code:?}` and no reason of the catalogue: {message}")]
+    /// A status without a known reason, from a proxy, the transport or a newer server.
+    #[error("the call failed with gRPC code `{code:?}`: {message}")]
     Foreign {
-        /// Its code.
+        /// The gRPC code.
         code: Code,
-        /// Its message.
+        /// The status message.
         message: String,
     },
-    /// The endpoint is no address of the form `https://host:port`.
-    #[error("`{endpoint}` is no address of the form `https://host:port`")]
+    /// The endpoint does not have the form `https://host:port`.
+    #[error("invalid endpoint `{endpoint}`: expected `https://host:port`")]
     Endpoint {
         /// The endpoint.
         endpoint: String,
     },
-    /// Certificate, key or CA cannot be used together.
-    #[error("the certificate, its key or the ca for `{endpoint}` cannot be used")]
+    /// The certificate, key or CA is invalid, or they do not match.
+    #[error("cannot use the certificate, key or CA configured for `{endpoint}`")]
     Credentials {
-        /// The endpoint they are for.
+        /// The endpoint.
         endpoint: String,
-        /// What the transport says.
+        /// The transport error.
         source: tonic::transport::Error,
     },
-    /// There is no connection.
-    #[error("`{endpoint}` cannot be reached")]
+    /// Connecting failed.
+    #[error("cannot connect to `{endpoint}`")]
     Unreachable {
         /// The endpoint.
         endpoint: String,
-        /// What the transport says.
+        /// The transport error.
         source: tonic::transport::Error,
     },
-    /// A connection did not come about in time; nothing was sent.
-    #[error("`{endpoint}` was not connected to within `{deadline_ms}` ms")]
+    /// Connecting timed out; nothing was sent.
+    #[error("connecting to `{endpoint}` timed out after {deadline_ms} ms")]
     Silent {
         /// The endpoint.
         endpoint: String,
-        /// The time that passed, in milliseconds.
+        /// The timeout, in milliseconds.
         deadline_ms: u64,
     },
-    /// A session token that cannot stand in a header. It is not shown.
-    #[error("the session token has characters that no token has")]
+    /// The session token is not a valid header value. The error omits the token.
+    #[error("the session token contains invalid characters")]
     Token,
     /// The deadline passed; a write may have happened.
-    #[error("there was no answer within `{deadline_ms}` ms")]
+    #[error("no response within {deadline_ms} ms")]
     Deadline {
         /// The deadline that passed, in milliseconds.
         deadline_ms: u64,
     },
-    /// Retrying needs chance, and there is none.
-    #[error("the wait before the next attempt could not be chosen")]
+    /// No randomness is available for retry jitter.
+    #[error("cannot retry: no randomness is available for the backoff")]
     Entropy(#[from] NoEntropy),
 }

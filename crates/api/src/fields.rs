@@ -1,78 +1,78 @@
-//! Messages whose fields are read and set by name: what requests, answers and stored resources of every kind have in common.
+//! Reads and sets protobuf fields by name, for code that is generic over resource types.
 //!
-//! In: messages of the contract.
-//! Out: others of the contract, with the same fields where both have one.
-//! Never: a field of another type, or a refusal: a field that a message does not have is as one that is not set.
+//! In: API messages.
+//! Out: other API messages, with the matching fields copied.
+//! Never: copies between fields of different types, or fails on a missing field, which counts as unset.
 
 use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, MapKey, MessageDescriptor, ReflectMessage, Value};
 
 use crate::json::{self, ContractMessage};
 
-/// A message as bytes, the same for equal messages.
+/// Encodes a message deterministically.
 #[must_use]
 pub fn encode<M: ContractMessage>(message: &M) -> Vec<u8> {
     message.encode_to_vec()
 }
 
-/// Reads a message.
+/// Decodes a message.
 ///
 /// # Errors
-/// The bytes are no such message.
+/// Fails if the bytes are not a valid `M`.
 pub fn decode<M: ContractMessage>(bytes: &[u8]) -> Result<M, prost::DecodeError> {
     M::decode(bytes)
 }
 
-/// A message by its fields.
+/// A message whose fields are accessed by name.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Fields(Option<DynamicMessage>);
 
 impl Fields {
-    /// Those of a message.
+    /// Converts from a typed message.
     #[must_use]
     pub fn of<M: ContractMessage>(message: &M) -> Self {
         let bytes = message.encode_to_vec();
         Self(json::descriptor(&M::full_name()).and_then(|of| DynamicMessage::decode(of, bytes.as_slice()).ok()))
     }
 
-    /// The message that they make.
+    /// Converts to a typed message.
     #[must_use]
     pub fn message<M: ContractMessage>(&self) -> M {
         M::decode(self.encode().as_slice()).unwrap_or_default()
     }
 
-    /// Those of an encoded message.
+    /// Decodes the fields of an encoded `M`.
     ///
     /// # Errors
-    /// The bytes are no such message.
+    /// Fails if the bytes are not a valid `M`.
     pub fn read<M: ContractMessage>(bytes: &[u8]) -> Result<Self, prost::DecodeError> {
         decode::<M>(bytes).map(|message| Self::of(&message))
     }
 
-    /// The message, encoded.
+    /// Encodes the message.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         self.0.as_ref().map(prost::Message::encode_to_vec).unwrap_or_default()
     }
 
-    /// A text; empty if it is not set.
+    /// Returns a string field; empty if unset.
     #[must_use]
     pub fn text(&self, name: &str) -> String {
         self.get(name).and_then(|value| value.as_str().map(str::to_owned)).unwrap_or_default()
     }
 
-    /// A flag.
+    /// Returns a boolean field; `false` if unset.
     #[must_use]
     pub fn flag(&self, name: &str) -> bool {
         self.get(name).and_then(|value| value.as_bool()).unwrap_or_default()
     }
 
-    /// A number; zero if it is not set.
+    /// Returns a numeric field; zero if unset.
     #[must_use]
     pub fn number(&self, name: &str) -> u32 {
         self.get(name).and_then(|value| value.as_u32()).unwrap_or_default()
     }
 
-    /// Texts by name; none if they are not set.
+    /// Returns a string map field, sorted by key; empty if unset.
     #[must_use]
     pub fn texts(&self, name: &str) -> Vec<(String, String)> {
         let value = self.get(name);
@@ -89,12 +89,12 @@ impl Fields {
         self.field(name).is_some()
     }
 
-    /// Sets a text, if the message has such a field.
+    /// Sets a string, if the message has such a field.
     pub fn set_text(&mut self, name: &str, text: String) {
         self.set(name, Value::String(text));
     }
 
-    /// Sets texts by name, if the message has such a field.
+    /// Sets a string map, if the message has such a field.
     pub fn set_texts<'a>(&mut self, name: &str, texts: impl IntoIterator<Item = (&'a String, &'a String)>) {
         let texts = texts.into_iter();
         let entries = texts.map(|(key, value)| (MapKey::String(key.clone()), Value::String(value.clone())));
@@ -108,18 +108,17 @@ impl Fields {
 
     fn set(&mut self, name: &str, value: Value) {
         let (Some(field), Some(message)) = (self.field(name), &mut self.0) else { return };
-        // A value of another type is no field's.
+        // Ignore a value of the wrong type.
         let _ = message.try_set_field(&field, value);
     }
 
-    /// Whether the field is set: one that may be left out also if it is empty.
+    /// Whether the field is set. An optional field counts as set even if its value is empty.
     #[must_use]
     pub fn is_set(&self, name: &str) -> bool {
         self.get(name).is_some()
     }
 
-    /// Whether the message says something in this field: a text that must be there always does, one that may be left out if it is not
-    /// empty.
+    /// Whether a string field was supplied: always for a required field, and only if non-empty for an optional one.
     #[must_use]
     pub fn is_given(&self, name: &str) -> bool {
         self.field(name).is_some_and(|field| !field.supports_presence() || !self.text(name).is_empty())
@@ -132,7 +131,7 @@ impl Fields {
         }
     }
 
-    /// Takes every field that is set there and has the same name and type here.
+    /// Copies every set field of `other` that has the same name and type in this message.
     pub fn take(&mut self, other: &Self) {
         let (Some(here), Some(there)) = (&mut self.0, &other.0) else { return };
         let own = here.descriptor();
@@ -150,7 +149,7 @@ impl Fields {
         }
     }
 
-    /// Puts messages into the field that holds such messages: the last of them, unless the field holds several.
+    /// Stores `messages` in the first field of their type. A non-repeated field gets the last message.
     pub fn hold(&mut self, messages: Vec<Self>) {
         let messages: Vec<DynamicMessage> = messages.into_iter().filter_map(|fields| fields.0).collect();
         let (Some(here), Some(of)) = (&mut self.0, messages.first().map(ReflectMessage::descriptor)) else { return };

@@ -1,8 +1,8 @@
-//! The one JSON form of the contract's messages, with EventBridge's names, made from the descriptors.
+//! Converts API messages to and from JSON with EventBridge's field names, using the protobuf descriptors.
 //!
 //! In: messages of `proto/`, or a document in any format that serde reads.
 //! Out: values whose members keep their order, or messages; errors that name the member.
-//! Never: a name that is written by hand, a secret that was not asked for, or input that is deeper than the contract.
+//! Never: hard-codes field names, outputs secrets implicitly, or accepts deeper nesting than the API defines.
 
 mod decode;
 mod encode;
@@ -17,7 +17,7 @@ pub use names::{member_name, message as descriptor};
 pub use prost_reflect::{DynamicMessage, MessageDescriptor};
 pub use value::{Object, Value};
 
-/// Any message of the contract.
+/// Any API message.
 pub trait ContractMessage: prost::Message + prost::Name + Default {}
 
 impl<M: prost::Message + prost::Name + Default> ContractMessage for M {}

@@ -1,10 +1,10 @@
-//! HTTP methods between the contract and `model`.
+//! Converts HTTP methods between the API and `model` types.
 
 use bascule_model::destination::Method;
 
 use crate::v1::HttpMethod;
 
-/// The method; `None` for the unspecified one.
+/// Converts to the model type; `None` if unspecified.
 #[must_use]
 pub const fn read(method: HttpMethod) -> Option<Method> {
     match method {
@@ -19,7 +19,7 @@ pub const fn read(method: HttpMethod) -> Option<Method> {
     }
 }
 
-/// The method of this word, for example `POST`; unspecified for any other text.
+/// Parses a method name such as `POST`; unknown names become unspecified.
 #[must_use]
 pub fn shown(word: &str) -> HttpMethod {
     match Method::parse(word) {

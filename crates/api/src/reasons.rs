@@ -1,24 +1,24 @@
-//! The closed catalogue of error reasons: name, canonical gRPC code, AWS error, and whether a repetition makes sense.
+//! The fixed set of error reasons, each with its name, gRPC code, AWS error and retry behaviour.
 
 use tonic::Code;
 
 /// The domain of every reason, as in `google.rpc.ErrorInfo`.
 pub const DOMAIN: &str = "bascule";
 
-/// What an answer with a reason says about repeating the call.
+/// Whether a failed call can be retried.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Again {
-    /// The same call fails the same way until somebody changes something.
+    /// A retry would fail in the same way.
     Never,
     /// Nothing was done, and the same call may succeed later.
     Later,
-    /// It is not known whether something was done: only a call that may happen twice may be repeated.
+    /// The outcome is unknown, so only idempotent calls may be retried.
     Unknown,
 }
 
 macro_rules! catalogue {
     ($($(#[doc = $doc:literal])+ $variant:ident $name:literal $code:ident $aws:literal $again:ident;)+) => {
-        /// Why a call, or one entry of a call, was refused. Closed: a new reason is a change of the contract.
+        /// Why a call, or one of its entries, was refused. Adding a reason is an API change.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
         pub enum Reason { $($(#[doc = $doc])+ $variant,)+ }
 
@@ -36,12 +36,12 @@ macro_rules! catalogue {
                 match self { $(Reason::$variant => Code::$code,)+ }
             }
 
-            /// The error that AWS's wire has for it: shape names of the services' models.
+            /// The equivalent AWS error, named as in the AWS service models.
             pub const fn aws_error(self) -> &'static str {
                 match self { $(Reason::$variant => $aws,)+ }
             }
 
-            /// What the reason says about repeating the call.
+            /// Whether a call refused for this reason can be retried.
             pub const fn again(self) -> Again {
                 match self { $(Reason::$variant => Again::$again,)+ }
             }
@@ -54,19 +54,19 @@ catalogue! {
     ValidationFailed "VALIDATION_FAILED" InvalidArgument "ValidationException" Never;
     /// An event pattern does not compile.
     EventPatternInvalid "EVENT_PATTERN_INVALID" InvalidArgument "InvalidEventPatternException" Never;
-    /// A schedule expression does not parse, or stands where none may.
+    /// A schedule expression is invalid or not allowed here.
     ScheduleInvalid "SCHEDULE_INVALID" InvalidArgument "ValidationException" Never;
-    /// A policy document does not parse or says something that its place does not allow.
+    /// A policy document is malformed or has an element that its kind does not allow.
     PolicyInvalid "POLICY_INVALID" InvalidArgument "ValidationException" Never;
     /// A policy document is longer than its limit.
     PolicyTooLong "POLICY_TOO_LONG" InvalidArgument "PolicyLengthExceededException" Never;
-    /// A page token is not one of ours, too old, or of a list with other filters.
+    /// A page token is invalid, has expired, or belongs to a list with different filters.
     PageTokenInvalid "PAGE_TOKEN_INVALID" InvalidArgument "ValidationException" Never;
     /// A request id was used before with other content.
     RequestIdReused "REQUEST_ID_REUSED" FailedPrecondition "ValidationException" Never;
     /// A name, tag or description looks like a secret.
     SecretInText "SECRET_IN_TEXT" InvalidArgument "ValidationException" Never;
-    /// An outgoing address is of a kind that targets may not have.
+    /// The target's address is not allowed for outgoing requests.
     TargetAddressRefused "TARGET_ADDRESS_REFUSED" InvalidArgument "ValidationException" Never;
     /// A call came without a deadline.
     DeadlineMissing "DEADLINE_MISSING" InvalidArgument "ValidationException" Never;
@@ -77,29 +77,29 @@ catalogue! {
 
     /// A field of an entry is missing, too long or of the wrong shape.
     EntryInvalid "ENTRY_INVALID" InvalidArgument "InvalidArgument" Never;
-    /// An entry's detail is no JSON object.
+    /// An entry's detail is not a JSON object.
     EntryDetailMalformed "ENTRY_DETAIL_MALFORMED" InvalidArgument "MalformedDetail" Never;
     /// An entry's detail breaks the schema that its bus enforces.
     EntrySchemaViolated "ENTRY_SCHEMA_VIOLATED" InvalidArgument "InvalidArgument" Never;
-    /// An entry's bus names an account that is none.
+    /// An entry's bus has an invalid account id.
     EntryAccountInvalid "ENTRY_ACCOUNT_INVALID" InvalidArgument "InvalidAccountIdException" Never;
-    /// An entry's source is not the caller's to use.
+    /// The caller is not allowed to use the entry's source.
     EntrySourceReserved "ENTRY_SOURCE_RESERVED" PermissionDenied "NotAuthorizedForSourceException" Never;
-    /// An entry's detail type is not the caller's to use.
+    /// The caller is not allowed to use the entry's detail type.
     EntryDetailTypeReserved "ENTRY_DETAIL_TYPE_RESERVED" PermissionDenied "NotAuthorizedForDetailTypeException" Never;
 
-    /// The caller is not known. The answer says no more than that.
+    /// The caller could not be authenticated. The response gives no details.
     Unauthenticated "UNAUTHENTICATED" Unauthenticated "UnrecognizedClientException" Never;
-    /// The caller's session or certificate is past its end.
+    /// The caller's session or certificate has expired.
     CredentialsExpired "CREDENTIALS_EXPIRED" Unauthenticated "ExpiredTokenException" Never;
-    /// No policy allows it, or one denies it.
+    /// No policy allows the action, or a policy denies it.
     AccessDenied "ACCESS_DENIED" PermissionDenied "AccessDeniedException" Never;
 
-    /// It does not exist, or the caller may not know that it does.
+    /// The resource does not exist, or the caller is not allowed to see it.
     ResourceNotFound "RESOURCE_NOT_FOUND" NotFound "ResourceNotFoundException" Never;
     /// The name is taken.
     ResourceAlreadyExists "RESOURCE_ALREADY_EXISTS" AlreadyExists "ResourceAlreadyExistsException" Never;
-    /// Something else uses it.
+    /// Another resource depends on this one.
     ResourceInUse "RESOURCE_IN_USE" FailedPrecondition "ValidationException" Never;
     /// The bus has rules and cannot be deleted.
     BusHasRules "BUS_HAS_RULES" FailedPrecondition "ValidationException" Never;
@@ -107,17 +107,17 @@ catalogue! {
     RuleHasTargets "RULE_HAS_TARGETS" FailedPrecondition "ValidationException" Never;
     /// The rule belongs to a service.
     ManagedRule "MANAGED_RULE" FailedPrecondition "ManagedRuleException" Never;
-    /// The resource is in a state that does not admit the operation.
+    /// The resource's state does not allow the operation.
     InvalidState "INVALID_STATE" FailedPrecondition "InvalidStateException" Never;
-    /// The replay is in a state that does not admit the operation.
+    /// The replay's state does not allow the operation.
     IllegalStatus "ILLEGAL_STATUS" FailedPrecondition "IllegalStatusException" Never;
-    /// The operation is switched off here.
+    /// The operation is disabled on this cluster.
     OperationDisabled "OPERATION_DISABLED" FailedPrecondition "OperationDisabledException" Never;
-    /// Some nodes may still run a build that does not know what the call needs: the upgrade must be finished first.
+    /// The call needs a feature that some nodes may not support yet. Finish the upgrade first.
     FeatureNotReady "FEATURE_NOT_READY" FailedPrecondition "OperationDisabledException" Never;
-    /// What the decision read changed again and again while it was made.
+    /// The state that the call depends on kept changing while it was processed.
     ConcurrentModification "CONCURRENT_MODIFICATION" Aborted "ConcurrentModificationException" Later;
-    /// A receipt handle is not one of this queue.
+    /// The receipt handle does not belong to this queue.
     ReceiptHandleInvalid "RECEIPT_HANDLE_INVALID" InvalidArgument "ReceiptHandleIsInvalid" Never;
     /// The message of a receipt handle was received again or is gone.
     ReceiptHandleStale "RECEIPT_HANDLE_STALE" FailedPrecondition "MessageNotInflight" Never;
@@ -126,41 +126,42 @@ catalogue! {
     LimitExceeded "LIMIT_EXCEEDED" ResourceExhausted "LimitExceededException" Never;
     /// Too many messages of the queue are in flight.
     InFlightLimitExceeded "IN_FLIGHT_LIMIT_EXCEEDED" ResourceExhausted "OverLimit" Later;
-    /// The caller is over its rate.
+    /// The caller exceeded its rate limit.
     Throttled "THROTTLED" ResourceExhausted "ThrottlingException" Later;
-    /// The disk's watermark is reached; deleting and consuming still work.
+    /// Free disk space is below the threshold; deleting and consuming still work.
     StorageFull "STORAGE_FULL" ResourceExhausted "InternalException" Later;
 
-    /// The node has more work than it takes.
+    /// The node is overloaded.
     Overloaded "OVERLOADED" Unavailable "ThrottlingException" Later;
-    /// The node is about to stop; another will serve.
+    /// The node is shutting down; use another node.
     Draining "DRAINING" Unavailable "InternalException" Later;
     /// The group has no leader now, and the call was not proposed.
     NoLeader "NO_LEADER" Unavailable "InternalException" Later;
-    /// The node's view is older than it may be, or has not reached the control index asked for.
+    /// The node's view is too old, or has not reached the requested control index.
     StaleView "STALE_VIEW" Unavailable "InternalException" Later;
     /// The key that the call needs cannot be used now.
     KeyUnavailable "KEY_UNAVAILABLE" Unavailable "InternalException" Later;
-    /// The call cannot be recorded, so it does not happen.
+    /// The call was not executed because the audit log is unavailable.
     AuditUnavailable "AUDIT_UNAVAILABLE" Unavailable "InternalException" Later;
 
     /// The call was proposed, and its outcome is not known.
     OutcomeUnknown "OUTCOME_UNKNOWN" Unknown "InternalException" Unknown;
     /// The deadline passed first; the outcome is not known.
     DeadlineExceeded "DEADLINE_EXCEEDED" DeadlineExceeded "InternalException" Unknown;
-    /// The caller withdrew the call; the outcome is not known.
+    /// The caller cancelled the call; the outcome is unknown.
     Cancelled "CANCELLED" Cancelled "InternalException" Never;
-    /// A fault of ours; the request id leads to its cause.
+    /// An internal error. Use the request id to find the cause.
     Internal "INTERNAL" Internal "InternalException" Never;
 }
 
 impl Reason {
-    /// The reason with this name on the wire; none for a name of a newer or another catalogue.
+    /// Looks up a reason by its wire name. Returns `None` for an unknown name.
     pub fn from_name(name: &str) -> Option<Self> {
         Self::ALL.iter().copied().find(|reason| reason.name() == name)
     }
 
-    /// The `ErrorCode` that PutEvents on AWS's wire has for one entry; entries and calls differ for faults of ours.
+    /// The `ErrorCode` of a failed entry in AWS's PutEvents. It differs from the call-level name for internal and
+    /// validation errors.
     pub fn aws_entry_error(self) -> &'static str {
         match self.aws_error() {
             "InternalException" => "InternalFailure",
@@ -177,7 +178,7 @@ mod tests {
     use super::*;
     use crate::limits::REASON_MAX_CHARS;
 
-    /// AWS error names that exist: EventBridge's model, its entry codes, SQS, and the names that front doors share.
+    /// Known AWS error names: EventBridge errors and entry codes, SQS errors, and errors common to all services.
     const AWS_ERRORS: &[&str] = &[
         "AccessDeniedException",
         "ConcurrentModificationException",
@@ -217,7 +218,7 @@ mod tests {
             assert!(!name.contains("__"), "{name}");
             assert!(seen.insert(name), "{name} stands twice");
             assert_eq!(Reason::from_name(name), Some(*reason));
-            // The variant spells the name, so that a log of either finds the other.
+            // Variant and wire name match, so that either can be found from the other.
             assert_eq!(format!("{reason:?}").to_ascii_uppercase(), name.replace('_', ""), "{name}");
         }
         assert_eq!(Reason::from_name("SOMETHING_NEWER"), None);

@@ -1,4 +1,4 @@
-//! Debug of the messages that hold a secret or a user's content: sizes instead of text.
+//! `Debug` implementations that redact secrets and user content.
 
 use std::fmt;
 
@@ -7,7 +7,7 @@ use crate::iam::v1::{AssumeRoleRequest, AssumeRoleResponse};
 use crate::peer::v1::{JoinAnswer, JoinRequest};
 use crate::v1::{PutEventsRequestEntry, QueueMessage, Secret, TestEventPatternRequest};
 
-/// Stands for a text and shows only how long it is.
+/// Prints a string's length instead of its content.
 struct Bytes(usize);
 
 impl fmt::Debug for Bytes {
@@ -17,14 +17,14 @@ impl fmt::Debug for Bytes {
 }
 
 impl fmt::Debug for Secret {
-    // Not even the length: of a password it says much.
+    // Omit the length too, since it helps to guess a password.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Secret(..)")
     }
 }
 
 impl fmt::Debug for JoinRequest {
-    // Whoever has the token is taken in.
+    // Omit the token, which lets anyone join the cluster.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("JoinRequest")
             .field("token_id", &self.token_id)
@@ -37,14 +37,14 @@ impl fmt::Debug for JoinRequest {
 }
 
 impl fmt::Debug for JoinAnswer {
-    // Whoever has these keys has the cluster.
+    // Omit the keys, which give full control of the cluster.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("JoinAnswer").field("node", &self.node).field("members", &self.members).finish_non_exhaustive()
     }
 }
 
 impl fmt::Debug for AssumeRoleRequest {
-    // The external id is between whoever set the role up and the caller.
+    // Omit the external id, which only the role's owner and the caller should know.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("AssumeRoleRequest")
             .field("role_arn", &self.role_arn)
@@ -55,7 +55,7 @@ impl fmt::Debug for AssumeRoleRequest {
 }
 
 impl fmt::Debug for CreateJoinTokenResponse {
-    // Whoever has the token may join.
+    // Omit the token, which lets anyone join the cluster.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("CreateJoinTokenResponse")
             .field("join_token", &self.join_token)
@@ -65,7 +65,7 @@ impl fmt::Debug for CreateJoinTokenResponse {
 }
 
 impl fmt::Debug for AssumeRoleResponse {
-    // Whoever has the token, and the certificate, is the role.
+    // Omit the token, which together with the certificate grants the role's permissions.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("AssumeRoleResponse")
             .field("assumed_role_arn", &self.assumed_role_arn)

@@ -1,4 +1,4 @@
-//! A refusal with everything that it says, as a gRPC status with google.rpc details and back.
+//! Converts refusals to and from gRPC statuses with `google.rpc` details.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fmt;
@@ -15,13 +15,13 @@ use crate::reasons::{DOMAIN, Reason};
 
 /// Why a call was refused. Build one with [`Refusal::new`] and the `with_` functions.
 ///
-/// Texts are for people: lower case, naming field, limit and value, never a secret. What the message says must also be
-/// in the metadata or in a violation (AIP-193), so that programs need not read it.
+/// Messages are lower case, name the field, limit and value, and never contain a secret. The same facts must appear in
+/// the metadata or a violation (AIP-193), so that programs need not parse the message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Refusal {
     /// The reason, with its code and AWS error.
     pub reason: Reason,
-    /// For people, at most 512 bytes on the wire.
+    /// The human-readable message, truncated to 512 bytes on the wire.
     pub message: String,
     /// The variable parts of the message: keys `[a-z][a-zA-Z0-9_-]*`, at most 16 pairs on the wire.
     pub metadata: BTreeMap<String, String>,
@@ -29,15 +29,15 @@ pub struct Refusal {
     pub fields: Vec<Violation>,
     /// Quotas that are used up, as `google.rpc.QuotaFailure`; at most 10 on the wire.
     pub quotas: Vec<Violation>,
-    /// What it is about, as `google.rpc.ResourceInfo`.
+    /// The affected resource, as `google.rpc.ResourceInfo`.
     pub resource: Option<Resource>,
-    /// How long to wait before the same call, as `google.rpc.RetryInfo`.
+    /// How long to wait before retrying, as `google.rpc.RetryInfo`.
     pub retry_after: Option<Duration>,
-    /// Name of the call in the audit log, as `google.rpc.RequestInfo`.
+    /// The id of the call in the audit log, as `google.rpc.RequestInfo`.
     pub request_id: Option<String>,
 }
 
-/// One field or quota and what is wrong with it.
+/// An invalid field or an exceeded quota.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Violation {
     /// Path of the field, for instance `entries[2].detail`; or the quota's name and scope.
@@ -46,17 +46,17 @@ pub struct Violation {
     pub description: String,
 }
 
-/// What a refusal is about.
+/// The resource that a refusal concerns.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Resource {
-    /// Its kind, for instance `event bus`.
+    /// The resource type, such as `event bus`.
     pub kind: String,
-    /// Its name or ARN, as the caller gave it.
+    /// The name or ARN, as the caller gave it.
     pub name: String,
 }
 
 impl Refusal {
-    /// A refusal that says nothing but its reason and a message.
+    /// Creates a refusal with only a reason and a message.
     pub fn new(reason: Reason, message: impl Into<String>) -> Self {
         Self {
             reason,
@@ -70,52 +70,52 @@ impl Refusal {
         }
     }
 
-    /// Adds a variable part of the message.
+    /// Adds a metadata pair.
     #[must_use]
     pub fn with_metadata(mut self, key: impl Into<String>, value: impl Into<String>) -> Self {
         self.metadata.insert(key.into(), value.into());
         self
     }
 
-    /// Adds a field that is wrong.
+    /// Adds a field violation.
     #[must_use]
     pub fn with_field(mut self, field: impl Into<String>, description: impl Into<String>) -> Self {
         self.fields.push(Violation { subject: field.into(), description: description.into() });
         self
     }
 
-    /// Adds a quota that is used up.
+    /// Adds a quota violation.
     #[must_use]
     pub fn with_quota(mut self, subject: impl Into<String>, description: impl Into<String>) -> Self {
         self.quotas.push(Violation { subject: subject.into(), description: description.into() });
         self
     }
 
-    /// Says what it is about.
+    /// Sets the affected resource.
     #[must_use]
     pub fn with_resource(mut self, kind: impl Into<String>, name: impl Into<String>) -> Self {
         self.resource = Some(Resource { kind: kind.into(), name: name.into() });
         self
     }
 
-    /// Says how long to wait before the same call.
+    /// Sets how long to wait before retrying.
     #[must_use]
     pub fn with_retry_after(mut self, wait: Duration) -> Self {
         self.retry_after = Some(wait);
         self
     }
 
-    /// Names the call.
+    /// Sets the request id.
     #[must_use]
     pub fn with_request_id(mut self, request_id: impl Into<String>) -> Self {
         self.request_id = Some(request_id.into());
         self
     }
 
-    /// The status for the wire. Texts and lists beyond the limits are cut and, when the room of a trailer is used up,
-    /// left out: metadata goes first into it, then resource, fields and quotas.
+    /// Converts to a gRPC status, truncating long strings and lists. Details are added until the trailer budget runs
+    /// out, in this order: metadata, resource, fields, quotas.
     ///
-    /// Callers who are not known get the reason and the request id only: anything more would help them guess.
+    /// Unauthenticated callers get only the reason and request id, since details could help them guess credentials.
     pub fn to_status(&self) -> Status {
         let mut details = ErrorDetails::new();
         let mut room = Room(DETAILS_TEXT_MAX_BYTES);
@@ -125,10 +125,10 @@ impl Refusal {
         }
         if self.reason.code() == Code::Unauthenticated {
             details.set_error_info(self.reason.name(), DOMAIN, HashMap::new());
-            return Status::with_error_details(self.reason.code(), "the caller is not known", details);
+            return Status::with_error_details(self.reason.code(), "the caller could not be authenticated", details);
         }
         let message = cut(&self.message, MESSAGE_TEXT_MAX_BYTES);
-        // The message travels twice: as itself, and inside the details.
+        // The message is sent twice: in its own header and inside the details.
         room.0 -= 2 * message.len();
         let pairs = self.metadata.iter().take(METADATA_MAX_COUNT);
         let pairs = pairs.map_while(|(key, value)| room.take([key, value]).map(|[key, value]| (key, value)));
@@ -148,11 +148,11 @@ impl Refusal {
         Status::with_error_details(self.reason.code(), message, details)
     }
 
-    /// Reads a status back.
+    /// Parses a gRPC status.
     ///
     /// # Errors
-    /// [`Error::Foreign`] when the status has no `ErrorInfo` of our domain with a reason of this catalogue, or when its
-    /// details do not decode: then something else made it, and only its code is worth anything.
+    /// Fails with [`Error::Foreign`] if the details cannot be decoded or have no Bascule `ErrorInfo` with a known
+    /// reason. Only the gRPC code of such a status is meaningful.
     pub fn from_status(status: &Status) -> Result<Self, Error> {
         let foreign = || Error::Foreign { code: status.code(), message: status.message().to_owned() };
         let details = status.check_error_details().map_err(|_| foreign())?;
@@ -198,14 +198,14 @@ impl From<Status> for Error {
     }
 }
 
-/// What is left of a status's room for texts, in bytes.
+/// The remaining bytes available for text in a status.
 struct Room(usize);
 
 impl Room {
-    /// The texts, each cut to its limit; none when they do not fit any more.
+    /// Truncates the strings and deducts their size. Returns `None` if they do not fit.
     fn take<const N: usize>(&mut self, texts: [&String; N]) -> Option<[String; N]> {
         let texts = texts.map(|text| cut(text, DETAIL_TEXT_MAX_BYTES));
-        // Tags and lengths of protobuf take a few bytes beside each text.
+        // Allow a few bytes per string for the protobuf tag and length.
         let cost = texts.iter().map(|text| text.len() + 6).sum();
         self.0 = self.0.checked_sub(cost)?;
         Some(texts)
@@ -216,7 +216,7 @@ impl Room {
     }
 }
 
-/// At most `max` bytes of a text, whole characters only.
+/// Truncates to at most `max` bytes, at a character boundary.
 fn cut(text: &str, max: usize) -> String {
     text[..text.floor_char_boundary(max)].to_owned()
 }
@@ -246,7 +246,7 @@ mod tests {
                 let status = refusal.to_status();
                 assert_eq!(status.code(), reason.code(), "{reason:?}");
                 assert_eq!(Refusal::from_status(&status).unwrap(), refusal, "{reason:?}");
-                // The bytes that travel are enough: details alone, in a status made anew.
+                // A status rebuilt from the raw bytes gives the same refusal.
                 let wire = status.details().to_vec();
                 let again = Status::with_details(status.code(), status.message(), wire.into());
                 assert_eq!(Refusal::from_status(&again).unwrap(), refusal, "{reason:?}");
@@ -258,7 +258,7 @@ mod tests {
     fn unknown_callers_learn_reason_and_request_id_only() {
         for reason in [Reason::Unauthenticated, Reason::CredentialsExpired] {
             let read = Refusal::from_status(&full(reason).to_status()).unwrap();
-            assert_eq!(read, Refusal::new(reason, "the caller is not known").with_request_id("9f0c"));
+            assert_eq!(read, Refusal::new(reason, "the caller could not be authenticated").with_request_id("9f0c"));
         }
     }
 

@@ -1,4 +1,4 @@
-//! Promises of the contract that the descriptors can prove.
+//! Checks the API's conventions against its protobuf descriptors.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,7 +7,7 @@ use prost_types::{DescriptorProto, FileDescriptorProto, FileDescriptorSet};
 
 use crate::FILE_DESCRIPTOR_SET;
 
-/// Every operation of the contract: service, operation, and whether it writes.
+/// Every API operation: service, name, and whether it writes.
 const OPERATIONS: &[(&str, &[(&str, bool)])] = &[
     ("bascule.v1.Events", &[("PutEvents", true), ("TailEvents", false), ("GetEvent", false)]),
     (
@@ -75,11 +75,11 @@ const OPERATIONS: &[(&str, &[(&str, bool)])] = &[
             ("ListQueues", false),
             ("PutQueuePolicy", true),
             ("DeleteQueuePolicy", true),
-            // A receipt is a lease that ends by itself, and nothing to plan or to make idempotent.
+            // A receive only takes an expiring lease, so it needs neither `validate_only` nor a request id.
             ("ReceiveMessage", false),
             ("DeleteMessage", true),
             ("ChangeMessageVisibility", true),
-            // Leases too, and settlements whose handles make a repetition harmless.
+            // Also takes only leases, and receipt handles make its acks idempotent.
             ("Subscribe", false),
         ],
     ),
@@ -183,13 +183,13 @@ const OPERATIONS: &[(&str, &[(&str, bool)])] = &[
     ("bascule.iam.v1.Authorization", &[("SimulatePrincipalPolicy", false)]),
 ];
 
-/// Operations that are streams in both directions; no other is one.
+/// All bidirectional streaming operations.
 const STREAMS: &[&str] = &["Subscribe"];
 
-/// Operations that are answered by a stream; no other is.
+/// All server-streaming operations.
 const FOLLOWED: &[&str] = &["TailEvents"];
 
-/// Messages inside a stream that name it, as a request names itself.
+/// Stream messages that carry the stream's request id.
 const NAMES_OF_STREAMS: &[&str] = &[".bascule.v1.SubscribeStart"];
 
 fn ours() -> Vec<FileDescriptorProto> {
@@ -279,7 +279,8 @@ fn whoever_stores_a_policy_is_told_what_it_says_in_vain() {
 
 #[test]
 fn every_write_verb_is_declared_as_a_write() {
-    // What a hold says is told by nodes to each other and is no change of the control group, so that older builds can be put back.
+    // An upgrade hold is shared between nodes directly, not written to the control group, so that rollback stays
+    // possible.
     const READS: &[&str] = &[
         "AssumeRole",
         "CanStop",
@@ -301,7 +302,7 @@ fn every_write_verb_is_declared_as_a_write() {
 
 #[test]
 fn every_list_has_pages() {
-    // A resource has at most 50 tags, which EventBridge lists at once too.
+    // Tag lists are not paginated, as in EventBridge: a resource has at most 50 tags.
     let listed = |name: &&String| name.split('.').any(|part| part.starts_with("List") && !part.starts_with("ListTags"));
     for message in fields().keys().filter(listed) {
         if let Some(stem) = message.strip_suffix("Request") {
@@ -352,7 +353,7 @@ fn secrets_go_in_and_one_alone_comes_out() {
         seen
     };
     for message in fields().keys().filter(|name| name.ends_with("Response")) {
-        // What the cluster draws itself is known to nobody before.
+        // A secret that the cluster generates must be returned once.
         let shown = message == ".bascule.iam.v1.CreateAccessKeyResponse";
         assert_eq!(reachable(message).contains(".bascule.v1.Secret"), shown, "{message}");
     }

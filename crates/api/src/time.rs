@@ -1,17 +1,17 @@
-//! Times of the contract and of the nouns: `google.protobuf.Timestamp` and milliseconds since the Unix epoch.
+//! Converts between `google.protobuf.Timestamp` and milliseconds since the Unix epoch.
 
 use bascule_model::time::Millis;
 use prost_types::Timestamp;
 
-/// The timestamp of a time.
+/// Converts milliseconds to a timestamp.
 #[must_use]
 pub fn timestamp(time: Millis) -> Timestamp {
     let seconds = i64::try_from(time.0 / 1_000).unwrap_or(i64::MAX);
-    // Below 10⁹ by the remainder, so that the cast loses nothing.
+    // The remainder is below 1,000, so the cast is lossless.
     Timestamp { seconds, nanos: (time.0 % 1_000) as i32 * 1_000_000 }
 }
 
-/// The time of a timestamp; `None` for one before 1970, or with nanoseconds that no timestamp has.
+/// Converts a timestamp to milliseconds. Returns `None` if it is before 1970 or its nanoseconds are out of range.
 #[must_use]
 pub fn millis(timestamp: &Timestamp) -> Option<Millis> {
     let seconds = u64::try_from(timestamp.seconds).ok()?;

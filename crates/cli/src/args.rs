@@ -1,4 +1,4 @@
-//! The command line: what holds for every command, and the noun.
+//! The top-level command line: global options and the subcommand.
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -9,59 +9,59 @@ use crate::limits::TIMEOUT_MAX_SECONDS;
 use crate::output::Format;
 use crate::verbs::Noun;
 
-/// What exit codes mean, for `--help`.
-const AFTER: &str = "Exit codes: 0 done; 1 the answer is no, some entries failed, or it was stopped; 2 arguments, files or the \
-context are wrong; 3 refused by the cluster; 4 unreachable or too late; 5 whether it was done is unknown.";
+/// The exit codes, as listed in `--help`.
+const AFTER: &str = "Exit codes: 0 success; 1 negative result, some entries failed, or interrupted; 2 invalid arguments, files or \
+     context; 3 refused by the cluster; 4 cluster unreachable or timed out; 5 outcome unknown.";
 
-/// Head of the options that every command has.
-const EVERYWHERE: &str = "Options of every command";
+/// Help heading for the options that every command accepts.
+const EVERYWHERE: &str = "Global options";
 
-/// When to colour.
+/// When to use colour.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Color {
-    /// On a terminal.
+    /// Only when writing to a terminal.
     Auto,
-    /// Everywhere.
+    /// Always use colour.
     Always,
-    /// Nowhere.
+    /// Never use colour.
     Never,
 }
 
-/// Commands for a bascule cluster: buses, rules, targets, queues and events, and who may do what.
+/// Manage a Bascule cluster: buses, rules, targets, queues, events and permissions.
 #[derive(Debug, Parser)]
 #[command(name = "bascule", version, after_help = AFTER, disable_help_subcommand = true)]
 pub struct Arguments {
-    /// How answers are written
+    /// Output format
     #[arg(short, long, global = true, help_heading = EVERYWHERE, value_name = "FORMAT", default_value = "table")]
     pub output: Format,
-    /// Context by its name, or a file that says where the cluster is and as whom to ask [default: $BASCULE_CONTEXT, else the
-    /// context in use, else bascule/context.toml in the folder of settings]
+    /// Context name or context file; sets the cluster address and your credentials [default: $BASCULE_CONTEXT, then the
+    /// current context, then bascule/context.toml in your configuration folder]
     #[arg(long, global = true, help_heading = EVERYWHERE, value_name = "NAME|FILE")]
     pub context: Option<PathBuf>,
-    /// File with the token of a role's session, as whose role to ask; only you may read it [default: $BASCULE_SESSION_TOKEN holds the
-    /// token itself; without either you ask as the certificate says]
+    /// Act as a role, using the session token in this file; the file must be readable only by you [default: the token
+    /// in $BASCULE_SESSION_TOKEN; with no token, you act as your certificate's identity]
     #[arg(long, global = true, help_heading = EVERYWHERE, value_name = "FILE")]
     pub session_token_file: Option<PathBuf>,
-    /// How long a call may take, 1 to 60 [default: 10 for each attempt, 30 in all]
+    /// Timeout for each call, 1 to 60 [default: 10 per attempt, 30 in total]
     #[arg(long, global = true, help_heading = EVERYWHERE, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=TIMEOUT_MAX_SECONDS))]
     pub timeout: Option<u64>,
-    /// When to colour
+    /// When to use colour
     #[arg(long, global = true, help_heading = EVERYWHERE, value_name = "WHEN", default_value = "auto")]
     pub color: Color,
     #[command(subcommand)]
     pub noun: Noun,
 }
 
-/// What must be known even when the command line as a whole makes no sense: how to say so.
+/// The output options needed to report an error, even if the rest of the command line is invalid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Glance {
-    /// The format asked for.
+    /// The value of `--output`.
     pub format: Format,
-    /// The colouring asked for.
+    /// The value of `--color`.
     pub color: Color,
 }
 
-/// Looks for `--output` and `--color` alone.
+/// Extracts `--output` and `--color`, ignoring all other arguments.
 pub fn glance(arguments: &[OsString]) -> Glance {
     let mut glance = Glance { format: Format::Table, color: Color::Auto };
     let words: Vec<&str> = arguments.iter().skip(1).map(|word| word.to_str().unwrap_or_default()).collect();
@@ -75,7 +75,7 @@ pub fn glance(arguments: &[OsString]) -> Glance {
         match name {
             "--" => break,
             "-o" | "--output" => {
-                // The last one counts, as for the parser itself.
+                // The last value wins, as in the full parser.
                 glance.format = Format::from_str(value, true).unwrap_or(glance.format);
             }
             "--color" => glance.color = Color::from_str(value, true).unwrap_or(glance.color),

@@ -1,4 +1,4 @@
-//! Chance from the system's own device, for request ids and the waits between attempts.
+//! System randomness for request ids and retry jitter.
 
 use std::fs::File;
 use std::io::Read;
@@ -7,10 +7,9 @@ use bascule_model::ambient::{Entropy, NoEntropy};
 
 use crate::limits::REQUEST_ID_BYTES;
 
-/// Where the system gives random bytes.
 const DEVICE: &str = "/dev/urandom";
 
-/// The system's random bytes.
+/// The operating system's source of randomness.
 #[derive(Debug, Clone, Copy)]
 pub struct System;
 
@@ -20,10 +19,10 @@ impl Entropy for System {
     }
 }
 
-/// A new name for one call: 32 hexadecimal digits.
+/// Generates a request id of 32 hexadecimal digits.
 ///
 /// # Errors
-/// [`NoEntropy`] when the system gave no random bytes.
+/// Fails with [`NoEntropy`] if the system provides no random bytes.
 pub fn request_id(entropy: &dyn Entropy) -> Result<String, NoEntropy> {
     let mut bytes = [0; REQUEST_ID_BYTES];
     entropy.fill(&mut bytes)?;

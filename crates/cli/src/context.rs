@@ -1,8 +1,8 @@
-//! Contexts: where the cluster is and as whom it is asked; found, read and checked.
+//! Finds, reads and validates contexts, which hold a cluster's address and the client's credentials.
 //!
-//! In: a name or a path, the environment, the book of named contexts, a context file.
-//! Out: the address and the files that a session needs.
-//! Never: a private key copied from where its owner keeps it.
+//! In: a name or a path, the environment, the saved contexts, a context file.
+//! Out: the address and the files needed to connect.
+//! Never: copies a private key to another location.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -18,16 +18,16 @@ use crate::limits::{CONTEXT_FILE_MAX_BYTES, PEM_FILE_MAX_BYTES, SUGGESTION_MAX_E
 
 pub mod book;
 
-/// The variable that names a context or its file.
+/// The environment variable that selects a context by name or path.
 pub const VARIABLE: &str = "BASCULE_CONTEXT";
-/// The folder of settings within the user's own.
+/// The CLI's subfolder in the user's configuration folder.
 const FOLDER: &str = "bascule";
-/// The file of the one context of who keeps no book.
+/// The default context file, used when no context is selected.
 const FILE: &str = "context.toml";
 /// The keys of a context. Only `role` is optional.
 const KEYS: [&str; 5] = ["endpoint", "ca", "certificate", "key", "role"];
 
-/// Reads a variable of the environment.
+/// Reads an environment variable.
 pub type Variable = Arc<dyn Fn(&str) -> Option<OsString> + Send + Sync>;
 
 /// A context's values; paths are resolved against the folder of its file.
@@ -37,41 +37,41 @@ pub struct Settings {
     pub endpoints: Vec<String>,
     /// Name or ARN of the role to assume for every command.
     pub role: Option<String>,
-    /// PEM file of the authorities that may vouch for the cluster.
+    /// PEM file of the CAs trusted to sign the cluster's certificates.
     pub ca: PathBuf,
     /// PEM file of the caller's certificate chain.
     pub certificate: PathBuf,
-    /// PEM file of its key.
+    /// PEM file of the caller's private key.
     pub key: PathBuf,
 }
 
-/// Where a context stands.
+/// Where a context is defined.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Spot {
     /// In a file of its own.
     File(PathBuf),
-    /// In the book, under this name.
+    /// In the saved contexts, under this name.
     Named(String),
 }
 
-/// The folder of settings, if the environment names one.
+/// Returns the CLI's configuration folder, if the environment defines one.
 pub fn folder(variable: impl Fn(&str) -> Option<OsString>) -> Option<PathBuf> {
     let settings = set(&variable, "XDG_CONFIG_HOME").map(PathBuf::from).filter(|path| path.is_absolute());
     let home = || set(&variable, "HOME").map(|home| PathBuf::from(home).join(".config"));
     settings.or_else(home).map(|path| path.join(FOLDER))
 }
 
-/// A variable's value. Set to nothing means not set, as the XDG specification has it for its own variables.
+/// Returns a variable's value. An empty variable counts as unset, as in the XDG specification.
 pub fn set(variable: impl Fn(&str) -> Option<OsString>, name: &str) -> Option<OsString> {
     variable(name).filter(|value| !value.is_empty())
 }
 
-/// Finds the context: `named` by the command line, else by the environment, else the book's current one, else the file in the
-/// folder of settings. A word without `.` and `/` is a name, and a path only if the book does not know it.
+/// Selects the context. Tries, in order: `named` from the command line, the environment, the current saved context, the
+/// default file. A value without `.` or `/` is tried as a name first, then as a path.
 ///
 /// # Errors
-/// [`Error::NoContext`] with the places looked at, [`Error::ContextUnknown`]. A file that was named is not looked for: reading
-/// it tells.
+/// Fails with [`Error::NoContext`] or [`Error::ContextUnknown`] if no context is found. An explicit path is not checked
+/// until the file is read.
 pub fn find(
     named: Option<&Path>,
     variable: impl Fn(&str) -> Option<OsString>,
@@ -99,10 +99,10 @@ pub fn find(
     }
 }
 
-/// The settings that stand there.
+/// Returns the settings of the selected context.
 ///
 /// # Errors
-/// What is wrong with the file, with the line.
+/// Fails if the context is unknown, or its file is unreadable or invalid.
 pub fn settings(spot: &Spot, book: &Book) -> Result<Settings, Error> {
     match spot {
         Spot::File(path) => read(path),
@@ -117,16 +117,16 @@ pub fn settings(spot: &Spot, book: &Book) -> Result<Settings, Error> {
 /// Reads a context file.
 ///
 /// # Errors
-/// What is wrong with it, with the line.
+/// Fails if the file is unreadable or invalid.
 pub fn read(path: &Path) -> Result<Settings, Error> {
     let path = &inputs::resolve(path);
     parse(path, &inputs::text("context file", path, CONTEXT_FILE_MAX_BYTES)?)
 }
 
-/// Reads the files that the settings name.
+/// Reads the CA, certificate and key files of a context.
 ///
 /// # Errors
-/// What is wrong with which of them.
+/// Fails if a file is unreadable or too large, or if other users can access the key.
 pub fn load(settings: &Settings) -> Result<Vec<Context>, Error> {
     let public = |what, path| inputs::pem(what, path, &inputs::bytes(what, path, PEM_FILE_MAX_BYTES)?);
     let ca = public("CA file", &settings.ca)?.into_bytes();
@@ -137,17 +137,17 @@ pub fn load(settings: &Settings) -> Result<Vec<Context>, Error> {
     Ok(settings.endpoints.iter().cloned().map(context).collect())
 }
 
-/// Reads the text of the context file at `path`.
+/// Parses the text of the context file at `path`.
 ///
 /// # Errors
-/// `ContextSyntax`, `ContextKey`, `ContextValue` or `ContextLacks`.
+/// Fails with `ContextSyntax`, `ContextKey`, `ContextValue` or `ContextLacks`.
 pub fn parse(path: &Path, text: &str) -> Result<Settings, Error> {
     let page = Page { path, text };
     let table = page.table()?;
     page.settings(page.texts(&table, KEYS)?)
 }
 
-/// A text that is read, and where it stands.
+/// The text and path of a TOML file being parsed.
 #[derive(Debug, Clone, Copy)]
 struct Page<'a> {
     path: &'a Path,
@@ -163,12 +163,12 @@ impl<'a> Page<'a> {
         let table = DeTable::parse(self.text).map_err(|error| Error::ContextSyntax {
             path: self.path.to_owned(),
             line: error.span().map_or(1, |span| self.line_at(span.start)),
-            problem: error.message().lines().next().unwrap_or("this is no toml").to_owned(),
+            problem: error.message().lines().next().unwrap_or("invalid TOML").to_owned(),
         })?;
         Ok(table.into_inner())
     }
 
-    /// The texts of a table that may have these keys and no others.
+    /// Returns the string values of `keys` in a table, and rejects any other key.
     fn texts<const N: usize>(
         &self,
         table: &DeTable<'a>,
@@ -228,9 +228,9 @@ impl<'a> Page<'a> {
     }
 }
 
-/// The word that is likely meant by `wrong`.
+/// Suggests the known word that `wrong` is probably a typo of.
 pub fn nearest<'k>(wrong: &str, known: impl Iterator<Item = &'k str>) -> Option<&'k str> {
-    // A word of three letters is two edits from almost any other; letters that changed places are one.
+    // Allow fewer edits for short words, which resemble almost any other short word. A transposition is one edit.
     let near = |known: &str| SUGGESTION_MAX_EDITS.min(known.len() / 2 + 1).min(wrong.len());
     let ranked = known
         .map(|known| (strsim::damerau_levenshtein(wrong, known), known))

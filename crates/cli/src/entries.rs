@@ -1,4 +1,4 @@
-//! Entries to publish: read from lines of JSON with EventBridge's names, and gathered into puts within the limits.
+//! Parses PutEvents entries from JSON and groups them into batches within the request limits.
 
 use std::path::{Path, PathBuf};
 
@@ -20,14 +20,14 @@ pub const FORM: &str = r#"give JSON objects such as {"Source":"shop","DetailType
 pub struct Entry {
     /// Its position in the file.
     pub origin: Origin,
-    /// What to publish.
+    /// The entry to publish.
     pub wire: PutEventsRequestEntry,
 }
 
 /// Where entries come from.
 #[derive(Debug, Clone)]
 pub enum Source {
-    /// One entry, complete.
+    /// A single entry.
     One(Box<PutEventsRequestEntry>),
     /// A file of entries; `-` for the standard input.
     File(PathBuf),
@@ -59,27 +59,27 @@ pub fn check(path: &Path, mut events: Events) -> Result<(), Error> {
     Ok(())
 }
 
-/// Seconds since 1970 of an RFC 3339 text.
+/// Parses an RFC 3339 timestamp into Unix seconds.
 ///
 /// # Errors
-/// What is wrong with it.
+/// Fails if the timestamp is invalid.
 pub fn seconds(text: &str) -> Result<u64, String> {
     Millis::parse(text).map(|millis| millis.0 / 1_000).map_err(|error| error.to_string())
 }
 
-/// Sets when an entry happened.
+/// Sets an entry's event time.
 pub fn at(wire: &mut PutEventsRequestEntry, seconds: u64) {
     wire.time.get_or_insert_default().seconds = i64::try_from(seconds).unwrap_or(i64::MAX);
 }
 
-/// What an entry counts, by the rule of PutEvents.
+/// Returns an entry's size in bytes, as PutEvents calculates it.
 pub fn size(wire: &PutEventsRequestEntry) -> usize {
     let time = if wire.time.is_some() { ENTRY_TIME_BYTES } else { 0 };
     let resources: usize = wire.resources.iter().map(String::len).sum();
     time + wire.source.len() + wire.detail_type.len() + wire.detail.len() + resources
 }
 
-/// Gathers entries into puts, in order.
+/// Groups entries into batches, preserving their order.
 #[derive(Debug, Default)]
 pub struct Gather {
     held: Vec<Entry>,
@@ -87,12 +87,12 @@ pub struct Gather {
 }
 
 impl Gather {
-    /// Adds an entry. Answers a put that is ready to go: the entries before this one, when this one would fill it over
-    /// its limit, or all when their count is reached. An entry over the limit alone goes alone; the cluster says so.
+    /// Adds an entry and returns any batches that have reached the size or count limit. An oversized entry gets its own
+    /// batch, which the cluster then rejects.
     pub fn add(&mut self, entry: Entry) -> Vec<Vec<Entry>> {
         let bytes = size(&entry.wire);
         let mut ready = Vec::new();
-        // The cluster demands strictly less.
+        // A batch must be strictly smaller than the limit.
         if !self.held.is_empty() && self.held_bytes + bytes >= BATCH_MAX_BYTES {
             ready.extend(self.rest());
         }
@@ -104,7 +104,7 @@ impl Gather {
         ready
     }
 
-    /// The entries that are left; none when there are none.
+    /// Takes the buffered entries, if any.
     pub fn rest(&mut self) -> Option<Vec<Entry>> {
         self.held_bytes = 0;
         let held = std::mem::take(&mut self.held);

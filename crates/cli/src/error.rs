@@ -1,4 +1,4 @@
-//! What can go wrong in a command: one variant for each situation, with what is needed to explain it.
+//! The CLI's errors, each with the data needed to explain it.
 
 use std::io;
 use std::path::PathBuf;
@@ -13,98 +13,98 @@ use crate::session::Place;
 /// Whether a call changes something.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Intent {
-    /// It reads; a lost answer loses nothing.
+    /// A read: losing the response is harmless.
     Read,
-    /// It changes something; a lost answer leaves the outcome unknown.
+    /// A write: losing the response leaves the outcome unknown.
     Write,
 }
 
-/// A call without the answer that was asked for.
+/// A failed API call.
 #[derive(Debug, thiserror::Error)]
 #[error("{operation} failed")]
 pub struct FailedCall {
     /// The operation, for instance `PutRule`.
     pub operation: String,
-    /// Whether it changes something.
+    /// Whether the call reads or writes.
     pub intent: Intent,
-    /// Whether it may happen twice.
+    /// Whether the call is safe to retry.
     pub repeat: Repeat,
-    /// The name that the call was given so that it can be repeated.
+    /// The request id that makes a retry idempotent.
     pub request_id: Option<String>,
-    /// What the connection said, if that is what failed.
+    /// The transport error, if the connection failed.
     pub broken: Option<String>,
-    /// What the client says.
+    /// The client's error.
     pub source: bascule_api::error::Error,
 }
 
-/// Why a command did not do what it was asked to.
+/// Why a command failed.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// There is no context file in any of the places.
-    #[error("there is no context file, so it is not known where the cluster is")]
+    /// No context file was found.
+    #[error("no context file found, so the cluster's address is unknown")]
     NoContext {
-        /// The places, in the order in which they were looked at.
+        /// The paths searched, in order.
         looked: Vec<PathBuf>,
     },
-    /// The environment names no folder of settings.
-    #[error("there is no folder of settings to write to")]
+    /// The environment defines no configuration folder.
+    #[error("cannot determine your configuration folder")]
     NoSettingsFolder,
     /// There is no context of that name.
-    #[error("there is no context `{name}`")]
+    #[error("context `{name}` does not exist")]
     ContextUnknown {
         /// The name.
         name: String,
-        /// The one that may have been meant.
+        /// The closest existing name.
         nearest: Option<String>,
-        /// All that there are.
+        /// All existing names.
         known: Vec<String>,
     },
     /// A file cannot be written.
-    #[error("the {what} `{}` cannot be written", .path.display())]
+    #[error("cannot write the {what} `{}`", .path.display())]
     Unwritable {
-        /// What the file is.
+        /// The kind of file.
         what: &'static str,
         /// The file.
         path: PathBuf,
-        /// What the system says.
+        /// The I/O error.
         source: io::Error,
     },
     /// A file cannot be read.
-    #[error("the {what} `{}` cannot be read", .path.display())]
+    #[error("cannot read the {what} `{}`", .path.display())]
     Unreadable {
-        /// What the file is, for instance `context file`.
+        /// The kind of file, such as `context file`.
         what: &'static str,
         /// The file.
         path: PathBuf,
-        /// What the system says.
+        /// The I/O error.
         source: io::Error,
     },
-    /// A file is larger than files of its kind may be.
+    /// A file exceeds its size limit.
     #[error("the {what} `{}` is larger than `{max_bytes}` bytes", .path.display())]
     TooLarge {
-        /// What the file is.
+        /// The kind of file.
         what: &'static str,
         /// The file.
         path: PathBuf,
         /// The limit, in bytes.
         max_bytes: u64,
     },
-    /// A file is no text.
-    #[error("the {what} `{}` is no utf-8 text", .path.display())]
+    /// A file is not valid text.
+    #[error("the {what} `{}` is not valid UTF-8", .path.display())]
     NotText {
-        /// What the file is.
+        /// The kind of file.
         what: &'static str,
         /// The file.
         path: PathBuf,
     },
-    /// A file with a key or token that others than its owner may read or write.
-    #[error("the {what} `{}` is open to others than its owner, by its mode `{mode:04o}`", .path.display())]
+    /// A key or token file is accessible to users other than its owner.
+    #[error("the {what} `{}` must be readable only by its owner (its mode is {mode:04o})", .path.display())]
     KeyOpen {
-        /// What the file is.
+        /// The kind of file.
         what: &'static str,
         /// The file.
         path: PathBuf,
-        /// Its mode.
+        /// The file's permission bits.
         mode: u32,
     },
     /// A file that holds a secret is empty.
@@ -113,24 +113,24 @@ pub enum Error {
         /// The file.
         path: PathBuf,
     },
-    /// Two arguments want to read the standard input.
-    #[error("`{flag}` wants to read the standard input, which another argument has read")]
+    /// Two arguments both read stdin.
+    #[error("`{flag}` cannot read stdin, because another argument has already read it")]
     StdinTwice {
-        /// The second of them.
+        /// The second argument.
         flag: &'static str,
     },
-    /// The context file is no TOML.
+    /// The context file is not valid TOML.
     #[error("`{}` line {line}: {problem}", .path.display())]
     ContextSyntax {
         /// The file.
         path: PathBuf,
         /// The line, counted from 1.
         line: usize,
-        /// What the parser says.
+        /// The parser's message.
         problem: String,
     },
-    /// The context file has a key that means nothing.
-    #[error("`{}` line {line}: there is no key `{key}`", .path.display())]
+    /// The context file has an unknown key.
+    #[error("`{}` line {line}: unknown key `{key}`", .path.display())]
     ContextKey {
         /// The file.
         path: PathBuf,
@@ -138,13 +138,13 @@ pub enum Error {
         line: usize,
         /// The key.
         key: String,
-        /// The key that may have been meant.
+        /// The closest valid key.
         nearest: Option<&'static str>,
-        /// All keys that there are.
+        /// All valid keys.
         keys: Vec<&'static str>,
     },
-    /// A value of the context file is no text.
-    #[error("`{}` line {line}: `{key}` is no text", .path.display())]
+    /// A value in the context file is not a string.
+    #[error("`{}` line {line}: `{key}` must be a string", .path.display())]
     ContextValue {
         /// The file.
         path: PathBuf,
@@ -154,22 +154,22 @@ pub enum Error {
         key: String,
     },
     /// The context file lacks a key.
-    #[error("`{}` lacks `{key}`", .path.display())]
+    #[error("`{}` is missing the key `{key}`", .path.display())]
     ContextLacks {
         /// The file.
         path: PathBuf,
         /// The key.
         key: &'static str,
     },
-    /// The pattern is refused.
+    /// The event pattern is invalid.
     #[error("the pattern is invalid: {reason}")]
     Pattern {
-        /// The service's reason.
+        /// The reason, in EventBridge's wording.
         reason: String,
-        /// What there is too much of, with the limit; empty for other reasons.
+        /// The limit that was exceeded; empty for other errors.
         excess: String,
     },
-    /// A file of a folder of settings is wrong.
+    /// A file in a resource folder is invalid.
     #[error("`{}` line {line}: {problem}", .path.display())]
     Folder {
         /// The file.
@@ -178,7 +178,7 @@ pub enum Error {
         line: u64,
         /// What is wrong.
         problem: String,
-        /// What to do.
+        /// How to fix the problem.
         hint: String,
     },
     /// A file of events or targets has a mistake.
@@ -190,13 +190,13 @@ pub enum Error {
         line: u64,
         /// What is wrong.
         problem: String,
-        /// What to do.
+        /// How to fix the problem.
         hint: String,
     },
     /// A file is in an unsupported encoding.
     #[error("cannot decode the {what} `{}`", .path.display())]
     Encoding {
-        /// What the file is.
+        /// The kind of file.
         what: &'static str,
         /// The file.
         path: PathBuf,
@@ -229,71 +229,71 @@ pub enum Error {
         /// Each endpoint and its error.
         failures: Vec<(String, Failure)>,
     },
-    /// Secrets that a folder refers to are not there.
-    #[error("secrets that are needed are not there")]
+    /// Secrets that a folder refers to are missing.
+    #[error("required secrets are missing")]
     SecretsMissing {
         /// Connections and the variables that they need.
         missing: Vec<(String, String)>,
     },
-    /// A variable cannot hold a secret.
-    #[error("the variable `{name}` cannot be a secret: {problem}")]
+    /// An environment variable's value is not a usable secret.
+    #[error("cannot use the variable `{name}` as a secret: {problem}")]
     SecretVariable {
-        /// Its name.
+        /// The variable's name.
         name: String,
-        /// What is wrong, without its value.
+        /// The problem; never includes the value.
         problem: String,
     },
     /// An entry of a call failed.
-    #[error("it was refused ({code})")]
+    #[error("the change was refused ({code})")]
     EntryFailed {
-        /// The reason's name.
+        /// The error code.
         code: String,
-        /// The cluster's words.
+        /// The cluster's error message.
         message: String,
     },
-    /// Something is there already, and cannot be made what it should be.
+    /// An existing resource differs in fields that cannot be updated.
     #[error("the {kind} `{name}` cannot be changed: {fields}")]
     Unchangeable {
-        /// What it is.
+        /// The resource type.
         kind: &'static str,
-        /// Its name.
+        /// The resource name.
         name: String,
-        /// What would change.
+        /// The fields that differ.
         fields: String,
     },
-    /// The caller may not read a part that a folder has.
-    #[error("the folder has {what}, which you may not read")]
+    /// The folder defines resources that the caller is not allowed to read from the cluster.
+    #[error("the folder defines {what}, which you do not have permission to read")]
     PartDenied {
-        /// The part.
+        /// The affected section of the folder.
         what: String,
-        /// The refusal.
+        /// The underlying error.
         source: Box<Error>,
     },
-    /// A plan takes away what the caller calls by.
-    #[error("the {kind} `{name}` is you: this would take your own access away")]
+    /// A plan would remove the caller's own user, role or identity.
+    #[error("you are acting as {kind} `{name}`, so this change would remove your own access")]
     OwnAccess {
-        /// What it is.
+        /// The resource type.
         kind: &'static str,
-        /// Its name.
+        /// The resource name.
         name: String,
     },
-    /// A folder has a word for an id that the cluster does not have, or that the caller may not read.
-    #[error("`{word}` stands for an id that is not known")]
+    /// An id placeholder refers to a resource that does not exist or that the caller cannot read.
+    #[error("cannot resolve the placeholder `{word}` to an id")]
     IdUnknown {
-        /// The word.
+        /// The placeholder.
         word: String,
     },
-    /// Something was created, and what was to be attached to it then was not.
-    #[error("{created} was created, and not all was attached to it")]
+    /// A resource was created, but attaching a policy to it failed.
+    #[error("{created} was created, but not all policies were attached to it")]
     NotAttached {
-        /// What is there now.
+        /// The resource that was created.
         created: String,
-        /// The command that does what is left.
+        /// The command that completes the remaining work.
         command: String,
-        /// Why it was not attached.
+        /// Why attaching failed.
         source: Box<Error>,
     },
-    /// An argument has a value that cannot be right.
+    /// An argument has an invalid value.
     #[error("`{flag}`: {problem}")]
     Argument {
         /// The argument.
@@ -301,88 +301,88 @@ pub enum Error {
         /// What is wrong with its value.
         problem: String,
     },
-    /// There is no session with the cluster.
-    #[error("there is no session with the cluster")]
+    /// Connecting to the cluster failed.
+    #[error("cannot connect to the cluster")]
     Connect {
-        /// What the client says.
+        /// The client's error.
         source: bascule_api::error::Error,
     },
     /// A call failed.
     #[error(transparent)]
     Call(Box<FailedCall>),
-    /// The cluster ended the connection over the certificate, before it read anything of the call.
-    #[error("{operation} was not sent: the cluster refuses the certificate")]
+    /// The cluster rejected the client certificate before reading the request.
+    #[error("{operation} was not sent: the cluster rejected your certificate")]
     NotAdmitted {
         /// The operation.
         operation: String,
-        /// The TLS alert that it ended the connection with, for instance `CertificateExpired`.
+        /// The TLS alert that the cluster sent, such as `CertificateExpired`.
         alert: String,
     },
-    /// The cluster does not know the caller, who calls with the token of a role's session.
+    /// The cluster rejected the caller's session token.
     #[error("{source}")]
     SessionUnknown {
-        /// Where the token stands.
+        /// Where the token was read from.
         place: Place,
-        /// The refusal.
+        /// The underlying error.
         source: Box<Error>,
     },
-    /// A name without its account, and the caller may not ask which is its own.
-    #[error("the account of `{name}` is not known")]
+    /// A name cannot be expanded to an ARN, because the caller is not allowed to look up its own account.
+    #[error("cannot determine the account of `{name}`")]
     AccountUnknown {
         /// The name.
         name: String,
-        /// The ARN that is likely meant, if the refusal says who calls.
+        /// The probable ARN, if the error identifies the caller.
         likely: Option<String>,
-        /// The refusal.
+        /// The underlying error.
         source: Box<Error>,
     },
-    /// The daemon's program, which does the work, is not on this machine.
-    #[error("there is no `basculed` beside this command or on the `PATH`, and that is what does this")]
+    /// The command needs `basculed`, which was not found on this machine.
+    #[error("this command needs `basculed`, which was not found next to `bascule` or on the `PATH`")]
     NoDaemon {
-        /// What to run where it is.
+        /// The command to run on the node's machine.
         command: String,
     },
-    /// The daemon's program cannot be run.
-    #[error("`{}` cannot be run", .path.display())]
+    /// `basculed` could not be started.
+    #[error("cannot run `{}`", .path.display())]
     DaemonNotRun {
         /// The program.
         path: PathBuf,
-        /// What the system says.
+        /// The I/O error.
         source: io::Error,
     },
-    /// A rolling restart of a node that is alone.
-    #[error("there is no other node, so that nothing can go on while this one restarts")]
+    /// A rolling restart was requested on a single-node cluster.
+    #[error("a rolling restart needs more than one node, but this cluster has only one")]
     Alone,
-    /// A rolling restart stopped before its end.
+    /// A rolling restart stopped early.
     #[error("the rolling restart stopped")]
     RestartHalted {
-        /// At which node, and why.
+        /// The node at which the restart stopped, and the reason.
         why: String,
-        /// The nodes that were not restarted, or not seen to be back, in order.
+        /// The nodes not yet confirmed as restarted, in order.
         left: Vec<u64>,
     },
-    /// Somebody stopped the command.
-    #[error("stopped before the end")]
+    /// The user interrupted the command.
+    #[error("interrupted before completion")]
     Stopped,
-    /// The cluster answered without what it must answer.
-    #[error("the answer to {operation} lacks `{field}`")]
+    /// A response is missing a required field.
+    #[error("the response to {operation} is missing `{field}`")]
     AnswerLacks {
         /// The operation.
         operation: &'static str,
-        /// What is missing.
+        /// The missing field.
         field: &'static str,
     },
-    /// A list has no end.
-    #[error("the list has no end: a page names itself as the next one, or there are more than `{pages}` pages")]
+    /// Pagination does not terminate.
+    #[error("the listing does not end: the cluster repeated a page token or returned more than {pages} pages")]
     EndlessList {
-        /// Most pages that are followed.
+        /// The maximum number of pages fetched.
         pages: usize,
     },
     /// The system gave no random bytes.
     #[error(transparent)]
     Entropy(#[from] NoEntropy),
-    /// The answer cannot be written.
-    #[error("the answer cannot be written")]
+    /// Writing the output failed.
+    #[error("cannot write the output")]
     Output(#[from] io::Error),
 }
 

@@ -1,6 +1,6 @@
-//! The one place that turns errors into text: what happened, why, what to do next, and the exit code.
+//! Turns errors into an exit code and a message: what happened, why, and what to do next.
 //!
-//! In: any error of a command, or of its command line.
+//! In: any command or usage error.
 //! Out: an explanation for people or programs, with the exit code.
 //! Never: a secret, an error without a hint, or an exit code that claims more than is known.
 
@@ -21,39 +21,39 @@ mod hints;
 mod input;
 mod settings;
 
-/// How a command ended, as the process says it.
+/// The process exit code.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Exit {
-    /// Done.
+    /// Success.
     Done = 0,
-    /// Done, and the answer is no: the pattern does not match, or some entries failed.
+    /// The command ran with a negative result: for example, the pattern does not match or some entries failed.
     Negative = 1,
-    /// Something is wrong here: arguments, files, context.
+    /// Invalid arguments, files or context.
     Usage = 2,
     /// The cluster refused.
     Refused = 3,
-    /// The cluster cannot be reached or did not answer in time.
+    /// The cluster is unreachable or did not respond in time.
     Unreachable = 4,
-    /// Something may have been changed or published, or not.
+    /// It is unknown whether the change or publish took effect.
     Unknown = 5,
 }
 
-/// An error in the words of people.
+/// An error as presented to the user.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Explanation {
-    /// The reason's name, or that of the situation, UPPER_SNAKE_CASE.
+    /// The error code, in UPPER_SNAKE_CASE.
     pub code: String,
     /// What happened.
     pub what: String,
-    /// Why; empty when what happened says it.
+    /// The cause; empty if `what` already covers it.
     pub why: String,
     /// What to do next.
     pub hint: String,
-    /// Fields and quotas, each with what is wrong.
+    /// Invalid fields and exceeded quotas.
     pub violations: Vec<Violation>,
-    /// Name of the call in the audit log.
+    /// The id of the call in the audit log.
     pub request_id: Option<String>,
-    /// How the process ends.
+    /// The exit code.
     pub exit: Exit,
 }
 
@@ -63,10 +63,10 @@ impl Explanation {
         Self { code, what, why, hint, violations: Vec::new(), request_id: None, exit: Exit::Usage }
     }
 
-    /// What is wrong with the command line, for programs; people get the parser's own text.
+    /// Converts a usage error for machine-readable output. Table output uses clap's own text.
     pub fn of_usage(error: &clap::Error) -> Self {
         let text = error.to_string();
-        // The first paragraph: a head, and under it what is missing or clashes.
+        // The first paragraph holds the error and lists the missing or conflicting arguments.
         let lines: Vec<&str> = text.lines().map(str::trim).take_while(|line| !line.is_empty()).collect();
         let what = lines.join(" ");
         let what = what.strip_prefix("error: ").unwrap_or(&what).to_owned();
@@ -83,10 +83,10 @@ impl Explanation {
         self
     }
 
-    /// Writes it as lines for people, or as one JSON document.
+    /// Writes the explanation as text or as a machine-readable document.
     ///
     /// # Errors
-    /// What the system says about `to`.
+    /// Fails if writing to `to` fails.
     pub fn write(&self, format: Format, colour: bool, to: &mut dyn Write) -> io::Result<()> {
         match format {
             Format::Table | Format::Wide => self.lines(colour, to),
@@ -139,19 +139,19 @@ pub fn explain(error: &Error) -> Explanation {
         | Error::ContextKey { .. }
         | Error::ContextValue { .. }
         | Error::ContextLacks { .. } => settings::context(error),
-        Error::Unreadable { .. } => here("FILE_UNREADABLE", cause(), "check the path and your rights to the file"),
-        Error::Unwritable { .. } => here("FILE_UNWRITABLE", cause(), "check the path and your rights to the folder"),
+        Error::Unreadable { .. } => here("FILE_UNREADABLE", cause(), "check the path and the file's permissions"),
+        Error::Unwritable { .. } => here("FILE_UNWRITABLE", cause(), "check the path and the folder's permissions"),
         Error::NoSettingsFolder => here(
             "NO_SETTINGS_FOLDER",
             "neither `XDG_CONFIG_HOME` nor `HOME` is set".to_owned(),
-            "set `XDG_CONFIG_HOME` to a folder of yours",
+            "set `XDG_CONFIG_HOME` to a folder that you can write to",
         ),
         Error::TooLarge { .. } | Error::NotText { .. } => {
-            here("FILE_UNUSABLE", String::new(), "check that it is the file you mean")
+            here("FILE_UNUSABLE", String::new(), "check that this is the right file")
         }
         Error::KeyOpen { what, path, .. } => settings::open(error, what, path),
         Error::StdinTwice { .. } => {
-            here("STDIN_TAKEN", String::new(), "give a file for all but one of the arguments that say `-`")
+            here("STDIN_TAKEN", String::new(), "use `-` for only one argument, and files for the others")
         }
         Error::Pattern { .. } | Error::Input { .. } | Error::Encoding { .. } | Error::Located { .. } => {
             input::explain(error)
@@ -173,7 +173,7 @@ pub fn explain(error: &Error) -> Explanation {
         Error::Call(failed) => call(failed),
         Error::NotAdmitted { alert, .. } => here(
             "CERTIFICATE_REFUSED",
-            format!("it ended the connection with the alert `{alert}`"),
+            format!("the cluster closed the connection with TLS alert `{alert}`"),
             hints::alert(alert),
         )
         .ending(Exit::Unreachable),
@@ -181,61 +181,66 @@ pub fn explain(error: &Error) -> Explanation {
         Error::AccountUnknown { name, likely, source } => account_unknown(what, name, likely.as_deref(), source),
         Error::NoDaemon { .. } | Error::DaemonNotRun { .. } | Error::Alone | Error::RestartHalted { .. } => node(error),
         Error::Stopped => {
-            here("STOPPED", String::new(), "go on from the first line that was not sent").ending(Exit::Negative)
+            here("STOPPED", String::new(), "resume from the first line that was not sent").ending(Exit::Negative)
         }
         Error::AnswerLacks { .. } | Error::EndlessList { .. } => here(
             "ANSWER_INVALID",
-            "the other side does not speak this contract, or speaks a newer one".to_owned(),
-            "check the endpoint, and that `bascule version` fits the cluster",
+            "the server does not implement this API, or implements a newer version".to_owned(),
+            "check the endpoint, and that `bascule version` matches the cluster's version",
         )
         .ending(Exit::Refused),
         Error::Entropy(_) => here("ENTROPY_UNAVAILABLE", String::new(), hints::ENTROPY),
-        Error::Output(source) => here("OUTPUT_FAILED", source.to_string(), "check where the output goes"),
+        Error::Output(source) => {
+            here("OUTPUT_FAILED", source.to_string(), "check the file or pipe that receives the output")
+        }
     }
 }
 
-/// What has to do with the programs of nodes.
+/// Explains errors from running `basculed` or restarting nodes.
 fn node(error: &Error) -> Explanation {
     let here = |code, why: String, hint: &str| Explanation::here(code, error.to_string(), why, hint);
     match error {
         Error::NoDaemon { command } => {
-            here("DAEMON_MISSING", String::new(), &format!("on the machine of the node, run `{command}`"))
+            here("DAEMON_MISSING", String::new(), &format!("run `{command}` on the node's machine"))
         }
         Error::RestartHalted { why, left } => {
             here("RESTART_HALTED", why.clone(), &restart_goes_on(left)).ending(Exit::Negative)
         }
-        Error::Alone => here("NODE_ALONE", String::new(), "restart it by itself: `systemctl restart basculed`")
+        Error::Alone => here("NODE_ALONE", String::new(), "restart the node directly: `systemctl restart basculed`")
             .ending(Exit::Refused),
         _ => {
             let cause = error.source().map(chain).unwrap_or_default();
-            here("DAEMON_NOT_RUN", cause, "check the program and your rights to it")
+            here("DAEMON_NOT_RUN", cause, "check that the program exists and that you have permission to run it")
         }
     }
 }
 
-/// How a rolling restart goes on that stopped.
+/// Returns the hint for resuming a halted rolling restart.
 fn restart_goes_on(left: &[u64]) -> String {
     let nodes = left.iter().map(u64::to_string).collect::<Vec<String>>().join(",");
-    format!("see `bascule cluster status`, mend what is wrong, and go on with the same command and `--nodes {nodes}`")
+    format!("check `bascule cluster status`, fix the problem, then run the same command with `--nodes {nodes}`")
 }
 
-/// Why something was not attached, with what is there all the same.
+/// Explains a failed attachment, noting that the resource was still created.
 fn not_attached(created: &str, command: &str, source: &Error) -> Explanation {
     let told = explain(source);
-    Explanation { hint: format!("{created} is there without it; `{command}` attaches it; {}", told.hint), ..told }
+    Explanation {
+        hint: format!("{created} was created without the policy; attach it with `{command}`; {}", told.hint),
+        ..told
+    }
 }
 
-/// Why a name needs its account, with the refusal that keeps it from being known.
+/// Explains why the account of a name could not be looked up.
 fn account_unknown(what: String, name: &str, likely: Option<&str>, source: &Error) -> Explanation {
     let told = explain(source);
     let hint = match likely {
-        Some(arn) => format!("give the ARN instead of `{name}`, likely `{arn}`"),
-        None => format!("give the ARN instead of `{name}`"),
+        Some(arn) => format!("use the full ARN instead of `{name}`, probably `{arn}`"),
+        None => format!("use the full ARN instead of `{name}`"),
     };
     Explanation { why: format!("{}: {}", told.what, told.why), what, hint, ..told }
 }
 
-/// Everything that an error is caused by, joined; each cause once.
+/// Joins the messages of an error and its causes, skipping consecutive duplicates.
 pub fn chain(first: &(dyn std::error::Error + 'static)) -> String {
     let mut texts = vec![first.to_string()];
     let mut next = first.source();
@@ -259,8 +264,8 @@ fn connect(source: &Failure) -> Explanation {
         }
         Failure::Deadline { deadline_ms } => Explanation::here(
             "UNREACHABLE",
-            "there is no session with the cluster".to_owned(),
-            format!("nothing that speaks TLS answered within {} s", seconds(*deadline_ms)),
+            "cannot connect to the cluster".to_owned(),
+            format!("the TLS handshake did not complete within {} s", seconds(*deadline_ms)),
             hints::unreachable(""),
         )
         .ending(Exit::Unreachable),
@@ -268,17 +273,19 @@ fn connect(source: &Failure) -> Explanation {
             "CREDENTIALS_UNUSABLE",
             what,
             why,
-            "check that `ca`, `certificate` and `key` of the context are PEM files, and that the key is the certificate's",
+            "check that the context's `ca`, `certificate` and `key` are PEM files, and that the key matches \
+             the certificate",
         ),
         Failure::Token => Explanation::here(
             "CREDENTIALS_UNUSABLE",
             what,
             why,
-            "`BASCULE_SESSION_TOKEN`, or the file of `--session-token-file`, must hold the token whole, as it was handed out",
+            "`BASCULE_SESSION_TOKEN` or the `--session-token-file` file must contain the complete token, \
+             exactly as issued",
         ),
         Failure::Entropy(_) => Explanation::here("ENTROPY_UNAVAILABLE", what, why, hints::ENTROPY),
         Failure::Endpoint { .. } | Failure::Refused(_) | Failure::Foreign { .. } => {
-            Explanation::here("ENDPOINT_INVALID", what, why, "mend `endpoint` in the context file")
+            Explanation::here("ENDPOINT_INVALID", what, why, "fix `endpoint` in the context file")
         }
     }
 }
@@ -290,21 +297,21 @@ fn call(failed: &FailedCall) -> Explanation {
         Failure::Foreign { code, message } => foreign(operation, *intent, *code, broken.as_deref().unwrap_or(message)),
         Failure::Deadline { deadline_ms } => Explanation::here(
             "DEADLINE_EXCEEDED",
-            format!("{operation} was not answered in time"),
-            format!("there was no answer within {} s", seconds(*deadline_ms)),
-            "give it longer with `--timeout SECONDS`, or look whether the cluster is well",
+            format!("{operation} timed out"),
+            format!("no response within {} s", seconds(*deadline_ms)),
+            "allow more time with `--timeout SECONDS`, or check `bascule cluster status`",
         )
         .ending(lost(*intent)),
         other => connect(other),
     };
     if told.exit == Exit::Unknown {
-        told.what = format!("{}; whether it was done is unknown", told.what);
+        told.what = format!("{}; the outcome is unknown", told.what);
         told.hint = match (request_id, repeat) {
             (Some(id), _) => {
-                format!("repeat it with `--request-id {id}` within 10 minutes: it is then done once at most")
+                format!("retry with `--request-id {id}` within 10 minutes, so that the change is applied at most once")
             }
-            (None, Repeat::Freely) => "repeat it: done twice it is as if it were done once".to_owned(),
-            (None, Repeat::IfRefused) => "look whether it was done before you repeat it".to_owned(),
+            (None, Repeat::Freely) => "run the command again; it is safe to repeat".to_owned(),
+            (None, Repeat::IfRefused) => "check whether the command took effect before you retry".to_owned(),
         };
     }
     told.request_id = told.request_id.or_else(|| request_id.clone());
@@ -318,7 +325,7 @@ fn seconds(ms: u64) -> String {
     }
 }
 
-/// How a call ends whose answer is lost.
+/// Returns the exit code for a call whose response was lost.
 fn lost(intent: Intent) -> Exit {
     match intent {
         Intent::Read => Exit::Unreachable,
@@ -333,7 +340,7 @@ fn refused(operation: &str, intent: Intent, refusal: &Refusal) -> Explanation {
         None => format!("{operation} was refused"),
     };
     let exit = match reason {
-        // A canceled or outlived read has no outcome to be unsure of.
+        // Only a write has an unknown outcome after a cancellation or timeout.
         Reason::Cancelled => lost(intent),
         _ if reason.again() == Again::Unknown => lost(intent),
         _ => Exit::Refused,
@@ -360,7 +367,7 @@ fn refused(operation: &str, intent: Intent, refusal: &Refusal) -> Explanation {
 }
 
 fn foreign(operation: &str, intent: Intent, code: Code, message: &str) -> Explanation {
-    let what = format!("{operation} failed on the way");
+    let what = format!("{operation} failed with a transport error");
     let why = if message.is_empty() { code.description() } else { message };
     match code {
         Code::Unavailable | Code::Unknown | Code::Cancelled | Code::DeadlineExceeded | Code::Internal => {
@@ -368,7 +375,7 @@ fn foreign(operation: &str, intent: Intent, code: Code, message: &str) -> Explan
                 "UNREACHABLE",
                 what,
                 why,
-                "check that the cluster runs and accepts the certificate of the context",
+                "check that the cluster is running and accepts the context's certificate",
             )
             .ending(lost(intent))
         }
@@ -376,7 +383,8 @@ fn foreign(operation: &str, intent: Intent, code: Code, message: &str) -> Explan
             "NOT_OURS",
             what,
             format!("{why} (gRPC code {code:?})"),
-            "check that `endpoint` is a cluster's own, that no proxy stands between, and that `bascule version` fits the cluster",
+            "check that `endpoint` points directly to a Bascule cluster, not to a proxy, and that `bascule \
+             version` matches the cluster's version",
         )
         .ending(Exit::Refused),
     }

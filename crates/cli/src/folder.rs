@@ -1,8 +1,8 @@
-//! What a cluster should hold, as a folder of YAML: read, written, compared with what is there.
+//! Reads and writes resource folders, which describe a cluster's desired state in YAML.
 //!
-//! In: files with EventBridge's names, the lists of a cluster.
-//! Out: files that are the same bytes for the same setup, and the steps from one setup to another.
-//! Never: a secret in a file; a reference says where `apply` finds it.
+//! In: files that use EventBridge's field names, and the cluster's resource lists.
+//! Out: deterministic files, and the steps from one setup to another.
+//! Never: writes a secret to a file; files hold only references that `apply` resolves.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -44,17 +44,17 @@ pub mod secret;
 pub mod step;
 pub mod words;
 
-/// Head of the files that are written, and by which a file that is not needed any more is known as ours.
+/// The first line of exported files. It marks them as safe for a later export to replace or remove.
 const HEAD: &str = "# Written by `bascule export`.\n";
-/// Folder of the files that hold a bus each.
+/// The subfolder with one file per bus.
 const BUSES: &str = "buses";
-/// Files of the parts that the caller may not be allowed to read.
+/// Files for the sections that the caller may lack permission to read.
 const ORGANIZATION: &str = "organization.yaml";
 const POLICIES: &str = "policies.yaml";
 const ROLES: &str = "roles.yaml";
 const USERS: &str = "users.yaml";
 
-/// What an export may write over.
+/// Which files an export may overwrite.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Over {
     /// Files that an export wrote.
@@ -63,7 +63,7 @@ pub enum Over {
     Anything,
 }
 
-/// Everything that a folder or a cluster holds, by name.
+/// All resources of a folder or a cluster, by name.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Setup {
     /// Queues.
@@ -74,15 +74,15 @@ pub struct Setup {
     pub connections: BTreeMap<String, Connection>,
     /// Resources of the types in [`RESOURCE_TYPES`].
     pub generic: Definitions,
-    /// Quotas; 0 for those that stay as they are.
+    /// Quotas; 0 leaves a quota unchanged.
     pub quotas: Option<QuotaValues>,
-    /// What is attached to the organisation's root.
+    /// The policies attached to the organization's root.
     pub organization: Part<Organization>,
     /// Control policies by type and name.
     pub control_policies: Part<ControlPolicy>,
-    /// Units of the organisation by path.
+    /// Units of the organization by path.
     pub units: Part<OrganizationalUnit>,
-    /// Accounts of the organisation by number.
+    /// Accounts of the organization by number.
     pub accounts: Part<Account>,
     /// Managed policies.
     pub policies: Part<Policy>,
@@ -96,7 +96,7 @@ impl Setup {
     /// Reads every `.yaml` and `.yml` file in a folder and the folders in it.
     ///
     /// # Errors
-    /// What is wrong with which file, and the line.
+    /// Fails if a file is unreadable or invalid, or if there are no YAML files.
     pub fn read(dir: &Path) -> Result<(Self, Listing), Error> {
         let listing = Listing::of(dir)?;
         if listing.files.is_empty() {
@@ -123,8 +123,8 @@ impl Setup {
             Some(before) => Err(Error::Folder {
                 path: path.to_owned(),
                 line: parse::line_of(&node, name),
-                problem: format!("the {kind} `{name}` is there twice, also in `{}`", before.display()),
-                hint: "keep one of them".to_owned(),
+                problem: format!("the {kind} `{name}` is defined twice, here and in `{}`", before.display()),
+                hint: "remove one of the definitions".to_owned(),
             }),
             None => Ok(()),
         };
@@ -163,7 +163,7 @@ impl Setup {
         insert(document.users, &mut self.users, &mut once)
     }
 
-    /// Whether it has a part of the organisation.
+    /// Whether the setup has any organization section.
     pub fn has_organization(&self) -> bool {
         self.organization.is_some()
             || self.control_policies.is_some()
@@ -171,8 +171,8 @@ impl Setup {
             || self.accounts.is_some()
     }
 
-    /// Whether it has anything beside buses, rules, targets, queues, connections and API destinations, which alone folders of earlier
-    /// releases have.
+    /// Whether the setup has policies, principals, organization sections or quotas. Folders from earlier releases have
+    /// none of these.
     pub fn has_more(&self) -> bool {
         let has_policies = self.buses.values().any(|bus| bus.policy.is_some())
             || self.queues.values().any(|queue| queue.policy.is_some());
@@ -180,7 +180,7 @@ impl Setup {
         has_policies || has_principals || self.has_organization() || self.quotas.is_some()
     }
 
-    /// The same with words in the place of ids of the cluster.
+    /// Replaces cluster-specific ids with placeholders.
     #[must_use]
     pub fn written(mut self, ids: &Ids) -> Self {
         let policies = self.buses.values_mut().filter_map(|bus| bus.policy.as_mut());
@@ -205,7 +205,7 @@ impl Setup {
     /// The files of this setup, by their path within the folder.
     ///
     /// # Errors
-    /// A text that YAML cannot say.
+    /// Fails if a value cannot be serialized as YAML.
     pub fn files(&self) -> io::Result<BTreeMap<PathBuf, String>> {
         let mut files = BTreeMap::new();
         let mut add = |path: PathBuf, document: Document| -> io::Result<()> {
@@ -213,7 +213,7 @@ impl Setup {
             Ok(())
         };
         for bus in self.buses.values() {
-            // No name has a `~`, so that no two buses share a file.
+            // Bus names cannot contain `~`, so the file names are unique.
             let name = format!("{}.yaml", bus.name.replace('/', "~"));
             add(Path::new(BUSES).join(name), Document { event_bus: Some(bus.clone()), ..Document::default() })?;
         }
@@ -255,7 +255,8 @@ impl Setup {
         Ok(files)
     }
 
-    /// Whether a file has a part that this setup lacks, since it could not be read: an earlier export stays then.
+    /// Whether the file holds a section that could not be read from the cluster. If so, the previously exported file is
+    /// kept.
     fn lacks(&self, within: &Path) -> bool {
         let is_lacking = [
             (ORGANIZATION, !self.has_organization()),
@@ -266,10 +267,10 @@ impl Setup {
         is_lacking.iter().any(|(file, is_lacking)| *is_lacking && within == Path::new(file))
     }
 
-    /// Writes the files, and removes those of an earlier export that are not needed any more. Answers the paths written.
+    /// Writes the files and removes obsolete files of earlier exports. Returns the paths written.
     ///
     /// # Errors
-    /// [`Error::Unwritable`]; before anything is written, a file in the way that no export wrote.
+    /// Fails if a file cannot be written. Fails before writing anything if `over` forbids replacing an existing file.
     pub fn write(&self, dir: &Path, over: Over) -> Result<Vec<PathBuf>, Error> {
         let unwritable = |path: &Path| {
             let path = path.to_owned();
@@ -304,7 +305,7 @@ impl Setup {
     }
 }
 
-/// Adds the things of a section to a part, which is there from then on, also if it is empty.
+/// Adds a file's section to `part`. Even an empty section marks the part as present.
 fn insert<M: Resource>(
     section: Option<Vec<Written<M>>>,
     part: &mut Part<M>,
@@ -320,7 +321,7 @@ fn insert<M: Resource>(
     Ok(())
 }
 
-/// A part as a section of a file.
+/// Converts a part of the setup to a file section.
 fn section<M: Resource>(part: &Part<M>) -> Option<Vec<Written<M>>> {
     part.as_ref().map(|things| things.values().cloned().map(Written).collect())
 }

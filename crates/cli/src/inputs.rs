@@ -1,4 +1,4 @@
-//! What comes from files and the standard input: documents, PEM files and secrets, each within its limit.
+//! Reads documents, PEM files and secrets from files or stdin, with size limits.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read};
@@ -20,7 +20,7 @@ pub mod yaml;
 
 pub use problem::Problem;
 
-/// The word that stands for the standard input.
+/// The argument value that means stdin.
 pub const STDIN: &str = "-";
 
 /// Replaces a leading `~` by the home folder. A shell does not do that in a file, or after `@` or `=`.
@@ -74,7 +74,7 @@ pub fn single_line(secret: Secret, origin: impl std::fmt::Display) -> Result<Sec
 /// The bytes of a file.
 ///
 /// # Errors
-/// [`Error::Unreadable`] or [`Error::TooLarge`].
+/// Fails with [`Error::Unreadable`] or [`Error::TooLarge`].
 pub fn bytes(what: &'static str, path: &Path, max_bytes: u64) -> Result<Vec<u8>, Error> {
     let unreadable = |source| Error::Unreadable { what, path: path.to_owned(), source };
     limited(what, path, File::open(resolve(path)).map_err(unreadable)?, max_bytes)
@@ -83,11 +83,11 @@ pub fn bytes(what: &'static str, path: &Path, max_bytes: u64) -> Result<Vec<u8>,
 /// The bytes of a file that only its owner may read.
 ///
 /// # Errors
-/// As [`bytes`], and [`Error::KeyOpen`].
+/// Fails like [`bytes`], or with [`Error::KeyOpen`].
 pub fn private(what: &'static str, path: &Path, max_bytes: u64) -> Result<Vec<u8>, Error> {
     let unreadable = |source| Error::Unreadable { what, path: path.to_owned(), source };
     let file = File::open(resolve(path)).map_err(unreadable)?;
-    // Asked of the open file, so that nobody can swap the path between the question and the reading.
+    // Check the open file, so that the path cannot be swapped between the check and the read.
     let metadata = file.metadata().map_err(unreadable)?;
     let mode = metadata.permissions().mode() & 0o7777;
     match mode & KEY_FILE_OPEN_MODE_BITS {
@@ -119,29 +119,29 @@ fn utf8(what: &'static str, path: &Path, bytes: Vec<u8>) -> Result<String, Error
     bascule_model::text::decode(&bytes).map_err(|source| Error::Encoding { what, path: path.to_owned(), source })
 }
 
-/// Something to be read line by line.
+/// An input that is read line by line.
 pub struct Lines {
-    /// What is read.
+    /// The reader.
     pub from: Box<dyn BufRead>,
-    /// How large it is, where that is known: of a plain file, which also never makes its reader wait.
+    /// The size, known only for a regular file. Reading such a file never waits for a writer.
     pub size_bytes: Option<u64>,
 }
 
-/// What a command may read, the standard input once.
+/// A command's access to files and stdin. Stdin can be read only once.
 pub struct Inputs {
     stdin: Option<Box<dyn BufRead>>,
 }
 
 impl Inputs {
-    /// Inputs with this standard input.
+    /// Uses `stdin` for arguments given as `-`.
     pub fn new(stdin: Box<dyn BufRead>) -> Self {
         Self { stdin: Some(stdin) }
     }
 
-    /// Lines of a file, or of the standard input for `-`.
+    /// Lines of a file, or of stdin for `-`.
     ///
     /// # Errors
-    /// [`Error::Unreadable`], [`Error::StdinTwice`].
+    /// Fails with [`Error::Unreadable`], [`Error::StdinTwice`].
     pub fn lines(&mut self, flag: &'static str, path: &Path) -> Result<Lines, Error> {
         let Lines { from, size_bytes } = self.open(flag, path)?;
         let from = encoding::decoded(from).map_err(|source| Error::Unreadable {
@@ -164,10 +164,10 @@ impl Inputs {
         Ok(Lines { from: Box::new(BufReader::new(file)), size_bytes })
     }
 
-    /// A document: the value itself, the text of a file for `@FILE`, or of the standard input for `-`.
+    /// Reads a document argument: a literal value, `@FILE`, or `-` for stdin.
     ///
     /// # Errors
-    /// What is wrong with the file.
+    /// Fails if the input is unreadable, too large or not text.
     pub fn document(&mut self, flag: &'static str, value: &str) -> Result<String, Error> {
         file_argument(value).map_or_else(|| Ok(value.to_owned()), |path| self.whole(flag, path))
     }
@@ -188,37 +188,36 @@ impl Inputs {
         single_line(self.secret(flag, path)?, path.display())
     }
 
-    /// The document of a policy from a file, or from the standard input for `-`.
+    /// The document of a policy from a file, or from stdin for `-`.
     ///
     /// # Errors
-    /// What is wrong with the file.
+    /// Fails if the input is unreadable, too large or not text.
     pub fn policy(&mut self, flag: &'static str, path: &Path) -> Result<String, Error> {
         let what = "policy document";
         let bytes = limited(what, path, self.lines(flag, path)?.from, POLICY_MAX_BYTES)?;
         utf8(what, path, bytes)
     }
 
-    /// The whole text of a file, or of the standard input for `-`.
+    /// The whole text of a file, or of stdin for `-`.
     ///
     /// # Errors
-    /// What is wrong with the file.
+    /// Fails if the input is unreadable, too large or not text.
     pub fn whole(&mut self, flag: &'static str, path: &Path) -> Result<String, Error> {
         let bytes = limited("file", path, self.lines(flag, path)?.from, DOCUMENT_MAX_BYTES)?;
         utf8("file", path, bytes)
     }
 
-    /// A secret from a file, or from the standard input for `-`. One line break at its end is the editor's and is
-    /// taken off.
+    /// Reads a secret from a file, or from stdin for `-`. Strips one trailing newline, which editors add.
     ///
     /// # Errors
-    /// What is wrong with the file; never what it holds.
+    /// Fails if the input is unreadable, empty, too large or not text. Errors never contain the secret.
     pub fn secret(&mut self, flag: &'static str, path: &Path) -> Result<Secret, Error> {
         let what = "secret file";
         let from = self.lines(flag, path).map_err(|error| match error {
             Error::Unreadable { path, source, .. } => Error::Unreadable { what, path, source },
             other => other,
         })?;
-        // Two bytes more for the line break.
+        // Allow two extra bytes for the newline.
         let mut value = utf8(what, path, limited(what, path, from.from, SECRET_MAX_BYTES + 2)?)?;
         if value.ends_with('\n') {
             value.pop();
@@ -236,10 +235,10 @@ impl Inputs {
     }
 }
 
-/// One line without its line break; none at the end.
+/// Reads one line without its newline. Returns `None` at the end of the input.
 ///
 /// # Errors
-/// What the system says, and `InvalidData` for a line of more than `max_bytes`; nothing can be read after that.
+/// Fails on an I/O error, or with `InvalidData` if the line exceeds `max_bytes`. The reader is unusable afterwards.
 pub fn line(from: &mut dyn BufRead, max_bytes: u64) -> io::Result<Option<Vec<u8>>> {
     let mut line = Vec::new();
     from.take(max_bytes.saturating_add(1)).read_until(b'\n', &mut line)?;

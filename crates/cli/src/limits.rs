@@ -1,15 +1,15 @@
-//! The limits of the commands, each with its unit last in its name.
+//! The CLI's limits. Each name ends with its unit.
 
 use bascule_api::limits::ATTEMPT_DEADLINE_MAX_MS;
 use bascule_policy::limits::DOCUMENT_LIMIT_BYTES;
 
-/// Largest context file.
+/// Maximum size of a context file.
 pub const CONTEXT_FILE_MAX_BYTES: u64 = 64 * 1024;
 /// Longest name of a context.
 pub const CONTEXT_NAME_MAX_CHARS: usize = 64;
-/// Most files of a folder of settings.
+/// Maximum number of files in a resource folder.
 pub const FOLDER_FILES_MAX_COUNT: usize = 10_000;
-/// Largest of them.
+/// Maximum size of a file in a resource folder.
 pub const FOLDER_FILE_MAX_BYTES: u64 = 16 * 1024 * 1024;
 /// Most entries of hidden folders that are searched for definitions before `--prune` deletes anything.
 pub const FOLDER_HIDDEN_MAX_COUNT: usize = 100_000;
@@ -19,80 +19,81 @@ pub const YAML_MAX_DEPTH: usize = 64;
 pub const YAML_TREE_MAX_BYTES: usize = 64 * 1024 * 1024;
 /// Longest wait for a connection to one of several endpoints.
 pub const ENDPOINT_CONNECT_MAX_MS: u64 = 3_000;
-/// Largest file with certificates or a key.
+/// Maximum size of a file with certificates or a key.
 pub const PEM_FILE_MAX_BYTES: u64 = 1024 * 1024;
-/// What a key file's mode may not grant: anything to anybody but its owner.
+/// Permission bits that a key file must not have: any access for group or others.
 pub const KEY_FILE_OPEN_MODE_BITS: u32 = 0o077;
-/// Largest session token; those of the cluster have at most 6,144 bytes.
+/// Maximum size of a session token. The cluster issues tokens of at most 6,144 bytes.
 pub const SESSION_TOKEN_MAX_BYTES: u64 = 16 * 1024;
-/// Largest secret, as the contract has it.
+/// Maximum size of a secret, as defined by the API.
 pub const SECRET_MAX_BYTES: u64 = 8_192;
-/// Largest document given as `@FILE`: a pattern, an event, a detail.
+/// Maximum size of a document given as `@FILE`: a pattern, an event, a detail.
 pub const DOCUMENT_MAX_BYTES: u64 = 2 * 1024 * 1024;
-/// Largest document of a policy; which of them are refused for their length depends on their kind.
+/// Maximum size of a policy file. Each kind of policy also has its own length limit.
 pub const POLICY_MAX_BYTES: u64 = DOCUMENT_LIMIT_BYTES as u64;
-/// Units inside each other that a tree shows; the contract has 5.
+/// Maximum nesting of units shown in a tree; the API allows 5.
 pub const TREE_MAX_DEPTH: usize = 32;
-/// Most events that one pattern is tested against.
+/// Maximum number of events in one pattern test.
 pub const EVENTS_TESTED_MAX_COUNT: usize = 1_000_000;
-/// Longest line of a file of entries; an entry this long is refused anyhow.
+/// Maximum line length in an entries file. The cluster would reject an entry this large anyway.
 pub const LINE_MAX_BYTES: u64 = 2 * 1024 * 1024;
 
-/// Most entries of one put.
+/// Maximum number of entries in one PutEvents request.
 pub const BATCH_MAX_COUNT: usize = 10;
-/// One put's entries stay below this together.
+/// The total size of a request's entries must be below this.
 pub const BATCH_MAX_BYTES: usize = 1024 * 1024;
-/// What a time counts in an entry's size, by EventBridge's rule.
+/// Bytes that a timestamp adds to an entry's size, as in EventBridge.
 pub const ENTRY_TIME_BYTES: usize = 14;
-/// Puts that are on their way at the same time, unless said otherwise.
+/// Default number of concurrent PutEvents requests.
 pub const IN_FLIGHT_COUNT: u8 = 4;
-/// Most puts on their way at the same time.
+/// Maximum number of concurrent PutEvents requests.
 pub const IN_FLIGHT_MAX_COUNT: u8 = 64;
-/// Failed entries that a table shows; JSON has them all.
+/// Maximum number of failed entries shown in a table; JSON output includes all.
 pub const FAILURES_SHOWN_MAX_COUNT: usize = 100;
 
-/// Most items that a list asks for at a time.
+/// Page size of list calls.
 pub const PAGE_MAX_COUNT: u32 = 100;
-/// Most pages that a list follows; more means that the server goes round in circles.
+/// Maximum number of pages fetched, as a guard against pagination loops.
 pub const PAGES_MAX_COUNT: usize = 100_000;
-/// Longest text of one cell of a list; a description shows it whole.
+/// Maximum length of a table cell in a list; `describe` shows the full value.
 pub const CELL_MAX_CHARS: usize = 96;
 
-/// Longest time that a call may be given: a server waits no longer.
+/// Maximum call timeout, which matches the server's limit.
 pub const TIMEOUT_MAX_SECONDS: u64 = 60;
-/// What a waiting receive needs beyond its wait.
+/// Time added to a long poll's wait to get the call's timeout.
 pub const RECEIVE_MARGIN_MS: u64 = 5_000;
-/// Longest wait of a receive.
+/// Maximum wait of a long poll.
 pub const RECEIVE_WAIT_MAX_SECONDS: u32 = 20;
-/// Longest time that a message can be hidden.
+/// Maximum visibility timeout.
 pub const VISIBILITY_MAX_SECONDS: u32 = 43_200;
-/// Messages that a followed queue may send ahead: with the command's end they are hidden from others for a moment.
+/// Number of messages that a subscription prefetches. They stay hidden from other consumers briefly when the command
+/// exits.
 pub const SUBSCRIBE_CREDITS_COUNT: u32 = 20;
-/// Most messages that are written and deleted together.
+/// Maximum number of messages printed and deleted in one batch.
 pub const SUBSCRIBE_BATCH_COUNT: usize = 20;
-/// Most messages that are looked at without being deleted: so many ids are remembered, to tell which come again.
+/// Maximum number of messages viewed without deleting. Their ids are kept in memory to detect repeats.
 pub const SUBSCRIBE_LOOKED_MAX_COUNT: u64 = 100_000;
-/// How long the end of a followed queue may take, other than its last words.
+/// Time limit for closing a subscription, not counting the final status lines.
 pub const SUBSCRIBE_END_MAX_MS: u64 = 5_000;
-/// How much of it may be spent on what became of deletions; the rest is for giving messages back.
+/// The part of that limit spent waiting for delete confirmations; the rest is for releasing messages.
 pub const SUBSCRIBE_ANSWERS_MAX_MS: u64 = 3_000;
-/// How long each of the last words waits for a reader.
+/// Time limit for writing each final status line.
 pub const SUBSCRIBE_WORDS_MAX_MS: u64 = 200;
-/// Most receipts of one deletion of messages.
+/// Maximum number of receipt handles in one delete request.
 pub const RECEIPTS_MAX_COUNT: usize = 10;
-/// Longest line of a file of receipt handles; the contract's are half as long.
+/// Maximum line length in a file of receipt handles; twice the API's limit for a handle.
 pub const RECEIPT_LINE_MAX_BYTES: u64 = 2_048;
-/// Longest time that the replacement of a node is waited for.
+/// Maximum wait for a node replacement.
 pub const REPLACE_WAIT_MAX_SECONDS: u64 = 86_400;
-/// How often it is looked at.
+/// Polling interval during a node replacement.
 pub const REPLACE_LOOK_MS: u64 = 500;
-/// How long each wait of a rolling restart for one node may take, unless said otherwise.
+/// Default time limit for each wait on a node during a rolling restart.
 pub const RESTART_LIMIT_SECONDS: u64 = 600;
-/// How often it looks.
+/// Polling interval during a rolling restart.
 pub const RESTART_LOOK_MS: u64 = 200;
-/// Bytes of a request id, before they are spelled in hexadecimal.
+/// Length of a request id before hexadecimal encoding.
 pub const REQUEST_ID_BYTES: usize = 16;
-/// Most edits between a wrong key and one that is suggested instead.
+/// Limit on the edit distance between a mistyped key and a suggestion.
 pub const SUGGESTION_MAX_EDITS: usize = 3;
 
 const _: () = assert!(DOCUMENT_MAX_BYTES > BATCH_MAX_BYTES as u64);

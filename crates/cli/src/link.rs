@@ -1,4 +1,4 @@
-//! The way to the cluster: opens a session when a verb first needs it, and makes calls with names and intents.
+//! Connects to the cluster on first use and makes API calls for the commands.
 
 use std::error::Error as _;
 use std::future::Future;
@@ -21,28 +21,28 @@ use crate::session::Source;
 
 mod failover;
 
-/// What is needed to open a session.
+/// The parameters for connecting to the cluster.
 pub enum Dial {
-    /// By the context file.
+    /// Connect using a context.
     Context {
         /// The context or its file, if the command line names one.
         named: Option<PathBuf>,
-        /// How long a call may take in all, in seconds; none for the client's own deadlines.
+        /// Total timeout per call, in seconds; `None` uses the client's defaults.
         timeout_seconds: Option<u64>,
-        /// Reads a variable of the environment.
+        /// Reads an environment variable.
         variable: Variable,
-        /// As whom to call.
+        /// The source of the session token, if any.
         source: Source,
-        /// Chance for request ids and waits.
+        /// Randomness for request ids and retry jitter.
         entropy: Arc<dyn Entropy>,
     },
-    /// It is open already.
+    /// Use an existing session.
     #[cfg(test)]
     Open(Session, Source, Arc<dyn Entropy>),
 }
 
 impl Dial {
-    /// As whom to call.
+    /// Returns the source of the session token.
     pub fn source(&self) -> &Source {
         match self {
             Dial::Context { source, .. } => source,
@@ -51,12 +51,12 @@ impl Dial {
         }
     }
 
-    /// Opens a session with the cluster that the context names, and calls as the role of a token, if there is one.
+    /// Connects to the context's cluster, using the session token if there is one.
     ///
     /// # Errors
-    /// What is wrong with the context or the token; [`Error::Connect`].
+    /// Fails if the context or token is invalid, or with [`Error::Connect`].
     pub async fn link(&self) -> Result<Link, Error> {
-        // Before there is a connection: what is wrong here is told at once.
+        // Read the token before connecting, so that local errors are reported immediately.
         let token = self.source().token()?;
         let (link, role) = Box::pin(self.open()).await?;
         match (token, role) {
@@ -87,7 +87,7 @@ impl Dial {
 
 fn deadlines(timeout_seconds: Option<u64>) -> Deadlines {
     match timeout_seconds {
-        // Who names a time wants to wait that long, so one attempt may use it all.
+        // With an explicit timeout, a single attempt may use all of it.
         Some(seconds) => {
             Deadlines { attempt_ms: seconds.saturating_mul(1_000), call_ms: seconds.saturating_mul(1_000) }
         }
@@ -97,7 +97,7 @@ fn deadlines(timeout_seconds: Option<u64>) -> Deadlines {
 
 /// A session with the cluster.
 pub struct Link {
-    /// Its stubs.
+    /// The session that provides the gRPC stubs.
     pub session: Session,
     entropy: Arc<dyn Entropy>,
     deadlines: Deadlines,
@@ -109,16 +109,16 @@ pub struct Link {
 pub struct Manner<'a> {
     /// Name of the stub's function, for instance `put_rule`.
     pub function: &'static str,
-    /// Whether it changes something.
+    /// Whether the call reads or writes.
     pub intent: Intent,
-    /// Whether it may happen twice.
+    /// Whether the call is safe to retry.
     pub repeat: Repeat,
-    /// The request's name, where that makes the call idempotent.
+    /// The request id, if it makes the call idempotent.
     pub request_id: Option<&'a str>,
 }
 
 impl Link {
-    /// A link over a session that is open already.
+    /// Wraps an existing session.
     #[cfg(test)]
     pub fn over(session: Session, entropy: Arc<dyn Entropy>) -> Self {
         Self { session, entropy, deadlines: Deadlines::default(), failover: Failover::default() }
@@ -139,7 +139,7 @@ impl Link {
         Ok(Self { session, ..self })
     }
 
-    /// The same link whose attempts last at least `ms`; for calls that wait on purpose.
+    /// Raises the deadlines to at least `ms`, for long polls and other slow calls.
     #[must_use]
     pub fn patient(self, ms: u64) -> Self {
         let deadlines =
@@ -147,10 +147,10 @@ impl Link {
         Self { session: self.session.with_deadlines(deadlines), deadlines, ..self }
     }
 
-    /// The request id that was given, or a new one: with it a write may be repeated safely.
+    /// Returns the given request id or generates one. The id makes a write safe to retry.
     ///
     /// # Errors
-    /// [`Error::Entropy`].
+    /// Fails with [`Error::Entropy`].
     pub fn request_id(&self, given: Option<&String>) -> Result<String, Error> {
         match given {
             Some(id) => Ok(id.clone()),
@@ -158,10 +158,10 @@ impl Link {
         }
     }
 
-    /// Makes a call; mostly written with one of the macros `read!` and `write!`.
+    /// Makes an API call. Most callers use the macros below instead.
     ///
     /// # Errors
-    /// [`Error::Call`].
+    /// Fails with [`Error::Call`].
     pub async fn call<Q, A, F, W>(&self, manner: Manner<'_>, request: Q, send: F) -> Result<A, Error>
     where
         Q: Clone,
@@ -199,7 +199,7 @@ impl Link {
     }
 }
 
-/// What the connection said of the failed attempts of one call; the client's own error keeps none of it.
+/// The transport errors of a call's failed attempts, which the client's error does not keep.
 #[derive(Default)]
 struct Broken(Mutex<Vec<Option<String>>>);
 
@@ -213,7 +213,8 @@ impl Broken {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).last().cloned().flatten()
     }
 
-    /// The alert of a handshake, if that is how each attempt ended: then the other side read nothing of the call.
+    /// Returns the TLS alert if every attempt ended with a certificate alert. In that case the server never read the
+    /// request.
     fn alert(&self) -> Option<String> {
         let said = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let mut alerts = said.iter().map(|said| certificate_alert(said.as_deref().unwrap_or_default()));
@@ -221,21 +222,21 @@ impl Broken {
     }
 }
 
-/// The TLS alert in the connection's words, if it is one that is sent about a certificate. Under TLS 1.3 a client hears of it
-/// only after it takes the handshake for done.
+/// Extracts a certificate-related TLS alert from a transport error. In TLS 1.3 the client receives it only after its
+/// side of the handshake completes.
 fn certificate_alert(said: &str) -> Option<&str> {
     let (_, alert) = said.split_once("received fatal alert: ")?;
     let about = alert.contains("Certificate") || matches!(alert, "UnknownCA" | "AccessDenied" | "DecryptError");
     about.then_some(alert)
 }
 
-/// The operation's name from that of the stub's function.
+/// Converts a stub's function name to the operation name: `put_rule` becomes `PutRule`.
 fn operation(function: &str) -> String {
     let upper = |word: &str| word[..1].to_ascii_uppercase() + &word[1..];
     function.split('_').filter(|word| !word.is_empty()).map(upper).collect()
 }
 
-/// Makes a call that reads: `ask!(link, rules.describe_rule, request)`.
+/// Makes a read call, given the client, `stub.method` and the request.
 macro_rules! ask {
     ($link:expr, $stub:ident.$function:ident, $request:expr) => {{
         let link: &$crate::link::Link = &$link;
@@ -252,8 +253,7 @@ macro_rules! ask {
     }};
 }
 
-/// Makes a call that changes something; its request has a `request_id`, which makes repeating it harmless:
-/// `tell!(link, rules.put_rule, request)`.
+/// Makes a write call, given the client, `stub.method` and the request. The request's `request_id` makes retries safe.
 macro_rules! tell {
     ($link:expr, $stub:ident.$function:ident, $request:expr) => {{
         let link: &$crate::link::Link = &$link;
@@ -262,7 +262,7 @@ macro_rules! tell {
         async move {
             let manner = $crate::link::Manner {
                 function: stringify!($function),
-                // What is only validated has no outcome to be unsure of.
+                // A validate-only call changes nothing, so its outcome is never unknown.
                 intent: if request.validate_only { $crate::error::Intent::Read } else { $crate::error::Intent::Write },
                 repeat: bascule_api::client::retry::Repeat::Freely,
                 request_id: Some(&request_id),
@@ -276,8 +276,8 @@ macro_rules! tell {
     }};
 }
 
-/// Makes a change as `writing` says, under its name or a new one, and ends the verb if it fails:
-/// `change!(link, writing, users.delete_user(DeleteUserRequest { user_name: name }))`.
+/// Builds and sends a write request, taking `request_id` and `validate_only` from the write options. Returns from the
+/// enclosing function on error.
 macro_rules! change {
     ($link:expr, $writing:expr, $stub:ident.$function:ident($request:ident { $($field:ident $(: $value:expr)?),* $(,)? })) => {{
         let writing: &$crate::verbs::Writing = &$writing;
@@ -290,8 +290,7 @@ macro_rules! change {
     }};
 }
 
-/// Reads a list to its end, and ends the verb if that fails:
-/// `listed!(link, users.list_users(ListUsersRequest { path_prefix: p.clone(), allow_stale: false }).users)`.
+/// Fetches all pages of a list call. Returns from the enclosing function on error.
 macro_rules! listed {
     ($link:expr, $stub:ident.$function:ident($request:ident { $($field:ident: $value:expr),* $(,)? }).$items:ident) => {
         $crate::link::every(|page_token| {
@@ -305,11 +304,10 @@ macro_rules! listed {
 
 pub(crate) use {ask, change, listed, tell};
 
-/// Everything of a list. `page` is given the token of the page before, first an empty one, and answers its items and the
-/// next token.
+/// Collects all pages. `page` takes a page token, empty at first, and returns the items and the next token.
 ///
 /// # Errors
-/// Those of `page`, and [`Error::EndlessList`].
+/// Fails if `page` fails, or with [`Error::EndlessList`].
 pub async fn every<T, F, W>(page: F) -> Result<Vec<T>, Error>
 where
     F: FnMut(String) -> W,
@@ -318,12 +316,12 @@ where
     first(usize::MAX, |_| 0, page).await.map(|(all, _)| all)
 }
 
-/// What follows the items of a list that were asked for.
+/// Whether a list has more items than were returned.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Rest {
-    /// Nothing.
+    /// The list is complete.
     Nothing,
-    /// Others.
+    /// More items follow.
     More,
 }
 

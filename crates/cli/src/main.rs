@@ -1,8 +1,9 @@
-//! `bascule`: operators' and developers' commands over the public API.
+//! `bascule`: the CLI for operators and developers, built on the public API.
 //!
-//! In: arguments, a context file, the files that arguments name, the standard input.
-//! Out: answers on the standard output, errors on the standard error, an exit code that says how it ended.
-//! Never: a prompt, a secret from the command line or in any output, colours anywhere but on a terminal.
+//! In: arguments, a context file, the files that arguments name, stdin.
+//! Out: results on stdout, errors on stderr, and an exit code.
+//! Never: prompts, takes a secret as an argument, leaks a secret in output, or uses colour by default outside a
+//! terminal.
 
 use std::ffi::OsString;
 use std::io::{self, IsTerminal, Write};
@@ -42,12 +43,12 @@ fn main() -> ExitCode {
     let runtime = match runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => {
-            let _ = writeln!(io::stderr(), "error: the command cannot begin: {error}");
+            let _ = writeln!(io::stderr(), "error: cannot start the command: {error}");
             return ExitCode::from(Exit::Usage as u8);
         }
     };
     let exit = runtime.block_on(begin());
-    // A write that nobody reads would otherwise be waited for.
+    // Do not wait for a write that is blocked on a full pipe.
     runtime.shutdown_background();
     ExitCode::from(exit as u8)
 }
@@ -61,13 +62,13 @@ async fn begin() -> Exit {
     };
     said.unwrap_or_else(|error| {
         let told = explain(&Error::Output(error));
-        // Where the standard error is broken too, the exit code is all that can be said.
+        // If stderr is broken too, only the exit code can report the error.
         let _ = told.write(glance.format, false, &mut io::stderr().lock());
         told.exit
     })
 }
 
-/// Whoever reads may stop reading, `| head` for instance; that is no failure, and changes nothing of how it ended.
+/// Ignores a broken pipe, as with `| head`, so that it does not affect the exit code.
 fn quiet(written: io::Result<()>) -> io::Result<()> {
     match written {
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
@@ -90,7 +91,7 @@ fn parse(words: Vec<OsString>, glance: Glance) -> Result<Arguments, clap::Error>
     Arguments::from_arg_matches(&matches).map_err(|error| error.format(&mut command))
 }
 
-/// Help, or what is wrong with the command line.
+/// Prints help or a usage error.
 fn misused(error: &clap::Error, glance: Glance) -> io::Result<Exit> {
     if !error.use_stderr() {
         quiet(error.print())?;
@@ -145,7 +146,8 @@ async fn answer(arguments: Arguments) -> io::Result<Exit> {
     }
 }
 
-/// Explains an error on the standard error, until a signal: a command that followed something has taken them from the system.
+/// Prints an error to stderr, giving up on a signal. Streaming commands replace the default signal handlers, so a
+/// blocked write could not otherwise be interrupted.
 async fn tell(error: &Error, desk: &mut Desk, colour: bool) -> io::Result<()> {
     let mut text = Vec::new();
     explain(error).write(desk.format, colour, &mut text)?;

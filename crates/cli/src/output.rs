@@ -1,8 +1,9 @@
-//! Answers as text: one view, written as a table for people, or as JSON or YAML for programs.
+//! Renders a command's result as a table, JSON or YAML.
 //!
-//! In: messages of the contract.
-//! Out: lines on a writer that the caller hands in.
-//! Never: a secret, but for an access key's when it is made, a control character of somebody else in a table, or a write to the terminal behind the caller's back.
+//! In: API messages.
+//! Out: lines on the caller's writer.
+//! Never: prints a secret (except a new access key's), passes untrusted control characters to a table, or writes
+//! directly to the terminal.
 
 use std::io::{self, Write};
 
@@ -40,89 +41,89 @@ pub mod tree;
 pub mod warning;
 pub mod yaml;
 
-/// How an answer is written.
+/// The output format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum Format {
-    /// Aligned columns for people.
+    /// A human-readable table.
     Table,
-    /// The same with more columns, and no text cut short.
+    /// A table with more columns and no truncation.
     Wide,
-    /// One JSON document with EventBridge's names.
+    /// One JSON document with EventBridge's field names.
     Json,
-    /// One JSON object on a line: of a list, one for each item.
+    /// JSON Lines: one object per line, one line per list item.
     Jsonl,
-    /// One YAML document with the names of the JSON.
+    /// One YAML document with the same fields as JSON.
     Yaml,
 }
 
 impl Format {
-    /// Whether people read it, not programs.
+    /// Whether the format is human-readable rather than machine-readable.
     pub fn is_for_people(self) -> bool {
         matches!(self, Self::Table | Self::Wide)
     }
 }
 
-/// A column of a list: its head, and the path of its value in each record.
+/// A table column: its header and the path of its value in each record.
 pub type Column = (&'static str, &'static str);
 
-/// One piece of an answer for people.
+/// One block of human-readable output.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Part {
     /// A line.
     Line(String),
     /// Lines that belong together.
     Block(Vec<String>),
-    /// A text that is written as it is.
+    /// Text written verbatim.
     Raw(String),
     /// A name and a value on each line.
     Fields(Vec<(String, String)>),
-    /// Columns under heads.
+    /// A table.
     Rows {
-        /// The heads.
+        /// The column headers.
         head: Vec<&'static str>,
         /// The cells of each row.
         rows: Vec<Vec<String>>,
     },
 }
 
-/// An answer in every form.
+/// A command's result, ready to render in any format.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct View {
-    /// For people.
+    /// The human-readable output.
     pub parts: Vec<Part>,
-    /// For people who want to see more, where there is more.
+    /// The output for `-o wide`, if it differs.
     pub wide: Option<Vec<Part>>,
-    /// For programs.
+    /// The machine-readable output.
     pub json: Record,
-    /// Where `json` holds the items, if it is a list.
+    /// For a list, the key in `json` that holds the items.
     pub items: Option<&'static str>,
-    /// Whether all was written while it came, so that nothing is left to write.
+    /// Whether the output was already streamed.
     pub is_written: bool,
 }
 
 impl View {
-    /// Something for people and something for programs.
+    /// Combines human-readable and machine-readable output.
     pub fn new(parts: Vec<Part>, json: Record) -> Self {
         Self { parts, wide: None, json, items: None, is_written: false }
     }
 
-    /// Nothing: all that there was to tell was written while it came.
+    /// An empty result, for a command that already streamed its output.
     pub fn written() -> Self {
         Self { is_written: true, ..Self::new(Vec::new(), Record::new()) }
     }
 
-    /// One line for people.
+    /// A result whose human-readable form is one line.
     pub fn line(text: impl Into<String>, json: Record) -> Self {
         Self::new(vec![Part::Line(text.into())], json)
     }
 
-    /// Everything about one thing.
+    /// Shows all fields of one record.
     pub fn one(record: Record) -> Self {
         Self::new(vec![Part::Fields(record.flat())], record)
     }
 
-    /// Many things: `key` holds them in JSON, `more` are the columns that a wide table has beside the others, `none` is said to
-    /// people when there are none.
+    /// Shows a list. `key` is its JSON key, `more` holds the extra columns for `-o wide`, and `none` is the message for
+    /// an empty list.
     pub fn list(key: &'static str, records: Vec<Record>, columns: &[Column], more: &[Column], none: &str) -> Self {
         let all = [columns, more].concat();
         let (part, wide) = match records.is_empty() {
@@ -133,19 +134,19 @@ impl View {
         Self { wide, ..Self::new(vec![part], Record::new().items(key, items)) }.of_items(key)
     }
 
-    /// The same view as a list, whose items `key` holds in JSON.
+    /// Marks the result as a list whose items are under the JSON key `key`.
     #[must_use]
     pub fn of_items(self, key: &'static str) -> Self {
         Self { items: Some(key), ..self }
     }
 
-    /// Whether it is a list without items.
+    /// Whether the result is an empty list.
     pub fn is_empty_list(&self) -> bool {
         let listed = self.items.and_then(|key| self.json.get(key));
         matches!(listed, Some(Item::List(items)) if items.is_empty())
     }
 
-    /// Adds a piece for people.
+    /// Appends a block to the human-readable output.
     pub fn add(&mut self, part: Part) {
         if let Some(wide) = &mut self.wide {
             wide.push(part.clone());
@@ -153,10 +154,10 @@ impl View {
         self.parts.push(part);
     }
 
-    /// Writes it, with a line break at its end.
+    /// Writes the result, ending with a newline.
     ///
     /// # Errors
-    /// What the system says about `to`.
+    /// Fails if writing to `to` fails.
     pub fn write(&self, format: Format, colour: bool, to: &mut dyn Write) -> io::Result<()> {
         match format {
             _ if self.is_written => Ok(()),
@@ -176,7 +177,7 @@ impl View {
 
 fn people(parts: &[Part], colour: bool, to: &mut dyn Write) -> io::Result<()> {
     for (at, part) in parts.iter().enumerate() {
-        // Things of several lines are set apart, lines are not.
+        // Put a blank line around multi-line blocks.
         let apart = |part: &Part| !matches!(part, Part::Line(_));
         if at > 0 && (apart(part) || apart(&parts[at - 1])) {
             writeln!(to)?;
@@ -186,12 +187,12 @@ fn people(parts: &[Part], colour: bool, to: &mut dyn Write) -> io::Result<()> {
     Ok(())
 }
 
-/// Records as rows, long texts cut short.
+/// Renders records as a table, truncating long values.
 pub fn rows(records: &[Record], columns: &[Column]) -> Part {
     rows_with(records, columns, cut)
 }
 
-/// Records as rows, every text whole.
+/// Renders records as a table without truncation.
 pub fn whole_rows(records: &[Record], columns: &[Column]) -> Part {
     rows_with(records, columns, str::to_owned)
 }
@@ -208,7 +209,7 @@ fn rows_with(records: &[Record], columns: &[Column], text: fn(&str) -> String) -
 impl Part {
     fn write(&self, colour: bool, to: &mut dyn Write) -> io::Result<()> {
         let mut table = Table::new();
-        // No wrapping: lines stay whole for grep, and a width would have to be asked of the terminal.
+        // Do not wrap: whole lines work with grep, and wrapping would need the terminal's width.
         table.load_preset(presets::NOTHING).set_content_arrangement(ContentArrangement::Disabled);
         match self {
             Part::Line(text) => return writeln!(to, "{}", visible(text)),
@@ -239,10 +240,10 @@ impl Part {
     }
 }
 
-/// Writes one document for programs.
+/// Writes one machine-readable document.
 ///
 /// # Errors
-/// What the system says about `to`.
+/// Fails if writing to `to` fails.
 pub fn program(record: &Record, format: Format, to: &mut dyn Write) -> io::Result<()> {
     match format {
         Format::Yaml => to.write_all(yaml::text(record)?.as_bytes()),
@@ -255,8 +256,8 @@ fn json_line(item: &impl Serialize, to: &mut dyn Write) -> io::Result<()> {
     writeln!(to, "{}", safe(&serde_json::to_string(item)?))
 }
 
-/// JSON with the characters escaped that it lets through and a terminal obeys. They occur within texts only, where the escape
-/// means the same.
+/// Escapes the terminal control characters that JSON allows unescaped. They occur only inside strings, so the value is
+/// unchanged.
 pub fn safe(text: &str) -> String {
     let mut safe = String::with_capacity(text.len());
     for c in text.chars() {
@@ -268,12 +269,12 @@ pub fn safe(text: &str) -> String {
     safe
 }
 
-/// Whether a terminal obeys the character instead of showing it.
+/// Whether a terminal interprets the character instead of displaying it.
 fn obeyed(c: char) -> bool {
     c.is_control() || matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
-/// The text with its control characters spelled out: whoever published it does not rule the reader's terminal.
+/// Escapes control characters, so that untrusted text cannot control the terminal.
 pub fn visible(text: &str) -> String {
     let spelled = |c: char| match obeyed(c) {
         true => c.escape_default().to_string(),
@@ -282,7 +283,7 @@ pub fn visible(text: &str) -> String {
     text.chars().map(spelled).collect()
 }
 
-/// A cell's text, shortened.
+/// Truncates the text of a table cell.
 pub fn cut(text: &str) -> String {
     match text.char_indices().nth(CELL_MAX_CHARS) {
         Some((at, _)) => format!("{}…", &text[..at]),

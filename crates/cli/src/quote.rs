@@ -1,6 +1,6 @@
-//! Words as a shell reads them: what is shown to be typed, or evaluated, means the same there.
+//! Shell quoting for printed commands that users copy or evaluate.
 
-/// The word as one word of a POSIX shell, in quotes only where it needs them.
+/// Quotes `text` as one POSIX shell word, if it needs quoting.
 pub fn word(text: &str) -> String {
     let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"_-+=./:@,%".contains(&byte);
     match !text.is_empty() && text.bytes().all(plain) {

@@ -1,4 +1,4 @@
-//! The token of a role's session: found in the environment or a file, sent with every call, and never shown.
+//! Reads a role's session token from the environment or a file, without ever printing it.
 
 use std::ffi::OsString;
 use std::fmt;
@@ -15,21 +15,21 @@ use crate::limits::SESSION_TOKEN_MAX_BYTES;
 
 /// The variable that holds a token.
 pub const VARIABLE: &str = "BASCULE_SESSION_TOKEN";
-/// The option that names a file with one.
+/// The option that names a token file.
 pub const FLAG: &str = "--session-token-file";
 
-/// As whom to call.
+/// The source of the caller's identity.
 #[derive(Clone)]
 pub enum Source {
-    /// As whom the certificate says.
+    /// The client certificate, with no session token.
     Certificate,
-    /// As the role of the token in the environment.
+    /// A session token in the environment.
     Variable(OsString),
-    /// As the role of the token in a file.
+    /// A session token in a file.
     File(PathBuf),
 }
 
-/// Where a token stands, without the token.
+/// The location of a token, which is safe to print.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Place {
     /// In the environment.
@@ -39,7 +39,7 @@ pub enum Place {
 }
 
 impl Source {
-    /// The file that the command line names, else the environment's token, else none.
+    /// Prefers the token file, then the environment variable, then the certificate.
     pub fn find(file: Option<&Path>, variable: impl Fn(&str) -> Option<OsString>) -> Self {
         match (file, context::set(variable, VARIABLE)) {
             (Some(path), _) => Self::File(path.to_owned()),
@@ -48,7 +48,7 @@ impl Source {
         }
     }
 
-    /// Where the token stands, if there is one.
+    /// Returns the token's location, if there is a token.
     pub fn place(&self) -> Option<Place> {
         match self {
             Self::Certificate => None,
@@ -60,8 +60,7 @@ impl Source {
     /// The token, if there is one.
     ///
     /// # Errors
-    /// What is wrong with the file, [`Error::KeyOpen`] among it; [`Error::Argument`] for one without a token; [`Error::Connect`] for
-    /// what cannot be one.
+    /// Fails if the file is unreadable or accessible to other users, or if the token is empty or malformed.
     pub fn token(&self) -> Result<Option<Token>, Error> {
         let (text, flag) = match self {
             Self::Certificate => return Ok(None),
@@ -71,15 +70,15 @@ impl Source {
                 (bascule_model::text::decode(&bytes).map_err(|_| unusable())?, FLAG)
             }
         };
-        // Whoever wrote it down mostly ended the line.
+        // Token files usually end with a newline.
         match text.trim_start_matches(bascule_model::text::BOM).trim() {
-            "" => Err(Error::Argument { flag, problem: "there is no token in it".to_owned() }),
+            "" => Err(Error::Argument { flag, problem: "the token is empty".to_owned() }),
             token if token.bytes().all(|byte| byte.is_ascii_graphic()) => Ok(Some(Token(token.to_owned()))),
             _ => Err(unusable()),
         }
     }
 
-    /// The error with the token to blame, where it may be what the cluster does not know.
+    /// Adds the token's location to an error that may mean the token was rejected.
     pub fn blamed(&self, error: Error) -> Error {
         match self.place().filter(|_| is_stranger(&error)) {
             Some(place) => Error::SessionUnknown { place, source: Box::new(error) },
@@ -94,14 +93,14 @@ impl fmt::Debug for Source {
     }
 }
 
-/// A token. Whoever has it, and the certificate that it was given to, is the role.
+/// A session token. Together with the certificate it was issued to, it grants the role's permissions.
 pub struct Token(String);
 
 impl Token {
-    /// The same connection, calling as the role.
+    /// Attaches the token to a session, so that calls act as the role.
     ///
     /// # Errors
-    /// [`Error::Connect`] for what cannot be a token.
+    /// Fails with [`Error::Connect`] if the token is malformed.
     pub fn worn_by(&self, session: Session) -> Result<Session, Error> {
         session.with_session_token(&self.0).map_err(|source| Error::Connect { source })
     }
@@ -113,7 +112,8 @@ impl fmt::Debug for Token {
     }
 }
 
-/// Whether the cluster does not know who calls. A session that was revoked is refused under the certificate's name, not as the role.
+/// Whether the cluster did not recognize the caller. For a revoked session, the denial names the certificate's identity
+/// instead of the role.
 fn is_stranger(error: &Error) -> bool {
     let refusal = match error {
         Error::Call(failed) => &failed.source,

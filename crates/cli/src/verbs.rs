@@ -1,8 +1,8 @@
-//! The nouns of the command line, each with its verbs in a file of its own.
+//! Dispatches the CLI's commands, with one module per resource type.
 //!
-//! In: parsed arguments, and a desk with the way to the cluster and the inputs.
-//! Out: a view of the answer and how the command ended.
-//! Never: a prompt, a secret from an argument, or a write that is repeated without a name that makes it harmless.
+//! In: parsed arguments, connection settings and inputs.
+//! Out: the result to print and the exit code.
+//! Never: prompts, takes a secret as an argument, or retries a write that is not idempotent.
 
 use std::path::PathBuf;
 
@@ -53,29 +53,29 @@ pub mod whoami;
 /// The resource types that `commands!` describes. `apply` creates them in this order, so list a type after those it refers to.
 pub static RESOURCE_TYPES: &[&crate::folder::generic::ResourceType] = &[&destination::TYPE];
 
-/// What a verb works with.
+/// The connection settings, inputs and outputs available to a command.
 pub struct Desk {
-    /// The way to the cluster.
+    /// Connects to the cluster.
     pub dial: Dial,
-    /// Files and the standard input.
+    /// Files and stdin.
     pub inputs: Inputs,
-    /// How the answer will be written.
+    /// The output format.
     pub format: Format,
-    /// Whether somebody watches the standard error.
+    /// Whether stderr is a terminal.
     pub watched: bool,
-    /// Where what is followed is written as it comes: the standard output.
+    /// Stdout, for streamed results.
     pub out: Outlet,
-    /// Where what happens is told while it happens: the standard error.
+    /// Stderr, for progress messages.
     pub aside: Outlet,
     /// The context or its file, if the command line names one.
     pub named: Option<PathBuf>,
-    /// Reads a variable of the environment.
+    /// Reads an environment variable.
     pub variable: Variable,
 }
 
 #[cfg(test)]
 impl Desk {
-    /// A desk that nobody watches, in an empty environment.
+    /// A test instance with an empty environment that discards its output.
     pub fn unwatched(dial: Dial, inputs: Inputs, format: Format) -> Self {
         Self {
             dial,
@@ -90,152 +90,152 @@ impl Desk {
     }
 }
 
-/// What a verb did.
+/// The result of a command.
 pub struct Outcome {
-    /// The answer.
+    /// The output to print.
     pub view: View,
-    /// How it ended.
+    /// The exit code.
     pub exit: Exit,
-    /// Why it ended early, although there is an answer.
+    /// The error that stopped the command after a partial result.
     pub trouble: Option<Error>,
-    /// The command that takes it back, if there is one.
+    /// The command that undoes the change, if any.
     pub undo: Option<String>,
-    /// What a policy that was stored says in vain.
+    /// Warnings about parts of a stored policy that have no effect.
     pub warnings: Vec<PolicyWarning>,
 }
 
 impl Outcome {
-    /// All went well.
+    /// A successful result.
     pub fn done(view: View) -> Self {
         Self { view, exit: Exit::Done, trouble: None, undo: None, warnings: Vec::new() }
     }
 
-    /// There is nothing to tell but why.
+    /// A failure with no output other than the error.
     pub fn failed(error: Error) -> Self {
         let exit = crate::explain::explain(&error).exit;
         Self { exit, trouble: Some(error), ..Self::done(View::new(Vec::new(), Record::new())) }
     }
 
-    /// A change was made: a line for people; for programs the fields, and from which index on every node knows of it.
+    /// A successful change: a message for table output, and the fields and control index for JSON.
     pub fn changed(text: String, json: Record, control_index: u64) -> Self {
         Self::done(View::line(text, json.number("ControlIndex", control_index)))
     }
 
-    /// The same with what the stored policy says in vain.
+    /// Adds warnings about the stored policy.
     #[must_use]
     pub fn warned(self, warnings: Vec<PolicyWarning>) -> Self {
         let view = View { json: policy_warning::added(self.view.json, &warnings), ..self.view };
         Self { view, warnings, ..self }
     }
 
-    /// The same with the command that takes it back, unless nothing was done.
+    /// Adds the undo command, unless the change was only validated.
     #[must_use]
     pub fn undone_by(self, writing: &Writing, command: String) -> Self {
         Self { undo: (!writing.validate_only).then_some(command), ..self }
     }
 
-    /// The same with what the cluster warned of.
+    /// Adds the cluster's warnings.
     #[must_use]
     pub fn with_warnings(mut self, warnings: &[Warning]) -> Self {
         warning::add(&mut self.view, warnings);
         self
     }
 
-    /// The same, ended early by this error.
+    /// Marks the result as cut short by `error`.
     #[must_use]
     pub fn troubled(self, error: Error) -> Self {
         Self { exit: crate::explain::explain(&error).exit, trouble: Some(error), ..self }
     }
 
-    /// Some entries failed, unless the count is 0.
+    /// The result of a batch, with exit code 1 if any entry failed.
     pub fn of_entries(view: View, failed_count: usize) -> Self {
         let exit = if failed_count == 0 { Exit::Done } else { Exit::Negative };
         Self { exit, ..Self::done(view) }
     }
 }
 
-/// What to work on.
+/// The top-level commands.
 #[derive(Debug, Subcommand)]
 pub enum Noun {
-    /// Event buses.
+    /// Manage event buses.
     #[command(subcommand)]
     Bus(bus::Verb),
-    /// Rules: which events of a bus go to which targets.
+    /// Manage rules, which route a bus's events to targets.
     #[command(subcommand)]
     Rule(rule::Verb),
-    /// Targets of rules.
+    /// Manage the targets of rules.
     #[command(subcommand)]
     Target(target::Verb),
-    /// API destinations: HTTPS endpoints that targets can name.
+    /// Manage API destinations, the HTTPS endpoints used as targets.
     #[command(subcommand)]
     Destination(destination::Verb),
-    /// Connections: how requests to API destinations are authorised.
+    /// Manage connections, which hold the credentials for API destinations.
     #[command(subcommand)]
     Connection(connection::Verb),
-    /// Tags of buses, rules and API destinations.
+    /// Manage tags on buses, rules and API destinations.
     #[command(subcommand)]
     Tag(tag::Verb),
-    /// Quotas: what an account may have.
+    /// Show and change per-account quotas.
     #[command(subcommand)]
     Quota(quota::Verb),
-    /// The cluster: its nodes and groups, and the tokens by which nodes join.
+    /// Manage the cluster's nodes, join tokens and upgrades.
     #[command(subcommand)]
     Cluster(cluster::Verb),
-    /// Certificates of the cluster's own authority: which are refused.
+    /// Revoke certificates issued by the cluster's CA, and list revoked ones.
     #[command(subcommand, after_help = certificate::AFTER)]
     Certificate(certificate::Verb),
-    /// One node of the cluster.
+    /// Check a single node.
     #[command(subcommand)]
     Node(node::Verb),
-    /// Queues and their messages.
+    /// Manage queues and receive their messages.
     #[command(subcommand)]
     Queue(queue::Verb),
-    /// Events to publish.
+    /// Publish, inspect and tail events.
     #[command(subcommand)]
     Event(event::Verb),
-    /// Users: the services that call with certificates of their own.
+    /// Manage users, the identities of services with their own client certificates.
     #[command(subcommand)]
     User(user::Verb),
-    /// Access keys: what programs of a user sign requests with.
+    /// Manage the access keys that users sign requests with.
     #[command(subcommand, after_help = key::AFTER)]
     Key(key::Verb),
-    /// Roles: what users and rules act as for a while.
+    /// Manage roles, which users and rules assume temporarily.
     #[command(subcommand)]
     Role(role::Verb),
-    /// Managed policies, and the check of any policy's document.
+    /// Create and update managed policies, and lint policy documents.
     #[command(subcommand)]
     Policy(policy::Verb),
-    /// The organisation: its units, and the control policies that limit what happens in them.
+    /// Manage the organization's units and control policies.
     #[command(subcommand)]
     Org(org::Verb),
-    /// Accounts of the organisation.
+    /// Manage the organization's accounts.
     #[command(subcommand)]
     Account(account::Verb),
-    /// Named contexts: where clusters are and as whom to ask them.
+    /// Manage contexts: saved cluster addresses and credentials.
     #[command(subcommand)]
     Context(context::Verb),
-    /// Event patterns.
+    /// Test and lint event patterns.
     #[command(subcommand)]
     Pattern(pattern::Verb),
-    /// Events that could not be delivered.
+    /// List events that could not be delivered.
     #[command(subcommand, name = "dead-letter")]
     DeadLetter(dead_letter::Verb),
-    /// What became of the events that a rule matched.
+    /// Show the delivery status of a rule's targets.
     #[command(subcommand)]
     Delivery(delivery::Verb),
-    /// Decisions: who may do what, and why.
+    /// Explain and simulate authorization decisions.
     #[command(subcommand)]
     Authz(authz::Verb),
-    /// Show as whom you call.
+    /// Show your current identity.
     #[command(after_help = whoami::AFTER)]
     Whoami,
-    /// Show what `apply` would do, checked by the cluster.
+    /// Preview the changes that `apply` would make, validated by the cluster.
     Plan(folder::Plan),
-    /// Make the cluster hold what a folder of YAML says.
+    /// Update the cluster to match a folder of YAML files.
     Apply(folder::Apply),
-    /// Write what the cluster holds as a folder of YAML; secrets stay where they are.
+    /// Export the cluster's resources to a folder of YAML files, without secrets.
     Export(folder::Export),
-    /// Print the script that completes command lines in a shell.
+    /// Print a shell completion script.
     Completion(shell::Completion),
     /// Print a man page, or write all of them.
     Man(shell::Man),
@@ -243,29 +243,29 @@ pub enum Noun {
     Version,
 }
 
-/// Arguments of every verb that changes something.
+/// Options shared by all commands that make changes.
 #[derive(Debug, Clone, Default, Args)]
 pub struct Writing {
-    /// Decide and check everything, change nothing
+    /// Run all checks without making the change
     #[arg(long)]
     pub validate_only: bool,
-    /// Name of this change: repeated with the same name within 10 minutes it is made once [default: a new one]
+    /// Idempotency key: a retry with the same id within 10 minutes does not repeat the change [default: a random id]
     #[arg(long, value_name = "ID")]
     pub request_id: Option<String>,
 }
 
-/// Arguments of every verb that reads settings.
+/// Options shared by all commands that read configuration.
 #[derive(Debug, Clone, Copy, Default, Args)]
 pub struct Reading {
-    /// Accept an answer that is up to 10 seconds old instead of asking the quorum
+    /// Accept data up to 10 seconds old instead of confirming it with a majority of nodes
     #[arg(long)]
     pub allow_stale: bool,
 }
 
-/// Does what the command line says.
+/// Runs a parsed command.
 ///
 /// # Errors
-/// Why it could not.
+/// Fails if the input is invalid or an API call fails.
 pub async fn run(noun: Noun, desk: &mut Desk) -> Result<Outcome, Error> {
     let ended = dispatch(noun, desk).await;
     if let Ok(Outcome { warnings, .. }) = &ended
@@ -316,7 +316,7 @@ async fn dispatch(noun: Noun, desk: &mut Desk) -> Result<Outcome, Error> {
     }
 }
 
-/// The words for a change: with `--validate-only` it would only be made.
+/// Formats the message for a change, using "would be" with `--validate-only`.
 pub fn said(writing: &Writing, noun: &str, name: &str, done: &str) -> String {
     match writing.validate_only {
         true => format!("{noun} `{name}` would be {done}"),
@@ -324,10 +324,10 @@ pub fn said(writing: &Writing, noun: &str, name: &str, done: &str) -> String {
     }
 }
 
-/// The fields of what was written. What was only validated need not be there, so the answer may lack it.
+/// Returns the resource from a write response. It may be absent if the write was only validated.
 ///
 /// # Errors
-/// [`Error::AnswerLacks`].
+/// Fails with [`Error::AnswerLacks`].
 pub fn shown(
     writing: &Writing,
     thing: Option<Record>,
@@ -340,10 +340,10 @@ pub fn shown(
     }
 }
 
-/// What an answer must hold.
+/// Returns a required field of a response.
 ///
 /// # Errors
-/// [`Error::AnswerLacks`].
+/// Fails with [`Error::AnswerLacks`].
 pub fn held<T>(value: Option<T>, operation: &'static str, field: &'static str) -> Result<T, Error> {
     value.ok_or(Error::AnswerLacks { operation, field })
 }

@@ -1,4 +1,4 @@
-//! The admin listener: is the process there, is the node ready, its figures. Plain HTTP, on loopback unless told otherwise.
+//! The admin listener: liveness, readiness and metrics over plain HTTP, on loopback by default.
 
 use std::io;
 use std::sync::{Arc, OnceLock};
@@ -17,21 +17,21 @@ use crate::readiness::Readiness;
 use crate::revocations::{Holds, Standing};
 use crate::telemetry::figures::Figures;
 
-/// What the listener answers from.
+/// State shared by the admin listener's handlers.
 #[derive(Clone)]
 pub struct Admin {
     /// Whether the node is ready.
     pub readiness: Arc<Readiness>,
-    /// Its figures.
+    /// The node's metrics.
     pub figures: Arc<Figures>,
-    /// Which certificates all nodes refuse, once the node serves.
+    /// The cluster-wide revocation status; set once the node is serving.
     pub revocations: Arc<OnceLock<Arc<Standing>>>,
 }
 
-/// Serves until `stop` says so.
+/// Serves requests until `stop` becomes true.
 ///
 /// # Errors
-/// The server's.
+/// Fails if the HTTP server fails.
 pub async fn serve(socket: TcpListener, admin: Admin, mut stop: watch::Receiver<bool>) -> io::Result<()> {
     let stopping = async move {
         let _ = stop.wait_for(|stop| *stop).await;
@@ -55,14 +55,14 @@ async fn ready(State(admin): State<Admin>) -> Response {
     }
 }
 
-/// Whether every node refuses the certificate with this serial number, for `basculed revoke`.
+/// Reports whether the certificate with this serial number is revoked on every node. Used by `basculed revoke`.
 async fn revoked(State(admin): State<Admin>, Path(serial): Path<String>) -> Response {
     let Some(serial) = parse_serial(&serial) else {
-        return (StatusCode::BAD_REQUEST, "this is no serial number\n").into_response();
+        return (StatusCode::BAD_REQUEST, "invalid serial number\n").into_response();
     };
     let starting = || Holds::NotYet { why: "the node is starting".to_owned() };
     match admin.revocations.get().map_or_else(starting, |standing| standing.ask(&serial)) {
-        Holds::Everywhere => "every node refuses it\n".into_response(),
+        Holds::Everywhere => "revoked on all nodes\n".into_response(),
         Holds::Here { why } => (StatusCode::CONFLICT, format!("{why}\n")).into_response(),
         Holds::NotYet { why } => (StatusCode::SERVICE_UNAVAILABLE, format!("{why}\n")).into_response(),
     }
@@ -72,7 +72,7 @@ async fn metrics(State(admin): State<Admin>) -> Response {
     match admin.figures.text() {
         Ok(text) => ([(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], text).into_response(),
         Err(error) => {
-            tracing::warn!(%error, "the figures could not be written");
+            tracing::warn!(%error, "cannot encode the metrics");
             StatusCode::INTERNAL_SERVER_ERROR.into_response()
         }
     }
@@ -109,7 +109,7 @@ mod tests {
             ("/readyz", "503", "the node is starting\n"),
             ("/metrics", "200", ""),
             ("/revoked/4a01", "503", "the node is starting\n"),
-            ("/revoked/client", "400", "this is no serial number\n"),
+            ("/revoked/client", "400", "invalid serial number\n"),
             ("/other", "404", ""),
         ] {
             let answer = get(address, path).await;

@@ -1,7 +1,9 @@
-//! Nodes taken in: a token traded for an id in the control group, then a certificate by the cluster's authority and its keys.
+//! Admits joining nodes: exchanges a join token for a node id, a certificate from the cluster CA, and the cluster's
+//! keys.
 //!
-//! Whoever has them is the cluster: they leave only for a caller whom the control group has admitted by a token, over a connection
-//! that the token's own hash of the authority vouches for ([ADR 9](../../../docs/adr/0009-nodes-and-how-they-join.md)).
+//! These keys give full control of the cluster. They are sent only after the control group has accepted the caller's
+//! token, over a connection that the caller verified against the CA hash in that token (see [design
+//! decisions](../../../docs/design-decisions.md)).
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -28,29 +30,29 @@ use crate::certificates::Office;
 use crate::error::Error;
 use crate::folder::Identity;
 
-/// Decides and hands over.
+/// Handles join requests and returns credentials to admitted nodes.
 pub struct Registrar {
-    /// The cluster.
+    /// The identity of this node and its cluster.
     pub identity: Identity,
-    /// Where the data lies.
+    /// The data folder.
     pub data: PathBuf,
-    /// Where the root key lies.
+    /// The path of the root key file.
     pub root_key: PathBuf,
-    /// Where the authority lies.
+    /// The directory that contains the cluster CA.
     pub folder: PathBuf,
-    /// The control group.
+    /// Used to propose to the control group.
     pub groups: Arc<Groups>,
-    /// Who is a member.
+    /// Provides the current cluster membership.
     pub viewer: Arc<Viewer>,
-    /// Threads for what reads files.
+    /// Runs blocking file reads.
     pub spawn: Arc<dyn Spawn>,
-    /// Time.
+    /// The clock.
     pub clock: Arc<dyn Clock>,
-    /// Chance.
+    /// The source of randomness.
     pub entropy: Arc<dyn Entropy>,
 }
 
-/// What does not depend on the control group.
+/// The certificates and keys for a joining node. They come from local files, not from the control group.
 struct Handed {
     certificate: String,
     authority: String,
@@ -84,10 +86,10 @@ impl Registrar {
             Outcome::Done(done) => NodeId(done.uid.0),
             Outcome::Refused(bascule_model::fault::Fault::AccessDenied { .. }) => return Err(self.denial(admit).await),
             Outcome::Refused(fault) => return Err(Refusal::Invalid { why: fault.to_string() }),
-            Outcome::Dropped => return Err(not_now("the lead changed".to_owned())),
+            Outcome::Dropped => return Err(not_now("the leader changed".to_owned())),
         };
         let handed = self.handed(node, request.certificate_request).await?;
-        tracing::info!(peer = node.0, peer_zone = request.zone, address = request.address, "a node was taken in");
+        tracing::info!(peer = node.0, peer_zone = request.zone, address = request.address, "admitted a new node");
         Ok(JoinAnswer {
             node: node.0,
             groups: self.identity.groups,
@@ -128,20 +130,23 @@ impl Registrar {
         }
     }
 
-    /// Gives the secret that was shown.
+    /// Validates the join request and returns its token secret.
     fn checked(&self, request: &JoinRequest) -> Result<[u8; 32], Refusal> {
         let invalid = |why: String| Refusal::Invalid { why };
         if request.cluster.as_ref() != self.identity.cluster.0 {
             return Err(Refusal::Denied);
         }
         if request.format != FORMAT {
-            return Err(invalid(format!("it has format {}, this cluster {FORMAT}", request.format)));
+            return Err(invalid(format!(
+                "the new node uses data format {}, but this cluster uses format {FORMAT}",
+                request.format
+            )));
         }
         let level = self.viewer.now().cluster.as_ref().map_or(0, |cluster| cluster.level);
         if request.highest_level < level {
             return Err(invalid(format!(
-                "this cluster works at feature level {level}, and the build of the new node supports levels up to {}: install build `{}` \
-                 or a later one there",
+                "this cluster is at feature level {level}, but the new node supports only levels up to {}: \
+                 install version `{}` or later on the new node",
                 request.highest_level,
                 env!("CARGO_PKG_VERSION")
             )));
@@ -180,13 +185,15 @@ impl Registrar {
         };
         self.spawn.block(TaskKind::Upkeep, Box::new(move || drop(done.send(work()))));
         let failed = |why: String| {
-            tracing::error!(why, "a node was admitted, and could not be given what it needs");
-            Refusal::NotNow { why: "this member cannot issue certificates; its log says why".to_owned() }
+            tracing::error!(why, "admitted a node, but cannot prepare its certificate and keys");
+            Refusal::NotNow {
+                why: "the contacted node cannot issue certificates; see its log for the reason".to_owned(),
+            }
         };
         match handed.await {
             Ok(Ok(handed)) => Ok(handed),
             Ok(Err(error)) => Err(failed(error.chain())),
-            Err(_) => Err(failed("its thread ended early".to_owned())),
+            Err(_) => Err(failed("the worker thread exited unexpectedly".to_owned())),
         }
     }
 }

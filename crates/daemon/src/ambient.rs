@@ -1,4 +1,4 @@
-//! The system's clocks, chance and tasks: the one place where they are taken from the air.
+//! The daemon's only access to the system clocks, randomness and task spawning.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -15,12 +15,12 @@ use bascule_model::time::{BootMillis, Millis};
 
 use crate::limits::{BLOCKING_LIMIT_THREADS, RAFT_LIMIT_THREADS};
 
-/// Time and chance, as every room gets them.
+/// The clock and source of randomness that are passed to the other crates.
 #[derive(Clone)]
 pub struct Air {
-    /// Time.
+    /// The clock.
     pub clock: Arc<dyn Clock>,
-    /// Chance.
+    /// The source of randomness.
     pub entropy: Arc<dyn Entropy>,
 }
 
@@ -29,7 +29,7 @@ pub struct Air {
 pub struct System;
 
 impl System {
-    /// Microseconds of `CLOCK_MONOTONIC`, which systemd compares its own with.
+    /// Returns `CLOCK_MONOTONIC` in microseconds, the clock that systemd expects in notifications.
     #[must_use]
     pub fn monotonic_us(self) -> u64 {
         let now = clock_gettime(ClockId::Monotonic);
@@ -39,13 +39,13 @@ impl System {
 
 impl Clock for System {
     fn wall(&self) -> Millis {
-        // By the C library, where tests can move it; a clock before 1970 reads as 1970.
+        // Read through the C library so that tests can shift the time. Times before 1970 are clamped to 1970.
         let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         Millis(u64::try_from(since.as_millis()).unwrap_or(u64::MAX))
     }
 
     fn boot(&self) -> BootMillis {
-        // Read in user space by the vDSO, some 30 ns: cheap enough for every put.
+        // The vDSO serves this call in about 30 ns, which is cheap enough for every put.
         BootMillis(millis(clock_gettime(ClockId::Boottime)))
     }
 }
@@ -69,21 +69,21 @@ fn millis(time: Timespec) -> u64 {
     whole(time.tv_sec) * 1_000 + whole(time.tv_nsec) / 1_000_000
 }
 
-/// A clock before its epoch reads as the epoch.
+/// Clamps a negative time component to zero.
 fn whole(part: i64) -> u64 {
     u64::try_from(part).unwrap_or_default()
 }
 
-/// A task that ended although the daemon needs it.
+/// The unexpected exit of a critical task.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Ended {
-    /// Which kind.
+    /// The kind of task.
     pub kind: TaskKind,
-    /// Whether it panicked; else it returned before it was told to.
+    /// True if the task panicked, false if it returned before shutdown.
     pub panicked: bool,
 }
 
-/// Where the end of a task is told that the daemon cannot go on without.
+/// Records the first unexpected exit of a critical task.
 #[derive(Debug, Clone)]
 pub struct Ends {
     stopping: Arc<AtomicBool>,
@@ -97,19 +97,19 @@ impl Default for Ends {
 }
 
 impl Ends {
-    /// From now on tasks may return.
+    /// Marks the start of shutdown, after which tasks may return.
     pub fn stopping(&self) {
         self.stopping.store(true, Ordering::Release);
     }
 
-    /// Waits for the first end that matters.
+    /// Waits until a critical task exits unexpectedly.
     pub async fn first(&self) -> Ended {
         let mut first = self.first.subscribe();
         loop {
             if let Some(ended) = *first.borrow_and_update() {
                 return ended;
             }
-            // The sender lives in this very value.
+            // Cannot fail, because `self` owns the sender.
             let _ = first.changed().await;
         }
     }
@@ -126,9 +126,9 @@ impl Ends {
 /// How long tasks of the kind [`TaskKind::Leading`] live.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Leads {
-    /// As long as a term: they may return.
+    /// The task lives for one leadership term, so returning is normal.
     Terms,
-    /// As long as a group: one that returns has lost its group.
+    /// The task lives as long as its group, so returning means that the group has failed.
     Groups,
 }
 
@@ -141,7 +141,7 @@ pub struct Tasks {
 }
 
 impl Tasks {
-    /// Tasks of `runtime`, whose ends `ends` hears of.
+    /// Creates a spawner for `runtime` that reports task exits to `ends`.
     #[must_use]
     pub fn on(runtime: &Handle, ends: &Ends, leads: Leads) -> Self {
         Self { runtime: runtime.clone(), ends: ends.clone(), leads }
@@ -161,7 +161,7 @@ impl Spawn for Tasks {
     fn spawn(&self, kind: TaskKind, work: Pending<'static, ()>) {
         let guard = self.guard(kind);
         self.runtime.spawn(async move {
-            // Moved in, so that it is dropped when the work ends, by whatever way.
+            // The task owns the guard, so the guard is dropped however the task ends.
             let _guard = guard;
             work.await;
         });
@@ -175,7 +175,7 @@ impl Spawn for Tasks {
         };
         match kind {
             TaskKind::Call | TaskKind::Attempt | TaskKind::Upkeep => drop(self.runtime.spawn_blocking(work)),
-            // These live long, and would fill the pool of those that do not.
+            // Long-lived tasks get their own threads so that they do not exhaust the blocking pool.
             TaskKind::Listener
             | TaskKind::Proposer
             | TaskKind::Leading
@@ -184,14 +184,14 @@ impl Spawn for Tasks {
             | TaskKind::Pinned => {
                 let name = format!("{kind:?}").to_ascii_lowercase();
                 if let Err(error) = thread::Builder::new().name(name).spawn(work) {
-                    tracing::error!(%error, ?kind, "a thread could not be started");
+                    tracing::error!(%error, ?kind, "cannot start a thread");
                 }
             }
         }
     }
 }
 
-/// Dropped when its task ends.
+/// Reports the exit of its task when dropped.
 struct Guard {
     kind: TaskKind,
     returns: bool,
@@ -207,7 +207,7 @@ impl Drop for Guard {
         };
         let early = !self.returns && !self.ends.stopping.load(Ordering::Acquire);
         if panicked && !needed {
-            tracing::error!(kind = ?self.kind, "a task panicked; the daemon goes on without it");
+            tracing::error!(kind = ?self.kind, "a non-critical task panicked; the daemon keeps running");
         }
         if needed && (panicked || early) {
             self.ends.tell(Ended { kind: self.kind, panicked });
@@ -215,10 +215,10 @@ impl Drop for Guard {
     }
 }
 
-/// A runtime with threads of this name.
+/// Builds a multi-threaded runtime whose threads are called `name`.
 ///
 /// # Errors
-/// The system's.
+/// Fails if the operating system cannot provide the runtime's resources.
 pub fn runtime(name: &'static str, threads: Option<usize>) -> std::io::Result<Runtime> {
     let mut builder = Builder::new_multi_thread();
     if let Some(threads) = threads {
@@ -227,8 +227,8 @@ pub fn runtime(name: &'static str, threads: Option<usize>) -> std::io::Result<Ru
     builder.enable_all().thread_name(name).max_blocking_threads(BLOCKING_LIMIT_THREADS).build()
 }
 
-/// Threads of the Raft runtime on this machine: it takes about half of the work, and each thread more wakes the others for it. Never one
-/// alone: rows are written there, and heartbeats must not wait for a disk.
+/// Returns the Raft runtime's thread count: half the cores, because Raft does about half the work and extra threads add
+/// wake-ups. The minimum is two, so that heartbeats do not wait while a thread writes rows to disk.
 #[must_use]
 pub fn raft_threads() -> usize {
     thread::available_parallelism().map_or(1, |cores| cores.get().div_ceil(2)).clamp(2, RAFT_LIMIT_THREADS)

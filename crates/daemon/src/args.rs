@@ -8,200 +8,203 @@ use clap::{Args, Parser, Subcommand};
 use crate::doctor::{self, FailOn};
 use crate::limits::CLIENT_VALID_DEFAULT;
 
-/// The event backbone's daemon. Without a verb it runs a node.
+/// The Bascule daemon. Runs a node unless a command is given.
 #[derive(Debug, Parser)]
 #[command(name = "basculed", version, subcommand_negates_reqs = true, args_conflicts_with_subcommands = true)]
 pub struct Arguments {
-    /// What else to do.
+    /// The command to run instead of a node.
     #[command(subcommand)]
     pub verb: Option<Verb>,
     /// The configuration file.
     #[arg(long, value_name = "FILE", required = true)]
     pub config: Option<PathBuf>,
-    /// One setting, above file and environment, for example `log.level=debug`; may be given several times.
+    /// Override a setting from the file or environment, for example `log.level=debug`. Can be repeated.
     #[arg(long, value_name = "SECTION.KEY=VALUE")]
     pub set: Vec<String>,
-    /// Start although acknowledged writes are missing from the logs. They are then lost for good.
+    /// Start even if acknowledged writes are missing from the Raft logs. Those writes are lost permanently.
     #[arg(long)]
     pub accept_loss: bool,
 }
 
-/// Everything but running a node.
+/// The subcommands of `basculed`.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
-    /// Makes a new cluster: data folder, keys, certificates. Once; it refuses where anything is.
+    /// Initialize a new cluster: create the data folder, keys and certificates. Fails if any of them already exist.
     Init(Configured),
-    /// Makes this machine a node of a cluster that is there: asks a member, by a token, for a number, keys and a certificate. Once; it
-    /// refuses where anything is.
+    /// Join an existing cluster with a join token, and fetch a node id, keys and a certificate. Fails if this node
+    /// already has data or keys.
     Join(Join),
-    /// Runs a node on loopback for trying things out, with everything made for it.
+    /// Run a development node on loopback, with generated keys and certificates.
     Dev(Dev),
-    /// Says what is wrong with a configuration; exits with 0 or 78.
+    /// Validate a configuration. Exits with 0 if it is valid and 78 if not.
     Check(Configured),
-    /// Looks at machine, disk, certificates and ports as a node will find them, and says what to do.
+    /// Check the machine, disk, certificates and ports, and suggest fixes.
     Doctor(Doctor),
-    /// Asks the running node whether it is ready; exits with 0 or 1.
+    /// Check whether the running node is ready. Exits with 0 if it is and 1 if not.
     Health(Looking),
-    /// Says what may be configured, or what is.
+    /// Show the available settings or their effective values.
     Config(Config),
-    /// Issues the certificates of node, server and operator anew, and signs the revocation list anew; a running daemon reads them by itself.
+    /// Renew the node, server and operator certificates and re-sign the revocation list. A running daemon reloads them
+    /// automatically.
     Renew(Configured),
-    /// Issues a certificate for a caller, by the cluster's own authority; offline, where `authority.key` lies.
+    /// Issue a client certificate from the cluster CA. Works offline on any machine that has `authority.key`.
     Issue(Issue),
-    /// Revokes a certificate of the cluster's own authority: this node refuses it, and tells the others.
+    /// Revoke a certificate issued by the cluster CA. This node rejects the certificate and notifies the other nodes.
     Revoke(Revoke),
-    /// Says which build this is.
+    /// Print the version.
     Version,
 }
 
-/// A configuration.
+/// Arguments that select a configuration.
 #[derive(Debug, Args)]
 pub struct Configured {
     /// The configuration file.
     #[arg(long, value_name = "FILE")]
     pub config: PathBuf,
-    /// One setting, above file and environment; may be given several times.
+    /// Override a setting from the file or environment. Can be repeated.
     #[arg(long, value_name = "SECTION.KEY=VALUE")]
     pub set: Vec<String>,
 }
 
-/// Which cluster to join.
+/// Arguments of `basculed join`.
 #[derive(Debug, Args)]
 pub struct Join {
     /// The configuration.
     #[command(flatten)]
     pub configured: Configured,
-    /// The token that a member made (`bascule cluster token create`); `-` to read it from the standard input, so that nobody sees it
-    /// in the list of processes.
+    /// The join token from `bascule cluster token create`. Use `-` to read it from stdin, which keeps it out of the
+    /// process list.
     #[arg(long, value_name = "TOKEN")]
     pub token: String,
 }
 
-/// Whose authority: that of a configuration, or that of a folder of `basculed dev`.
+/// Arguments that locate the cluster CA: a configuration file or a `basculed dev` directory.
 #[derive(Debug, Args)]
 pub struct Founded {
     /// The configuration file.
     #[arg(long, value_name = "FILE", required_unless_present = "dev")]
     pub config: Option<PathBuf>,
-    /// The folder that `basculed dev --data` keeps.
+    /// The directory that was passed to `basculed dev --data`.
     #[arg(long, value_name = "DIR", conflicts_with = "config")]
     pub dev: Option<PathBuf>,
-    /// One setting, above file and environment; may be given several times.
+    /// Override a setting from the file or environment. Can be repeated.
     #[arg(long, value_name = "SECTION.KEY=VALUE")]
     pub set: Vec<String>,
 }
 
-/// What to issue.
+/// Arguments of `basculed issue`.
 #[derive(Debug, Args)]
 #[group(id = "whose", required = true, multiple = false, args = ["name", "dns"])]
 pub struct Issue {
-    /// Whose authority.
+    /// Locates the cluster CA.
     #[command(flatten)]
     pub founded: Founded,
-    /// For `spiffe://<cluster id>/NAME`.
+    /// Issue the certificate for the identity `spiffe://<cluster id>/NAME`.
     #[arg(long, value_name = "NAME")]
     pub name: Option<String>,
-    /// For this DNS name in place of a SPIFFE id.
+    /// Issue the certificate for this DNS name instead of a SPIFFE id.
     #[arg(long, value_name = "DNS")]
     pub dns: Option<String>,
-    /// Valid for so long, at most 365d.
+    /// How long the certificate is valid, at most 365d.
     #[arg(long, value_name = "SPAN", value_parser = doctor::span, default_value = CLIENT_VALID_DEFAULT)]
     pub valid: i64,
-    /// The folder for certificate, key, authority and context file; nothing in it is overwritten.
+    /// The output directory for the certificate, key, CA certificate and context file. Existing files are never
+    /// overwritten.
     #[arg(long, value_name = "DIR")]
     pub out: PathBuf,
 }
 
-/// What to revoke.
+/// Arguments of `basculed revoke`.
 #[derive(Debug, Args)]
 #[group(id = "which", required = true, multiple = false, args = ["serial", "certificate"])]
 pub struct Revoke {
-    /// Whose authority.
+    /// Locates the cluster CA.
     #[command(flatten)]
     pub founded: Founded,
-    /// The certificate with this serial number.
+    /// Revoke the certificate with this serial number.
     #[arg(long, value_name = "HEX")]
     pub serial: Option<String>,
-    /// The first certificate of this PEM file.
+    /// Revoke the first certificate in this PEM file.
     #[arg(long, value_name = "FILE")]
     pub certificate: Option<PathBuf>,
 }
 
-/// A configuration to look at, if there is one.
+/// Arguments that select an optional configuration file.
 #[derive(Debug, Args)]
 pub struct Looking {
-    /// The configuration file [default: /etc/bascule/basculed.toml if it is there, else all defaults].
+    /// The configuration file [default: /etc/bascule/basculed.toml if it exists, otherwise the built-in defaults].
     #[arg(long, value_name = "FILE")]
     pub config: Option<PathBuf>,
-    /// One setting, above file and environment; may be given several times.
+    /// Override a setting from the file or environment. Can be repeated.
     #[arg(long, value_name = "SECTION.KEY=VALUE")]
     pub set: Vec<String>,
 }
 
-/// How to look at a machine.
+/// Arguments of `basculed doctor`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Exits with 0 if all is well, 1 with --fail-on warn if there is a warning, 2 if something fails, \
-                        and 78 if the configuration is refused. It works before `init`, with the daemon down, and beside it."
+    after_help = "Exit codes: 0 on success, 1 on a warning (only with --fail-on warn), 2 if a check fails, 78 if the \
+         configuration is invalid. Works before `init`, and whether or not the daemon is running."
 )]
 pub struct Doctor {
-    /// What to look at.
+    /// The configuration to check.
     #[command(flatten)]
     pub looking: Looking,
-    /// Tell it as one JSON document.
+    /// Print the report as JSON.
     #[arg(long)]
     pub json: bool,
-    /// From which verdict on the exit code is not 0.
+    /// The lowest severity that causes a non-zero exit code.
     #[arg(long, value_name = "VERDICT", default_value = "fail")]
     pub fail_on: FailOn,
-    /// Warn so long before a certificate ends, for example 30d [default: 30d, or the last third of a shorter life].
+    /// Warn if a certificate expires within this time, for example 30d [default: 30d, or a third of the certificate's
+    /// lifetime if that is shorter].
     #[arg(long, value_name = "SPAN", value_parser = doctor::span)]
     pub cert_expiry: Option<i64>,
 }
 
-/// What to say about configurations.
+/// Arguments of `basculed config`.
 #[derive(Debug, Args)]
 pub struct Config {
-    /// What.
+    /// The subcommand.
     #[command(subcommand)]
     pub what: ConfigVerb,
 }
 
-/// What may be configured, or what is.
+/// The subcommands of `basculed config`.
 #[derive(Debug, Subcommand)]
 pub enum ConfigVerb {
-    /// The JSON Schema of the file, for editors and reviews.
+    /// Print the JSON Schema of the configuration file.
     Schema,
-    /// The page of all settings, as in docs/configuration.md.
+    /// Print the reference of all settings (docs/configuration.md).
     Docs,
-    /// Every value that holds, and which layer said it.
+    /// Print the effective value of each setting and its source.
     Print(Print),
 }
 
-/// How to show what holds.
+/// Arguments of `basculed config print`.
 #[derive(Debug, Args)]
 pub struct Print {
-    /// What is looked at.
+    /// The configuration to print.
     #[command(flatten)]
     pub configured: Configured,
-    /// As one JSON document.
+    /// Print as JSON.
     #[arg(long)]
     pub json: bool,
 }
 
-/// How to try things out.
+/// Arguments of `basculed dev`.
 #[derive(Debug, Args)]
 pub struct Dev {
-    /// A folder to keep; without one, everything is gone at the end.
+    /// Keep data in this directory. Without this flag, all data is deleted on exit.
     #[arg(long, value_name = "DIR")]
     pub data: Option<PathBuf>,
-    /// Address of gRPC; port 0 lets the system choose [default: 127.0.0.1:6470].
+    /// The gRPC listen address; port 0 picks a free port [default: 127.0.0.1:6470].
     #[arg(long, value_name = "ADDRESS:PORT")]
     pub grpc: Option<SocketAddr>,
-    /// Address of health and metrics [default: 127.0.0.1:6472].
+    /// The listen address for health checks and metrics [default: 127.0.0.1:6472].
     #[arg(long, value_name = "ADDRESS:PORT")]
     pub admin: Option<SocketAddr>,
-    /// One setting, above the environment; may be given several times.
+    /// Override a setting; takes precedence over the environment. Can be repeated.
     #[arg(long, value_name = "SECTION.KEY=VALUE")]
     pub set: Vec<String>,
 }

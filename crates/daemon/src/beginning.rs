@@ -1,5 +1,5 @@
-//! The cluster's beginning: the first start after `init` proposes `Init`, with the organisation and its first administrator, and no
-//! other start ever does. A cluster that began before there were organisations is given one, once.
+//! Initializes the cluster: only the first start after `init` proposes `Init`, which includes the organization and its
+//! first administrator. A cluster that predates organizations gets one on its next start.
 
 use std::time::Duration;
 
@@ -32,21 +32,21 @@ use crate::ground::Ground;
 use crate::limits::{QUORUM_LOOK_MS, QUORUM_SAID_MS, VIEW_LIMIT_MS};
 use crate::lower_services::LowerServices;
 
-/// The first user, what it has, and the name of the account in which it is.
+/// The names of the first user, its policy and its account.
 const ADMINISTRATOR: &str = "administrator";
 const ADMINISTRATOR_POLICY: &str = "BasculeAdministrator";
 const MANAGEMENT: &str = "management";
 
-/// The first life of a cluster; `restore` and `recover` raise it.
+/// The incarnation number of a new cluster.
 const INCARNATION: u32 = 1;
 
-/// Begins the cluster if this is its first start, else sees that it is the one that the folder was made for. Returns when the
-/// view shows it, however long the others take to agree that it does.
+/// Initializes the cluster on the first start; otherwise verifies that the cluster matches the data folder. Waits
+/// without a timeout until the view has caught up with the control group.
 ///
 /// Returns the time at which a majority confirmed the view.
 ///
 /// # Errors
-/// [`Error::NotWhole`], [`Error::Rows`], [`Error::Init`].
+/// Fails with [`Error::NotWhole`], [`Error::Rows`] or [`Error::Init`].
 pub async fn begin(
     (settings, air): (&Settings, &Air),
     folder: &Folder,
@@ -63,58 +63,60 @@ pub async fn begin(
             let init = init(settings, ground, lower, organize).await?;
             propose(ground, lower, Kind::Init(init)).await?;
         }
-        // Its rows come from the others.
+        // A node that has just joined receives the control state from its peers.
         (None, Begun::Joined) => {}
         (None, Begun::Formed | Begun::Member) => {
-            let why = "its cluster was begun, yet its control group holds nothing".to_owned();
+            let why = "the cluster was already initialized, but the control group has no data".to_owned();
             return Err(Error::NotWhole { folder: folder.path().to_owned(), why });
         }
     }
     let (began, index) = reached(lower, air).await;
-    tracing::info!(%index, "the view shows what a quorum of the control group has committed");
+    tracing::info!(%index, "caught up with the control group");
     let (row, organized) = state_of(disks)?;
     let row =
-        row.ok_or_else(|| Error::Rows { group: GroupId::CONTROL, why: "there is no cluster in them".to_owned() })?;
+        row.ok_or_else(|| Error::Rows { group: GroupId::CONTROL, why: "the cluster record is missing".to_owned() })?;
     agree(folder, identity, &row)?;
     if !organized && !identity.begun.by_others() {
         let organize = organize(&settings.tls, identity, entropy)?;
         let identities = certificates::administrators(&settings.tls, identity.cluster)?.join(", ");
-        tracing::warn!(administrator = identities, "the cluster is given an organization");
+        tracing::warn!(administrator = identities, "the cluster has no organization yet; creating one");
         propose(ground, lower, Kind::Organize(organize)).await?;
     }
     announce(settings, ground, lower).await?;
     let begun = identity.begun.started();
     if identity.begun != begun {
-        // From now on databases that are missing are missed.
+        // From now on, missing databases are an error.
         folder.set_identity(&Identity { begun, ..identity.clone() })?;
-        tracing::info!(cluster = %identity.cluster, "the cluster has begun for this node");
+        tracing::info!(cluster = %identity.cluster, "this node has completed its first start");
     }
     Ok(began)
 }
 
-/// The view once it shows what was committed when this was asked for; says every few seconds what it waits for.
+/// Waits until the view includes everything committed before this call, logging the reason for the wait every few
+/// seconds.
 async fn reached(lower: &LowerServices, air: &Air) -> (BootMillis, ControlIndex) {
     let mut said = air.clock.boot();
     loop {
         let began = air.clock.boot();
         let why = match lower.ask.barrier().await {
             Ok(index) if lower.viewer.reached_within(index, VIEW_LIMIT_MS).await.is_some() => return (began, index),
-            Ok(index) => format!("the view does not reach `{index}` within {VIEW_LIMIT_MS} ms"),
+            Ok(index) => format!("this node did not catch up to control index {index} within {VIEW_LIMIT_MS} ms"),
             Err(error) => error.to_string(),
         };
         if air.clock.boot().since(said) >= QUORUM_SAID_MS {
             said = air.clock.boot();
             tracing::warn!(
                 why,
-                "waiting for a quorum of the control group: are the other nodes up, and can they be reached?"
+                "waiting for a majority of the control group; check that the other nodes are running and \
+                 reachable"
             );
         }
         tokio::time::sleep(Duration::from_millis(QUORUM_LOOK_MS)).await;
     }
 }
 
-/// Says where this node is, if the cluster believes something else. The first node of a cluster that was founded before nodes were
-/// written down is written down now.
+/// Updates this node's record in the control group if it is out of date. Creates the first node's record if the cluster
+/// predates node records.
 async fn announce(settings: &Settings, ground: &Ground, lower: &LowerServices) -> Result<(), Error> {
     let Some(facts) = facts(settings, lower) else { return Ok(()) };
     let node = ground.identity.node;
@@ -134,7 +136,7 @@ fn is_same(known: &NodeFacts, said: &NodeFacts) -> bool {
     NodeFacts { serial: said.serial.clone(), ..known.clone() } == *said
 }
 
-/// What this node says of itself; nothing, if it has no peers.
+/// Returns this node's addresses, names and version, or `None` if it has no peer listener.
 fn facts(settings: &Settings, lower: &LowerServices) -> Option<NodeFacts> {
     let (_, address) = lower.peer.clone()?;
     let host = settings.tls.names.first().map_or("localhost", String::as_str);
@@ -149,7 +151,7 @@ fn facts(settings: &Settings, lower: &LowerServices) -> Option<NodeFacts> {
     })
 }
 
-/// The cluster's row, and whether it has an organisation.
+/// Returns the cluster's row and whether an organization exists.
 fn state_of(disks: &Disks) -> Result<(Option<Cluster>, bool), Error> {
     let failed = |why: String| Error::Rows { group: GroupId::CONTROL, why };
     let rows = disks.tables.view(GroupId::CONTROL).map_err(|error| failed(error.to_string()))?;
@@ -158,7 +160,8 @@ fn state_of(disks: &Disks) -> Result<(Option<Cluster>, bool), Error> {
     Ok((cluster, state.organization.is_some()))
 }
 
-/// The organisation and its first administrator: whom `tls.operators` names now, and never again.
+/// Builds the command that creates the organization and its first administrator from `tls.operators`. Later changes to
+/// that setting do not affect the user.
 fn organize(tls: &Tls, identity: &Identity, entropy: &dyn Entropy) -> Result<Organize, Error> {
     let failed = |why: String| Error::Init { why };
     let (mut id, mut root) = ([0; 10], [0; 4]);
@@ -214,11 +217,11 @@ async fn propose(ground: &Ground, lower: &LowerServices, kind: Kind) -> Result<(
     match reply.outcome {
         Outcome::Done(_) => Ok(()),
         Outcome::Refused(fault) => Err(failed(fault.to_string())),
-        Outcome::Dropped => Err(failed("the lead changed".to_owned())),
+        Outcome::Dropped => Err(failed("the leader changed".to_owned())),
     }
 }
 
-/// The control group must be the one that the folder was made for.
+/// Checks that the control group belongs to the cluster named in the data folder's identity file.
 fn agree(folder: &Folder, identity: &Identity, row: &Cluster) -> Result<(), Error> {
     if row.id == identity.cluster && row.groups == identity.shards() && row.scope == identity.scope {
         return Ok(());

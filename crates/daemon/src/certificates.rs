@@ -1,8 +1,8 @@
-//! The cluster's own certificates: what `init`, `renew`, `issue` and `dev` issue, what `revoke` revokes, and where it lies.
+//! Issues, renews, revokes and stores the certificates of the cluster CA.
 //!
-//! In: the authority's key in its folder, names, the time.
+//! In: the CA key in the certificate directory, subject names, the current time.
 //! Out: certificates with their keys, revocation lists.
-//! Never: a file replaced that nobody asked to be replaced, or a list that knows less than the one before.
+//! Never: replaces a file unless asked to, or drops an entry from the revocation list.
 
 pub mod issue;
 pub mod passing;
@@ -26,37 +26,37 @@ use crate::error::{Error, file};
 use crate::folder;
 use crate::limits::{AUTHORITY_VALID_SECONDS, LEAF_EARLY_SECONDS, LEAF_VALID_SECONDS};
 
-/// The authority's certificate.
+/// File name of the CA certificate.
 pub const AUTHORITY: &str = "authority.pem";
-/// Its key.
+/// File name of the CA key.
 pub const AUTHORITY_KEY: &str = "authority.key";
-/// The operator's certificate, for the `bascule` command.
+/// File name of the operator certificate, which the CLI uses.
 pub const OPERATOR: &str = "operator.pem";
-/// Its key.
+/// File name of the operator key.
 pub const OPERATOR_KEY: &str = "operator.key";
-/// The certificate of local receivers, in `dev` alone.
+/// File name of the certificate for local receivers. Only `dev` creates it.
 pub const RECEIVER: &str = "receiver.pem";
 const RECEIVER_KEY: &str = "receiver.key";
-/// The node's certificate towards its peers.
+/// File name of the certificate that the node presents to its peers.
 pub const NODE: &str = "node.pem";
-/// Its key.
+/// File name of the node key.
 pub const NODE_KEY: &str = "node.key";
 const SERVER: &str = "server.pem";
 const SERVER_KEY: &str = "server.key";
 const REVOKED: &str = "revoked.pem";
-/// The context file of `init`.
+/// File name of the CLI context that `init` writes.
 pub const CONTEXT: &str = "context.toml";
 
-/// Whether files may be there already.
+/// Whether existing files may be replaced.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Manner {
-    /// None is replaced.
+    /// Never replace a file.
     New,
-    /// Those that are there are replaced, each at once.
+    /// Replace each existing file atomically.
     Anew,
 }
 
-/// Issues certificates in one folder.
+/// Issues certificates from the cluster CA into the certificate directory.
 pub struct Office<'a> {
     authority: Authority,
     folder: PathBuf,
@@ -64,14 +64,14 @@ pub struct Office<'a> {
     entropy: &'a dyn Entropy,
 }
 
-/// The list of what the cluster's own authority has revoked, if it has.
+/// Returns the path of the cluster CA's revocation list. The file exists only after the first revocation.
 #[must_use]
 pub fn own_crl(folder: &Path) -> PathBuf {
     folder.join(REVOKED)
 }
 
-/// Every file that `init` writes into the folder of certificates. Where those of the API come from elsewhere, the cluster still has
-/// its own for its nodes.
+/// Returns every file that `init` writes to the certificate directory. The cluster CA and node certificate are included
+/// even if the API uses external certificates.
 #[must_use]
 pub fn files(tls: &Tls) -> Vec<PathBuf> {
     let ours = [AUTHORITY, AUTHORITY_KEY, NODE, NODE_KEY, REVOKED];
@@ -80,7 +80,7 @@ pub fn files(tls: &Tls) -> Vec<PathBuf> {
     names.map(|name| tls.folder.join(name)).collect()
 }
 
-/// The keys that lie beside the server's and that no node needs to run.
+/// Returns the keys in the certificate directory that a node can run without.
 #[must_use]
 pub fn spare_keys(folder: &Path) -> [PathBuf; 2] {
     [AUTHORITY_KEY, OPERATOR_KEY].map(|name| folder.join(name))
@@ -89,7 +89,7 @@ pub fn spare_keys(folder: &Path) -> [PathBuf; 2] {
 /// SPIFFE ids of the first administrator.
 ///
 /// # Errors
-/// As [`operator`].
+/// Fails if [`operator`] fails.
 pub fn administrators(tls: &Tls, cluster: ClusterId) -> Result<Vec<String>, Error> {
     if tls.operators.is_empty() {
         return Ok(vec![operator(tls, cluster)?.as_str().to_owned()]);
@@ -97,10 +97,10 @@ pub fn administrators(tls: &Tls, cluster: ClusterId) -> Result<Vec<String>, Erro
     Ok(tls.operators.iter().cloned().collect())
 }
 
-/// Whom the operator's certificate names.
+/// Returns the identity for the operator certificate.
 ///
 /// # Errors
-/// [`Error::Pki`]: a cluster id makes a trust domain, so there is none.
+/// Fails with [`Error::Pki`] if the SPIFFE id is invalid. An id derived from the cluster id is always valid.
 pub fn operator(tls: &Tls, cluster: ClusterId) -> Result<SpiffeId, Error> {
     match tls.operators.first() {
         Some(id) => Ok(SpiffeId::parse(id)?),
@@ -109,10 +109,10 @@ pub fn operator(tls: &Tls, cluster: ClusterId) -> Result<SpiffeId, Error> {
 }
 
 impl<'a> Office<'a> {
-    /// Makes a new authority in `folder`.
+    /// Creates a new CA in `folder`.
     ///
     /// # Errors
-    /// [`Error::File`], [`Error::Pki`], [`Error::Entropy`].
+    /// Fails with [`Error::File`], [`Error::Pki`] or [`Error::Entropy`].
     pub fn found(
         folder: &Path,
         cluster: ClusterId,
@@ -127,10 +127,10 @@ impl<'a> Office<'a> {
         Ok(Self { authority, folder: folder.to_owned(), clock, entropy })
     }
 
-    /// Takes up the authority of `folder`.
+    /// Loads the CA from `folder`.
     ///
     /// # Errors
-    /// [`Error::File`], [`Error::Pki`].
+    /// Fails with [`Error::File`] or [`Error::Pki`].
     pub fn open(folder: &Path, clock: &'a dyn Clock, entropy: &'a dyn Entropy) -> Result<Self, Error> {
         let path = folder.join(AUTHORITY);
         let certificate = bascule_pki::pem::read(&path).map_err(file("read", &path))?;
@@ -139,18 +139,18 @@ impl<'a> Office<'a> {
         Ok(Self { authority, folder: folder.to_owned(), clock, entropy })
     }
 
-    /// Issues the certificate by which a node's peers know it.
+    /// Issues the certificate that a node presents to its peers.
     ///
     /// # Errors
-    /// [`Error::File`], [`Error::Pki`], [`Error::Entropy`].
+    /// Fails with [`Error::File`], [`Error::Pki`] or [`Error::Entropy`].
     pub fn node(&self, cluster: ClusterId, node: NodeId, manner: Manner) -> Result<(), Error> {
         self.issue(&node::leaf(cluster, node, &[])?, (NODE, NODE_KEY), manner)
     }
 
-    /// Issues a certificate for the key of a node that joins, whose request this is; PEM.
+    /// Signs a joining node's certificate request and returns the certificate as PEM.
     ///
     /// # Errors
-    /// [`Error::Pki`], [`Error::Entropy`].
+    /// Fails with [`Error::Pki`] or [`Error::Entropy`].
     pub fn sign_node(&self, cluster: ClusterId, node: NodeId, request: &str) -> Result<String, Error> {
         Ok(self.authority.sign(
             request,
@@ -160,10 +160,10 @@ impl<'a> Office<'a> {
         )?)
     }
 
-    /// The authority's certificate, its key and its revocation list, PEM each; the list is empty if there is none.
+    /// Returns the CA certificate, key and revocation list as PEM. The list is an empty string if it does not exist.
     ///
     /// # Errors
-    /// [`Error::File`].
+    /// Fails if the revocation list cannot be read.
     pub fn whole(&self) -> Result<(String, String, String), Error> {
         let list = own_crl(&self.folder);
         let list = match bascule_pki::pem::read(&list) {
@@ -178,7 +178,7 @@ impl<'a> Office<'a> {
     /// Issues the server's certificate for `names`.
     ///
     /// # Errors
-    /// [`Error::File`], [`Error::Pki`], [`Error::Entropy`].
+    /// Fails with [`Error::File`], [`Error::Pki`] or [`Error::Entropy`].
     pub fn server(&self, names: &[String], manner: Manner) -> Result<(), Error> {
         self.issue(&Leaf::Server(names.to_vec()), (SERVER, SERVER_KEY), manner)
     }
@@ -186,7 +186,7 @@ impl<'a> Office<'a> {
     /// Issues the operator's certificate.
     ///
     /// # Errors
-    /// As [`Office::server`].
+    /// Fails like [`Office::server`].
     pub fn operator(&self, id: SpiffeId, manner: Manner) -> Result<(), Error> {
         self.issue(&Leaf::Client(id), (OPERATOR, OPERATOR_KEY), manner)
     }
@@ -194,13 +194,13 @@ impl<'a> Office<'a> {
     /// Issues a certificate for a receiver on this machine.
     ///
     /// # Errors
-    /// As [`Office::server`].
+    /// Fails like [`Office::server`].
     pub fn receiver(&self, manner: Manner) -> Result<(), Error> {
         let names = ["localhost", "127.0.0.1", "::1"].map(str::to_owned).to_vec();
         self.issue(&Leaf::Server(names), (RECEIVER, RECEIVER_KEY), manner)
     }
 
-    /// How long what is issued now holds: not longer than its authority.
+    /// Returns the validity period for a new certificate, capped at the CA's expiry.
     fn leaf_validity(&self) -> Result<Validity, Error> {
         let whole = validity(self.clock, LEAF_VALID_SECONDS);
         let authority = inventory::of_pem(self.authority.certificate_pem())?;
@@ -223,7 +223,8 @@ impl<'a> Office<'a> {
                     Err(error) if error.kind() != ErrorKind::NotFound => return Err(file("removed", &next)(error)),
                     _ => {}
                 }
-                // Both are written before one is replaced: a full disk must not leave a key without its certificate.
+                // Write both files before replacing either, so that a full disk cannot leave a key without its
+                // certificate.
                 write_private(&next, &secret)?;
                 let next_certificate = beside(&certificate);
                 folder::stage(&next_certificate, certificate_pem.as_bytes())
@@ -235,18 +236,18 @@ impl<'a> Office<'a> {
     }
 }
 
-/// The text of a context file whose other files lie in `folder` from where it stands.
+/// Renders the operator's context file. `folder` is the path prefix of the certificates, relative to the context file.
 #[must_use]
 pub fn context(endpoint: &str, folder: &str) -> String {
     let [ca, certificate, key] = [AUTHORITY, OPERATOR, OPERATOR_KEY].map(|name| format!("{folder}{name}"));
     context_of(endpoint, &ca, &certificate, &key)
 }
 
-/// The text of a context file with these files.
+/// Renders a context file that refers to the given files.
 fn context_of(endpoint: &str, ca: &str, certificate: &str, key: &str) -> String {
     format!(
-        "# Where the cluster is, and as whom the `bascule` command asks it.\n\
-         endpoint = \"{endpoint}\"\nca = \"{ca}\"\ncertificate = \"{certificate}\"\nkey = \"{key}\"\n"
+        "# The cluster endpoint and credentials for the `bascule` CLI.\nendpoint = \"{endpoint}\"\nca = \
+         \"{ca}\"\ncertificate = \"{certificate}\"\nkey = \"{key}\"\n"
     )
 }
 

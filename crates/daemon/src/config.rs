@@ -1,8 +1,9 @@
-//! The configuration: defaults, then a file, then the environment, then flags; read whole, with every error at once.
+//! Loads the configuration from defaults, a file, the environment and flags, in increasing precedence, and reports all
+//! errors at once.
 //!
-//! In: the text of a file, the variables of the environment, flags.
-//! Out: settings that are known to be sound, or all that is wrong with them, each with its place.
-//! Never: a key that nobody knows passed over, a file other than the configuration opened, a secret.
+//! In: the configuration file, environment variables, flags.
+//! Out: validated settings, or every error with its location.
+//! Never: ignores an unknown key, opens a file other than the configuration, or handles a secret.
 
 use std::fmt;
 use std::io::Read;
@@ -23,21 +24,21 @@ pub use settings::Settings;
 /// Where packages put the configuration file.
 pub const USUAL: &str = "/etc/bascule/basculed.toml";
 
-/// What has no default and still says nothing about a machine: presumed where a machine is looked at without a file.
+/// Placeholders for required settings, used when a machine is checked without a configuration file.
 pub const PRESUMED: [(&str, &str); 2] = [("node.region", "us-east-1"), ("node.account", "000000000000")];
 
-/// Where a value was said.
+/// The source of a configuration value.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Place {
     /// A line of a file.
     Line(PathBuf, usize),
     /// A file as a whole.
     File(PathBuf),
-    /// A variable of the environment.
+    /// An environment variable.
     Variable(String),
-    /// A flag of the command line.
+    /// A command-line flag.
     Flag(String),
-    /// Nowhere.
+    /// The user did not set the value.
     Unsaid,
 }
 
@@ -53,12 +54,12 @@ impl fmt::Display for Place {
     }
 }
 
-/// One thing that is wrong.
+/// One configuration error.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Problem {
-    /// Where.
+    /// The source of the invalid value.
     pub place: Place,
-    /// What.
+    /// The error message.
     pub text: String,
 }
 
@@ -68,7 +69,7 @@ impl fmt::Display for Problem {
     }
 }
 
-/// Everything that is wrong with a configuration.
+/// All errors found in a configuration.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{}", lines(.0))]
 pub struct Refused(pub Vec<Problem>);
@@ -77,38 +78,38 @@ fn lines(problems: &[Problem]) -> String {
     problems.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n")
 }
 
-/// Who says what, beside the defaults.
+/// The configuration sources other than the built-in defaults.
 #[derive(Debug, Clone, Default)]
 pub struct Sources {
-    /// What a verb presumes, below everything else.
+    /// The subcommand's own defaults, which every other source overrides.
     pub presumed: Vec<(&'static str, String)>,
-    /// The file.
+    /// The configuration file.
     pub file: Option<PathBuf>,
-    /// The environment; only what begins with [`keys::PREFIX`] is looked at.
+    /// Environment variables. Only those that start with [`keys::PREFIX`] are used.
     pub variables: Vec<(String, String)>,
-    /// `section.key=value`.
+    /// Flags in the form `section.key=value`.
     pub flags: Vec<String>,
-    /// Keys whose defaults do not hold for a verb: they have a value only where somebody says one.
+    /// Keys whose defaults do not apply to this subcommand. They stay unset unless the user sets them.
     pub omitted: Vec<&'static str>,
-    /// What a verb decides itself: whoever says something else is refused.
+    /// Values fixed by the subcommand. Setting these keys is an error.
     pub decided: Vec<(&'static str, String)>,
 }
 
 /// Reads all sources.
 ///
 /// # Errors
-/// [`Refused`] with everything that is wrong.
+/// Fails with [`Refused`], which lists every error.
 pub fn read(sources: &Sources) -> Result<Settings, Refused> {
     settings_of(gather(sources))
 }
 
-/// Whether anybody says anything about a key, beside a verb's presumption.
+/// Returns whether the user set the key explicitly.
 #[must_use]
 pub fn says(sources: &Sources, name: &str) -> bool {
     gather(sources).said(name).is_some_and(|(_, place)| *place != Place::Unsaid)
 }
 
-/// Everything that was said, with what is wrong with it so far.
+/// Collects the values from all sources, along with any parse errors.
 fn gather(sources: &Sources) -> Values {
     let mut values = Values::default();
     values.preset(&sources.presumed);
@@ -137,11 +138,11 @@ fn settings_of(values: Values) -> Result<Settings, Refused> {
 
 fn text_of(path: &Path) -> Result<String, String> {
     let mut bytes = Vec::new();
-    let file = std::fs::File::open(path).map_err(|error| format!("it cannot be read: {error}"))?;
+    let file = std::fs::File::open(path).map_err(|error| format!("cannot read the file: {error}"))?;
     let read = file.take(CONFIG_LIMIT_BYTES + 1).read_to_end(&mut bytes);
-    read.map_err(|error| format!("it cannot be read: {error}"))?;
+    read.map_err(|error| format!("cannot read the file: {error}"))?;
     if bytes.len() as u64 > CONFIG_LIMIT_BYTES {
-        return Err(format!("it is larger than {CONFIG_LIMIT_BYTES} bytes"));
+        return Err(format!("the file is larger than {CONFIG_LIMIT_BYTES} bytes"));
     }
     bascule_model::text::decode(&bytes).map_err(|error| error.to_string())
 }

@@ -1,4 +1,5 @@
-//! `dev`: one node on loopback with everything made for it, in a folder that goes with it or is kept.
+//! `basculed dev`: runs one node on loopback with generated keys and certificates, in a temporary or persistent
+//! directory.
 
 use std::fs;
 use std::io::Write;
@@ -25,23 +26,23 @@ const CONTEXT: &str = "context.toml";
 /// Holds the gRPC and admin addresses in use, for `issue --dev` and `revoke --dev`.
 const ADDRESSES: &str = "addresses";
 
-/// What the command line says.
+/// The options of `basculed dev`.
 #[derive(Debug, Clone)]
 pub struct Wish {
-    /// A folder that is kept; none: one that is made, and removed at the end.
+    /// A persistent directory. If `None`, a temporary one is created and removed on exit.
     pub folder: Option<PathBuf>,
-    /// Address of gRPC.
+    /// The gRPC listen address.
     pub grpc: Option<SocketAddr>,
     /// Address of the admin listener.
     pub admin: Option<SocketAddr>,
-    /// `section.key=value`.
+    /// Setting overrides, as `section.key=value`.
     pub set: Vec<String>,
 }
 
-/// Runs it.
+/// Runs a development node until it is stopped.
 ///
 /// # Errors
-/// As [`run::run`]; [`Error::NotLoopback`].
+/// Fails like [`run::run`], or with [`Error::NotLoopback`].
 pub fn dev(wish: Wish, variables: Vec<(String, String)>, plant: Plant) -> Result<(), Error> {
     let home = match &wish.folder {
         Some(folder) => {
@@ -64,7 +65,7 @@ pub fn dev(wish: Wish, variables: Vec<(String, String)>, plant: Plant) -> Result
     run::run(Order { settings, sources, folder, loss: Loss::Refuse, plant, bound: Some(bound) })
 }
 
-/// Opens the data folder, made first if there is none, and issues the certificates for this run.
+/// Opens the data folder, initializing it if needed, and issues certificates for this run.
 fn open(home: &Path, settings: &Settings) -> Result<Folder, Error> {
     let entropy: Arc<dyn Entropy> = Arc::new(System);
     let folder = match folder::identity(&settings.node.data) {
@@ -75,14 +76,14 @@ fn open(home: &Path, settings: &Settings) -> Result<Folder, Error> {
         }
         Err(other) => return Err(other),
     };
-    // Issued anew each time: a folder that is kept may be older than what was issued in it.
+    // Reissue on every run, because certificates in a persistent directory may have expired.
     let identity = folder.identity()?;
     found::renew(settings, (identity.cluster, identity.node), &System, &System)?;
     Office::open(&home.join(PKI), &System as &dyn Clock, &System)?.receiver(Manner::Anew)?;
     Ok(folder)
 }
 
-/// What is said to a daemon of this folder, for whoever works on it from beside.
+/// Returns the configuration of a `dev` directory, for commands such as `issue --dev`.
 #[must_use]
 pub fn kept(home: &Path, set: Vec<String>, variables: Vec<(String, String)>) -> Sources {
     let mut sources = sources(home, &Wish { folder: None, grpc: None, admin: None, set }, variables);
@@ -114,7 +115,7 @@ fn sources(home: &Path, wish: &Wish, variables: Vec<(String, String)>) -> Source
         ("storage.warn_free", "15%,1GiB"),
         ("storage.refuse_free", "10%,512MiB"),
         ("storage.pause_free", "5%,256MiB"),
-        // One node alone waits for nobody at a start.
+        // A single node needs no votes from peers, so short timeouts just speed up the start.
         ("raft.heartbeat_ms", "100"),
         ("raft.election_min_ms", "150"),
         ("raft.election_max_ms", "300"),
@@ -127,7 +128,7 @@ fn sources(home: &Path, wish: &Wish, variables: Vec<(String, String)>) -> Source
         file: None,
         variables,
         flags,
-        // One node alone has no peers.
+        // A single node has no peers.
         omitted: vec!["listen.peer"],
         decided: vec![
             ("node.data", text(home.join(DATA))),
@@ -138,7 +139,7 @@ fn sources(home: &Path, wish: &Wish, variables: Vec<(String, String)>) -> Source
     }
 }
 
-/// Writes the context file and tells people how to go on.
+/// Writes the context file and prints the next steps.
 fn introduce(home: &Path, addresses: &run::Addresses) -> Result<(), Error> {
     let path = home.join(ADDRESSES);
     fs::write(&path, format!("{} {}\n", addresses.grpc, addresses.admin)).map_err(file("written", &path))?;
@@ -149,18 +150,16 @@ fn introduce(home: &Path, addresses: &run::Addresses) -> Result<(), Error> {
     folder::replace(&context, &next, text.as_bytes()).map_err(file("written", &context))?;
     let (context, receiver) = (context.display(), home.join(PKI).join(RECEIVER));
     let words = format!(
-        "\nThis is a bascule for trying things out. In another shell:\n\n  \
-         export BASCULE_CONTEXT={context}\n  bascule bus list\n\n\
-         Figures: http://{}/metrics\nReceivers on this machine may use {} and its key.\n\n",
+        "\nBascule is running in development mode. In another shell:\n\n  export BASCULE_CONTEXT={context}\n  bascule bus list\n\nMetrics: http://{}/metrics\nLocal HTTPS receivers can use the certificate {} and its key.\n\n",
         addresses.admin,
         receiver.display()
     );
-    // A closed standard error takes no words, and needs none.
+    // Ignore the error: stderr may be closed.
     let _ = std::io::stderr().lock().write_all(words.as_bytes());
     Ok(())
 }
 
-/// The folder around everything, removed at the end unless it is kept.
+/// The root directory of a development node. A temporary one is removed on drop.
 struct Home {
     path: PathBuf,
     passing: bool,
@@ -188,7 +187,7 @@ impl Drop for Home {
         if self.passing
             && let Err(error) = fs::remove_dir_all(&self.path)
         {
-            tracing::warn!(%error, path = %self.path.display(), "the folder could not be removed");
+            tracing::warn!(%error, path = %self.path.display(), "cannot remove the temporary directory");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The two databases of a node, opened in order and let go of in order.
+//! Opens and closes the node's two databases in the correct order.
 
 use std::cell::Cell;
 use std::path::Path;
@@ -27,33 +27,33 @@ use crate::error::Error;
 use crate::folder::{self, Folder, Identity};
 use crate::limits::{CLOSE_LIMIT_LOOKS, CLOSE_LOOK_MS, DAMAGE_LOOK_MS};
 
-/// What to do where the log is behind its marker.
+/// What to do if the log lacks writes that the sync marker records as durable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Loss {
-    /// Not start.
+    /// Refuse to start.
     Refuse,
-    /// Go on with what is there, for good.
+    /// Start with the remaining data and accept the loss permanently.
     Accept,
 }
 
 /// The open databases.
 pub struct Disks {
-    /// Logs.
+    /// The Raft logs.
     pub log: Arc<Logs>,
-    /// Rows.
+    /// The state machine tables.
     pub tables: Arc<Database>,
     disk: Weak<dyn Disk>,
     damage: [Witness; 2],
 }
 
-/// Where everything lies in a data folder.
+/// Returns the database paths within a data folder.
 #[must_use]
 pub fn places(data: &Path) -> Places {
     let [log, tables, marker, trial] = folder::databases(data);
     Places { log, tables, marker, trial }
 }
 
-/// What databases are opened with, to run on them or to look at them.
+/// Builds the options for opening the databases, for both normal operation and inspection.
 #[must_use]
 pub fn terms<'a>(
     identity: &Identity,
@@ -72,11 +72,11 @@ pub fn terms<'a>(
 }
 
 impl Disks {
-    /// Opens both.
+    /// Opens both databases.
     ///
     /// # Errors
-    /// [`Error::Loss`], [`Error::LossOfMember`], [`Error::LossInCluster`], [`Error::Damaged`], [`Error::Storage`], [`Error::Rows`],
-    /// [`Error::NewerLevel`], [`Error::File`].
+    /// Fails with [`Error::Loss`], [`Error::LossOfMember`], [`Error::LossInCluster`], [`Error::Damaged`],
+    /// [`Error::Storage`], [`Error::Rows`], [`Error::NewerLevel`] or [`Error::File`].
     pub fn open(
         (folder, identity): (&Folder, &Identity),
         seal: &Arc<dyn Seal>,
@@ -89,11 +89,11 @@ impl Disks {
             folder::make(&path)?;
         }
         let (node, accept_loss) = (identity.node, loss == Loss::Accept);
-        // Rows may lack what a crash took, the file was synced when the first other node was seen.
+        // A crash can lose recent rows, so also check the flag file that was synced when the first peer appeared.
         let known = folder.several().exists() || identity.begun.by_others();
         let several = Cell::new(known);
         let is_one_of_several = |tables: &Database| {
-            // Where the rows cannot be read no loss is accepted.
+            // If the rows are unreadable, assume that there are peers, so that `--accept-loss` is rejected.
             several.set(known || has_others(tables, identity).unwrap_or(accept_loss));
             several.get()
         };
@@ -124,23 +124,24 @@ impl Disks {
         Ok(Self { log: Arc::new(log), tables: Arc::new(tables), disk: held, damage })
     }
 
-    /// The first damage that was met since the start, in the databases' words.
+    /// Returns the first corruption error that either database has reported since startup.
     #[must_use]
     pub fn damage(&self) -> Option<String> {
         self.damage.iter().find_map(Witness::first).map(str::to_owned)
     }
 
-    /// The first write that failed, in the system's own words. From then on the databases take nothing more, until they are opened anew.
+    /// Returns the system error of the first failed write. After such a failure the databases reject writes until they
+    /// are reopened.
     #[must_use]
     pub fn failure(&self) -> Option<String> {
         self.log.failure().or_else(|| self.tables.failure())
     }
 
-    /// Lets go of both, once everybody else has: waits for the last sync, and writes the marker.
+    /// Waits for other users to release the databases, then syncs the log, writes the marker and closes both.
     pub fn close(self) {
         let Self { log, tables, disk, .. } = self;
         let holders = || (Arc::strong_count(&log), Arc::strong_count(&tables));
-        // A thread that held rows for a reader ends a moment after the reader.
+        // A thread that serves a reader exits shortly after the reader is dropped.
         for _ in 0..CLOSE_LIMIT_LOOKS {
             if holders() == (1, 1) {
                 break;
@@ -149,9 +150,13 @@ impl Disks {
         }
         let (logs, rows) = holders();
         if logs > 1 || rows > 1 {
-            tracing::warn!(logs, rows, "somebody still holds the databases; the next start recovers from the logs");
+            tracing::warn!(
+                logs,
+                rows,
+                "the databases are still in use at shutdown; no data is lost, but the next start may take longer"
+            );
         }
-        // The logs first: their drop syncs what was submitted, and the marker with it.
+        // Drop the logs first, which syncs pending writes and the marker.
         drop(log);
         drop(tables);
         if disk.strong_count() == 0 {
@@ -160,7 +165,8 @@ impl Disks {
     }
 }
 
-/// Refuses rows of a later feature level before anything reads them: they may hold what this build does not know.
+/// Rejects tables from a later feature level before they are read, because they may contain fields unknown to this
+/// build.
 fn unless_newer(tables: &Database, folder: &Folder) -> Result<(), Error> {
     let group = GroupId::CONTROL;
     let broken = |why: String| Error::Rows { group, why };
@@ -173,7 +179,7 @@ fn unless_newer(tables: &Database, folder: &Folder) -> Result<(), Error> {
     })
 }
 
-/// Returns once damage was met in these databases, with what it was.
+/// Waits until the databases report corruption, and returns the error text.
 pub async fn damaged(disks: Option<&Disks>) -> String {
     loop {
         tokio::time::sleep(Duration::from_millis(DAMAGE_LOOK_MS)).await;
@@ -183,7 +189,7 @@ pub async fn damaged(disks: Option<&Disks>) -> String {
     }
 }
 
-/// Whether the rows name another node: it has what may be missing here.
+/// Returns whether the control state lists another node, which would have any data missing here.
 fn has_others(tables: &Database, identity: &Identity) -> Option<bool> {
     if !tables.groups().contains(&GroupId::CONTROL) {
         return Some(false);

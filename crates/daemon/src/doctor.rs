@@ -1,8 +1,8 @@
-//! `doctor`: looks at machine, disk, files, certificates and ports as a node will find them, and says what to do.
+//! `basculed doctor`: checks the machine, disk, files, certificates and ports, and suggests fixes.
 //!
-//! In: a configuration, the system; before the installation, with the daemon down, or beside a running one.
-//! Out: a text or a JSON document on the standard output, and an exit code.
-//! Never: anything changed, a running daemon held up, a secret or what an event says.
+//! In: a configuration and the system's state, before `init` or with the daemon stopped or running.
+//! Out: a text or JSON report on stdout, and an exit code.
+//! Never: changes anything, blocks a running daemon, or prints secrets or event contents.
 
 pub mod finding;
 pub mod judge;
@@ -20,46 +20,46 @@ use finding::{Report, Status};
 use judge::Asked;
 use readings::Configuration;
 
-/// Something fails.
+/// Exit code if a check fails.
 const EXIT_FAIL: u8 = 2;
-/// Something could be better, and the command line asks to be told by the exit code.
+/// Exit code for warnings with `--fail-on warn`.
 const EXIT_WARN: u8 = 1;
 
-/// From which verdict on the exit code is not 0.
+/// The lowest severity that causes a non-zero exit code.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum FailOn {
-    /// From warnings on.
+    /// Warnings and failures.
     Warn,
-    /// From failures on.
+    /// Failures only.
     Fail,
 }
 
-/// In which form it is told.
+/// The output format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Form {
-    /// For people.
+    /// Human-readable text.
     Text,
-    /// For programs.
+    /// JSON.
     Json,
 }
 
-/// What the command line says.
+/// The options of `basculed doctor`.
 #[derive(Debug, Clone)]
 pub struct Wish {
-    /// What is configured.
+    /// The configuration sources.
     pub sources: Sources,
-    /// The form.
+    /// The output format.
     pub form: Form,
-    /// When to fail.
+    /// The lowest severity that causes a non-zero exit code.
     pub fail_on: FailOn,
-    /// How early to warn of an expiry.
+    /// How long before a certificate expires to warn.
     pub expiry_seconds: Option<i64>,
 }
 
-/// Looks, judges, and gives the text and the exit code.
+/// Runs all checks and returns the report and exit code.
 ///
 /// # Errors
-/// [`Error::System`]: the encoder's.
+/// Fails if the report cannot be encoded as JSON.
 pub fn doctor(wish: Wish) -> Result<(String, u8), Error> {
     let Wish { mut sources, form, fail_on, expiry_seconds } = wish;
     let read = node_settings::read(&mut sources);
@@ -73,7 +73,7 @@ pub fn doctor(wish: Wish) -> Result<(String, u8), Error> {
         Form::Text => report.text(),
         Form::Json => report
             .json(env!("CARGO_PKG_VERSION"))
-            .map_err(|error| Error::System { what: "the encoding of the findings", source: error.into() })?,
+            .map_err(|error| Error::System { what: "the JSON report", source: error.into() })?,
     };
     Ok((text, exit))
 }
@@ -86,10 +86,10 @@ fn exit(report: &Report, fail_on: FailOn) -> u8 {
     }
 }
 
-/// Reads `30d`, `12h`, `90m` or `45s`.
+/// Parses a duration such as `30d`, `12h`, `90m` or `45s` into seconds.
 ///
 /// # Errors
-/// What it must be.
+/// Fails with a description of the expected form.
 pub fn span(text: &str) -> Result<i64, String> {
     let refused = || "must be a whole number with a unit, `s`, `m`, `h` or `d`, for example `30d`".to_owned();
     let unit = text.chars().last().ok_or_else(refused)?;

@@ -1,8 +1,8 @@
-//! Why the daemon did not start or did not end well, and the exit code that says so.
+//! The daemon's errors and their exit codes.
 //!
-//! In: errors of all parts; what disks, groups and threads said of their own ends.
+//! In: errors from all components, and the recorded causes of disk, group and thread failures.
 //! Out: an exit code, and one line that says what happened, why, and what to do.
-//! Never: a secret in a text.
+//! Never: includes a secret in a message.
 
 mod advice;
 
@@ -17,33 +17,33 @@ use bascule_replication::groups::ending::Cause;
 use crate::ambient::Ended;
 use crate::config;
 
-/// `EX_CONFIG` of sysexits: whoever starts the daemon again without a change will see it again.
+/// `EX_CONFIG` from sysexits: restarting without a change will fail in the same way.
 pub const EXIT_CONFIG: u8 = 78;
-/// Everything else.
+/// The exit code for all other failures.
 pub const EXIT_FAILURE: u8 = 1;
 
-/// What stands in the way. No variant holds a secret.
+/// An error that stops the daemon or a subcommand. No variant contains a secret.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The configuration is not sound.
+    /// The configuration is invalid.
     #[error(transparent)]
     Config(#[from] config::Refused),
-    /// `BASCULE_PLANT` is set to what this build does not plant.
+    /// `BASCULE_PLANT` names a fault that this build cannot inject.
     #[error("BASCULE_PLANT is `{value}`: {why}")]
     Plant {
-        /// Its value.
+        /// The variable's value.
         value: String,
-        /// Why it is refused.
+        /// The reason why the value is invalid.
         why: &'static str,
     },
-    /// The data folder belongs to no cluster.
+    /// The data folder is not initialized.
     #[error(
-        "`{}` is no data folder of a cluster: if it was one before, its disk is not there, or was wiped, and then this node must join \
-         anew with `basculed join`, after which `bascule cluster replace` lets the old one go; for a new cluster, run `basculed init` \
-         once, and never again", folder.display()
+        "`{}` is not an initialized data folder. If this node has run before, check that its disk is mounted; \
+         if the disk was wiped, rejoin with `basculed join` and remove the old node with `bascule cluster \
+         replace`. Run `basculed init` only to create a new cluster", folder.display()
     )]
     NotInitialised {
-        /// The folder.
+        /// The data folder.
         folder: PathBuf,
     },
     /// The node's keys exist, but its data does not.
@@ -56,68 +56,69 @@ pub enum Error {
         /// The data folder.
         folder: PathBuf,
     },
-    /// `init` was asked to write where something is.
-    #[error("nothing was made, since this is there already: {}", paths(present))]
+    /// Files that the command would create already exist.
+    #[error("nothing was created; these paths already exist: {}", paths(present))]
     Present {
-        /// What is there.
+        /// The existing paths.
         present: Vec<PathBuf>,
     },
-    /// `join` was given what cannot let this node in.
-    #[error("this node did not join: {why}")]
+    /// The join token or request was rejected.
+    #[error("cannot join the cluster: {why}")]
     NotAdmitted {
-        /// Why.
+        /// The reason.
         why: String,
     },
-    /// `join` found no member that answered.
-    #[error("this node did not join, and nothing was made: {why}")]
+    /// `join` could not reach any cluster member.
+    #[error("cannot join the cluster, and nothing was created: {why}")]
     NoMember {
-        /// What each said.
+        /// The error for each member.
         why: String,
     },
-    /// The cluster took the node in, and it could not keep what it was given.
+    /// The cluster admitted the node, but the node could not store its credentials.
     #[error(
-        "the cluster took this node in, but not all of it could be kept: remove {}, and join again with the same token",
+        "the cluster admitted this node, but its files could not be saved: remove {}, and join again with the \
+         same token",
         paths(made)
     )]
     HalfJoined {
-        /// What was made.
+        /// The paths that were created.
         made: Vec<PathBuf>,
-        /// What went wrong.
+        /// The underlying error.
         #[source]
         source: Box<Error>,
     },
-    /// `issue` or `revoke` was asked for what cannot be.
+    /// `issue` or `revoke` received invalid arguments.
     #[error("nothing was issued or revoked: {why}")]
     NotIssued {
-        /// Why.
+        /// The reason.
         why: String,
     },
-    /// Parts of a folder that must stand or be missing together.
-    #[error("`{}` is not whole: {why}", folder.display())]
+    /// The data folder is incomplete or inconsistent.
+    #[error("the data folder `{}` is incomplete or inconsistent: {why}", folder.display())]
     NotWhole {
-        /// The folder.
+        /// The data folder.
         folder: PathBuf,
-        /// What is wrong with it.
+        /// The inconsistency.
         why: String,
     },
-    /// The configuration speaks of another node or cluster than the data folder.
-    #[error("`{key}` is `{configured}`, but the data folder was made with `{made}`, and that never changes")]
+    /// The configuration does not match the identity stored in the data folder.
+    #[error("`{key}` is `{configured}`, but the data folder was initialized with `{made}`, which cannot be changed")]
     Differs {
-        /// The key.
+        /// The configuration key.
         key: &'static str,
-        /// What the configuration says.
+        /// The configured value.
         configured: String,
-        /// What the folder says.
+        /// The value stored in the data folder.
         made: String,
     },
-    /// Another process uses the folder.
+    /// Another process is using the data folder.
     #[error("`{}` is in use by another basculed", folder.display())]
     InUse {
-        /// The folder.
+        /// The data folder.
         folder: PathBuf,
     },
-    /// `dev` would be reachable by others.
-    #[error("`{address}` is not a loopback address: `dev` listens nowhere else")]
+    /// `dev` was given a non-loopback listen address.
+    #[error("`{address}` is not a loopback address: `basculed dev` listens only on loopback")]
     NotLoopback {
         /// The address.
         address: std::net::SocketAddr,
@@ -125,189 +126,190 @@ pub enum Error {
     /// A file could not be read or written.
     #[error("`{}` could not be {verb}", path.display())]
     File {
-        /// `read`, `written`, …
+        /// The failed operation as a past participle, such as `read` or `written`.
         verb: &'static str,
-        /// Which.
+        /// The file's path.
         path: PathBuf,
-        /// Why.
+        /// The I/O error.
         #[source]
         source: io::Error,
     },
-    /// The folder of the log target lies in the data folder, where nothing of users may lie plain.
+    /// The log target directory is inside the data folder, which must not contain unencrypted user data.
     #[error("`delivery.log_folder` is `{}`, inside the data folder `{}`", folder.display(), data.display())]
     LogFolderInside {
-        /// The folder.
+        /// The log target directory.
         folder: PathBuf,
         /// The data folder.
         data: PathBuf,
     },
-    /// Keys could not be read or made.
-    #[error("the keys are refused")]
+    /// Keys could not be loaded or created.
+    #[error("cannot load or create the encryption keys")]
     Keys(#[from] bascule_keyring::error::Error),
-    /// No random bytes.
+    /// The system could not provide random bytes.
     #[error(transparent)]
     Entropy(#[from] NoEntropy),
-    /// Certificates could not be read or made.
-    #[error("the certificates are refused")]
+    /// Certificates could not be loaded or issued.
+    #[error("certificate error")]
     Pki(#[from] bascule_pki::Error),
     /// The certificates of the API could not be read.
-    #[error("the certificates are refused, which are in `{}`, `{}` and `{}`", chain.display(), key.display(), authorities.display())]
+    #[error("cannot load the API certificates from `{}`, `{}` and `{}`", chain.display(), key.display(), authorities.display())]
     Listener {
-        /// The file of the server's chain.
+        /// The server certificate chain file.
         chain: PathBuf,
-        /// Of its key.
+        /// The server key file.
         key: PathBuf,
-        /// Of the authorities of clients.
+        /// The client CA file.
         authorities: PathBuf,
-        /// What is wrong.
+        /// The underlying error.
         #[source]
         source: bascule_pki::Error,
     },
-    /// The ranges of `delivery.allow_private` are none.
-    #[error("`delivery.allow_private` is refused")]
+    /// `delivery.allow_private` contains an invalid range.
+    #[error("`delivery.allow_private` is invalid")]
     Egress(#[from] bascule_targets::egress::Error),
-    /// The databases refused to open.
-    #[error("the disks are refused")]
+    /// The databases could not be opened.
+    #[error("cannot open the databases")]
     Storage(#[from] bascule_storage::error::Error),
-    /// What lies on the disk is not what was written, or not this node's.
-    #[error("the data is damaged, and no restart will help: see docs/runbooks/data-damaged.md")]
+    /// The stored data is corrupt or belongs to another node.
+    #[error("the data is damaged, and restarting will not help (see docs/troubleshooting.md#data-damaged)")]
     Damaged(#[source] bascule_storage::error::Error),
-    /// The same, met while the node ran.
+    /// Corruption was detected while the node was running.
     #[error(
-        "the node ended since its data is damaged, and no restart will help: see docs/runbooks/data-damaged.md: {what}"
+        "the node stopped because its data is damaged, and restarting will not help (see \
+         docs/troubleshooting.md#data-damaged): {what}"
     )]
     DamageMet {
-        /// What was met first, with the file.
+        /// The first corruption error, including the file name.
         what: String,
     },
-    /// A log ends before what was synced.
+    /// The log is missing writes that had been synced.
     #[error(
-        "the disks are refused, since acknowledged writes are missing: restore them, or accept the loss for good by starting \
-         once with `--accept-loss`; see docs/runbooks/data-damaged.md"
+        "acknowledged writes are missing from the disk; restore the data, or start once with `--accept-loss` \
+         to give them up permanently (see docs/troubleshooting.md#data-damaged)"
     )]
     Loss(#[source] bascule_storage::error::Error),
-    /// The same at a node of a cluster of several.
+    /// The log is missing synced writes on a node of a multi-node cluster.
     #[error(
-        "the disks are refused, since acknowledged writes are missing that the others have: restore them, or replace this node: \
-         remove node {} at another with `bascule cluster replace`, and join anew with an empty folder", node.0
+        "acknowledged writes are missing from this node's disk, but its peers have them; restore the data, or \
+         rejoin with an empty data folder and remove node {} with `bascule cluster replace`", node.0
     )]
     LossOfMember {
         /// This node.
         node: NodeId,
-        /// What is missing.
+        /// The error that describes the missing writes.
         #[source]
         source: bascule_storage::error::Error,
     },
-    /// `--accept-loss` was given to a node of a cluster of several.
+    /// `--accept-loss` was used in a multi-node cluster.
     #[error(
-        "`--accept-loss` is for a node that is alone, and this is one of several: what is missing here the others have. Replace \
-         it: remove node {} at another node with `bascule cluster replace`, and join anew with an empty folder", node.0
+        "`--accept-loss` is only for single-node clusters, and this node's peers still have the missing data. \
+         Rejoin with an empty data folder, and remove node {} with `bascule cluster replace`", node.0
     )]
     LossInCluster {
         /// This node.
         node: NodeId,
     },
     /// A group did not start.
-    #[error("the groups did not start")]
+    #[error("cannot start the Raft groups")]
     Groups(#[from] StartError),
     /// The control group's rows could not be read at the start.
-    #[error("the rows of {group} could not be read: {why}")]
+    #[error("cannot read the stored state of {group}: {why}")]
     Rows {
         /// The group.
         group: GroupId,
-        /// Why.
+        /// The reason.
         why: String,
     },
-    /// The data was written at a feature level that this build does not have.
+    /// The data was written at a feature level that this build does not support.
     #[error("this build cannot open the data in `{folder}`: {why}")]
     NewerLevel {
         /// The data folder.
         folder: PathBuf,
-        /// Which level it is, and which build has it.
+        /// The required feature level and a build that supports it.
         why: String,
     },
-    /// The cluster could not be begun.
-    #[error("the cluster could not be begun: {why}")]
+    /// The cluster could not be initialized.
+    #[error("cannot initialize the cluster: {why}")]
     Init {
-        /// Why.
+        /// The reason.
         why: String,
     },
-    /// A socket could not be had.
-    #[error("`{key}`: `{address}` cannot be listened on")]
+    /// A listen address could not be bound.
+    #[error("cannot listen on `{address}` (`{key}`)")]
     Socket {
-        /// The key.
+        /// The configuration key that sets the address.
         key: &'static str,
         /// The address.
         address: std::net::SocketAddr,
-        /// Why.
+        /// The I/O error.
         #[source]
         source: io::Error,
     },
-    /// Figures could not be set up.
+    /// Metrics could not be set up.
     #[error("metrics could not be set up: {why}")]
     Metrics {
-        /// Why.
+        /// The reason.
         why: String,
     },
-    /// The system refused a thread, a signal handler or the like.
-    #[error("the system refused {what}")]
+    /// The operating system could not provide a resource, such as a thread or signal handler.
+    #[error("cannot create {what}")]
     System {
-        /// What.
+        /// The resource that could not be created.
         what: &'static str,
-        /// Why.
+        /// The I/O error.
         #[source]
         source: io::Error,
     },
-    /// A write or sync of the databases failed, so that they take nothing more.
+    /// A database write or sync failed, so the databases accept no more writes.
     #[error("the data could not be written: {why}")]
     Disk {
-        /// The system's words.
+        /// The system's error message.
         why: String,
     },
-    /// A group cannot go on here.
-    #[error("{group} cannot go on here: {why}")]
+    /// A Raft group has failed on this node.
+    #[error("{group} has failed on this node: {why}")]
     GroupStopped {
         /// The group.
         group: GroupId,
-        /// Why.
+        /// The reason.
         why: String,
     },
-    /// A thread panicked that the daemon cannot be without.
+    /// A critical thread panicked.
     #[error("a thread panicked: {why}")]
     Panicked {
-        /// What it said, and where.
+        /// The panic message and location.
         why: String,
     },
-    /// A task ended that the daemon cannot be without, and nobody said why.
-    #[error("a task of the kind `{:?}` {}", .0.kind, if .0.panicked { "panicked" } else { "ended early" })]
+    /// A critical task exited, and no cause was recorded.
+    #[error("critical task `{:?}` {}", .0.kind, if .0.panicked { "panicked" } else { "exited unexpectedly" })]
     Ended(Ended),
-    /// The cluster has let this node go, or its log is not what the others know it to be.
+    /// This node was removed from the cluster, or its log conflicts with what its peers have recorded.
     #[error("{why}")]
     Outcast {
-        /// Why it must not go on under its id, and what to do.
+        /// Why the node cannot continue under its id, and what to do.
         why: String,
     },
-    /// No node is ready there.
+    /// The readiness check failed.
     #[error("no node is ready at {address}: {why}")]
     NotReady {
-        /// Its admin listener.
+        /// The address of the admin listener.
         address: std::net::SocketAddr,
-        /// The node's reason, or the system's.
+        /// The node's response, or the connection error.
         why: String,
     },
-    /// What was told already, by the log of this process or on the standard output.
+    /// The error was already reported in the log or on stdout.
     #[error("see the log")]
     Told {
-        /// What the process exits with.
+        /// The exit code.
         exit: u8,
     },
-    /// The stop took longer than it may.
-    #[error("the stop was not over within `limits.stop_ms`; the next start recovers from the logs")]
+    /// The shutdown timed out.
+    #[error("the shutdown did not finish within `limits.stop_ms`; the next start recovers from the logs")]
     StopTooLong,
 }
 
 impl Error {
-    /// What the process exits with.
+    /// Returns the process exit code for this error.
     #[must_use]
     pub const fn exit(&self) -> u8 {
         match self {
@@ -355,7 +357,8 @@ impl Error {
         }
     }
 
-    /// The error itself, or what disks, groups or threads said of the same end, where the error only says that something ended.
+    /// Replaces a generic error, such as a task exit, with its recorded root cause: node removal, a disk failure, a
+    /// panic or a group failure.
     #[must_use]
     pub fn because(self, failure: Option<String>, cause: Option<&Cause>, panic: Option<&str>) -> Self {
         if !matches!(self, Self::Ended(_) | Self::StopTooLong | Self::Groups(_) | Self::Rows { .. } | Self::Init { .. })
@@ -373,7 +376,7 @@ impl Error {
         }
     }
 
-    /// The error with everything that led to it, on one line.
+    /// Formats the error and its chain of causes on one line.
     #[must_use]
     pub fn chain(&self) -> String {
         let mut text = self.to_string();
@@ -387,7 +390,7 @@ impl Error {
     }
 }
 
-/// Names a file in an error.
+/// Returns a function that wraps an I/O error with the path and operation.
 pub fn file(verb: &'static str, path: &std::path::Path) -> impl FnOnce(io::Error) -> Error + use<> {
     let path = path.to_owned();
     move |source| Error::File { verb, path, source }

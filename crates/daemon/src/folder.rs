@@ -1,4 +1,4 @@
-//! The data folder: whose it is, that one process uses it at a time, and where in it what lies.
+//! The data folder: its layout, identity file and exclusive lock.
 
 use std::fs::{self, DirBuilder, File, OpenOptions, TryLockError};
 use std::io::{ErrorKind, Read, Write};
@@ -21,39 +21,39 @@ const TABLES: &str = "tables";
 const MARKER: &str = "synced";
 const SEVERAL: &str = "several";
 const UPGRADE: &str = "upgrade";
-/// Made by a start that finds damage, and removed by it.
+/// A temporary directory for a trial recovery when a start finds damage.
 const TRIAL: &str = "trial";
 const FORMAT: u32 = 1;
 
-/// Whether the cluster was begun: its first start proposes `Init`, and no later one ever does.
+/// How far the node's initialization has progressed. Only the first start of the first node proposes `Init`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Begun {
-    /// `init` made the folder; no start has succeeded yet.
+    /// `init` created the directory, and no start has succeeded yet.
     New,
-    /// `Init` is applied here: the node forms no group any more.
+    /// `Init` has been applied, so the node never forms new groups again.
     Formed,
-    /// The node joined a cluster that others had begun, and no start has succeeded yet: it never proposes `Init`, and forms no group.
+    /// The node joined an existing cluster, and no start has succeeded yet. It never proposes `Init` or forms a group.
     Joined,
-    /// The same, after a start that succeeded.
+    /// The node joined an existing cluster and has started successfully.
     Member,
 }
 
 impl Begun {
-    /// Whether others had begun the cluster.
+    /// Returns whether the node joined an existing cluster.
     #[must_use]
     pub const fn by_others(self) -> bool {
         matches!(self, Self::Joined | Self::Member)
     }
 
-    /// Once a start has succeeded.
+    /// Returns the state after a successful start.
     #[must_use]
     pub const fn started(self) -> Self {
         if self.by_others() { Self::Member } else { Self::Formed }
     }
 }
 
-/// What never changes about a node, in the clear: ids, a count, and where its cluster's resources stand.
+/// The permanent identity of a node, stored unencrypted: its ids, the shard group count and the ARN scope.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Identity {
     /// The cluster.
@@ -64,7 +64,7 @@ pub struct Identity {
     pub groups: u32,
     /// Partition, region and account of the cluster's ARNs.
     pub scope: Scope,
-    /// How far it has come.
+    /// The initialization state.
     pub begun: Begun,
 }
 
@@ -111,12 +111,12 @@ impl Identity {
         }
         let head: Head = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
         if head.format != FORMAT {
-            return Err(format!("it has format {}, this build reads {FORMAT}", head.format));
+            return Err(format!("unsupported format {}; this build reads {FORMAT}", head.format));
         }
         let written: Written = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
-        let cluster = ClusterId::parse(&written.cluster).ok_or("its cluster id is none")?;
+        let cluster = ClusterId::parse(&written.cluster).ok_or("the cluster id is invalid")?;
         if written.node == 0 || written.groups == 0 || u64::from(written.groups) > GROUPS_LIMIT_COUNT {
-            return Err("a number in it is out of bounds".to_owned());
+            return Err("the node id or group count is out of bounds".to_owned());
         }
         let account = AccountId::parse(&written.account).map_err(|fault| fault.to_string())?;
         let scope = Scope::new(&written.partition, &written.region, account).map_err(|fault| fault.to_string())?;
@@ -124,7 +124,7 @@ impl Identity {
     }
 }
 
-/// A data folder that this process alone uses, until it is dropped.
+/// A data folder, locked by this process until the value is dropped.
 #[derive(Debug)]
 pub struct Folder {
     path: PathBuf,
@@ -132,10 +132,10 @@ pub struct Folder {
 }
 
 impl Folder {
-    /// Makes the folder, empty but for its lock.
+    /// Creates and locks an empty data folder.
     ///
     /// # Errors
-    /// [`Error::Present`] if something is in it, [`Error::InUse`], [`Error::File`].
+    /// Fails with [`Error::Present`] if the directory is not empty, or with [`Error::InUse`] or [`Error::File`].
     pub fn create(path: &Path) -> Result<Self, Error> {
         make(path)?;
         let folder = Self::lock(path)?;
@@ -145,12 +145,12 @@ impl Folder {
         if present.is_empty() { Ok(folder) } else { Err(Error::Present { present }) }
     }
 
-    /// Takes a folder that `init` made.
+    /// Opens and locks an initialized data folder.
     ///
     /// # Errors
-    /// [`Error::NotInitialised`], [`Error::InUse`], [`Error::File`].
+    /// Fails with [`Error::NotInitialised`], [`Error::InUse`] or [`Error::File`].
     pub fn open(path: &Path) -> Result<Self, Error> {
-        // Nothing is made in a place that is empty since its disk is not mounted, not even a lock.
+        // The directory may be an unmounted mount point, so check it before creating even the lock file.
         match fs::metadata(path.join(IDENTITY)) {
             Ok(_) => Self::lock(path),
             Err(error) if error.kind() == ErrorKind::NotFound => Err(Error::NotInitialised { folder: path.to_owned() }),
@@ -169,54 +169,54 @@ impl Folder {
         }
     }
 
-    /// The folder itself.
+    /// Returns the directory's path.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// Where the log database lies.
+    /// Returns the path of the log database.
     #[must_use]
     pub fn log(&self) -> PathBuf {
         self.path.join(LOG)
     }
 
-    /// Where the table database lies.
+    /// Returns the path of the table database.
     #[must_use]
     pub fn tables(&self) -> PathBuf {
         self.path.join(TABLES)
     }
 
-    /// A file that is there once the node has seen another of its cluster, and then for good.
+    /// Returns the path of the flag file that is created when the node first sees a peer. It is never removed.
     #[must_use]
     pub fn several(&self) -> PathBuf {
         self.path.join(SEVERAL)
     }
 
-    /// Where the node keeps whether an upgrade is held.
+    /// Returns the path of the file that records whether an upgrade is on hold.
     #[must_use]
     pub fn upgrade(&self) -> PathBuf {
         self.path.join(UPGRADE)
     }
 
-    /// Where the marker lies.
+    /// Returns the path of the sync marker.
     #[must_use]
     pub fn marker(&self) -> PathBuf {
         self.path.join(MARKER)
     }
 
-    /// Whose it is.
+    /// Reads the identity file.
     ///
     /// # Errors
-    /// As [`identity`].
+    /// Fails like [`identity`].
     pub fn identity(&self) -> Result<Identity, Error> {
         identity(&self.path)
     }
 
-    /// Writes whose it is, whole or not at all.
+    /// Writes the identity file atomically.
     ///
     /// # Errors
-    /// [`Error::File`].
+    /// Fails if the file cannot be written.
     pub fn set_identity(&self, identity: &Identity) -> Result<(), Error> {
         let (path, next) = (self.path.join(IDENTITY), self.path.join(format!("{IDENTITY}.next")));
         let bytes = identity.render().map_err(|error| file("written", &path)(error.into()))?;
@@ -224,11 +224,11 @@ impl Folder {
     }
 }
 
-/// Whose the data folder at `folder` is; it may be in use. What a begun cluster must have is looked for, so that a part that
-/// vanished is not begun anew.
+/// Reads the identity file without locking the directory. If the node has started before, also checks that both
+/// databases exist, so that a lost one is not silently recreated.
 ///
 /// # Errors
-/// [`Error::NotInitialised`], [`Error::NotWhole`], [`Error::File`].
+/// Fails with [`Error::NotInitialised`], [`Error::NotWhole`] or [`Error::File`].
 pub fn identity(folder: &Path) -> Result<Identity, Error> {
     let path = folder.join(IDENTITY);
     let mut bytes = Vec::new();
@@ -238,48 +238,48 @@ pub fn identity(folder: &Path) -> Result<Identity, Error> {
     })?;
     opened.take(IDENTITY_LIMIT_BYTES).read_to_end(&mut bytes).map_err(file("read", &path))?;
     let broken = |why: String| Error::NotWhole { folder: folder.to_owned(), why };
-    let identity = Identity::parse(&bytes).map_err(|why| broken(format!("its file `{IDENTITY}`: {why}")))?;
+    let identity = Identity::parse(&bytes).map_err(|why| broken(format!("invalid `{IDENTITY}` file: {why}")))?;
     if identity.begun == identity.begun.started() {
-        // A missing marker is storage's to judge, which can be told to accept a loss.
+        // The storage crate handles a missing marker, because `--accept-loss` can override that.
         for part in [LOG, TABLES] {
             if !folder.join(part).join("CURRENT").exists() {
-                return Err(broken(format!("its cluster was begun, yet there is no database in `{part}`")));
+                return Err(broken(format!("the node has run before, but there is no database in `{part}`")));
             }
         }
     }
     Ok(identity)
 }
 
-/// Where log database, table database and marker lie in a data folder, and where a start tries a cut.
+/// Returns the paths of the log database, table database, sync marker and trial recovery directory.
 #[must_use]
 pub fn databases(folder: &Path) -> [PathBuf; 4] {
     [LOG, TABLES, MARKER, TRIAL].map(|part| folder.join(part))
 }
 
-/// Whether the node of a data folder has seen another of its cluster.
+/// Returns whether the node that owns this data folder has ever seen a peer.
 #[must_use]
 pub fn knows_others(folder: &Path) -> bool {
     folder.join(SEVERAL).exists()
 }
 
-/// Where the lock of a data folder lies.
+/// Returns the path of a data folder's lock file.
 #[must_use]
 pub fn lock_of(folder: &Path) -> PathBuf {
     folder.join(LOCK)
 }
 
-/// Makes a folder for its owner alone, with whatever is missing above it.
+/// Creates a directory and any missing parents with mode 0700.
 ///
 /// # Errors
-/// [`Error::File`].
+/// Fails if the directory cannot be created.
 pub fn make(path: &Path) -> Result<(), Error> {
-    DirBuilder::new().recursive(true).mode(0o700).create(path).map_err(file("made", path))
+    DirBuilder::new().recursive(true).mode(0o700).create(path).map_err(file("created", path))
 }
 
-/// Writes a new file of this mode and syncs it; never replaces one.
+/// Creates and syncs a file with the given mode. Never overwrites a file.
 ///
 /// # Errors
-/// [`Error::File`].
+/// Fails if the file exists or cannot be written.
 pub fn write_new(path: &Path, mode: u32, bytes: &[u8]) -> Result<(), Error> {
     let write = || {
         let mut out = OpenOptions::new().write(true).create_new(true).mode(mode).open(path)?;
@@ -290,29 +290,29 @@ pub fn write_new(path: &Path, mode: u32, bytes: &[u8]) -> Result<(), Error> {
     write().map_err(file("written", path))
 }
 
-/// Replaces `path` at once by way of `next`.
+/// Replaces `path` atomically, using `next` as the temporary file.
 ///
 /// # Errors
-/// The system's; then the old file stands.
+/// Fails on an I/O error. The old file is never left partly written.
 pub fn replace(path: &Path, next: &Path, bytes: &[u8]) -> std::io::Result<()> {
     stage(next, bytes)?;
     take(next, path)
 }
 
-/// Writes what is to take another file's place: all that needs room on the disk.
+/// Writes and syncs a replacement file. This is the only step of a replacement that needs disk space.
 ///
 /// # Errors
-/// The system's.
+/// Fails on an I/O error.
 pub fn stage(next: &Path, bytes: &[u8]) -> std::io::Result<()> {
     let mut out = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(next)?;
     out.write_all(bytes)?;
     out.sync_all()
 }
 
-/// Puts a staged file in its place.
+/// Renames a staged file to `path` and syncs the directory.
 ///
 /// # Errors
-/// The system's; then the old file stands.
+/// Fails if the rename or the sync fails. A failed rename leaves the old file in place.
 pub fn take(next: &Path, path: &Path) -> std::io::Result<()> {
     fs::rename(next, path)?;
     sync_parent(path)

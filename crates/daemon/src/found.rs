@@ -1,4 +1,4 @@
-//! `init`: makes everything that a cluster begins with, once, and `renew`: issues its certificates anew.
+//! `basculed init` creates the files of a new cluster, and `basculed renew` reissues its certificates.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -18,19 +18,21 @@ use crate::folder::{self, Begun, Folder, Identity};
 
 pub mod preflight;
 
-/// What was made. The folder stays locked until it is dropped.
+/// The result of `init`. The data folder stays locked until this value is dropped.
 #[derive(Debug)]
 pub struct Founded {
     /// The data folder.
     pub folder: Folder,
-    /// Whose it is.
+    /// The new node's identity.
     pub identity: Identity,
 }
 
-/// Makes data folder, root key, keys and certificates. The identity comes last: without it nothing starts.
+/// Creates the data folder, root key, node keys and certificates. The identity file is written last, so an incomplete
+/// node cannot start.
 ///
 /// # Errors
-/// [`Error::Present`] when any of it is there, with nothing made; others with what was made left for a look.
+/// Fails with [`Error::Present`], creating nothing, if any of the files exist. Other errors leave the created files for
+/// inspection.
 pub fn found(settings: &Settings, clock: &dyn Clock, entropy: &Arc<dyn Entropy>) -> Result<Founded, Error> {
     let present = present(settings);
     if !present.is_empty() {
@@ -43,7 +45,7 @@ pub fn found(settings: &Settings, clock: &dyn Clock, entropy: &Arc<dyn Entropy>)
     let cluster = ClusterId(cluster);
     keys(settings, &folder, cluster, entropy)?;
     let office = Office::found(&settings.tls.folder, cluster, clock, &**entropy)?;
-    // Peers know each other by the cluster's own authority, wherever the API's certificates come from.
+    // Peers always authenticate through the cluster CA, even if the API uses external certificates.
     office.node(cluster, settings.node.id, Manner::New)?;
     if !settings.tls.foreign {
         office.server(&settings.tls.names, Manner::New)?;
@@ -58,7 +60,7 @@ pub fn found(settings: &Settings, clock: &dyn Clock, entropy: &Arc<dyn Entropy>)
 /// Writes the context file of a cluster whose certificates `init` issued.
 ///
 /// # Errors
-/// [`Error::File`].
+/// Fails if the file exists or cannot be written.
 pub fn context(settings: &Settings) -> Result<PathBuf, Error> {
     let path = settings.tls.folder.join(CONTEXT);
     let name = settings.tls.names.first().map_or("localhost", String::as_str);
@@ -67,11 +69,11 @@ pub fn context(settings: &Settings) -> Result<PathBuf, Error> {
     Ok(path)
 }
 
-/// Issues the certificates of node, server and operator anew, by the authority that `init` made, and signs its revocation list anew.
-/// Where those of the API come from elsewhere, the node's alone.
+/// Reissues the node, server and operator certificates from the cluster CA and re-signs its revocation list. With
+/// external API certificates, only the node certificate is reissued.
 ///
 /// # Errors
-/// [`Error::NotInitialised`], [`Error::File`], [`Error::Pki`].
+/// Fails with [`Error::NotInitialised`], [`Error::File`] or [`Error::Pki`].
 pub fn renew(
     settings: &Settings,
     (cluster, node): (ClusterId, NodeId),
@@ -84,7 +86,7 @@ pub fn renew(
     if !settings.tls.foreign {
         office.server(&settings.tls.names, Manner::Anew)?;
         renewed.push("server certificate");
-        // Only the node that made the cluster has one.
+        // Only the node that initialized the cluster has an operator certificate.
         if settings.tls.folder.join(OPERATOR).exists() {
             office.operator(certificates::operator(&settings.tls, cluster)?, Manner::Anew)?;
             renewed.push("operator certificate");
@@ -106,7 +108,7 @@ fn keys(settings: &Settings, folder: &Folder, cluster: ClusterId, entropy: &Arc<
     Ok(())
 }
 
-/// What is there already of all that would be made. A folder without anything in it is as good as none.
+/// Returns the paths that `init` would create but that already exist. An empty data folder is allowed.
 pub fn present(settings: &Settings) -> Vec<PathBuf> {
     let there = |path: &Path| path.symlink_metadata().is_ok();
     let mut found = Vec::new();

@@ -1,4 +1,5 @@
-//! What stands before any disk is touched: whose folder it is, keys, certificates, ways out. Whatever is wrong here stops the start.
+//! Loads what a node needs before it opens its databases: identity, keys, certificates and outbound settings. Any error
+//! aborts the start.
 
 use std::sync::Arc;
 
@@ -28,38 +29,38 @@ use crate::log_target::{Files, OwnLog};
 use crate::planted::Plant;
 use crate::renewal::Renewal;
 
-/// What the rooms are built on.
+/// The identity, keys and certificates from which the node's services are built.
 pub struct Ground {
-    /// Whose folder it is.
+    /// The node's identity.
     pub identity: Identity,
-    /// Seals rows and log records.
+    /// Encrypts rows and log records.
     pub seal: Arc<dyn Seal>,
-    /// Seals payloads.
+    /// Encrypts event payloads.
     pub vault: Arc<Vault>,
-    /// Vouches for receipts and page tokens.
+    /// Authenticates receipt handles and page tokens.
     pub handles: Arc<HandleKeys>,
-    /// Seals tokens of sessions.
+    /// Encrypts session tokens.
     pub sessions: Arc<SessionKeys>,
     /// The listener's certificates.
     pub tls: Arc<ServerTls>,
-    /// HTTPS to targets.
+    /// The TLS configuration for calls to targets.
     pub outbound: OutboundConfig,
-    /// Where targets may be.
+    /// The address ranges allowed for targets.
     pub egress: Egress,
-    /// Where log targets write.
+    /// The output of log targets.
     pub sink: Arc<dyn Sink>,
-    /// The same, if it is files.
+    /// The log target files, if `delivery.log_folder` is set.
     pub files: Option<Arc<Files>>,
     /// Renews the node's certificates.
     pub renewal: Arc<Renewal>,
-    /// What is planted in it.
+    /// The injected fault, if any.
     pub plant: Plant,
 }
 
-/// Lays the ground for a node with these settings in this folder.
+/// Loads the identity, keys and certificates for the given settings and data folder.
 ///
 /// # Errors
-/// The first thing that cannot be read, verified or decrypted.
+/// Fails on the first item that cannot be read, verified or decrypted.
 pub fn lay(
     settings: &Settings,
     folder: &Folder,
@@ -71,14 +72,14 @@ pub fn lay(
     agree(settings, &identity)?;
     let root = Local::load(&settings.root_key, folder.path(), Arc::clone(&air.entropy))?;
     let keys = NodeKeys::load(folder.path(), identity.cluster, &root)?;
-    // Until handle keys stand in control state they are made of the index key, which labels keep apart.
+    // Handle keys are not in the control state yet, so derive them from the index key with distinct labels.
     let handles = Arc::new(HandleKeys::new(&keys.index, None));
     let sessions = Arc::new(SessionKeys::new(identity.cluster, &keys.index, Arc::clone(&air.entropy)));
     let index = IndexKey::new(&keys.index);
     let (at_rest, sealer) = sealers(&identity, keys, air, plant)?;
     let seal: Arc<dyn Seal> = Arc::new(Keys::new(at_rest, index));
     let vault = Vault::new(sealer, Arc::new(root), Arc::clone(&air.clock), Arc::clone(&air.entropy), spawn);
-    // Before they are read: a node that was off for long may come back after their end.
+    // Renew before loading, because the certificates may have expired while the node was down.
     let renewal = Renewal::new(settings.tls.clone(), identity.clone(), air.clone());
     renewal.look();
     let tls = ServerTls::load(source(&settings.tls), Arc::clone(&air.clock)).map_err(|source| {
@@ -98,7 +99,7 @@ pub fn lay(
     Ok(Ground { identity, seal, vault, handles, sessions, tls, outbound, egress, sink, files, renewal, plant })
 }
 
-/// Where the listener's certificates come from.
+/// Returns the files from which the API listener loads its certificates.
 #[must_use]
 pub fn source(tls: &Tls) -> Source {
     Source::Files {
@@ -110,10 +111,10 @@ pub fn source(tls: &Tls) -> Source {
     }
 }
 
-/// What never changes must be what the configuration believes.
+/// Checks that the immutable settings match the stored identity.
 ///
 /// # Errors
-/// [`Error::Differs`], with the first key that does.
+/// Fails with [`Error::Differs`] for the first key that differs.
 pub fn agree(settings: &Settings, identity: &Identity) -> Result<(), Error> {
     let facts = |node: u64, groups: u32, scope: &Scope| {
         let (partition, region) = (scope.partition().to_owned(), scope.region().to_owned());
@@ -143,10 +144,10 @@ fn sealers(identity: &Identity, keys: NodeKeys, air: &Air, plant: Plant) -> Resu
     Ok((at_rest, Sealer::start_with(Arc::clone(&air.entropy), sealing)?))
 }
 
-/// What calls to targets trust.
+/// Builds the TLS configuration for calls to targets from the system CAs and `delivery.roots`.
 ///
 /// # Errors
-/// [`Error::File`], [`Error::Pki`].
+/// Fails with [`Error::File`] or [`Error::Pki`].
 pub fn trusted(settings: &Settings, clock: &Arc<dyn Clock>) -> Result<OutboundConfig, Error> {
     let Some(path) = &settings.delivery.roots else {
         return Ok(outbound(Roots::System, clock)?);

@@ -1,4 +1,4 @@
-//! `health`: asks a running node's admin listener whether it is ready, for supervisors that run a command to know.
+//! `basculed health`: queries a running node's readiness, for supervisors whose health check is a command.
 
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream};
@@ -8,15 +8,15 @@ use crate::config::{self, Sources};
 use crate::error::Error;
 use crate::limits::{HEALTH_LIMIT_BYTES, HEALTH_LIMIT_MS};
 
-/// Asks the node of this configuration.
+/// Checks the readiness of the configured node.
 ///
 /// # Errors
-/// [`Error::Config`]; [`Error::NotReady`], with the node's reason or the system's.
+/// Fails if the configuration is invalid, or if the node is unreachable or not ready.
 pub fn health(sources: &Sources) -> Result<(), Error> {
     let address = config::read(sources)?.listen.admin;
     let refused = |why: String| Error::NotReady { address, why };
     if address.port() == 0 {
-        return Err(refused("the system chose its port, so nobody knows it: set `listen.admin`".to_owned()));
+        return Err(refused("`listen.admin` has port 0, so the actual port is unknown: set a fixed port".to_owned()));
     }
     match ask(address) {
         Ok(answer) => answer.map_err(refused),
@@ -24,18 +24,18 @@ pub fn health(sources: &Sources) -> Result<(), Error> {
     }
 }
 
-/// Asks whoever listens at `address`: ready, or why not.
+/// Queries `/readyz` at `address`. The inner error is the reason why the node is not ready.
 ///
 /// # Errors
-/// The system's: nobody listens there, or it says nothing in time.
+/// Fails if the connection fails or times out.
 pub fn ask(address: SocketAddr) -> io::Result<Result<(), String>> {
     Ok(judged(&get(address, "/readyz")?))
 }
 
-/// What the admin listener at `address` answers on a path, with its head.
+/// Sends a GET request to the admin listener and returns the raw response, including headers.
 ///
 /// # Errors
-/// The system's: nobody listens there, or it says nothing in time.
+/// Fails if the connection fails or times out.
 pub fn get(address: SocketAddr, path: &str) -> io::Result<String> {
     let limit = Duration::from_millis(HEALTH_LIMIT_MS);
     let mut stream = TcpStream::connect_timeout(&reachable(address), limit)?;
@@ -44,13 +44,13 @@ pub fn get(address: SocketAddr, path: &str) -> io::Result<String> {
     stream.write_all(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes())?;
     let mut answer = Vec::new();
     stream.take(HEALTH_LIMIT_BYTES).read_to_end(&mut answer).map_err(|error| match error.kind() {
-        ErrorKind::WouldBlock => io::Error::new(ErrorKind::TimedOut, "no answer in time"),
+        ErrorKind::WouldBlock => io::Error::new(ErrorKind::TimedOut, "the request timed out"),
         _ => error,
     })?;
     Ok(String::from_utf8_lossy(&answer).into_owned())
 }
 
-/// A listener on all addresses is asked on loopback.
+/// Replaces a wildcard address with loopback.
 fn reachable(address: SocketAddr) -> SocketAddr {
     let ip = match address.ip() {
         IpAddr::V4(ip) if ip.is_unspecified() => Ipv4Addr::LOCALHOST.into(),
@@ -69,7 +69,7 @@ fn judged(answer: &str) -> Result<(), String> {
             let reason = answer.split_once("\r\n\r\n").map_or("", |(_, body)| body).lines().next().unwrap_or_default();
             Err(if reason.is_empty() { "no reason was given".to_owned() } else { reason.to_owned() })
         }
-        _ => Err("what listens there is no basculed".to_owned()),
+        _ => Err("the process on this port is not basculed".to_owned()),
     }
 }
 
@@ -85,9 +85,9 @@ mod tests {
             ("HTTP/1.0 200 OK\r\n\r\nready\n", Ok(())),
             ("HTTP/1.0 503 Service Unavailable\r\na: b\r\n\r\nthe node is starting\n", Err("the node is starting")),
             ("HTTP/1.0 503 Service Unavailable\r\n\r\n", Err("no reason was given")),
-            ("HTTP/1.0 404 Not Found\r\n\r\n", Err("what listens there is no basculed")),
-            ("SSH-2.0-x 200\r\n", Err("what listens there is no basculed")),
-            ("", Err("what listens there is no basculed")),
+            ("HTTP/1.0 404 Not Found\r\n\r\n", Err("the process on this port is not basculed")),
+            ("SSH-2.0-x 200\r\n", Err("the process on this port is not basculed")),
+            ("", Err("the process on this port is not basculed")),
         ];
         for (answer, expected) in rows {
             assert_eq!(judged(answer), expected.map_err(str::to_owned), "{answer}");

@@ -1,4 +1,4 @@
-//! The rooms, built in order, introduced to each other, and stopped in reverse.
+//! Builds and connects the node's services in order, and stops them in reverse order.
 
 use std::future::Future;
 use std::net::SocketAddr;
@@ -48,26 +48,26 @@ use crate::space::watch::Watch;
 use crate::telemetry::{self, figures};
 use crate::upgrade::UpgradeFile;
 
-/// The running rooms.
+/// The services of a running node.
 pub struct House {
     lower: LowerServices,
-    /// Where gRPC is served.
+    /// The bound gRPC address.
     pub grpc: SocketAddr,
-    /// Which certificates all nodes refuse.
+    /// The cluster-wide revocation status.
     pub revocations: Arc<Standing>,
     ingress: Running,
     delivery: Running,
     freshness: Running,
 }
 
-/// A service: how it is stopped, and how its end is heard.
+/// A handle for stopping a service and waiting for it to exit.
 struct Running {
     stop: watch::Sender<bool>,
     ended: oneshot::Receiver<()>,
 }
 
 impl Running {
-    /// Starts a service under a kind.
+    /// Spawns a service as a task of the given kind.
     fn start<W>(spawn: &dyn Spawn, kind: TaskKind, work: impl FnOnce(watch::Receiver<bool>) -> W) -> Self
     where
         W: Future<Output = ()> + Send + 'static,
@@ -77,14 +77,14 @@ impl Running {
         let work = work(stopped);
         let whole = async move {
             work.await;
-            // Nobody waits any more after a stop that took too long.
+            // The receiver is gone if the shutdown has timed out.
             let _ = done.send(());
         };
         spawn.spawn(kind, Box::pin(whole));
         Self { stop, ended }
     }
 
-    /// Asks it to end and waits; `false` if that takes longer than `limit`.
+    /// Signals the service to stop and waits for it. Returns `false` if that takes longer than `limit`.
     async fn stop(self, limit: Duration) -> bool {
         self.stop.send_replace(true);
         tokio::time::timeout(limit, self.ended).await.is_ok()
@@ -92,10 +92,10 @@ impl Running {
 }
 
 impl LowerServices {
-    /// Starts all groups on the Raft runtime, with view and leads told of what they do.
+    /// Starts all groups on the Raft runtime and connects them to the view and the leadership tracker.
     ///
     /// # Errors
-    /// [`Error::Groups`].
+    /// Fails if the peer listener or a group cannot start.
     pub async fn start(
         settings: &Settings,
         folder: &Folder,
@@ -110,7 +110,8 @@ impl LowerServices {
         let mut neighbours = Neighbours::prepare(settings, identity, &viewer, air, runtimes).await?;
         look_after(&neighbours, air, meter, runtimes);
         let address = neighbours.face.as_ref().map(|(_, said)| said.clone()).unwrap_or_default();
-        // Groups are formed once, by the node that makes the cluster: one whose log is empty later has its log with others.
+        // Only the first node forms groups, on its first start. Any other node with an empty log gets the log from its
+        // peers.
         let formation = if identity.begun == Begun::New { Formation::Founded } else { Formation::Joined };
         let shape = groups::Settings {
             node: identity.node,
@@ -136,7 +137,8 @@ impl LowerServices {
         };
         // openraft starts its tasks on the runtime that it is called on.
         let started = runtimes.raft.spawn(async move { Groups::start(&shape, ports).await }).await;
-        let panicked = |_| StartError::Stopped { group: GroupId::CONTROL, why: "its start panicked".to_owned() };
+        let panicked =
+            |_| StartError::Stopped { group: GroupId::CONTROL, why: "it panicked during startup".to_owned() };
         let groups = started.map_err(panicked)??;
         let desk = Desk::new(desk::Ports {
             leads: Arc::clone(&leads),
@@ -163,17 +165,17 @@ impl LowerServices {
     }
 }
 
-/// The put path.
+/// Builds the service that accepts and routes events.
 fn putting(viewer: &Arc<Viewer>, ground: &Ground, groups: &Arc<Groups>, air: &Air, meter: &Meter) -> Put {
     let (viewer, vault, propose) = (Arc::clone(viewer), Arc::clone(&ground.vault), Arc::clone(groups) as _);
     Put::new(viewer, vault, propose, Arc::clone(&air.clock), Arc::clone(&air.entropy), meter)
 }
 
 impl House {
-    /// Builds everything and serves. When this returns, calls are answered.
+    /// Starts all services. The node is serving requests when this returns.
     ///
     /// # Errors
-    /// The first that stands in the way.
+    /// Fails on the first startup error.
     pub async fn build(
         settings: &Settings,
         folder: &Folder,
@@ -224,22 +226,22 @@ impl House {
         Ok(Self { lower, grpc, revocations, ingress, delivery, freshness })
     }
 
-    /// The groups and the view, for whoever asks whether they are well.
+    /// Returns the groups and the view, for readiness checks.
     #[must_use]
     pub fn lower(&self) -> &LowerServices {
         &self.lower
     }
 
-    /// Stops in reverse: no more calls, then no more attempts, then the groups. `false` if a part took longer than it may.
+    /// Stops the API, then deliveries, then the groups. Returns `false` if any stage times out.
     pub async fn stop(self, limit: Duration) -> bool {
         let Self { lower, ingress, delivery, freshness, .. } = self;
-        tracing::info!("no more calls are taken");
+        tracing::info!("no longer accepting calls");
         let eighth = limit / 8;
-        // A receive may wait for messages for 20 s, and is a call as any other.
+        // Calls get the largest share, because a queue receive can wait for 20 s.
         let mut orderly = timely("calls", ingress.stop(eighth * 5).await);
         orderly &= timely("deliveries", delivery.stop(eighth * 2).await);
         freshness.stop.send_replace(true);
-        // The others lead on without an election.
+        // Transfer leadership so that peers need not wait for an election timeout.
         lower.groups.give_up_leads().await;
         let stopped = tokio::time::timeout(eighth, lower.groups.stop()).await.is_ok();
         orderly &= timely("groups", stopped);
@@ -248,7 +250,8 @@ impl House {
     }
 }
 
-/// Writes down, once, that the node is one of several: what it loses later the others have, and no rows may be there to say so.
+/// Creates a flag file when the node first sees a peer. After data loss, the rows may no longer show that peers have a
+/// copy.
 fn note_others(folder: &Folder, groups: &Arc<Groups>, runtimes: &Runtimes) {
     let (path, groups) = (folder.several(), Arc::downgrade(groups));
     if path.exists() {
@@ -258,7 +261,10 @@ fn note_others(folder: &Folder, groups: &Arc<Groups>, runtimes: &Runtimes) {
         while let Some(groups) = groups.upgrade() {
             if !groups.others().is_empty() {
                 if let Err(error) = folder::write_new(&path, 0o600, b"") {
-                    tracing::error!(error = error.chain(), "it could not be written down that there are other nodes");
+                    tracing::error!(
+                        error = error.chain(),
+                        "cannot create the file that marks this node as part of a multi-node cluster"
+                    );
                 }
                 return;
             }
@@ -269,7 +275,7 @@ fn note_others(folder: &Folder, groups: &Arc<Groups>, runtimes: &Runtimes) {
     runtimes.tasks().spawn(TaskKind::Upkeep, Box::pin(noting));
 }
 
-/// Looks at the free space of the disk, from before the first call on.
+/// Starts monitoring free disk space before the first call is served.
 fn look_after_disk(
     settings: &Settings,
     disks: &Disks,
@@ -283,7 +289,7 @@ fn look_after_disk(
     runtimes.tasks().spawn(TaskKind::Upkeep, Box::pin(watch.run()));
 }
 
-/// Reads the certificates towards peers anew when they change.
+/// Starts reloading the peer certificates whenever their files change.
 fn look_after(neighbours: &Neighbours, air: &Air, meter: &Meter, runtimes: &Runtimes) {
     let Some(tls) = &neighbours.tls else { return };
     let tls = Arc::clone(tls.material());
@@ -292,7 +298,7 @@ fn look_after(neighbours: &Neighbours, air: &Air, meter: &Meter, runtimes: &Runt
     runtimes.tasks().spawn(TaskKind::Listener, Box::pin(lookout.watch()));
 }
 
-/// Has revoked certificates refused, from now on.
+/// Starts enforcing certificate revocations.
 fn enforce(
     settings: &Settings,
     ground: &Ground,
@@ -305,7 +311,7 @@ fn enforce(
     let enforcer = Arc::new(Enforcer {
         viewer: Arc::clone(&lower.viewer),
         listeners: std::iter::once(callers).chain(lower.peer_tls.clone()).collect(),
-        // Where the API's certificates come from elsewhere it need not be there.
+        // The cluster CA may be absent if the API uses external certificates.
         authority: bascule_pki::pem::read(folder.join(AUTHORITY)).unwrap_or_default(),
         folder,
         propose: Arc::clone(&lower.groups) as _,
@@ -315,12 +321,12 @@ fn enforce(
         entropy: Arc::clone(&air.entropy),
         standing: Arc::default(),
     });
-    // Without it the listeners would let in whoever is revoked.
+    // This is a critical task: without it, the listeners would accept revoked certificates.
     runtimes.tasks().spawn(TaskKind::Listener, Box::pin(Arc::clone(&enforcer).run()));
     enforcer
 }
 
-/// Serves the peers, and those that want to be one.
+/// Starts serving peers and joining nodes.
 fn receive(
     neighbours: &mut Neighbours,
     settings: &Settings,
@@ -349,12 +355,12 @@ fn timely(what: &'static str, orderly: bool) -> bool {
     if orderly {
         tracing::info!(what, "stopped");
     } else {
-        tracing::error!(what, "the stop takes too long, and goes on without these");
+        tracing::error!(what, "a shutdown stage timed out; continuing with the next");
     }
     orderly
 }
 
-/// Confirms the view's freshness, again and again.
+/// Starts the task that periodically confirms that the view is up to date.
 fn freshen(ground: &Ground, lower: &LowerServices, air: &Air, runtimes: &Runtimes) -> Running {
     let (viewer, vault) = (Arc::clone(&lower.viewer), Arc::clone(&ground.vault));
     let (ask, clock) = (Arc::clone(&lower.ask), Arc::clone(&air.clock));
@@ -446,7 +452,7 @@ fn serve(
     };
     let listening = |stop| async move {
         if let Err(error) = grpc::serve(options, stop).await {
-            tracing::error!(error = &error as &dyn std::error::Error, "the gRPC listener ended");
+            tracing::error!(error = &error as &dyn std::error::Error, "the gRPC listener failed");
         }
     };
     Running::start(&*runtimes.tasks(), TaskKind::Listener, listening)

@@ -1,6 +1,7 @@
-//! `join`: makes this machine a node of a cluster that is there, by a token that one of its members made.
+//! `basculed join`: adds this machine to an existing cluster with a join token.
 //!
-//! Everything is checked before anything is written, and the identity is written last: without it nothing starts.
+//! Everything is validated before anything is written. The identity file is written last, so an incomplete node cannot
+//! start.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -36,12 +37,11 @@ use crate::found;
 use crate::limits::{GROUPS_LIMIT_COUNT, TOKEN_LIMIT_BYTES};
 use crate::peer_addresses::{self, PeerAddresses};
 
-/// Joins the cluster that the token names; gives what to do next. `number` is what the configuration says of the node's number, if it
-/// says anything.
+/// Joins the token's cluster and returns the next steps to print. `number` is the configured `node.id`, if set.
 ///
 /// # Errors
-/// [`Error::Present`] with nothing made where anything is, [`Error::NotAdmitted`], [`Error::NoMember`]; [`Error::HalfJoined`] with
-/// what was made until then.
+/// Fails with [`Error::Present`], [`Error::NotAdmitted`] or [`Error::NoMember`] before creating any files, or with
+/// [`Error::HalfJoined`], which lists the files created.
 pub fn join(
     settings: &Settings,
     number: Option<NodeId>,
@@ -61,11 +61,11 @@ pub fn join(
         let made = found::present(settings);
         return Err(if made.is_empty() { error } else { Error::HalfJoined { made, source: Box::new(error) } });
     }
-    tell(&format!("node {} of cluster {}: everything is written", given.identity.node.0, given.identity.cluster));
+    tell(&format!("node {} of cluster {}: all files are written", given.identity.node.0, given.identity.cluster));
     Ok(format!(
-        "this is node {node} of cluster {cluster}: data in {data}, the cluster's root key in {root}, certificates in {pki}\n\
-         Keep a copy of the root key where no copy of the data is, if no other node's operator does.\n\
-         Start it: it catches up with the others by itself.\n",
+        "this is node {node} of cluster {cluster}: data in {data}, the cluster's root key in {root}, \
+         certificates in {pki}\nBack up the root key separately from the data, unless you have already done \
+         so on another node.\nNow start the node. It catches up with its peers automatically.\n",
         node = given.identity.node.0,
         cluster = given.identity.cluster,
         data = settings.node.data.display(),
@@ -74,7 +74,7 @@ pub fn join(
     ))
 }
 
-/// The token of the command line, or of the standard input.
+/// Parses the token argument, or reads the token from stdin if the argument is `-`.
 fn read(text: &str, clock: &dyn Clock) -> Result<Token, Error> {
     let refused = |why: String| Error::NotAdmitted { why };
     let token = if text == "-" {
@@ -87,12 +87,16 @@ fn read(text: &str, clock: &dyn Clock) -> Result<Token, Error> {
     };
     let token = token.map_err(|error| refused(error.to_string()))?;
     if clock.wall().0 / 1_000 > token.expires_unix_s() {
-        return Err(refused("the token is over, or this machine's clock is wrong".to_owned()));
+        return Err(refused(
+            "the token has expired, or this machine's clock is wrong; create a new token with `bascule cluster \
+             token create`"
+                .to_owned(),
+        ));
     }
     Ok(token)
 }
 
-/// Asks one member after the other.
+/// Sends the join request to each member listed in the token until one accepts or rejects it.
 fn ask(settings: &Settings, token: &Token, certificate_request: String) -> Result<JoinAnswer, Error> {
     let clock: Arc<dyn Clock> = Arc::new(System);
     let tls = JoinTls::new(token.cluster(), token.authority_sha256(), &clock)?;
@@ -102,13 +106,13 @@ fn ask(settings: &Settings, token: &Token, certificate_request: String) -> Resul
     let tasks = Arc::new(Tasks::on(runtime.handle(), &Ends::default(), Leads::Terms));
     let mut said = String::new();
     for member in token.members() {
-        tell(&format!("asking {member}"));
+        tell(&format!("contacting {member}"));
         match runtime.block_on(joining::join(member, &tls, request.clone(), tasks.clone())) {
             Ok(answer) => return Ok(answer),
             Err(refusal @ Refusal::Refused { .. }) => return Err(Error::NotAdmitted { why: refusal.to_string() }),
             Err(other) => {
                 tell(&other.to_string());
-                // Writing to a text does not fail.
+                // Writing to a `String` cannot fail.
                 let _ = write!(said, "{}{other}", if said.is_empty() { "" } else { "; " });
             }
         }
@@ -117,7 +121,9 @@ fn ask(settings: &Settings, token: &Token, certificate_request: String) -> Resul
 }
 
 fn request(settings: &Settings, token: &Token, certificate_request: String) -> Result<JoinRequest, Error> {
-    let unset = || Error::NotAdmitted { why: "`peers.address` must be set: where do the others find it?".to_owned() };
+    let unset = || Error::NotAdmitted {
+        why: "`peers.address` must be set to the address at which other nodes can reach this one".to_owned(),
+    };
     let host = settings.tls.names.first().map_or("localhost", String::as_str);
     let host = if host.contains(':') { format!("[{host}]") } else { host.to_owned() };
     Ok(JoinRequest {
@@ -134,7 +140,7 @@ fn request(settings: &Settings, token: &Token, certificate_request: String) -> R
     })
 }
 
-/// What the cluster gave, known to fit together.
+/// The validated identity, certificates and keys from a join response.
 struct Given {
     identity: Identity,
     certificate: String,
@@ -155,10 +161,10 @@ impl Given {
         key: PrivateKey,
         entropy: &Arc<dyn Entropy>,
     ) -> Result<Self, Error> {
-        let refused = |why: &str| Error::NotAdmitted { why: format!("the member's answer is refused: {why}") };
+        let refused = |why: &str| Error::NotAdmitted { why: format!("invalid join response: {why}") };
         let identity = identity(settings, number, token, &answer)?;
         if inventory::fingerprint_sha256(&answer.authority)? != token.authority_sha256() {
-            return Err(refused("it has another authority than the token"));
+            return Err(refused("the CA does not match the token"));
         }
         let clock: Arc<dyn Clock> = Arc::new(System);
         let authority_key = PrivateKey::from_pem(answer.authority_key)?;
@@ -167,9 +173,9 @@ impl Given {
         let facts = inventory::of_pem(&answer.certificate)?;
         let own = node::spiffe_id(token.cluster(), identity.node)?;
         if facts.len() != 1 || facts[0].uris != [own.as_str()] {
-            return Err(refused("its certificate is not this node's"));
+            return Err(refused("the certificate was not issued for this node"));
         }
-        // As the node itself will load them.
+        // Load the certificates as the node will at startup.
         let source = Source::Pem {
             chain: answer.certificate.clone(),
             key: key.clone(),
@@ -177,7 +183,8 @@ impl Given {
             crls: Some(answer.revocations.clone()).filter(|list| !list.is_empty()).into_iter().collect(),
         };
         PeerTls::load(token.cluster(), source, clock)?;
-        let secret = || Secret::from_slice(&answer.root_key).ok_or_else(|| refused("its root key is none"));
+        let secret =
+            || Secret::from_slice(&answer.root_key).ok_or_else(|| refused("the root key has the wrong length"));
         opened(&identity, secret()?, &answer.wrapped_keys, entropy)?;
         Ok(Self {
             root_key: secret()?,
@@ -191,7 +198,7 @@ impl Given {
         })
     }
 
-    /// Writes everything, the identity last.
+    /// Writes all files, the identity file last.
     fn write(&self, settings: &Settings, entropy: &Arc<dyn Entropy>) -> Result<(), Error> {
         let folder = Folder::create(&settings.node.data)?;
         if let Some(above) = settings.root_key.parent().filter(|above| !above.as_os_str().is_empty()) {
@@ -220,17 +227,17 @@ impl Given {
     }
 }
 
-/// Who this node is. What the configuration says must be what the cluster is.
+/// Builds the node's identity from the response and checks that the configuration matches it.
 fn identity(
     settings: &Settings,
     number: Option<NodeId>,
     token: &Token,
     answer: &JoinAnswer,
 ) -> Result<Identity, Error> {
-    let refused = |why: String| Error::NotAdmitted { why: format!("the member's answer is refused: {why}") };
+    let refused = |why: String| Error::NotAdmitted { why: format!("invalid join response: {why}") };
     let JoinAnswer { node, groups, partition, region, account, .. } = answer;
     if *node == 0 || *groups == 0 || u64::from(*groups) > GROUPS_LIMIT_COUNT {
-        return Err(refused("a number in it is out of bounds".to_owned()));
+        return Err(refused("the node id or group count is out of bounds".to_owned()));
     }
     let account = AccountId::parse(account).map_err(|fault| refused(fault.to_string()))?;
     let scope = Scope::new(partition, region, account).map_err(|fault| refused(fault.to_string()))?;
@@ -245,7 +252,8 @@ fn identity(
     for (key, configured, given) in pairs {
         if configured != given {
             let why = format!(
-                "`{key}` is `{configured}`, and the cluster says `{given}`: set it so, and join again with the same token"
+                "`{key}` is `{configured}`, but the cluster requires `{given}`: correct the setting, and join \
+                 again with the same token"
             );
             return Err(Error::NotAdmitted { why });
         }
@@ -253,7 +261,8 @@ fn identity(
     Ok(Identity { cluster: token.cluster(), node: NodeId(*node), groups: *groups, scope, begun: Begun::Joined })
 }
 
-/// The root key must open the keys that came with it: tried in a folder of its own, so that nothing is kept of what does not fit.
+/// Checks that the root key decrypts the received node keys. Uses a temporary directory so that a failure leaves
+/// nothing behind.
 fn opened(identity: &Identity, root_key: Secret, wrapped: &[u8], entropy: &Arc<dyn Entropy>) -> Result<(), Error> {
     let mut drawn = [0; 8];
     entropy.fill(&mut drawn)?;
@@ -266,7 +275,7 @@ fn opened(identity: &Identity, root_key: Secret, wrapped: &[u8], entropy: &Arc<d
     tried
 }
 
-/// Says how far it is; nobody has to listen.
+/// Prints a progress message to stderr, ignoring write errors.
 fn tell(text: &str) {
     let _ = writeln!(io::stderr().lock(), "basculed: {text}");
 }

@@ -1,6 +1,6 @@
-//! Where log targets write: a file for each log group, or this process's own log. One JSON line for each delivery.
+//! Writes log target output, one JSON line per delivery, to a file per log group or to the daemon's log.
 //!
-//! Names of log groups come from strangers: they become file names letter by letter, and no letter of a path survives.
+//! Log group names are untrusted, so all path characters are escaped before a name becomes a file name.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -29,7 +29,7 @@ pub struct Files {
     open: Mutex<Open>,
 }
 
-/// Open files by name, each with when it was last written, as a count.
+/// The open files by name, each with the sequence number of its last write for LRU eviction.
 #[derive(Default)]
 struct Open {
     files: BTreeMap<String, (File, u64)>,
@@ -37,10 +37,10 @@ struct Open {
 }
 
 impl Files {
-    /// Files in `folder`, which is made if it is not there; nothing of users may lie plain in `data`.
+    /// Writes to `folder`, creating it if needed. It must be outside `data`, because the output is not encrypted.
     ///
     /// # Errors
-    /// [`Error::LogFolderInside`], [`Error::File`].
+    /// Fails with [`Error::LogFolderInside`] or [`Error::File`].
     pub fn within(folder: &Path, data: &Path, clock: Arc<dyn Clock>) -> Result<Self, Error> {
         folder::make(folder)?;
         let real = folder.canonicalize().map_err(file("found", folder))?;
@@ -51,7 +51,7 @@ impl Files {
         Ok(Self { folder: real, clock, open: Mutex::default() })
     }
 
-    /// Closes all files, so that the next lines go to new ones where somebody has moved the old ones away.
+    /// Closes all files so that the next writes reopen them, for log rotation.
     pub fn reopen(&self) {
         self.open.lock().unwrap_or_else(PoisonError::into_inner).files.clear();
     }
@@ -76,7 +76,7 @@ impl Files {
         *last = now;
         let written = file.write_all(line);
         if written.is_err() {
-            // What a failed write left half done ends with the next line's own beginning, not in its middle.
+            // Terminate any partial line so that it does not corrupt the next one.
             let _ = file.write_all(b"\n");
             open.files.remove(&name);
         }
@@ -91,13 +91,13 @@ impl Sink for Files {
     }
 }
 
-/// Lines of this process's own log. They are written whatever its level is: a delivery that is counted as made must be there.
+/// Writes to the daemon's log regardless of the log level, because every successful delivery must appear.
 pub struct OwnLog {
     clock: Arc<dyn Clock>,
 }
 
 impl OwnLog {
-    /// The standard error.
+    /// Creates a sink that writes to stderr.
     #[must_use]
     pub fn new(clock: Arc<dyn Clock>) -> Self {
         Self { clock }
@@ -111,10 +111,11 @@ impl Sink for OwnLog {
     }
 }
 
-/// One line; `message` makes it one of a log that has others.
+/// Renders one JSON line. With `message`, it also gets the standard fields of the daemon's log.
 fn render(line: &Line<'_>, ts: &str, message: Option<&str>) -> String {
     let text = |text: &str| Value::String(text.to_owned());
-    // Whatever is no JSON is written as a text: a line must stay one line, and one object. In JSON a bare line end is but space.
+    // Keep the output one object on one line: quote non-JSON input, and replace line breaks in JSON, where they are
+    // only whitespace.
     let event = match serde_json::from_str::<&RawValue>(line.event) {
         Ok(raw) => raw.get().replace(['\n', '\r'], " "),
         Err(_) => text(line.event).to_string(),
@@ -126,7 +127,8 @@ fn render(line: &Line<'_>, ts: &str, message: Option<&str>) -> String {
     format!("{{\"ts\":{},{head}\"group\":{group},\"delivery_id\":{id},\"event\":{event}}}\n", text(ts))
 }
 
-/// The file of a log group: what is plain stays, everything else becomes `%` and two digits, and what is too long ends in a hash.
+/// Returns a log group's file name. Unsafe bytes are percent-encoded, and long names are truncated and get a hash
+/// suffix.
 fn file_name(group: &str) -> String {
     let mut name = String::new();
     for (at, byte) in group.bytes().enumerate() {
@@ -134,7 +136,7 @@ fn file_name(group: &str) -> String {
         if plain {
             name.push(char::from(byte));
         } else {
-            // Writing to a text cannot fail.
+            // Writing to a `String` cannot fail.
             let _ = write!(name, "%{byte:02x}");
         }
     }

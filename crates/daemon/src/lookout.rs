@@ -1,8 +1,9 @@
-//! Looks after the listener's certificates while the node runs: files that change are read anew, a list that is about to end is told of.
+//! Reloads a listener's certificates when their files change, and warns before a revocation list expires.
 //!
-//! In: the time, the files that the certificates come from.
-//! Out: another configuration once changed files stand still; a line of log and a count when they are refused, once for each fault.
-//! Never: a configuration that does not hold in the place of one that does, or the same words again and again.
+//! In: the current time, the certificate files.
+//! Out: a new TLS configuration once changed files are stable; one log line and metric increment per distinct reload
+//! error.
+//! Never: replaces a valid configuration with an invalid one, or logs the same error repeatedly.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,30 +17,30 @@ use bascule_pki::server::ServerTls;
 use crate::error::Error;
 use crate::limits::{CERTIFICATES_LOOK_INTERVAL_MS, LIST_ALARM_SECONDS};
 
-/// What it looks after, and with what.
+/// Watches the certificate files of one listener.
 pub struct Lookout {
     /// The listener's certificates.
     pub tls: Arc<ServerTls>,
-    /// Time.
+    /// The clock.
     pub clock: Arc<dyn Clock>,
-    /// Threads that may block.
+    /// Runs blocking file reads.
     pub spawn: Arc<dyn Spawn>,
-    /// Counts readings that were refused.
+    /// Counts failed reloads.
     pub failures: Counter<u64>,
 }
 
-/// How long the revocation lists still hold.
+/// The expiry status of the revocation lists.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Lists {
-    /// For longer than a day, or there are none.
+    /// No list expires within a day.
     Hold,
-    /// One ends within a day.
+    /// A list expires within a day.
     EndSoon,
-    /// One is over: every client is refused.
+    /// A list has expired, so every client is rejected.
     Over,
 }
 
-/// How lists stand whose first is over then.
+/// Returns the status, given the earliest expiry of any list.
 #[must_use]
 pub const fn lists(until_unix_s: Option<i64>, now_unix_s: i64) -> Lists {
     match until_unix_s {
@@ -49,7 +50,7 @@ pub const fn lists(until_unix_s: Option<i64>, now_unix_s: i64) -> Lists {
     }
 }
 
-/// What has been said already.
+/// The state that was last logged, to avoid repeats.
 #[derive(Default)]
 struct Said {
     generation: u64,
@@ -58,7 +59,7 @@ struct Said {
 }
 
 impl Lookout {
-    /// Looks, for ever.
+    /// Polls the files forever.
     pub async fn watch(self) {
         let mut said = Said { generation: self.tls.generation(), ..Said::default() };
         loop {
@@ -68,7 +69,7 @@ impl Lookout {
             let tls = Arc::clone(&self.tls);
             let refresh = move || drop(done.send(tls.refresh().map_err(Error::Pki)));
             self.spawn.block(TaskKind::Upkeep, Box::new(refresh));
-            // One that panicked was logged as such; the next look is another.
+            // A panic has already been logged; try again at the next poll.
             let Ok(refreshed) = refreshed.await else { continue };
             self.told_of_files(refreshed, &mut said);
         }
@@ -82,13 +83,13 @@ impl Lookout {
         match refreshed {
             Ok(false) => {}
             Ok(true) => {
-                tracing::info!(generation, "certificates, authorities and lists have changed, and are read anew")
+                tracing::info!(generation, "certificate files changed and were reloaded")
             }
             Err(error) => {
                 let fault = error.chain();
                 if said.fault.as_ref() != Some(&fault) {
                     self.failures.add(1, &[]);
-                    tracing::error!(error = fault, "the certificates are refused, the old ones stay");
+                    tracing::error!(error = fault, "cannot reload the certificates; keeping the previous ones");
                     said.fault = Some(fault);
                 }
             }
@@ -107,12 +108,12 @@ impl Lookout {
             Lists::Hold => {}
             Lists::EndSoon => tracing::warn!(
                 until_unix_s = until,
-                "a revocation list ends within a day, and from then on every client is refused: renew it"
+                "a revocation list expires within a day; renew it, or all clients will be rejected"
             ),
             Lists::Over => {
                 tracing::error!(
                     until_unix_s = until,
-                    "a revocation list is over: every client is refused until it is renewed"
+                    "a revocation list has expired; all clients are rejected until it is renewed"
                 );
             }
         }

@@ -1,4 +1,4 @@
-//! What a node's other services are built on: its groups, its view of them, and the ways to leaders.
+//! The services that the rest of a node depends on: Raft groups, the view, and routing to leaders.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -10,21 +10,21 @@ use bascule_routing::put::Put;
 use bascule_routing::viewer::Viewer;
 use bascule_statemachine::ports::ask::Ask;
 
-/// The groups and what uses them.
+/// The Raft groups and the services built directly on them.
 pub struct LowerServices {
     /// The groups.
     pub groups: Arc<Groups>,
     /// The view.
     pub viewer: Arc<Viewer>,
-    /// Answers for leaders, wherever they are.
+    /// Routes queries to the group's leader, on this node or a peer.
     pub ask: Arc<dyn Ask>,
-    /// The put path.
+    /// Accepts and routes events.
     pub put: Arc<Put>,
-    /// Where peers find this node; none for a node that is alone.
+    /// The bound and advertised peer addresses, or `None` without a peer listener.
     pub peer: Option<(SocketAddr, String)>,
-    /// What they know its authority by.
+    /// The SHA-256 fingerprint of the cluster CA certificate.
     pub authority: Option<[u8; 32]>,
-    /// Its certificates towards them.
+    /// The certificates for peer connections.
     pub peer_tls: Option<Arc<ServerTls>>,
     /// Which groups this node leads.
     pub leads: Arc<Leads>,

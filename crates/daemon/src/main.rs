@@ -1,8 +1,9 @@
-//! `basculed`: reads the configuration, builds the rooms in order, introduces them, and stops them in reverse.
+//! `basculed`: reads the configuration and runs a node or a subcommand.
 //!
-//! In: arguments, a configuration file, `BASCULE__…` of the environment, signals.
-//! Out: a running node; one line on the standard output once it is ready; logs on the standard error; an exit code.
-//! Never: a start on what cannot be read, verified or decrypted; a decision about an event; a second process on one folder.
+//! In: arguments, a configuration file, `BASCULE__…` environment variables, signals.
+//! Out: a running node; one line on stdout when it is ready; logs on stderr; an exit code.
+//! Never: starts with data that it cannot read, verify or decrypt; decides how to handle an event; shares a data folder
+//! with another process.
 
 use std::io::{self, Write};
 use std::path::PathBuf;
@@ -65,7 +66,7 @@ mod space;
 mod telemetry;
 mod upgrade;
 
-/// Events are larger than what the C library keeps at hand for each thread. It serves RocksDB too.
+/// Uses jemalloc because events are too large for the C library's per-thread cache. RocksDB uses it too.
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
@@ -76,21 +77,21 @@ fn main() -> ExitCode {
         Ok(()) => ExitCode::SUCCESS,
         Err(Error::Told { exit }) => ExitCode::from(exit),
         Err(error) => {
-            // Where nobody reads the standard error, the exit code has to do.
+            // If stderr is closed, the exit code still reports the failure.
             let _ = writeln!(io::stderr().lock(), "basculed: {}", error.explained());
             ExitCode::from(error.exit())
         }
     }
 }
 
-/// Files are made for their owner alone, and as many may be open as the system allows.
+/// Makes new files private to their owner and raises the open file limit.
 fn prepare() {
     use rustix::process::{Resource, Rlimit, getrlimit, setrlimit, umask};
     umask(rustix::fs::Mode::from_raw_mode(0o077));
     let limit = getrlimit(Resource::Nofile);
     let most = limit.maximum.unwrap_or(OPEN_FILES_WANTED_COUNT).min(OPEN_FILES_WANTED_COUNT);
     if limit.current.is_some_and(|now| now < most) {
-        // What is there has to do where the system refuses.
+        // Keep the current limit if it cannot be raised.
         let _ = setrlimit(Resource::Nofile, Rlimit { current: Some(most), maximum: limit.maximum });
     }
 }
@@ -104,7 +105,7 @@ fn act(arguments: Arguments) -> Result<(), Error> {
         }
         Some(Verb::Check(configured)) => {
             config::read(&sources(configured)?)?;
-            say("the configuration is sound\n")
+            say("the configuration is valid\n")
         }
         Some(Verb::Doctor(wish)) => look(wish),
         Some(Verb::Health(Looking { config, set })) => health::health(&usual(config, set)?),
@@ -113,7 +114,7 @@ fn act(arguments: Arguments) -> Result<(), Error> {
         Some(Verb::Issue(wish)) => issue_one(wish),
         Some(Verb::Revoke(wish)) => revoke_one(wish),
         Some(Verb::Version) => {
-            let planted = if cfg!(feature = "planted") { " with planted faults" } else { "" };
+            let planted = if cfg!(feature = "planted") { " with fault injection" } else { "" };
             say(&format!("basculed {}{planted}\n", env!("CARGO_PKG_VERSION")))
         }
         None => {
@@ -158,8 +159,8 @@ fn init(configured: Configured) -> Result<(), Error> {
     let entropy: Arc<dyn Entropy> = Arc::new(System);
     let founded = found::found(&settings, &System, &entropy)?;
     let mut text = format!(
-        "cluster {} is made: data in {}, its root key in {}\n\
-         Keep a copy of the root key where no copy of the data is: without it the data cannot be read.\n",
+        "cluster {} is initialized: data in {}, root key in {}\nBack up the root key separately from the \
+         data: without it, the data cannot be decrypted.\n",
         founded.identity.cluster,
         settings.node.data.display(),
         settings.root_key.display(),
@@ -167,8 +168,8 @@ fn init(configured: Configured) -> Result<(), Error> {
     if !settings.tls.foreign {
         let context = found::context(&settings)?;
         text += &format!(
-            "Certificates are in {0}; its authority.key is needed to issue more, and not to run.\n\
-             For the operator: export BASCULE_CONTEXT={1}\n",
+            "Certificates are in {0}. The authority.key there is needed to issue and renew certificates.\nFor \
+             the operator: export BASCULE_CONTEXT={1}\n",
             settings.tls.folder.display(),
             context.display()
         );
@@ -215,7 +216,7 @@ fn node_arguments(founded: &Founded) -> Vec<String> {
 
 fn revoke_one(wish: Revoke) -> Result<(), Error> {
     let Revoke { founded, serial, certificate } = wish;
-    // Nodes have certificates of the own authority, wherever those of the API come from.
+    // Node certificates always come from the cluster CA, so allow this even with external API certificates.
     let settings = config::read(&founded_sources(founded)?)?;
     let which = match certificate {
         Some(path) => revoke::Which::Certificate(path),
@@ -226,11 +227,11 @@ fn revoke_one(wish: Revoke) -> Result<(), Error> {
     say(&format!("{}\n{where_else}\n", revoke::did(&revoked)))
 }
 
-/// Settings of a cluster that has an authority of its own, and which cluster that is.
+/// Returns the settings and cluster id, or an error if client certificates come from an external CA.
 fn own_authority(sources: Sources) -> Result<(Settings, ClusterId), Error> {
     let settings = config::read(&sources)?;
     if settings.tls.foreign {
-        let text = "the certificates of callers come from elsewhere, so they are issued there".to_owned();
+        let text = "client certificates come from an external CA (`tls.authorities`); issue them there".to_owned();
         let place = Place::File(sources.file.unwrap_or_default());
         return Err(Refused(vec![Problem { place, text }]).into());
     }
@@ -251,7 +252,7 @@ fn sources(configured: Configured) -> Result<Sources, Error> {
     Ok(Sources { file: Some(config), variables: variables()?, flags: set, ..Sources::default() })
 }
 
-/// The same with the file that was named, or the one at its usual place, or none and what it would have to say presumed.
+/// Returns sources that use the given file, else the default file, else placeholders for the required settings.
 fn usual(config: Option<PathBuf>, set: Vec<String>) -> Result<Sources, Error> {
     let file = config.or_else(|| Some(PathBuf::from(USUAL)).filter(|path| path.is_file()));
     let presumed = if file.is_none() { PRESUMED.to_vec() } else { Vec::new() };
@@ -259,13 +260,13 @@ fn usual(config: Option<PathBuf>, set: Vec<String>) -> Result<Sources, Error> {
     Ok(Sources { presumed, file, variables: variables()?, flags: set, ..Sources::default() })
 }
 
-/// The environment's part of the configuration.
+/// Returns the `BASCULE__` environment variables.
 fn variables() -> Result<Vec<(String, String)>, Error> {
     let mut found = Vec::new();
     for (name, value) in std::env::vars_os() {
         let Some(name) = name.to_str().filter(|name| name.starts_with(PREFIX)) else { continue };
         let Some(value) = value.to_str() else {
-            let text = "its value is no UTF-8".to_owned();
+            let text = "the value is not valid UTF-8".to_owned();
             return Err(Refused(vec![Problem { place: Place::Variable(name.to_owned()), text }]).into());
         };
         found.push((name.to_owned(), value.to_owned()));
@@ -279,7 +280,7 @@ fn plant() -> Result<Plant, Error> {
     Plant::read(value.as_ref().map(|value| value.to_string_lossy()).as_deref())
 }
 
-/// Writes to the standard output; a reader that has gone away is no failure.
+/// Writes to stdout, ignoring a broken pipe.
 fn say(text: &str) -> Result<(), Error> {
     match io::stdout().lock().write_all(text.as_bytes()) {
         Err(source) if source.kind() != io::ErrorKind::BrokenPipe => {

@@ -1,4 +1,4 @@
-//! The other nodes: where they are, who is a member, the calls to them and the listener for theirs.
+//! Sets up peer communication: address lookup, membership checks, outgoing connections and the peer listener.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -25,21 +25,22 @@ use crate::error::{Error, file};
 use crate::folder::Identity;
 use crate::runtimes::Runtimes;
 
-/// What a node has towards its peers. A node without a peer listener has none, and is alone.
+/// The node's peer networking. It is inactive if the node has no peer listener.
 pub struct Neighbours {
-    /// Where the listener is bound, and how others find it.
+    /// The listener's bound address and the address advertised to peers.
     pub face: Option<(SocketAddr, String)>,
-    /// The calls that go out.
+    /// Sends requests to peers.
     pub peers: Arc<dyn Peers>,
-    /// The node's certificates towards peers, for whoever looks after them.
+    /// The certificates for peer connections.
     pub tls: Option<Arc<PeerTls>>,
-    /// SHA-256 of the certificate of the authority that peers are known by: what join tokens name.
+    /// The SHA-256 fingerprint of the cluster CA certificate, which join tokens include.
     pub authority: Option<[u8; 32]>,
     socket: Option<TcpListener>,
     places: Arc<Places>,
 }
 
-/// Where members are: what the configuration says; there in vain, what they said themselves, and what the control group says.
+/// Looks up peer addresses in order: `peers.seeds`, the address that the peer advertised, then the control group's
+/// record.
 struct Places {
     seeds: BTreeMap<NodeId, String>,
     viewer: Arc<Viewer>,
@@ -47,8 +48,9 @@ struct Places {
 }
 
 impl Places {
-    /// Before a joined node has any rows, everybody whom the cluster's authority vouches for is let in: the rows come from them. Rows
-    /// that a crash took come from a quorum again, which the control group's log knows: whoever is in it is let in, unless it is gone.
+    /// Returns whether to accept a peer. A node that has just joined has no control state yet, so it accepts any node
+    /// with a certificate from the cluster CA. After a crash that lost rows, it accepts the members in the control
+    /// group's log unless they were removed.
     fn is_member(&self, node: NodeId) -> bool {
         self.viewer.now().members.may_be_member(node)
     }
@@ -61,7 +63,7 @@ impl Directory for Places {
         }
         let groups = self.groups.get().and_then(Weak::upgrade);
         let said = groups.as_ref().and_then(|groups| groups.address(peer));
-        // Where a crash took the rows, the log's own word is what there is.
+        // If a crash lost the rows, the Raft log still has the address.
         let in_log = groups.and_then(|groups| groups.address_in_log(peer));
         let view = self.viewer.now();
         let written = view.members.address(peer).map(str::to_owned);
@@ -76,7 +78,7 @@ impl Directory for Places {
     }
 }
 
-/// The node's certificates towards peers: of the cluster's own authority, whoever issued those of the API.
+/// Returns the certificate files for peer connections, which always use the cluster CA.
 pub fn source(settings: &Settings) -> Source {
     let at = |name: &str| settings.tls.folder.join(name);
     Source::Files {
@@ -89,10 +91,10 @@ pub fn source(settings: &Settings) -> Source {
 }
 
 impl Neighbours {
-    /// Binds the listener and makes ready to call. Nothing is served or called yet.
+    /// Binds the peer listener and prepares outgoing connections, without serving or connecting yet.
     ///
     /// # Errors
-    /// [`Error::Socket`], [`Error::Pki`].
+    /// Fails if the address cannot be bound or the certificates cannot be loaded.
     pub async fn prepare(
         settings: &Settings,
         identity: &Identity,
@@ -111,9 +113,9 @@ impl Neighbours {
         let text = bascule_pki::pem::read(&path).map_err(file("read", &path))?;
         let authority = Some(inventory::fingerprint_sha256(&text)?);
         let failed = |source| Error::Socket { key: "listen.peer", address, source };
-        // Accepted by the runtime of Raft, so that no busy room delays a heartbeat.
+        // Bind on the Raft runtime so that load on other services cannot delay heartbeats.
         let bound = runtimes.raft.spawn(async move { TcpListener::bind(address).await });
-        let panicked = |_| std::io::Error::other("the runtime ended");
+        let panicked = |_| std::io::Error::other("the runtime has shut down");
         let socket = bound.await.map_err(panicked).and_then(|bound| bound).map_err(failed)?;
         let bound = socket.local_addr().map_err(failed)?;
         let said = settings.peers.address.clone().unwrap_or_else(|| bound.to_string());
@@ -127,7 +129,8 @@ impl Neighbours {
         Ok(Self { face: Some((bound, said)), peers, tls: Some(tls), authority, socket: Some(socket), places })
     }
 
-    /// What serves the peers, once the groups stand; none for a node that is alone.
+    /// Returns the future that serves peers, or `None` without a peer listener. Call this after the groups have
+    /// started.
     pub fn service(
         &mut self,
         groups: &Arc<Groups>,
@@ -135,7 +138,7 @@ impl Neighbours {
         air: &Air,
         runtimes: &Runtimes,
     ) -> Option<impl Future<Output = ()> + Send + use<>> {
-        // Held weakly: the groups hold the way out, which holds this.
+        // A weak reference avoids a cycle: the groups own the connections, which own this directory.
         let _ = self.places.groups.set(Arc::downgrade(groups));
         let (socket, tls) = (self.socket.take()?, self.tls.clone()?);
         let places = Arc::clone(&self.places);
@@ -149,7 +152,7 @@ impl Neighbours {
             clock: Arc::clone(&air.clock),
         };
         Some(async move {
-            // It serves as long as the groups do, and those are stopped last of all: the runtime takes it along.
+            // The listener must outlive the groups, which stop last, so it runs until the runtime shuts down.
             let (_held, never) = watch::channel(false);
             Service::new(options).run(never).await;
         })

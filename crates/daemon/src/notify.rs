@@ -1,4 +1,4 @@
-//! What systemd is told, if it listens: ready, reloading, stopping. Datagrams to the socket that `NOTIFY_SOCKET` names.
+//! Sends ready, reloading and stopping notifications to systemd through `NOTIFY_SOCKET`.
 
 use std::ffi::OsStr;
 use std::io;
@@ -9,14 +9,14 @@ use std::os::unix::net::{SocketAddr, UnixDatagram};
 /// The variable that names the socket.
 pub const VARIABLE: &str = "NOTIFY_SOCKET";
 
-/// The way to systemd; without one, every word is for nobody.
+/// Sends notifications to systemd. Does nothing if no socket is configured.
 #[derive(Debug, Default)]
 pub struct Notify {
     to: Option<(UnixDatagram, SocketAddr)>,
 }
 
 impl Notify {
-    /// Opens the socket of this name; `@` begins an abstract one.
+    /// Opens the named socket. A leading `@` selects the abstract namespace.
     #[must_use]
     pub fn open(name: Option<&OsStr>) -> Self {
         let Some(name) = name.filter(|name| !name.is_empty()) else {
@@ -31,22 +31,22 @@ impl Notify {
         }
     }
 
-    /// The start is over.
+    /// Reports that startup or a reload has finished.
     pub fn ready(&self) {
         self.say("READY=1\nSTATUS=serving");
     }
 
-    /// A reload begins; [`Notify::ready`] ends it. `now_us` is the monotonic clock's.
+    /// Reports the start of a reload; call [`Notify::ready`] when it is done. `now_us` is the monotonic time.
     pub fn reloading(&self, now_us: u64) {
         self.say(&format!("RELOADING=1\nMONOTONIC_USEC={now_us}\nSTATUS=reloading"));
     }
 
-    /// The node serves nobody for a while, and will by itself again.
+    /// Reports why the node is temporarily not serving.
     pub fn waiting(&self, why: &str) {
         self.say(&format!("STATUS={why}"));
     }
 
-    /// The stop begins.
+    /// Reports the start of shutdown.
     pub fn stopping(&self) {
         self.say("STOPPING=1\nSTATUS=stopping");
     }
@@ -55,7 +55,7 @@ impl Notify {
         if let Some((socket, address)) = &self.to
             && let Err(error) = socket.send_to_addr(text.as_bytes(), address)
         {
-            tracing::warn!(%error, "systemd could not be told");
+            tracing::warn!(%error, "cannot notify systemd");
         }
     }
 }
@@ -66,7 +66,7 @@ fn open(name: &[u8]) -> io::Result<(UnixDatagram, SocketAddr)> {
         None => SocketAddr::from_pathname(OsStr::from_bytes(name))?,
     };
     let socket = UnixDatagram::unbound()?;
-    // A service manager that does not read must not hold the daemon up.
+    // Do not block if the service manager is not reading.
     socket.set_nonblocking(true)?;
     Ok((socket, address))
 }

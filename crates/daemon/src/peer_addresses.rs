@@ -35,7 +35,7 @@ pub fn read(data: &Path) -> PeerAddresses {
 /// Replaces the file atomically.
 ///
 /// # Errors
-/// The file cannot be written.
+/// Fails if the file cannot be written.
 pub fn write(data: &Path, addresses: &PeerAddresses) -> io::Result<()> {
     let lines: Vec<String> = addresses.iter().map(|(id, address)| format!("{}={address}\n", id.0)).collect();
     let path = data.join(FILE);

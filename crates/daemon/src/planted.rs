@@ -1,4 +1,4 @@
-//! Faults that are planted on purpose, to see that tests find them: in builds with the feature `planted`, and in no other.
+//! Injects faults to verify that tests detect them. Available only with the `planted` cargo feature.
 
 use std::sync::Arc;
 
@@ -10,29 +10,30 @@ use crate::error::Error;
 pub const VARIABLE: &str = "BASCULE_PLANT";
 
 #[cfg(all(feature = "planted", not(debug_assertions)))]
-compile_error!("the feature `planted` takes safety away on purpose: no release may be built with it");
+compile_error!("the `planted` feature disables safety guarantees and must not be used in release builds");
 
-/// What is planted. Without the feature there is one value, which plants nothing.
+/// The fault to inject. Without the `planted` feature, no faults are available.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Plant {
-    /// Nothing.
+    /// No fault.
     Nothing,
     /// Writes are acknowledged without a sync.
     #[cfg(feature = "planted")]
     NoSync,
-    /// Payloads and rows lie plain on disk.
+    /// Payloads and rows are stored unencrypted.
     #[cfg(feature = "planted")]
     NoSeal,
-    /// Some messages are said to be deleted and are not.
+    /// Some message deletions are acknowledged but not performed.
     #[cfg(feature = "planted")]
     NoDelete,
 }
 
 impl Plant {
-    /// Reads the variable's value; a build that cannot plant refuses any, or a test would trust a control that controls nothing.
+    /// Parses the variable's value. A build without fault injection rejects every value, so that a test cannot wrongly
+    /// assume that a fault is active.
     ///
     /// # Errors
-    /// [`Error::Plant`].
+    /// Fails if this build cannot inject the named fault.
     pub fn read(value: Option<&str>) -> Result<Self, Error> {
         match value {
             None => Ok(Self::Nothing),
@@ -46,14 +47,14 @@ impl Plant {
                 let why = if cfg!(feature = "planted") {
                     "it must be `no-sync`, `no-seal` or `no-delete`"
                 } else {
-                    "this build plants no faults"
+                    "this build does not support fault injection"
                 };
                 Err(Error::Plant { value: other.to_owned(), why })
             }
         }
     }
 
-    /// How logs acknowledge.
+    /// Returns whether the log syncs before it acknowledges writes.
     #[must_use]
     pub const fn sync(self) -> bascule_storage::raftlog::Sync {
         match self {
@@ -65,7 +66,7 @@ impl Plant {
         }
     }
 
-    /// Whether anything is sealed.
+    /// Returns whether encryption is enabled.
     #[cfg(feature = "planted")]
     #[must_use]
     pub const fn sealing(self) -> bascule_keyring::sealer::Sealing {
@@ -75,7 +76,7 @@ impl Plant {
         }
     }
 
-    /// The way into the logs, for those who answer for leaders.
+    /// Wraps the proposer used for leader queries if the fault affects proposals.
     #[must_use]
     pub fn proposing(self, groups: Arc<dyn Propose>) -> Arc<dyn Propose> {
         match self {
@@ -87,15 +88,15 @@ impl Plant {
         }
     }
 
-    /// Says loudly that something is planted.
+    /// Logs an error if a fault is active.
     pub fn warn(self) {
         if self != Self::Nothing {
-            tracing::error!(plant = ?self, "A FAULT IS PLANTED: this daemon loses or shows data on purpose");
+            tracing::error!(plant = ?self, "FAULT INJECTION IS ACTIVE: this daemon deliberately loses or exposes data");
         }
     }
 }
 
-/// Answers every 97th deletion of a message without having it written.
+/// Acknowledges every 97th message deletion without writing it.
 #[cfg(feature = "planted")]
 mod keeping {
     use std::sync::Arc;
@@ -122,7 +123,7 @@ mod keeping {
             Self { groups, deletions: AtomicU64::new(0) }
         }
 
-        /// Takes them out; gives their places.
+        /// Removes the deletions to skip from `settle` and returns their indexes.
         fn keep(&self, settle: &mut Settle) -> Vec<usize> {
             let mut kept = Vec::new();
             let all = std::mem::take(&mut settle.settlements);

@@ -1,4 +1,4 @@
-//! Whether this node serves: the phase it is in, and whether its groups are led and its view has a cluster.
+//! Tracks readiness: the node must be serving, know a leader for every group, and have a current view.
 
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
@@ -7,20 +7,20 @@ use bascule_replication::groups::Groups;
 use bascule_routing::viewer::Viewer;
 use bascule_statemachine::ports::propose::Propose;
 
-/// What the daemon does now.
+/// The daemon's lifecycle phase.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Phase {
-    /// Rooms are built, logs recovered.
+    /// Services are starting and logs are being recovered.
     Starting,
     /// Calls are served.
     Serving,
-    /// No new calls are taken.
+    /// No new calls are accepted.
     Stopping,
-    /// Nothing is served until something else changes.
+    /// Serving is suspended for the given reason.
     Waiting(String),
 }
 
-/// What is asked whether the node is ready; held weakly, so that asking keeps nothing alive.
+/// The services that readiness depends on. Weak references keep a check from delaying their shutdown.
 struct Watched {
     groups: Weak<Groups>,
     viewer: Weak<Viewer>,
@@ -28,7 +28,7 @@ struct Watched {
     clock: Arc<dyn Clock>,
 }
 
-/// Shared by the daemon, which sets it, and the admin listener, which asks.
+/// The readiness state, set by the daemon and read by the admin listener.
 pub struct Readiness {
     inner: Mutex<(Phase, Option<Watched>)>,
 }
@@ -40,26 +40,26 @@ impl Default for Readiness {
 }
 
 impl Readiness {
-    /// Everything is up.
+    /// Marks startup as complete.
     pub fn serving(&self, groups: &Arc<Groups>, viewer: &Arc<Viewer>, shards: usize, clock: Arc<dyn Clock>) {
         let watched = Watched { groups: Arc::downgrade(groups), viewer: Arc::downgrade(viewer), shards, clock };
         *self.inner.lock().unwrap_or_else(PoisonError::into_inner) = (Phase::Serving, Some(watched));
     }
 
-    /// The stop begins.
+    /// Marks the start of shutdown.
     pub fn stopping(&self) {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner).0 = Phase::Stopping;
     }
 
-    /// Nothing is served, for this reason, and will be by itself again.
+    /// Marks the node as temporarily not serving, for the given reason.
     pub fn waiting(&self, why: String) {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner).0 = Phase::Waiting(why);
     }
 
-    /// Ready, or why not.
+    /// Checks whether the node is ready.
     ///
     /// # Errors
-    /// The reason, for people.
+    /// Fails with a human-readable reason if the node is not ready.
     pub fn ask(&self) -> Result<(), String> {
         let inner = self.inner.lock().unwrap_or_else(PoisonError::into_inner);
         match (&inner.0, &inner.1) {
@@ -77,14 +77,14 @@ impl Watched {
             return Err("the groups have stopped".to_owned());
         };
         if groups.control_leader().is_none() {
-            return Err("the control group has no leader that is known here".to_owned());
+            return Err("the control group has no known leader".to_owned());
         }
         let led = groups.led().len() + groups.elsewhere().len();
         if led < self.shards {
-            return Err(format!("{led} of {} shard groups have a leader that is known here", self.shards));
+            return Err(format!("only {led} of {} shard groups have a known leader", self.shards));
         }
         if viewer.now().cluster.is_none() {
-            return Err("the view has no cluster".to_owned());
+            return Err("the cluster state has not been loaded yet".to_owned());
         }
         viewer.freshness().check(self.clock.boot()).map_err(|stale| stale.to_string())
     }

@@ -1,8 +1,8 @@
-//! Renews the node's certificates while it runs, and knows which ones end that nobody renews.
+//! Renews the node's certificates in the background and tracks expiring ones that cannot be renewed.
 //!
-//! In: the time, the files of the certificates.
-//! Out: new files, which the listeners read by themselves; troubles in the log, the figures and the state of the cluster.
-//! Never: a restart, or a caller who has to wait for it.
+//! In: the current time, the certificate files.
+//! Out: new files, which listeners reload automatically; failures in the log, the metrics and the cluster status.
+//! Never: requires a restart or blocks a client.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -19,36 +19,36 @@ use crate::config::settings::Tls;
 use crate::folder::Identity;
 use crate::limits::{AUTHORITY_ALARM_SECONDS, UPKEEP_INTERVAL_MS};
 
-/// One node's certificates.
+/// The certificate renewal service of one node.
 pub struct Renewal {
     tls: Mutex<Tls>,
     identity: Identity,
     air: Air,
     endings: Arc<Endings>,
-    /// What the last look found, and what the log has said.
+    /// The latest report, and the failures already logged.
     last: Mutex<(Report, Vec<(Purpose, String)>)>,
 }
 
 impl Renewal {
-    /// Nothing is looked at yet.
+    /// Creates the service without checking any certificates yet.
     #[must_use]
     pub fn new(tls: Tls, identity: Identity, air: Air) -> Arc<Self> {
         let endings = Endings::new(Arc::clone(&air.clock));
         Arc::new(Self { tls: Mutex::new(tls), identity, air, endings, last: Mutex::default() })
     }
 
-    /// Where certificates are noted that end and that nobody renews.
+    /// Returns the tracker of expiring certificates that are not renewed automatically.
     #[must_use]
     pub const fn endings(&self) -> &Arc<Endings> {
         &self.endings
     }
 
-    /// Looks at other files from now on.
+    /// Replaces the TLS settings after a reload.
     pub fn replace(&self, tls: Tls) {
         *self.tls.lock().unwrap_or_else(PoisonError::into_inner) = tls;
     }
 
-    /// Looks once, and renews what is due. It reads and writes files, so call it where blocking is allowed.
+    /// Renews the certificates that are due. Performs blocking file I/O.
     pub fn look(&self) {
         let tls = self.tls.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let revoked = revoke::read(&tls.folder).ok().flatten().map(|list| list.revoked).unwrap_or_default();
@@ -63,14 +63,14 @@ impl Renewal {
         last.0 = report;
     }
 
-    /// When each of the node's certificates ends, in seconds since the Unix epoch.
+    /// Returns the expiry time of each certificate, in seconds since the Unix epoch.
     #[must_use]
     pub fn ends(&self) -> Vec<(Purpose, i64)> {
         let last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
         last.0.kept.iter().map(|kept| (kept.purpose, kept.until_unix_s)).collect()
     }
 
-    /// Looks again and again, for ever.
+    /// Checks the certificates periodically, forever.
     pub async fn run(self: Arc<Self>, spawn: Arc<dyn Spawn>) {
         loop {
             tokio::time::sleep(Duration::from_millis(UPKEEP_INTERVAL_MS)).await;
@@ -81,13 +81,13 @@ impl Renewal {
                 let _ = done.send(());
             };
             spawn.block(TaskKind::Upkeep, Box::new(look));
-            // One that panicked was logged as such; the next look is another.
+            // A panic has already been logged; try again at the next interval.
             let _ = looked.await;
         }
     }
 }
 
-/// What of a look people must know: what is due and could not be renewed, and an authority's end, which takes long to prepare for.
+/// Returns the expiries that need an operator: failed renewals, and a cluster CA that expires within a year.
 fn endings(report: &Report, now_unix_s: i64) -> Vec<Ending> {
     let ending = |kept: &Kept| {
         let whose = if kept.purpose == Purpose::Authority { Whose::Authority } else { Whose::Node };

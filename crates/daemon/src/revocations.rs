@@ -1,9 +1,9 @@
-//! Revocation in a running node: what the control group has revoked is refused by every listener and put on this node's list; what
-//! only that list says, since `basculed revoke` put it there, is given to the control group.
+//! Keeps revocations in sync on a running node. Revocations in the control group go to the listeners and the local
+//! list; entries that `basculed revoke` added to the local list go to the control group.
 //!
-//! In: the view, the list in the folder of certificates.
-//! Out: serial numbers for the listeners, a list that is signed in time, proposals.
-//! Never: a revocation taken back, or a caller let in because a list could not be written.
+//! In: the view, the local revocation list.
+//! Out: revoked serial numbers for the listeners, a re-signed list, proposals.
+//! Never: undoes a revocation, or accepts a revoked client because the list could not be written.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -32,77 +32,77 @@ use crate::certificates::{Office, now_unix_s, own_crl};
 use crate::error::Error;
 use crate::limits::{PASS_ON_INTERVAL_MS, PASS_ON_PAUSE_MS, PASSED_ON_LIMIT_COUNT};
 
-/// What is noted beside a serial number that came from a node's own list.
+/// The reason stored with revocations that come from a node's local list.
 const REASON: &str = "revoked by `basculed revoke`";
-/// Why a revocation holds on one node alone during an upgrade, and what to do.
-const OLDER_BUILDS: &str = "the cluster is being upgraded from a build that keeps revocations on the node where they were made: run \
-                            `basculed revoke` on every node; after `bascule cluster upgrade finish` this node tells the others by itself";
-/// The feature level from which on revocations are replicated.
+/// Explains why a revocation is not replicated during an upgrade, and what to do.
+const OLDER_BUILDS: &str = "the cluster is being upgraded from a version that does not replicate revocations: run `basculed revoke` on \
+     every node; after `bascule cluster upgrade finish`, revocations are replicated automatically";
+/// The first feature level that replicates revocations.
 const LEVEL: u32 = 1;
 
-/// One node's part.
+/// Enforces and replicates revocations on one node.
 pub struct Enforcer {
-    /// What the control group says.
+    /// Provides the replicated revocations.
     pub viewer: Arc<Viewer>,
-    /// Whoever lets others in: callers, and peers.
+    /// The TLS configurations of the API and peer listeners.
     pub listeners: Vec<Arc<ServerTls>>,
-    /// The certificate of the cluster's own authority, PEM.
+    /// The cluster CA certificate, as PEM.
     pub authority: String,
-    /// Where the list lies.
+    /// The directory that contains the revocation list.
     pub folder: PathBuf,
-    /// The way to the control group.
+    /// Proposes to the control group.
     pub propose: Arc<dyn Propose>,
-    /// Number of the account that the cluster belongs to.
+    /// The management account's number.
     pub account: u64,
-    /// Threads that may block.
+    /// Runs blocking file I/O.
     pub spawn: Arc<dyn Spawn>,
-    /// Time.
+    /// The clock.
     pub clock: Arc<dyn Clock>,
-    /// Chance.
+    /// The source of randomness.
     pub entropy: Arc<dyn Entropy>,
-    /// What is told to whoever asks.
+    /// The status that the admin listener reports.
     pub standing: Arc<Standing>,
 }
 
-/// Where a revocation holds, for `basculed revoke`, which asks the admin listener.
+/// Tracks whether revocations are replicated. `basculed revoke` queries it through the admin listener.
 #[derive(Default)]
 pub struct Standing(Mutex<Known>);
 
 #[derive(Default)]
 struct Known {
     viewer: Weak<Viewer>,
-    /// Why what is on this node's list is not given to the others.
+    /// The reason why local revocations are not replicated, if any.
     alone: Option<Alone>,
 }
 
-/// Why a revocation goes no further than this node.
+/// The reason why a revocation is not replicated.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Alone {
-    /// Not before something is done.
+    /// The operator must act first.
     Until(&'static str),
-    /// It failed, and is tried again.
+    /// The proposal failed and will be retried.
     Failed(String),
 }
 
-/// Where a revocation holds.
+/// The nodes on which a revocation is in effect.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Holds {
-    /// Every node refuses the certificate, or does so before it takes calls again.
+    /// Every node rejects the certificate, or will before it serves calls again.
     Everywhere,
-    /// This node alone does, until something is done.
+    /// Only this node rejects the certificate until the operator acts.
     Here {
-        /// What, and why.
+        /// The reason and the required action.
         why: String,
     },
-    /// The others are about to be told.
+    /// Replication is pending.
     NotYet {
-        /// What it waits for.
+        /// The reason for the delay.
         why: String,
     },
 }
 
 impl Standing {
-    /// Where the certificate with this serial number is refused.
+    /// Returns where the revocation of this serial number is in effect.
     pub fn ask(&self, serial: &[u8]) -> Holds {
         let known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let Some(viewer) = known.viewer.upgrade() else {
@@ -112,7 +112,7 @@ impl Standing {
             (Some(_), _) => Holds::Everywhere,
             (None, Some(Alone::Until(why))) => Holds::Here { why: (*why).to_owned() },
             (None, Some(Alone::Failed(why))) => Holds::NotYet { why: why.clone() },
-            (None, None) => Holds::NotYet { why: "the other nodes have not been told yet".to_owned() },
+            (None, None) => Holds::NotYet { why: "the revocation is still being replicated".to_owned() },
         }
     }
 
@@ -120,7 +120,7 @@ impl Standing {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).viewer = Arc::downgrade(viewer);
     }
 
-    /// Notes why it goes no further than this node; whether that is news.
+    /// Records why replication is blocked, and returns whether the reason changed.
     fn alone(&self, why: Option<Alone>) -> bool {
         let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let is_news = known.alone != why;
@@ -129,12 +129,12 @@ impl Standing {
     }
 }
 
-/// Whether the control group takes revocations: not before every node's build knows them.
+/// Returns whether the cluster's feature level supports replicated revocations.
 fn is_replicated(view: &View) -> bool {
     view.cluster.as_ref().is_some_and(|cluster| cluster.level >= LEVEL)
 }
 
-/// What the list was when it last agreed with the view.
+/// The state of the local list when it last matched the view.
 #[derive(Clone)]
 struct Settled {
     stamp: Option<(u64, u64, i64, i64)>,
@@ -143,17 +143,17 @@ struct Settled {
     due_unix_s: i64,
 }
 
-/// The list and the view side by side.
+/// The result of comparing the local list with the view.
 struct Compared {
-    /// On the list alone.
+    /// Serial numbers that are only on the local list.
     waiting: Vec<Vec<u8>>,
     settled: Settled,
-    /// Why the list could not be signed. The listeners do not need it.
+    /// The error from signing the list, if any. The listeners enforce revocations without the list.
     trouble: Option<String>,
 }
 
 impl Enforcer {
-    /// Has every listener refuse what the view says is revoked. At once: no file and no other node is asked.
+    /// Applies the view's revocations to all listeners immediately, without any I/O.
     pub fn apply(&self) {
         let view = self.viewer.now();
         self.refuse(&view.revocations);
@@ -163,16 +163,16 @@ impl Enforcer {
         let serials = revocations.iter().map(|(serial, _)| serial.to_vec());
         match Revoked::by(&self.authority, serials) {
             Ok(revoked) => self.listeners.iter().for_each(|tls| tls.refuse(revoked.clone())),
-            // Without the cluster's own authority nobody has a certificate of it.
+            // A missing cluster CA is harmless while nothing is revoked.
             Err(_) if revocations.is_empty() => {}
             Err(error) => {
                 let folder = self.folder.display();
-                tracing::error!(%error, %folder, "revoked certificates cannot be refused: authority.pem cannot be read");
+                tracing::error!(%error, %folder, "cannot enforce revocations, because authority.pem cannot be read");
             }
         }
     }
 
-    /// Goes on for ever: the listeners hear of each change of the view, the list and the control group of each other.
+    /// Runs forever, applying view changes to the listeners and syncing the local list with the control group.
     pub async fn run(self: Arc<Self>) {
         self.standing.introduce(&self.viewer);
         tokio::join!(self.follow(), self.exchange());
@@ -186,7 +186,7 @@ impl Enforcer {
             if !now.is_same(&applied) {
                 self.refuse(&now);
                 if now.len() > applied.len() {
-                    tracing::info!(revoked = now.len(), "certificates were revoked, and are refused from now on");
+                    tracing::info!(revoked = now.len(), "applied new certificate revocations");
                 }
                 applied = now;
             }
@@ -205,7 +205,7 @@ impl Enforcer {
             let (this, before) = (Arc::clone(self), settled.clone());
             let work = move || drop(done.send(this.compare(before.as_ref())));
             self.spawn.block(TaskKind::Upkeep, Box::new(work));
-            // One that panicked was logged as such; the next look is another.
+            // A panic has already been logged; try again at the next interval.
             let Ok(compared) = compared.await else { continue };
             let trouble = match compared {
                 Ok(None) => continue,
@@ -218,7 +218,7 @@ impl Enforcer {
                 Err(error) => Some(error.chain()),
             };
             if let Some(why) = trouble.as_ref().filter(|why| said.as_ref() != Some(*why)) {
-                tracing::warn!(why, folder = %self.folder.display(), "revoked.pem and the cluster do not agree yet");
+                tracing::warn!(why, folder = %self.folder.display(), "cannot sync revoked.pem with the cluster; retrying");
             }
             let pause = trouble.is_some();
             said = trouble;
@@ -228,7 +228,8 @@ impl Enforcer {
         }
     }
 
-    /// Puts on the list what only the view says, signs it in time, and gives what only the list says; none where nothing has changed.
+    /// Adds the view's revocations to the local list, re-signs it if due, and returns the local-only entries. Returns
+    /// `None` if nothing changed.
     fn compare(&self, before: Option<&Settled>) -> Result<Option<Compared>, Error> {
         let view = self.viewer.now();
         let (revocations, is_replicated) = (view.revocations.clone(), is_replicated(&view));
@@ -240,13 +241,14 @@ impl Enforcer {
         if before.is_some_and(is_settled) {
             return Ok(None);
         }
-        // Before it is read: what is written meanwhile is a change.
+        // Take the file's metadata before reading it, so that a concurrent write is detected next time.
         let stamp = self.stamp();
         let listed: BTreeSet<Vec<u8>> = match revoke::read(&self.folder)? {
             Some(list) => list.revoked.iter().map(|serial| plain(serial).to_vec()).collect(),
             None => BTreeSet::new(),
         };
-        // A list of an older build may hold what is no serial number, and the control group would refuse everything that comes with it.
+        // A list from an older build may contain invalid serial numbers, which would make the control group reject the
+        // whole batch.
         let is_serial = |serial: &&Vec<u8>| (1..=SERIAL_MAX_BYTES).contains(&serial.len());
         let waiting =
             listed.iter().filter(is_serial).filter(|serial| revocations.get(serial).is_none()).cloned().collect();
@@ -257,7 +259,7 @@ impl Enforcer {
             let signed = Office::open(&self.folder, &*self.clock, &*self.entropy)
                 .and_then(|office| office.list(known, Sign::IfDue));
             match signed {
-                // The file may have changed by this, and by others since: the next look sees.
+                // The next comparison picks up any change to the file, including this one.
                 Ok(listed) => settled.due_unix_s = listed.map_or(i64::MAX, |listed| listed.due_unix_s),
                 Err(error) => trouble = Some(format!("the list cannot be signed: {}", error.chain())),
             }
@@ -265,13 +267,13 @@ impl Enforcer {
         Ok(Some(Compared { waiting, settled, trouble }))
     }
 
-    /// What the system says of the list's file.
+    /// Returns the list file's inode, size and modification time, for change detection.
     fn stamp(&self) -> Option<(u64, u64, i64, i64)> {
         let facts = fs::metadata(own_crl(&self.folder)).ok()?;
         Some((facts.ino(), facts.size(), facts.mtime(), facts.mtime_nsec()))
     }
 
-    /// Gives serial numbers to the control group, or says why it does not take them.
+    /// Proposes local revocations to the control group.
     async fn pass_on(&self, waiting: &[Vec<u8>]) -> Result<(), String> {
         if waiting.is_empty() {
             self.standing.alone(None);
@@ -282,7 +284,7 @@ impl Enforcer {
                 tracing::warn!(
                     revoked = waiting.len(),
                     why = OLDER_BUILDS,
-                    "certificates are revoked on this node alone"
+                    "some certificates are revoked on this node only"
                 );
             }
             return Ok(());
@@ -294,7 +296,7 @@ impl Enforcer {
             }
         }
         let serials = waiting.iter().take(8).map(|serial| hex(serial)).collect::<Vec<_>>().join(" ");
-        tracing::info!(revoked = waiting.len(), serials, "what this node's list revokes is revoked on all nodes");
+        tracing::info!(revoked = waiting.len(), serials, "replicated this node's revocations to the cluster");
         self.standing.alone(None);
         Ok(())
     }
@@ -309,11 +311,11 @@ impl Enforcer {
         let command =
             Command { account: self.account, kind: Some(Kind::RevokeCertificates(revoke)), ..Command::default() };
         let change = Change { command, record: Bytes::new(), only_in_term: None };
-        let failed = |why: String| format!("the control group did not take what is revoked: {why}");
+        let failed = |why: String| format!("the control group did not accept the revocations: {why}");
         match self.propose.control(change).await.map_err(|error| failed(error.to_string()))?.outcome {
             Outcome::Done(_) => Ok(()),
             Outcome::Refused(fault) => Err(failed(fault.to_string())),
-            Outcome::Dropped => Err(failed("the lead changed".to_owned())),
+            Outcome::Dropped => Err(failed("the leader changed".to_owned())),
         }
     }
 }

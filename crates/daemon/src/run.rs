@@ -1,4 +1,4 @@
-//! A daemon's life: start, say that it is ready, hear signals, stop in order.
+//! The daemon's lifecycle: start, report readiness, handle signals and shut down gracefully.
 
 use std::io::Write;
 use std::net::SocketAddr;
@@ -37,38 +37,38 @@ use crate::space::wait::{self, Waited};
 use crate::telemetry::figures::{self, Figures};
 use crate::telemetry::{self, Levels};
 
-/// What is to be run.
+/// The parameters for running a node.
 pub struct Order {
-    /// With which settings.
+    /// The node's settings.
     pub settings: Settings,
-    /// Where they came from, for a reload.
+    /// The configuration sources, which a reload reads again.
     pub sources: Sources,
-    /// On which folder.
+    /// The locked data folder.
     pub folder: Folder,
-    /// What to do where a log is behind its marker.
+    /// What to do if the log is missing synced writes.
     pub loss: Loss,
-    /// What is planted.
+    /// The injected fault, if any.
     pub plant: Plant,
-    /// Told of the addresses in use, once, before the ready line is printed.
+    /// Called once with the bound addresses, before the ready line is printed.
     pub bound: Option<Bound>,
 }
 
-/// What a verb does once addresses are known.
+/// A callback that receives the bound addresses.
 pub type Bound = Box<dyn FnOnce(&Addresses) -> Result<(), Error>>;
 
-/// Addresses in use.
+/// The bound listen addresses.
 #[derive(Debug, Clone, Copy)]
 pub struct Addresses {
-    /// gRPC.
+    /// The address of the gRPC API.
     pub grpc: SocketAddr,
-    /// Health and figures.
+    /// The address for health checks and metrics.
     pub admin: SocketAddr,
 }
 
-/// Runs a daemon until it is told to stop. The last line of its log says why it ended, and what to do.
+/// Runs the daemon until it receives a stop signal or fails. The last log line gives the reason and any advice.
 ///
 /// # Errors
-/// [`Error::Told`], with the reason in the log.
+/// Fails with [`Error::Told`] after logging the cause.
 pub fn run(order: Order) -> Result<(), Error> {
     let air = Air { clock: Arc::new(System), entropy: Arc::new(System) };
     let (log, node) = (order.settings.log, &order.settings.node);
@@ -78,7 +78,7 @@ pub fn run(order: Order) -> Result<(), Error> {
     order.plant.warn();
     match lives(order, &air, &levels) {
         Ok(signal) => {
-            tracing::info!("stopped by {signal}; nothing is left to do");
+            tracing::info!("stopped by {signal}; shutdown complete");
             Ok(())
         }
         Err(error) => {
@@ -88,7 +88,7 @@ pub fn run(order: Order) -> Result<(), Error> {
     }
 }
 
-/// Runs the node, and runs it again after its disk was full. Gives the signal that ended it.
+/// Runs the node, restarting it when a full disk has space again. Returns the name of the stop signal.
 fn lives(mut order: Order, air: &Air, levels: &Levels) -> Result<&'static str, Error> {
     loop {
         let mut left = Left::default();
@@ -97,15 +97,15 @@ fn lives(mut order: Order, air: &Air, levels: &Levels) -> Result<&'static str, E
             Err(error) => error,
         };
         let why = error.chain();
-        // Whoever told it to stop does not wait for room.
+        // Do not wait for disk space after a stop signal.
         if left.told || !space::is_full(&why) {
             return Err(error);
         }
         if let Some(addresses) = left.addresses {
-            // Clients and peers find it again also where the system had chosen the ports.
+            // Reuse the bound ports so that clients and peers can reconnect even if port 0 was configured.
             let Listen { grpc, peer, admin } = &mut order.settings.listen;
             (*grpc, *admin, *peer) = (addresses.grpc, addresses.admin, left.peer.or(*peer));
-            // A loss was accepted once, for what was missing then.
+            // `--accept-loss` applies only to the first start.
             order.loss = Loss::Refuse;
         }
         match wait::for_room(&order.settings, &why)? {
@@ -115,13 +115,13 @@ fn lives(mut order: Order, air: &Air, levels: &Levels) -> Result<&'static str, E
     }
 }
 
-/// What one life of the node leaves behind.
+/// State that outlives one run of the node.
 #[derive(Default)]
 struct Left {
     disks: Option<Disks>,
     addresses: Option<Addresses>,
     peer: Option<SocketAddr>,
-    /// Whether a signal ended it.
+    /// Whether a signal stopped the run.
     told: bool,
 }
 
@@ -134,7 +134,7 @@ fn live_once(order: &mut Order, air: &Air, levels: &Levels, left: &mut Left) -> 
     let runtimes = Runtimes { rooms: handles.0, raft: handles.1, ends: ends.clone(), ending: ending.clone() };
     let life = Life { order, runtimes };
     let result = rooms.block_on(Box::pin(life.live((air.clone(), levels.clone()), left)));
-    // Whatever still runs lets go of the databases before they are closed, and they before the folder's lock.
+    // Stop all tasks before closing the databases, and close those before releasing the directory lock.
     ends.stopping();
     let limit = Duration::from_millis(RELEASE_LIMIT_MS);
     raft.shutdown_timeout(limit);
@@ -147,7 +147,7 @@ fn live_once(order: &mut Order, air: &Air, levels: &Levels, left: &mut Left) -> 
     match (damage, result.map_err(|error| error.because(failure, ending.cause(), telemetry::panic()))) {
         (Some(what), Err(error)) => {
             if !matches!(error, Error::DamageMet { .. }) {
-                tracing::warn!(error = error.chain(), "damaged data has led to this");
+                tracing::warn!(error = error.chain(), "this error was caused by damaged data");
             }
             Err(Error::DamageMet { what })
         }
@@ -155,34 +155,34 @@ fn live_once(order: &mut Order, air: &Air, levels: &Levels, left: &mut Left) -> 
     }
 }
 
-/// One daemon, from its start on.
+/// One run of the node, from start to shutdown.
 struct Life<'a> {
     order: &'a mut Order,
     runtimes: Runtimes,
 }
 
-/// What lives beside the rooms.
+/// Process-level facilities that exist independently of the node's services.
 struct Beside {
     air: Air,
     levels: Levels,
     notify: Notify,
     figures: Arc<Figures>,
     readiness: Arc<Readiness>,
-    /// There once the node serves.
+    /// Set once the node is serving.
     revocations: Arc<OnceLock<Arc<Standing>>>,
 }
 
-/// Why a node serves no longer.
+/// The reason why a node stopped serving.
 enum Stopped {
-    /// A signal of this name said so.
+    /// The named signal was received.
     Told(&'static str),
-    /// A task ended that it needs.
+    /// A critical task exited.
     Ended(ambient::Ended),
-    /// Its data is damaged.
+    /// The databases reported corruption.
     Damaged(String),
 }
 
-/// What was started.
+/// The result of a successful start.
 struct Started {
     ground: Ground,
     house: House,
@@ -202,12 +202,12 @@ impl Life<'_> {
             tokio::select! {
                 started = &mut start => started?,
                 name = signals.stop() => {
-                    tracing::info!(signal = name, "stopped before the start was over");
+                    tracing::info!(signal = name, "stopped during startup");
                     return Ok(name);
                 }
                 ended = self.runtimes.ends.first() => {
-                    tracing::warn!(kind = ?ended.kind, "the start does not go on");
-                    // A start that fails takes its tasks with it. Then its own word says why.
+                    tracing::warn!(kind = ?ended.kind, "a critical task exited during startup");
+                    // A failing start makes its tasks exit, so wait briefly for the start's own, more specific error.
                     let word = timeout(Duration::from_millis(START_WORD_LIMIT_MS), start).await;
                     return Err(word.ok().and_then(Result::err).unwrap_or(Error::Ended(ended)));
                 }
@@ -226,14 +226,14 @@ impl Life<'_> {
         beside.notify.ready();
         let ended = tokio::select! {
             ended = self.serve(&mut signals, &beside, &started) => ended,
-            // Whoever needs what is damaged would try again and again; of a cluster the others take over.
+            // Exit on corruption: readers would otherwise retry forever, and peers can take over.
             what = disks::damaged(left.disks.as_ref()) => Stopped::Damaged(what),
         };
         let full = left.disks.as_ref().and_then(Disks::failure).is_some_and(|why| space::is_full(&why));
         left.told = matches!(ended, Stopped::Told(_));
         beside.readiness.stopping();
         if left.told || !full {
-            // Else the process stays, and serves again.
+            // Not sent for a full disk, because the process stays up and resumes later.
             beside.notify.stopping();
         }
         self.runtimes.ends.stopping();
@@ -242,7 +242,7 @@ impl Life<'_> {
         let orderly = tokio::select! {
             orderly = started.house.stop(limit) => orderly,
             name = signals.stop() => {
-                tracing::warn!(signal = name, "stopped at once by a second signal; the next start recovers from the logs");
+                tracing::warn!(signal = name, "received a second signal and exiting immediately; the next start recovers from the logs");
                 end_at_once()
             }
         };
@@ -255,7 +255,7 @@ impl Life<'_> {
         }
     }
 
-    /// Serves the admin listener, early, so that a long recovery can be watched.
+    /// Starts the admin listener. It starts first so that a long recovery can be monitored.
     async fn administer(&self, beside: &Beside) -> Result<(SocketAddr, StopAdmin), Error> {
         let address = self.order.settings.listen.admin;
         let failed = |source| Error::Socket { key: "listen.admin", address, source };
@@ -267,7 +267,7 @@ impl Life<'_> {
         let admin = Admin { readiness, figures, revocations: Arc::clone(&beside.revocations) };
         let work = async move {
             if let Err(error) = admin::serve(socket, admin, stopped).await {
-                tracing::error!(%error, "the admin listener ended");
+                tracing::error!(%error, "the admin listener failed");
             }
             let _ = done.send(());
         };
@@ -284,10 +284,10 @@ impl Life<'_> {
         tasks.spawn(TaskKind::Upkeep, Box::pin(Arc::clone(&ground.renewal).run(Arc::clone(&tasks))));
         let (tls, failures) = (Arc::clone(&ground.tls), reload_failures.clone());
         let lookout = Lookout { tls, clock, spawn: Arc::clone(&tasks), failures };
-        // Without it the listener would let in whoever is revoked.
+        // This is a critical task: without it, the listener would miss updated revocation lists.
         tasks.spawn(TaskKind::Listener, Box::pin(lookout.watch()));
         let identity = &ground.identity;
-        tracing::info!(cluster = %identity.cluster, groups = identity.groups, "keys and certificates are read");
+        tracing::info!(cluster = %identity.cluster, groups = identity.groups, "loaded keys and certificates");
         let how = (self.order.loss, self.order.plant.sync(), settings.compression);
         let clock = Arc::clone(&beside.air.clock);
         let disks =
@@ -298,19 +298,19 @@ impl Life<'_> {
         Ok(Started { ground, house, reload_failures })
     }
 
-    /// The one line of the standard output.
+    /// Prints the ready line, the only output on stdout.
     fn announce(&self, addresses: &Addresses) {
         let data = serde_json::Value::String(self.order.settings.node.data.display().to_string());
         let Addresses { grpc, admin } = addresses;
         let line = format!("{{\"event\":\"ready\",\"grpc\":\"{grpc}\",\"admin\":\"{admin}\",\"data\":{data}}}");
         let mut out = std::io::stdout().lock();
         if let Err(error) = writeln!(out, "{line}").and_then(|()| out.flush()) {
-            tracing::warn!(%error, "nobody reads the standard output");
+            tracing::warn!(%error, "cannot write to stdout");
         }
         tracing::info!(grpc = %addresses.grpc, admin = %addresses.admin, "ready");
     }
 
-    /// Serves until a signal says to stop, or a task ends that is needed.
+    /// Handles reloads until a stop signal arrives or a critical task exits.
     async fn serve(&mut self, signals: &mut Signals, beside: &Beside, started: &Started) -> Stopped {
         loop {
             tokio::select! {
@@ -322,21 +322,21 @@ impl Life<'_> {
                     Heard::Reload => self.reload(beside, started),
                 },
                 ended = self.runtimes.ends.first() => {
-                    tracing::warn!(kind = ?ended.kind, panicked = ended.panicked, "a task ended that is needed: stopping");
+                    tracing::warn!(kind = ?ended.kind, panicked = ended.panicked, "critical task exited; stopping");
                     return Stopped::Ended(ended);
                 }
             }
         }
     }
 
-    /// Reads level and certificates anew; what cannot be read leaves the old in use.
+    /// Reloads the log level and certificates. On an error, the previous values stay in use.
     fn reload(&mut self, beside: &Beside, started: &Started) {
         beside.notify.reloading(System.monotonic_us());
         let tls = &started.ground.tls;
         let certificates = match config::read(&self.order.sources) {
             Ok(next) => {
                 beside.levels.set(next.log.level);
-                tracing::info!(from = %next.log.level, "logged from this level on");
+                tracing::info!(from = %next.log.level, "log level set");
                 let replaced = tls.replace(ground::source(&next.tls));
                 if replaced.is_ok() {
                     started.ground.renewal.replace(next.tls.clone());
@@ -345,26 +345,29 @@ impl Life<'_> {
                 self.order.settings.log.level = next.log.level;
                 let rest = unlike(&self.order.settings, &next);
                 if !rest.is_empty() {
-                    tracing::warn!(sections = rest.join(" "), "these are changed, which takes a restart");
+                    tracing::warn!(
+                        sections = rest.join(" "),
+                        "changes in these configuration sections take effect only after a restart"
+                    );
                 }
                 replaced
             }
             Err(refused) => {
                 for problem in &refused.0 {
-                    tracing::error!(%problem, "the configuration is refused, the old one stays");
+                    tracing::error!(%problem, "the new configuration is invalid; keeping the previous one");
                 }
                 tls.reload()
             }
         };
         match certificates {
             Ok(()) => {
-                tracing::info!(generation = tls.generation(), "certificates, authorities and lists are read anew")
+                tracing::info!(generation = tls.generation(), "certificate files were reloaded")
             }
             Err(error) => {
                 started.reload_failures.add(1, &[]);
                 tracing::error!(
                     error = &error as &dyn std::error::Error,
-                    "the certificates are refused, the old ones stay"
+                    "cannot reload the certificates; keeping the previous ones"
                 );
             }
         }
@@ -375,7 +378,7 @@ impl Life<'_> {
     }
 }
 
-/// Sections that differ beyond what a reload takes over.
+/// Returns the sections with changes that a reload does not apply.
 fn unlike(now: &Settings, next: &Settings) -> Vec<&'static str> {
     let timing = now.timing != next.timing || now.start_limit != next.start_limit;
     let pairs = [
@@ -393,7 +396,7 @@ fn unlike(now: &Settings, next: &Settings) -> Vec<&'static str> {
     pairs.into_iter().filter(|(_, differs)| *differs).map(|(name, _)| name).collect()
 }
 
-/// Stops the admin listener, last of all.
+/// A handle for stopping the admin listener, which stops last.
 struct StopAdmin {
     stop: watch::Sender<bool>,
     ended: tokio::sync::oneshot::Receiver<()>,
@@ -402,7 +405,7 @@ struct StopAdmin {
 impl StopAdmin {
     async fn stop(self) {
         self.stop.send_replace(true);
-        // A scraper that keeps its connection open does not hold the process up.
+        // Use a timeout so that a scraper's open connection cannot delay the exit.
         let _ = timeout(Duration::from_millis(ADMIN_STOP_LIMIT_MS), self.ended).await;
     }
 }

@@ -1,4 +1,4 @@
-//! The two runtimes of a node, and where its tasks say that they ended.
+//! The node's two async runtimes and their task spawners.
 
 use std::sync::Arc;
 
@@ -9,33 +9,33 @@ use bascule_replication::groups::ending::Ending;
 
 use crate::ambient::{self, Ends, Tasks};
 
-/// The two runtimes: Raft has its own, so that no busy room delays its heartbeats.
+/// The two runtimes. Raft has its own so that load on other services cannot delay heartbeats.
 #[derive(Clone)]
 pub struct Runtimes {
-    /// Everything but Raft.
+    /// The runtime for everything except Raft.
     pub rooms: Handle,
-    /// Raft.
+    /// The Raft runtime.
     pub raft: Handle,
-    /// Where ends are told that matter.
+    /// Records unexpected exits of critical tasks.
     pub ends: Ends,
-    /// Where the groups say why they ended.
+    /// Records why the groups stopped.
     pub ending: Ending,
 }
 
 impl Runtimes {
-    /// Tasks of the rooms.
+    /// Returns a spawner for the main runtime.
     #[must_use]
     pub fn tasks(&self) -> Arc<dyn Spawn> {
         Arc::new(Tasks::on(&self.rooms, &self.ends, ambient::Leads::Terms))
     }
 
-    /// Tasks of the rooms that last as long as the daemon, whatever their kind.
+    /// Returns a spawner for main runtime tasks that must run as long as the daemon.
     #[must_use]
     pub fn lasting(&self) -> Arc<dyn Spawn> {
         Arc::new(Tasks::on(&self.rooms, &self.ends, ambient::Leads::Groups))
     }
 
-    /// Tasks of the groups.
+    /// Returns a spawner for the Raft runtime.
     #[must_use]
     pub fn groups(&self) -> Arc<dyn Spawn> {
         Arc::new(Tasks::on(&self.raft, &self.ends, ambient::Leads::Groups))

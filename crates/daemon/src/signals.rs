@@ -1,4 +1,4 @@
-//! The signals that the daemon hears: to stop, to stop at once, to reload.
+//! Signal handling for graceful shutdown, immediate exit and reload.
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
@@ -6,7 +6,7 @@ use rustix::process::{Signal as Sent, getpid, kill_process};
 
 use crate::error::Error;
 
-/// Caught from when this is made, so that none ends a start half-way by its default action.
+/// The installed signal handlers. Create this early so that a signal's default action cannot interrupt startup.
 pub struct Signals {
     terminate: Signal,
     interrupt: Signal,
@@ -17,7 +17,7 @@ impl Signals {
     /// Catches SIGTERM, SIGINT and SIGHUP.
     ///
     /// # Errors
-    /// [`Error::System`].
+    /// Fails if a handler cannot be installed.
     pub fn catch() -> Result<Self, Error> {
         let catch = |kind| signal(kind).map_err(|source| Error::System { what: "a signal handler", source });
         Ok(Self {
@@ -27,7 +27,7 @@ impl Signals {
         })
     }
 
-    /// Waits for SIGTERM or SIGINT and gives its name.
+    /// Waits for SIGTERM or SIGINT and returns its name.
     pub async fn stop(&mut self) -> &'static str {
         tokio::select! {
             _ = self.terminate.recv() => "SIGTERM",
@@ -45,18 +45,18 @@ impl Signals {
     }
 }
 
-/// A signal.
+/// The action that a signal requests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Heard {
-    /// To stop, by this name.
+    /// Stop; contains the signal's name.
     Stop(&'static str),
-    /// To reload.
+    /// Reload the configuration.
     Reload,
 }
 
-/// Ends the process at once: nothing that it still holds may delay that, not even what runs at its exit.
+/// Kills the process immediately, without running destructors or exit handlers.
 pub fn end_at_once() -> ! {
-    // An exit would wait for the threads of the databases.
+    // A normal exit would wait for the databases' threads.
     let _ = kill_process(getpid(), Sent::KILL);
     std::process::abort()
 }

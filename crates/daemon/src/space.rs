@@ -1,8 +1,8 @@
-//! The disk that holds the data folder: from which free space on the node warns, refuses new events, and writes nothing more.
+//! Free space thresholds for the data disk, at which the node warns, rejects new events and pauses writes.
 //!
-//! In: the settings `storage.warn_free`, `storage.refuse_free` and `storage.pause_free`; what the system says of the disk.
-//! Out: the stage, for groups, log and metrics; a wait until a full disk has room again.
-//! Never: a file removed; a stage left for a better one over a few bytes.
+//! In: the settings `storage.warn_free`, `storage.refuse_free` and `storage.pause_free`; file system statistics.
+//! Out: the disk stage for the groups, log and metrics; a way to wait for space on a full disk.
+//! Never: deletes a file, or flaps between stages near a threshold.
 
 pub mod wait;
 pub mod watch;
@@ -14,37 +14,37 @@ use rustix::fs::statvfs;
 use bascule_model::size;
 use bascule_statemachine::ports::space::{Space, Stage};
 
-/// A stage is left for a better one only with this part of its limit more: else a node at the limit would change its mind all the time.
+/// Hysteresis: returning to a better stage needs about 1/N more free space than the threshold, which prevents flapping.
 const SPARE_PART: u64 = 16;
 
-/// A limit of free space: a part of the disk, a number of bytes, or whichever of both is less.
+/// A free space threshold: a percentage of the disk, a size, or the smaller of the two.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Limit {
     percent: Option<u64>,
     bytes: Option<u64>,
 }
 
-/// From which free space on the node does what.
+/// The three free space thresholds.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Limits {
-    /// Below this it warns.
+    /// Below this threshold the node warns.
     pub warn: Limit,
-    /// Below this it takes no new events.
+    /// Below this threshold the node rejects new events.
     pub refuse: Limit,
-    /// Below this it writes nothing more.
+    /// Below this threshold the node pauses all writes.
     pub pause: Limit,
 }
 
 impl Limit {
-    /// Reads `10%`, `5GiB`, or `10%,5GiB`.
+    /// Parses `10%`, `5GiB` or `10%,5GiB`.
     ///
     /// # Errors
-    /// What it must be.
+    /// Fails with a description of the expected form.
     pub fn read(text: &str) -> Result<Self, String> {
         let wanted = || {
             format!(
-                "is `{text}`, and must be a part of the disk up to 90% (`10%`), a size (`5GiB`, `512MiB`), or both, of which the \
-                 lesser counts (`10%,5GiB`)"
+                "is `{text}`, but must be a percentage up to 90% (`10%`), a size (`5GiB`, `512MiB`), or both \
+                 (`10%,5GiB`), in which case the smaller applies"
             )
         };
         let mut limit = Self { percent: None, bytes: None };
@@ -61,7 +61,7 @@ impl Limit {
         Ok(limit)
     }
 
-    /// The limit on a disk of this size.
+    /// Returns the threshold in bytes for a disk of this size.
     #[must_use]
     pub fn of(self, total_bytes: u64) -> u64 {
         let part = self.percent.map(|percent| (total_bytes / 100).saturating_mul(percent));
@@ -70,7 +70,7 @@ impl Limit {
 }
 
 impl Limits {
-    /// The first two that are in the wrong order on every disk, whatever its size.
+    /// Returns the first pair of thresholds that is in the wrong order for every disk size.
     #[must_use]
     pub fn disorder(&self) -> Option<(&'static str, &'static str)> {
         let sizes = (24..=50).map(|power| 1_u64 << power);
@@ -81,7 +81,7 @@ impl Limits {
         always(self.pause, self.refuse).then_some(("storage.pause_free", "storage.refuse_free"))
     }
 
-    /// What a disk with so much free space means for a node that was at the stage `before`.
+    /// Computes the disk stage from the free space and the previous stage `before`.
     #[must_use]
     pub fn judge(&self, free_bytes: u64, total_bytes: u64, before: Stage) -> Space {
         let pause = self.pause.of(total_bytes);
@@ -93,24 +93,24 @@ impl Limits {
             _ if free < warn => Stage::Low,
             _ => Stage::Ample,
         };
-        // With a little less it would be this stage still.
+        // Move to a better stage only if it would still apply with slightly less free space.
         let leaves = at(free_bytes.saturating_sub(free_bytes / SPARE_PART));
         let stage = at(free_bytes).max(leaves.min(before));
         Space { free_bytes, total_bytes, refuse_below_bytes: refuse, stage }
     }
 
-    /// Looks at the disk of `data`.
+    /// Measures the disk that contains `data` and computes its stage.
     ///
     /// # Errors
-    /// The system's words.
+    /// Fails if the file system statistics cannot be read.
     pub fn look(&self, data: &Path, before: Stage) -> Result<Space, String> {
-        let seen = statvfs(data).map_err(|error| format!("`{}` cannot be looked at: {error}", data.display()))?;
+        let seen = statvfs(data).map_err(|error| format!("cannot inspect `{}`: {error}", data.display()))?;
         let of = |blocks: u64| blocks.saturating_mul(seen.f_frsize);
         Ok(self.judge(of(seen.f_bavail), of(seen.f_blocks), before))
     }
 }
 
-/// Whether the system's words in this text say that a disk is full.
+/// Returns whether an error message indicates a full disk or an exceeded quota.
 #[must_use]
 pub fn is_full(text: &str) -> bool {
     ["No space left on device", "Disk quota exceeded"].iter().any(|words| text.contains(words))
@@ -156,7 +156,7 @@ mod tests {
             ("10%", "20%", "1%", Some("storage.refuse_free")),
             ("10%", "5%", "6%", Some("storage.pause_free")),
             ("1GiB", "2GiB", "0", Some("storage.refuse_free")),
-            // On some disks they are in order, and on the others the larger one counts for both.
+            // This order is valid for some disk sizes; on the others, the larger threshold applies to both.
             ("10%", "5GiB", "1GiB", None),
             ("0", "0", "0", None),
         ] {
@@ -177,7 +177,7 @@ mod tests {
             (100, Refusing, Refusing),
             (99, Ample, Paused),
             (0, Refusing, Paused),
-            // Back with a little more than the limit.
+            // Recovery needs slightly more free space than the threshold.
             (101, Paused, Paused),
             (107, Paused, Refusing),
             (201, Refusing, Refusing),

@@ -1,8 +1,8 @@
-//! Where logs and figures go: lines with stable keys on the standard error, and one registry that the admin listener reads.
+//! Sets up structured logs on stderr and the metrics registry that the admin listener serves.
 //!
-//! In: what rooms tell `tracing` and `opentelemetry`.
-//! Out: log lines, a Prometheus text.
-//! Never: a field named like a secret, another library's chatter below a warning, a word on the standard output.
+//! In: `tracing` events and `opentelemetry` measurements from all crates.
+//! Out: log lines, metrics in Prometheus text format.
+//! Never: logs a field named like a secret, logs third-party debug output, or writes to stdout.
 
 pub mod figures;
 pub mod groups;
@@ -24,21 +24,21 @@ use crate::config::settings::{Format, Log};
 use crate::limits::PANIC_LIMIT_CHARS;
 use line::Lines;
 
-/// Changes the level of a running log.
+/// A handle for changing the log level at run time.
 #[derive(Clone)]
 pub struct Levels {
     handle: reload::Handle<Targets, Registry>,
 }
 
 impl Levels {
-    /// From now on logs from `level` on.
+    /// Sets the minimum log level.
     pub fn set(&self, level: Level) {
-        // It refuses only for a log that has ended, which nobody reads.
+        // Fails only if the subscriber has been dropped.
         let _ = self.handle.reload(filter(level));
     }
 }
 
-/// Begins the log of this process; lines carry `node` and `zone`.
+/// Initializes logging for this process. Log lines include `node` and `zone`.
 #[must_use]
 pub fn start(log: Log, clock: Arc<dyn Clock>, node: u64, zone: &str) -> Levels {
     let json = match log.format {
@@ -49,16 +49,18 @@ pub fn start(log: Log, clock: Arc<dyn Clock>, node: u64, zone: &str) -> Levels {
     let (filter, handle) = reload::Layer::new(filter(log.level));
     let lines = Lines::new(clock, json, node, zone);
     let layer = fmt::layer().event_format(lines).with_writer(std::io::stderr).with_filter(filter);
-    // A second log in one process is a test's; the first goes on.
+    // Only tests initialize logging twice; the first subscriber stays active.
     let _ = tracing_subscriber::registry().with(layer).try_init();
     std::panic::set_hook(Box::new(panicked));
     Levels { handle }
 }
 
-/// The house's own lines from `level` on. Other libraries log headers and frames at low levels, and secrets with them.
+/// Applies `level` to Bascule's crates only. At verbose levels, other libraries log headers and frames that contain
+/// secrets.
 fn filter(level: Level) -> Targets {
     let others = LevelFilter::WARN.min(level.into());
-    // openraft warns of each late message of an older vote, and has one at every start; its other lines are for whoever looks for a fault.
+    // openraft warns about every message with a stale vote, which happens at each start, so show its warnings only when
+    // debugging.
     let raft = match level {
         Level::TRACE => Level::INFO,
         Level::DEBUG => Level::WARN,
@@ -70,7 +72,7 @@ fn filter(level: Level) -> Targets {
 /// The first panic of this process, for the last line of its log.
 static PANIC: OnceLock<String> = OnceLock::new();
 
-/// What the first thread that panicked said, and where.
+/// Returns the message and location of the first panic, if any.
 #[must_use]
 pub fn panic() -> Option<&'static str> {
     PANIC.get().map(String::as_str)

@@ -1,4 +1,4 @@
-//! Whether an upgrade is held, as a small file in the data folder.
+//! Stores whether an upgrade is on hold, in a small file in the data folder.
 
 use std::io;
 use std::path::PathBuf;
@@ -9,12 +9,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::folder;
 
-/// The file. Builds without feature levels pass it over, so that they can be put back.
+/// The upgrade hold file. Builds without feature levels ignore it, so it does not prevent a rollback.
 pub struct UpgradeFile {
     path: PathBuf,
 }
 
-/// Its text, JSON.
+/// The file's JSON contents.
 #[derive(Default, Serialize, Deserialize)]
 struct Written {
     #[serde(default)]
@@ -32,13 +32,13 @@ impl UpgradeFile {
 }
 
 impl HoldFile for UpgradeFile {
-    /// What cannot be read counts as never written; the other nodes say what holds.
+    /// Treats an unreadable file as absent; the node then learns the hold state from its peers.
     fn read(&self) -> Hold {
         let read = || -> io::Result<Written> { Ok(serde_json::from_slice(&std::fs::read(&self.path)?)?) };
         let written = read().unwrap_or_else(|error| {
             if error.kind() != io::ErrorKind::NotFound {
                 let path = self.path.display();
-                tracing::warn!(%error, %path, "cannot read whether the upgrade is held; it counts as not held until another node says so");
+                tracing::warn!(%error, %path, "cannot read the upgrade hold file; assuming no hold until a peer reports one");
             }
             Written::default()
         });

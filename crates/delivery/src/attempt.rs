@@ -1,4 +1,4 @@
-//! One attempt: the event's row, its view, its payload opened, the target called.
+//! Makes one delivery attempt: loads the event, checks permissions, decrypts the payload and calls the target.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -26,7 +26,7 @@ use crate::book::Start;
 use crate::context::Context;
 use crate::limits::{PAYLOADS_LIMIT_BYTES, VIEW_LIMIT_MS};
 
-/// Makes the attempt and says how it went.
+/// Makes one attempt, records its metrics and returns the outcome.
 pub(crate) async fn attempt(
     context: &Context,
     (group, term): (GroupId, u64),
@@ -39,7 +39,7 @@ pub(crate) async fn attempt(
     attempted
 }
 
-/// The kind is `none` as long as nobody knows where to.
+/// Returns the target kind for metrics (`none` if not yet known) and the outcome.
 async fn one(
     context: &Context,
     (group, term): (GroupId, u64),
@@ -47,22 +47,22 @@ async fn one(
     over: &AtomicBool,
 ) -> (&'static str, Attempted) {
     let Ok(loading) = context.loading.acquire().await else {
-        return ("none", Attempted::internal("the node stops"));
+        return ("none", Attempted::internal("the node is shutting down"));
     };
     let event = match load(context, group, start) {
         Ok(Some(event)) => event,
-        // The delivery ended elsewhere, with its row: this leader's word no longer counts.
+        // The row is gone, so the delivery has already been completed elsewhere.
         Ok(None) => return ("none", Attempted::Settled),
         Err(error) => return ("none", Attempted::internal(&error)),
     };
     let Some(view) = context.viewer.reached_within(event.stamped_at(), VIEW_LIMIT_MS).await else {
-        return ("none", Attempted::internal("this node's view is behind the event's stamp"));
+        return ("none", Attempted::internal("this node's view has not caught up with the event's match stamp"));
     };
     let Some(lane) = view.lane(start.target).cloned() else {
         return ("none", Attempted::Cancelled);
     };
     let kind = kinds::of(&lane.target.arn).map_or("other", TargetKind::label);
-    // Nothing is opened for a target that may not have it.
+    // Do not decrypt the payload for a target that may not receive it.
     let leave = rights::leave(&view, &lane, context.clock.wall());
     if let Leave::Never(refused) = leave {
         return (kind, Attempted::Forbidden { scope: Scope::Lane, index: view.index, message: refused.told });
@@ -70,7 +70,7 @@ async fn one(
     let bytes = event.frame.len() * 2;
     let permits = u32::try_from(bytes.min(PAYLOADS_LIMIT_BYTES)).unwrap_or(u32::MAX);
     let Ok(_payload) = context.payloads.acquire_many(permits).await else {
-        return (kind, Attempted::internal("the node stops"));
+        return (kind, Attempted::internal("the node is shutting down"));
     };
     drop(loading);
     let place = Place::of_event(&event);
@@ -97,20 +97,20 @@ async fn one(
     };
     let delivery = DeliveryId::of(event.arrival, start.target);
     if over.load(Ordering::Acquire) {
-        // Nobody would hear how it went, and another leader makes it.
+        // Leadership has ended. The outcome could not be recorded, and the next leader will make the attempt.
         return (kind, Attempted::Settled);
     }
     if !context.may_attempt(group, term) {
-        // Opening and making may have taken long: another node may lead the group by now, and call the target itself.
-        return (kind, Attempted::Held { message: "no quorum confirms this node's lead".to_owned() });
+        // Decrypting and transforming can be slow, so another node may lead the group by now.
+        return (kind, Attempted::Held { message: "a majority has not confirmed this node's leadership".to_owned() });
     }
     let (target, sequence) = (start.target, start.sequence);
     let order = Order { group, term, target, sequence, view, delivery, place, hops, payload, http: &http };
     recorded(context.callers.call(&lane.target, order).await)
 }
 
-/// The newest view, if by it this event may still be delivered: opening it may have taken long. A lane that is not as it was is asked
-/// about as it was, since it is called so.
+/// Rechecks permissions after decryption, which can be slow, and returns the latest view. Checks the original `lane`
+/// even if it has changed, because that is the target being called.
 fn still(
     context: &Context,
     asked: Arc<View>,
@@ -128,12 +128,12 @@ fn still(
     let about = std::str::from_utf8(&payload.body).ok().and_then(About::of);
     match rights::deliverable(&view, lane, about.as_ref(), context.clock.wall()) {
         Ok(()) => Ok(view),
-        // If the whole lane is refused meanwhile, the next attempt or look says so.
+        // If the whole lane is now denied, the next attempt or permission check detects it.
         Err(refused) => Err(Attempted::Forbidden { scope: Scope::Single, index: view.index, message: refused.told }),
     }
 }
 
-/// What the target is sent, and with which HTTP parameters.
+/// Builds the payload and HTTP parameters for the target.
 fn made(view: &View, lane: &Lane, payload: Payload, accepted_ms: u64) -> Result<(Payload, HttpParameters), Attempted> {
     let refused = |refused: &Refused| {
         let code = match refused {
@@ -142,7 +142,7 @@ fn made(view: &View, lane: &Lane, payload: Payload, accepted_ms: u64) -> Result<
         };
         Attempted::Refused { code, message: refused.to_string() }
     };
-    let event = std::str::from_utf8(&payload.body).map_err(|_| Attempted::internal("the event is no UTF-8"))?;
+    let event = std::str::from_utf8(&payload.body).map_err(|_| Attempted::internal("the event is not valid UTF-8"))?;
     let http = transform::parameters(&lane.target.http, event).map_err(|error| refused(&error))?;
     if lane.transform == Transform::Event {
         return Ok((payload, http));
@@ -151,7 +151,7 @@ fn made(view: &View, lane: &Lane, payload: Payload, accepted_ms: u64) -> Result<
     Ok((Payload { body: Bytes::from(body), ..payload }, http))
 }
 
-/// The target's input, made of the event.
+/// Applies the target's input transformation to the event.
 fn transformed(view: &View, lane: &Lane, event: &str, accepted_ms: u64) -> Result<String, Refused> {
     let arn = rule_arn(view, lane).map(|arn| arn.to_string()).unwrap_or_default();
     let rule_name = view.rule(lane.rule).map(|rule| rule.name.as_str().to_owned()).unwrap_or_default();

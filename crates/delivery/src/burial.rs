@@ -1,4 +1,4 @@
-//! Tells every group of deleted buses and queues, until each has confirmed: the control leader's business.
+//! Runs on the control leader and sends tombstones of deleted buses and queues to each shard group until it confirms.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use bascule_statemachine::shard::reply::Reply;
 use crate::context::Context;
 use crate::limits::BURIAL_INTERVAL_MS;
 
-/// Looks until `stop`; what fails is tried again at the next look.
+/// Runs until `stop` is set. Failures are retried in the next round.
 pub(crate) async fn run(context: &Context, mut stop: watch::Receiver<bool>) {
     let mut ticks = tokio::time::interval(Duration::from_millis(BURIAL_INTERVAL_MS));
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -28,7 +28,7 @@ pub(crate) async fn run(context: &Context, mut stop: watch::Receiver<bool>) {
         for tombstone in view.unconfirmed() {
             for group in &tombstone.waiting {
                 if let Err(error) = bury(context, term, tombstone.uid.0, tombstone.account.number(), *group).await {
-                    tracing::info!(uid = tombstone.uid.0, group = group.0, %error, "a group was not told of a deletion, it is told again");
+                    tracing::info!(uid = tombstone.uid.0, group = group.0, %error, "could not send a deletion to a shard group; will retry");
                 }
             }
         }
@@ -43,7 +43,10 @@ async fn bury(context: &Context, term: u64, uid: u64, account: u64, group: Group
             Some(Reply::Buried { more: true, .. }) => {}
             Some(Reply::Buried { more: false, .. }) => break,
             other => {
-                return Err(ProposeError::Unknown { group, why: format!("the machine answered `{other:?}`") });
+                return Err(ProposeError::Unknown {
+                    group,
+                    why: format!("unexpected reply `{other:?}` from the state machine"),
+                });
             }
         }
     }
@@ -56,7 +59,7 @@ async fn bury(context: &Context, term: u64, uid: u64, account: u64, group: Group
         epochs: None,
         kind: Some(kind),
     };
-    // A refusal means that somebody else's word was first; the next look tells.
+    // Ignore a rejection: another confirmation came first, which the next round will see.
     context.propose.control(Change { command, record: Bytes::new(), only_in_term: Some(term) }).await?;
     Ok(())
 }

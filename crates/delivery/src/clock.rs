@@ -1,11 +1,11 @@
-//! Scheduled rules: the control leader puts the event of each due time, once, and writes down that it is put.
+//! Fires scheduled rules: the control leader puts one event per due time and records that it did.
 //!
 //! In: the view's schedules, and the time.
-//! Out: events for the one rule, on its group's disk; then the due time in the rule's row.
-//! Never: two due times of a rule that were missed: of those only the last is caught up with.
+//! Out: a stored event for that rule only, then the due time in the rule's row.
+//! Never: fires more than the latest of a rule's missed due times.
 //!
-//! An event's id is made of rule and due time, and is its client token: whoever leads next and does not know whether it was put
-//! puts it again, and nothing comes of that
+//! The event id derives from the rule and due time and also serves as the client token. A new leader can therefore
+//! repeat a put without creating a duplicate
 //! (<https://docs.aws.amazon.com/eventbridge/latest/userguide/eb-create-rule-schedule.html>).
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -26,29 +26,29 @@ use bascule_statemachine::ports::propose::Change;
 use crate::context::Context;
 use crate::limits::{CLOCK_INTERVAL_MS, CLOCK_LIMIT_RULES, CLOCK_RETRY_LIMIT_MS, VIEW_LIMIT_MS};
 
-/// What is due for one rule.
+/// A rule that is due, with its due time.
 pub(crate) struct Due {
     bus: Arc<Bus>,
     rule: Arc<Rule>,
     at: Millis,
 }
 
-/// What is known of one rule between two looks.
+/// The cached schedule state of one rule.
 struct Known {
-    /// Since when it counts, what fired last, and its last change: with others everything is new.
+    /// The rule's anchor time, last firing and last change. If any differs, the entry is recomputed.
     of: (Millis, Millis, ControlIndex),
     next: Option<Millis>,
-    /// Failures in a row, and when it is tried again.
+    /// Number of consecutive failures.
     failures: u32,
     again: BootMillis,
 }
 
-/// The rules' next due times, so that a look asks no calendar that has not changed. Pure.
+/// Caches each rule's next due time, so that unchanged schedules are not reevaluated.
 #[derive(Default)]
 pub(crate) struct Calendar(BTreeMap<u64, Known>);
 
 impl Calendar {
-    /// The last due time of each rule that is not written down, up to `now`.
+    /// Returns each rule's latest due time up to `now` that is not yet recorded as fired.
     fn due(&mut self, view: &View, now: Millis, boot: BootMillis) -> Vec<Due> {
         let mut due = Vec::new();
         let mut seen = BTreeSet::new();
@@ -73,7 +73,7 @@ impl Calendar {
         due
     }
 
-    /// Puts a rule off that could not fire: a second, then twice that each time, a minute at most.
+    /// Backs off after a rule failed to fire: one second, doubling up to one minute.
     fn failed(&mut self, rule: u64, boot: BootMillis) {
         if let Some(known) = self.0.get_mut(&rule) {
             let wait_ms = (1_000_u64 << known.failures.min(6)).min(CLOCK_RETRY_LIMIT_MS);
@@ -83,7 +83,7 @@ impl Calendar {
     }
 }
 
-/// Looks until `stop`; what fails is due at a later look still.
+/// Runs the scheduler until `stop` is set. A rule that fails to fire stays due.
 pub(crate) async fn run(context: &Context, mut stop: watch::Receiver<bool>) {
     let mut ticks = tokio::time::interval(Duration::from_millis(CLOCK_INTERVAL_MS));
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -94,17 +94,17 @@ pub(crate) async fn run(context: &Context, mut stop: watch::Receiver<bool>) {
             _ = stop.wait_for(|stop| *stop) => return,
         }
         let Some(term) = context.propose.control_term() else { continue };
-        // What the leader before wrote down must be seen before anything is put.
+        // The view must include the previous leader's firings before any rule fires.
         if sure_of != Some(term) {
             if let Err(why) = catch_up(context).await {
-                tracing::info!(why, "scheduled rules wait for this node's view");
+                tracing::info!(why, "scheduled rules are delayed until this node's view has caught up");
                 continue;
             }
             sure_of = Some(term);
         }
         let view = context.viewer.now();
         let boot = context.clock.boot();
-        // Group time: a clock that is set wrong for a moment fires nothing that lies years ahead.
+        // Use group time, so that a briefly wrong clock cannot fire rules far in advance.
         let now = context.propose.time(GroupId::CONTROL, term);
         let due = calendar.due(&view, now, boot);
         let firing = stream::iter(due).map(|due| {
@@ -123,7 +123,7 @@ pub(crate) async fn run(context: &Context, mut stop: watch::Receiver<bool>) {
             let Some((due, fired)) = fired else { break };
             if let Err(why) = fired {
                 calendar.failed(due.rule.uid.0, boot);
-                tracing::warn!(rule = due.rule.uid.0, due = %due.at, why, "a scheduled rule is due and has not fired yet");
+                tracing::warn!(rule = due.rule.uid.0, due = %due.at, why, "a scheduled rule failed to fire; will retry");
             }
         }
     }
@@ -134,7 +134,7 @@ async fn catch_up(context: &Context) -> Result<(), String> {
     let rows = context.tables.view(GroupId::CONTROL).map_err(|error| error.to_string())?;
     let index: ControlIndex = index_of(&*rows, index).map_err(|error| error.to_string())?;
     let reached = context.viewer.reached_within(index, VIEW_LIMIT_MS).await;
-    reached.map(drop).ok_or_else(|| format!("the view does not reach `{index}`"))
+    reached.map(drop).ok_or_else(|| format!("the view did not reach control index `{index}` in time"))
 }
 
 async fn fire(context: &Context, term: u64, view: &View, due: &Due) -> Result<(), String> {
@@ -149,10 +149,10 @@ async fn fire(context: &Context, term: u64, view: &View, due: &Due) -> Result<()
         epochs: None,
         kind: Some(control::Kind::Fired(fired)),
     };
-    // A refusal means that the rule is gone, and its due time with it; or that this node's clock is ahead of group time.
+    // A rejection means that the rule was deleted, or that this node's clock is ahead of group time.
     let change = Change { command, record: Bytes::new(), only_in_term: Some(term) };
     let reply = context.propose.control(change).await.map_err(|error| error.to_string())?;
-    // The next look must see it: it would say the same once more.
+    // Wait for the view, or the next round would fire the rule again.
     context.viewer.reached_within(reply.index, VIEW_LIMIT_MS).await;
     Ok(())
 }

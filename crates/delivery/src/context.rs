@@ -1,4 +1,4 @@
-//! What all tasks of this crate work with: ports, callers of targets, and limits that they share.
+//! The ports, target clients and limits shared by all delivery tasks.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ use bascule_targets::kinds::{self, Callers};
 use crate::last_attempts::AttemptTracker;
 use crate::meters::Meters;
 
-/// One for each node.
+/// The shared delivery context of a node.
 pub(crate) struct Context {
     pub(crate) tables: Arc<dyn Tables>,
     pub(crate) propose: Arc<dyn Propose>,
@@ -32,31 +32,31 @@ pub(crate) struct Context {
     pub(crate) entropy: Arc<dyn Entropy>,
     pub(crate) spawn: Arc<dyn Spawn>,
     pub(crate) callers: Callers,
-    /// How often targets may be called that have a rate: it is shared by all lanes and groups of this node.
+    /// Rate limits of targets, shared by all lanes and groups on this node.
     pub(crate) rates: Mutex<Buckets<Uid>>,
     pub(crate) meters: Meters,
     pub(crate) attempts: Arc<AttemptTracker>,
     pub(crate) unconfirmed_limit: usize,
-    /// Rows with frames that are being read.
+    /// Limits concurrent reads of event rows.
     pub(crate) loading: Semaphore,
-    /// Bytes of payloads in memory.
+    /// Limits the payload bytes in memory.
     pub(crate) payloads: Semaphore,
-    /// Targets of which the log says that they may not be invoked: each change is said once, by whichever group comes first.
+    /// Targets already logged as denied, so that each change is logged once across all groups.
     pub(crate) forbidden: Mutex<BTreeSet<Uid>>,
 }
 
 impl Context {
-    /// Whether this node still leads the group in the term by a quorum's word, can note what was delivered, and its view is fresh.
+    /// Whether attempts may start: this node holds the lease for `term`, can write outcomes, and has a fresh view.
     pub(crate) fn may_attempt(&self, group: GroupId, term: u64) -> bool {
         !self.propose.is_paused()
             && self.propose.holds(group, term)
             && self.viewer.freshness().check(self.clock.boot()).is_ok()
     }
 
-    /// Takes one attempt out of the target's rate, if it has one.
+    /// Takes one token from the target's rate limit, if it has one.
     ///
     /// # Errors
-    /// The milliseconds until there is one.
+    /// Fails with the milliseconds until a token is available.
     pub(crate) fn take_rate(&self, view: &View, target: Uid, now: BootMillis) -> Result<(), u64> {
         let rate = view.lane(target).and_then(|lane| kinds::of(&lane.target.arn)?.rate(view, &lane.target.arn));
         let Some(rate) = rate else { return Ok(()) };

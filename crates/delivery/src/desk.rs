@@ -1,8 +1,8 @@
-//! The leader's side of whoever asks: receive and settle, what queues hold, dead letters, how targets and events stand.
+//! Serves queue operations and queries about queues, dead letters, targets and events on a group's leader.
 //!
-//! In: questions and calls about a group that is led here.
-//! Out: answers from its rows as of one moment, or what the command that a call became was answered.
-//! Never: an answer for a group that another node leads.
+//! In: queries and calls for a group that this node leads.
+//! Out: results from a consistent read of the rows, or the reply to the proposed command.
+//! Never: reads a group that another node leads.
 
 mod event;
 
@@ -28,36 +28,36 @@ use bascule_statemachine::shard::{self, read};
 use crate::leads::Leads;
 use crate::limits::{COUNT_LIMIT_ROWS, EVENTS_CHUNK_ROWS, PURGE_CHUNK_ROWS};
 
-/// What the desk stands on.
+/// The dependencies of the query handler.
 pub struct Ports {
-    /// The groups that are led here.
+    /// The groups that this node leads.
     pub leads: Arc<Leads>,
-    /// Their rows.
+    /// The groups' rows.
     pub tables: Arc<dyn Tables>,
-    /// The way into their logs.
+    /// Proposes commands to the groups.
     pub propose: Arc<dyn Propose>,
-    /// The view, which says which groups there are.
+    /// Provides the view, which lists the groups.
     pub viewer: Arc<Viewer>,
-    /// Time, for how long somebody waits.
+    /// Measures wait times.
     pub clock: Arc<dyn Clock>,
 }
 
-/// Answers questions to groups that are led here.
+/// Handles queries about groups that this node leads.
 pub struct Desk(Ports);
 
 impl Desk {
-    /// A desk over these.
+    /// Creates the handler.
     #[must_use]
     pub fn new(ports: Ports) -> Arc<Self> {
         Arc::new(Self(ports))
     }
 
-    /// The rows of a group, if it is led here by a quorum's word: elsewhere they may be behind.
+    /// Returns a group's rows if this node holds its leader lease. Otherwise they could be stale.
     fn rows(&self, group: GroupId) -> Result<Box<dyn Read + '_>, AskError> {
         Ok(self.led(group)?.0)
     }
 
-    /// With the group's time, by which its messages are visible.
+    /// Like `rows`, but also returns the group time, which determines message visibility.
     fn led(&self, group: GroupId) -> Result<(Box<dyn Read + '_>, Millis), AskError> {
         let term = self.0.leads.term(group).ok_or(AskError::NoLeader { group })?;
         if !self.0.propose.holds(group, term) {
@@ -66,7 +66,7 @@ impl Desk {
         Ok((self.0.tables.view(group)?, self.0.propose.time(group, term)))
     }
 
-    /// In how many milliseconds the first message of the queue is visible in each group that has one.
+    /// Returns, for each group with messages in the queue, the milliseconds until the first is visible.
     fn firsts(&self, queue: Uid) -> Vec<(u64, GroupId)> {
         let mut firsts = Vec::new();
         for group in self.0.leads.led() {
@@ -76,9 +76,9 @@ impl Desk {
             });
             match first {
                 Ok(first) => firsts.extend(first),
-                // Its lead is in doubt or over: whoever leads it next says what lies there.
+                // Leadership is lost or unconfirmed. The next leader reports this group's messages.
                 Err(AskError::NoLeader { .. }) => {}
-                Err(error) => tracing::warn!(%group, %error, "a queue could not be looked at"),
+                Err(error) => tracing::warn!(%group, %error, "cannot read a queue's messages"),
             }
         }
         firsts.sort_unstable();
@@ -91,12 +91,12 @@ impl Desk {
     }
 }
 
-/// What of a chunk is to be deleted, and where the next begins; none behind the last.
+/// Returns the messages to delete from a chunk, and where the next chunk starts, if there is one.
 fn purging(found: &[(u64, Sequence, Uid)], mark: PurgeMark) -> (Vec<Item>, Option<PurgeMark>) {
     let old = found.iter().filter(|(_, sequence, _)| *sequence < mark.end);
     let items: Vec<_> = old.map(|(_, sequence, target)| Item { sequence: sequence.0, target: target.0 }).collect();
     let last = found.last().filter(|_| found.len() >= PURGE_CHUNK_ROWS);
-    // Of many that are due at one moment those that stay could fill the chunk again and again.
+    // Newer messages with the same due time could fill every chunk, so move past that time.
     let stuck = items.is_empty() && last.is_some_and(|(due_ms, ..)| *due_ms == mark.due_ms);
     let next = last.map(|(due_ms, ..)| PurgeMark { due_ms: due_ms + u64::from(stuck), ..mark });
     (items, next)
@@ -108,9 +108,12 @@ fn torn(group: GroupId) -> impl Fn(shard::Error) -> AskError {
 
 fn surprise(group: GroupId, reply: Option<Reply>) -> AskError {
     match reply {
-        // Dropped by a later term: nothing was written.
+        // A later term dropped the command, so nothing was written.
         Some(Reply::Deposed) => AskError::NoLeader { group },
-        other => AskError::Propose(ProposeError::Unknown { group, why: format!("the machine answered `{other:?}`") }),
+        other => AskError::Propose(ProposeError::Unknown {
+            group,
+            why: format!("unexpected reply `{other:?}` from the state machine"),
+        }),
     }
 }
 
@@ -139,7 +142,7 @@ impl Ask for Desk {
             loop {
                 let heard = waiter.told.notified();
                 tokio::pin!(heard);
-                // Before the look, so that what comes between the look and the wait is heard.
+                // Subscribe before checking, so that no notification is missed.
                 heard.as_mut().enable();
                 let left_ms = limit_ms.saturating_sub(self.0.clock.boot().since(began));
                 let due_in_ms = self.firsts(queue).first().map(|(due_in_ms, _)| *due_in_ms);
@@ -147,7 +150,7 @@ impl Ask for Desk {
                     break;
                 }
                 let wait = Duration::from_millis(due_in_ms.unwrap_or(left_ms).min(left_ms));
-                // Either way the loop looks again.
+                // Check again after a notification or a timeout.
                 let _ = tokio::time::timeout(wait, heard).await;
             }
         })
@@ -200,7 +203,7 @@ impl Ask for Desk {
             if items.is_empty() {
                 return Ok((0, next));
             }
-            // Group time is at least that of each message, so that all of them are old enough.
+            // No message is newer than group time, so a retention of zero expires them all.
             match self.command(group, Kind::Expire(Expire { uid: queue.0, kept_ms: 0, items })).await? {
                 Some(Reply::Expired(deleted)) => Ok((u64::from(deleted), next)),
                 other => Err(surprise(group, other)),
@@ -258,7 +261,7 @@ impl Ask for Desk {
     }
 }
 
-/// References of a target, and events above the watermark that owe it and have none.
+/// Computes a target's backlog: its references, plus pending events above the watermark that have none.
 fn standing(rows: &dyn Read, target: Uid, rule: Uid, minted: ControlIndex) -> Result<Standing, shard::Error> {
     let detached = read::lane(rows, target)?.map(|lane| lane.why());
     let mut standing = Standing { counts: read::counts(rows, target)?, detached, ..Standing::default() };
@@ -314,8 +317,9 @@ pub(crate) fn queue_depth(rows: &dyn Read, queue: Uid, now: Millis) -> Result<De
     for (due_ms, ..) in messages.into_iter().take(COUNT_LIMIT_ROWS) {
         if due_ms <= now.0 { depth.visible += 1 } else { depth.in_flight += 1 }
     }
-    // The oldest may be hidden, behind all that were counted: it is mostly that of the first event. Dead letters come in any
-    // order, but one that was never received is due when it came.
+    // The oldest message may be in flight and beyond those counted, but it usually has the lowest sequence number. Dead
+    // letters arrive out of order, so also use the first due time: for a message never received, that is its arrival
+    // time.
     let by_event = read::first_message(rows, queue)?.map(|message| message.enqueued().0);
     depth.oldest_ms = by_event.into_iter().chain(first_due_ms).min().unwrap_or_default();
     let size = read::counts(rows, queue)?.size.filter(|size| size.whole);

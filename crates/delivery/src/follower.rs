@@ -1,4 +1,5 @@
-//! One group's leader at work: rows into the book, attempts and commands out of it. A shell: the book decides.
+//! Drives delivery for one group that this node leads: loads rows, starts attempts and proposes commands, as `Book`
+//! decides.
 
 use std::collections::BTreeMap;
 use std::future::pending;
@@ -32,34 +33,34 @@ use crate::lookup::Seen;
 use crate::reading::{self, Lookup, Progress};
 use crate::rights::{News, Rights};
 
-/// Why a follower gives up on its term's book and begins anew.
+/// An error that makes the dispatcher discard its state and reload it.
 #[derive(Debug, thiserror::Error)]
 enum Broken {
-    #[error("the rows could not be read")]
+    #[error("cannot read the group's tables")]
     Tables(#[from] bascule_statemachine::ports::tables::TableError),
-    #[error("the rows could not be taken in")]
+    #[error("cannot load pending deliveries")]
     Reading(#[from] reading::Error),
-    #[error("the book and the rows differ")]
+    #[error("the in-memory delivery state does not match the stored rows")]
     Unexpected(#[from] crate::book::Unexpected),
-    #[error("the control group gave no index")]
+    #[error("cannot get the control group's commit index")]
     Barrier(#[from] ProposeError),
-    #[error("the control group's rows could not be read")]
+    #[error("cannot read the control group's rows")]
     Control(#[from] control::Error),
-    #[error("the view does not reach `{0}`")]
+    #[error("the view did not reach control index `{0}` in time")]
     View(ControlIndex),
 }
 
-/// How a run over one book ended.
+/// Why a dispatcher run ended.
 enum Ended {
-    /// The node is to stop, and what was known is written.
+    /// The node is stopping, and known outcomes have been written.
     Stopped,
-    /// Another term, or another leader.
+    /// This node's leadership term has ended.
     Deposed,
 }
 
 type Answer = Pending<'static, Result<Vec<Reply>, ProposeError>>;
 
-/// Follows one group in one term.
+/// Dispatches one group's deliveries during one term.
 pub(crate) struct Follower {
     context: Arc<Context>,
     group: GroupId,
@@ -69,25 +70,25 @@ pub(crate) struct Follower {
     stop: watch::Receiver<bool>,
 }
 
-/// What belongs to one book.
+/// The state of one dispatcher run.
 struct Desk {
     book: Book,
     seen: Seen,
     rights: Rights,
-    /// Whether rows may hold events that were not read.
+    /// Whether there may be unread events.
     unread: bool,
-    /// The view without which no more rows can be read.
+    /// The control index that the view must reach before reading can continue.
     waits: Option<ControlIndex>,
     attempts: FuturesUnordered<Pending<'static, (Start, Attempted)>>,
     answer: Option<Answer>,
-    /// Commands are proposed from then on.
+    /// The earliest time for the next proposal.
     next_commands: Millis,
-    /// Whether attempts wait for a quorum's word.
+    /// Whether attempts are suspended, for example because leadership is unconfirmed.
     held_back: bool,
     over: Over,
 }
 
-/// Tells attempts that have not called their target yet that their book is gone.
+/// When dropped, cancels attempts that have not called their target yet.
 #[derive(Default)]
 struct Over(Arc<AtomicBool>);
 
@@ -108,7 +109,7 @@ impl Follower {
         Self { context, group, term: lead.term, signal: lead.signal, leads, stop }
     }
 
-    /// Follows until the term ends or the node is to stop.
+    /// Runs until the term ends or the node stops.
     pub(crate) async fn run(mut self) {
         let mut pause_ms = BROKEN_PAUSE_MS;
         while self.leads_still() && !*self.stop.borrow() {
@@ -116,7 +117,7 @@ impl Follower {
                 Ok(Ended::Stopped | Ended::Deposed) => return,
                 Err(error) => {
                     let error = &error as &(dyn std::error::Error + 'static);
-                    tracing::error!(group = %self.group, term = self.term, error, pause_ms, "following begins anew");
+                    tracing::error!(group = %self.group, term = self.term, error, pause_ms, "delivery failed for this group; reloading its state after a pause");
                     self.context.meters.broke();
                 }
             }
@@ -129,13 +130,13 @@ impl Follower {
         self.leads.borrow().get(&self.group).is_some_and(|lead| lead.term == self.term)
     }
 
-    /// Group time: what is put off here is due at whoever leads next by the same clock, whatever this node's says.
+    /// Returns group time, so that due times mean the same to the next leader.
     fn now(&self) -> Millis {
         self.context.propose.time(self.group, self.term)
     }
 
     async fn begin(&self) -> Result<Desk, Broken> {
-        // A target that the view does not know yet must not be taken for one that is gone.
+        // Bring the view up to date first, or a new target would be mistaken for a deleted one.
         let index = self.context.propose.control_barrier().await?;
         let index = control::index_of(&*self.context.tables.view(GroupId::CONTROL)?, index)?;
         let view = self.context.viewer.reached_within(index, VIEW_LIMIT_MS).await.ok_or(Broken::View(index))?;
@@ -172,7 +173,7 @@ impl Follower {
             let more = match self.step(&mut desk) {
                 Ok(more) => more,
                 Err(error) => {
-                    // What was delivered is written before the book goes, else it would be delivered again and again.
+                    // Write the outcomes before discarding the state, or each restart would repeat the deliveries.
                     self.finish(desk).await;
                     return Err(error);
                 }
@@ -190,7 +191,7 @@ impl Follower {
         }
     }
 
-    /// Everything that can be done without waiting; `true` if there is more of it.
+    /// Does the work that needs no waiting. Returns true if more remains.
     fn step(&self, desk: &mut Desk) -> Result<bool, Broken> {
         let now = self.now();
         self.look(desk);
@@ -228,12 +229,13 @@ impl Follower {
         Ok(more)
     }
 
-    /// Whether attempts may start: while another node may lead the group, or a right be gone that the view still shows, none does.
+    /// Whether attempts may start. They may not if another node could be the leader, or the view could show a revoked
+    /// permission.
     fn may_attempt(&self) -> bool {
         self.context.may_attempt(self.group, self.term)
     }
 
-    /// Takes the newest view, and what it says of the lanes.
+    /// Switches to the latest view and updates the lanes' targets.
     fn look(&self, desk: &mut Desk) {
         let view = self.context.viewer.now();
         if view.index <= desk.seen.0.index {
@@ -250,7 +252,7 @@ impl Follower {
         }
     }
 
-    /// Asks what may be delivered, if anything changed that may have changed it.
+    /// Rechecks the lanes' permissions if a check is due.
     fn permit(&self, desk: &mut Desk, now: Millis) {
         let view = Arc::clone(&desk.seen.0);
         if now < desk.rights.due(view.index) {
@@ -269,7 +271,7 @@ impl Follower {
         }
     }
 
-    /// Takes the word about a lane into the book, and says a change once.
+    /// Records whether a lane is allowed, and logs each change once.
     fn told(&self, desk: &mut Desk, target: Uid, permitted: Result<(), String>) {
         if !desk.book.permit(target, permitted.clone()) {
             return;
@@ -277,11 +279,11 @@ impl Follower {
         let mut forbidden = self.context.forbidden.lock();
         match permitted {
             Ok(()) if forbidden.remove(&target) => {
-                tracing::info!(target_uid = %target, "a target may be invoked again")
+                tracing::info!(target_uid = %target, "delivery to a target is allowed again")
             }
             Err(why) if forbidden.insert(target) => {
                 forbidden.retain(|target| desk.seen.0.lane(*target).is_some());
-                tracing::warn!(target_uid = %target, why, "a target may not be invoked, so that its events wait");
+                tracing::warn!(target_uid = %target, why, "delivery to a target is denied; its events wait until permission is granted or they expire");
             }
             Ok(()) | Err(_) => {}
         }
@@ -325,16 +327,16 @@ impl Follower {
         let over = Arc::clone(&desk.over.0);
         let work = async move {
             let attempted = attempt(&context, lead, start, &over).await;
-            // A book that was dropped hears of nothing more.
+            // The dispatcher may have discarded its state in the meantime.
             let _ = done.send(attempted);
         };
         self.context.spawn.spawn(TaskKind::Attempt, Box::pin(work));
         desk.attempts.push(Box::pin(async move {
-            (start, ended.await.unwrap_or_else(|_| Attempted::internal("it ended without an outcome")))
+            (start, ended.await.unwrap_or_else(|_| Attempted::internal("the attempt's task exited without an outcome")))
         }));
     }
 
-    /// Takes in what has ended by now: a step looks at every lane, and is not made for each attempt by itself.
+    /// Processes all finished attempts together, because each step scans every lane.
     fn report_all(&self, desk: &mut Desk, first: (Start, Attempted)) {
         let mut next = Some(first);
         while let Some((start, attempted)) = next {
@@ -345,10 +347,10 @@ impl Follower {
 
     fn report(&self, desk: &mut Desk, start: Start, attempted: Attempted) {
         let mut random = [0; 8];
-        // Without chance there is no jitter, which delays nothing.
+        // If randomness is unavailable, retry without jitter.
         let _ = self.context.entropy.fill(&mut random);
         let (target, now) = (start.target, self.now());
-        // What an earlier view refused is asked about again, by itself: a later one has said what its lane may.
+        // A denial from an outdated view must not block the lane. Recheck only this delivery.
         let stale = matches!(attempted, Attempted::Forbidden { index, .. } if desk.rights.is_past(index));
         let attempted = match attempted {
             Attempted::Forbidden { index, message, .. } if stale => {
@@ -371,7 +373,7 @@ impl Follower {
     fn bury(&self, desk: &mut Desk, dead: &Dead) {
         tracing::info!(
             group = %self.group, target_uid = %dead.target, sequence = dead.sequence.0, code = dead.code.word(),
-            attempts = dead.attempts, "a delivery is dead"
+            attempts = dead.attempts, "delivery failed permanently; writing a dead letter"
         );
         let letter = letter(&desk.seen.0, dead, self.context.clock.wall());
         desk.book.dead_letter(letter);
@@ -382,14 +384,15 @@ impl Follower {
         let now = self.now();
         match answer {
             Ok(replies) if replies.contains(&Reply::Deposed) => {
-                // The end of the term is on its way here; until then nothing more is said.
+                // The term has ended, and the notification will arrive shortly. Pause proposals until then.
                 desk.book.unanswered();
                 desk.next_commands = now.plus(CHECKPOINT_INTERVAL_MS);
             }
             Ok(replies) => {
                 let full = replies.iter().filter(|reply| matches!(reply, Reply::Placed(Place::Full(_)))).count();
                 if full > 0 {
-                    tracing::error!(group = %self.group, full, "dead letters are dropped: their bus's own table is full");
+                    tracing::error!(group = %self.group, full, "dropping dead letters because the bus's dead-letter table is full; give the target a \
+                         dead-letter queue");
                     self.context.meters.table_full(full as u64);
                 }
                 let written =
@@ -398,7 +401,7 @@ impl Follower {
                 desk.book.answered(&replies, now)?;
             }
             Err(error) => {
-                tracing::debug!(group = %self.group, %error, "a checkpoint is proposed again");
+                tracing::debug!(group = %self.group, %error, "checkpoint proposal failed; will retry");
                 desk.book.unanswered();
                 desk.next_commands = now.plus(BUSY_PAUSE_MS);
             }
@@ -411,12 +414,12 @@ impl Follower {
         let commands = (desk.answer.is_none() && desk.book.is_busy()).then_some(desk.next_commands);
         let rights = desk.book.targets().next().map(|_| desk.rights.due(desk.seen.0.index));
         let until = [desk.book.wake_at(now), commands, rights].into_iter().flatten().min();
-        // What a late view keeps from being read is due all the while; its change wakes this.
+        // Blocked work stays due, so wait a minimum time to avoid spinning. A view change ends the wait early.
         let least_ms = if desk.waits.is_some() || desk.held_back { BUSY_PAUSE_MS } else { 1 };
         until.map_or(IDLE_LIMIT_MS, |until| until.since(now).clamp(least_ms, IDLE_LIMIT_MS))
     }
 
-    /// Lets open attempts end, and writes what is known: a clean stop repeats nothing.
+    /// Waits for attempts in flight and writes their outcomes, so that a clean stop causes no duplicates.
     async fn finish(&self, mut desk: Desk) {
         let ends = self.context.clock.boot();
         let left = || Duration::from_millis(STOP_LIMIT_MS.saturating_sub(self.context.clock.boot().since(ends)));
@@ -433,12 +436,12 @@ impl Follower {
         }
         let last = self.context.propose.shard(self.group, Some(self.term), commands);
         if !matches!(tokio::time::timeout(left().max(Duration::from_secs(1)), last).await, Ok(Ok(_))) {
-            tracing::warn!(group = %self.group, "the last checkpoint was not written, some deliveries will be repeated");
+            tracing::warn!(group = %self.group, "could not write the final checkpoint; some events may be delivered again");
         }
     }
 }
 
-/// The answer of the commands on their way; never, while there are none.
+/// Waits for the replies to the proposal in flight. Never returns if there is none.
 async fn answered(answer: &mut Option<Answer>) -> Result<Vec<Reply>, ProposeError> {
     match answer {
         Some(answer) => answer.await,

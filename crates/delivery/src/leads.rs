@@ -1,4 +1,4 @@
-//! Which groups this node leads, and what their apply says that followers and consumers wait for.
+//! Tracks which groups this node leads, and wakes dispatchers and queue consumers when entries are applied.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use bascule_statemachine::shard::reply::Effect;
 
 use crate::last_attempts::AttemptTracker;
 
-/// What a follower has not looked at yet. Bounded by the number of targets.
+/// Changes that a dispatcher has not processed yet. Bounded by the number of targets.
 #[derive(Debug, Default)]
 pub(crate) struct News {
     /// The last sequence that was appended.
@@ -21,7 +21,7 @@ pub(crate) struct News {
     pub(crate) references: BTreeSet<Uid>,
 }
 
-/// One group's signal from apply to its follower.
+/// Notifies a group's dispatcher of applied changes.
 #[derive(Debug, Default)]
 pub(crate) struct Signal {
     news: Mutex<News>,
@@ -29,65 +29,65 @@ pub(crate) struct Signal {
 }
 
 impl Signal {
-    /// What came since the last time; the last sequence stays.
+    /// Takes the changes since the last call. The last sequence number is not reset.
     pub(crate) fn take(&self) -> News {
         let mut news = self.news.lock();
         News { last: news.last, references: std::mem::take(&mut news.references) }
     }
 
-    /// Returns when something came since the last return.
+    /// Waits for the next change.
     pub(crate) async fn heard(&self) {
         self.wake.notified().await;
     }
 }
 
-/// A group that is led here.
+/// This node's leadership of one group.
 #[derive(Debug, Clone)]
 pub(crate) struct Lead {
     pub(crate) term: u64,
     pub(crate) signal: Arc<Signal>,
 }
 
-/// Made before the groups start, and told by them. Calls return at once.
+/// The groups that this node leads. Create it before starting the groups, which update it. Updates never block.
 #[derive(Default)]
 pub struct Leads {
     leads: watch::Sender<BTreeMap<GroupId, Lead>>,
-    /// Whoever waits for a queue; an entry goes with its last waiter.
+    /// Notifiers for queues that have waiters. An entry is removed with its last waiter.
     queues: Mutex<BTreeMap<Uid, Arc<Notify>>>,
     /// Written by attempts and read by queries to the leader.
     pub(crate) attempts: Arc<AttemptTracker>,
 }
 
 impl Leads {
-    /// Nothing is led yet.
+    /// Creates an instance with no groups.
     #[must_use]
     pub fn new() -> Arc<Self> {
         Arc::new(Self::default())
     }
 
-    /// The groups that are led, and each change of them.
+    /// Subscribes to the set of groups that this node leads.
     pub(crate) fn watch(&self) -> watch::Receiver<BTreeMap<GroupId, Lead>> {
         self.leads.subscribe()
     }
 
-    /// The groups that are led now, ascending.
+    /// Returns the groups that this node leads, sorted by id.
     pub(crate) fn led(&self) -> Vec<GroupId> {
         self.leads.borrow().keys().copied().collect()
     }
 
-    /// The term in which a group is led, if it is.
+    /// Returns the term if this node leads the group.
     pub(crate) fn term(&self, group: GroupId) -> Option<u64> {
         self.leads.borrow().get(&group).map(|lead| lead.term)
     }
 
-    /// Told whenever a message of the queue is, or will be, visible.
+    /// Returns a waiter that is notified when a message in the queue becomes visible or is scheduled to.
     pub(crate) fn queue(&self, queue: Uid) -> Waiter<'_> {
         let told = Arc::clone(self.queues.lock().entry(queue).or_default());
         Waiter { leads: self, queue, told }
     }
 }
 
-/// Somebody who waits for a queue. With the last one goes the queue's entry, however the wait ends.
+/// A consumer waiting on a queue. Dropping the last one removes the queue's entry.
 pub(crate) struct Waiter<'a> {
     leads: &'a Leads,
     queue: Uid,
@@ -97,7 +97,7 @@ pub(crate) struct Waiter<'a> {
 impl Drop for Waiter<'_> {
     fn drop(&mut self) {
         let mut queues = self.leads.queues.lock();
-        // This one's and the entry's own.
+        // The two references are this waiter's and the map's.
         if Arc::strong_count(&self.told) <= 2 {
             queues.remove(&self.queue);
         }
@@ -119,7 +119,7 @@ impl Follow for Leads {
 
     fn applied(&self, group: GroupId, _: u64, effects: Vec<Effect>) {
         let signal = self.leads.borrow().get(&group).map(|lead| Arc::clone(&lead.signal));
-        // Only a leader carries out effects; the next one reads its rows when it begins.
+        // Only the leader acts on effects. A new leader reads the rows when it starts.
         let Some(signal) = signal else { return };
         let mut heard = false;
         for effect in effects {

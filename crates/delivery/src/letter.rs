@@ -1,4 +1,4 @@
-//! What a dead letter says of its delivery, word for word as EventBridge's dead-letter queues have it. Pure.
+//! Builds dead letters with the same attributes as EventBridge's dead-letter queues.
 //!
 //! Attributes: <https://docs.aws.amazon.com/eventbridge/latest/userguide/eb-rule-dlq.html>.
 
@@ -13,8 +13,8 @@ use crate::book::Dead;
 use crate::limits::ERROR_MESSAGE_LIMIT_CHARS;
 use crate::pacing::Exhausted;
 
-/// The command that makes a dead delivery a dead letter: into the target's own queue, else, or where the service may not lay it
-/// there, into the bus's own table.
+/// Builds the dead-letter command for a failed delivery. It uses the target's dead-letter queue if there is one and it
+/// is allowed, and the bus's dead-letter table otherwise.
 pub(crate) fn letter(view: &View, dead: &Dead, now: Millis) -> DeadLetter {
     let lane = view.lane(dead.target);
     let queue = lane.and_then(|lane| queue(view, lane, now));
@@ -42,14 +42,14 @@ pub(crate) fn letter(view: &View, dead: &Dead, now: Millis) -> DeadLetter {
     }
 }
 
-/// Uid of the queue for the lane's dead letters.
+/// Returns the uid of the lane's dead-letter queue, if it exists and may be used.
 fn queue(view: &View, lane: &Lane, now: Millis) -> Option<u64> {
     let arn = lane.target.dead_letter.as_ref()?;
     let queue = view.queue_of(arn)?;
     match invoking::buriable(view, lane, arn, now) {
         Ok(()) => Some(queue.uid.0),
         Err(refused) => {
-            tracing::warn!(target_uid = %lane.uid, queue = %arn, why = refused.why, "a dead letter goes into its bus's own table");
+            tracing::warn!(target_uid = %lane.uid, queue = %arn, why = refused.why, "no permission to send to the dead-letter queue; storing the dead letter in the bus's table instead");
             None
         }
     }

@@ -1,8 +1,9 @@
-//! From the checkpoint to the target: follow, lanes, pacing, attempts, targets, and the leader's side of queues.
+//! Delivers stored events to their targets, with pacing and retries, and serves queues on group leaders.
 //!
-//! In: leads and effects of shard groups, their rows, the view.
-//! Out: attempts, and commands that say how they ended; answers for whoever asks a leader.
-//! Never: an attempt for a term that is over, a decision in a shell, a payload opened for anybody but its target.
+//! In: leadership changes and effects of shard groups, their rows, and the view.
+//! Out: delivery attempts, commands that record their outcomes, and responses to leader queries.
+//! Never: attempts a delivery after its term has ended, mixes scheduling decisions with I/O, or decrypts a payload
+//! except for its target.
 
 mod attempt;
 mod backlog;

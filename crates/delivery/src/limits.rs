@@ -1,98 +1,98 @@
-//! Bounds of this room, each with its unit last in its name.
+//! Limits, timeouts and intervals of delivery.
 
 use bascule_statemachine::limits::DETACH_OWED_LIMIT_ROWS;
 use bascule_targets::limits::{HTTP_BODY_LIMIT_MS, HTTP_LIMIT_MS};
 
-/// Events above the watermark that a group holds in memory (ids and times, no payloads).
+/// Maximum events above the watermark that a group keeps in memory (ids and times, no payloads).
 pub const WINDOW_LIMIT_EVENTS: usize = 4_096;
-/// Deliveries of the window's events beyond which no further event is read.
+/// No more events are loaded while the window has this many pending deliveries.
 pub const WINDOW_LIMIT_DELIVERIES: usize = 65_536;
-/// Events by which a lane may be behind before it is detached.
+/// A lane is detached when it lags by more than this many events.
 pub const LANE_BEHIND_LIMIT_EVENTS: usize = 1_000;
-/// Time by which a lane may be behind before it is detached.
+/// A lane is detached when it lags by more than this time.
 pub const LANE_BEHIND_LIMIT_MS: u64 = 5_000;
-/// Attempts of one lane at once.
+/// Maximum concurrent attempts per lane.
 pub const LANE_OPEN_LIMIT_ATTEMPTS: usize = 128;
-/// Attempts of one lane at once while as many are open as half of what may be unconfirmed.
+/// Maximum concurrent attempts per lane once half of the group's unconfirmed limit is in flight.
 pub const LANE_SHARE_ATTEMPTS: usize = 16;
-/// Attempts of a rate-limited lane at once, for each that may start in a second: an attempt lasts five seconds at most.
+/// A rate-limited lane's concurrency is its rate per second times this, because an attempt takes at most five seconds.
 pub const OPEN_PER_RATE_ATTEMPTS: usize = 5;
-/// Deliveries that a lane holds in memory: all of a window, and as many references.
+/// Maximum deliveries in memory per lane: a full window plus as many references.
 pub const LANE_HELD_LIMIT_DELIVERIES: usize = 2 * WINDOW_LIMIT_EVENTS;
-/// References of a lane in memory beyond which no more are loaded.
+/// Maximum references loaded per lane.
 pub const LANE_REFS_LIMIT_DELIVERIES: usize = 256;
-/// References below which a detached lane is attached again.
+/// A detached lane can be attached again once it has at most this many references.
 pub const LANE_ATTACH_LIMIT_DELIVERIES: usize = 64;
-/// References that are read at once.
+/// References per read.
 pub const REFS_CHUNK_ROWS: usize = 256;
-/// References due later than this are passed over until then.
+/// References due further ahead than this are not loaded yet.
 pub const REFS_AHEAD_MS: u64 = 1_000;
-/// How often the oldest references of a lane that are not in memory are looked at for their age.
+/// Interval for checking the age of references that are not in memory.
 pub const REFS_AGE_LOOK_MS: u64 = 10_000;
-/// Events that are read at once; each row has its frame.
+/// Events per read. Small, because each row includes the payload.
 pub const EVENTS_CHUNK_ROWS: usize = 16;
 /// How often outcomes are written, if there are any.
 pub const CHECKPOINT_INTERVAL_MS: u64 = 250;
-/// How long a follower sleeps when nothing is due.
+/// How long a dispatcher sleeps when nothing is due.
 pub const IDLE_LIMIT_MS: u64 = 1_000;
 /// Deliveries parked by one command.
 pub const PARK_LIMIT_ROWS: usize = 1_024;
-/// Bytes of the commands that a follower proposes at once; an entry takes twice that.
+/// Maximum command bytes per proposal. A log entry allows twice as much.
 pub const COMMANDS_LIMIT_BYTES: usize = 1_048_576;
-/// Commands that a follower proposes at once; an entry takes some more.
+/// Maximum commands per proposal. A log entry allows slightly more.
 pub const COMMANDS_LIMIT_COUNT: usize = 900;
-/// How long references that were read to their end are left alone, for each hundred that were passed over as not due.
+/// Pause before rescanning a lane's references, per hundred that were skipped as not yet due.
 pub const REFS_REST_MS_PER_HUNDRED: u64 = 10;
-/// The least of that.
+/// Minimum pause before rescanning a lane's references.
 pub const REFS_REST_LEAST_MS: u64 = 100;
-/// Resources with a rate that deliveries are counted for at once, such as API destinations.
+/// Maximum number of tracked rate-limited resources, such as API destinations.
 pub const RATES_LIMIT_TARGETS: usize = 65_536;
-/// Rows with frames that are read for attempts at once.
+/// Maximum concurrent reads of event rows for attempts.
 pub const LOADING_LIMIT_ATTEMPTS: usize = 32;
-/// Payloads in memory for open attempts, sealed and opened.
+/// Maximum payload bytes in memory for attempts in flight, counting encrypted and decrypted copies.
 pub const PAYLOADS_LIMIT_BYTES: usize = 128 * 1_048_576;
-/// How long open attempts may go on once the follower is to stop.
+/// Time that attempts in flight get to finish when the dispatcher stops.
 pub const STOP_LIMIT_MS: u64 = 7_000;
-/// How long an attempt waits for the view that its event was stamped by.
+/// How long an attempt waits for the view to reach its event's match stamp.
 pub const VIEW_LIMIT_MS: u64 = 5_000;
-/// A pause before rows that could not be read are read again; it doubles up to the longest.
+/// Initial pause before a failed dispatcher restarts. It doubles after each failure.
 pub const BROKEN_PAUSE_MS: u64 = 1_000;
-/// The longest.
+/// Maximum pause before a failed dispatcher restarts.
 pub const BROKEN_PAUSE_LONGEST_MS: u64 = 60_000;
-/// Characters of a dead letter's error message.
+/// Maximum length of a dead letter's error message.
 pub const ERROR_MESSAGE_LIMIT_CHARS: usize = 1_024;
-/// Rows that are counted for a description before it says `at least`.
+/// Maximum rows counted for a status report. Beyond this, the count is a lower bound.
 pub const COUNT_LIMIT_ROWS: usize = 10_000;
-/// Arrivals of one event id on one bus that are looked at: there is a second one only where a hop was made again.
+/// Maximum stored events examined per event id and bus. Duplicates occur only if a bus-to-bus delivery was repeated.
 pub const ARRIVALS_LIMIT_ROWS: usize = 16;
-/// How often rights are looked at at most, while the view changes.
+/// Minimum interval between permission checks while the view changes.
 pub const RIGHTS_LOOK_LEAST_MS: u64 = 250;
-/// And at least: conditions may be about the time.
+/// Maximum interval between permission checks, because policy conditions can depend on the time.
 pub const RIGHTS_LOOK_MS: u64 = 10_000;
-/// A wait before a command that found too much waiting is proposed again.
+/// Delay before retrying a proposal to a busy group.
 pub const BUSY_PAUSE_MS: u64 = 20;
-/// How often deleted buses and queues are looked for.
+/// Interval for sending tombstones of deleted buses and queues.
 pub const BURIAL_INTERVAL_MS: u64 = 500;
-/// How often messages that have lain too long are looked for.
+/// Interval for deleting expired messages.
 pub const RETENTION_INTERVAL_MS: u64 = 5_000;
-/// Rows of one queue or bus that are looked at at once.
+/// Rows per queue or bus examined in one retention step.
 pub const RETENTION_CHUNK_ROWS: usize = 256;
 
 const _: () = assert!(WINDOW_LIMIT_EVENTS <= DETACH_OWED_LIMIT_ROWS);
 const _: () = assert!(LANE_BEHIND_LIMIT_EVENTS < WINDOW_LIMIT_EVENTS);
 const _: () = assert!(LANE_REFS_LIMIT_DELIVERIES + WINDOW_LIMIT_EVENTS <= LANE_HELD_LIMIT_DELIVERIES);
-// What is forbidden stops, and what is allowed again goes on, within a second of the view's change.
+// A permission change must take effect within a second of reaching the view.
 const _: () = assert!(RIGHTS_LOOK_LEAST_MS < 1_000 && RIGHTS_LOOK_LEAST_MS < RIGHTS_LOOK_MS);
 const _: () = assert!(PAYLOADS_LIMIT_BYTES <= u32::MAX as usize);
-// An attempt that began before the stop can end.
+// An attempt that started before the stop must have time to finish.
 const _: () = assert!(STOP_LIMIT_MS > HTTP_LIMIT_MS + HTTP_BODY_LIMIT_MS);
-/// How often the clock of scheduled rules looks: their times are whole minutes.
+/// Interval for checking scheduled rules, whose resolution is one minute.
 pub const CLOCK_INTERVAL_MS: u64 = 500;
-/// Messages that one step of a purge deletes: apply reads each with its frame.
+/// Messages deleted per purge step. Small, because apply reads each one with its payload.
 pub const PURGE_CHUNK_ROWS: usize = 64;
-/// Rules that fire at once.
+/// Maximum rules firing concurrently.
 pub const CLOCK_LIMIT_RULES: usize = 32;
-/// Longest wait before a rule that could not fire is tried again.
+/// Maximum delay before retrying a rule that failed to fire.
 pub const CLOCK_RETRY_LIMIT_MS: u64 = 60_000;
 /// The shortest pause between two samples of the backlog metrics.
 pub const BACKLOG_INTERVAL_MS: u64 = 5_000;

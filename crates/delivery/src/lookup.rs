@@ -1,4 +1,4 @@
-//! The view as the book's reader asks it: targets of rules with what their lanes may do.
+//! Looks up rules' targets and their lane limits in the view.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use crate::limits::{LANE_HELD_LIMIT_DELIVERIES, LANE_OPEN_LIMIT_ATTEMPTS, OPEN_P
 use crate::pacing::Limits;
 use crate::reading::Lookup;
 
-/// A view.
+/// Target lookups in one view.
 pub(crate) struct Seen(pub(crate) Arc<View>);
 
 impl Lookup for Seen {
@@ -33,7 +33,7 @@ impl Seen {
     fn of(&self, lane: &Lane) -> Target {
         let arn = &lane.target.arn;
         let rate_per_s = kinds::of(arn).and_then(|kind| kind.rate(&self.0, arn)).map(|rate| rate.per_second);
-        // As many as a slow answer keeps open at this rate, so that a slow target takes no more than it needs.
+        // Allow just enough concurrency to sustain the rate when responses are slow.
         let most = |rate: u32| usize::try_from(rate).unwrap_or(usize::MAX).saturating_mul(OPEN_PER_RATE_ATTEMPTS);
         let limits = Limits {
             held: LANE_HELD_LIMIT_DELIVERIES,

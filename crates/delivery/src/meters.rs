@@ -1,4 +1,4 @@
-//! The room's instruments.
+//! Delivery metrics.
 
 use opentelemetry::KeyValue;
 use opentelemetry::metrics::{Counter, Histogram, Meter};
@@ -10,7 +10,7 @@ use bascule_targets::kinds;
 /// The values of the `outcome` label.
 const OUTCOMES: [&str; 6] = ["delivered", "retryable", "held", "forbidden", "permanent", "cancelled"];
 
-/// Counts and times of attempts.
+/// Counters and histograms for delivery.
 pub(crate) struct Meters {
     attempts: Counter<u64>,
     durations: Histogram<f64>,
@@ -24,16 +24,16 @@ impl Meters {
         let attempts = delivery_attempts_counter(meter);
         let durations = meter
             .f64_histogram("bascule.delivery.attempt.duration")
-            .with_description("Time of an attempt from its start to its outcome.")
+            .with_description("Duration of a delivery attempt.")
             .with_unit("s")
             .build();
         let broken = meter
             .u64_counter("bascule.delivery.followers.broken")
-            .with_description("Times that a group's follower could not go on and began anew.")
+            .with_description("Times that delivery for a shard group restarted after an internal error.")
             .build();
         let full = meter
             .u64_counter("bascule.delivery.dead_letters.expired")
-            .with_description("Dead letters that were dropped since their bus's own table is full.")
+            .with_description("Dead letters dropped because their bus's dead-letter table was full.")
             .build();
         let dead_letters = meter
             .u64_counter("bascule.delivery.dead_letters")

@@ -1,7 +1,8 @@
-//! When a lane attempts a delivery and how often: rate, concurrency, retries and a breaker, decided from arguments alone.
+//! Decides when a lane attempts each delivery, using rate and concurrency limits, retries and a circuit breaker.
 //!
-//! A lane owes deliveries to one target. Retry limits are EventBridge's: 24 hours and 185 retries by default
-//! (<https://docs.aws.amazon.com/eventbridge/latest/userguide/eb-rule-retry-policy.html>), with exponential backoff and jitter.
+//! A lane holds the pending deliveries of one target. Retries use exponential backoff with jitter and EventBridge's
+//! limits: 24 hours and 185 retries by default
+//! (<https://docs.aws.amazon.com/eventbridge/latest/userguide/eb-rule-retry-policy.html>).
 
 use std::collections::BTreeMap;
 
@@ -13,29 +14,29 @@ use bascule_model::uid::Sequence;
 const FIRST_BACKOFF_MS: u64 = 1_000;
 /// The longest wait between retries, before jitter: 185 of them fill most of a day.
 const LONGEST_BACKOFF_MS: u64 = 480_000;
-/// Failures of first attempts in a row that open the breaker.
+/// Consecutive failed first attempts that open the circuit breaker.
 const BREAKER_FAILURES: u32 = 10;
-/// Deliveries among which a probe is chosen.
+/// Number of deliveries considered when choosing a probe.
 const PROBE_LOOK_DELIVERIES: usize = 64;
 /// How long the breaker stays open the first time; each failed probe doubles it.
 const BREAKER_FIRST_MS: u64 = 1_000;
-/// The longest it stays open.
+/// Maximum time that the breaker stays open.
 const BREAKER_LONGEST_MS: u64 = 60_000;
-/// The longest time for which one answer silences a lane.
+/// Maximum time for which one response can pause a lane.
 const QUIET_LONGEST_MS: u64 = 60_000;
-/// The wait before what was not made by a fault of this house, before jitter.
+/// Delay before retrying after an internal error, before jitter.
 const HELD_BACKOFF_MS: u64 = 2_000;
-/// The longest `Retry-After` that is believed, so that no target can put a delivery off for good.
+/// Upper limit for `Retry-After`, so that a target cannot postpone a delivery indefinitely.
 pub const RETRY_AFTER_LONGEST_MS: u64 = 3_600_000;
 
 const _: () = assert!(FIRST_BACKOFF_MS <= LONGEST_BACKOFF_MS && BREAKER_FIRST_MS <= BREAKER_LONGEST_MS);
 
-/// What a target's lane may do.
+/// The limits of a lane.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Limits {
-    /// Deliveries held here at once, waiting or open; the rest stays in the tables.
+    /// Maximum deliveries in memory, waiting or in flight. The rest stay on disk.
     pub held: usize,
-    /// Attempts open at once.
+    /// Maximum concurrent attempts.
     pub open: usize,
     /// Attempts started per second; `None` is unlimited.
     pub rate_per_s: Option<u32>,
@@ -45,7 +46,7 @@ pub struct Limits {
     pub age_ms: u64,
 }
 
-/// One delivery that the lane owes.
+/// A pending delivery.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Owed {
     /// The event's sequence.
@@ -56,61 +57,60 @@ pub struct Owed {
     pub attempts: u32,
     /// The earliest time of the next attempt.
     pub due: Millis,
-    /// Whether a policy refused it when it was due last: it is due at once when rights change.
+    /// Whether a policy denied the last attempt. If so, a permission change makes the delivery due immediately.
     pub refused: bool,
 }
 
-/// The lane holds as much as it may; the caller offers this one again later.
+/// The lane is at capacity. The caller must add the delivery again later.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("the lane holds {0} deliveries already")]
+#[error("the lane is full with {0} deliveries")]
 pub struct Full(pub usize);
 
-/// How an attempt went.
+/// The outcome of an attempt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Report {
-    /// The target took it.
+    /// The target accepted the event.
     Taken,
-    /// It failed in a way that may pass; `retry_after_ms` is what the target asked for, if it did.
+    /// The attempt failed with a retryable error.
     Failed {
-        /// When this delivery may be tried again, from `Retry-After`, already in milliseconds.
+        /// The delay that the target requested with `Retry-After`, if any.
         retry_after_ms: Option<u64>,
-        /// How long the whole lane is to be quiet: the target asks for fewer calls, whatever they carry.
+        /// How long to pause the whole lane, because the target is throttling calls.
         quiet_ms: u64,
     },
-    /// It was not made, by a fault of this house: it is no attempt, and says nothing about the target.
+    /// An internal error prevented the call. Counts neither as an attempt nor against the target.
     Held,
-    /// It was not made, since a policy refused it: it is no attempt either. It is looked at again after so long by itself; without a
-    /// time, when the lane may go on.
+    /// A policy denied the call. Does not count as an attempt.
     Forbidden {
-        /// How long.
+        /// Delay before rechecking this delivery. If `None`, it is retried when the lane is allowed again.
         wait_ms: Option<u64>,
     },
-    /// It failed in a way that will not pass.
+    /// The attempt failed permanently.
     Refused,
 }
 
-/// What becomes of a delivery after a report.
+/// The next state of a delivery after an attempt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Verdict {
-    /// It is delivered and no longer held.
+    /// Delivered, and removed from the lane.
     Done,
-    /// It is tried again at this time and held until then.
+    /// Stays in the lane for a retry.
     Again {
         /// Attempts so far.
         attempts: u32,
-        /// When it is due.
+        /// When the retry is due.
         due: Millis,
     },
-    /// It is dead and no longer held: the caller dead-letters it.
+    /// Failed permanently, and removed from the lane. The caller writes the dead letter.
     Dead {
         /// Attempts so far.
         attempts: u32,
-        /// Which limit ended it; `None` when the target refused it for good.
+        /// The retry limit that was reached, or `None` for a permanent rejection.
         exhausted: Option<Exhausted>,
     },
 }
 
-/// The limit that ended a delivery, by the names in EventBridge's `EXHAUSTED_RETRY_CONDITION`.
+/// The retry limit that was reached, as in EventBridge's `EXHAUSTED_RETRY_CONDITION`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Exhausted {
     /// `MaximumRetryAttempts`.
@@ -131,15 +131,15 @@ enum Breaker {
 pub struct Lane {
     limits: Limits,
     waiting: BTreeMap<(Millis, Sequence), Owed>,
-    /// When each sequence in `waiting` is due, so that one is found without walking it. The first is the oldest.
+    /// An index into `waiting` by sequence number. The first entry is the oldest event.
     dues: BTreeMap<Sequence, Millis>,
     open: BTreeMap<Sequence, Owed>,
     breaker: Breaker,
-    /// Nothing starts before this: a target asked for quiet.
+    /// No attempt starts before this time, because the target asked for a pause.
     quiet_until: Millis,
-    /// Nothing starts before this: the rate that it shares with other lanes is used up.
+    /// No attempt starts before this time, because a rate limit shared with other lanes is exhausted.
     hold_until: Millis,
-    /// What is left of the rate.
+    /// The lane's token bucket.
     rate: Bucket,
 }
 
@@ -159,12 +159,12 @@ impl Lane {
         }
     }
 
-    /// Takes other limits from now on; what is held stays held.
+    /// Replaces the limits, keeping all deliveries.
     pub const fn limit(&mut self, limits: Limits) {
         self.limits = limits;
     }
 
-    /// Lets go of a delivery that is not open; `true` if it was held.
+    /// Removes a waiting delivery. Returns false if it is unknown or in flight.
     pub fn forget(&mut self, sequence: Sequence) -> bool {
         self.take(sequence).is_some()
     }
@@ -174,12 +174,12 @@ impl Lane {
         self.waiting.remove(&(due, sequence))
     }
 
-    /// What waits, the last due first.
+    /// Iterates over waiting deliveries, latest due time first.
     pub fn waiting_last_first(&self) -> impl Iterator<Item = &Owed> {
         self.waiting.values().rev()
     }
 
-    /// The oldest delivery that waits, if it is older than the target takes; it is no longer held, and dead without an attempt.
+    /// Removes and returns the oldest waiting delivery if it exceeds the maximum age.
     pub fn expire(&mut self, now: Millis) -> Option<Owed> {
         let (sequence, due) = self.dues.first_key_value()?;
         let oldest = self.waiting.get(&(*due, *sequence))?;
@@ -189,17 +189,17 @@ impl Lane {
         self.take(*sequence)
     }
 
-    /// When [`Lane::expire`] may have something.
+    /// Returns when the oldest waiting delivery expires.
     #[must_use]
     pub fn expires_at(&self) -> Option<Millis> {
         let (sequence, due) = self.dues.first_key_value()?;
         self.waiting.get(&(*due, *sequence)).map(|oldest| oldest.accepted.plus(self.limits.age_ms + 1))
     }
 
-    /// Takes a delivery on. One that is held already stays as it is.
+    /// Adds a delivery, unless it is already in the lane.
     ///
     /// # Errors
-    /// [`Full`] when [`Limits::held`] is reached.
+    /// Fails if the lane has reached [`Limits::held`].
     pub fn accept(&mut self, owed: Owed) -> Result<(), Full> {
         if self.open.contains_key(&owed.sequence) || self.dues.contains_key(&owed.sequence) {
             return Ok(());
@@ -211,25 +211,25 @@ impl Lane {
         Ok(())
     }
 
-    /// Deliveries held, waiting or open.
+    /// Returns the number of deliveries that are waiting or in flight.
     #[must_use]
     pub fn held(&self) -> usize {
         self.waiting.len() + self.open.len()
     }
 
-    /// Whether forgetting the lane would change nothing: no breaker counts, no quiet is asked for, no rate is used up.
+    /// Whether the lane has no pacing state to keep: no failures, no pause and a full token bucket.
     #[must_use]
     pub fn is_calm(&self, now: Millis) -> bool {
         matches!(self.breaker, Breaker::Closed { failures: 0 }) && self.quiet_until <= now && self.rate.is_full(now.0)
     }
 
-    /// Whether attempts start as they are due: the breaker is closed, and no quiet is asked for.
+    /// Whether the breaker is closed and the target has not requested a pause.
     #[must_use]
     pub fn is_flowing(&self, now: Millis) -> bool {
         matches!(self.breaker, Breaker::Closed { .. }) && self.quiet_until <= now
     }
 
-    /// The next attempt to start now, if there is one; the caller must report it.
+    /// Starts the next due attempt, if any. The caller must report its outcome.
     pub fn next(&mut self, now: Millis) -> Option<Owed> {
         if self.start_at(now)? > now {
             return None;
@@ -242,19 +242,19 @@ impl Lane {
             self.breaker = Breaker::Probing { last_ms };
         }
         if let Some(rate_per_s) = self.limits.rate_per_s {
-            // `start_at` has said that there is one.
+            // `start_at` has already checked that a token is available.
             let _ = self.rate.take(rate_per_s, 1, now.0);
         }
         Some(owed)
     }
 
-    /// When [`Lane::next`] may have something; `None` until something is accepted or reported.
+    /// Returns when [`Lane::next`] can next start an attempt, or `None` until a delivery is added or reported.
     #[must_use]
     pub fn wake_at(&self, now: Millis) -> Option<Millis> {
         self.start_at(now)
     }
 
-    /// Takes the report of an open attempt; `None` if no such attempt is open. `chance` is 64 random bits for the jitter.
+    /// Records an attempt's outcome, using 64 random bits for jitter. Returns `None` if that attempt is not in flight.
     pub fn report(&mut self, sequence: Sequence, report: Report, now: Millis, chance: u64) -> Option<Verdict> {
         let owed = self.open.remove(&sequence)?;
         Some(match report {
@@ -263,7 +263,7 @@ impl Lane {
                 Verdict::Done
             }
             Report::Refused => {
-                // The target answers: what it refused says nothing about the next one.
+                // The target is responding, and may well accept other events.
                 self.breaker = Breaker::Closed { failures: 0 };
                 Verdict::Dead { attempts: owed.attempts, exhausted: None }
             }
@@ -283,7 +283,7 @@ impl Lane {
         let exhausted = if owed.attempts > self.limits.retries {
             Some(Exhausted::Attempts)
         } else if owed.due.since(owed.accepted) > self.limits.age_ms {
-            // The next attempt would come too late, so there is none to wait for.
+            // The retry would exceed the maximum age, so give up now.
             Some(Exhausted::Age)
         } else {
             None
@@ -297,7 +297,7 @@ impl Lane {
 
     fn held_up(&mut self, mut owed: Owed, now: Millis, chance: u64) -> Verdict {
         if let Breaker::Probing { last_ms } = self.breaker {
-            // Nobody was asked, so that the question stands.
+            // The probe never reached the target, so another one is needed.
             self.breaker = Breaker::Open { until: now.plus(HELD_BACKOFF_MS), last_ms };
         }
         owed.attempts = owed.attempts.saturating_sub(1);
@@ -308,7 +308,7 @@ impl Lane {
 
     fn forbidden(&mut self, mut owed: Owed, wait_ms: Option<u64>, now: Millis) -> Verdict {
         if let Breaker::Probing { last_ms } = self.breaker {
-            // Nobody was asked, so that the question stands.
+            // The probe never reached the target, so another one is needed.
             self.breaker = Breaker::Open { until: now, last_ms };
         }
         owed.attempts = owed.attempts.saturating_sub(1);
@@ -318,7 +318,7 @@ impl Lane {
         Verdict::Again { attempts: owed.attempts, due: owed.due }
     }
 
-    /// What a policy refused is due now.
+    /// Makes all denied deliveries due now.
     pub fn hurry(&mut self, now: Millis) {
         let refused = self.waiting.values().filter(|owed| owed.refused && owed.due > now);
         for owed in refused.copied().collect::<Vec<_>>() {
@@ -327,12 +327,12 @@ impl Lane {
         }
     }
 
-    /// Nothing starts before `until`: somebody else has taken this lane's turn.
+    /// Blocks attempts before `until`, because other lanes have used up a shared rate limit.
     pub fn hold(&mut self, until: Millis) {
         self.hold_until = self.hold_until.max(until);
     }
 
-    /// Attempts that are open.
+    /// Returns the number of attempts in flight.
     #[must_use]
     pub fn open(&self) -> usize {
         self.open.len()
@@ -343,7 +343,7 @@ impl Lane {
         self.waiting.insert((owed.due, owed.sequence), owed);
     }
 
-    /// Which of what is due starts: the first, or, for a probe, one that did not fail before, if there is one near.
+    /// Picks the earliest due delivery. For a probe, prefers one near the front that has not failed before.
     fn first(&self, now: Millis) -> Option<Sequence> {
         let looked = if matches!(self.breaker, Breaker::Open { .. }) { PROBE_LOOK_DELIVERIES } else { 1 };
         let due = self.waiting.values().take(looked).take_while(|owed| owed.due <= now);
@@ -352,13 +352,13 @@ impl Lane {
 
     fn trip(&mut self, now: Millis, attempts: u32) {
         self.breaker = match self.breaker {
-            // What fails again and again may do so by itself: only what is tried for the first time speaks for the target.
+            // Count only first attempts: repeated failures may be caused by the event rather than the target.
             closed @ Breaker::Closed { .. } if attempts > 1 => closed,
             Breaker::Closed { failures } if failures + 1 < BREAKER_FAILURES => {
                 Breaker::Closed { failures: failures + 1 }
             }
             Breaker::Closed { .. } => Breaker::Open { until: now.plus(BREAKER_FIRST_MS), last_ms: BREAKER_FIRST_MS },
-            // Attempts that were open when the breaker opened change nothing.
+            // Ignore attempts that were already in flight when the breaker opened.
             open @ Breaker::Open { .. } => open,
             Breaker::Probing { last_ms } => {
                 let next_ms = (last_ms * 2).min(BREAKER_LONGEST_MS);
@@ -367,7 +367,7 @@ impl Lane {
         };
     }
 
-    /// The earliest start of the first delivery that waits; `None` if nothing waits or too much is open.
+    /// Returns when the next attempt can start, or `None` if nothing is waiting or no more may be in flight.
     fn start_at(&self, now: Millis) -> Option<Millis> {
         let ((due, _), _) = self.waiting.first_key_value()?;
         if self.open.len() >= self.limits.open {
@@ -384,7 +384,7 @@ impl Lane {
     }
 }
 
-/// The wait after `attempts` attempts: doubled each time up to the longest, of which half is chance.
+/// Returns the capped exponential backoff after `attempts` attempts, with jitter between half and all of it.
 fn backoff_ms(attempts: u32, chance: u64) -> u64 {
     let doublings = attempts.saturating_sub(1).min(32);
     let whole_ms = (FIRST_BACKOFF_MS << doublings).min(LONGEST_BACKOFF_MS);

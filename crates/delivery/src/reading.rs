@@ -1,4 +1,4 @@
-//! From a group's rows into its book: what is owed above the watermark, and references. Decides by rows and lookup alone.
+//! Loads pending events and references from a group's rows into its delivery state.
 
 use bascule_model::time::Millis;
 use bascule_model::uid::{ControlIndex, Sequence, Uid};
@@ -11,42 +11,42 @@ use crate::book::{Book, Target, Wanted};
 use crate::limits::{EVENTS_CHUNK_ROWS, REFS_CHUNK_ROWS};
 use crate::pacing::{Full, Owed, RETRY_AFTER_LONGEST_MS};
 
-/// What the view says of rules and targets.
+/// Looks up rules and targets in a view.
 pub trait Lookup {
-    /// The control index of what this says; nothing can be said of later stamps.
+    /// Returns the view's control index. Events with a later match stamp cannot be resolved yet.
     fn index(&self) -> ControlIndex;
-    /// The targets of a rule; `None` if it is gone.
+    /// Returns a rule's targets, or `None` if the rule was deleted.
     fn targets_of(&self, rule: Uid) -> Option<Vec<Target>>;
-    /// A target; `None` if it is gone.
+    /// Returns a target, or `None` if it was deleted.
     fn target(&self, uid: Uid) -> Option<Target>;
 }
 
-/// Why rows could not be taken into the book. It must be dropped then.
+/// An error in loading rows. The delivery state must be discarded afterwards.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 pub enum Error {
-    /// A row is damaged or none of this build's.
+    /// A row is corrupt, or this build cannot read it.
     #[error(transparent)]
     Rows(#[from] shard::Error),
-    /// The book has no room where DL-1 says that it has.
-    #[error("DL-1 does not hold")]
+    /// A lane is full, which violates invariant DL-1.
+    #[error("internal error: invariant DL-1 is violated")]
     Full(#[from] Full),
 }
 
-/// How far a reading came.
+/// How far a read got.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Progress {
-    /// Everything that stood there was read.
+    /// All stored rows were read.
     End,
     /// There may be more.
     More,
-    /// What comes next was stamped by this view, which must be waited for.
+    /// Reading cannot continue until the view reaches this control index.
     Waits(ControlIndex),
 }
 
-/// The book of a group at the beginning of a term.
+/// Builds a group's delivery state at the start of a term.
 ///
 /// # Errors
-/// [`Error`].
+/// Fails if a row is unreadable or the delivery state is inconsistent.
 pub fn begin(rows: &dyn Read, lookup: &dyn Lookup, unconfirmed_limit: usize, now: Millis) -> Result<Book, Error> {
     let meta = read::meta(rows)?;
     let mut book = Book::new(unconfirmed_limit, Sequence(meta.watermark), now);
@@ -69,10 +69,10 @@ pub fn begin(rows: &dyn Read, lookup: &dyn Lookup, unconfirmed_limit: usize, now
     Ok(book)
 }
 
-/// Takes the next events in, if the book has room.
+/// Loads the next events, if there is capacity.
 ///
 /// # Errors
-/// [`Error`].
+/// Fails if a row is unreadable or the delivery state is inconsistent.
 pub fn events(rows: &dyn Read, lookup: &dyn Lookup, book: &mut Book) -> Result<Progress, Error> {
     let Some(from) = book.wants_events() else { return Ok(Progress::More) };
     let next_sequence = read::meta(rows)?.next_sequence;
@@ -91,7 +91,7 @@ pub fn events(rows: &dyn Read, lookup: &dyn Lookup, book: &mut Book) -> Result<P
     if full {
         return Ok(Progress::More);
     }
-    // Sequences without a row owe nothing.
+    // Sequence numbers without a row have no pending deliveries.
     book.followed(Sequence(next_sequence.saturating_sub(1)));
     Ok(Progress::End)
 }
@@ -108,7 +108,7 @@ fn one(rows: &dyn Read, lookup: &dyn Lookup, book: &mut Book, event: &read::Owed
             continue;
         };
         for target in targets {
-            // Exactly the targets that were minted at or before the stamp.
+            // Deliver only to targets that existed when the event was stamped.
             if target.minted > index || is_done(target.uid) {
                 continue;
             }
@@ -122,10 +122,10 @@ fn one(rows: &dyn Read, lookup: &dyn Lookup, book: &mut Book, event: &read::Owed
     Ok(())
 }
 
-/// Takes references in that the book wants.
+/// Loads the requested references.
 ///
 /// # Errors
-/// [`Error`].
+/// Fails if a row is unreadable or the delivery state is inconsistent.
 pub fn references(
     rows: &dyn Read,
     lookup: &dyn Lookup,
@@ -135,7 +135,7 @@ pub fn references(
 ) -> Result<Progress, Error> {
     let found = read::refs_of(rows, wanted.target, wanted.from, REFS_CHUNK_ROWS)?;
     let full = found.len() == REFS_CHUNK_ROWS;
-    // Written by the clock of an earlier leader, which may have been ahead.
+    // Cap due times, because an earlier leader's clock may have been ahead.
     let latest = now.plus(RETRY_AFTER_LONGEST_MS);
     let mut owed = Vec::with_capacity(found.len());
     let mut next = None;
@@ -145,7 +145,7 @@ pub fn references(
         let due = Millis(row.due_ms).min(latest);
         let due = if refused { book.refused_until(wanted.target, due) } else { due };
         if !book.is_wanted(wanted.target, due, now) {
-            // Passed over by the book, whenever it was accepted.
+            // This reference will be skipped, so its acceptance time is not needed.
             owed.push(Owed { sequence, accepted: Millis(0), attempts: row.attempts, due, refused });
             continue;
         }
@@ -170,17 +170,17 @@ pub fn references(
     Ok(progress)
 }
 
-/// Takes in the oldest references of a lane that are older than `age_ms`: they are dead, whenever they are due.
+/// Loads a lane's oldest references that exceed `age_ms`. They expire regardless of their due time.
 ///
 /// # Errors
-/// [`Error`].
+/// Fails if a row is unreadable or the delivery state is inconsistent.
 pub fn aged(rows: &dyn Read, book: &mut Book, (target, age_ms): (Uid, u64), now: Millis) -> Result<(), Error> {
     let found = read::refs_of(rows, target, Sequence(0), REFS_CHUNK_ROWS)?;
     let mut more = found.len() == REFS_CHUNK_ROWS;
     let mut old = Vec::new();
     for (sequence, row) in found {
         let accepted = read::event(rows, sequence)?.map_or(Millis(0), |event| event.accepted);
-        // Sequences grow with time.
+        // Later sequence numbers are newer, so stop here.
         if now.since(accepted) <= age_ms {
             more = false;
             break;

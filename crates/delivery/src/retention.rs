@@ -1,4 +1,4 @@
-//! Ends what has lain too long: messages of queues, and dead letters of buses' own tables, in the groups that are led here.
+//! Deletes expired queue messages and dead letters in the groups that this node leads.
 
 use std::time::Duration;
 
@@ -18,7 +18,8 @@ use crate::limits::{RETENTION_CHUNK_ROWS, RETENTION_INTERVAL_MS};
 
 const _: () = assert!(2 * RETENTION_CHUNK_ROWS <= EXPIRE_LIMIT_ROWS);
 
-/// Looks until `stop`. What lies behind a whole chunk of younger rows waits for them, so that an idle look stays cheap.
+/// Runs until `stop` is set. To keep idle rounds cheap, an expired row after a full chunk of newer rows is deleted only
+/// later.
 pub(crate) async fn run(context: &Context, leads: &Leads, mut stop: watch::Receiver<bool>) {
     let mut ticks = tokio::time::interval(Duration::from_millis(RETENTION_INTERVAL_MS));
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -36,14 +37,14 @@ pub(crate) async fn run(context: &Context, leads: &Leads, mut stop: watch::Recei
             let now = context.propose.time(group, term);
             for (uid, kept_ms) in &kept {
                 if let Err(why) = expire(context, group, now, *uid, *kept_ms).await {
-                    tracing::info!(%group, %uid, %why, "old messages stay until the next look");
+                    tracing::info!(%group, %uid, %why, "could not delete expired messages; will retry");
                 }
             }
         }
     }
 }
 
-/// How long each queue and bus keeps what lies there.
+/// Returns the retention period of each queue and each bus's dead-letter table.
 fn kept(view: &View) -> Vec<(Uid, u64)> {
     let queues = view.every_queue().map(|queue| (queue.uid, u64::from(queue.settings.retention_s) * 1_000));
     let buses = view.every_bus().map(|bus| (bus.uid, BUS_DEAD_LETTERS_KEPT_MS));
@@ -64,9 +65,9 @@ async fn expire(context: &Context, group: GroupId, now: Millis, uid: Uid, kept_m
         let replies = context.propose.shard(group, None, vec![command]).await.map_err(|error| error.to_string())?;
         match replies.as_slice() {
             [Reply::Expired(deleted)] if *deleted > 0 => {
-                tracing::info!(%group, %uid, deleted, "messages had lain too long and are deleted");
+                tracing::info!(%group, %uid, deleted, "deleted messages that exceeded their retention period");
             }
-            // The group is led elsewhere by now, and its time is behind this node's.
+            // Another node may lead the group now, with an earlier group time.
             _ => return Ok(()),
         }
     }

@@ -1,4 +1,4 @@
-//! When lanes are asked about, and what changed since: at each change of the view, not too often, and now and then. Pure.
+//! Rechecks lanes' permissions after view changes, at a limited rate, and also periodically.
 
 use std::collections::BTreeMap;
 
@@ -10,40 +10,40 @@ use bascule_targets::rights;
 
 use crate::limits::{RIGHTS_LOOK_LEAST_MS, RIGHTS_LOOK_MS};
 
-/// What a follower knows of its lanes' rights.
+/// A dispatcher's record of its permission checks.
 #[derive(Default)]
 pub(crate) struct Rights {
     index: ControlIndex,
     looked: Option<Millis>,
-    /// When all were asked about, whatever changed.
+    /// When all lanes were last checked, regardless of changes.
     looked_at_all: Millis,
     footings: BTreeMap<Uid, Footing>,
 }
 
-/// What is known anew of one lane.
+/// The result of rechecking one lane.
 pub(crate) struct News {
     pub(crate) target: Uid,
-    /// What may be delivered.
+    /// Which deliveries are allowed.
     pub(crate) leave: Leave,
-    /// Whether something moved that it was decided by, so that single deliveries may be decided otherwise too.
+    /// Whether an input of the decision changed, so that individual denials must be rechecked too.
     pub(crate) moved: bool,
 }
 
 impl Rights {
-    /// Whether a later view was asked since, so that what was refused by the view of this index is to be asked again.
+    /// Whether a view later than `index` has been checked, which makes denials from `index` stale.
     pub(crate) fn is_past(&self, index: ControlIndex) -> bool {
         index < self.index
     }
 
-    /// When the view of this index is to be asked.
+    /// Returns when the next check is due, given the current view's index.
     pub(crate) fn due(&self, index: ControlIndex) -> Millis {
         let Some(looked) = self.looked else { return Millis(0) };
         let all = self.looked_at_all.plus(RIGHTS_LOOK_MS);
         if index != self.index { looked.plus(RIGHTS_LOOK_LEAST_MS).min(all) } else { all }
     }
 
-    /// Asks about these lanes, if that is due: `now` is the follower's time, `wall` the policies'. Of a change of the view only those
-    /// are asked about that it may be about.
+    /// Rechecks lanes if a check is due. After a view change, only affected lanes are checked. `now` is group time, and
+    /// `wall` is the time for policy conditions.
     pub(crate) fn look(&mut self, view: &View, lanes: &[Uid], now: Millis, wall: Millis) -> Vec<News> {
         if now < self.due(view.index) {
             return Vec::new();
@@ -52,7 +52,7 @@ impl Rights {
         let mut footings = BTreeMap::new();
         let mut news = Vec::new();
         for uid in lanes {
-            // What is gone is cancelled, whoever may what.
+            // Deliveries to deleted targets are cancelled regardless of permissions.
             let Some(lane) = view.lane(*uid) else { continue };
             let Some(rule) = view.rule(lane.rule) else { continue };
             let known = self.footings.remove(uid).filter(|known| known.holds(view, rule, lane));
@@ -84,7 +84,7 @@ mod tests {
         assert_eq!(rights.due(ControlIndex(2)), Millis(20_250));
         assert!(rights.look(&view(2), &[], Millis(20_249), Millis(0)).is_empty() && rights.is_past(ControlIndex(0)));
         assert!(!rights.is_past(ControlIndex(1)), "too early, so that it was not looked at");
-        // However often the view changes, all are asked about every ten seconds.
+        // All lanes are checked every ten seconds, however often the view changes.
         for (index, at) in (2..).zip((20_250..30_000).step_by(250)) {
             rights.look(&view(index), &[], Millis(at), Millis(0));
             assert!(rights.is_past(ControlIndex(index - 1)));

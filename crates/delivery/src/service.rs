@@ -1,4 +1,4 @@
-//! The room as it runs: a follower for each group that is led here, and the burial of what was deleted.
+//! Runs a dispatcher for each group that this node leads, plus the tombstone, retention and scheduler tasks.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -31,45 +31,46 @@ use crate::limits::{LOADING_LIMIT_ATTEMPTS, PAYLOADS_LIMIT_BYTES, RATES_LIMIT_TA
 use crate::meters::Meters;
 use crate::{burial, clock, retention};
 
-/// What an operator may set.
+/// The operator's delivery settings.
 pub struct Settings {
-    /// Open attempts and outcomes that are not committed, a group: what may be repeated after a crash.
+    /// Maximum attempts in flight plus uncommitted outcomes per group. This many deliveries can be repeated after a
+    /// crash.
     pub unconfirmed_limit_deliveries: usize,
-    /// Where targets may be.
+    /// Which network addresses targets may have.
     pub egress: Egress,
 }
 
-/// What the room stands on.
+/// The dependencies of the delivery service.
 pub struct Ports {
-    /// Told by the groups.
+    /// The groups that this node leads.
     pub leads: Arc<Leads>,
-    /// Their rows.
+    /// The groups' rows.
     pub tables: Arc<dyn Tables>,
-    /// The way into their logs.
+    /// Proposes commands to the groups.
     pub propose: Arc<dyn Propose>,
-    /// Answers for leaders, wherever they are.
+    /// Queries group leaders, local or remote.
     pub ask: Arc<dyn Ask>,
     /// The view.
     pub viewer: Arc<Viewer>,
-    /// Opens events for their targets.
+    /// Decrypts events for their targets.
     pub vault: Arc<Vault>,
     /// Puts events on other buses.
     pub put: Arc<Put>,
-    /// Time.
+    /// The clock.
     pub clock: Arc<dyn Clock>,
-    /// Chance, for jitter.
+    /// Randomness for jitter.
     pub entropy: Arc<dyn Entropy>,
-    /// Tasks.
+    /// Spawns tasks.
     pub spawn: Arc<dyn Spawn>,
-    /// TLS of calls to targets.
+    /// TLS settings for calls to targets.
     pub outbound: OutboundConfig,
     /// Where log targets write.
     pub log: Arc<dyn Sink>,
-    /// Instruments.
+    /// Creates metrics.
     pub meter: Meter,
 }
 
-/// The running room.
+/// The delivery service.
 pub struct Service {
     context: Arc<Context>,
     leads: Arc<Leads>,
@@ -82,7 +83,7 @@ struct Running {
 }
 
 impl Service {
-    /// A room that does nothing yet.
+    /// Creates the service without starting it.
     #[must_use]
     pub fn new(settings: Settings, ports: Ports) -> Self {
         let http = Http::new(ports.outbound, settings.egress, Arc::clone(&ports.spawn));
@@ -117,7 +118,7 @@ impl Service {
         Self { context, leads: ports.leads, backlog: BacklogGauges::new(&ports.meter) }
     }
 
-    /// Delivers until `stop`; returns when every follower has written what it knows.
+    /// Delivers until `stop` is set, then waits for all dispatchers to write their outcomes.
     pub async fn run(self, mut stop: watch::Receiver<bool>) {
         let (context, burying) = (Arc::clone(&self.context), stop.clone());
         let burial = async move { burial::run(&context, burying).await };
@@ -145,7 +146,7 @@ impl Service {
             }
         }
         for (_, Running { ended, .. }) in running {
-            // Either word means that the follower is gone.
+            // Success and error both mean that the dispatcher has exited.
             let _ = ended.await;
         }
     }
@@ -156,7 +157,7 @@ impl Service {
         let follower = Follower::new(Arc::clone(&self.context), group, lead, self.leads.watch(), stop);
         let work = async move {
             follower.run().await;
-            // Nobody waits for a follower of an earlier term.
+            // The receiver is dropped when a later term starts.
             let _ = done.send(());
         };
         self.context.spawn.spawn(TaskKind::Leading, Box::pin(work));

@@ -1,9 +1,9 @@
-//! Certificates that end soon and that nobody renews by itself: those of callers, as they show them here, and what this node says of
-//! its own.
+//! Tracks certificates that expire soon and are not renewed automatically: client certificates seen by this node, and
+//! the node's own.
 //!
 //! In: the certificate of each connection, the time.
-//! Out: a line of log for each such certificate, once a day; all of them for whoever asks how the cluster stands.
-//! Never: an entry for a certificate that its owner renews in time, or more entries than a bound.
+//! Out: one log line a day for each expiring certificate; the full list for the cluster status.
+//! Never: an entry for a certificate that is renewed in time, or an unbounded number of entries.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,33 +18,33 @@ use crate::limits::{
     ENDING_AGAIN_SECONDS, ENDING_FORGOTTEN_SECONDS, ENDING_LIFE_PART, ENDING_SECONDS, ENDINGS_LIMIT_COUNT,
 };
 
-/// Whose certificate.
+/// The owner of a certificate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Whose {
-    /// The authority that issues the others.
+    /// The certificate authority.
     Authority,
-    /// This node's own, which it cannot renew.
+    /// This node, which cannot renew its certificate.
     Node,
-    /// A caller's.
+    /// A client.
     Caller,
 }
 
-/// A certificate that ends soon, or has ended.
+/// A certificate that expires soon or has expired.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Ending {
-    /// Whose it is.
+    /// The certificate's owner.
     pub whose: Whose,
-    /// Whom it names.
+    /// The identity in the certificate.
     pub identity: String,
     /// Its serial number.
     pub serial: Vec<u8>,
     /// Its last valid second, since the Unix epoch.
     pub until_unix_s: i64,
-    /// Why it is not renewed, for a node's own.
+    /// For a node certificate, the reason why it cannot be renewed.
     pub why: String,
 }
 
-/// What is known of them at this node.
+/// The expiring certificates that this node knows about.
 pub struct Endings {
     clock: Arc<dyn Clock>,
     known: Mutex<Known>,
@@ -53,7 +53,7 @@ pub struct Endings {
 #[derive(Default)]
 struct Known {
     own: Vec<Ending>,
-    /// By identity.
+    /// Client certificates by identity.
     callers: BTreeMap<String, Noted>,
 }
 
@@ -61,11 +61,12 @@ struct Known {
 struct Noted {
     ending: Ending,
     logged_unix_s: i64,
-    /// Whether the caller has another since. It is kept, so that one who uses both is not logged again and again.
+    /// Whether the client has since presented a newer certificate. The entry stays, so that a client that uses both is
+    /// not logged repeatedly.
     is_renewed: bool,
 }
 
-/// Whether a certificate ends so soon that its owner should have another by now. One that lives for hours is renewed within hours.
+/// Whether a certificate is overdue for renewal. The threshold is shorter for short-lived certificates.
 #[must_use]
 pub const fn is_soon(not_before_unix_s: i64, not_after_unix_s: i64, now_unix_s: i64) -> bool {
     let last_part = not_after_unix_s.saturating_sub(not_before_unix_s) / ENDING_LIFE_PART;
@@ -73,19 +74,19 @@ pub const fn is_soon(not_before_unix_s: i64, not_after_unix_s: i64, now_unix_s: 
     not_after_unix_s.saturating_sub(now_unix_s) < early
 }
 
-/// Whether it ended so long ago that its owner will not come back with it.
+/// Whether the certificate expired long enough ago to be dropped from the list.
 const fn is_forgotten(ending: &Ending, now_unix_s: i64) -> bool {
     ending.until_unix_s.saturating_add(ENDING_FORGOTTEN_SECONDS) <= now_unix_s
 }
 
 impl Endings {
-    /// Nothing is known yet.
+    /// Creates an empty tracker.
     #[must_use]
     pub fn new(clock: Arc<dyn Clock>) -> Arc<Self> {
         Arc::new(Self { clock, known: Mutex::default() })
     }
 
-    /// Somebody has called.
+    /// Records a client's certificate, and logs a warning if it expires soon.
     pub fn called(&self, peer: &Peer) {
         let Ok(identity) = peer.identities() else { return };
         let ending = Ending {
@@ -99,13 +100,14 @@ impl Endings {
             tracing::warn!(
                 caller = identity.as_str(),
                 until = %Millis(peer.not_after_unix_s.unsigned_abs().saturating_mul(1_000)),
-                "the certificate of a caller ends soon, and from then on it is refused: issue another before \
-                 (docs/runbooks/certificate-expired.md)"
+                "a client certificate expires soon and will then be rejected: issue a new one \
+                 (docs/troubleshooting.md#certificate-expired)"
             );
         }
     }
 
-    /// Notes a caller's certificate if it ends soon, and forgets that of before if it does not. Whether it is to be logged.
+    /// Records a client certificate that expires soon; otherwise marks the client's earlier entry as renewed. Returns
+    /// whether to log a warning.
     fn note(&self, ending: Ending, not_before_unix_s: i64) -> bool {
         let now = self.now_unix_s();
         let callers = &mut self.known.lock().callers;
@@ -128,12 +130,12 @@ impl Endings {
         is_news
     }
 
-    /// What this node says of its own, in place of what it said before.
+    /// Replaces the entries for this node's own certificates.
     pub fn own(&self, own: Vec<Ending>) {
         self.known.lock().own = own;
     }
 
-    /// All of them, the first to end first. A caller who has not come back for long after the end is forgotten.
+    /// Returns all entries, earliest expiry first, except client certificates that were renewed or expired long ago.
     #[must_use]
     pub fn all(&self) -> Vec<Ending> {
         let now = self.now_unix_s();

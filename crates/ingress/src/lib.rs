@@ -1,8 +1,10 @@
-//! Listeners, the typed stack, one handler file per API family, and faults to wire in one file.
+//! Serves the API: listeners, the middleware stack, request handlers and error mapping.
 //!
-//! In: bytes of strangers over mTLS.
-//! Out: calls that were authenticated, authorised and checked, in that order by type; answers, or refusals with their reason.
-//! Never: a target, a table, a proposal of a caller without leave, or an answer without a deadline.
+//! In: untrusted bytes over mTLS.
+//! Out: requests that were authenticated, authorized and validated, in an order that types enforce; responses, or
+//! errors with a reason.
+//! Never: invoking a target, accessing storage directly, proposing for an unauthorized caller, or serving a unary call
+//! without a deadline.
 
 pub mod endings;
 mod family;
@@ -12,5 +14,6 @@ pub mod operation;
 mod page;
 pub mod rooms;
 pub mod stack;
+mod stored_reasons;
 mod warnings;
 mod wire;

@@ -1,180 +1,185 @@
-//! Bounds of this room, each with its unit last in its name.
+//! Limits of this crate, each named with its unit last.
 
 use bascule_api::limits::{ATTEMPT_DEADLINE_MAX_MS, SUBSCRIBE_CREDITS_MAX_COUNT};
 
-/// Time for a TLS handshake.
+/// Timeout for a TLS handshake.
 pub const HANDSHAKE_LIMIT_MS: u64 = 5_000;
-/// Handshakes of one address at once.
+/// Maximum concurrent handshakes per client address.
 pub const ADDRESS_LIMIT_HANDSHAKES: usize = 256;
-/// All connections are looked at so often: who is known no more is cut within this and a reload's time.
+/// Interval between checks of all connections. A client whose certificate is no longer valid is disconnected within
+/// this interval plus the reload time.
 pub const LOOK_INTERVAL_MS: u64 = 1_000;
-/// After so many connections the look lets others work.
+/// Number of connections to check before yielding to other tasks.
 pub const LOOKS_TURN_LIMIT_CONNECTIONS: usize = 32;
-/// Time for a preface, a header block, or any frame that carries no message.
+/// Timeout for receiving a complete HTTP/2 preface, header block or other non-data frame.
 pub const UNFINISHED_LIMIT_MS: u64 = 10_000;
-/// Frames of one connection that ask for nothing: settings, pings, resets and the like. Some clients send a ping for each message,
+/// Maximum control frames (settings, pings, resets and so on) per connection and window. It is high because some
+/// clients send a ping with every message.
 pub const EMPTY_FRAMES_LIMIT_COUNT: u32 = 20_000;
-/// within so long.
+/// The window in which control frames are counted.
 pub const EMPTY_FRAMES_WINDOW_MS: u64 = 10_000;
-/// A connection is retired this much before its certificate ends,
+/// How long before its client certificate expires a connection is drained, at most.
 pub const RETIRE_EARLY_LIMIT_MS: u64 = 60_000;
-/// or this part of what the certificate had left at the handshake, if that is less.
+/// For certificates close to expiry, the lead time for draining is the validity remaining at the handshake divided by
+/// this.
 pub const RETIRE_EARLY_PART: u64 = 4;
-/// Connections retire at their greatest age less up to this part of it, so that they do not all come again at once.
+/// Connections are drained early by up to the maximum age divided by this, so that clients do not all reconnect at
+/// once.
 pub const RETIRE_SPREAD_PART: u64 = 10;
-/// Time for the calls of a connection that retires; then it is cut.
+/// Time that a draining connection has to finish its calls before it is aborted.
 pub const RETIRE_GRACE_MS: u64 = 65_000;
-/// Time for a call to be there with its message, where it has no deadline.
+/// Server-side timeout for receiving a request that has no deadline.
 pub const ARRIVAL_LIMIT_MS: u64 = 65_000;
-/// Calls on one connection at once.
+/// Maximum concurrent calls per connection.
 pub const CONNECTION_LIMIT_STREAMS: u32 = 128;
-/// Calls that were reset before they were looked at; one more ends the connection (CVE-2023-44487).
+/// Maximum streams that a client may reset before they are accepted. Exceeding it closes the connection
+/// (CVE-2023-44487).
 pub const CONNECTION_LIMIT_RESETS_PENDING: usize = 20;
-/// Calls that this side reset for what the client sent on them; one more ends the connection (CVE-2025-8671).
+/// Maximum streams that the server resets because of client errors. Exceeding it closes the connection (CVE-2025-8671).
 pub const CONNECTION_LIMIT_RESETS_LOCAL: usize = 1_024;
-/// Bytes of one call's header list.
+/// Maximum size of a request's headers.
 pub const HEADERS_LIMIT_BYTES: u32 = 16 * 1_024;
-/// Bytes that one connection may send ahead of what is read.
+/// HTTP/2 flow-control window per connection.
 pub const CONNECTION_WINDOW_BYTES: u32 = 8 * 1_024 * 1_024;
-/// Bytes that one call may send ahead of what is read.
+/// HTTP/2 flow-control window per stream.
 pub const STREAM_WINDOW_BYTES: u32 = 1_024 * 1_024;
-/// A connection that is silent is asked whether it lives.
+/// Interval between keepalive pings on an idle connection.
 pub const KEEPALIVE_INTERVAL_MS: u64 = 20_000;
-/// And cut when it does not answer.
+/// A connection is closed if a keepalive ping gets no response within this time.
 pub const KEEPALIVE_LIMIT_MS: u64 = 10_000;
-/// A wait after a refused accept, so that a lack of file descriptors is not answered by a busy loop.
+/// Pause after a failed accept, to avoid a busy loop when file descriptors run out.
 pub const ACCEPT_PAUSE_MS: u64 = 100;
-/// Items of one page.
+/// Maximum items per page.
 pub const PAGE_LIMIT_ITEMS: usize = 100;
-/// Characters of a page token.
+/// Maximum length of a page token.
 pub const PAGE_TOKEN_LIMIT_CHARS: usize = 2_048;
-/// Characters of a request id.
+/// Maximum length of a request id.
 pub const REQUEST_ID_LIMIT_CHARS: usize = 64;
-/// For how long after its making a repeated request shows an access key's secret: as long as the contract calls it idempotent.
+/// How long a retried CreateAccessKey still returns the secret. Matches the API's idempotency window.
 pub const SECRET_SHOWN_AGAIN_LIMIT_MS: u64 = 600_000;
-/// Characters of an event that TestEventPattern takes: EventBridge's entry limit.
+/// Maximum event size for TestEventPattern, equal to EventBridge's entry limit.
 pub const TEST_EVENT_LIMIT_BYTES: usize = 1_048_576;
-/// Characters of an event pattern on the wire, as model's `PATTERN_LIMIT_CHARS`.
+/// Maximum pattern size in bytes: the model's `PATTERN_LIMIT_CHARS` at four bytes per character.
 pub const PATTERN_LIMIT_BYTES: usize = 4 * 4_096;
-/// Longest wait of a receive.
+/// Maximum long-poll time of ReceiveMessage.
 pub const RECEIVE_WAIT_LIMIT_SECONDS: u32 = 20;
-/// A pause of a receive that waits, after a group had something visible and gave nothing.
+/// Pause in a long poll after a group that reported visible messages returned none.
 pub const RECEIVE_PAUSE_MS: u64 = 100;
-/// Messages of one receive.
+/// Maximum messages per receive.
 pub const RECEIVE_LIMIT_MESSAGES: u32 = 10;
-/// Receipts of one deletion.
+/// Maximum receipt handles per DeleteMessage request.
 pub const DELETE_LIMIT_RECEIPTS: usize = 10;
-/// Characters of a receipt handle.
+/// Maximum length of a receipt handle.
 pub const RECEIPT_LIMIT_CHARS: usize = 1_024;
-/// Bytes of the messages in one answer.
+/// Maximum total size of the messages in one response.
 pub const RECEIVE_LIMIT_BYTES: usize = 3 * 1_024 * 1_024;
-/// Bytes of the events in one page of dead letters.
+/// Maximum total size of the events in one page of dead letters.
 pub const LETTERS_LIMIT_BYTES: usize = 3 * 1_024 * 1_024;
-/// How long a caller is asked to wait when too much waits already.
+/// Retry delay suggested to clients when the node is overloaded.
 pub const BUSY_RETRY_MS: u64 = 250;
-/// The same where a disk is nearly full, which takes longer to mend.
+/// Retry delay suggested to clients when a disk is nearly full, which takes longer to fix.
 pub const FULL_RETRY_MS: u64 = 5_000;
-/// Streams of one connection, below its streams of all kinds.
+/// Maximum streaming calls per connection. Lower than the limit for all calls.
 pub const CONNECTION_LIMIT_SUBSCRIPTIONS: usize = 64;
-/// Streams of one node.
+/// Maximum streaming calls per node.
 pub const NODE_LIMIT_SUBSCRIPTIONS: usize = 1_024;
-/// How long a client is asked to wait before it opens a stream again: a node that stops needs a moment to start.
+/// Retry delay suggested before reopening a stream, which gives a restarting node time to come back.
 pub const STREAM_RETRY_MS: u64 = 1_000;
-/// Streams are looked at so often, for those whose client does not read.
+/// Interval between checks for streams whose client has stopped reading.
 pub const STALL_LOOK_INTERVAL_MS: u64 = 1_000;
-/// A stream that nobody asks for an answer for so long stalls: its client's windows are full.
+/// A stream that is not polled for this long is stalled: its client's flow-control window is full.
 pub const STALLED_LIMIT_MS: u64 = 300_000;
-/// The same once the node is about to stop.
+/// The stall timeout during shutdown.
 pub const STALLED_DRAINING_LIMIT_MS: u64 = 3_000;
-/// Time for the first request of a stream.
+/// Timeout for the first request on a stream.
 pub const SUBSCRIBE_START_LIMIT_MS: u64 = 10_000;
-/// Messages that may be outstanding on one stream.
+/// Maximum unused credits per subscription.
 pub const SUBSCRIBE_LIMIT_CREDITS: u32 = SUBSCRIBE_CREDITS_MAX_COUNT;
-/// Receipts of one request on a stream.
+/// Maximum receipt handles per request on a stream.
 pub const SUBSCRIBE_LIMIT_RECEIPTS: usize = 100;
-/// A stream that waits looks around so often, whatever it hears: at its caller, its queue, its leaders.
+/// Interval at which an idle subscription rechecks its caller, its queue and the group leaders.
 pub const SUBSCRIBE_LOOK_INTERVAL_MS: u64 = 10_000;
-/// First pause of a stream after messages could not be asked for; it doubles from there.
+/// Initial backoff after a failed poll. It doubles with each failure.
 pub const SUBSCRIBE_PAUSE_FIRST_MS: u64 = 250;
-/// Longest pause that the doubling reaches.
+/// Maximum backoff after failed polls.
 pub const SUBSCRIBE_PAUSE_LIMIT_MS: u64 = 4_000;
-/// Messages that could not be opened come again after this.
+/// Delay before messages that could not be decrypted become visible again.
 pub const SUBSCRIBE_GIVEN_BACK_MS: u64 = 4_000;
-/// Events that a tail shows in a second, unless its caller says otherwise.
+/// Default rate of a tail, in events per second.
 pub const TAIL_DEFAULT_RATE_EVENTS: u32 = 100;
-/// Events that a tail shows in a second at most.
+/// Maximum rate of a tail, in events per second.
 pub const TAIL_LIMIT_RATE_EVENTS: u32 = 1_000;
-/// A tail says at most so often what it did not show.
+/// Minimum interval between a tail's reports of skipped events.
 pub const TAIL_SKIPPED_INTERVAL_MS: u64 = 1_000;
-/// A tail lets others work after it has looked at so much without showing any of it.
+/// Bytes that a tail scans without sending an event before it yields to other tasks.
 pub const TAIL_TURN_LIMIT_BYTES: usize = 64 * 1_024;
-/// A tail that waits looks around so often: at its caller and its bus.
+/// Interval at which an idle tail rechecks its caller and its bus.
 pub const TAIL_LOOK_INTERVAL_MS: u64 = 10_000;
 
-/// So often a change is decided and proposed before its caller is told that what decides keeps changing.
+/// Maximum attempts for a change that conflicts with concurrent changes.
 pub const CONFLICTS_LIMIT_COUNT: u32 = 3;
 
-/// So far ahead of this node's clock a session may begin: as much as clocks of one cluster may differ, and then some.
+/// How far in the future a session's issue time may be. Covers clock skew between nodes, with a margin.
 pub const SESSION_AHEAD_LIMIT_MS: u64 = 300_000;
-/// Seconds of a session (`API_AssumeRole`).
+/// Minimum session duration (`API_AssumeRole`).
 pub const SESSION_MIN_SECONDS: u32 = 900;
-/// Seconds of the longest session (`API_AssumeRole`).
+/// Maximum session duration (`API_AssumeRole`).
 pub const SESSION_LIMIT_SECONDS: u32 = 43_200;
-/// Characters of a session's name, and of a source identity.
+/// Maximum length of a session name or source identity.
 pub const SESSION_NAME_LIMIT_CHARS: usize = 64;
-/// Characters of an external id.
+/// Maximum length of an external id.
 pub const EXTERNAL_ID_LIMIT_CHARS: usize = 1_224;
-/// Actions that one simulation decides.
+/// Maximum actions per simulation.
 pub const SIMULATION_LIMIT_ACTIONS: usize = 32;
-/// Resources that each of them is decided on.
+/// Maximum resources per simulation.
 pub const SIMULATION_LIMIT_RESOURCES: usize = 32;
-/// Decisions of one simulation. Each takes a bounded number of steps, some milliseconds at most.
+/// Maximum decisions per simulation. Each takes at most a few milliseconds.
 pub const SIMULATION_LIMIT_DECISIONS: usize = 64;
-/// Simulations at once.
+/// Maximum concurrent simulations.
 pub const SIMULATIONS_LIMIT_COUNT: usize = 1;
-/// Keys that a simulation is given.
+/// Maximum context keys per simulation.
 pub const SIMULATION_LIMIT_KEYS: usize = 64;
-/// Values of one of them.
+/// Maximum values per context key in a simulation.
 pub const SIMULATION_LIMIT_VALUES: usize = 64;
-/// Policies that a simulation is given.
+/// Maximum additional policies per simulation.
 pub const SIMULATION_LIMIT_POLICIES: usize = 8;
-/// Statements that all results of one simulation show.
+/// Maximum statements reported across all results of a simulation.
 pub const SIMULATION_LIMIT_STATEMENTS: usize = 2_048;
-/// Seconds of a session that says nothing else.
+/// Default session duration.
 pub const SESSION_DEFAULT_SECONDS: u32 = 3_600;
-/// Seconds of a session that was assumed from a session.
+/// Maximum duration of a session assumed from another session (role chaining).
 pub const SESSION_CHAINED_LIMIT_SECONDS: u32 = 3_600;
 
-/// Identities, or buses, whose rate is known at once; one that has not called for a second is forgotten.
+/// Maximum identities or buses that a rate limiter tracks. Entries idle for a second are evicted.
 pub const RATES_LIMIT_KEYS: usize = 65_536;
 
-/// Characters of a statement id that the shorthand takes (`API_PutPermission`).
+/// Maximum length of a statement id in the shorthand form (`API_PutPermission`).
 pub const STATEMENT_ID_LIMIT_CHARS: usize = 64;
 
-/// Characters of a name that a decision looks at, before anybody has said that it can be one. No name has more.
+/// Unvalidated names are truncated to this length for authorization. No valid name is longer.
 pub const NAME_TEXT_LIMIT_CHARS: usize = 256;
 
-/// A caller's certificate that ends within this is told of,
+/// A client certificate is reported if it expires within this time.
 pub const ENDING_SECONDS: i64 = 30 * 86_400;
-/// or in this last part of a shorter life,
+/// For a short-lived certificate, the warning period is its lifetime divided by this.
 pub const ENDING_LIFE_PART: i64 = 3;
-/// again after this,
+/// Interval between expiry warnings for the same client.
 pub const ENDING_AGAIN_SECONDS: i64 = 86_400;
-/// and until so long after its end.
+/// How long an expired client certificate stays in the list.
 pub const ENDING_FORGOTTEN_SECONDS: i64 = 7 * 86_400;
-/// Callers of whom that is known at once.
+/// Maximum number of expiring client certificates that are tracked.
 pub const ENDINGS_LIMIT_COUNT: usize = 1_000;
-/// Bytes of a certificate that is to be revoked, PEM.
+/// Maximum size of the PEM certificate in a revocation request.
 pub const CERTIFICATE_LIMIT_BYTES: usize = 65_536;
-/// Characters of a join token's id.
+/// Maximum length of a join token id.
 pub const JOIN_TOKEN_ID_LIMIT_CHARS: usize = 64;
-/// Members that a join token names: enough that some are up when it is used.
+/// Maximum member addresses in a join token, enough that some will be reachable when it is used.
 pub const JOIN_TOKEN_MEMBERS_LIMIT_COUNT: usize = 16;
 
-// Whatever waits is polled more often.
+// Idle streams must wake often enough not to count as stalled.
 const _: () =
     assert!(TAIL_LOOK_INTERVAL_MS * 3 < STALLED_LIMIT_MS && SUBSCRIBE_LOOK_INTERVAL_MS * 3 < STALLED_LIMIT_MS);
-// Calls have deadlines of up to a minute: none is cut by a retirement or its arrival.
+// Neither timeout may interrupt a call that is still within its deadline.
 const _: () = assert!(RETIRE_GRACE_MS > ATTEMPT_DEADLINE_MAX_MS && ARRIVAL_LIMIT_MS > ATTEMPT_DEADLINE_MAX_MS);
 const _: () = assert!(CONNECTION_LIMIT_SUBSCRIPTIONS < CONNECTION_LIMIT_STREAMS as usize);
 const _: () = assert!(CONNECTION_LIMIT_SUBSCRIPTIONS < NODE_LIMIT_SUBSCRIPTIONS);

@@ -1,32 +1,32 @@
-//! Every operation there is, by its name on the wire, with the action that policies know it by; a test holds the list against the
-//! contract's descriptors.
+//! Lists every API operation with its policy action; a test compares the list with the API descriptors.
 //!
-//! What EventBridge, SQS, IAM and Organizations have too is called as they call it, what they do not have is called `bascule:`.
+//! Actions that exist in EventBridge, SQS, IAM or Organizations keep their AWS names. The others use the `bascule:`
+//! prefix.
 
 macro_rules! operations {
     ($($variant:ident $action:literal $does:ident;)+) => {
-        /// An operation of the contract.
+        /// An API operation.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-        #[expect(missing_docs, reason = "the contract says what each one does")]
+        #[expect(missing_docs, reason = "operations are documented in the .proto files")]
         pub enum Operation { $($variant,)+ }
 
         impl Operation {
             /// Every operation.
             pub const ALL: &'static [Self] = &[$(Self::$variant,)+];
 
-            /// Its name on the wire.
+            /// Returns the gRPC method name.
             #[must_use]
             pub const fn name(self) -> &'static str {
                 match self { $(Self::$variant => stringify!($variant),)+ }
             }
 
-            /// The action of policies that it takes.
+            /// Returns the policy action that the operation requires.
             #[must_use]
             pub const fn action(self) -> &'static str {
                 match self { $(Self::$variant => $action,)+ }
             }
 
-            /// Whether it changes something.
+            /// Whether the operation modifies state.
             #[must_use]
             pub const fn changes(self) -> bool {
                 match self { $(Self::$variant => operations!(@$does),)+ }
@@ -168,13 +168,13 @@ mod tests {
 
     #[test]
     fn the_list_is_the_contracts() {
-        // Names of methods stand in the descriptors as they are; a name of the list that is none would not be found.
+        // Method names appear verbatim in the descriptors, so a wrong name in the list would not be found.
         let contract = bascule_api::FILE_DESCRIPTOR_SET;
         for operation in Operation::ALL {
             let name = operation.name().as_bytes();
             assert!(contract.windows(name.len()).any(|window| window == name), "{operation:?}");
         }
-        // Each method's request is named after it, so that their number is the contract's number of methods.
+        // Each request message is named after its method, so this covers every method.
         let requests = names(contract).into_iter().filter_map(|name| name.strip_suffix("Request").map(str::to_owned));
         for name in requests.filter(|name| !name.is_empty()) {
             assert!(Operation::ALL.iter().any(|operation| operation.name() == name), "{name} is in no row");

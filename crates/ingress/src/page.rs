@@ -1,4 +1,4 @@
-//! Pages of a listing: opaque signed tokens that say behind which name the next page begins.
+//! Paginates listings with opaque, signed tokens that hold the last name of the previous page.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -13,7 +13,7 @@ use crate::operation::Operation;
 use crate::stack::Permitted;
 use crate::wire;
 
-/// A page that was asked for.
+/// A requested page.
 #[derive(Debug)]
 pub(crate) struct Page {
     operation: Operation,
@@ -24,7 +24,7 @@ pub(crate) struct Page {
 }
 
 impl Page {
-    /// Checks size and length; a token is read when there are handle keys at hand.
+    /// Validates the page size and token length. The token's signature is verified later, when the keys are available.
     pub(crate) fn check(permit: &Permitted, size: u32, token: String, filters: &[&str]) -> Result<Self, Refusal> {
         let size = match usize::try_from(size) {
             Ok(0) => PAGE_LIMIT_ITEMS,
@@ -44,7 +44,7 @@ impl Page {
         self.size
     }
 
-    /// The name behind which this page begins; empty for the first.
+    /// Returns the name after which this page starts, or an empty string for the first page.
     pub(crate) fn after(&self, keys: &HandleKeys) -> Result<String, Refusal> {
         if self.token.is_empty() {
             return Ok(String::new());
@@ -57,13 +57,13 @@ impl Page {
         String::from_utf8(name.to_vec()).map_err(|_| refused())
     }
 
-    /// The token of the page behind `name`.
+    /// Returns the token for the page that starts after `name`.
     pub(crate) fn token(&self, keys: &HandleKeys, name: &str) -> String {
         let mac = keys.sign(HandleKind::Page, &self.clear(name.as_bytes()));
         URL_SAFE_NO_PAD.encode([name.as_bytes(), &mac].concat())
     }
 
-    /// A page of `items`, which come in order of name, and the token of the next one.
+    /// Returns one page of `items`, which must be sorted by name, and the next page's token.
     pub(crate) fn take<'item, T>(
         &self,
         keys: &HandleKeys,
@@ -99,7 +99,7 @@ impl Page {
 }
 
 fn refused() -> Refusal {
-    let message = "the page token is none of this listing";
+    let message = "the page token does not belong to this listing; start again without a token";
     Refusal::new(Reason::PageTokenInvalid, message).with_field("page_token", message)
 }
 
@@ -126,7 +126,7 @@ mod tests {
         assert_eq!(second, ["c", "d"]);
         assert_eq!(page(&next, 2, &["x"]).take(&keys, items()).unwrap(), (vec!["e"], String::new()));
         assert_eq!(page("", 5, &["x"]).take(&keys, items()).unwrap().1, "");
-        // What was deleted since does not matter.
+        // The token stays valid if items were deleted meanwhile.
         assert_eq!(page(&token, 9, &["x"]).take(&keys, [("d", 4)].into_iter()).unwrap().0, [4]);
         let other = Page { operation: Operation::ListQueues, ..page(&token, 2, &["x"]) };
         let account = Page { account: AccountId::from_number(8).unwrap(), ..page(&token, 2, &["x"]) };

@@ -1,4 +1,4 @@
-//! What handlers stand on: the other rooms and ports, introduced once.
+//! Bundles the services that request handlers depend on.
 
 use std::sync::Arc;
 
@@ -27,56 +27,55 @@ use crate::limits::CONFLICTS_LIMIT_COUNT;
 use crate::stack::Permitted;
 use crate::{warnings, wire};
 
-/// The rooms and ports behind the stack.
+/// The services and ports available to handlers.
 #[derive(Clone)]
 pub struct Rooms {
-    /// The view.
+    /// Provides the current view.
     pub viewer: Arc<Viewer>,
-    /// The put path.
+    /// Publishes events.
     pub put: Arc<Put>,
-    /// Data keys.
+    /// Encrypts and decrypts payloads.
     pub vault: Arc<Vault>,
-    /// The way into logs.
+    /// Proposes commands to the Raft groups.
     pub propose: Arc<dyn Propose>,
-    /// The way to leaders.
+    /// Sends queries to group leaders.
     pub ask: Arc<dyn Ask>,
-    /// Keys of receipts and page tokens.
+    /// Keys that sign receipt handles and page tokens.
     pub handles: Arc<HandleKeys>,
-    /// Keys of sessions.
+    /// Keys that encrypt session tokens.
     pub sessions: Arc<SessionKeys>,
-    /// Time.
+    /// The clock.
     pub clock: Arc<dyn Clock>,
-    /// Nodes and groups.
+    /// Reports the status of nodes and groups.
     pub nodes: Arc<dyn Nodes>,
-    /// SHA-256 of the certificate of the authority that peers are known by; `None` for a node that has none.
+    /// SHA-256 of the CA certificate that verifies peers, if this node has one.
     pub authority: Option<[u8; 32]>,
-    /// Certificates that end soon.
+    /// Tracks certificates that expire soon.
     pub endings: Arc<Endings>,
 }
 
-/// How a change is asked for.
+/// Options common to all write requests.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Writing {
-    /// Repeated under the same name within a day it is made once; empty for none.
+    /// Idempotency key: requests with the same id within a day are applied once. May be empty.
     pub(crate) request_id: String,
-    /// Whether nothing is to be written.
+    /// Whether this is a dry run.
     pub(crate) validate_only: bool,
-    /// Zero, or the control index at which the resource last changed for who decided about the change; if it has changed since, the
-    /// change is refused.
+    /// If nonzero, the change is rejected unless the resource was last modified at this control index.
     pub(crate) if_changed_at: u64,
 }
 
-/// A change that was made, or only tried out: then the view is that of before.
+/// The result of a change. After a dry run, `view` does not include the change.
 pub(crate) struct Changed {
     pub(crate) done: Done,
     pub(crate) index: ControlIndex,
     pub(crate) view: Arc<View>,
-    /// What the policy that it stores says in vain.
+    /// Warnings about parts of the stored policy that have no effect.
     pub(crate) warnings: Vec<PolicyWarning>,
 }
 
 impl Rooms {
-    /// The view for a read: after everything that was committed before the call, unless the caller takes a stale one.
+    /// Returns a view that includes everything committed before the call, or the local view if `allow_stale` is set.
     pub(crate) async fn view(&self, allow_stale: bool) -> Result<Arc<View>, Refusal> {
         if allow_stale {
             return Ok(self.viewer.now());
@@ -87,13 +86,15 @@ impl Rooms {
 
     /// The cluster of a view.
     pub(crate) fn cluster(view: &View) -> Result<&Cluster, Refusal> {
-        let missing = || Refusal::new(Reason::NoLeader, "the cluster is not initialised");
+        let missing = || Refusal::new(Reason::NoLeader, "the cluster is not initialized");
         view.cluster.as_deref().ok_or_else(missing)
     }
 
-    /// Proposes a change, and waits until this node's view has it; or tries it out on the rows of now.
+    /// Proposes a change and waits until the local view includes it. A dry run only validates it against the current
+    /// state.
     ///
-    /// `content` tells a repeated request from another under the same id; empty: the command does.
+    /// `content` distinguishes a retry from a different request with the same id. If it is all zeros, the command
+    /// itself is compared.
     pub(crate) async fn change(
         &self,
         permit: &Permitted,
@@ -121,23 +122,26 @@ impl Rooms {
             let Outcome::Refused(Fault::Conflict { index }) = reply.outcome else { break reply };
             refused += 1;
             if refused == CONFLICTS_LIMIT_COUNT {
-                let message = "what decides about this call keeps changing: nothing was written, try again";
+                let message = "the policies that apply to this request keep changing: nothing was written, try again";
                 return Err(Refusal::new(Reason::ConcurrentModification, message));
             }
-            // What decided has changed on the way: it is decided anew, by what holds now.
+            // Policies changed after authorization, so authorize again.
             command.epochs = Some(permit.again(index).await?);
         };
         let done = match reply.outcome {
             Outcome::Done(done) => done,
             Outcome::Refused(fault) => return Err(wire::fault(fault)),
-            Outcome::Dropped => return Err(Refusal::new(Reason::NoLeader, "the lead changed, nothing was written")),
+            Outcome::Dropped => {
+                return Err(Refusal::new(Reason::NoLeader, "the leader changed: nothing was written, try again"));
+            }
         };
         let told = |view: &View| command.kind.as_ref().map_or_else(Vec::new, |kind| warnings::of_command(kind, view));
         if writing.validate_only {
             let view = self.viewer.now();
             return Ok(Changed { done, index: view.index, warnings: told(&view), view });
         }
-        // The change is made, whatever the view does: a caller who reads elsewhere can name the index.
+        // The change is committed even if the local view does not catch up. The caller can pass the index to later
+        // reads.
         let view = self.viewer.reached(reply.index).await.unwrap_or_else(|| self.viewer.now());
         Ok(Changed { done, index: reply.index, warnings: told(&view), view })
     }

@@ -1,17 +1,17 @@
-//! What a policy says in vain, told to whoever stores it.
+//! Warns about parts of a policy that have no effect when the policy is stored.
 
 use bascule_api::v1::PolicyWarning;
 use bascule_policy::lint::{self, Finding};
 use bascule_routing::view::View;
 use bascule_statemachine::codec::control::Kind;
 
-/// The warnings about a policy's text in the cluster of a view.
+/// Returns the warnings for a policy document in this cluster.
 pub(crate) fn of(document: &str, view: &View) -> Vec<PolicyWarning> {
     let scope = view.cluster.as_ref().map(|cluster| &cluster.scope);
     lint::findings(document, scope).into_iter().map(warning).collect()
 }
 
-/// The warnings about the policy that a command stores; none for one that stores no policy.
+/// Returns the warnings for the policy that a command stores, if it stores one.
 pub(crate) fn of_command(kind: &Kind, view: &View) -> Vec<PolicyWarning> {
     document(kind).map_or_else(Vec::new, |document| of(document, view))
 }

@@ -1,4 +1,4 @@
-//! Faults and errors of the rooms as refusals of the contract: the one place where they are.
+//! Maps all internal errors to API errors.
 
 use std::time::Duration;
 
@@ -15,8 +15,9 @@ use bascule_statemachine::ports::propose::ProposeError;
 
 use crate::limits::{BUSY_RETRY_MS, FULL_RETRY_MS};
 
-/// A fault of the nouns or of the control machine.
+/// Maps an error from model validation or the control state machine.
 pub(crate) fn fault(fault: Fault) -> Refusal {
+    let fault = crate::stored_reasons::reword(fault);
     let text = fault.to_string();
     match fault {
         Fault::NotFound { kind, name } => of(Reason::ResourceNotFound, text, kind, name),
@@ -35,7 +36,7 @@ pub(crate) fn fault(fault: Fault) -> Refusal {
             let reason = match kind {
                 Kind::Bus => Reason::BusHasRules,
                 Kind::Rule => Reason::RuleHasTargets,
-                // A connection has no other state that stands in the way.
+                // For these kinds, the only invalid state is being in use.
                 Kind::Connection | Kind::Resource => Reason::ResourceInUse,
                 _ => Reason::InvalidState,
             };
@@ -65,19 +66,19 @@ fn invalid(field: &str, reason: &str, value: &str, text: String) -> Refusal {
         "Entries" if reason == OVER_SIZE => Reason::RequestTooLarge,
         _ => Reason::ValidationFailed,
     };
-    // The service's own words stand alone where it has some: they begin with a capital letter.
+    // A reason that starts with a capital letter is a complete message, usually AWS's own, and gets no prefix.
     let own = reason.starts_with(|first: char| first.is_ascii_uppercase());
     let message = if own { reason.to_owned() } else { text };
     let refusal = Refusal::new(code, message.clone()).with_field(field, message).with_metadata("field", field);
     if value.is_empty() { refusal } else { refusal.with_metadata("value", value) }
 }
 
-/// A field that cannot be.
+/// Returns the error for an invalid field.
 pub(crate) fn field(field: &str, reason: impl Into<String>, value: &str) -> Refusal {
     fault(Fault::invalid(field, reason, value))
 }
 
-/// A pattern that does not compile, in the service's words, and what there is too much of if that is why.
+/// Maps an invalid pattern to EventBridge's message, adding the exceeded limit if there is one.
 pub(crate) fn pattern(why: &Invalid) -> Refusal {
     let refusal = fault(Fault::InvalidPattern { reason: why.to_string() });
     let Some(excess) = why.excess() else { return refusal };
@@ -88,7 +89,7 @@ pub(crate) fn pattern(why: &Invalid) -> Refusal {
         .with_metadata("limit", excess.limit.to_string())
 }
 
-/// A policy document that cannot be read, with the place in it, what stood there, and the limit that it passes.
+/// Maps an invalid policy, with the location, offending value and limit as metadata.
 pub(crate) fn policy(field: &str, why: &InvalidPolicy) -> Refusal {
     let text = why.to_string();
     let reason = match why {
@@ -115,25 +116,26 @@ pub(crate) fn policy(field: &str, why: &InvalidPolicy) -> Refusal {
     }
 }
 
-/// A policy document that is one, and says what it may not say where it is to stand.
+/// Returns the error for a well-formed policy with a value that is not allowed for its resource.
 pub(crate) fn policy_place(field: &str, place: &str, found: &str, reason: &str) -> Refusal {
     let found = found.chars().take(REPEATED_VALUE_MAX_CHARS).collect();
     policy(field, &InvalidPolicy::Value { path: place.to_owned(), found, reason: reason.to_owned() })
 }
 
-/// A fault of ours: its cause goes to the log, never to the caller.
+/// Logs the cause of an internal error and returns a generic error that does not reveal it.
 pub(crate) fn internal(why: &str) -> Refusal {
-    tracing::error!(%why, "internal fault");
-    Refusal::new(Reason::Internal, "a fault of this node; its log has the cause")
+    tracing::error!(%why, "internal error while handling a request");
+    Refusal::new(Reason::Internal, "internal error; see this node's log for the cause")
 }
 
-/// A view that did not come in time.
+/// Returns the error for a view that did not reach the required index in time.
 pub(crate) fn stale() -> Refusal {
     let retry = Duration::from_millis(BUSY_RETRY_MS);
-    Refusal::new(Reason::StaleView, "this node's view is behind what was asked for").with_retry_after(retry)
+    Refusal::new(Reason::StaleView, "this node has not caught up with the latest configuration change; try again")
+        .with_retry_after(retry)
 }
 
-/// A proposal without answer.
+/// Maps a failed proposal.
 pub(crate) fn proposed(error: &ProposeError) -> Refusal {
     let text = error.to_string();
     let retry = Duration::from_millis(BUSY_RETRY_MS);
@@ -142,8 +144,10 @@ pub(crate) fn proposed(error: &ProposeError) -> Refusal {
         ProposeError::Busy { .. } => Refusal::new(Reason::Overloaded, text).with_retry_after(retry),
         ProposeError::NoSpace { shortage, .. } => {
             let retry = Duration::from_millis(FULL_RETRY_MS);
-            let refusal =
-                Refusal::new(Reason::StorageFull, format!("{text}; free some space there, or try again later"));
+            let refusal = Refusal::new(
+                Reason::StorageFull,
+                format!("{text}; free some disk space on that node, or try again later"),
+            );
             refusal.with_metadata("node", shortage.node.0.to_string()).with_retry_after(retry)
         }
         ProposeError::TooLarge { bytes, limit_bytes, .. } => Refusal::new(Reason::RequestTooLarge, text.clone())
@@ -156,7 +160,7 @@ pub(crate) fn proposed(error: &ProposeError) -> Refusal {
     }
 }
 
-/// A question without answer.
+/// Maps a failed leader query.
 pub(crate) fn asked(error: &AskError) -> Refusal {
     match error {
         AskError::Propose(error) => proposed(error),
@@ -167,11 +171,11 @@ pub(crate) fn asked(error: &AskError) -> Refusal {
     }
 }
 
-/// A payload that was not sealed or opened.
+/// Maps an encryption or decryption failure.
 pub(crate) fn sealed(error: &SealError) -> Refusal {
     match error {
         SealError::Key { key, .. } => {
-            let message = format!("data key `{key}` cannot be used now");
+            let message = format!("data key `{key}` is currently unavailable");
             Refusal::new(Reason::KeyUnavailable, message).with_metadata("key", key.to_string())
         }
         SealError::Open(_) | SealError::NoKey | SealError::Seal(_) | SealError::Payload(_) => {
@@ -180,7 +184,7 @@ pub(crate) fn sealed(error: &SealError) -> Refusal {
     }
 }
 
-/// A put that was refused as a whole.
+/// Maps the failure of a whole PutEvents request.
 pub(crate) fn put(error: PutError) -> Refusal {
     match error {
         PutError::Fault(inner) => fault(inner),
@@ -189,7 +193,7 @@ pub(crate) fn put(error: PutError) -> Refusal {
     }
 }
 
-/// One entry that was not taken.
+/// Maps the failure of one PutEvents entry.
 pub(crate) const fn entry(error: &EntryError) -> Reason {
     match error {
         EntryError::Refused(refusal) => match refusal.code {

@@ -1,6 +1,6 @@
-//! Seals rows and log records to their place under the cluster's at-rest key.
+//! Encrypts rows and log records with the cluster's at-rest key and binds them to their location.
 //!
-//! Layout, format 1: format (1), sealer (16), counter (4, big endian), cipher text, tag (16).
+//! Layout of format 1, in bytes: format (1), salt (16), counter (4, big-endian), ciphertext, tag (16).
 
 use std::sync::Arc;
 
@@ -26,26 +26,26 @@ const COUNTER_BYTES: usize = 4;
 const HEAD_BYTES: usize = 1 + SEALER_BYTES + COUNTER_BYTES;
 const LABEL: &str = "bascule at rest";
 
-/// Bytes that a sealed row is longer than the plain one.
+/// The number of bytes that encryption adds to a row.
 pub const OVERHEAD_BYTES: usize = HEAD_BYTES + TAG_BYTES;
 
-/// Where sealed bytes belong; they open nowhere else.
+/// The location that a ciphertext is bound to. Decryption fails for any other location.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Place<'a> {
     /// A row or record of a group.
     Row {
         /// The group.
         group: GroupId,
-        /// The table's number in its register.
+        /// The table number.
         table: u8,
         /// The logical key's canonical bytes.
         key: &'a [u8],
     },
-    /// A place that the caller has encoded itself, group and table included.
+    /// A location encoded by the caller, including group and table.
     Encoded(&'a [u8]),
 }
 
-/// The at-rest key at work.
+/// Encrypts and decrypts with the at-rest key.
 #[derive(Debug)]
 pub struct AtRest {
     cluster: ClusterId,
@@ -57,10 +57,10 @@ pub struct AtRest {
 }
 
 impl AtRest {
-    /// Draws this process's sealer.
+    /// Creates the cipher with a new random salt for this process.
     ///
     /// # Errors
-    /// [`NoEntropy`].
+    /// Fails if no random bytes are available.
     pub fn start(cluster: ClusterId, secret: Secret, entropy: Arc<dyn Entropy>) -> Result<Self, NoEntropy> {
         Ok(Self {
             cluster,
@@ -72,10 +72,10 @@ impl AtRest {
         })
     }
 
-    /// As [`AtRest::start`], and plain if so told.
+    /// Like [`AtRest::start`], but can disable encryption for fault injection.
     ///
     /// # Errors
-    /// [`NoEntropy`].
+    /// Fails if no random bytes are available.
     #[cfg(feature = "planted-faults")]
     pub fn start_with(
         cluster: ClusterId,
@@ -86,10 +86,10 @@ impl AtRest {
         Ok(Self { sealing, ..Self::start(cluster, secret, entropy)? })
     }
 
-    /// Seals `plain` so that it opens at `place` only.
+    /// Encrypts `plain` so that it can be decrypted only with the same `place`.
     ///
     /// # Errors
-    /// [`Error::Entropy`] when a new sealer is due and cannot be drawn.
+    /// Fails if a new salt is needed and no random bytes are available.
     pub fn seal(&self, place: &Place<'_>, plain: &[u8]) -> Result<Vec<u8>, Error> {
         #[cfg(feature = "planted-faults")]
         if self.sealing == Sealing::Off {
@@ -115,10 +115,10 @@ impl AtRest {
         Ok(sealed)
     }
 
-    /// Opens what was sealed at the same `place`, by this process or another of the cluster.
+    /// Decrypts data that any node of the cluster encrypted for the same `place`.
     ///
     /// # Errors
-    /// [`OpenError::Unauthentic`], [`OpenError::UnknownVersion`].
+    /// Fails with [`OpenError::Unauthentic`] or [`OpenError::UnknownVersion`].
     pub fn open(&self, place: &Place<'_>, sealed: &[u8]) -> Result<Zeroizing<Vec<u8>>, OpenError> {
         let (&format, rest) = sealed.split_first().ok_or(OpenError::Unauthentic)?;
         #[cfg(feature = "planted-faults")]
@@ -145,7 +145,8 @@ impl AtRest {
         Subkey::derive(&self.secret, sealer, LABEL, &self.cluster.0)
     }
 
-    /// Format, cluster, and the place behind a number for its kind; only the last field has no fixed width.
+    /// Builds the associated data: label, format, cluster id, location kind and location. Only the last field has a
+    /// variable length.
     fn associated(&self, place: &Place<'_>) -> Vec<u8> {
         let mut bytes = LABEL.as_bytes().to_vec();
         bytes.push(FORMAT);

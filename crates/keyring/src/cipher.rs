@@ -1,4 +1,5 @@
-//! The only file that speaks to the crypto library: AES-256-GCM, HKDF-SHA-256, HMAC-SHA-256, SHA-256, constant-time compare.
+//! The crate's only use of the crypto library: AES-256-GCM, HKDF-SHA-256, HMAC-SHA-256, SHA-256 and constant-time
+//! comparison.
 
 use std::fmt;
 
@@ -16,7 +17,8 @@ pub(crate) const COMMITMENT_BYTES: usize = 32;
 /// Bytes of a subkey and its commitment, derived in one go.
 const DERIVED_BYTES: usize = Secret::LEN_BYTES + COMMITMENT_BYTES;
 
-/// A key ready for sealing, with the public value that commits to it: GCM alone opens under more than one key.
+/// An encryption key with its public key commitment. Without a commitment, a GCM ciphertext can be valid under several
+/// keys.
 pub(crate) struct Subkey {
     key: LessSafeKey,
     commitment: [u8; COMMITMENT_BYTES],
@@ -41,12 +43,12 @@ impl Subkey {
         &self.commitment
     }
 
-    /// In constant time.
+    /// Compares the key commitment in constant time.
     pub(crate) fn commits_to(&self, commitment: &[u8]) -> bool {
         equal(&self.commitment, commitment)
     }
 
-    /// Seals `plain_then_cipher` in place. The pair of this subkey and `counter` must never come again.
+    /// Encrypts `plain_then_cipher` in place. `counter` must never be reused with this subkey.
     pub(crate) fn seal(
         &self,
         counter: u64,
@@ -56,7 +58,7 @@ impl Subkey {
         seal(&self.key, counter, associated, plain_then_cipher)
     }
 
-    /// Opens `sealed`, cipher text and tag.
+    /// Decrypts a ciphertext that is followed by its tag.
     pub(crate) fn open(&self, counter: u64, associated: &[u8], sealed: &[u8]) -> Result<Zeroizing<Vec<u8>>, OpenError> {
         open(&self.key, counter, associated, sealed)
     }
@@ -76,13 +78,13 @@ impl hkdf::KeyType for Length {
     }
 }
 
-/// Seals under a key that is used this once, so that its nonce may be zero.
+/// Encrypts with a single-use key, which makes a zero nonce safe.
 pub(crate) fn seal_once(key: &Secret, associated: &[u8], body: &mut [u8]) -> Result<[u8; TAG_BYTES], Error> {
     seal(&gcm(key.expose())?, 0, associated, body)
 }
 
-/// Opens what [`seal_once`] sealed. `unready` is the answer if the library cannot take the key at all: that says
-/// nothing about what is sealed, so it must not look like a broken seal.
+/// Decrypts the output of [`seal_once`]. Returns `unready` if the library rejects the key, because that must not be
+/// reported as corrupt data.
 pub(crate) fn open_once(
     key: &Secret,
     associated: &[u8],
@@ -93,7 +95,7 @@ pub(crate) fn open_once(
     open(&key, 0, associated, sealed)
 }
 
-/// SHA-256 over `label` and `parts`, each behind its length.
+/// Computes SHA-256 over `label` and `parts`, each length-prefixed.
 pub(crate) fn digest(label: &str, parts: &[&[u8]]) -> [u8; 32] {
     let mut context = sha::Context::new(&sha::SHA256);
     for part in std::iter::once(label.as_bytes()).chain(parts.iter().copied()) {
@@ -113,7 +115,7 @@ impl MacKey {
         Self(hmac::Key::new(hmac::HMAC_SHA256, secret.expose()))
     }
 
-    /// The first 16 bytes of HMAC-SHA-256 over `label` and `parts`, each behind its length.
+    /// Returns the first 16 bytes of HMAC-SHA-256 over `label` and `parts`, each length-prefixed.
     pub(crate) fn mac(&self, label: &str, parts: &[&[u8]]) -> [u8; 16] {
         let mut context = hmac::Context::with_key(&self.0);
         for part in std::iter::once(label.as_bytes()).chain(parts.iter().copied()) {
@@ -132,7 +134,7 @@ impl fmt::Debug for MacKey {
     }
 }
 
-/// HMAC-SHA-256 over `parts` one behind the other, in the form that receivers outside compute too.
+/// Computes standard HMAC-SHA-256 over the concatenated `parts`, which external receivers can reproduce.
 pub(crate) fn hmac_sha256(key: &[u8], parts: &[&[u8]]) -> [u8; 32] {
     let mut context = hmac::Context::with_key(&hmac::Key::new(hmac::HMAC_SHA256, key));
     for part in parts {
@@ -143,7 +145,7 @@ pub(crate) fn hmac_sha256(key: &[u8], parts: &[&[u8]]) -> [u8; 32] {
     whole
 }
 
-/// Compares in time that depends on the lengths alone.
+/// Compares two slices in time that depends only on their lengths.
 pub(crate) fn equal(left: &[u8], right: &[u8]) -> bool {
     constant_time::verify_slices_are_equal(left, right).is_ok()
 }

@@ -1,17 +1,17 @@
-//! What a frame is bound to: copied to another bus, event, kind or stamp it does not open.
+//! The context that an encrypted frame is bound to. Decryption fails for any other bus, event, kind or match stamp.
 
 use bascule_model::id::{ClusterId, EventId};
 use bascule_model::uid::Uid;
 
-/// What was sealed. An append-only register: a number is never reused or given another meaning.
+/// The kind of encrypted data. The numbers are stored, so never reuse or change them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(u8)]
 pub enum RecordKind {
     /// An event as it was put.
     Event = 1,
-    /// What one target is to get, after its transformation.
+    /// The transformed input for one target.
     Input = 2,
-    /// A message that a queue's user sent.
+    /// A message sent directly to a queue.
     Message = 3,
     /// An audit record inside its control command.
     Audit = 4,
@@ -35,18 +35,18 @@ impl RecordKind {
     }
 }
 
-/// The place of a frame, its associated data together with the format.
+/// A frame's context, which together with the format is its associated data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Context {
     /// The cluster.
     pub cluster: ClusterId,
-    /// The bus that the event was put on, or the owner of what is sealed.
+    /// The bus that the event was put on, or the resource that owns the data.
     pub bus: Uid,
-    /// The event; for other kinds the id that stands for it.
+    /// The event id, or the equivalent id for other kinds.
     pub event: EventId,
-    /// What is sealed.
+    /// The kind of data.
     pub kind: RecordKind,
-    /// Hash of the canonical stamp as `model::id` makes them, zeros where there is none.
+    /// The hash of the canonical match stamp from `model::id`, or zeros if there is no stamp.
     pub stamp_hash: [u8; 16],
 }
 
@@ -55,7 +55,7 @@ pub(crate) const CONTEXT_BYTES: usize = LABEL.len() + 1 + 16 + 8 + 16 + 1 + 16;
 const LABEL: &[u8; 13] = b"bascule frame";
 
 impl Context {
-    /// Every field at a fixed width, so that no two contexts share their bytes.
+    /// Encodes all fields at a fixed width so that the encoding is unambiguous.
     pub(crate) fn encode(&self, format: u8) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(CONTEXT_BYTES);
         bytes.extend_from_slice(LABEL);

@@ -1,4 +1,4 @@
-//! Data keys: one per bus and one per archive with its own, held open in a bounded cache that control effects fill.
+//! Data keys (one per bus, and per archive that has its own) and a bounded cache of unwrapped keys.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,10 +15,10 @@ use crate::provider::{KeyContext, Provider, WrappedKey};
 use crate::secret::{KeyId, Secret};
 use crate::subkeys::Subkeys;
 
-/// Bytes of a frame's sealer.
+/// Size of a frame's salt.
 pub(crate) const SEALER_BYTES: usize = 32;
 
-/// A key that content keys are wrapped in. Wiped when its last holder drops it.
+/// A key that wraps content keys. It is zeroed on drop.
 #[derive(Debug)]
 pub struct DataKey {
     id: KeyId,
@@ -27,21 +27,21 @@ pub struct DataKey {
 }
 
 impl DataKey {
-    /// Names a secret.
+    /// Creates a key from its id and secret.
     #[must_use]
     pub fn new(id: KeyId, secret: Secret) -> Self {
         Self { id, secret, seen: Subkeys::new(DATA_KEY_LIMIT_SUBKEYS) }
     }
 
-    /// A fresh key with a fresh id.
+    /// Generates a random key and id.
     ///
     /// # Errors
-    /// [`NoEntropy`].
+    /// Fails if no random bytes are available.
     pub fn draw(entropy: &dyn Entropy) -> Result<Self, NoEntropy> {
         Ok(Self::new(KeyId::draw(entropy)?, Secret::draw(entropy)?))
     }
 
-    /// Its public name.
+    /// Returns the key's public id.
     #[must_use]
     pub const fn id(&self) -> KeyId {
         self.id
@@ -53,7 +53,7 @@ impl DataKey {
         &self.secret
     }
 
-    /// The subkey for `sealer`, from the cache or derived; the key id is part of it.
+    /// Returns the subkey for a salt, from the cache or newly derived. The derivation includes the key id.
     pub(crate) fn subkey(&self, sealer: &[u8; SEALER_BYTES]) -> Result<Arc<Subkey>, Error> {
         match self.seen.get(sealer) {
             Some(subkey) => Ok(subkey),
@@ -68,7 +68,7 @@ impl DataKey {
     }
 }
 
-/// The data keys that are open on this node, by id.
+/// This node's cache of unwrapped data keys, by id.
 #[derive(Debug)]
 pub struct DataKeys {
     keys: RwLock<BTreeMap<KeyId, Held>>,
@@ -96,11 +96,11 @@ impl DataKeys {
         Self { keys: RwLock::default(), uses: AtomicU64::new(0), limit_keys: limit_keys.max(1) }
     }
 
-    /// Unwraps a key and holds it; `now` is the boot clock, for [`DataKeys::drop_held_before`]. May block on the
-    /// provider. A full cache drops the key that was used longest ago.
+    /// Unwraps and caches a key, evicting the least recently used one if the cache is full. `now` is recorded for
+    /// [`DataKeys::drop_held_before`]. May block on the provider.
     ///
     /// # Errors
-    /// The provider's, see [`Provider::unwrap`].
+    /// Fails like [`Provider::unwrap`].
     pub fn insert(
         &self,
         provider: &dyn Provider,
@@ -113,7 +113,7 @@ impl DataKeys {
         Ok(key)
     }
 
-    /// Holds a key that is already open, such as one just drawn.
+    /// Caches an unwrapped key, such as a newly generated one.
     pub fn hold(&self, key: Arc<DataKey>, now: BootMillis) {
         let mut keys = self.keys.write();
         let held = Held { since: now, last_use: AtomicU64::new(self.tick()), key };
@@ -127,7 +127,7 @@ impl DataKeys {
         }
     }
 
-    /// The key of this id; `None` says that it is not here, not that there is none.
+    /// Returns a cached key. `None` means only that the key is not cached.
     #[must_use]
     pub fn get(&self, id: KeyId) -> Option<Arc<DataKey>> {
         let keys = self.keys.read();
@@ -136,28 +136,28 @@ impl DataKeys {
         Some(held.key.clone())
     }
 
-    /// Lets go of one key: disabled, destroyed or replaced. `true` if it was here.
+    /// Evicts a disabled, destroyed or replaced key. Returns whether it was cached.
     pub fn remove(&self, id: KeyId) -> bool {
         self.keys.write().remove(&id).is_some()
     }
 
-    /// Lets go of every key held since before `then`, so that a provider's disabling takes effect here.
+    /// Evicts all keys cached before `then`, so that disabling a key at the provider takes effect.
     pub fn drop_held_before(&self, then: BootMillis) {
         self.keys.write().retain(|_, held| held.since >= then);
     }
 
-    /// Lets go of all.
+    /// Evicts all keys.
     pub fn clear(&self) {
         self.keys.write().clear();
     }
 
-    /// How many keys are held.
+    /// Returns the number of cached keys.
     #[must_use]
     pub fn len(&self) -> usize {
         self.keys.read().len()
     }
 
-    /// Whether none is held.
+    /// Returns whether the cache is empty.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0

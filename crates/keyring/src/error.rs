@@ -1,4 +1,4 @@
-//! Why something was not sealed, opened, wrapped or loaded; no variant holds or hints at a secret.
+//! Errors from encryption, decryption, key wrapping and key loading. No variant reveals a secret.
 
 use std::io;
 use std::path::PathBuf;
@@ -7,114 +7,114 @@ use bascule_model::ambient::NoEntropy;
 
 use crate::secret::KeyId;
 
-/// Why a frame, a row or a record was not opened.
+/// The reason why a frame, row or record could not be decrypted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum OpenError {
-    /// Not what was sealed here: altered, cut short, or sealed for another place. Terminal.
-    #[error("the seal is broken or belongs elsewhere")]
+    /// The data was altered, truncated, or encrypted for another context. This error is permanent.
+    #[error("decryption failed: the data is corrupt or was encrypted for another context")]
     Unauthentic,
-    /// No key of any slot is at hand. Not terminal: the key may come back.
+    /// None of the frame's data keys is available. A retry may succeed.
     #[error("data key `{key}` is not available")]
     KeyUnavailable {
         /// The key of the first slot.
         key: KeyId,
     },
-    /// A newer format. Not terminal: a newer build reads it.
-    #[error("sealed in format `{version}`, which this build does not know")]
+    /// The format is unknown. A newer build may be able to read it.
+    #[error("encrypted in format `{version}`, which this build does not support")]
     UnknownVersion {
         /// The first byte.
         version: u8,
     },
 }
 
-/// Why this room refused anything but an opening.
+/// An error from encrypting data or from wrapping or loading keys.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// No random bytes, so nothing was sealed.
+    /// No random bytes were available.
     #[error(transparent)]
     Entropy(#[from] NoEntropy),
-    /// The bytes were not what was sealed, or of an unknown format.
+    /// Decryption failed.
     #[error(transparent)]
     Open(#[from] OpenError),
     /// A frame needs at least one slot.
-    #[error("no data key to seal for")]
+    #[error("cannot encrypt without a data key")]
     NoSlots,
-    /// More slots than a frame holds.
-    #[error("`{count}` data keys to seal for, at most `{limit_slots}`")]
+    /// Too many data keys were given for one frame.
+    #[error("cannot encrypt for {count} data keys; the limit is {limit_slots}")]
     TooManySlots {
-        /// Slots asked for.
+        /// The number of slots requested.
         count: usize,
-        /// The bound.
+        /// The limit.
         limit_slots: usize,
     },
-    /// The same key twice.
-    #[error("data key `{key}` twice in one frame")]
+    /// The same data key was given twice.
+    #[error("data key `{key}` appears twice in one frame")]
     DuplicateSlot {
-        /// That key.
+        /// The duplicate key.
         key: KeyId,
     },
     /// The frame has no slot for this key.
     #[error("the frame has no slot for data key `{key}`")]
     NoSuchSlot {
-        /// That key.
+        /// The requested key.
         key: KeyId,
     },
-    /// A payload larger than a frame holds.
-    #[error("payload of `{bytes}` bytes, at most `{limit_bytes}`")]
+    /// The payload is too large for a frame.
+    #[error("the payload has {bytes} bytes; the limit is {limit_bytes}")]
     PayloadTooLong {
-        /// Its length.
+        /// The payload size.
         bytes: usize,
-        /// The bound.
+        /// The limit.
         limit_bytes: usize,
     },
-    /// The cipher refused; its library gives no reason.
-    #[error("the cipher refused to seal")]
+    /// The crypto library failed without giving a reason.
+    #[error("encryption failed in the crypto library")]
     CipherRefused,
-    /// Wrapped by another provider key than the one at hand. Not terminal.
-    #[error("wrapped by provider key `{wanted}`, but `{present}` is loaded")]
+    /// The key was wrapped by a different provider key. Loading the right one fixes this.
+    #[error("wrong root key: the data was wrapped by provider key `{wanted}`, but `{present}` is loaded")]
     OtherProviderKey {
-        /// Who wrapped it, as hex.
+        /// The id of the required provider key, in hexadecimal.
         wanted: String,
-        /// Who was asked, as hex.
+        /// The id of the loaded provider key, in hexadecimal.
         present: String,
     },
-    /// The wrapped key is no key of this owner, purpose and id, or was altered. Terminal.
+    /// The wrapped key was altered or has another owner, purpose or id. This error is permanent.
     #[error("the wrapped key is broken or belongs to another owner")]
     WrongWrap,
-    /// The provider did not answer or refused for now. Not terminal.
+    /// The provider is temporarily unavailable.
     #[error("key provider `{provider}` is unavailable")]
     ProviderUnavailable {
-        /// Its name.
+        /// The provider's name.
         provider: &'static str,
     },
-    /// A key file lies where a copy or a backup of the data would take it along.
-    #[error("key file `{}` lies inside the data folder `{}`", path.display(), folder.display())]
+    /// A key file is inside the data folder, where backups of the data would include it.
+    #[error("key file `{}` is inside the data folder `{}`; move it elsewhere", path.display(), folder.display())]
     KeyInsideData {
-        /// The file, links resolved.
+        /// The key file's canonical path.
         path: PathBuf,
-        /// The folder, links resolved.
+        /// The data folder's canonical path.
         folder: PathBuf,
     },
-    /// Others than the owner may reach the key file.
-    #[error("key file `{}` has mode `{mode:04o}`, must be `0600` or less", path.display())]
+    /// The key file is accessible to users other than its owner.
+    #[error("key file `{}` must be readable only by its owner, but has mode `{mode:04o}`; run `chmod 0600` on it", path.display())]
     KeyFileOpen {
         /// The file.
         path: PathBuf,
         /// Its permission bits.
         mode: u32,
     },
-    /// The file holds no key of a known format, or its check does not fit.
-    #[error("`{}` is not a whole key file of a known format", path.display())]
+    /// The file has an unknown format or a wrong checksum.
+    #[error("`{}` is not a valid key file: it is corrupt or has an unknown format", path.display())]
     NotAKeyFile {
         /// The file.
         path: PathBuf,
     },
-    /// The operating system refused.
-    #[error("key file `{}`", path.display())]
+    /// An I/O operation failed.
+    #[error("cannot access key file `{}`", path.display())]
     Io {
         /// The file or folder.
         path: PathBuf,
-        /// Why.
+        /// The I/O error.
         source: io::Error,
     },
 }

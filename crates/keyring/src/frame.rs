@@ -1,7 +1,8 @@
-//! The sealed frame: a payload under its own content key, and one slot per data key that holds this content key.
+//! The encrypted frame format: a payload encrypted with its own content key, plus one slot per data key with the
+//! wrapped content key.
 //!
-//! Layout, format 1: format (1), number of slots (1), slots of 136 bytes each, cipher text, tag (16). A slot: key id (16),
-//! sealer (32), counter (8, big endian), commitment (32), wrapped content key (32), tag (16).
+//! Layout of format 1, in bytes: format (1), slot count (1), slots (136 each), ciphertext, tag (16). A slot: key id
+//! (16), salt (32), counter (8, big-endian), commitment (32), wrapped content key (32), tag (16).
 
 use std::sync::Arc;
 
@@ -17,28 +18,28 @@ use crate::secret::{KeyId, Secret};
 
 /// The format that this build writes.
 pub const FORMAT: u8 = 1;
-/// What stands where the format does when a planted fault left the payload plain.
+/// The format byte of a payload that an injected fault left unencrypted.
 #[cfg(feature = "planted-faults")]
 pub(crate) const PLAIN_FORMAT: u8 = 0xf0;
 
 const HEAD_BYTES: usize = 2;
 const COUNTER_BYTES: usize = 8;
-/// What a slot says in the clear; all of it is authenticated.
+/// Size of a slot's unencrypted, authenticated header.
 const CLEAR_BYTES: usize = KeyId::LEN_BYTES + SEALER_BYTES + COUNTER_BYTES + COMMITMENT_BYTES;
 const WRAPPED_BYTES: usize = Secret::LEN_BYTES + TAG_BYTES;
 /// Bytes of one slot.
 pub const SLOT_BYTES: usize = CLEAR_BYTES + WRAPPED_BYTES;
 
-/// Bytes that a frame is longer than its payload.
+/// Returns the number of bytes that a frame adds to its payload.
 #[must_use]
 pub const fn overhead_bytes(slots: usize) -> usize {
     HEAD_BYTES + slots * SLOT_BYTES + TAG_BYTES
 }
 
-/// Opens a frame with the first slot whose key `lookup` has; `context` must be the one it was sealed in.
+/// Decrypts a frame using the first slot whose key `lookup` provides. `context` must match the one used for encryption.
 ///
 /// # Errors
-/// [`OpenError`]: of the three only `Unauthentic` is terminal.
+/// Fails with [`OpenError`], of which only `Unauthentic` is permanent.
 pub fn open(
     frame: &[u8],
     context: &Context,
@@ -63,18 +64,19 @@ pub fn open(
     Err(first_missing.map_or(OpenError::Unauthentic, |key| OpenError::KeyUnavailable { key }))
 }
 
-/// The keys that a frame has slots for, in its order. Nothing is authenticated by this.
+/// Returns the key ids of a frame's slots, in order, without authenticating them.
 ///
 /// # Errors
-/// [`OpenError::Unauthentic`] and [`OpenError::UnknownVersion`].
+/// Fails if the frame is malformed or has an unknown format.
 pub fn key_ids(frame: &[u8]) -> Result<Vec<KeyId>, OpenError> {
     Parsed::read(frame)?.slots().map(|slot| slot.key_id()).collect()
 }
 
-/// The frame with the slot of `key` alone. It needs no key and no chance, so that apply can do it.
+/// Returns a copy of the frame with only the slot for `key`. It needs no key or randomness, so the state machine can
+/// call it.
 ///
 /// # Errors
-/// [`Error::NoSuchSlot`]; [`Error::Open`] for what is no frame.
+/// Fails if the frame is malformed or has no slot for `key`.
 pub fn keep_slot(frame: &[u8], key: KeyId) -> Result<Bytes, Error> {
     #[cfg(feature = "planted-faults")]
     if frame.first() == Some(&PLAIN_FORMAT) {
@@ -93,7 +95,7 @@ pub fn keep_slot(frame: &[u8], key: KeyId) -> Result<Bytes, Error> {
     Err(Error::NoSuchSlot { key })
 }
 
-/// Seals `payload` under `content`, a fresh key, with `slots` already made for that key.
+/// Builds a frame from `payload`, a new `content` key, and the `slots` that wrap that key.
 pub(crate) fn assemble(
     payload: &[u8],
     associated: &[u8],
@@ -113,7 +115,7 @@ pub(crate) fn assemble(
     Ok(Bytes::from(frame))
 }
 
-/// Wraps `content` for one data key. The pair of sealer and counter must be new for this key.
+/// Wraps `content` for one data key. The salt and counter pair must never be reused with this key.
 pub(crate) fn make_slot(
     associated: &[u8],
     content: &Secret,
@@ -139,7 +141,7 @@ pub(crate) const fn too_many(count: usize) -> Error {
     Error::TooManySlots { count, limit_slots: FRAME_LIMIT_SLOTS }
 }
 
-/// A frame cut into its parts; nothing is authentic yet.
+/// The parts of a frame, not yet authenticated.
 struct Parsed<'a> {
     slots: &'a [u8],
     payload: &'a [u8],
@@ -169,7 +171,7 @@ impl<'a> Parsed<'a> {
     }
 }
 
-/// One slot, not authentic yet.
+/// One slot, not yet authenticated.
 struct Slot<'a>(&'a [u8; SLOT_BYTES]);
 
 impl Slot<'_> {
@@ -177,7 +179,7 @@ impl Slot<'_> {
         KeyId::from_slice(&self.0[..KeyId::LEN_BYTES]).ok_or(OpenError::Unauthentic)
     }
 
-    /// The content key, if `key` made this slot for this place.
+    /// Authenticates the slot and unwraps the content key with `key`.
     fn unwrap(&self, associated: &[u8], key: &DataKey) -> Result<Secret, OpenError> {
         let (clear, wrapped) = self.0.split_at(CLEAR_BYTES);
         let rest = &clear[KeyId::LEN_BYTES..];

@@ -1,9 +1,9 @@
-//! Envelope encryption: sealed frames, data keys per bus, at-rest, index and handle keys.
+//! Envelope encryption: encrypted frames, per-bus data keys, and the at-rest, index and handle keys.
 //!
-//! In: payloads, rows and names with their place; wrapped keys; chance through `bascule_model::ambient::Entropy`.
-//! Out: frames, sealed rows, MACs, wrapped keys; and plain bytes only to whoever names the right place and key.
-//! Never: a nonce used twice, a secret in a message or in `Debug`, a key in the clear inside the data folder, a fallback
-//! to another key.
+//! In: payloads, rows and names with their context; wrapped keys; randomness from `bascule_model::ambient::Entropy`.
+//! Out: frames, encrypted rows, MACs and wrapped keys; plaintext only for the matching context and key.
+//! Never: reuses a nonce, puts a secret in a message or `Debug` output, stores an unwrapped key in the data folder, or
+//! falls back to another key.
 
 pub mod atrest;
 mod cipher;

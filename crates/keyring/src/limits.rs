@@ -1,25 +1,25 @@
-//! Every bound of this room, each with its unit last in its name.
+//! The limits of this crate. Each name ends with its unit.
 
-/// Frames or rows sealed under one sealer; then another one is drawn.
+/// Maximum number of frames or rows encrypted with one salt before a new one is generated.
 pub const SEALER_LIMIT_FRAMES: u64 = 1 << 32;
-/// Payload of one frame; a Raft entry is no larger.
+/// Maximum payload of one frame, which is enough for any Raft entry.
 pub const PAYLOAD_LIMIT_BYTES: usize = 2 * 1024 * 1024;
-/// Slots of one frame: its bus and the archives with a key of their own.
+/// Maximum slots per frame: one for the bus and one for each archive with its own key.
 pub const FRAME_LIMIT_SLOTS: usize = 128;
-/// Data keys held open at once; the least recently used one goes first and can be put back.
+/// Capacity of the data key cache. The least recently used key is evicted and can be unwrapped again.
 pub const DATA_KEYS_LIMIT_KEYS: usize = 16_384;
-/// Subkeys of seen sealers kept for one data key.
+/// Maximum number of cached subkeys per data key.
 pub const DATA_KEY_LIMIT_SUBKEYS: usize = 64;
-/// Subkeys of seen sealers kept for the at-rest key; one is made at each start of a node, and rows live long.
+/// Maximum number of cached at-rest subkeys. It is large because each node start adds one and rows are long-lived.
 pub const AT_REST_LIMIT_SUBKEYS: usize = 1_024;
-/// A wrapped key, whatever its provider makes of it.
+/// Maximum size of a wrapped key from any provider.
 pub const WRAPPED_LIMIT_BYTES: usize = 8 * 1024;
-/// The local `keys` file: its head and two wrapped keys.
+/// Maximum size of the `keys` file: a header and two wrapped keys.
 pub const NODE_KEYS_LIMIT_BYTES: usize = 64 + 2 * WRAPPED_LIMIT_BYTES;
-/// A session's token: as text it is a third longer, and stands in a header list of at most 16 KiB.
+/// Maximum size of a session token. Its text form is a third larger and must fit in 16 KiB of headers.
 pub const SESSION_TOKEN_LIMIT_BYTES: usize = 6 * 1024;
 
-// A counter fills the low 64 bits of a nonce, or 32 bits of a row's head: no sealer may outlive either.
+// The counter must fit in the 32 bits that a row's header has for it.
 const _: () = assert!(SEALER_LIMIT_FRAMES <= 1 << 32);
 // The count of slots is one byte.
 const _: () = assert!(FRAME_LIMIT_SLOTS <= u8::MAX as usize);

@@ -1,4 +1,4 @@
-//! MACs that stand in for names and vouch for handles: the index key and the handle keys.
+//! MAC keys: the index key hides names, and the handle keys authenticate handles.
 
 use crate::cipher::{self, MacKey};
 use crate::secret::Secret;
@@ -11,31 +11,31 @@ pub const MAC_BYTES: usize = 16;
 pub struct IndexKey(MacKey);
 
 impl IndexKey {
-    /// Takes the cluster's index secret.
+    /// Creates the key from the cluster's index secret.
     #[must_use]
     pub fn new(secret: &Secret) -> Self {
         Self(MacKey::new(secret))
     }
 
-    /// Stands for `name` in a row key; `label` keeps equal names of different tables apart.
+    /// Returns the MAC that replaces `name` in a row key. `label` separates equal names in different tables.
     #[must_use]
     pub fn name(&self, label: &str, name: &[u8]) -> [u8; MAC_BYTES] {
         self.0.mac("bascule name", &[label.as_bytes(), name])
     }
 
-    /// Stands for an ordering key of the bus or queue `owner`, in its stamp.
+    /// Returns the MAC that replaces an ordering key of the bus or queue `owner` in a match stamp.
     #[must_use]
     pub fn ordering(&self, owner: u64, key: &[u8]) -> [u8; MAC_BYTES] {
         self.0.mac("bascule ordering key", &[&owner.to_be_bytes(), key])
     }
 
-    /// Stands for a client token of a principal's account in a token row.
+    /// Returns the MAC that replaces an account's client token in a token row.
     #[must_use]
     pub fn token(&self, account: &str, token: &[u8]) -> [u8; MAC_BYTES] {
         self.0.mac("bascule token", &[account.as_bytes(), token])
     }
 
-    /// Stands for the content that came with a client token, to tell a repeat from a reuse.
+    /// Returns the MAC of the content sent with a client token, which distinguishes a retry from a reused token.
     #[must_use]
     pub fn content(&self, content: &[u8]) -> [u8; MAC_BYTES] {
         self.0.mac("bascule token content", &[content])
@@ -47,7 +47,7 @@ impl IndexKey {
 pub enum HandleKind {
     /// A queue message's receipt handle.
     Receipt,
-    /// The place where a listing goes on.
+    /// A pagination token.
     Page,
 }
 
@@ -60,7 +60,7 @@ impl HandleKind {
     }
 }
 
-/// The handle key in force and, until its overlap is over, the one before.
+/// The current handle key and, for a while after a rotation, the previous one.
 #[derive(Debug)]
 pub struct HandleKeys {
     current: MacKey,
@@ -80,7 +80,7 @@ impl HandleKeys {
         self.current.mac(kind.label(), &[clear])
     }
 
-    /// Whether either key made `mac` for `clear`; in constant time for a given length.
+    /// Returns whether `mac` is valid for `clear` under either key. Runs in constant time for a given length.
     #[must_use]
     pub fn verify(&self, kind: HandleKind, clear: &[u8], mac: &[u8]) -> bool {
         let by = |key: &MacKey| cipher::equal(&key.mac(kind.label(), &[clear]), mac);

@@ -1,7 +1,7 @@
 //! The local `keys` file inside the data folder: the at-rest key and the index key, wrapped by the root key.
 //!
-//! Layout, format 1: `bascule keys` (12), format (1), cluster id (16), then for each key its id (16), the length of its
-//! wrapped form (4, big endian) and that form, then the first 8 bytes of SHA-256 over all before.
+//! Layout of format 1, in bytes: `bascule keys` (12), format (1), cluster id (16); for each key, its id (16), wrapped
+//! length (4, big-endian) and wrapped bytes; then the first 8 bytes of SHA-256 over all preceding bytes.
 
 use std::fs::{self, File};
 use std::io::ErrorKind;
@@ -18,7 +18,7 @@ use crate::provider::local::{io_at, parent, read_up_to, sync_folder, write_new};
 use crate::provider::{KeyContext, KeyPurpose, Provider, WrappedKey};
 use crate::secret::{KeyId, Secret};
 
-/// Its name in the data folder.
+/// The file's name in the data folder.
 pub const FILE_NAME: &str = "keys";
 
 const MAGIC: &[u8; 12] = b"bascule keys";
@@ -28,25 +28,25 @@ const CHECK_BYTES: usize = 8;
 /// The keys that a node needs to read its own disk.
 #[derive(Debug)]
 pub struct NodeKeys {
-    /// Seals rows and log records.
+    /// Encrypts rows and log records.
     pub at_rest: Secret,
-    /// MACs names, ordering keys and tokens.
+    /// Computes MACs of names, ordering keys and tokens.
     pub index: Secret,
 }
 
 impl NodeKeys {
-    /// Fresh ones, at `init`.
+    /// Generates new keys for `init`.
     ///
     /// # Errors
-    /// [`NoEntropy`].
+    /// Fails if no random bytes are available.
     pub fn draw(entropy: &dyn Entropy) -> Result<Self, NoEntropy> {
         Ok(Self { at_rest: Secret::draw(entropy)?, index: Secret::draw(entropy)? })
     }
 
-    /// Writes the `keys` file into `data_folder`, wrapped by `root`, and syncs it. It never replaces one.
+    /// Wraps the keys with `root`, then writes and syncs the `keys` file in `data_folder`. Never overwrites a file.
     ///
     /// # Errors
-    /// [`Error::Io`], also if the file is there already; the provider's.
+    /// Fails if the file exists or cannot be written, or if wrapping fails.
     pub fn create(
         &self,
         data_folder: &Path,
@@ -59,10 +59,10 @@ impl NodeKeys {
         sync_folder(data_folder)
     }
 
-    /// Replaces the `keys` file at once with the same keys under another root key.
+    /// Atomically replaces the `keys` file with the same keys wrapped by another root key.
     ///
     /// # Errors
-    /// [`Error::Io`] and the provider's; then the old file stands.
+    /// Fails on an I/O or provider error. The file is never left partly written.
     pub fn rewrap(
         &self,
         data_folder: &Path,
@@ -73,7 +73,7 @@ impl NodeKeys {
         let path = data_folder.join(FILE_NAME);
         let next = data_folder.join(format!("{FILE_NAME}.next"));
         let bytes = self.render(cluster, root, entropy)?;
-        // A crash may have left one; it was never in force.
+        // Remove any temporary file left by a crash; it was never in use.
         match fs::remove_file(&next) {
             Err(error) if error.kind() != ErrorKind::NotFound => return Err(io_at(&next)(error)),
             _ => {}
@@ -86,7 +86,8 @@ impl NodeKeys {
     /// Reads the `keys` file of `data_folder`.
     ///
     /// # Errors
-    /// [`Error::NotAKeyFile`] for an altered file or another cluster's; [`Error::Io`]; the provider's.
+    /// Fails with [`Error::NotAKeyFile`] if the file is corrupt or belongs to another cluster, or on an I/O or provider
+    /// error.
     pub fn load(data_folder: &Path, cluster: ClusterId, root: &dyn Provider) -> Result<Self, Error> {
         let path = data_folder.join(FILE_NAME);
         let mut buffer = vec![0; NODE_KEYS_LIMIT_BYTES + 1];
@@ -129,7 +130,7 @@ fn check(bytes: &[u8]) -> [u8; CHECK_BYTES] {
 
 type Entry = (KeyId, WrappedKey);
 
-/// The file's two keys, at-rest first; `None` if it is not whole; a newer format is an error of its own.
+/// Parses the at-rest and index keys. Returns `None` for a corrupt file and an error for an unknown format.
 fn parse(bytes: &[u8], cluster: ClusterId) -> Result<Option<[Entry; 2]>, Error> {
     let Some((format, _)) = bytes.strip_prefix(MAGIC).and_then(|rest| rest.split_first()) else {
         return Ok(None);

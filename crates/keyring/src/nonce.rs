@@ -1,4 +1,5 @@
-//! Where nonces come from: a random sealer drawn at start and a counter in memory, so that no restart or restore repeats one.
+//! Generates nonces from a random per-process salt and an in-memory counter, so that a restart or restore never repeats
+//! one.
 
 use std::fmt;
 use std::sync::Arc;
@@ -8,7 +9,7 @@ use parking_lot::Mutex;
 
 use crate::limits::SEALER_LIMIT_FRAMES;
 
-/// A sealer of `N` random bytes and how often it was used. Neither is ever stored to be read again by its maker.
+/// A salt of `N` random bytes and its use counter. Neither is ever restored from disk for further encryption.
 pub(crate) struct Nonces<const N: usize> {
     entropy: Arc<dyn Entropy>,
     state: Mutex<State<N>>,
@@ -21,7 +22,7 @@ struct State<const N: usize> {
 }
 
 impl<const N: usize> Nonces<N> {
-    /// Draws the first sealer.
+    /// Generates the first salt.
     pub(crate) fn start(entropy: Arc<dyn Entropy>) -> Result<Self, NoEntropy> {
         Self::with_limit(entropy, SEALER_LIMIT_FRAMES)
     }
@@ -32,10 +33,10 @@ impl<const N: usize> Nonces<N> {
         Ok(Self { entropy, state: Mutex::new(State { sealer, next: 0 }), limit_frames })
     }
 
-    /// A pair that this process has not given out before.
+    /// Returns an unused salt and counter pair.
     ///
     /// # Errors
-    /// [`NoEntropy`] when a new sealer is due and cannot be drawn; the old one is not used on.
+    /// Fails if the salt is exhausted and no random bytes are available for a new one.
     pub(crate) fn take(&self) -> Result<([u8; N], u64), NoEntropy> {
         let mut state = self.state.lock();
         if state.next >= self.limit_frames {

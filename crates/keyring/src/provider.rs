@@ -1,8 +1,8 @@
-//! The port of those who wrap keys, and what a wrapped key is bound to.
+//! The key provider trait, which wraps keys and binds them to a context.
 //!
 //! In: a secret and its owner; or a wrapped key, from control state or the local `keys` file.
-//! Out: wrapped bytes that are worthless without the provider's key; or the secret.
-//! Never: a fallback to another key, or a wrapped key accepted for another owner or purpose.
+//! Out: wrapped bytes that are useless without the provider's key, or the unwrapped secret.
+//! Never: falls back to another key, or accepts a wrapped key for another owner or purpose.
 
 use bascule_model::id::ClusterId;
 use bascule_model::uid::Uid;
@@ -13,13 +13,13 @@ use crate::secret::{KeyId, Secret};
 
 pub mod local;
 
-/// What a key is for. An append-only register: a number is never reused or given another meaning.
+/// The purpose of a key. The numbers are stored, so never reuse or change them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(u8)]
 pub enum KeyPurpose {
-    /// Content keys of a bus's or an archive's frames.
+    /// Wrapping the content keys of a bus's or archive's frames.
     Data = 1,
-    /// What lies on this cluster's disks.
+    /// Encrypting data on disk.
     AtRest = 2,
     /// MACs of names, ordering keys and tokens.
     Index = 3,
@@ -27,7 +27,7 @@ pub enum KeyPurpose {
     Handle = 4,
 }
 
-/// Whose key it is; unwrapping under any other context fails.
+/// The owner and purpose of a key. Unwrapping with any other context fails.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct KeyContext {
     /// The cluster.
@@ -41,7 +41,7 @@ pub struct KeyContext {
 }
 
 impl KeyContext {
-    /// Every field at a fixed width, so that no two contexts share their bytes.
+    /// Encodes all fields at a fixed width so that the encoding is unambiguous.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         let mut bytes = b"bascule wrapped key".to_vec();
@@ -53,12 +53,12 @@ impl KeyContext {
     }
 }
 
-/// What a provider made of a key: not secret, at most 8 KiB.
+/// A key encrypted by a provider. It is not secret and has at most 8 KiB.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct WrappedKey(Vec<u8>);
 
 impl WrappedKey {
-    /// Takes bytes as they came from control state or a file; `None` above 8 KiB.
+    /// Takes stored bytes, or returns `None` if they exceed 8 KiB.
     #[must_use]
     pub fn new(bytes: Vec<u8>) -> Option<Self> {
         (bytes.len() <= WRAPPED_LIMIT_BYTES).then_some(Self(bytes))
@@ -71,21 +71,21 @@ impl WrappedKey {
     }
 }
 
-/// A holder of keys that wrap keys. Calls may block: run them through `Spawn::block`.
+/// Wraps and unwraps keys. Calls may block, so run them through `Spawn::block`.
 pub trait Provider: Send + Sync {
-    /// Its name in errors and in configuration.
+    /// Returns the provider's name, as used in errors and configuration.
     fn name(&self) -> &'static str;
 
     /// Wraps `secret`, bound to `context`.
     ///
     /// # Errors
-    /// [`Error::ProviderUnavailable`], [`Error::Entropy`].
+    /// Fails with [`Error::ProviderUnavailable`] or [`Error::Entropy`].
     fn wrap(&self, context: &KeyContext, secret: &Secret) -> Result<WrappedKey, Error>;
 
-    /// Unwraps what [`Provider::wrap`] made for the same `context`.
+    /// Unwraps the output of [`Provider::wrap`] for the same `context`.
     ///
     /// # Errors
-    /// [`Error::WrongWrap`] (terminal); [`Error::OtherProviderKey`], [`Error::ProviderUnavailable`] and
-    /// [`Error::Open`] with an unknown version (not terminal).
+    /// Fails permanently with [`Error::WrongWrap`], or recoverably with [`Error::OtherProviderKey`],
+    /// [`Error::ProviderUnavailable`] or an unknown format.
     fn unwrap(&self, context: &KeyContext, wrapped: &WrappedKey) -> Result<Secret, Error>;
 }

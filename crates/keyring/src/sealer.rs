@@ -1,4 +1,4 @@
-//! Seals frames: a fresh content key for each payload, wrapped once per data key under a nonce that never comes again.
+//! Encrypts frames: each payload gets a new content key, which is wrapped for each data key with a unique nonce.
 
 use std::sync::Arc;
 
@@ -13,17 +13,17 @@ use crate::limits::{FRAME_LIMIT_SLOTS, PAYLOAD_LIMIT_BYTES};
 use crate::nonce::Nonces;
 use crate::secret::Secret;
 
-/// A planted fault for a canary search's negative control; absent from every build that ships.
+/// An injected fault that disables encryption, to prove that the plaintext search works. Not present in release builds.
 #[cfg(feature = "planted-faults")]
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Sealing {
-    /// As without the feature.
+    /// Normal encryption.
     On,
-    /// Payloads and rows are stored plain.
+    /// Payloads and rows are stored unencrypted.
     Off,
 }
 
-/// One process's right to seal. Two of them never share a nonce, whatever was restored in between.
+/// Encrypts frames. Two instances never share a nonce, even after a restore from backup.
 #[derive(Debug)]
 pub struct Sealer {
     nonces: Nonces<SEALER_BYTES>,
@@ -32,10 +32,10 @@ pub struct Sealer {
 }
 
 impl Sealer {
-    /// Draws its 32 random bytes.
+    /// Creates an instance with a random 32-byte salt.
     ///
     /// # Errors
-    /// [`NoEntropy`].
+    /// Fails if no random bytes are available.
     pub fn start(entropy: Arc<dyn Entropy>) -> Result<Self, NoEntropy> {
         Ok(Self {
             nonces: Nonces::start(entropy)?,
@@ -44,20 +44,21 @@ impl Sealer {
         })
     }
 
-    /// As [`Sealer::start`], and plain if so told.
+    /// Like [`Sealer::start`], but can disable encryption for fault injection.
     ///
     /// # Errors
-    /// [`NoEntropy`].
+    /// Fails if no random bytes are available.
     #[cfg(feature = "planted-faults")]
     pub fn start_with(entropy: Arc<dyn Entropy>, sealing: Sealing) -> Result<Self, NoEntropy> {
         Ok(Self { nonces: Nonces::start(entropy)?, sealing })
     }
 
-    /// Seals `payload` (at most 2 MiB) to its place, readable with each of `keys`: the bus's, then the archives'.
+    /// Encrypts `payload` (at most 2 MiB) for `context`. Any one of `keys` can decrypt it; pass the bus's key first,
+    /// then the archives'.
     ///
     /// # Errors
-    /// [`Error::NoSlots`], [`Error::TooManySlots`], [`Error::DuplicateSlot`], [`Error::PayloadTooLong`],
-    /// [`Error::Entropy`].
+    /// Fails if `keys` is empty, too long or has duplicates, if the payload is too large, or if no random bytes are
+    /// available.
     pub fn seal(&self, payload: &[u8], context: &Context, keys: &[Arc<DataKey>]) -> Result<Bytes, Error> {
         admit(payload, keys)?;
         #[cfg(feature = "planted-faults")]
@@ -85,7 +86,7 @@ fn admit(payload: &[u8], keys: &[Arc<DataKey>]) -> Result<(), Error> {
     if keys.len() > FRAME_LIMIT_SLOTS {
         return Err(frame::too_many(keys.len()));
     }
-    // One nonce serves all slots of a frame, so a key that came twice would use it twice.
+    // All slots of a frame share one nonce, so a duplicate key would reuse it.
     for (place, key) in keys.iter().enumerate() {
         if keys[..place].iter().any(|other| other.id() == key.id()) {
             return Err(Error::DuplicateSlot { key: key.id() });

@@ -1,4 +1,4 @@
-//! Thirty-two secret bytes, and the public ids that name them.
+//! 256-bit secret keys and their public ids.
 
 use std::fmt;
 
@@ -10,12 +10,12 @@ use crate::cipher;
 const CHECK_BYTES: usize = 4;
 const RANDOM_BYTES: usize = KeyId::LEN_BYTES - CHECK_BYTES;
 
-/// A 256-bit key. Wiped when dropped; prints nothing.
+/// A 256-bit key. It is zeroed on drop and redacted in `Debug` output.
 #[derive(Zeroize, ZeroizeOnDrop)]
 pub struct Secret([u8; Secret::LEN_BYTES]);
 
 impl Secret {
-    /// Its length.
+    /// The key length.
     pub const LEN_BYTES: usize = 32;
 
     /// Takes these bytes; the caller wipes its own copy.
@@ -35,17 +35,17 @@ impl Secret {
         Some(secret)
     }
 
-    /// A fresh one.
+    /// Generates a random key.
     ///
     /// # Errors
-    /// [`NoEntropy`].
+    /// Fails if no random bytes are available.
     pub fn draw(entropy: &dyn Entropy) -> Result<Self, NoEntropy> {
         let mut secret = Self([0; Self::LEN_BYTES]);
         entropy.fill(&mut secret.0)?;
         Ok(secret)
     }
 
-    /// The bytes, for handing the key to another member over an authenticated session, and for nothing else.
+    /// Returns the raw key. Outside this crate, use it only to send the key to a peer over an authenticated connection.
     #[must_use]
     pub const fn expose(&self) -> &[u8; Self::LEN_BYTES] {
         &self.0
@@ -58,17 +58,17 @@ impl fmt::Debug for Secret {
     }
 }
 
-/// The public name of a key: 12 random bytes and 4 that check them.
+/// The public id of a key: 12 random bytes and a 4-byte checksum.
 ///
-/// The check tells an altered id (the frame is broken, which is terminal) from a key that is merely not here.
+/// The checksum distinguishes a corrupt id, which is a permanent error, from a key that is not available yet.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct KeyId([u8; KeyId::LEN_BYTES]);
 
 impl KeyId {
-    /// Its length.
+    /// The id length.
     pub const LEN_BYTES: usize = 16;
 
-    /// Completes 12 random bytes with their check.
+    /// Builds an id from 12 random bytes by appending their checksum.
     #[must_use]
     pub fn from_random(random: [u8; RANDOM_BYTES]) -> Self {
         let mut whole = [0; Self::LEN_BYTES];
@@ -77,17 +77,17 @@ impl KeyId {
         Self(whole)
     }
 
-    /// A fresh one.
+    /// Generates a random id.
     ///
     /// # Errors
-    /// [`NoEntropy`].
+    /// Fails if no random bytes are available.
     pub fn draw(entropy: &dyn Entropy) -> Result<Self, NoEntropy> {
         let mut random = [0; RANDOM_BYTES];
         entropy.fill(&mut random)?;
         Ok(Self::from_random(random))
     }
 
-    /// Reads 16 bytes; `None` for another length or if the check does not fit.
+    /// Parses an id. Returns `None` if the length or checksum is wrong.
     #[must_use]
     pub fn from_slice(bytes: &[u8]) -> Option<Self> {
         let whole: [u8; Self::LEN_BYTES] = bytes.try_into().ok()?;

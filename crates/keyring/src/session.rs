@@ -1,8 +1,8 @@
-//! Seals what a role's session is into a token that only nodes of the cluster read, and only beside the one identity that it was
-//! given to.
+//! Encrypts role session claims into tokens that only this cluster can read and only the original certificate identity
+//! can use.
 //!
-//! Layout, format 1: format (1), salt (32), commitment (32), cipher text, tag (16). Each token has a key of its own, so that its
-//! nonce may be zero.
+//! Layout of format 1, in bytes: format (1), salt (32), commitment (32), ciphertext, tag (16). Each token has its own
+//! key, so a zero nonce is safe.
 
 use std::fmt;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ const SALT_BYTES: usize = 32;
 const HEAD_BYTES: usize = 1 + SALT_BYTES + COMMITMENT_BYTES;
 const LABEL: &str = "bascule session token";
 
-/// Seals and opens session tokens.
+/// Encrypts and decrypts session tokens.
 pub struct SessionKeys {
     cluster: ClusterId,
     secret: Secret,
@@ -29,17 +29,17 @@ pub struct SessionKeys {
 }
 
 impl SessionKeys {
-    /// Of a secret that all nodes of the cluster share. Their own is made of it, so that it may have other uses.
+    /// Derives the session key from a cluster-wide secret, which can therefore have other uses too.
     #[must_use]
     pub fn new(cluster: ClusterId, shared: &Secret, entropy: Arc<dyn Entropy>) -> Self {
         let secret = Secret::new(cipher::hmac_sha256(shared.expose(), &[LABEL.as_bytes(), &cluster.0]));
         Self { cluster, secret, entropy }
     }
 
-    /// Seals `claims` for whoever shows `bearer`, an identity as its certificate has it.
+    /// Encrypts `claims` into a token bound to the certificate identity `bearer`.
     ///
     /// # Errors
-    /// [`Error::Entropy`]; [`Error::CipherRefused`] for claims that make no token.
+    /// Fails with [`Error::Entropy`], or with [`Error::CipherRefused`] if the claims are too large.
     pub fn seal(&self, bearer: &str, claims: &[u8]) -> Result<Vec<u8>, Error> {
         if claims.len() + HEAD_BYTES + TAG_BYTES > SESSION_TOKEN_LIMIT_BYTES {
             return Err(Error::CipherRefused);
@@ -57,10 +57,11 @@ impl SessionKeys {
         Ok(sealed)
     }
 
-    /// Opens a token beside the identity that it was given to.
+    /// Decrypts a token presented by the certificate identity `bearer`.
     ///
     /// # Errors
-    /// [`OpenError::Unauthentic`] for one of another cluster, another bearer, or none; [`OpenError::UnknownVersion`].
+    /// Fails with [`OpenError::Unauthentic`] if the token is malformed or belongs to another cluster or bearer, or with
+    /// [`OpenError::UnknownVersion`].
     pub fn open(&self, bearer: &str, token: &[u8]) -> Result<Zeroizing<Vec<u8>>, OpenError> {
         let (&format, rest) = token.split_first().ok_or(OpenError::Unauthentic)?;
         if format != FORMAT {
@@ -114,7 +115,7 @@ mod tests {
         for other in ["", "spiffe://shop.test/order", "spiffe://shop.test/orders/", "dns:shop.test"] {
             assert!(matches!(own.open(other, &token), Err(OpenError::Unauthentic)), "{other}");
         }
-        // Row 6: the token of another account's cluster, or of another key, is no token.
+        // A token from another cluster or key is rejected.
         assert!(matches!(keys(2, 1).open(BEARER, &token), Err(OpenError::Unauthentic)));
         assert!(matches!(keys(1, 2).open(BEARER, &token), Err(OpenError::Unauthentic)));
     }

@@ -1,4 +1,4 @@
-//! Subkeys of sealers that were seen to be true, a bounded number of them, the oldest dropped first.
+//! A bounded cache of derived subkeys that evicts the oldest entry first.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
@@ -8,7 +8,7 @@ use parking_lot::RwLock;
 
 use crate::cipher::Subkey;
 
-/// Subkeys by sealer.
+/// Cached subkeys by salt.
 pub(crate) struct Subkeys<const N: usize> {
     seen: RwLock<Seen<N>>,
     limit_subkeys: usize,
@@ -28,7 +28,7 @@ impl<const N: usize> Subkeys<N> {
         self.seen.read().by_sealer.get(sealer).cloned()
     }
 
-    /// Only what opened something goes in: made-up sealers must not push out true ones.
+    /// Caches a subkey. Call this only for authenticated salts, so that forged ones cannot evict real ones.
     pub(crate) fn remember(&self, sealer: [u8; N], subkey: &Arc<Subkey>) {
         let mut seen = self.seen.write();
         if seen.by_sealer.insert(sealer, subkey.clone()).is_none() {

@@ -1,4 +1,4 @@
-//! Chance that repeats: entropy for tests, different for each seed and each draw.
+//! Deterministic, seeded randomness for tests.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 

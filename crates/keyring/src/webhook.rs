@@ -1,4 +1,4 @@
-//! Signatures of delivered webhooks, as Standard Webhooks has them (<https://www.standardwebhooks.com/>).
+//! Signs webhook deliveries according to Standard Webhooks (<https://www.standardwebhooks.com/>).
 
 use crate::cipher;
 
@@ -19,7 +19,7 @@ mod tests {
         bytes.iter().map(|byte| format!("{byte:02x}")).collect()
     }
 
-    /// Made with `openssl dgst -sha256 -hmac key`, so by other code than ours.
+    /// The expected value was computed independently with `openssl dgst -sha256 -hmac key`.
     #[test]
     fn the_signature_is_the_hmac_of_id_timestamp_and_body() {
         let made = sign(b"key", "msg_1", 1_700_000_000, br#"{"a":1}"#);

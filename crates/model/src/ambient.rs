@@ -1,14 +1,14 @@
-//! What a room may ask of the world around it: time, chance and tasks, each behind a port that the daemon fills.
+//! Traits for time, randomness and task spawning, which the daemon implements for the other crates.
 
 use std::future::Future;
 use std::pin::Pin;
 
 use crate::time::{BootMillis, Millis};
 
-/// A boxed future that a port returns.
+/// A boxed future, as returned by the traits between crates.
 pub type Pending<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
-/// Two clocks: the wall's, for stamps that people read, and the boot clock, for leases and durations.
+/// Provides wall-clock time for timestamps, and boot time for leases and durations.
 pub trait Clock: Send + Sync {
     /// Milliseconds since the Unix epoch. It may jump; never use it for a duration.
     fn wall(&self) -> Millis;
@@ -16,47 +16,47 @@ pub trait Clock: Send + Sync {
     fn boot(&self) -> BootMillis;
 }
 
-/// A source of chance that is fit for keys.
+/// A cryptographically secure source of randomness.
 pub trait Entropy: Send + Sync {
     /// Fills the whole buffer with unpredictable bytes.
     ///
     /// # Errors
-    /// [`NoEntropy`] when the system's source failed; the caller must not go on with what the buffer holds.
+    /// Fails with [`NoEntropy`] if the system's source fails. The buffer must not be used in that case.
     fn fill(&self, buffer: &mut [u8]) -> Result<(), NoEntropy>;
 }
 
-/// The system's source of chance failed.
+/// The system's source of randomness failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("the system gave no random bytes")]
+#[error("cannot get random bytes from the operating system")]
 pub struct NoEntropy;
 
-/// Starts tasks under a closed kind, so that only the daemon decides what a task's failure means.
+/// Spawns tasks tagged with a [`TaskKind`], so that the daemon decides how to handle their failure.
 pub trait Spawn: Send + Sync {
-    /// Starts `work` under `kind`; it ends with the daemon, or earlier by itself.
+    /// Spawns `work`, which runs until it finishes or the daemon stops.
     fn spawn(&self, kind: TaskKind, work: Pending<'static, ()>);
-    /// Runs `work` on a thread that may block, under `kind`.
+    /// Runs `work` on a thread that may block.
     fn block(&self, kind: TaskKind, work: Box<dyn FnOnce() + Send>);
 }
 
-/// Every kind of background work there is, each with what its end means.
+/// The kinds of background task, which determine what happens when a task exits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum TaskKind {
-    /// Shares one connection or call with a client: its failure ends that call only.
+    /// Serves one client connection or call. A failure affects only that call.
     Call,
-    /// Serves a listener: its end stops the daemon.
+    /// Serves a listener. The daemon stops if it exits.
     Listener,
-    /// A group's proposer: its end stops the daemon.
+    /// Proposes a group's commands. The daemon stops if it exits.
     Proposer,
-    /// A leader's follow or queue service of one group: its end stops the daemon, the group's next leader goes on.
+    /// Runs a group leader's delivery or queue service. If it exits, the daemon stops and the next leader takes over.
     Leading,
-    /// One delivery attempt: its failure is an outcome.
+    /// Makes one delivery attempt. A failure counts as the attempt's result.
     Attempt,
-    /// The thread that syncs the Raft logs: its end stops the daemon, since nothing may be acknowledged without it.
+    /// Syncs the Raft logs. The daemon stops if it exits, since no write could be acknowledged.
     Sync,
-    /// Upkeep that may be repeated later: its failure is logged.
+    /// Maintenance that can be retried later. A failure is logged.
     Upkeep,
-    /// Holds rows in place for whoever reads them, and lives as long: its failure ends the reading.
+    /// Keeps a consistent set of rows available while it is being read. A failure aborts the read.
     Pinned,
-    /// Greets the other members: its end stops the daemon, and no later start under the same id would go better.
+    /// Sends heartbeats to peers. The daemon stops if it exits, and restarting with the same node id would not help.
     Membership,
 }

@@ -1,4 +1,4 @@
-//! Amazon resource names: parsed, shown, and made for each noun that has one.
+//! Parses, formats and builds Amazon Resource Names (ARNs).
 
 use std::fmt;
 
@@ -16,22 +16,23 @@ pub struct Arn {
     resource: String,
 }
 
-/// Where a cluster's resources stand: the parts of an ARN that do not name one.
+/// The partition, region and account of an ARN.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Scope {
-    /// `aws` or another partition that begins so.
+    /// `aws`, or another name that starts with `aws`.
     partition: String,
     /// For example `us-east-1`.
     region: String,
-    /// Whose.
+    /// The owning account.
     account: AccountId,
 }
 
 impl Scope {
-    /// Joins the parts.
+    /// Validates and creates a scope.
     ///
     /// # Errors
-    /// [`Fault::Invalid`] for a partition that does not match `aws[\w-]*` and a region that does not match `[a-z]+-[a-z]+-[\w-]+`.
+    /// Fails with [`Fault::Invalid`] for a partition that does not match `aws[\w-]*` and a region that does not match
+    /// `[a-z]+-[a-z]+-[\w-]+`.
     pub fn new(partition: &str, region: &str, account: AccountId) -> Result<Self, Fault> {
         if !is_partition(partition) {
             return Err(Fault::invalid("partition", r"it must match `aws[\w-]*`", partition));
@@ -42,7 +43,7 @@ impl Scope {
         Ok(Self { partition: partition.to_owned(), region: region.to_owned(), account })
     }
 
-    /// The same place of another account.
+    /// Returns the same partition and region with another account.
     #[must_use]
     pub fn of_account(&self, account: AccountId) -> Self {
         Self { account, ..self.clone() }
@@ -66,10 +67,10 @@ impl Scope {
         self.account
     }
 
-    /// Refuses an ARN of another partition or region, where nothing of this cluster is. `what` begins the message: `The target's ARN`.
+    /// Rejects an ARN from another partition or region. `what` starts the error message, such as `The target's ARN`.
     ///
     /// # Errors
-    /// [`Fault::Invalid`] with `field` as its field.
+    /// Fails with a [`Fault::Invalid`] that names `field`.
     pub fn check_here(&self, field: &str, what: &str, arn: &Arn) -> Result<(), Fault> {
         let reason = if arn.partition != self.partition {
             format!(
@@ -101,7 +102,7 @@ impl Arn {
     /// Reads an ARN.
     ///
     /// # Errors
-    /// [`Fault::Invalid`] with `field` as its field.
+    /// Fails with a [`Fault::Invalid`] that names `field`.
     pub fn parse(field: &str, text: &str) -> Result<Self, Fault> {
         let refused = |reason: &str| Fault::invalid(field, reason, text);
         if text.is_empty() || text.chars().count() > ARN_LIMIT_CHARS {
@@ -136,26 +137,26 @@ impl Arn {
         })
     }
 
-    /// `event-bus/NAME`.
+    /// Builds a bus ARN: `event-bus/NAME`.
     #[must_use]
     pub fn bus(scope: &Scope, bus: &BusName) -> Self {
         scope.arn("events", format!("event-bus/{bus}"))
     }
 
-    /// `rule/NAME` on the default bus, `rule/BUS/NAME` on another.
+    /// Builds a rule ARN: `rule/NAME` on the default bus, otherwise `rule/BUS/NAME`.
     #[must_use]
     pub fn rule(scope: &Scope, bus: &BusName, rule: &RuleName) -> Self {
         let resource = if bus.is_default() { format!("rule/{rule}") } else { format!("rule/{bus}/{rule}") };
         scope.arn("events", resource)
     }
 
-    /// `api-destination/NAME`.
+    /// Builds an API destination ARN: `api-destination/NAME`.
     #[must_use]
     pub fn destination(scope: &Scope, name: &DestinationName) -> Self {
         scope.arn("events", format!("api-destination/{name}"))
     }
 
-    /// `connection/NAME`.
+    /// Builds a connection ARN: `connection/NAME`.
     #[must_use]
     pub fn connection(scope: &Scope, name: &ConnectionName) -> Self {
         scope.arn("events", format!("connection/{name}"))
@@ -170,18 +171,18 @@ impl Arn {
     /// A log target: service `logs`, resource `log-group:NAME`.
     ///
     /// # Errors
-    /// [`Fault::Invalid`] for an empty name or one with white space.
+    /// Fails with [`Fault::Invalid`] for an empty name or one with white space.
     pub fn log_group(scope: &Scope, name: &str) -> Result<Self, Fault> {
         if name.is_empty() || name.chars().any(|letter| letter.is_whitespace() || letter.is_control()) {
-            return Err(Fault::invalid("log group", "it must be there and have no white space", name));
+            return Err(Fault::invalid("log group", "it must not be empty or contain whitespace", name));
         }
         Ok(scope.arn("logs", format!("log-group:{name}")))
     }
 
-    /// The name of the queue whose ARN this is; `None` if it is the ARN of something else.
+    /// Returns the queue's name, or `None` if this is not a queue ARN.
     ///
     /// # Errors
-    /// [`Fault::Invalid`] for a name that no queue can have, and for an ARN without region or account.
+    /// Fails if the name is invalid, or the ARN has no region or account.
     pub fn queue_name(&self) -> Result<Option<QueueName>, Fault> {
         if self.service != "sqs" || self.resource.contains(['/', ':']) {
             return Ok(None);
@@ -189,24 +190,24 @@ impl Arn {
         self.name_here(&self.resource, QueueName::parse)
     }
 
-    /// The name of the event bus whose ARN this is; `None` if it is the ARN of something else.
+    /// Returns the bus's name, or `None` if this is not a bus ARN.
     ///
     /// # Errors
-    /// [`Fault::Invalid`] for a name that no bus can have, and for an ARN without region or account.
+    /// Fails if the name is invalid, or the ARN has no region or account.
     pub fn bus_name(&self) -> Result<Option<BusName>, Fault> {
         self.resource_of("events", "event-bus").map_or(Ok(None), |name| self.name_here(name, BusName::parse))
     }
 
-    /// The name of the API destination whose ARN this is; `None` if it is the ARN of something else.
+    /// Returns the API destination's name, or `None` if this is not an API destination ARN.
     ///
     /// # Errors
-    /// [`Fault::Invalid`] for a name that no API destination can have, and for an ARN without region or account.
+    /// Fails if the name is invalid, or the ARN has no region or account.
     pub fn destination_name(&self) -> Result<Option<DestinationName>, Fault> {
         let name = self.resource_of("events", "api-destination").map(before_uuid);
         name.map_or(Ok(None), |name| self.name_here(name, DestinationName::parse))
     }
 
-    /// What follows `kind/` or `kind:` in an ARN of this service; `None` for every other ARN.
+    /// Returns the text after `kind/` or `kind:`, if the service and resource type match.
     #[must_use]
     pub fn resource_of(&self, service: &str, kind: &str) -> Option<&str> {
         let (found, name) = self.resource.split_once(['/', ':'])?;
@@ -215,13 +216,13 @@ impl Arn {
 
     fn name_here<T>(&self, name: &str, parse: impl FnOnce(&str) -> Result<T, Fault>) -> Result<Option<T>, Fault> {
         if self.scope().is_none() {
-            return Err(Fault::invalid("Arn", "it needs region and account", &self.to_string()));
+            return Err(Fault::invalid("Arn", "it must include a region and an account", &self.to_string()));
         }
         parse(name).map(Some)
     }
 
-    /// The one ARN by which policies know something whose ARN can be written in several ways: without the uuid that AWS puts behind
-    /// some names, without the `:*` behind a log group, without the default bus in a rule's.
+    /// Returns the canonical form that policies are matched against. It omits the UUID that AWS appends to some names,
+    /// a log group's `:*` suffix, and the default bus in a rule ARN.
     #[must_use]
     pub fn canonical(&self) -> Self {
         self.rewritten().unwrap_or_else(|| self.clone())
@@ -275,7 +276,7 @@ impl Arn {
         self.account
     }
 
-    /// What stands behind the account.
+    /// The resource part, after the account.
     #[must_use]
     pub fn resource(&self) -> &str {
         &self.resource
@@ -304,10 +305,10 @@ impl fmt::Debug for Arn {
     }
 }
 
-/// Ends the ARN of a log group that stands for its streams as well.
+/// The suffix of a log group ARN that also covers its streams.
 const LOG_STREAMS: &str = ":*";
 
-/// The name alone of something that has a uuid behind its name in AWS.
+/// Strips the `/UUID` suffix that AWS appends to some names.
 fn before_uuid(text: &str) -> &str {
     text.split_once('/').map_or(text, |(name, _)| name)
 }

@@ -1,4 +1,4 @@
-//! An event bus as its owner describes it.
+//! The definition of an event bus.
 
 use crate::arn::Arn;
 use crate::fault::Fault;
@@ -8,21 +8,21 @@ use crate::name::BusName;
 /// An event bus.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Bus {
-    /// Its name, unique in its account.
+    /// The name, unique in its account.
     pub name: BusName,
     /// Free text, at most 512 characters.
     pub description: String,
-    /// Customer-managed key; `None` for the cluster's own.
+    /// Customer-managed key; `None` for the cluster's key.
     pub key_identifier: Option<String>,
-    /// Queue for events that could not be sealed or opened.
+    /// Queue for events that could not be encrypted or decrypted.
     pub dead_letter: Option<Arn>,
 }
 
 impl Bus {
-    /// Checks what the fields' types do not.
+    /// Validates the constraints that the field types do not enforce.
     ///
     /// # Errors
-    /// [`Fault::Invalid`].
+    /// Fails with [`Fault::Invalid`] if validation fails.
     pub fn check(&self) -> Result<(), Fault> {
         Fault::unless_at_most("Description", &self.description, DESCRIPTION_LIMIT_CHARS)?;
         let Some(key) = &self.key_identifier else {

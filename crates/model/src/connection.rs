@@ -1,4 +1,4 @@
-//! A connection: how API destinations authenticate; its secrets never show.
+//! Connections, which hold the credentials of API destinations.
 
 use std::fmt;
 
@@ -10,18 +10,18 @@ use crate::limits::{
 };
 use crate::name::ConnectionName;
 
-/// A value that is never shown.
+/// A string that is redacted in debug output.
 #[derive(Clone, PartialEq, Eq, Default)]
 pub struct Secret(String);
 
 impl Secret {
-    /// Hides `value`.
+    /// Wraps a secret value.
     #[must_use]
     pub const fn new(value: String) -> Self {
         Self(value)
     }
 
-    /// The value, for whoever sends it.
+    /// Returns the secret value.
     #[must_use]
     pub fn reveal(&self) -> &str {
         &self.0
@@ -37,13 +37,13 @@ impl fmt::Debug for Secret {
 /// How a connection authenticates.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum AuthKind {
-    /// A header with a key.
+    /// An API key sent in a header.
     ApiKey,
     /// HTTP basic.
     Basic,
     /// OAuth 2 client credentials.
     Oauth,
-    /// A signature over each request, as Standard Webhooks has it.
+    /// A signature on each request, as specified by Standard Webhooks.
     Signing,
 }
 
@@ -51,7 +51,7 @@ impl AuthKind {
     /// Every kind.
     pub const ALL: [Self; 4] = [Self::ApiKey, Self::Basic, Self::Oauth, Self::Signing];
 
-    /// The word of the API.
+    /// Returns the name used in the API.
     #[must_use]
     pub const fn word(self) -> &'static str {
         match self {
@@ -62,24 +62,30 @@ impl AuthKind {
         }
     }
 
-    /// Reads the word of the API.
+    /// Parses the name used in the API.
     ///
     /// # Errors
-    /// [`Fault::Invalid`].
+    /// Fails with [`Fault::Invalid`] if validation fails.
     pub fn parse(text: &str) -> Result<Self, Fault> {
         let found = Self::ALL.into_iter().find(|kind| kind.word() == text);
-        found.ok_or_else(|| Fault::invalid("AuthorizationType", "it is no way to authenticate", text))
+        found.ok_or_else(|| {
+            Fault::invalid(
+                "AuthorizationType",
+                "it must be API_KEY, BASIC, OAUTH_CLIENT_CREDENTIALS or SIGNING_SECRET",
+                text,
+            )
+        })
     }
 }
 
-/// What a connection authenticates with.
+/// The credentials of a connection.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Auth {
-    /// A header with a key.
+    /// An API key sent in a header.
     ApiKey {
         /// The header's name.
         header: String,
-        /// Its value.
+        /// The API key.
         value: Secret,
     },
     /// HTTP basic.
@@ -95,22 +101,23 @@ pub enum Auth {
         client_id: String,
         /// The client's secret.
         client_secret: Secret,
-        /// Where tokens are had: an `https` address.
+        /// The `https` URL of the token endpoint.
         endpoint: String,
-        /// How tokens are asked for.
+        /// The HTTP method of token requests.
         method: Method,
-        /// What is added when tokens are asked for.
+        /// Parameters added to token requests.
         parameters: Vec<Parameter>,
     },
-    /// A signature over each request, as Standard Webhooks has it.
+    /// A signature on each request, as specified by Standard Webhooks.
     Signing {
-        /// One or two secrets of the form `whsec_` and base64 of 24 to 64 bytes; each signs, so that receivers can change over.
+        /// One or two secrets, each `whsec_` followed by 24 to 64 bytes in base64. Requests are signed with all of
+        /// them, so that receivers can rotate secrets.
         secrets: Vec<Secret>,
     },
 }
 
 impl Auth {
-    /// Its kind.
+    /// The authentication method.
     #[must_use]
     pub const fn kind(&self) -> AuthKind {
         match self {
@@ -122,7 +129,7 @@ impl Auth {
     }
 }
 
-/// Where a connection's added parameter goes.
+/// The part of a request that carries a parameter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Place {
     /// A header.
@@ -136,27 +143,27 @@ pub enum Place {
 /// A parameter that a connection adds to every call.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Parameter {
-    /// Where to.
+    /// The part of the request that carries the parameter.
     pub place: Place,
-    /// Its name.
+    /// The parameter's name.
     pub name: String,
-    /// Its value, treated as a secret even if it is none.
+    /// The value, redacted in debug output even if it is not a secret.
     pub value: Secret,
-    /// Whether it is a secret, so that nobody is shown it.
+    /// Whether the value is a secret that must never be shown.
     pub hidden: bool,
 }
 
 /// Whether a connection can be used.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum ConnectionState {
-    /// It has what it needs; OAuth tokens are fetched when first needed.
+    /// The connection has credentials. OAuth tokens are fetched on first use.
     Authorized,
-    /// Its secrets were wiped.
+    /// The connection's secrets were destroyed.
     Deauthorized,
 }
 
 impl ConnectionState {
-    /// The word of the API.
+    /// Returns the name used in the API.
     #[must_use]
     pub const fn word(self) -> &'static str {
         match self {
@@ -166,27 +173,27 @@ impl ConnectionState {
     }
 }
 
-/// A connection as its owner describes it.
+/// The definition of a connection.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Connection {
-    /// Its name, unique in its account.
+    /// The name, unique in its account.
     pub name: ConnectionName,
     /// Free text, at most 512 characters.
     pub description: String,
-    /// What it authenticates with.
+    /// The credentials.
     pub auth: Auth,
-    /// What it adds, at most 100 in each place.
+    /// Parameters added to each request: at most 100 each for headers, query and body.
     pub parameters: Vec<Parameter>,
 }
 
 impl Connection {
-    /// Checks what the fields' types do not. No fault repeats a secret.
+    /// Validates the constraints that the field types do not enforce. Errors never contain a secret.
     ///
     /// # Errors
-    /// [`Fault::Invalid`].
+    /// Fails with [`Fault::Invalid`] if validation fails.
     pub fn check(&self) -> Result<(), Fault> {
         Fault::unless_at_most("Description", &self.description, DESCRIPTION_LIMIT_CHARS)?;
-        let missing = |field: &str| Err(Fault::invalid(field, "it must be there", ""));
+        let missing = |field: &str| Err(Fault::invalid(field, "it must not be empty", ""));
         match &self.auth {
             Auth::ApiKey { header, .. } if header.is_empty() => return missing("ApiKeyName"),
             Auth::Basic { user, .. } if user.is_empty() => return missing("Username"),
@@ -195,7 +202,7 @@ impl Connection {
                 return Err(Fault::invalid("AuthorizationEndpoint", "it must begin with `https://`", endpoint));
             }
             Auth::Oauth { method, .. } if !matches!(method, Method::Get | Method::Post | Method::Put) => {
-                return Err(Fault::invalid("HttpMethod", "tokens are asked for by GET, POST or PUT", method.word()));
+                return Err(Fault::invalid("HttpMethod", "token requests must use GET, POST or PUT", method.word()));
             }
             Auth::Signing { secrets } => check_signing(secrets)?,
             _ => {}
@@ -203,7 +210,10 @@ impl Connection {
         for place in [Place::Header, Place::Query, Place::Body] {
             let count = self.parameters.iter().filter(|parameter| parameter.place == place).count();
             if count > HTTP_PARAMETERS_LIMIT_PARAMETERS {
-                let reason = format!("there may be at most {HTTP_PARAMETERS_LIMIT_PARAMETERS} in one place");
+                let reason = format!(
+                    "at most {HTTP_PARAMETERS_LIMIT_PARAMETERS} parameters each are allowed in the headers, query \
+                     and body"
+                );
                 return Err(Fault::invalid("InvocationHttpParameters", reason, &count.to_string()));
             }
         }
@@ -211,31 +221,33 @@ impl Connection {
     }
 }
 
-/// The form alone: base64 is read where it is signed with, and nothing else may repeat a secret.
+/// Checks only the syntax; the base64 is decoded when signing. Errors never contain a secret.
 fn check_signing(secrets: &[Secret]) -> Result<(), Fault> {
     if secrets.is_empty() || secrets.len() > SIGNING_SECRETS_LIMIT_SECRETS {
-        let reason = format!("there must be 1 to {SIGNING_SECRETS_LIMIT_SECRETS}");
+        let reason = format!("there must be 1 to {SIGNING_SECRETS_LIMIT_SECRETS} secrets");
         return Err(Fault::invalid("SigningSecrets", reason, &secrets.len().to_string()));
     }
     let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"+/=".contains(&byte);
     for secret in secrets {
         let body = secret.reveal().strip_prefix("whsec_").unwrap_or_default();
-        // Padded base64: only the last two characters may be `=`, and groups are whole.
+        // Padded base64: the length is a multiple of 4, and only the last two characters may be `=`.
         let whole = body.len().is_multiple_of(4) && !body.trim_end_matches('=').contains('=');
         let padded = body.len() - body.trim_end_matches('=').len() <= 2;
         let long = (SIGNING_SECRET_LEAST_CHARS..=SIGNING_SECRET_LIMIT_CHARS).contains(&body.len());
         if !long || !whole || !padded || !body.bytes().all(plain) {
-            let reason = "it must be `whsec_` and the base64 of 24 to 64 bytes";
+            let reason = "it must be `whsec_` followed by 24 to 64 bytes in base64";
             return Err(Fault::invalid("SigningSecrets", reason, "[hidden]"));
         }
     }
     Ok(())
 }
 
-/// Why a connection cannot be deleted: an API destination is called by it.
+/// The error for deleting a connection that an API destination uses.
 #[must_use]
 pub fn in_use(connection: &str, destination: &str) -> Fault {
-    let reason = format!("is used by API destination `{destination}`: delete that or give it another connection first");
+    let reason = format!(
+        "is used by API destination `{destination}`: first delete the destination or give it another connection"
+    );
     Fault::InvalidState { kind: Kind::Connection, name: connection.to_owned(), reason }
 }
 

@@ -3,7 +3,7 @@
 use crate::fault::Fault;
 use crate::limits::ENDPOINT_LIMIT_CHARS;
 
-/// The methods of a call.
+/// An HTTP method.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Method {
     /// `POST`.
@@ -26,7 +26,7 @@ impl Method {
     /// Every method.
     pub const ALL: [Self; 7] = [Self::Post, Self::Get, Self::Head, Self::Options, Self::Put, Self::Patch, Self::Delete];
 
-    /// The word of HTTP.
+    /// Returns the method's name, such as `POST`.
     #[must_use]
     pub const fn word(self) -> &'static str {
         match self {
@@ -40,29 +40,31 @@ impl Method {
         }
     }
 
-    /// Reads the word of HTTP.
+    /// Parses a method name, such as `POST`.
     ///
     /// # Errors
-    /// [`Fault::Invalid`].
+    /// Fails with [`Fault::Invalid`] if validation fails.
     pub fn parse(text: &str) -> Result<Self, Fault> {
         let found = Self::ALL.into_iter().find(|method| method.word() == text);
-        found.ok_or_else(|| Fault::invalid("HttpMethod", "it is no method of an API destination", text))
+        found.ok_or_else(|| {
+            Fault::invalid("HttpMethod", "it must be POST, GET, HEAD, OPTIONS, PUT, PATCH or DELETE", text)
+        })
     }
 }
 
-/// What an API destination is called by.
+/// The URL and method of an API destination.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Destination {
-    /// An `https` address; each `*` of its path is filled by a target's path value.
+    /// An `https` URL. Each `*` in the path is replaced by one of the target's path values.
     pub endpoint: String,
     /// The method of each call.
     pub method: Method,
 }
 
-/// Checks an endpoint. Whether the address may be called is for delivery to say.
+/// Validates an endpoint's syntax. Whether its address is allowed is checked at delivery.
 ///
 /// # Errors
-/// [`Fault::Invalid`].
+/// Fails with [`Fault::Invalid`] if validation fails.
 pub fn check_endpoint(endpoint: &str) -> Result<(), Fault> {
     Fault::unless_at_most("InvocationEndpoint", endpoint, ENDPOINT_LIMIT_CHARS)?;
     let refused = |reason: &str| Err(Fault::invalid("InvocationEndpoint", reason, endpoint));
@@ -75,7 +77,7 @@ pub fn check_endpoint(endpoint: &str) -> Result<(), Fault> {
     }
     let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-()_.!~*';/?:@&=+$,%[]".contains(&byte);
     if !rest.bytes().all(plain) {
-        return refused("it has a character that an address cannot have");
+        return refused("it contains a character that is not allowed in a URL");
     }
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! An entry of PutEvents: its size by EventBridge's formula, and what is checked of it before its detail is read.
+//! PutEvents entries: their size by EventBridge's formula, and the checks made before the detail is parsed.
 
 use crate::fault::Fault;
 use crate::limits::{
@@ -7,21 +7,21 @@ use crate::limits::{
 };
 use crate::time::Millis;
 
-/// The service's words for a call of [`PUT_EVENTS_LIMIT_BYTES`] or more.
+/// EventBridge's message for a request of [`PUT_EVENTS_LIMIT_BYTES`] or more.
 pub const OVER_SIZE: &str = "Total size of the entries in the request is over the limit.";
 
 /// One entry as the caller sent it. Empty text counts as absent.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Entry {
-    /// Who says so.
+    /// The source of the event.
     pub source: String,
-    /// What it is, at most 128 characters.
+    /// The type of the event, at most 128 characters.
     pub detail_type: String,
-    /// A JSON object, not yet read.
+    /// An unparsed JSON object.
     pub detail: String,
-    /// What it concerns, each at most 2,048 characters.
+    /// The resources that the event concerns, each at most 2,048 characters.
     pub resources: Vec<String>,
-    /// When it happened; the time of acceptance if absent.
+    /// The time of the event; defaults to the time it is accepted.
     pub time: Option<Millis>,
     /// Name or ARN of the bus; the default bus if absent.
     pub bus: Option<String>,
@@ -29,18 +29,18 @@ pub struct Entry {
     pub trace_header: Option<String>,
 }
 
-/// The codes with which one entry is refused while others of its call go on.
+/// The error codes for a single failed entry, which does not affect the rest of the request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum EntryCode {
-    /// A field cannot be.
+    /// A field is invalid.
     InvalidArgument,
-    /// The detail is no JSON object.
+    /// The detail is not a JSON object.
     MalformedDetail,
     /// The source is reserved.
     NotAuthorizedForSource,
-    /// A failure of ours; trying again helps.
+    /// An internal error; a retry may succeed.
     InternalFailure,
-    /// Too much; trying again later helps.
+    /// A rate limit was exceeded; retry later.
     Throttling,
 }
 
@@ -62,20 +62,20 @@ impl EntryCode {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct EntryRefusal {
-    /// Its code.
+    /// The error code.
     pub code: EntryCode,
-    /// The service's words.
+    /// The message, in EventBridge's wording.
     pub message: String,
 }
 
 impl EntryRefusal {
-    /// A detail that is no JSON object.
+    /// The error for a detail that is not a JSON object.
     #[must_use]
     pub fn malformed_detail() -> Self {
         Self { code: EntryCode::MalformedDetail, message: "Detail is malformed.".to_owned() }
     }
 
-    /// A parameter that cannot be, in the service's words.
+    /// The error for an invalid parameter, in EventBridge's wording.
     #[must_use]
     pub fn argument(parameter: &str, reason: &str) -> Self {
         let message = format!("Parameter {parameter} is not valid. Reason: {reason}");
@@ -84,7 +84,8 @@ impl EntryRefusal {
 }
 
 impl Entry {
-    /// 14 bytes for a time, and the UTF-8 length of source, detail type, detail and resources. Bus and trace header are free.
+    /// Returns the entry's size: the UTF-8 length of source, detail type, detail and resources, plus 14 bytes if it has
+    /// a time. The bus and trace header do not count.
     #[must_use]
     pub fn size_bytes(&self) -> usize {
         let time = if self.time.is_some() { ENTRY_TIME_BYTES } else { 0 };
@@ -92,10 +93,10 @@ impl Entry {
         time + self.source.len() + self.detail_type.len() + self.detail.len() + resources
     }
 
-    /// Checks everything but that the detail is a JSON object.
+    /// Validates the entry without parsing its detail.
     ///
     /// # Errors
-    /// [`EntryRefusal`] for the first field that cannot be.
+    /// Fails at the first invalid field.
     pub fn check(&self) -> Result<(), EntryRefusal> {
         for (name, text) in [("Source", &self.source), ("DetailType", &self.detail_type), ("Detail", &self.detail)] {
             if text.is_empty() {
@@ -119,10 +120,10 @@ impl Entry {
         }
     }
 
-    /// Refuses the sources that only the inside may use: those that begin with `aws.` or `bascule.`.
+    /// Rejects sources reserved for internal use: those starting with `aws.` or `bascule.`.
     ///
     /// # Errors
-    /// [`EntryRefusal`].
+    /// Fails if the source is reserved.
     pub fn check_from_outside(&self) -> Result<(), EntryRefusal> {
         if self.source.starts_with("aws.") || self.source.starts_with("bascule.") {
             let message = "Not authorized for the source.".to_owned();
@@ -135,14 +136,14 @@ impl Entry {
 /// Checks count and total size of one call's entries.
 ///
 /// # Errors
-/// [`Fault::Invalid`] refuses the whole call.
+/// Fails if the count or total size is out of range, which rejects the whole request.
 pub fn check_call(entries: &[Entry]) -> Result<(), Fault> {
     if entries.is_empty() || entries.len() > PUT_EVENTS_LIMIT_ENTRIES {
         let reason = format!("there must be 1 to {PUT_EVENTS_LIMIT_ENTRIES} entries");
         return Err(Fault::invalid("Entries", reason, &entries.len().to_string()));
     }
     let total: usize = entries.iter().map(Entry::size_bytes).sum();
-    // The guide says that it must be less.
+    // EventBridge's user guide requires strictly less than the limit.
     if total >= PUT_EVENTS_LIMIT_BYTES {
         return Err(Fault::invalid("Entries", OVER_SIZE, &total.to_string()));
     }

@@ -1,11 +1,11 @@
-//! The closed list of faults: every way in which a call is refused, mapped to wire errors in one file of `ingress`.
+//! All reasons for refusing a call, which `ingress` maps to API errors.
 
 use std::fmt;
 
 use crate::limits::FAULT_VALUE_LIMIT_CHARS;
 use crate::uid::ControlIndex;
 
-/// What a fault is about.
+/// The type of resource that an error concerns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Kind {
     /// The cluster itself.
@@ -26,11 +26,11 @@ pub enum Kind {
     Event,
     /// A data key.
     DataKey,
-    /// Something deleted, by its uid.
+    /// A deleted resource, identified by its uid.
     Tombstone,
-    /// The organisation.
+    /// The organization.
     Organization,
-    /// An organisational unit.
+    /// An organizational unit.
     Unit,
     /// An account.
     Account,
@@ -48,9 +48,9 @@ pub enum Kind {
     AccessKey,
     /// A node of the cluster.
     Node,
-    /// A token by which a node joins.
+    /// A join token.
     JoinToken,
-    /// A resource of a kind that has one description; its name says which kind.
+    /// A resource handled by the generic resource code; its name includes its type.
     Resource,
 }
 
@@ -81,7 +81,7 @@ impl Kind {
         Self::Resource,
     ];
 
-    /// The word for it in messages.
+    /// The name used in messages.
     #[must_use]
     pub const fn word(self) -> &'static str {
         match self {
@@ -117,41 +117,41 @@ impl fmt::Display for Kind {
     }
 }
 
-/// Why a call is refused. Nothing of a refused call is applied.
+/// Why a call was refused. A refused call has no effect.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Fault {
-    /// Something named does not exist, or the caller may not know that it does.
+    /// The resource does not exist, or the caller is not allowed to see it.
     #[error("{kind} `{name}` does not exist")]
     NotFound {
-        /// What was looked for.
+        /// The resource type.
         kind: Kind,
         /// The name given.
         name: String,
     },
-    /// Something of that name exists already.
+    /// A resource with that name already exists.
     #[error("{kind} `{name}` already exists")]
     AlreadyExists {
-        /// What.
+        /// The resource type.
         kind: Kind,
-        /// Its name.
+        /// The resource name.
         name: String,
     },
-    /// A quota would be passed.
+    /// A quota would be exceeded.
     #[error("{limit} would be `{value}`, the limit is {max}")]
     LimitExceeded {
-        /// What is limited, for example `rules per bus`.
+        /// The quota's name, such as `rules per bus`.
         limit: String,
-        /// How many there would be.
+        /// The value that would result.
         value: u64,
-        /// How many there may be.
+        /// The maximum allowed.
         max: u64,
     },
-    /// A field's value cannot be.
+    /// A field's value is invalid.
     #[error("{field} `{value}` is refused: {reason}")]
     Invalid {
         /// The field, as the API names it.
         field: String,
-        /// Which constraint it fails.
+        /// The constraint that the value violates.
         reason: String,
         /// The value, cut to [`FAULT_VALUE_LIMIT_CHARS`].
         value: String,
@@ -159,67 +159,67 @@ pub enum Fault {
     /// An event pattern does not compile.
     #[error("event pattern is refused: {reason}")]
     InvalidPattern {
-        /// The compiler's reason, with its place.
+        /// The compiler's message, with the location in the pattern.
         reason: String,
     },
-    /// Its state does not allow the call.
+    /// The resource's state does not allow the call.
     #[error("{kind} `{name}` {reason}")]
     InvalidState {
-        /// What.
+        /// The resource type.
         kind: Kind,
-        /// Its name.
+        /// The resource name.
         name: String,
-        /// The state that stands in the way, as the end of a sentence, for example `still has rules`.
+        /// The obstacle, worded to follow the resource's name, such as `still has rules`.
         reason: String,
     },
-    /// It changed since the caller read it, or keeps changing.
+    /// The resource changed since the caller read it, or keeps changing.
     #[error("{kind} `{name}` was changed by another call")]
     ConcurrentModification {
-        /// What.
+        /// The resource type.
         kind: Kind,
-        /// Its name.
+        /// The resource name.
         name: String,
     },
-    /// An epoch that the permit names has moved: authorise anew at `index`.
-    #[error("what the permit was given by changed at `{index}`")]
+    /// An epoch that the permit depends on has changed, so the call must be authorized again at `index`.
+    #[error("permissions changed at control index `{index}`, after the call was authorized")]
     Conflict {
-        /// The index to authorise anew at.
+        /// The index at which to authorize again.
         index: ControlIndex,
     },
-    /// A request id that came before with other content.
+    /// The request id was already used for a different request.
     #[error("request id `{request_id}` was used for another request")]
     RequestReused {
         /// The id.
         request_id: String,
     },
-    /// The caller may not.
+    /// The caller lacks permission.
     #[error("access denied: {reason}")]
     AccessDenied {
-        /// What the caller may know of why.
+        /// The explanation that is safe to show to the caller.
         reason: String,
     },
     /// Too many calls.
     #[error("too many calls, try again in {retry_after_ms} ms")]
     Throttled {
-        /// When to try again, milliseconds.
+        /// The delay before retrying, in milliseconds.
         retry_after_ms: u64,
     },
-    /// It cannot be done now; trying again helps.
+    /// A temporary failure; a retry may succeed.
     #[error("not available: {reason}")]
     Unavailable {
-        /// Why.
+        /// The cause.
         reason: String,
     },
-    /// A failure of ours; the reason stands in the node's log.
+    /// An internal error. The node's log has the details.
     #[error("internal failure: {reason}")]
     Internal {
-        /// A short word for it, free of values.
+        /// A short description that contains no user data.
         reason: String,
     },
 }
 
 impl Fault {
-    /// [`Fault::Invalid`] with its value cut.
+    /// Creates a [`Fault::Invalid`], truncating the value.
     #[must_use]
     pub fn invalid(field: impl Into<String>, reason: impl Into<String>, value: &str) -> Self {
         Self::Invalid {
@@ -229,19 +229,19 @@ impl Fault {
         }
     }
 
-    /// [`Fault::NotFound`].
+    /// Creates a [`Fault::NotFound`].
     #[must_use]
     pub fn not_found(kind: Kind, name: impl Into<String>) -> Self {
         Self::NotFound { kind, name: name.into() }
     }
 
-    /// [`Fault::AlreadyExists`].
+    /// Creates a [`Fault::AlreadyExists`].
     #[must_use]
     pub fn already_exists(kind: Kind, name: impl Into<String>) -> Self {
         Self::AlreadyExists { kind, name: name.into() }
     }
 
-    /// [`Fault::LimitExceeded`].
+    /// Creates a [`Fault::LimitExceeded`].
     #[must_use]
     pub fn limit(limit: &str, value: impl Into<u64>, max: impl Into<u64>) -> Self {
         Self::LimitExceeded { limit: limit.to_owned(), value: value.into(), max: max.into() }
@@ -250,7 +250,7 @@ impl Fault {
     /// Refuses `text` if it has more than `max` characters.
     ///
     /// # Errors
-    /// [`Fault::Invalid`].
+    /// Fails with [`Fault::Invalid`] if validation fails.
     pub fn unless_at_most(field: &str, text: &str, max: usize) -> Result<(), Self> {
         if text.chars().count() > max {
             return Err(Self::invalid(field, format!("it must have at most {max} characters"), text));

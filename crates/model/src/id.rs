@@ -1,4 +1,4 @@
-//! Ids that are hashes: the first 16 bytes of SHA-256 over a label and length-prefixed fields.
+//! The 16-byte ids of clusters, events and deliveries, and the hash used to derive ids.
 
 use std::fmt;
 
@@ -40,10 +40,10 @@ macro_rules! sixteen {
     };
 }
 
-sixteen!(ClusterId, "A cluster; drawn once at `init`.");
-sixteen!(EventId, "An event, for life: version 4 UUID for a put.");
-sixteen!(ArrivalId, "One arrival of an event on a bus: the event id, or a hop's delivery id.");
-sixteen!(DeliveryId, "One event owed to one target: the same through retries and failover.");
+sixteen!(ClusterId, "A cluster's id, generated once by `init`.");
+sixteen!(EventId, "An event's permanent id: a version 4 UUID for a published event.");
+sixteen!(ArrivalId, "Identifies an event's arrival on a bus: the event id, or the delivery id if forwarded.");
+sixteen!(DeliveryId, "Identifies the delivery of one event to one target, across retries and failover.");
 
 impl EventId {
     /// Marks 16 random bytes as a version 4 UUID (RFC 9562 section 5.4).
@@ -54,7 +54,7 @@ impl EventId {
         Self(bytes)
     }
 
-    /// The arrival that a plain put makes.
+    /// The arrival id of a directly published event.
     #[must_use]
     pub const fn arrival(self) -> ArrivalId {
         ArrivalId(self.0)
@@ -62,14 +62,14 @@ impl EventId {
 }
 
 impl DeliveryId {
-    /// hash(arrival id, target uid).
+    /// Derives the id by hashing the arrival id and the target's uid.
     #[must_use]
     pub fn of(arrival: ArrivalId, target: Uid) -> Self {
         Self(hash("delivery", &[&arrival.0, &target.0.to_be_bytes()]))
     }
 }
 
-/// The first 16 bytes of SHA-256 over `label` and `fields`, each behind its length as a big-endian u64.
+/// Returns the first 16 bytes of SHA-256 over `label` and `fields`, each prefixed with its length as a big-endian u64.
 #[must_use]
 pub fn hash(label: &str, fields: &[&[u8]]) -> [u8; 16] {
     let mut digest = Sha256::new();

@@ -1,22 +1,22 @@
-//! Certificate identities: what in a client certificate says which user calls. Never a distinguished name.
+//! The subject alternative names that map a client certificate to a user. Distinguished names are never used.
 
 use std::fmt;
 
 use crate::fault::Fault;
 use crate::limits::IDENTITY_LIMIT_CHARS;
 
-/// Which part of a certificate an identity is.
+/// The type of a certificate identity.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum IdentityKind {
-    /// The one URI name that is a SPIFFE id.
+    /// The certificate's SPIFFE id.
     Spiffe,
     /// A DNS name among the subject alternative names.
     Dns,
-    /// A URI among the subject alternative names that is no SPIFFE id.
+    /// A URI subject alternative name other than a SPIFFE id.
     Uri,
 }
 
-/// One identity. It has one text alone, so that two users cannot hold the same one in two spellings.
+/// A certificate identity. It has exactly one valid spelling, so two users cannot claim the same identity.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Identity {
     kind: IdentityKind,
@@ -24,10 +24,10 @@ pub struct Identity {
 }
 
 impl Identity {
-    /// An identity of its kind and value as the certificate has it.
+    /// Validates an identity as it appears in a certificate.
     ///
     /// # Errors
-    /// [`Fault::Invalid`].
+    /// Fails with [`Fault::Invalid`] if validation fails.
     pub fn new(kind: IdentityKind, value: &str) -> Result<Self, Fault> {
         let refused = |reason: &str| Err(Fault::invalid("Identities", reason, value));
         if value.is_empty() || value.len() > IDENTITY_LIMIT_CHARS {
@@ -51,7 +51,7 @@ impl Identity {
     /// Reads `spiffe://…`, `dns:…` or `uri:…`.
     ///
     /// # Errors
-    /// [`Fault::Invalid`].
+    /// Fails with [`Fault::Invalid`] if validation fails.
     pub fn parse(text: &str) -> Result<Self, Fault> {
         if let Some(name) = text.strip_prefix("dns:") {
             Self::new(IdentityKind::Dns, name)
@@ -64,13 +64,13 @@ impl Identity {
         }
     }
 
-    /// Which part of a certificate it is.
+    /// The identity's type.
     #[must_use]
     pub const fn kind(&self) -> IdentityKind {
         self.kind
     }
 
-    /// What the certificate has there.
+    /// The value as it appears in the certificate.
     #[must_use]
     pub fn value(&self) -> &str {
         &self.value
@@ -88,7 +88,8 @@ impl fmt::Display for Identity {
     }
 }
 
-/// SPIFFE-ID, section 2: a trust domain of `[a-z0-9.-_]`, then steps of `[A-Za-z0-9.-_]` that are neither empty nor dots.
+/// Follows SPIFFE-ID, section 2: a trust domain of `[a-z0-9.-_]`, then path segments of `[A-Za-z0-9.-_]` that are not
+/// empty, `.` or `..`.
 fn is_spiffe(text: &str) -> bool {
     let Some((domain, path)) = text.strip_prefix("spiffe://").and_then(|rest| rest.split_once('/')) else {
         return false;

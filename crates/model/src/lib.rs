@@ -1,8 +1,8 @@
-//! The nouns that every room speaks: ids, ARNs, buses, rules, targets, principals, events, limits, and the closed list of faults.
+//! The domain types shared by all crates: ids, ARNs, buses, rules, targets, principals, events, limits and errors.
 //!
-//! In: nothing; this room depends on no other.
-//! Out: plain values with their validity in their types.
-//! Never: I/O, a clock, chance, or a wire format; the edges have their own wire twins.
+//! In: nothing; this crate depends on no other crate in the project.
+//! Out: plain values whose types enforce their validity.
+//! Never: does I/O, reads a clock or randomness, or defines a wire format.
 
 pub mod ambient;
 pub mod arn;

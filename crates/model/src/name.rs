@@ -1,4 +1,4 @@
-//! Names that users choose, each a type that holds only valid text.
+//! Validated types for user-chosen names.
 
 use std::fmt;
 
@@ -46,7 +46,7 @@ macro_rules! name {
             /// Reads a name.
             ///
             /// # Errors
-            /// [`Fault::Invalid`] for a text of another length or with other characters.
+            /// Fails if the length or a character is not allowed.
             pub fn parse(text: &str) -> Result<Self, Fault> {
                 checked($field, text, $max, $letter, $set).map(Self)
             }
@@ -72,24 +72,24 @@ macro_rules! name {
     };
 }
 
+name!(BusName, "EventBusName", BUS_NAME_LIMIT_CHARS, is_bus, r"[/\.\-_A-Za-z0-9]", "A bus name: 1 to 256 characters.");
+name!(RuleName, "Name", NAME_LIMIT_CHARS, is_plain, r"[\.\-_A-Za-z0-9]", "A rule name: 1 to 64 characters.");
+name!(TargetId, "Id", NAME_LIMIT_CHARS, is_plain, r"[\.\-_A-Za-z0-9]", "A target id: 1 to 64 characters.");
 name!(
-    BusName,
-    "EventBusName",
-    BUS_NAME_LIMIT_CHARS,
-    is_bus,
-    r"[/\.\-_A-Za-z0-9]",
-    "An event bus: 1 to 256 characters."
+    ConnectionName,
+    "Name",
+    NAME_LIMIT_CHARS,
+    is_plain,
+    r"[\.\-_A-Za-z0-9]",
+    "A connection name: 1 to 64 characters."
 );
-name!(RuleName, "Name", NAME_LIMIT_CHARS, is_plain, r"[\.\-_A-Za-z0-9]", "A rule: 1 to 64 characters.");
-name!(TargetId, "Id", NAME_LIMIT_CHARS, is_plain, r"[\.\-_A-Za-z0-9]", "A target in its rule: 1 to 64 characters.");
-name!(ConnectionName, "Name", NAME_LIMIT_CHARS, is_plain, r"[\.\-_A-Za-z0-9]", "A connection: 1 to 64 characters.");
 name!(
     DestinationName,
     "Name",
     NAME_LIMIT_CHARS,
     is_plain,
     r"[\.\-_A-Za-z0-9]",
-    "An API destination: 1 to 64 characters."
+    "An API destination name: 1 to 64 characters."
 );
 name!(
     QueueName,
@@ -97,14 +97,14 @@ name!(
     QUEUE_NAME_LIMIT_CHARS,
     is_queue,
     r"[\-_A-Za-z0-9]",
-    "A standard queue: 1 to 80 characters."
+    "A standard queue name: 1 to 80 characters."
 );
 
-name!(RoleName, "RoleName", PRINCIPAL_NAME_LIMIT_CHARS, is_iam, r"[\w+=,.@-]", "A role: 1 to 64 characters.");
-name!(UserName, "UserName", PRINCIPAL_NAME_LIMIT_CHARS, is_iam, r"[\w+=,.@-]", "A user: 1 to 64 characters.");
-name!(PolicyName, "PolicyName", POLICY_NAME_LIMIT_CHARS, is_iam, r"[\w+=,.@-]", "A policy: 1 to 128 characters.");
+name!(RoleName, "RoleName", PRINCIPAL_NAME_LIMIT_CHARS, is_iam, r"[\w+=,.@-]", "A role name: 1 to 64 characters.");
+name!(UserName, "UserName", PRINCIPAL_NAME_LIMIT_CHARS, is_iam, r"[\w+=,.@-]", "A user name: 1 to 64 characters.");
+name!(PolicyName, "PolicyName", POLICY_NAME_LIMIT_CHARS, is_iam, r"[\w+=,.@-]", "A policy name: 1 to 128 characters.");
 
-name!(ZoneName, "Zone", ZONE_NAME_LIMIT_CHARS, is_queue, r"[\-_A-Za-z0-9]", "A zone: 1 to 64 characters.");
+name!(ZoneName, "Zone", ZONE_NAME_LIMIT_CHARS, is_queue, r"[\-_A-Za-z0-9]", "A zone name: 1 to 64 characters.");
 
 impl BusName {
     /// The name of every account's default bus.
@@ -116,10 +116,10 @@ impl BusName {
         Self(Self::DEFAULT.to_owned())
     }
 
-    /// Reads the name of a bus that an account makes for itself.
+    /// Parses the name of a custom bus.
     ///
     /// # Errors
-    /// [`Fault::Invalid`] as for [`BusName::parse`], and for a `/`, which only partner buses have.
+    /// Fails like [`BusName::parse`], or if the name contains `/`, which is reserved for partner buses.
     pub fn parse_custom(text: &str) -> Result<Self, Fault> {
         let name = Self::parse(text)?;
         if name.is_partner() {
@@ -134,25 +134,25 @@ impl BusName {
         self.0 == Self::DEFAULT
     }
 
-    /// Whether it has the form of a partner bus.
+    /// Whether this is the name of a partner bus.
     #[must_use]
     pub fn is_partner(&self) -> bool {
         self.0.contains('/')
     }
 }
 
-/// An access key: 16 to 128 of `A-Za-z0-9_`, as IAM takes them (`API_UpdateAccessKey`).
+/// An access key id: 16 to 128 characters from `A-Za-z0-9_`, as in IAM (`API_UpdateAccessKey`).
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct AccessKeyId(String);
 
 impl AccessKeyId {
-    /// What the id of a user's key begins with (`reference_identifiers`).
+    /// The prefix of a user's access key id (`reference_identifiers`).
     pub const PREFIX: &'static str = "AKIA";
 
     /// Reads an id.
     ///
     /// # Errors
-    /// [`Fault::Invalid`] for a text of another length or with other characters.
+    /// Fails if the length or a character is not allowed.
     pub fn parse(text: &str) -> Result<Self, Fault> {
         let (least, most) = (ACCESS_KEY_ID_LEAST_CHARS, ACCESS_KEY_ID_LIMIT_CHARS);
         let letter = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'_';
@@ -182,18 +182,18 @@ impl fmt::Debug for AccessKeyId {
     }
 }
 
-/// An account: twelve digits.
+/// A 12-digit account id.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct AccountId(u64);
 
 impl AccountId {
-    /// One more than the greatest number.
+    /// The exclusive upper bound of account ids.
     const END: u64 = 1_000_000_000_000;
 
     /// Reads twelve digits.
     ///
     /// # Errors
-    /// [`Fault::Invalid`].
+    /// Fails with [`Fault::Invalid`] if validation fails.
     pub fn parse(text: &str) -> Result<Self, Fault> {
         let refused = || Fault::invalid("Account", "it must have twelve digits", text);
         if text.len() != 12 || !text.bytes().all(|byte| byte.is_ascii_digit()) {
@@ -202,13 +202,13 @@ impl AccountId {
         text.parse().map(Self).map_err(|_| refused())
     }
 
-    /// The account of a number below 10¹².
+    /// Converts a number to an account id, if it is below 10¹².
     #[must_use]
     pub const fn from_number(number: u64) -> Option<Self> {
         if number < Self::END { Some(Self(number)) } else { None }
     }
 
-    /// Its number.
+    /// The id as a number.
     #[must_use]
     pub const fn number(self) -> u64 {
         self.0

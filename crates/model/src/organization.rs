@@ -1,4 +1,4 @@
-//! The organisation: its id, its root and units, and what policies can be attached to.
+//! The ids and names of the organization, its root, units and accounts.
 
 use std::fmt;
 
@@ -6,7 +6,7 @@ use crate::fault::Fault;
 use crate::limits::{ACCOUNT_NAME_LIMIT_CHARS, UNIT_NAME_LIMIT_CHARS};
 use crate::name::AccountId;
 
-/// What ids are drawn from.
+/// The alphabet of generated ids.
 const LETTERS: &[u8; 36] = b"abcdefghijklmnopqrstuvwxyz0123456789";
 
 fn drawn(random: &[u8]) -> String {
@@ -39,15 +39,15 @@ macro_rules! id {
     };
 }
 
-id!(OrganizationId, "An organisation: `o-` and ten of `[a-z0-9]`, as `aws:PrincipalOrgID` has it.");
-id!(RootId, "The root of an organisation's tree: `r-` and four of `[a-z0-9]`.");
-id!(UnitId, "An organisational unit: `ou-`, the root's four letters, `-`, and eight of `[a-z0-9]`.");
+id!(OrganizationId, "An organization id, as in `aws:PrincipalOrgID`: `o-` and 10 characters from `[a-z0-9]`.");
+id!(RootId, "The id of an organization's root: `r-` and 4 characters from `[a-z0-9]`.");
+id!(UnitId, "A unit id: `ou-`, the root's 4 characters, `-`, and 8 characters from `[a-z0-9]`.");
 
 impl OrganizationId {
     /// Reads an id.
     ///
     /// # Errors
-    /// [`Fault::Invalid`].
+    /// Fails with [`Fault::Invalid`] if validation fails.
     pub fn parse(text: &str) -> Result<Self, Fault> {
         match text.strip_prefix("o-") {
             Some(rest) if is_drawn(rest, 10) => Ok(Self(text.to_owned())),
@@ -55,7 +55,7 @@ impl OrganizationId {
         }
     }
 
-    /// A new id of ten random bytes.
+    /// Generates an id from ten random bytes.
     #[must_use]
     pub fn from_random(random: [u8; 10]) -> Self {
         Self(format!("o-{}", drawn(&random)))
@@ -66,7 +66,7 @@ impl RootId {
     /// Reads an id.
     ///
     /// # Errors
-    /// [`Fault::Invalid`].
+    /// Fails with [`Fault::Invalid`] if validation fails.
     pub fn parse(text: &str) -> Result<Self, Fault> {
         match text.strip_prefix("r-") {
             Some(rest) if is_drawn(rest, 4) => Ok(Self(text.to_owned())),
@@ -74,7 +74,7 @@ impl RootId {
         }
     }
 
-    /// A new id of four random bytes.
+    /// Generates an id from four random bytes.
     #[must_use]
     pub fn from_random(random: [u8; 4]) -> Self {
         Self(format!("r-{}", drawn(&random)))
@@ -85,7 +85,7 @@ impl UnitId {
     /// Reads an id.
     ///
     /// # Errors
-    /// [`Fault::Invalid`].
+    /// Fails with [`Fault::Invalid`] if validation fails.
     pub fn parse(text: &str) -> Result<Self, Fault> {
         match text.strip_prefix("ou-").and_then(|rest| rest.split_once('-')) {
             Some((root, own)) if is_drawn(root, 4) && is_drawn(own, 8) => Ok(Self(text.to_owned())),
@@ -93,20 +93,20 @@ impl UnitId {
         }
     }
 
-    /// A new id below `root`, of eight random bytes.
+    /// Generates the id of a unit under `root` from eight random bytes.
     #[must_use]
     pub fn from_random(root: &RootId, random: [u8; 8]) -> Self {
         Self(format!("ou-{}-{}", &root.0[2..], drawn(&random)))
     }
 
-    /// Whether it belongs to the tree of `root`.
+    /// Whether the unit belongs to the tree of `root`.
     #[must_use]
     pub fn is_below(&self, root: &RootId) -> bool {
         self.0[3..7] == root.0[2..]
     }
 }
 
-/// What a control policy is attached to, and what stands below what.
+/// A node of the organization tree, to which control policies can be attached.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Node {
     /// The root.
@@ -118,10 +118,10 @@ pub enum Node {
 }
 
 impl Node {
-    /// Reads the id of any of them.
+    /// Parses the id of a root, unit or account.
     ///
     /// # Errors
-    /// [`Fault::Invalid`] with `field` as its field.
+    /// Fails with a [`Fault::Invalid`] that names `field`.
     pub fn parse(field: &str, text: &str) -> Result<Self, Fault> {
         let root = || RootId::parse(text).map(Self::Root);
         let unit = || UnitId::parse(text).map(Self::Unit);
@@ -144,7 +144,7 @@ impl fmt::Display for Node {
 /// Checks a unit's name: 1 to 128 characters (`API_CreateOrganizationalUnit`).
 ///
 /// # Errors
-/// [`Fault::Invalid`].
+/// Fails with [`Fault::Invalid`] if validation fails.
 pub fn check_unit_name(name: &str) -> Result<(), Fault> {
     check_name(name, UNIT_NAME_LIMIT_CHARS)
 }
@@ -152,7 +152,7 @@ pub fn check_unit_name(name: &str) -> Result<(), Fault> {
 /// Checks an account's name: 1 to 50 characters (`API_CreateAccount`).
 ///
 /// # Errors
-/// [`Fault::Invalid`].
+/// Fails with [`Fault::Invalid`] if validation fails.
 pub fn check_account_name(name: &str) -> Result<(), Fault> {
     check_name(name, ACCOUNT_NAME_LIMIT_CHARS)
 }
@@ -163,7 +163,7 @@ fn check_name(name: &str, max: usize) -> Result<(), Fault> {
         return refused(format!("it must have 1 to {max} characters"));
     }
     if name.chars().any(char::is_control) || name.trim() != name {
-        return refused("it may have no control characters, and no white space at its ends".to_owned());
+        return refused("it must not contain control characters, or start or end with whitespace".to_owned());
     }
     Ok(())
 }

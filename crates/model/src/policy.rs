@@ -1,4 +1,4 @@
-//! Managed policies by name: their types, and the ARNs under which accounts' own and shipped ones are attached.
+//! The types and ARNs of managed policies, both custom and built-in.
 
 use std::fmt;
 
@@ -8,14 +8,14 @@ use crate::name::{AccountId, PolicyName};
 use crate::organization::OrganizationId;
 use crate::principal::{NO_PATH, check_path};
 
-/// What a managed policy is attached to.
+/// The type of a managed policy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum PolicyKind {
-    /// Roles and users; it can be a permissions boundary too.
+    /// Attached to roles and users, or used as a permissions boundary.
     Identity,
-    /// Root, units and accounts: the most that their principals may do.
+    /// Limits the principals under a root, unit or account.
     ServiceControl,
-    /// Root, units and accounts: the most that may be done to their resources.
+    /// Limits access to the resources under a root, unit or account.
     ResourceControl,
 }
 
@@ -23,7 +23,7 @@ impl PolicyKind {
     /// Every kind.
     pub const ALL: [Self; 3] = [Self::Identity, Self::ServiceControl, Self::ResourceControl];
 
-    /// The step that it has in the ARNs of organisations, or `None` for the policies of accounts.
+    /// The type's path segment in a control policy ARN; `None` for identity policies.
     const fn step(self) -> Option<&'static str> {
         match self {
             Self::Identity => None,
@@ -32,7 +32,7 @@ impl PolicyKind {
         }
     }
 
-    /// The name of the shipped policy that allows everything, which a new root, unit or account has attached.
+    /// The name of the built-in full-access policy that every new root, unit and account starts with.
     #[must_use]
     pub const fn full_access(self) -> Option<&'static str> {
         match self {
@@ -43,14 +43,14 @@ impl PolicyKind {
     }
 }
 
-/// Whose a policy is.
+/// The owner of a policy.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum PolicyOwner {
-    /// Ours: it comes with the build and has no row. Its account is written `aws`.
+    /// Built in: compiled into the program and not stored. Its ARN has the account `aws`.
     Shipped,
-    /// An account's.
+    /// An account.
     Account(AccountId),
-    /// The organisation's, so its management account's.
+    /// The organization, through its management account.
     Organization(AccountId, OrganizationId),
 }
 
@@ -75,7 +75,7 @@ impl PolicyArn {
         Self { partition: partition.to_owned(), kind, owner, path: path.to_owned(), name }
     }
 
-    /// The ARN of an organisation's own control policy.
+    /// The ARN of an organization's own control policy.
     #[must_use]
     pub fn of_organization(
         partition: &str,
@@ -88,14 +88,14 @@ impl PolicyArn {
         Self { partition: partition.to_owned(), kind, owner, path: NO_PATH.to_owned(), name }
     }
 
-    /// The ARN of a shipped policy.
+    /// The ARN of a built-in policy.
     #[must_use]
     pub fn shipped(partition: &str, kind: PolicyKind, name: PolicyName) -> Self {
         let partition = partition.to_owned();
         Self { partition, kind, owner: PolicyOwner::Shipped, path: NO_PATH.to_owned(), name }
     }
 
-    /// The shipped policy that allows everything, of a kind that nodes have; `None` for [`PolicyKind::Identity`].
+    /// The ARN of the built-in full-access control policy of `kind`; `None` for [`PolicyKind::Identity`].
     #[must_use]
     pub fn full_access(partition: &str, kind: PolicyKind) -> Option<Self> {
         let name = PolicyName::parse(kind.full_access()?).ok()?;
@@ -105,7 +105,7 @@ impl PolicyArn {
     /// Reads an ARN.
     ///
     /// # Errors
-    /// [`Fault::Invalid`] with `field` as its field.
+    /// Fails with a [`Fault::Invalid`] that names `field`.
     pub fn parse(field: &str, text: &str) -> Result<Self, Fault> {
         let refused = || Fault::invalid(field, "it must be the ARN of a managed policy", text);
         if text.len() > ARN_LIMIT_CHARS {
@@ -157,25 +157,25 @@ impl PolicyArn {
         &self.partition
     }
 
-    /// What it is attached to.
+    /// The policy's type.
     #[must_use]
     pub const fn kind(&self) -> PolicyKind {
         self.kind
     }
 
-    /// Whose it is.
+    /// The policy's owner.
     #[must_use]
     pub const fn owner(&self) -> &PolicyOwner {
         &self.owner
     }
 
-    /// Its path; `/` for policies of organisations.
+    /// The policy's path; `/` for control policies.
     #[must_use]
     pub fn path(&self) -> &str {
         &self.path
     }
 
-    /// Its name.
+    /// The policy's name.
     #[must_use]
     pub const fn name(&self) -> &PolicyName {
         &self.name

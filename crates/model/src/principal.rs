@@ -1,27 +1,28 @@
-//! What roles and users share beside their names: paths, descriptions, how long a role's session lasts.
+//! Validates the paths and descriptions of roles and users, and role session durations.
 
 use crate::fault::Fault;
 use crate::limits::{
     PATH_LIMIT_CHARS, PRINCIPAL_DESCRIPTION_LIMIT_CHARS, SESSION_LEAST_SECONDS, SESSION_LIMIT_SECONDS,
 };
 
-/// The path of what has none.
+/// The default path.
 pub const NO_PATH: &str = "/";
 
-/// Checks a path: `/`, or text of visible ASCII between two slashes, at most 512 characters (`API_CreateRole`). It is part of
-/// the ARN and of no name: two roles of one name cannot stand on different paths.
+/// Validates a path: `/`, or visible ASCII that starts and ends with `/`, at most 512 characters (`API_CreateRole`).
+/// The path is part of the ARN, but names must be unique across all paths.
 ///
 /// # Errors
-/// [`Fault::Invalid`].
+/// Fails with [`Fault::Invalid`] if validation fails.
 pub fn check_path(path: &str) -> Result<(), Fault> {
     if path.len() > PATH_LIMIT_CHARS {
         return Err(Fault::invalid("Path", format!("it must have at most {PATH_LIMIT_CHARS} characters"), path));
     }
     let visible = path.bytes().all(|byte| (0x21..0x7f).contains(&byte));
-    // What is a wildcard in policies would make a path that is written into one mean another.
+    // Reject characters with a special meaning in policies, where they could make the path match others.
     let plain = !path.contains(['*', '?', '$', ':']) && !path.contains("//");
     if !path.starts_with('/') || !path.ends_with('/') || !visible || !plain {
-        let reason = "it must begin and end with `/`, and have visible ASCII without `//`, `*`, `?`, `$` and `:`";
+        let reason =
+            "it must begin and end with `/`, use only visible ASCII, and not contain `//`, `*`, `?`, `$` or `:`";
         return Err(Fault::invalid("Path", reason, path));
     }
     Ok(())
@@ -30,7 +31,7 @@ pub fn check_path(path: &str) -> Result<(), Fault> {
 /// Checks a description: at most 1,000 characters.
 ///
 /// # Errors
-/// [`Fault::Invalid`].
+/// Fails with [`Fault::Invalid`] if validation fails.
 pub fn check_description(text: &str) -> Result<(), Fault> {
     Fault::unless_at_most("Description", text, PRINCIPAL_DESCRIPTION_LIMIT_CHARS)
 }
@@ -38,7 +39,7 @@ pub fn check_description(text: &str) -> Result<(), Fault> {
 /// Checks how long a role's sessions may last: 3,600 to 43,200 s.
 ///
 /// # Errors
-/// [`Fault::Invalid`].
+/// Fails with [`Fault::Invalid`] if validation fails.
 pub fn check_session(seconds: u32) -> Result<(), Fault> {
     if !(SESSION_LEAST_SECONDS..=SESSION_LIMIT_SECONDS).contains(&seconds) {
         let reason = format!("it must be {SESSION_LEAST_SECONDS} to {SESSION_LIMIT_SECONDS}");

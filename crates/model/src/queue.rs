@@ -11,17 +11,17 @@ use crate::name::QueueName;
 /// A queue, with SQS's attributes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Queue {
-    /// Its name, unique in its account.
+    /// The name, unique in its account.
     pub name: QueueName,
-    /// For how long a received message is hidden, seconds, 0 to 43,200.
+    /// The visibility timeout in seconds, 0 to 43,200.
     pub visibility_s: u32,
-    /// For how long a message is kept, seconds, 60 to 1,209,600.
+    /// The message retention period in seconds, 60 to 1,209,600.
     pub retention_s: u32,
-    /// Where messages go that were received too often.
+    /// Moves messages to a dead-letter queue after too many receives.
     pub redrive: Option<Redrive>,
-    /// How many messages it takes; zero for as many as come.
+    /// The maximum number of messages; zero for unlimited.
     pub max_messages: u64,
-    /// How many bytes of them; zero for as many as come.
+    /// The maximum total size of messages, in bytes; zero for unlimited.
     pub max_bytes: u64,
 }
 
@@ -29,24 +29,24 @@ pub struct Queue {
 /// (<https://docs.aws.amazon.com/AWSSimpleQueueService/latest/SQSDeveloperGuide/sqs-dead-letter-queues.html>).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Redrive {
-    /// Another queue.
+    /// The dead-letter queue.
     pub to: Arn,
-    /// How often a message may be received before, 1 to 1,000.
+    /// The number of receives after which a message is moved, 1 to 1,000.
     pub after: u32,
 }
 
 impl Queue {
-    /// A queue with SQS's defaults: 30 s, 4 days.
+    /// Creates a queue with SQS's defaults: a 30 s visibility timeout and 4 days of retention.
     #[must_use]
     pub const fn new(name: QueueName) -> Self {
         let (visibility_s, retention_s) = (VISIBILITY_DEFAULT_SECONDS, RETENTION_DEFAULT_SECONDS);
         Self { name, visibility_s, retention_s, redrive: None, max_messages: 0, max_bytes: 0 }
     }
 
-    /// Checks times, limits and where messages go.
+    /// Validates the timeouts, size limits and redrive policy.
     ///
     /// # Errors
-    /// [`Fault::Invalid`].
+    /// Fails with [`Fault::Invalid`] if validation fails.
     pub fn check(&self) -> Result<(), Fault> {
         let seconds = |value: u32| u64::from(value);
         for (field, value, least, most) in [

@@ -1,24 +1,25 @@
-//! How often something may happen: one limiter for calls, events and deliveries. Pure: time is an argument.
+//! The rate limiter for calls, events and deliveries; the caller supplies the time.
 //!
-//! A bucket fills evenly and holds what may happen in one second (the generic cell rate algorithm, ITU-T I.371).
+//! A bucket refills at a constant rate and holds one second's worth of tokens (the generic cell rate algorithm, ITU-T
+//! I.371).
 
 use std::collections::HashMap;
 use std::hash::Hash;
 
 const SECOND_US: u64 = 1_000_000;
 
-/// One bucket, which is full at first. It remembers one number; the rate is given at each call, so that it can change.
+/// A token bucket that starts full. The rate is passed to each call, so it can change at any time.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Bucket {
-    /// When it is full again, in microseconds of the caller's clock.
+    /// When the bucket will be full again, in microseconds on the caller's clock.
     full_at_us: u64,
 }
 
 impl Bucket {
-    /// Takes `count` out of the bucket.
+    /// Takes `count` tokens.
     ///
     /// # Errors
-    /// As [`Bucket::wait_us`]; nothing is taken then.
+    /// Fails with the wait from [`Bucket::wait_us`] if there are too few tokens. None are taken in that case.
     pub fn take(&mut self, per_second: u32, count: u32, now_ms: u64) -> Result<(), u64> {
         match self.wait_us(per_second, count, now_ms) {
             0 => {
@@ -30,7 +31,8 @@ impl Bucket {
         }
     }
 
-    /// How long until `count` can be taken, in microseconds. More than the bucket holds can be taken once it is full.
+    /// Returns the microseconds until `count` tokens are available. A full bucket allows any count, even above its
+    /// capacity.
     #[must_use]
     pub fn wait_us(&self, per_second: u32, count: u32, now_ms: u64) -> u64 {
         let now_us = now_ms.saturating_mul(1_000);
@@ -40,7 +42,7 @@ impl Bucket {
         self.after(per_second, count, now_us).saturating_sub(now_us.saturating_add(SECOND_US))
     }
 
-    /// Whether nothing that was taken matters any more: forgetting the bucket changes nothing.
+    /// Whether the bucket is full, and so can be discarded without effect.
     #[must_use]
     pub const fn is_full(&self, now_ms: u64) -> bool {
         self.full_at_us <= now_ms.saturating_mul(1_000)
@@ -60,16 +62,16 @@ pub struct Buckets<K> {
 }
 
 impl<K: Eq + Hash> Buckets<K> {
-    /// Buckets of at most `limit_keys` keys at once.
+    /// Creates a limiter that tracks at most `limit_keys` keys.
     #[must_use]
     pub fn new(limit_keys: usize) -> Self {
         Self { limit_keys, buckets: HashMap::new() }
     }
 
-    /// Takes `count` out of a key's bucket.
+    /// Takes `count` tokens from a key's bucket.
     ///
     /// # Errors
-    /// How long to wait, in microseconds: a second if too many other keys are in use.
+    /// Fails with the time to wait, in microseconds. The wait is one second if the key limit is reached.
     pub fn take(&mut self, key: K, per_second: u32, count: u32, now_ms: u64) -> Result<(), u64> {
         if self.buckets.len() >= self.limit_keys && !self.buckets.contains_key(&key) {
             self.buckets.retain(|_, bucket| !bucket.is_full(now_ms));
@@ -137,7 +139,7 @@ mod tests {
         rates.take("a", 100, 60, 1_000).unwrap();
         assert!(rates.take("a", 100, 60, 1_000).is_err());
         rates.take("a", 100, 60, 1_200).unwrap();
-        // More than fits into a bucket passes once it is full, and empties it.
+        // A full bucket allows a count above its capacity, and is then empty.
         rates.take("b", 100, 1_000, 1_000).unwrap();
         assert!(rates.take("b", 100, 1, 1_000).is_err());
         rates.take("b", 100, 1, 1_020).unwrap();

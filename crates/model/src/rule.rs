@@ -1,19 +1,19 @@
-//! A rule: what it wants from its bus, and whether it is on.
+//! The definition and state of a rule.
 
 use crate::arn::Arn;
 use crate::fault::Fault;
 use crate::limits::{DESCRIPTION_LIMIT_CHARS, PATTERN_LIMIT_CHARS, Quotas, SCHEDULE_LIMIT_CHARS};
 use crate::name::{BusName, RuleName};
 
-/// Whether a rule is on.
+/// Whether a rule is enabled.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub enum RuleState {
-    /// It picks events.
+    /// The rule matches events.
     #[default]
     Enabled,
-    /// It picks none.
+    /// The rule matches no events.
     Disabled,
-    /// On, and for read-only management events of `aws.` sources too.
+    /// The rule also matches read-only management events from `aws.` sources.
     EnabledWithAllManagementEvents,
 }
 
@@ -21,7 +21,7 @@ impl RuleState {
     /// Every state.
     pub const ALL: [Self; 3] = [Self::Enabled, Self::Disabled, Self::EnabledWithAllManagementEvents];
 
-    /// The word of the API.
+    /// Returns the name used in the API.
     #[must_use]
     pub const fn word(self) -> &'static str {
         match self {
@@ -31,18 +31,21 @@ impl RuleState {
         }
     }
 
-    /// Reads the word of the API.
+    /// Parses the name used in the API.
     ///
     /// # Errors
-    /// [`Fault::Invalid`].
+    /// Fails with [`Fault::Invalid`] if validation fails.
     pub fn parse(text: &str) -> Result<Self, Fault> {
-        Self::ALL
-            .into_iter()
-            .find(|state| state.word() == text)
-            .ok_or_else(|| Fault::invalid("State", "it is no state of a rule", text))
+        Self::ALL.into_iter().find(|state| state.word() == text).ok_or_else(|| {
+            Fault::invalid(
+                "State",
+                "it must be ENABLED, DISABLED or ENABLED_WITH_ALL_CLOUDTRAIL_MANAGEMENT_EVENTS",
+                text,
+            )
+        })
     }
 
-    /// Whether events or due times are picked at all.
+    /// Whether the rule matches events or runs its schedule.
     #[must_use]
     pub const fn is_on(self) -> bool {
         !matches!(self, Self::Disabled)
@@ -52,27 +55,27 @@ impl RuleState {
 /// A rule. A field that is left out is empty: PutRule replaces the whole rule.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Rule {
-    /// The bus it stands on.
+    /// The bus that the rule belongs to.
     pub bus: BusName,
-    /// Its name, unique on the bus.
+    /// The name, unique on the bus.
     pub name: RuleName,
     /// Event pattern, JSON text.
     pub pattern: Option<String>,
     /// `rate(…)` or `cron(…)`.
     pub schedule: Option<String>,
-    /// Whether it is on.
+    /// Whether the rule is enabled.
     pub state: RuleState,
     /// Free text, at most 512 characters.
     pub description: String,
-    /// Role in which its targets are invoked unless they name their own.
+    /// The role for targets that have no role of their own.
     pub role: Option<Arn>,
 }
 
 impl Rule {
-    /// Checks what the fields' types do not; the pattern and the schedule are compiled elsewhere.
+    /// Validates the constraints that the field types do not enforce. The pattern and schedule are compiled elsewhere.
     ///
     /// # Errors
-    /// [`Fault::Invalid`], and [`Fault::LimitExceeded`] for a pattern over its quota.
+    /// Fails with [`Fault::Invalid`], and [`Fault::LimitExceeded`] for a pattern over its quota.
     pub fn check(&self, quotas: &Quotas) -> Result<(), Fault> {
         Fault::unless_at_most("Description", &self.description, DESCRIPTION_LIMIT_CHARS)?;
         if self.pattern.is_none() && self.schedule.is_none() {

@@ -1,8 +1,8 @@
-//! When a scheduled rule is due: `rate(…)` and `cron(…)`, in UTC. Pure.
+//! Computes the due times of `rate(…)` and `cron(…)` schedules, in UTC.
 //!
-//! In: an expression, a time, and since when a rate counts.
-//! Out: the next due time after that time, or the last one up to it.
-//! Never: a time zone, or a due time that is no whole minute of a calendar.
+//! In: an expression, a time, and the start time of a rate.
+//! Out: the next or the most recent due time.
+//! Never: uses time zones, or returns a cron time that is not a whole minute.
 //!
 //! Semantics: <https://docs.aws.amazon.com/eventbridge/latest/userguide/eb-scheduled-rule-pattern.html>.
 
@@ -16,21 +16,21 @@ use cron::Cron;
 
 const MINUTE_MS: u64 = 60_000;
 
-/// A schedule expression that was read.
+/// A parsed schedule expression.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Schedule {
-    /// Every so many milliseconds, counted from when the rule was given its schedule or was enabled.
+    /// A fixed interval in milliseconds, counted from when the schedule was set or the rule was enabled.
     Rate(u64),
-    /// At the times of a calendar.
+    /// A cron schedule.
     Cron(Box<Cron>),
 }
 
 impl Schedule {
-    /// Reads `rate(VALUE UNIT)`, UNIT `minute(s)`, `hour(s)` or `day(s)`, or `cron(MINUTES HOURS DAY-OF-MONTH MONTH DAY-OF-WEEK
-    /// YEAR)`.
+    /// Parses `rate(VALUE UNIT)` or `cron(MINUTES HOURS DAY-OF-MONTH MONTH DAY-OF-WEEK
+    /// YEAR)`. UNIT is `minute(s)`, `hour(s)` or `day(s)`.
     ///
     /// # Errors
-    /// [`Fault::Invalid`] for `ScheduleExpression`.
+    /// Fails if the expression is invalid.
     pub fn parse(text: &str) -> Result<Self, Fault> {
         let inner = |name: &str| text.strip_prefix(name)?.strip_prefix('(')?.strip_suffix(')');
         let read = match (inner("rate"), inner("cron")) {
@@ -47,8 +47,8 @@ impl Schedule {
         })
     }
 
-    /// The first due time after `after`; `None` if there is none. `anchor` is when the rule was given this schedule or was
-    /// enabled last.
+    /// Returns the first due time later than `after`, if any. `anchor` is when the schedule was set or the rule was
+    /// last enabled.
     #[must_use]
     pub fn next_after(&self, after: Millis, anchor: Millis) -> Option<Millis> {
         match self {
@@ -60,13 +60,13 @@ impl Schedule {
         }
     }
 
-    /// The last due time up to `now` and after `after`: what there is to catch up with. `None` if nothing was due.
+    /// Returns the latest due time in `(after, now]`, if any. Used to catch up after a missed run.
     #[must_use]
     pub fn last_until(&self, now: Millis, after: Millis, anchor: Millis) -> Option<Millis> {
         let first = self.next_after(after, anchor).filter(|due| *due <= now)?;
         match self {
             Self::Rate(every_ms) => Some(anchor.plus(now.since(anchor) / every_ms * every_ms)),
-            // Times of a calendar are whole minutes: the last is found by halving what lies between.
+            // Cron times are whole minutes, so binary search over minutes.
             Self::Cron(_) => {
                 let (mut due, mut low, mut high) = (first, first.0 / MINUTE_MS, now.0 / MINUTE_MS);
                 while low < high {
@@ -83,17 +83,20 @@ impl Schedule {
 }
 
 fn read_rate(text: &str) -> Result<u64, String> {
-    let (value, unit) = text.trim().split_once(char::is_whitespace).ok_or("a rate is a value and a unit")?;
+    let (value, unit) = text
+        .trim()
+        .split_once(char::is_whitespace)
+        .ok_or("a rate needs a value and a unit, such as `rate(5 minutes)`")?;
     let digits = !value.is_empty() && value.bytes().all(|byte| byte.is_ascii_digit());
     let value: u32 =
-        value.parse().ok().filter(|value| digits && *value > 0).ok_or("a rate's value is a positive integer")?;
+        value.parse().ok().filter(|value| digits && *value > 0).ok_or("a rate's value must be a positive integer")?;
     let minutes = match (unit.trim(), value) {
         ("minute", 1) | ("minutes", 2..) => 1,
         ("hour", 1) | ("hours", 2..) => 60,
         ("day", 1) | ("days", 2..) => 1_440,
-        ("minute" | "hour" | "day", _) => return Err("the unit of more than one is plural".to_owned()),
-        ("minutes" | "hours" | "days", _) => return Err("the unit of one is singular".to_owned()),
-        _ => return Err("a rate's unit is minute, minutes, hour, hours, day or days".to_owned()),
+        ("minute" | "hour" | "day", _) => return Err("the unit must be plural for a value above 1".to_owned()),
+        ("minutes" | "hours" | "days", _) => return Err("the unit must be singular for a value of 1".to_owned()),
+        _ => return Err("a rate's unit must be minute, minutes, hour, hours, day or days".to_owned()),
     };
     Ok(u64::from(value) * minutes * MINUTE_MS)
 }

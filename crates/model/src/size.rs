@@ -1,9 +1,9 @@
-//! Sizes in bytes as people write and read them: `512MiB`, `5GiB`.
+//! Parses and formats byte sizes such as `512MiB` and `5GiB`.
 
-/// Units from the largest down, each with its bytes.
+/// The units and their sizes in bytes, largest first.
 const UNITS: [(&str, u64); 4] = [("TiB", 1 << 40), ("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)];
 
-/// A number of bytes with one digit behind the point: `1.5 GiB`.
+/// Formats a size with one decimal place: `1.5 GiB`.
 #[must_use]
 pub fn show(bytes: u64) -> String {
     match UNITS.iter().find(|(_, size)| bytes >= *size) {
@@ -12,7 +12,7 @@ pub fn show(bytes: u64) -> String {
     }
 }
 
-/// Reads a whole number with a unit of 1,024, or of bytes alone: `5GiB`, `512 MiB`, `1048576`. `None` for anything else.
+/// Parses a whole number with an optional binary unit: `5GiB`, `512 MiB`, `1048576`. Returns `None` if invalid.
 #[must_use]
 pub fn read(text: &str) -> Option<u64> {
     let text = text.trim();

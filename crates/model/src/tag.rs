@@ -1,27 +1,27 @@
-//! Tags: what their owners call buses and rules.
+//! Validates resource tags.
 
 use std::collections::BTreeSet;
 
 use crate::fault::Fault;
 use crate::limits::{TAG_KEY_LIMIT_CHARS, TAG_VALUE_LIMIT_CHARS, TAGS_LIMIT_COUNT};
 
-/// Checks a list of tags: keys of 1 to 128 characters that do not begin with `aws:`, each once; values of at most 256
-/// (<https://docs.aws.amazon.com/eventbridge/latest/APIReference/API_Tag.html>).
+/// Validates tags. Keys must be unique, have 1 to 128 characters and not start with `aws:`; values have at most 256
+/// characters (<https://docs.aws.amazon.com/eventbridge/latest/APIReference/API_Tag.html>).
 ///
 /// # Errors
-/// [`Fault::Invalid`].
+/// Fails with [`Fault::Invalid`] if validation fails.
 pub fn check<'a>(tags: impl IntoIterator<Item = (&'a str, &'a str)>) -> Result<(), Fault> {
     let mut keys = BTreeSet::new();
     for (key, value) in tags {
         check_key(key)?;
         Fault::unless_at_most("Tags.Value", value, TAG_VALUE_LIMIT_CHARS)?;
         if !keys.insert(key) {
-            return Err(Fault::invalid("Tags.Key", "each key may stand once", key));
+            return Err(Fault::invalid("Tags.Key", "each key may appear only once", key));
         }
     }
     let count = keys.len();
     if count > TAGS_LIMIT_COUNT {
-        let reason = format!("there may be at most {TAGS_LIMIT_COUNT}");
+        let reason = format!("at most {TAGS_LIMIT_COUNT} tags are allowed");
         return Err(Fault::invalid("Tags", reason, &count.to_string()));
     }
     Ok(())
@@ -30,14 +30,14 @@ pub fn check<'a>(tags: impl IntoIterator<Item = (&'a str, &'a str)>) -> Result<(
 /// Checks one key.
 ///
 /// # Errors
-/// [`Fault::Invalid`].
+/// Fails with [`Fault::Invalid`] if validation fails.
 pub fn check_key(key: &str) -> Result<(), Fault> {
     Fault::unless_at_most("Tags.Key", key, TAG_KEY_LIMIT_CHARS)?;
     if key.is_empty() {
-        return Err(Fault::invalid("Tags.Key", "it must be there", key));
+        return Err(Fault::invalid("Tags.Key", "it must not be empty", key));
     }
     if key.get(..4).is_some_and(|start| start.eq_ignore_ascii_case("aws:")) {
-        return Err(Fault::invalid("Tags.Key", "keys that begin with `aws:` are not yours to use", key));
+        return Err(Fault::invalid("Tags.Key", "keys that begin with `aws:` are reserved", key));
     }
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! A rule's target: where matched events go, as what, and how long that is tried.
+//! A rule's target: its destination, input and retry policy.
 
 use crate::arn::Arn;
 use crate::fault::Fault;
@@ -19,7 +19,7 @@ impl RetryPolicy {
     /// A policy of at most `attempts` retries (0 to 185) within `age_s` seconds (60 to 86,400).
     ///
     /// # Errors
-    /// [`Fault::Invalid`].
+    /// Fails with [`Fault::Invalid`] if validation fails.
     pub fn new(attempts: u32, age_s: u32) -> Result<Self, Fault> {
         if attempts > RETRY_ATTEMPTS_LIMIT_ATTEMPTS {
             let reason = format!("it must be 0 to {RETRY_ATTEMPTS_LIMIT_ATTEMPTS}");
@@ -38,7 +38,7 @@ impl RetryPolicy {
         self.attempts
     }
 
-    /// Seconds from acceptance after which it is given up.
+    /// The event age, in seconds since acceptance, at which retries stop.
     #[must_use]
     pub const fn age_s(self) -> u32 {
         self.age_s
@@ -51,29 +51,29 @@ impl Default for RetryPolicy {
     }
 }
 
-/// What the target is sent.
+/// The payload sent to a target.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub enum Input {
     /// The whole event.
     #[default]
     Event,
-    /// This JSON text instead.
+    /// Constant JSON.
     Constant(String),
-    /// What stands at this path of the event.
+    /// The part of the event at this path.
     Path(String),
     /// A template with values taken from paths.
     Template {
-        /// Variable and path, ascending by variable.
+        /// Pairs of variable and path, sorted by variable.
         paths: Vec<(String, String)>,
         /// The template.
         template: String,
     },
 }
 
-/// What is added to the HTTP call of an API destination. A connection's own parameters win.
+/// Parameters added to an API destination's request. The connection's parameters take precedence.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct HttpParameters {
-    /// For the `*`s of the endpoint's path, in order.
+    /// Values for the `*` placeholders in the endpoint's path, in order.
     pub path_values: Vec<String>,
     /// Header names and values.
     pub headers: Vec<(String, String)>,
@@ -84,30 +84,30 @@ pub struct HttpParameters {
 /// A target.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Target {
-    /// Its id, unique in its rule.
+    /// The id, unique in its rule.
     pub id: TargetId,
-    /// Where to. What kind of target that is, and what the kind takes, the crate `targets` knows.
+    /// The destination. The `targets` crate determines its type and the settings that it accepts.
     pub arn: Arn,
-    /// Role in which it is invoked; the rule's if absent.
+    /// The role used for delivery; defaults to the rule's role.
     pub role: Option<Arn>,
-    /// What it is sent.
+    /// The payload to send.
     pub input: Input,
-    /// How long it is tried.
+    /// The retry policy.
     pub retry: RetryPolicy,
-    /// Standard queue for what could not be delivered.
+    /// The standard queue for undeliverable events.
     pub dead_letter: Option<Arn>,
-    /// For API destinations.
+    /// HTTP parameters, for API destinations.
     pub http: HttpParameters,
 }
 
 impl Target {
-    /// A target of `arn` with every default.
+    /// Creates a target with default settings.
     ///
     /// # Errors
-    /// [`Fault::Invalid`] for an ARN without region or account.
+    /// Fails with [`Fault::Invalid`] for an ARN without region or account.
     pub fn new(id: TargetId, arn: Arn) -> Result<Self, Fault> {
         if arn.scope().is_none() {
-            return Err(Fault::invalid("Arn", "a target needs region and account", &arn.to_string()));
+            return Err(Fault::invalid("Arn", "a target's ARN must include a region and an account", &arn.to_string()));
         }
         Ok(Self {
             id,
@@ -120,10 +120,10 @@ impl Target {
         })
     }
 
-    /// Checks what the fields' types do not, and is the same for every kind of target; paths and templates are compiled elsewhere.
+    /// Validates the constraints common to all target types. Paths and templates are compiled elsewhere.
     ///
     /// # Errors
-    /// [`Fault::Invalid`].
+    /// Fails with [`Fault::Invalid`] if validation fails.
     pub fn check(&self) -> Result<(), Fault> {
         self.check_input()?;
         let HttpParameters { path_values, headers, query } = &self.http;
@@ -133,7 +133,7 @@ impl Target {
             ("QueryStringParameters", query.len()),
         ] {
             if count > HTTP_PARAMETERS_LIMIT_PARAMETERS {
-                let reason = format!("there may be at most {HTTP_PARAMETERS_LIMIT_PARAMETERS}");
+                let reason = format!("at most {HTTP_PARAMETERS_LIMIT_PARAMETERS} parameters are allowed");
                 return Err(Fault::invalid(field, reason, &count.to_string()));
             }
         }
@@ -152,7 +152,7 @@ impl Target {
             Input::Path(path) => Fault::unless_at_most("InputPath", path, INPUT_PATH_LIMIT_CHARS),
             Input::Template { paths, template } => {
                 if paths.len() > INPUT_PATHS_LIMIT_PATHS {
-                    let reason = format!("there may be at most {INPUT_PATHS_LIMIT_PATHS}");
+                    let reason = format!("at most {INPUT_PATHS_LIMIT_PATHS} paths are allowed");
                     return Err(Fault::invalid("InputPathsMap", reason, &paths.len().to_string()));
                 }
                 for (variable, path) in paths {
@@ -163,7 +163,7 @@ impl Target {
                     Fault::unless_at_most("InputPathsMap", path, INPUT_PATH_LIMIT_CHARS)?;
                 }
                 if template.is_empty() {
-                    return Err(Fault::invalid("InputTemplate", "it must be there", ""));
+                    return Err(Fault::invalid("InputTemplate", "it must not be empty", ""));
                 }
                 Fault::unless_at_most("InputTemplate", template, INPUT_LIMIT_CHARS)
             }

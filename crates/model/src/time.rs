@@ -1,4 +1,4 @@
-//! Points in time: wall-clock milliseconds, boot-clock milliseconds, and the RFC 3339 text of the former.
+//! Wall-clock and boot-clock times in milliseconds, with RFC 3339 conversion.
 
 use std::fmt;
 
@@ -10,7 +10,7 @@ pub struct Millis(pub u64);
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct BootMillis(pub u64);
 
-/// The text is no RFC 3339 time between 1970 and 9999.
+/// The text is not an RFC 3339 time between 1970 and 9999.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("`{0}` is not an RFC 3339 time between 1970 and 9999")]
 pub struct NotATime(pub String);
@@ -29,19 +29,19 @@ impl Millis {
     /// Reads an RFC 3339 time with any offset.
     ///
     /// # Errors
-    /// [`NotATime`] for other text and for times before 1970.
+    /// Fails if the text is invalid or the time is before 1970.
     pub fn parse(text: &str) -> Result<Self, NotATime> {
         let stamp: jiff::Timestamp = text.parse().map_err(|_| NotATime(text.to_owned()))?;
         u64::try_from(stamp.as_millisecond()).map(Self).map_err(|_| NotATime(text.to_owned()))
     }
 
-    /// This point moved on by `more` milliseconds, held at the greatest value.
+    /// Adds `more_ms` milliseconds, saturating on overflow.
     #[must_use]
     pub const fn plus(self, more_ms: u64) -> Self {
         Self(self.0.saturating_add(more_ms))
     }
 
-    /// Milliseconds from `earlier` to here, zero if that lies ahead.
+    /// Returns the milliseconds since `earlier`, or zero if `earlier` is later.
     #[must_use]
     pub const fn since(self, earlier: Self) -> u64 {
         self.0.saturating_sub(earlier.0)
@@ -49,7 +49,7 @@ impl Millis {
 }
 
 impl BootMillis {
-    /// Milliseconds from `earlier` to here, zero if that lies ahead.
+    /// Returns the milliseconds since `earlier`, or zero if `earlier` is later.
     #[must_use]
     pub const fn since(self, earlier: Self) -> u64 {
         self.0.saturating_sub(earlier.0)

@@ -1,8 +1,8 @@
-//! Numbers that name things inside a cluster and are never used twice: uids, control indexes, groups, sequences.
+//! Numeric ids that are never reused within a cluster: uids, control indexes, groups and sequences.
 
 use std::fmt;
 
-/// Bits of a [`Uid`] or [`ControlIndex`] below its incarnation.
+/// The number of low bits that hold the counter in a [`Uid`] or [`ControlIndex`].
 const COUNTER_BITS: u32 = 48;
 
 macro_rules! incarnated {
@@ -21,13 +21,13 @@ macro_rules! incarnated {
                 Some(Self((incarnation as u64) << COUNTER_BITS | counter))
             }
 
-            /// Which life of the cluster minted this; `restore` and `recover` begin a new one.
+            /// The incarnation of the cluster that issued this value. `restore` and `recover` start a new incarnation.
             #[must_use]
             pub const fn incarnation(self) -> u16 {
                 (self.0 >> COUNTER_BITS) as u16
             }
 
-            /// The counter below the incarnation.
+            /// The counter within the incarnation.
             #[must_use]
             pub const fn counter(self) -> u64 {
                 self.0 & ((1 << COUNTER_BITS) - 1)
@@ -43,7 +43,7 @@ macro_rules! incarnated {
 }
 
 incarnated!(Uid, "The never-reused number of a bus, rule, target, queue, connection or destination.");
-incarnated!(ControlIndex, "A place in the control group's log, with the incarnation in front.");
+incarnated!(ControlIndex, "A position in the control group's log, with the incarnation in the high bits.");
 
 /// A Raft group: 0 is the control group, the others are shards. Never reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -60,11 +60,11 @@ impl fmt::Display for GroupId {
     }
 }
 
-/// The place of an event or message within its group; assigned by apply, never reused.
+/// The position of an event or message in its group. Assigned when the entry is applied, and never reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Sequence(pub u64);
 
-/// A node; it keeps its id for life and loses it with its disk.
+/// A node's id. It lasts as long as the node's data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct NodeId(pub u64);
 

@@ -1,4 +1,4 @@
-//! IP addresses and CIDR blocks as patterns mean them.
+//! IP addresses and CIDR blocks in event patterns.
 
 use std::net::{Ipv4Addr, Ipv6Addr};
 
@@ -14,7 +14,7 @@ pub enum Address {
 }
 
 impl Address {
-    /// Reads an address; IPv4's octets are decimal and may have zeros in front.
+    /// Parses an address. IPv4 octets are decimal and may have leading zeros.
     #[must_use]
     pub fn read(text: &str) -> Option<Self> {
         if text.contains(':') {
@@ -41,10 +41,10 @@ pub struct Block {
 }
 
 impl Block {
-    /// Reads `address/bits`; bits of the address behind the mask mean nothing.
+    /// Parses `address/bits`. Address bits outside the mask are ignored.
     ///
     /// # Errors
-    /// [`Invalid`] with the service's reason.
+    /// Fails with EventBridge's error text if the block is malformed.
     pub fn read(text: &str) -> Result<Self, Invalid> {
         let (address, mask) = text.split_once('/').ok_or(Invalid::CidrSlash)?;
         if mask.contains('/') {
@@ -62,7 +62,7 @@ impl Block {
         }
     }
 
-    /// Whether `address` lies in the block.
+    /// Whether the block contains `address`.
     #[must_use]
     pub fn contains(&self, address: Address) -> bool {
         // A shift by the whole width is the empty mask: then every address of the family is inside.

@@ -1,4 +1,4 @@
-//! A pattern as parsed: alternatives of conjunctions of fields, each with what its values may be.
+//! A parsed pattern: a list of alternatives, each mapping fields to the values they may have.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,8 @@ use crate::error::Invalid;
 use crate::number::Number;
 use crate::parse;
 
-/// A string's bytes: UTF-8, with lone surrogates in their three-byte form, so that every JSON string has one.
+/// The bytes of a string: UTF-8, with lone surrogates encoded as three bytes so that any JSON string can be
+/// represented.
 pub type Text = Box<[u8]>;
 
 /// A field's path: the keys from the root, split at their dots too, since `a.b` and `{"a":{"b":…}}` are one path.
@@ -20,37 +21,38 @@ pub struct Pattern {
     pub alternatives: Vec<Conjunction>,
 }
 
-/// Every field must have a value that one of its matchers takes. Ordered, so that fields with a common prefix are neighbours.
+/// One alternative of a pattern: every field needs a value that one of its matchers accepts. Sorted, so fields with a
+/// common prefix are adjacent.
 pub type Conjunction = BTreeMap<Path, Vec<Matcher>>;
 
-/// What one value may be.
+/// A condition on a single value.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Matcher {
     /// `null`.
     Null,
     /// `true` or `false`.
     Boolean(bool),
-    /// That number.
+    /// An exact number.
     Number(Number),
-    /// That string.
+    /// An exact string.
     String(Text),
-    /// That address in any notation: an exact string that is one.
+    /// An exact string that is an IP address. Matches the same address in any notation.
     Address(Address),
-    /// `exists`; `false` takes the absence of a leaf.
+    /// `exists`. With `false`, matches if there is no leaf at the path.
     Exists(bool),
-    /// Any value of a leaf but those.
+    /// Any leaf value that none of these matchers accepts.
     AnythingBut(Vec<Matcher>),
-    /// Begins so.
+    /// A string with this prefix.
     Prefix(Text),
-    /// Ends so.
+    /// A string with this suffix.
     Suffix(Text),
-    /// Is so, but for case.
+    /// This string, ignoring case.
     EqualsIgnoreCase(Text),
-    /// Begins so, but for case.
+    /// A string with this prefix, ignoring case.
     PrefixIgnoreCase(Text),
-    /// Ends so, but for case.
+    /// A string with this suffix, ignoring case.
     SuffixIgnoreCase(Text),
-    /// Is the pieces in order with anything between neighbours; one piece is the whole string.
+    /// The literal pieces between the stars, in order. A single piece must equal the whole string.
     Wildcard(Vec<Text>),
     /// An address in the block.
     Cidr(Block),
@@ -58,20 +60,20 @@ pub enum Matcher {
     Numeric(Range),
 }
 
-/// Bounds of `numeric`; each a value and whether it belongs to the range.
+/// The bounds of a `numeric` condition, each as a value and whether it is inclusive.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Range {
-    /// The lower one.
+    /// The lower bound.
     pub bottom: Option<(f64, bool)>,
-    /// The upper one.
+    /// The upper bound.
     pub top: Option<(f64, bool)>,
 }
 
 impl Pattern {
-    /// Parses a pattern. Text behind its last brace is passed over, as the service does.
+    /// Parses a pattern. Like EventBridge, ignores text after the closing brace.
     ///
     /// # Errors
-    /// [`Invalid`] with the service's reason.
+    /// Fails with EventBridge's error text if the pattern is invalid.
     pub fn parse(text: &str) -> Result<Self, Invalid> {
         parse::pattern(text)
     }

@@ -1,4 +1,4 @@
-//! What a pattern costs at most: the memory of its alternatives, and what one value of an event can meet.
+//! Estimates a pattern's worst-case cost: its memory and its comparisons per event value.
 
 use std::collections::BTreeMap;
 
@@ -8,10 +8,10 @@ use crate::explain;
 use crate::limits::FIELD_LIMIT_COMPARISONS;
 use crate::number::Number;
 
-/// What the allocator needs for each piece of memory, about.
+/// Approximate allocator overhead per allocation.
 const PIECE_BYTES: usize = 16;
 
-/// What a field takes in one alternative, about.
+/// Estimates the memory that one field uses in one alternative.
 pub fn bytes(path: &Path, matchers: &[Matcher]) -> usize {
     path.iter().map(text).sum::<usize>() + matchers.iter().map(matcher).sum::<usize>()
 }
@@ -30,24 +30,24 @@ fn matcher(matcher: &Matcher) -> usize {
             | Matcher::PrefixIgnoreCase(it)
             | Matcher::SuffixIgnoreCase(it) => text(it),
             Matcher::Wildcard(pieces) => pieces.iter().map(text).sum(),
-            // None of them holds others.
+            // `anything-but` cannot be nested, so this recurses only once.
             Matcher::AnythingBut(others) => others.iter().map(self::matcher).sum(),
             _ => 0,
         }
 }
 
-/// Refuses alternatives of which one value could meet too many comparisons: an event may have hundreds of thousands of values.
+/// Limits the comparisons per value, because an event may have hundreds of thousands of values.
 ///
-/// A list is decided once for each value, however many alternatives have it. Where fields may lie in one array, each alternative looks
-/// at all of their values again, to find some that stand together.
+/// A matcher list is evaluated once per value, however many alternatives use it. If fields may share an array, each
+/// alternative checks their values again to find values from the same element.
 ///
 /// # Errors
-/// [`Excess`] for the first field that is over.
+/// Fails with [`Excess`] for the first field that exceeds the limit.
 pub fn check(alternatives: &[Conjunction]) -> Result<(), Excess> {
     let mut joined: BTreeMap<&Path, usize> = BTreeMap::new();
     for alternative in alternatives {
         let fields: Vec<(&Path, &Vec<Matcher>)> = alternative.iter().collect();
-        // What has keys in common stands side by side.
+        // Paths with a common prefix are adjacent.
         let pairs = || fields.windows(2).map(|pair| may_share_an_array(pair[0].0, pair[1].0));
         let (before, behind) = (std::iter::once(false).chain(pairs()), pairs().chain([false]));
         for ((path, matchers), (before, behind)) in fields.iter().zip(before.zip(behind)) {
@@ -60,14 +60,14 @@ pub fn check(alternatives: &[Conjunction]) -> Result<(), Excess> {
         let alone: usize = lists.iter().map(|matchers| comparisons(matchers)).sum();
         let found = alone + joined.get(path).copied().unwrap_or_default();
         if found > FIELD_LIMIT_COMPARISONS {
-            let what = "comparisons for one value in all combinations of `$or` together";
+            let what = "comparisons per value across all `$or` combinations";
             return Err(Excess { field: explain::joined(path), what, found, limit: FIELD_LIMIT_COMPARISONS });
         }
     }
     Ok(())
 }
 
-/// What the alternatives say of each field, each list once.
+/// Returns the distinct matcher lists of each field across all alternatives.
 pub fn lists(alternatives: &[Conjunction]) -> BTreeMap<&Path, Vec<&[Matcher]>> {
     let mut all: BTreeMap<&Path, Vec<&[Matcher]>> = BTreeMap::new();
     for (path, matchers) in alternatives.iter().flatten() {
@@ -79,20 +79,20 @@ pub fn lists(alternatives: &[Conjunction]) -> BTreeMap<&Path, Vec<&[Matcher]>> {
     all
 }
 
-/// Whether the fields have an object in common that may stand in an array. The detail itself does not.
+/// Whether the fields share a parent object that may be an array element. `detail` itself never is one.
 fn may_share_an_array(one: &Path, other: &Path) -> bool {
     let common = one.iter().zip(other).take_while(|(one, other)| one == other).count();
     common > usize::from(one.first().is_some_and(|first| **first == *b"detail"))
 }
 
-/// How many times a value is compared until it is clear that a list does not take it, in the time of a prefix. Exact texts and numbers
-/// are looked up all at once.
+/// Returns the cost of rejecting a value, in units of one prefix comparison. All exact strings and numbers together
+/// cost one lookup.
 fn comparisons(matchers: &[Matcher]) -> usize {
     let exact = |matcher: &Matcher| matches!(matcher, Matcher::String(_) | Matcher::Number(Number::Double(_)));
     let one = |matcher: &Matcher| match matcher {
-        // The value is searched through.
+        // Needs a substring search.
         Matcher::Wildcard(pieces) if pieces.len() > 2 => 2,
-        // None of them holds others.
+        // `anything-but` cannot be nested, so this recurses only once.
         Matcher::AnythingBut(others) => comparisons(others),
         _ => 1,
     };

@@ -1,34 +1,34 @@
-//! Why a pattern or event is refused. The texts of [`Invalid`] are the service's own, after its `Reason: `.
+//! Errors for invalid patterns and events. [`Invalid`] uses the texts that EventBridge prints after `Reason: `.
 
 use crate::ast::Path;
 use crate::explain;
 
-/// Why a pattern is refused: the closed list of reasons.
+/// The reasons for rejecting a pattern.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Invalid {
-    /// Text that is no JSON token, where a value must stand.
+    /// An unrecognized token where a JSON value is expected.
     #[error(
         "Unrecognized token '{token}': was expecting (JSON String, Number, Array, Object or token 'null', 'true' or 'false')"
     )]
     Token {
-        /// What stood there.
+        /// The token that was found.
         token: String,
     },
     /// The text ends early.
     #[error("Unexpected end-of-input")]
     Ended,
-    /// A character that may not stand where it does.
+    /// An unexpected character.
     #[error("Unexpected character ('{found}' (code {code})): was expecting {expected}", code = u32::from(*found))]
     Character {
         /// The character.
         found: char,
-        /// What may stand there.
+        /// A description of the expected input.
         expected: &'static str,
     },
     /// A string or number that JSON does not allow.
     #[error("{0}")]
     Scalar(&'static str),
-    /// Deeper than the limit.
+    /// The nesting depth exceeds the limit.
     #[error("Document nesting depth exceeds the maximum allowed ({limit})")]
     Deep {
         /// The limit.
@@ -49,16 +49,16 @@ pub enum Invalid {
         /// The field.
         field: String,
     },
-    /// An array or the like where a value must stand.
+    /// A match value is an array or has another unsupported type.
     #[error("Match value must be String, number, true, false, or null")]
     Value,
-    /// More or less than one operator.
+    /// A match expression does not have exactly one operator.
     #[error("Only one key allowed in match expression")]
     OneKey,
-    /// An operator that there is not.
+    /// An unknown operator.
     #[error("Unrecognized match type {name}")]
     Operator {
-        /// Its name.
+        /// The operator's name.
         name: String,
     },
     /// An operand that must be a string.
@@ -67,19 +67,19 @@ pub enum Invalid {
         /// The operator.
         operator: &'static str,
     },
-    /// `exists` with something else.
+    /// The operand of `exists` is not a boolean.
     #[error("exists match pattern must be either true or false.")]
     Exists,
-    /// `anything-but` of something else.
+    /// The operand of `anything-but` has an unsupported type.
     #[error("Value of anything-but must be an array or single string/number value.")]
     AnythingBut,
-    /// `anything-but` of an operator that it does not take.
+    /// An unsupported operator inside `anything-but`.
     #[error("Unsupported anything-but pattern: {name}")]
     AnythingButOperator {
-        /// Its name.
+        /// The operator's name.
         name: String,
     },
-    /// `prefix` or `suffix` of an operator that it does not take.
+    /// An unsupported operator inside `prefix` or `suffix`.
     #[error("Unsupported {operator} pattern: {name}")]
     Nested {
         /// `prefix` or `suffix`.
@@ -90,37 +90,37 @@ pub enum Invalid {
     /// An empty prefix or suffix inside `anything-but`.
     #[error("Null prefix/suffix not allowed")]
     EmptyAffix,
-    /// A list of `anything-but` with other values.
+    /// An `anything-but` list has a value that is neither a string nor a number.
     #[error("Inside anything but list, start|null|boolean is not supported.")]
     AnythingButMember,
-    /// A list of `anything-but` with both.
+    /// An `anything-but` list mixes strings and numbers.
     #[error("Inside anything but list, either all values are number or string, mixed type is not supported")]
     AnythingButMixed,
-    /// A list of `anything-but` and `equals-ignore-case` with other values.
+    /// An `equals-ignore-case` list inside `anything-but` has a value that is not a string.
     #[error("Inside anything-but/equals-ignore-case list, number|start|null|boolean is not supported.")]
     AnythingButFolded,
-    /// `numeric` of something else than an array.
+    /// The operand of `numeric` is not an array.
     #[error("Value of numeric must be an array.")]
     Numeric,
-    /// Not an operator.
+    /// A `numeric` list has another value where an operator is expected.
     #[error("Invalid member in numeric match: {found}")]
     NumericMember {
-        /// What stood there.
+        /// The value that was found.
         found: String,
     },
-    /// An operator that there is not.
+    /// An unknown comparison operator.
     #[error("Unrecognized numeric range operator: {found}")]
     NumericOperator {
-        /// What stood there.
+        /// The operator that was found.
         found: String,
     },
-    /// A second operator that does not go with the first.
+    /// The second operator cannot be combined with the first.
     #[error("Bad numeric range operator: {found}")]
     NumericRange {
-        /// What stood there.
+        /// The second operator.
         found: String,
     },
-    /// An operand that is no number, or one beyond a double's range.
+    /// An operand is not a number, or is outside the range of a double.
     #[error("Value of {operator} must be numeric")]
     NumericValue {
         /// The operator.
@@ -129,13 +129,13 @@ pub enum Invalid {
     /// An empty or inverted range.
     #[error("Bottom must be less than top")]
     NumericEmpty,
-    /// A third term.
+    /// A range has more than two bounds.
     #[error("Too many terms in numeric range expression")]
     NumericTerms,
-    /// No mask, or two.
+    /// A CIDR block does not have exactly one `/`.
     #[error("Malformed CIDR, one '/' required")]
     CidrSlash,
-    /// The mask is no number.
+    /// The mask is not a number.
     #[error("Malformed CIDR, mask bits must be an integer")]
     CidrMask,
     /// The mask is too long.
@@ -143,36 +143,36 @@ pub enum Invalid {
     CidrBits {
         /// 4 or 6.
         version: u8,
-        /// The most.
+        /// The maximum mask length.
         bits: u8,
     },
     /// Not an address.
     #[error("Nonstandard IP address: {text}")]
     Address {
-        /// What stood there.
+        /// The text that was found.
         text: String,
     },
     /// `**`.
     #[error("Consecutive wildcard characters at pos {at}")]
     WildcardPair {
-        /// Place of the second, in characters from zero.
+        /// Zero-based character position of the second `*`.
         at: usize,
     },
     /// A backslash before anything but `*` and `\`.
     #[error("Invalid escape character at pos {at}")]
     WildcardEscape {
-        /// Place of the backslash, in characters from zero.
+        /// Zero-based character position of the backslash.
         at: usize,
     },
-    /// Too much of something. The service does not say of what; the excess does.
+    /// The pattern exceeds a complexity limit. EventBridge's text does not name the limit; [`Excess`] does.
     #[error(
         "Rule is too complex - try using fewer wildcard characters or fewer repeating character sequences after a wildcard character"
     )]
     Complex(Excess),
-    /// `$or` with less than two objects.
+    /// `$or` has fewer than two objects.
     #[error("There must have at least 2 Objects for $or relationship.")]
     OrCount,
-    /// `$or` with something else than objects.
+    /// `$or` has a member that is not an object.
     #[error("Only JSON Objects are allowed in array of $or relationship")]
     OrMember,
     /// An operator's name as a field inside `$or`.
@@ -183,15 +183,15 @@ pub enum Invalid {
     },
 }
 
-/// What a pattern has too much of.
+/// A complexity limit that a pattern exceeds.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{} {what}, the limit is {limit}", place(field, *found))]
 pub struct Excess {
-    /// The field, its keys joined by `.`; empty for what stands outside of all.
+    /// The field's dotted path, or empty for the top level of the pattern.
     pub field: String,
-    /// What there is too much of, in the plural.
+    /// The thing being counted, as a plural noun.
     pub what: &'static str,
-    /// How much there is, as far as it was counted.
+    /// The count reached when the check stopped.
     pub found: usize,
     /// The limit.
     pub limit: usize,
@@ -202,7 +202,7 @@ fn place(field: &str, found: usize) -> String {
 }
 
 impl Invalid {
-    /// What there is too much of, if that is the reason.
+    /// Returns the exceeded limit, if this is a complexity error.
     #[must_use]
     pub const fn excess(&self) -> Option<&Excess> {
         match self {
@@ -211,7 +211,7 @@ impl Invalid {
         }
     }
 
-    /// The same reason, told of this field if it was told of none.
+    /// Attributes a complexity error to `path`, unless it already names a field.
     pub(crate) fn of_field(mut self, path: &Path) -> Self {
         if let Self::Complex(excess) = &mut self
             && excess.field.is_empty()
@@ -222,15 +222,15 @@ impl Invalid {
     }
 }
 
-/// An event that is no JSON object.
+/// An event that is not a JSON object.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("the event is not a JSON object: {why}")]
 pub struct BadEvent {
-    /// What the reader said.
+    /// The parser's error message.
     pub why: String,
 }
 
-/// An event whose repeated keys or nested arrays leave more ways to choose elements than a decision may compare.
+/// Matching needs too many comparisons of array elements, because the event has repeated keys or nested arrays.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("the event's repeated keys and nested arrays need more than {limit} comparisons of array elements")]
 pub struct TooManyCombinations {

@@ -1,4 +1,4 @@
-//! Whether an event matches, decided in the plainest way: the reference that a faster matcher is compared with.
+//! The simple reference evaluator that the optimized matcher is tested against.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,14 +11,14 @@ use crate::limits::ELEMENTS_LIMIT_LOOKS;
 use crate::number::Number;
 use crate::wildcard;
 
-/// The elements that the fields so far were taken from, none of them inside another. Ascending.
+/// The array elements chosen for the fields so far, in ascending order. None is nested in another.
 type Way = Vec<u32>;
 
 impl Pattern {
     /// Whether `event` matches.
     ///
     /// # Errors
-    /// [`TooManyCombinations`], only for events with repeated keys or arrays directly in arrays.
+    /// Fails if repeated keys or directly nested arrays in the event need too many comparisons.
     pub fn matches(&self, event: &Event) -> Result<bool, TooManyCombinations> {
         let mut looks = 0;
         for conjunction in &self.alternatives {
@@ -30,9 +30,9 @@ impl Pattern {
     }
 }
 
-/// Two fields may not come from different elements of the same array. Fields are taken in the order of their paths, and of the
-/// choices so far only those are kept that the next field can share: what lies above the two paths' common part. A later field
-/// shares no more with what is left behind than the next one does.
+/// Whether all fields match. Two fields may not come from different elements of the same array. Fields are processed in
+/// path order, keeping only the element choices within the prefix shared with the next field. This suffices because no
+/// later field shares a longer prefix with earlier fields.
 fn all(conjunction: &Conjunction, event: &Event, looks: &mut usize) -> Result<bool, TooManyCombinations> {
     let mut ways: BTreeSet<Way> = BTreeSet::from([vec![0]]);
     let mut before = 0;
@@ -66,7 +66,8 @@ fn all(conjunction: &Conjunction, event: &Event, looks: &mut usize) -> Result<bo
     Ok(true)
 }
 
-/// Counts a look at an element. Nothing of a regular event is looked at more often than its size allows.
+/// Counts a visit to an element. The limit applies only to irregular events; the work for a regular event is bounded by
+/// its size.
 fn look(event: &Event, looks: &mut usize) -> Result<(), TooManyCombinations> {
     *looks += 1;
     if event.irregular && *looks > ELEMENTS_LIMIT_LOOKS {
@@ -75,7 +76,7 @@ fn look(event: &Event, looks: &mut usize) -> Result<(), TooManyCombinations> {
     Ok(())
 }
 
-/// Hands on every way that `element` can be added to.
+/// Calls `add` for each selection that can be extended with `element`.
 fn choose(
     event: &Event,
     ways: &BTreeSet<Way>,
@@ -83,14 +84,15 @@ fn choose(
     looks: &mut usize,
     mut add: impl FnMut(Way, &mut usize) -> Result<(), TooManyCombinations>,
 ) -> Result<(), TooManyCombinations> {
-    // A way that is this element's own place, or lies around it, allows all that any other way would allow.
+    // A selection of just this element or one of its ancestors is the least restrictive, so no other needs checking.
     for place in chain(event, cut(event, element, before)) {
         look(event, looks)?;
         if ways.contains(&[place][..]) {
             return add(vec![element], looks);
         }
     }
-    // In a regular event one path leads through one array of an element, so every other way chose another element of it.
+    // In a regular event a path leads through only one array per element, so every other selection chose a conflicting
+    // element.
     if !event.irregular {
         return Ok(());
     }
@@ -108,7 +110,7 @@ fn choose(
     Ok(())
 }
 
-/// The way as far as fields can share it whose paths are equal up to `shared` keys.
+/// Reduces a selection to the elements that matter to fields with the same first `shared` keys.
 fn above(event: &Event, way: &Way, shared: u32, looks: &mut usize) -> Result<Way, TooManyCombinations> {
     let mut kept: BTreeSet<u32> = way.iter().map(|element| cut(event, *element, shared)).collect();
     if kept.len() > 1 {
@@ -122,17 +124,17 @@ fn above(event: &Event, way: &Way, shared: u32, looks: &mut usize) -> Result<Way
     Ok(kept.into_iter().collect())
 }
 
-/// The innermost element around or at `element` whose array stands at most `depth` keys deep.
+/// Returns `element` or its nearest ancestor whose array is at most `depth` keys deep.
 fn cut(event: &Event, element: u32, depth: u32) -> u32 {
     chain(event, element).find(|element| event.elements[*element as usize].depth <= depth).unwrap_or_default()
 }
 
-/// The element and those around it, inside out, the place outside of all arrays last.
+/// Iterates over the element and its ancestors, ending with the root.
 fn chain(event: &Event, element: u32) -> impl Iterator<Item = u32> {
     std::iter::successors(Some(element), |element| (*element != 0).then(|| event.elements[*element as usize].parent))
 }
 
-/// Whether no array has different elements of it around the two.
+/// Whether the two elements are compatible: they are not in different elements of the same array.
 fn agree(event: &Event, one: u32, other: u32, looks: &mut usize) -> Result<bool, TooManyCombinations> {
     let mut ones = BTreeMap::new();
     for element in chain(event, one) {
@@ -163,7 +165,7 @@ fn taken(matchers: &[Matcher], leaf: &Leaf) -> bool {
     matchers.iter().any(|matcher| takes(matcher, &leaf.value))
 }
 
-/// Whether a matcher takes a value.
+/// Whether a matcher accepts a value.
 pub(crate) fn takes(matcher: &Matcher, value: &Value) -> bool {
     match (matcher, value) {
         (Matcher::Exists(exists), _) => *exists,

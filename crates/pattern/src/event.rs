@@ -1,4 +1,4 @@
-//! An event as patterns see it: its leaves by path, and which element of which array each one lies in.
+//! A parsed event: its leaf values by path, and the array element that contains each.
 
 use std::collections::{HashMap, HashSet};
 
@@ -7,7 +7,7 @@ use crate::error::{BadEvent, Invalid};
 use crate::json::{Reader, Token};
 use crate::number::Number;
 
-/// What TestEventPattern wants of an event beside `resources` and `detail`; see its API reference.
+/// Fields that TestEventPattern requires, apart from `resources` and `detail`; see its API reference.
 const ENVELOPE: [&str; 6] = ["id", "source", "detail-type", "account", "region", "time"];
 
 /// A leaf's value.
@@ -30,7 +30,7 @@ pub(crate) struct Leaf {
     pub(crate) element: u32,
 }
 
-/// An element of an array, and the element that this array lies in. Number 0 is the place outside of all arrays.
+/// An array element, with a link to the element that contains its array. Element 0 is the root, outside all arrays.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Element {
     pub(crate) parent: u32,
@@ -46,7 +46,7 @@ pub struct Event {
     nodes: HashMap<(u32, Text), u32>,
     pub(crate) leaves: Vec<Vec<Leaf>>,
     pub(crate) elements: Vec<Element>,
-    /// Whether a key stands twice in one object or an array lies directly in an array: then one path may lead through different
+    /// Whether an object repeats a key or an array directly contains an array. If so, one path may lead through several
     /// arrays of the same element.
     pub(crate) irregular: bool,
 }
@@ -55,9 +55,9 @@ struct Open {
     node: u32,
     depth: u32,
     element: u32,
-    /// Of an array: its number and the next element's index.
+    /// For an array: its number and the index of the next element.
     array: Option<(u32, u32)>,
-    /// Of an object: the nodes that its keys led to first.
+    /// For an object: the node of the first segment of each key seen so far.
     seen: HashSet<u32>,
 }
 
@@ -68,10 +68,10 @@ impl Open {
 }
 
 impl Event {
-    /// Parses an event. Text behind its last brace is passed over, as the service does; repeated keys all count.
+    /// Parses an event. Like EventBridge, ignores text after the closing brace. Keeps all values of a repeated key.
     ///
     /// # Errors
-    /// [`BadEvent`]
+    /// Fails if the text is not a JSON object.
     pub fn parse(text: &str) -> Result<Self, BadEvent> {
         Self::read(text).map_err(|why| BadEvent { why: why.to_string() })
     }
@@ -139,7 +139,7 @@ impl Event {
         u32::try_from(self.elements.len() - 1).unwrap_or(u32::MAX)
     }
 
-    /// The node that the key's first part leads to, and the node and depth that all of it does.
+    /// Follows a dotted key. Returns the node of its first segment, and the node and depth of its last.
     fn descend(&mut self, mut node: u32, mut depth: u32, key: &[u8]) -> (u32, (u32, u32)) {
         let mut first = None;
         for part in key.split(|byte| *byte == b'.') {
@@ -166,14 +166,14 @@ impl Event {
         &self.leaves[node as usize]
     }
 
-    /// Whether the event has the fields without which TestEventPattern refuses it.
+    /// Whether the event has the fields that TestEventPattern requires.
     #[must_use]
     pub fn is_testable(&self) -> bool {
         ENVELOPE.iter().all(|field| self.nodes.contains_key(&(0, field.as_bytes().into())))
     }
 }
 
-/// The characters of a string, lone surrogates as one each.
+/// Iterates over the characters of a string. A lone surrogate counts as one character.
 pub(crate) fn characters(mut text: &[u8]) -> impl Iterator<Item = &[u8]> {
     std::iter::from_fn(move || {
         let rest = text.get(1..)?;

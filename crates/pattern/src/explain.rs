@@ -1,4 +1,4 @@
-//! Why an event does not match: for each alternative the first field that fails, what was expected and what is there.
+//! Explains a mismatch: the first failing field of each alternative, with expected and actual values.
 
 use std::fmt::{self, Display};
 
@@ -12,9 +12,9 @@ use crate::number::Number;
 /// Why an event does not match.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Explanation {
-    /// How many alternatives the pattern has; more than one only with `$or`. None of them held.
+    /// The number of alternatives, all of which failed. Greater than one only with `$or`.
     pub alternatives_count: usize,
-    /// What failed first in each alternative, in their order; what failed alike is told once.
+    /// The first failure of each alternative, in order and without duplicates.
     pub mismatches: Vec<Mismatch>,
 }
 
@@ -23,36 +23,36 @@ pub struct Explanation {
 pub struct Mismatch {
     /// The field's path, its keys joined by `.`.
     pub path: String,
-    /// The matchers of which one must take a value, as a pattern spells them.
+    /// The field's matchers, in pattern syntax.
     pub expected: String,
-    /// What is there instead.
+    /// The event's actual values.
     pub found: Found,
 }
 
-/// What stands at a field's path.
+/// The content of the event at a field's path.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Found {
     /// No value.
     Nothing,
-    /// Values that are not taken.
+    /// Values that no matcher accepts.
     Values(Values),
-    /// A value that is taken, but in another element of an array than those of the fields before it.
+    /// A value matches, but is in a different array element than the preceding fields.
     Apart(Values),
 }
 
 /// Some values as JSON.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Values {
-    /// The first of them.
+    /// The first few values.
     pub shown: Vec<String>,
-    /// How many others there are.
+    /// The number of omitted values.
     pub more_count: usize,
 }
 
-/// Why `event` does not match `pattern`; none exactly if it does.
+/// Explains why `event` does not match `pattern`. Returns `None` if it matches.
 ///
 /// # Errors
-/// [`TooManyCombinations`], as [`Pattern::matches`].
+/// Fails in the same cases as [`Pattern::matches`].
 pub fn explain(pattern: &Pattern, event: &Event) -> Result<Option<Explanation>, TooManyCombinations> {
     let mut mismatches: Vec<Mismatch> = Vec::new();
     for conjunction in &pattern.alternatives {
@@ -64,8 +64,8 @@ pub fn explain(pattern: &Pattern, event: &Event) -> Result<Option<Explanation>, 
     Ok(Some(Explanation { alternatives_count: pattern.alternatives.len(), mismatches }))
 }
 
-/// The first field, in the order of paths, with which the fields up to it do not match any more. The evaluator itself is asked,
-/// so that there is one idea only of what matches.
+/// Adds fields in path order and returns the first that makes the match fail. Uses the evaluator, so that matching is
+/// defined in one place.
 fn first(conjunction: &Conjunction, event: &Event) -> Result<Option<Mismatch>, TooManyCombinations> {
     let mut so_far = Pattern { alternatives: vec![Conjunction::new()] };
     for (path, matchers) in conjunction {
@@ -90,7 +90,7 @@ fn mismatch(path: &Path, matchers: &[Matcher], event: &Event) -> Result<Mismatch
     Ok(Mismatch { path: joined(path), expected: list(matchers), found })
 }
 
-/// A path as people write it.
+/// Joins a path's keys with dots.
 pub(crate) fn joined(path: &[Text]) -> String {
     let keys: Vec<_> = path.iter().map(|key| String::from_utf8_lossy(key)).collect();
     keys.join(".")
@@ -104,7 +104,7 @@ fn values(leaves: &[Leaf]) -> Values {
 impl Display for Explanation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.alternatives_count > 1 {
-            write!(f, "none of the {} alternatives held: ", self.alternatives_count)?;
+            write!(f, "none of the {} alternatives matched: ", self.alternatives_count)?;
         }
         for (at, mismatch) in self.mismatches.iter().enumerate() {
             write!(f, "{}{mismatch}", if at == 0 { "" } else { "; " })?;
@@ -124,7 +124,7 @@ impl Display for Found {
         match self {
             Found::Nothing => f.write_str("no value"),
             Found::Values(values) => write!(f, "{values}"),
-            Found::Apart(values) => write!(f, "{values}, in another array element than the fields before it"),
+            Found::Apart(values) => write!(f, "{values}, but not in the same array element as the preceding fields"),
         }
     }
 }
@@ -148,13 +148,13 @@ fn value(value: &Value) -> String {
     }
 }
 
-/// The list of a field, as a pattern spells it.
+/// Formats a field's matchers in pattern syntax.
 pub(crate) fn list(matchers: &[Matcher]) -> String {
     let each: Vec<String> = matchers.iter().map(matcher).collect();
     format!("[{}]", each.join(","))
 }
 
-/// As a pattern spells it. An address stands in its canonical notation.
+/// Formats a matcher in pattern syntax, with addresses in canonical notation.
 pub(crate) fn matcher(it: &Matcher) -> String {
     match it {
         Matcher::Null => "null".to_owned(),
@@ -175,7 +175,7 @@ pub(crate) fn matcher(it: &Matcher) -> String {
     }
 }
 
-/// The operand of `anything-but`: values stand in a list, an operator around its operands.
+/// Formats the operand of `anything-but`: a list of values, or an operator with its operands.
 fn but(others: &[Matcher]) -> String {
     let operator = |name: &str, texts: Vec<String>| format!("{{\"{name}\":[{}]}}", texts.join(","));
     let texts = |of: fn(&Matcher) -> Option<String>| others.iter().filter_map(of).collect::<Vec<_>>();

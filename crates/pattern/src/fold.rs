@@ -1,24 +1,25 @@
-//! Case passed over as the service does: a pattern's character stands for itself, its lower and its upper case, nothing else.
+//! Case-insensitive matching as in EventBridge: a pattern character matches only itself and its lower and upper case.
 
 use crate::event::characters;
 
 /// Bytes of a character's longest form: three characters of four bytes.
 const FORM_MAX_BYTES: usize = 12;
 
-/// Whether `value` begins with `pattern` but for case; with `whole`, whether it is it.
+/// Whether `value` starts with `pattern` (or equals it, if `whole` is set), ignoring case.
 pub fn matches(pattern: &[u8], value: &[u8], whole: bool) -> bool {
     let behind = |place: usize, form: &[u8]| value[place..].starts_with(form).then_some(place + form.len());
     follow(characters(pattern), 0, behind).is_some_and(|place| !whole || place == value.len())
 }
 
-/// Whether `value` ends with `pattern` but for case. Followed from the end, so that a long value takes no longer.
+/// Whether `value` ends with `pattern`, ignoring case. Compares backwards, so the time does not depend on the length of
+/// `value`.
 pub fn ends(pattern: &[u8], value: &[u8]) -> bool {
     let before = |place: usize, form: &[u8]| value[..place].ends_with(form).then(|| place - form.len());
     follow(backwards(pattern), value.len(), before).is_some()
 }
 
-/// The place of a value that is reached from one, character by character. There is no choice on the way: no form of a character
-/// begins or ends with another one.
+/// Matches the pattern character by character, starting at `from`, and returns the position reached. Needs no
+/// backtracking, because no case form of a character is a prefix or suffix of another.
 fn follow<'p>(
     mut pattern: impl Iterator<Item = &'p [u8]>,
     from: usize,
@@ -33,7 +34,7 @@ fn follow<'p>(
     })
 }
 
-/// A character in one case.
+/// The lower-case or upper-case form of a character.
 struct Form {
     all: [u8; FORM_MAX_BYTES],
     len: usize,
@@ -53,7 +54,7 @@ impl Form {
     }
 }
 
-/// The characters of a string from its end, lone surrogates as one each.
+/// Iterates backwards over the characters of a string. A lone surrogate counts as one character.
 fn backwards(mut text: &[u8]) -> impl Iterator<Item = &[u8]> {
     std::iter::from_fn(move || {
         let first = text.iter().rposition(|byte| byte & 0xC0 != 0x80)?;
@@ -97,7 +98,7 @@ mod tests {
         }
     }
 
-    /// Tried from each place, this would take hours.
+    /// Trying every start position would take hours here.
     #[test]
     fn a_long_end_is_found_at_once() {
         let value = "ß".repeat(500_000);

@@ -1,4 +1,4 @@
-//! Reads JSON as the service's parser does: strictly, one token at a time, every repeated key handed on.
+//! A strict JSON tokenizer that behaves like EventBridge's parser and reports repeated keys too.
 
 use crate::error::Invalid;
 use crate::limits::JSON_LIMIT_DEPTH;
@@ -32,21 +32,21 @@ pub enum Token<'t> {
 #[derive(Clone, Copy, PartialEq)]
 enum Wants {
     Value,
-    /// Behind `[`: a value or the end.
+    /// After `[`: a value or `]`.
     ValueOrEnd,
-    /// Behind `{`: a key or the end.
+    /// After `{`: a key or `}`.
     KeyOrEnd,
     Key,
-    /// Behind a value: a comma or the end.
+    /// After a value: a comma or the closing bracket.
     CommaOrEnd,
     Nothing,
 }
 
-/// Where the reader stands. It stops behind the first value: what follows is passed over.
+/// A JSON tokenizer. Stops after the first top-level value and ignores the rest.
 pub struct Reader<'t> {
     text: &'t str,
     at: usize,
-    /// Whether each container around the place is an object.
+    /// For each open container, whether it is an object.
     objects: Vec<bool>,
     wants: Wants,
 }
@@ -61,7 +61,7 @@ impl<'t> Reader<'t> {
         self.at
     }
 
-    /// The next token; `None` behind the first value.
+    /// Returns the next token, or `None` after the first top-level value.
     pub fn next(&mut self) -> Result<Option<Token<'t>>, Invalid> {
         if self.wants == Wants::Nothing {
             return Ok(None);
@@ -105,7 +105,7 @@ impl<'t> Reader<'t> {
         self.wants = if self.objects.is_empty() { Wants::Nothing } else { Wants::CommaOrEnd };
     }
 
-    /// The next character that is no white space.
+    /// Skips whitespace and returns the next character.
     fn peek(&mut self) -> Result<char, Invalid> {
         let rest = self.text[self.at..].trim_start_matches([' ', '\t', '\n', '\r']);
         self.at = self.text.len() - rest.len();
@@ -228,7 +228,7 @@ impl<'t> Reader<'t> {
         }
     }
 
-    /// Reads the escape whose letter stands at `at`, and gives the place behind it.
+    /// Reads the escape whose letter is at `at` and returns the position after it.
     fn escape(&self, at: usize, out: &mut Vec<u8>) -> Result<usize, Invalid> {
         let plain = match self.text.as_bytes().get(at) {
             None => return Err(Invalid::Ended),
@@ -267,7 +267,7 @@ impl<'t> Reader<'t> {
         }
         match char::from_u32(scalar) {
             Some(character) => out.extend_from_slice(character.encode_utf8(&mut [0; 4]).as_bytes()),
-            // A lone surrogate: three bytes that no character has, so that it equals itself and nothing else.
+            // Encode a lone surrogate as three bytes that no valid character uses, so it equals only itself.
             None => {
                 let byte = |shift: u32, mask: u32, mark: u32| u8::try_from(mark | ((scalar >> shift) & mask));
                 out.extend([byte(12, 0x0F, 0xE0), byte(6, 0x3F, 0x80), byte(0, 0x3F, 0x80)].into_iter().flatten());

@@ -1,10 +1,11 @@
-//! EventBridge's event patterns: parsed with the service's own reasons for a refusal, and decided one event at a time.
+//! Parses EventBridge event patterns, with EventBridge's error texts, and matches events against them.
 //!
 //! In: the text of a pattern, the text of an event.
 //! Out: a [`ast::Pattern`], an [`event::Event`], whether they match, and an [`explain::Explanation`] why not.
-//! Never: input or output, a clock, recursion that input can drive, or a library's idea of a JSON number.
+//! Never: I/O, clocks, recursion whose depth the input controls, or a library's interpretation of JSON numbers.
 //!
-//! Semantics: the operators page of EventBridge's user guide; where it is silent, what event-ruler 2.0.1 answers to our probes.
+//! The semantics follow the operators page of the EventBridge user guide. Cases it does not cover follow the observed
+//! behaviour of event-ruler 2.0.1.
 
 pub mod address;
 pub mod ast;

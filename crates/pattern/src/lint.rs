@@ -1,8 +1,8 @@
-//! What a pattern says that its writer hardly means: conditions that hold never or always, that add nothing, and that cost much.
+//! Finds likely mistakes in a pattern: impossible, always true, redundant and expensive conditions.
 //!
 //! In: the text of a pattern, for events of a bus.
-//! Out: findings, each with a code that never changes, the field, and a sentence that says what happens and what to do.
-//! Never: an error or a warning that is not certain; what is a guess is a hint.
+//! Out: findings, each with a stable code, the field, and a message with the problem and its fix.
+//! Never: an error or warning based on a guess; guesses are reported as hints.
 
 use crate::ast::{Conjunction, Matcher, Path, Pattern, Text};
 use crate::cost;
@@ -21,44 +21,46 @@ mod syntax;
 
 pub use code::{Code, Severity};
 
-/// Something that was found.
+/// A problem found in a pattern.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Finding {
-    /// What it is about.
+    /// The kind of problem.
     pub code: Code,
     /// The field, its keys joined by `.`; empty for the pattern as a whole.
     pub path: String,
-    /// What happens, and what to do.
+    /// Describes the problem and how to fix it.
     pub message: String,
 }
 
-/// What is found in a pattern, the worst first.
+/// Lints a pattern and returns the findings, most severe first.
 ///
 /// # Errors
-/// [`Invalid`], if it is none.
+/// Fails if the pattern is invalid.
 pub fn lint(text: &str) -> Result<Vec<Finding>, Invalid> {
     let (pattern, replaced) = parse::whole(text)?;
     let mut findings = Findings::default();
     for path in &replaced {
-        let message = "a condition on it stands again, in `$or` or behind this one, and takes the place of the earlier; \
-            say all of it in one list, or repeat in `$or` what is to hold as well";
+        let message = "this field appears again, later or inside `$or`, and the later condition replaces the earlier one; \
+             put all values in one list, or repeat the condition inside `$or`";
         findings.add(Code::FieldReplaced, path, message);
     }
     syntax::check(text, &mut findings);
     let chars = text.chars().count();
     if chars > PATTERN_USUAL_CHARS {
         let message = format!(
-            "it has {chars} characters, and a rule may have {PATTERN_USUAL_CHARS} unless the quota was raised; make it shorter or two rules"
+            "the pattern has {chars} characters, but the default quota is {PATTERN_USUAL_CHARS}; shorten it \
+             or split it into two rules"
         );
         findings.add(Code::PatternLong, &[], message);
     }
     let shares: Vec<Share> = pattern.alternatives.iter().map(envelope::share).collect();
     if shares.contains(&Share::All) {
-        let message = "every event of the bus matches; if that is not meant, name what is wanted, such as a `source`";
+        let message =
+            "the pattern matches every event on the bus; if that is not intended, add a condition such as `source`";
         findings.add(Code::MatchesEverything, &[], message);
     } else {
         if shares.iter().all(|share| *share == Share::None) {
-            let message = "no event of a bus can match; see the other findings for what to change";
+            let message = "the pattern cannot match any event on a bus; see the other findings for what to change";
             findings.add(Code::MatchesNothing, &[], message);
         }
         for (path, lists) in cost::lists(&pattern.alternatives) {
@@ -70,7 +72,7 @@ pub fn lint(text: &str) -> Result<Vec<Finding>, Invalid> {
     Ok(findings.0)
 }
 
-/// Findings so far, each once.
+/// The findings so far, without duplicates.
 #[derive(Default)]
 struct Findings(Vec<Finding>);
 
@@ -83,7 +85,7 @@ impl Findings {
     }
 }
 
-/// What is to say of alternatives as such.
+/// Runs the checks that apply to whole alternatives.
 fn combinations(pattern: &Pattern, shares: &[Share], findings: &mut Findings) {
     let live = || pattern.alternatives.iter().zip(shares).filter(|(_, share)| **share != Share::None);
     for (alternative, _) in live() {
@@ -91,15 +93,16 @@ fn combinations(pattern: &Pattern, shares: &[Share], findings: &mut Findings) {
     }
     if live().any(|(alternative, _)| !alternative.iter().any(|(_, matchers)| matchers.iter().all(field::is_selective)))
     {
-        let message = "nothing in it picks events out, so that the rule is looked at for each event of the bus; add a `source` or \
-            `detail-type` by its text";
+        let message = "the pattern has no selective condition, so the rule is evaluated for every event on the bus; add an \
+             exact `source` or `detail-type`";
         findings.add(Code::NothingSelective, &[], message);
     }
     let count = pattern.alternatives.len();
     if count > COMBINATIONS_USUAL_COUNT {
         let message = format!(
-            "`$or` makes {count} combinations, each matched by itself and not compared with the others here; values of one field are \
-             shorter in its list, and two rules cost less than the product of their alternatives"
+            "`$or` expands to {count} combinations, which are matched separately and are too many to check \
+             for redundancy; put the values of one field in a single list, or split the pattern into two \
+             rules"
         );
         findings.add(Code::CombinationsMany, &[], message);
         return;
@@ -107,30 +110,32 @@ fn combinations(pattern: &Pattern, shares: &[Share], findings: &mut Findings) {
     for (narrow, wide) in alternatives::covered(&pattern.alternatives) {
         let own = alternatives::differing(narrow, wide);
         let Some((path, _)) = own.first() else {
-            findings.add(Code::AlternativeCovered, &[], "two alternatives of `$or` say the same; leave one out");
+            findings.add(Code::AlternativeCovered, &[], "two `$or` alternatives are identical; remove one");
             continue;
         };
         let (own, other) = (told(&own), told(&alternatives::differing(wide, narrow)));
         let message = match other.is_empty() {
             true => format!(
-                "an alternative of `$or` asks for {own} and for all that another asks for: it adds nothing; leave it out"
+                "the `$or` alternative with {own} is redundant, because it only adds conditions to another \
+                 alternative; remove it"
             ),
             false => format!(
-                "the alternative of `$or` with {other} matches all that the one with {own} matches; leave the latter out"
+                "the `$or` alternative with {own} is already covered by the one with {other}; remove the \
+                 covered alternative"
             ),
         };
         findings.add(Code::AlternativeCovered, path, message);
     }
 }
 
-/// Some fields as a pattern spells them.
+/// Formats fields in pattern syntax.
 fn told(fields: &[(&Path, &[Matcher])]) -> String {
     let one =
         |(path, matchers): &(&Path, &[Matcher])| format!("`{}: {}`", explain::joined(path), explain::list(matchers));
     fields.iter().map(one).collect::<Vec<_>>().join(" and ")
 }
 
-/// Conditions on a field and on others below it: those below stand next in order.
+/// Reports conditions on both a field and a field nested in it. Nested fields sort directly after their parent.
 fn above(alternative: &Conjunction, findings: &mut Findings) {
     for ((path, matchers), (next, _)) in alternative.iter().zip(alternative.iter().skip(1)) {
         if !next.starts_with(path) || Place::of(path) != Place::Anything {
@@ -139,11 +144,12 @@ fn above(alternative: &Conjunction, findings: &mut Findings) {
         let below = explain::joined(next);
         let message = match matchers.contains(&Matcher::Exists(false)) {
             true => format!(
-                "conditions are about values, and an object is none: this holds wherever `{below}` is there, and says nothing beside it; \
-                 leave it out"
+                "`exists` tests only leaf values, not objects, so this condition is true whenever `{below}` \
+                 is present; remove it"
             ),
             false => format!(
-                "it asks for a value, and `{below}` for an object in its place: hardly any event has both; keep the one that is meant"
+                "this condition needs a leaf value here, but `{below}` needs an object, and events rarely \
+                 have both; remove one of the two conditions"
             ),
         };
         findings.add(Code::ValueAboveFields, path, message);

@@ -1,25 +1,25 @@
-//! Many rules against one event: the rules are looked up by what the event has, instead of being walked.
+//! Matches an event against many rules by looking up its values in an index of the rules.
 //!
-//! In: rules, each a number and a pattern; an event's text, or the fields that it would be written from.
-//! Out: the numbers of those that match, ascending, each once.
-//! Never: another verdict than [`Pattern::matches`] has, a rule that is looked at without reason, or memory taken in matching once
-//! the scratch has grown to what events need.
+//! In: numbered patterns; an event as JSON text or as separate fields.
+//! Out: the numbers of the matching rules, sorted and without duplicates.
+//! Never: a result that differs from [`Pattern::matches`], needless evaluation of a rule, or allocation during matching
+//! once the scratch buffers are large enough.
 //!
-//! The way of an event: its text is read 64 bytes at a time (`block`), its bytes are sorted (`bytes`, `plane`) and held to the `grammar`,
-//! which leaves `marks` of the structure; `scan` follows them along `paths` and keeps the asked `leaves`; a `search` looks their keys
-//! up in a `segment` (`anchor` says which, `build` chose one field of each rule by the `census`), and asks what else a rule wants
-//! (`code`, `elements`; `except` where it wants anything but some values).
-//! Changes make a new small `part` beside the others and mark what is `gone`, so that whoever holds the matcher before sees all of
-//! one and nothing of the other.
+//! An event is read 64 bytes at a time (`block`). Its bytes are classified (`bytes`, `plane`) and validated
+//! (`grammar`), which yields bitmaps of its structure (`marks`). `scan` follows the `paths` that rules use and collects
+//! their `leaves`. `search` looks up their keys (`anchor`) in a `segment`, where `build` has indexed each rule by its
+//! most selective field (`census`). It then checks each candidate's remaining conditions (`code`, `elements`,
+//! `except`). An update adds a small new `part` and marks deleted rules (`gone`), so earlier copies of the matcher are
+//! unaffected.
 //!
-//! A text is read in one of two modes:
+//! There are two modes for reading an event:
 //!
-//! - *validating* ([`Matcher::find`], [`Matcher::find_in`]): the whole object is held to JSON's grammar, whatever rules ask for, and
-//!   refused exactly if [`Event::parse`] refuses it, with its reason. Of a repeated key all values count, as with EventBridge. That it
-//!   is UTF-8 its type says. What stands behind its last brace is passed over.
-//! - *early exit* ([`Matcher::find_early`]): reading ends where each asked key has been met, and what is read is not held to the grammar.
-//!   Of an event that the other mode takes and that repeats no key (`a.b` repeats `a`), the verdict is the same. Of a repeated key
-//!   the first value counts. For a text that is no JSON the answer is some verdict or a refusal.
+//! - *validating* ([`Matcher::find`], [`Matcher::find_in`]): validates the whole object as JSON, regardless of the
+//!   rules. Rejects the same events as [`Event::parse`], with the same error. All values of a repeated key count, as in
+//!   EventBridge. The `str` type guarantees UTF-8. Text after the closing brace is ignored.
+//! - *early exit* ([`Matcher::find_early`]): stops once every key that rules use has been seen, and does not
+//!   validate. Gives the same result for valid events without repeated keys (`a.b` counts as a repeat of `a`). Only the
+//!   first value of a repeated key counts. Invalid JSON gives an arbitrary result or an error.
 
 mod anchor;
 #[cfg(target_arch = "x86_64")]
@@ -71,17 +71,17 @@ use crate::matcher::scan::{Scan, Stack};
 use crate::matcher::search::Work;
 use crate::matcher::text::Broken;
 
-/// Rules to be matched together. A copy shares everything and costs next to nothing.
+/// A set of rules that are matched together. Clones are cheap and share their data.
 #[derive(Debug, Clone, Default)]
 pub struct Matcher {
     paths: Arc<Paths>,
     /// Largest first.
     parts: Vec<Part>,
-    /// So many of the first ones are merged somewhere else meanwhile, by [`Matcher::merge`], and stay as they are.
+    /// The number of leading parts that a running [`Matcher::merge`] uses. They must stay in place until it finishes.
     held: usize,
 }
 
-/// A field of an event that need not be written down.
+/// An event field that is passed directly instead of as JSON.
 #[derive(Debug, Clone, Copy)]
 pub enum Known<'e> {
     /// A string.
@@ -90,7 +90,7 @@ pub enum Known<'e> {
     Texts(&'e [String]),
 }
 
-/// Pieces of a matcher that are to be one.
+/// A job that merges several parts of a matcher.
 #[derive(Debug)]
 pub struct Merge {
     from: usize,
@@ -98,7 +98,7 @@ pub struct Merge {
     paths: Arc<Paths>,
 }
 
-/// Pieces that are one.
+/// The result of a merge job.
 #[derive(Debug)]
 pub struct Merged {
     from: usize,
@@ -108,7 +108,7 @@ pub struct Merged {
 }
 
 impl Merge {
-    /// Makes them one: for a million rules the work of seconds.
+    /// Merges the parts. Takes seconds for a million rules.
     #[must_use]
     pub fn run(self) -> Merged {
         let Self { from, parts: pieces, mut paths } = self;
@@ -118,7 +118,7 @@ impl Merge {
     }
 }
 
-/// Memory of matching. It belongs to no matcher: one for each thread is enough.
+/// Reusable buffers for matching. They work with any matcher, so one set per thread is enough.
 #[derive(Debug, Clone, Default)]
 pub struct Scratch {
     marks: Marks,
@@ -126,13 +126,13 @@ pub struct Scratch {
     stack: Stack,
     work: Work,
     order: Order,
-    /// Events since it was looked at how much is kept, and the largest of them.
+    /// Events since the last check of the buffer sizes. `most_bytes` is the size of the largest of them.
     events: u32,
     most_bytes: usize,
 }
 
 impl Scratch {
-    /// Forgets the event before, and now and then what an event needed that was far larger than all since.
+    /// Resets the buffers for a new event. Periodically frees buffers that are much larger than recent events need.
     fn begin(&mut self, text: &str, places: usize) {
         self.events += 1;
         self.most_bytes = self.most_bytes.max(text.len());
@@ -149,19 +149,19 @@ impl Scratch {
     }
 }
 
-/// Why an event is not matched.
+/// An error that prevents matching an event.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Unmatched {
-    /// It is no JSON object.
+    /// The event is not a JSON object.
     #[error(transparent)]
     Event(#[from] BadEvent),
-    /// Its repeated keys leave too many ways to choose elements.
+    /// The event's repeated keys allow too many combinations of array elements.
     #[error(transparent)]
     TooManyCombinations(#[from] TooManyCombinations),
 }
 
 impl Matcher {
-    /// The matcher of some rules. Of two with one number the later stays.
+    /// Builds a matcher. If two rules have the same number, the later one wins.
     #[must_use]
     pub fn build(rules: impl IntoIterator<Item = (u32, Arc<Pattern>)>) -> Self {
         let rules: BTreeMap<u32, Arc<Pattern>> = rules.into_iter().collect();
@@ -172,8 +172,8 @@ impl Matcher {
         matcher
     }
 
-    /// Takes rules away and others in, those in place of their numbers' earlier ones. Costs as much as the changed rules and, now
-    /// and then, some of their neighbours; see [`Matcher::merge`].
+    /// Removes rules, then adds or replaces rules by number. The cost is proportional to the changed rules, plus an
+    /// occasional small merge; see [`Matcher::merge`].
     pub fn change(&mut self, gone: impl IntoIterator<Item = u32>, new: impl IntoIterator<Item = (u32, Arc<Pattern>)>) {
         let new: BTreeMap<u32, Arc<Pattern>> = new.into_iter().collect();
         for number in gone.into_iter().chain(new.keys().copied()) {
@@ -190,14 +190,14 @@ impl Matcher {
         self.unite(MERGE_NOW_LIMIT_RULES);
     }
 
-    /// Whether there are pieces that [`Matcher::merge`] would give out.
+    /// Whether [`Matcher::merge`] would return a job.
     #[must_use]
     pub fn is_unsettled(&self) -> bool {
         self.held == 0 && self.due(usize::MAX).is_some()
     }
 
-    /// What changes have left in pieces, to be made one piece wherever there is time: few make matching fast. [`Matcher::merged`] takes it
-    /// back. The matcher can be used and changed meanwhile, and gives out nothing more.
+    /// Returns a background job that merges the parts left by updates, since fewer parts match faster. Pass its result
+    /// to [`Matcher::merged`]. Until then the matcher can be used and updated, but returns no other job.
     #[must_use]
     pub fn merge(&mut self) -> Option<Merge> {
         let merge = if self.held == 0 { self.pieces(usize::MAX) } else { None };
@@ -207,7 +207,8 @@ impl Matcher {
         merge
     }
 
-    /// Takes merged pieces in, without what is gone since. Says whether they were this matcher's; others change nothing.
+    /// Installs a merge result, omitting rules removed in the meantime. Returns false and changes nothing if the result
+    /// belongs to another matcher.
     pub fn merged(&mut self, merged: Merged) -> bool {
         let known = self.replace(merged);
         if known {
@@ -218,12 +219,12 @@ impl Matcher {
         known
     }
 
-    /// Merges all there is to merge at once. Costs as much as the pieces, at most a whole build.
+    /// Runs all due merges synchronously. Costs at most as much as a full build.
     pub fn settle(&mut self) {
         self.unite(usize::MAX);
     }
 
-    /// From which part on all are to become one, if that has at most `limit` rules.
+    /// Returns the index from which all parts should be merged, if that merges at most `limit` rules.
     fn due(&self, limit: usize) -> Option<usize> {
         let mut behind = 0;
         let mut from = None;
@@ -248,12 +249,12 @@ impl Matcher {
 
     fn pieces(&self, limit: usize) -> Option<Merge> {
         let from = self.due(limit)?;
-        // With all of them, nobody asks any more for what only rules asked for that are gone.
+        // A full merge rebuilds the path tree, dropping paths that only removed rules used.
         let paths = if from == 0 { Arc::default() } else { Arc::clone(&self.paths) };
         Some(Merge { from, parts: self.parts[from..].to_vec(), paths })
     }
 
-    /// Puts a merged part where its pieces are, if they are there.
+    /// Replaces the source parts of a merge with its result. Returns false if they are not present.
     fn replace(&mut self, Merged { from, pieces, mut part, paths }: Merged) -> bool {
         let end = from + pieces.len();
         let known = self.parts.get(from..end);
@@ -276,34 +277,34 @@ impl Matcher {
         true
     }
 
-    /// The numbers of the rules that match the event `text`, ascending. What `out` held is gone.
+    /// Overwrites `out` with the sorted numbers of the rules that match the event `text`.
     ///
     /// # Errors
-    /// [`Unmatched`].
+    /// Fails if the event is not a JSON object or needs too many comparisons of array elements.
     pub fn find(&self, text: &str, scratch: &mut Scratch, out: &mut Vec<u32>) -> Result<(), Unmatched> {
         scratch.begin(text, self.paths.len());
         self.read(text, (Paths::ROOT, 0), scratch).map_err(|Broken| broken(text))?;
         self.search(text, scratch, out)
     }
 
-    /// As [`Matcher::find`], but reads no further than rules ask: see the modes above.
+    /// Like [`Matcher::find`], but reads only as far as the rules need. See the module documentation.
     ///
     /// # Errors
-    /// [`Unmatched`].
+    /// Fails if the event is found to be malformed or needs too many comparisons of array elements.
     pub fn find_early(&self, text: &str, scratch: &mut Scratch, out: &mut Vec<u32>) -> Result<(), Unmatched> {
         scratch.begin(text, self.paths.len());
         let Scratch { marks, leaves, stack, .. } = scratch;
         let (machine, source) = (marks.machine, Asked { marks, text: text.as_bytes() });
         scan(machine, Scan::new(&self.paths, leaves, stack, source, text.as_bytes()), Paths::ROOT)
-            .map_err(|Broken| BadEvent { why: "it ends before its structure does".to_owned() })?;
+            .map_err(|Broken| BadEvent { why: "unexpected end of input".to_owned() })?;
         self.search(text, scratch, out)
     }
 
-    /// As [`Matcher::find`] of the event that has these fields and, under `key`, the object `text`. Keys are without dots, and each
-    /// is there once.
+    /// Like [`Matcher::find`], for an event made of `fields` plus the JSON object `text` under `key`. Keys must be
+    /// unique and contain no dots.
     ///
     /// # Errors
-    /// [`Unmatched`].
+    /// Fails if `text` is not a JSON object or needs too many comparisons of array elements.
     pub fn find_in(
         &self,
         fields: &[(&str, Known<'_>)],
@@ -323,7 +324,7 @@ impl Matcher {
         self.search(text, scratch, out)
     }
 
-    /// Reads all of a text that stands at a place, so many objects deep.
+    /// Validates and scans `text` as the value at `node`, nested `around` objects deep.
     fn read(&self, text: &str, (node, around): (Node, usize), scratch: &mut Scratch) -> Result<(), Broken> {
         let Scratch { marks, leaves, stack, .. } = scratch;
         let (machine, source) = (marks.machine, marks.read(text.as_bytes(), around)?);
@@ -346,20 +347,20 @@ impl Matcher {
         self.parts.iter().map(Part::len).sum()
     }
 
-    /// Whether there is no rule.
+    /// Whether the matcher has no rules.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.parts.is_empty()
     }
 
-    /// The memory that the rules take beside their patterns.
+    /// Returns the heap memory used, excluding the patterns themselves.
     #[must_use]
     pub fn heap_bytes(&self) -> usize {
         self.paths.heap_bytes() + self.parts.iter().map(Part::heap_bytes).sum::<usize>()
     }
 }
 
-/// Scans in the widest instructions that there are.
+/// Scans with the widest instructions available.
 fn scan<S: Source>(machine: Machine, scan: Scan<'_, '_, S>, node: Node) -> Result<(), Broken> {
     match machine {
         #[cfg(target_arch = "x86_64")]
@@ -368,11 +369,11 @@ fn scan<S: Source>(machine: Machine, scan: Scan<'_, '_, S>, node: Node) -> Resul
     }
 }
 
-/// The reason in the reference's words.
+/// Returns the reference parser's error for `text`.
 fn broken(text: &str) -> BadEvent {
     match Event::parse(text) {
         Err(reason) => reason,
-        // The two disagree, which the tests would have to show first: then it is refused too.
-        Ok(_) => BadEvent { why: "it cannot be read".to_owned() },
+        // The parsers disagree, which would be a bug. Reject the event anyway.
+        Ok(_) => BadEvent { why: "invalid JSON".to_owned() },
     }
 }

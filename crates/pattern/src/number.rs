@@ -1,11 +1,11 @@
-//! Numbers as patterns compare them: by value where a double says exactly what was written, else by their text.
+//! Compares numbers by value if a double represents them exactly as written, and otherwise by text.
 
-/// A number's identity. Two numbers are equal if their identities are.
+/// A number in the form used for equality comparison.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Number {
-    /// The double whose shortest decimal form is what was written.
+    /// A double whose shortest decimal form equals the written number.
     Double(f64),
-    /// What no double says: equal to the same text only, and in no range.
+    /// A number that no double represents. It equals only the same text and is in no range.
     Text(Box<str>),
 }
 
@@ -23,7 +23,8 @@ impl Number {
     }
 }
 
-/// Sign, digits without zeros at either end, and the power of ten behind the last digit; `None` for zero or absurd exponents.
+/// Normalizes a number to its sign, significant digits and power of ten. Returns `None` for zero or if the exponent
+/// overflows.
 fn decimal(text: &str) -> Option<(bool, String, i64)> {
     let (negative, text) = text.strip_prefix('-').map_or((false, text), |rest| (true, rest));
     let (mantissa, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
@@ -35,7 +36,7 @@ fn decimal(text: &str) -> Option<(bool, String, i64)> {
     if kept.is_empty() {
         return None;
     }
-    // An exponent beyond this is not a finite double's, and the text was compared with one.
+    // A number whose exponent overflows here cannot equal a finite double.
     let exponent = exponent.parse::<i64>().ok()?.checked_sub(i64::try_from(fraction.len()).ok()?)?;
     Some((negative, kept.to_owned(), exponent.checked_add(dropped)?))
 }

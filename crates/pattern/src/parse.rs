@@ -1,4 +1,5 @@
-//! From a pattern's text to its alternatives. `$or` multiplies what stands before it; a path that comes again replaces the earlier.
+//! Parses a pattern into alternatives: `$or` multiplies the alternatives so far, and a repeated path replaces the
+//! earlier condition.
 
 use crate::address::{Address, Block};
 use crate::ast::{Conjunction, Matcher, Path, Pattern, Range, Text};
@@ -10,7 +11,7 @@ use crate::limits::{OR_LIMIT_COMBINATIONS, PATTERN_LIMIT_BYTES, PATTERN_LIMIT_DE
 use crate::number::Number;
 use crate::wildcard;
 
-/// Makes a matcher of an operand.
+/// Builds a matcher from an operand.
 type Build = fn(Text) -> Result<Matcher, Invalid>;
 
 /// The key of a list of alternatives.
@@ -33,7 +34,7 @@ pub fn pattern(text: &str) -> Result<Pattern, Invalid> {
     whole(text).map(|(pattern, _)| pattern)
 }
 
-/// The pattern, and the fields of which it says something again, so that the earlier is lost.
+/// Parses a pattern and also returns the paths whose condition was replaced by a later one.
 pub fn whole(text: &str) -> Result<(Pattern, Vec<Path>), Invalid> {
     read(&mut Parser::new(text))
 }
@@ -68,12 +69,12 @@ struct Parser<'t> {
     token_offset: usize,
     path: Path,
     depth: usize,
-    /// What all alternatives take that are held now.
+    /// Estimated memory of all live alternatives.
     taken_bytes: usize,
     replaced: Vec<Path>,
 }
 
-/// Alternatives, and what they take.
+/// Alternatives and their estimated memory.
 #[derive(Clone)]
 struct Alternatives {
     all: Vec<Conjunction>,
@@ -81,7 +82,7 @@ struct Alternatives {
 }
 
 impl Alternatives {
-    /// One without a field.
+    /// Creates a single empty alternative.
     fn one() -> Self {
         Self { all: vec![Conjunction::new()], bytes: 0 }
     }
@@ -139,10 +140,10 @@ impl<'t> Parser<'t> {
         if empty { Err(Invalid::EmptyObject) } else { Ok(alternatives) }
     }
 
-    /// Puts what a field may be into every alternative so far.
+    /// Adds the current field's matchers to every alternative.
     fn put(&mut self, alternatives: &mut Alternatives, matchers: &[Matcher]) -> Result<(), Invalid> {
         let bytes = cost::bytes(&self.path, matchers);
-        // Asked before they are copied.
+        // Check the limit before allocating the copies.
         self.take(bytes * alternatives.all.len())?;
         alternatives.bytes += bytes * alternatives.all.len();
         let mut is_replaced = false;
@@ -164,7 +165,7 @@ impl<'t> Parser<'t> {
         if self.taken_bytes <= PATTERN_LIMIT_BYTES {
             return Ok(());
         }
-        let (what, found) = ("bytes in all combinations of `$or` together", self.taken_bytes);
+        let (what, found) = ("bytes across all `$or` combinations", self.taken_bytes);
         Err(self.excess(what, found, PATTERN_LIMIT_BYTES))
     }
 
@@ -224,7 +225,7 @@ impl<'t> Parser<'t> {
             b"suffix" => self.affix("suffix", Matcher::Suffix, Matcher::SuffixIgnoreCase)?,
             b"equals-ignore-case" => Matcher::EqualsIgnoreCase(self.string("equals-ignore-case")?),
             b"wildcard" => Matcher::Wildcard(wildcard::read(&self.string("wildcard")?)?),
-            // The service's text for this operator names the other one.
+            // EventBridge's error text for `cidr` says "prefix".
             b"cidr" => Matcher::Cidr(Block::read(&lossy(&self.string("prefix")?))?),
             b"numeric" => self.numeric()?,
             b"anything-but" => self.anything_but()?,
@@ -233,7 +234,7 @@ impl<'t> Parser<'t> {
         self.end(matcher)
     }
 
-    /// The matcher, if the object ends here.
+    /// Expects the end of the object and returns `matcher`.
     fn end(&mut self, matcher: Matcher) -> Result<Matcher, Invalid> {
         match self.token()? {
             Token::ObjectEnd => Ok(matcher),
@@ -296,7 +297,7 @@ impl<'t> Parser<'t> {
         }
     }
 
-    /// The other half of a range, if there is one.
+    /// Reads the optional upper bound of a range.
     fn upper(&mut self, bottom: (f64, bool)) -> Result<Matcher, Invalid> {
         let second = match self.token()? {
             Token::ArrayEnd => return Ok(Matcher::Numeric(Range { bottom: Some(bottom), top: None })),
@@ -322,7 +323,7 @@ impl<'t> Parser<'t> {
         }
     }
 
-    /// The matcher, if the array ends here.
+    /// Expects the end of the array and returns `matcher`.
     fn terms(&mut self, matcher: Matcher) -> Result<Matcher, Invalid> {
         match self.token()? {
             Token::ArrayEnd => Ok(matcher),
@@ -398,7 +399,7 @@ fn filled(text: Text, matcher: fn(Text) -> Matcher) -> Result<Matcher, Invalid> 
     if text.is_empty() { Err(Invalid::EmptyAffix) } else { Ok(matcher(text)) }
 }
 
-/// An exact string; one that is an address stands for it in every notation.
+/// Builds the matcher for an exact string. An IP address matches in any notation.
 fn exact(text: &[u8]) -> Matcher {
     match std::str::from_utf8(text).ok().and_then(Address::read) {
         Some(address) => Matcher::Address(address),

@@ -1,4 +1,4 @@
-//! The language as data: our probes, the service's recorded verdicts where they are at hand, and random texts.
+//! Tests the pattern language with our own cases, recorded EventBridge results if available, and random input.
 
 use std::path::PathBuf;
 
@@ -6,7 +6,7 @@ use proptest::prelude::*;
 
 use crate::{Event, Pattern};
 
-/// Probes whose verdict we do not share, and why.
+/// Cases where we deliberately differ from event-ruler, with the reason.
 const DEVIATIONS: [(&str, &str); 1] = [(
     r#"{"a":[{"cidr":"0.0.0.0/0"}]} {"a":"::1"}"#,
     "event-ruler compares hexadecimal text of either length; a block of IPv4 holds no IPv6 address",
@@ -28,7 +28,7 @@ fn probes() {
         rows += 1;
         let ours = verdict(pattern, event);
         let known = DEVIATIONS.iter().any(|(row, _)| *row == format!("{pattern} {event}"));
-        // A deviation that no longer is one has to leave the list.
+        // Also fail if a listed deviation no longer occurs.
         if (ours == expected) == known {
             wrong.push(format!("{pattern} on {event}: {ours}, expected {expected}"));
         }
@@ -68,7 +68,7 @@ fn recorded_verdicts() {
     assert!(wrong.is_empty(), "{}:\n{}", wrong.len(), wrong.join("\n"));
 }
 
-/// Leaves word for the runner that counts skips.
+/// Records a skipped test for the test runner.
 pub(crate) fn skip(name: &str, reason: &str) {
     use std::io::Write;
     if let Ok(path) = std::env::var("BASCULE_SKIPS") {
@@ -80,23 +80,23 @@ pub(crate) fn skip(name: &str, reason: &str) {
 #[test]
 fn beyond_the_probes() {
     let rows = [
-        // A case's other form may be longer.
+        // Changing case may add characters.
         (r#"{"a":[{"equals-ignore-case":"ß"}]}"#, r#"{"a":"SS"}"#, "match"),
         (r#"{"a":[{"prefix":{"equals-ignore-case":"ab"}}]}"#, r#"{"a":"ABc"}"#, "match"),
-        // A star takes the empty string; overlapping pieces are found.
+        // A star matches the empty string; overlapping pieces are found.
         (r#"{"a":[{"wildcard":"a*ab*b"}]}"#, r#"{"a":"aaab"}"#, "no"),
         (r#"{"a":[{"wildcard":"a*ab*b"}]}"#, r#"{"a":"aaabb"}"#, "match"),
         (r#"{"a":[{"cidr":"0.0.0.0/0"}]}"#, r#"{"a":"255.1.1.1"}"#, "match"),
         (r#"{"a":[{"cidr":"::/0"}]}"#, r#"{"a":"ffff::"}"#, "match"),
         (r#"{"a":[{"cidr":"10.0.0.0/-1"}]}"#, "{}", "REJECT"),
-        // Elements of one array are not mixed, however far from it the fields stand.
+        // Fields must come from the same array element, however deeply they are nested in it.
         (
             r#"{"a":{"x":{"p":[1]},"y":{"q":[2]}}}"#,
             r#"{"a":[{"x":{"p":1}},{"y":{"q":2}},{"x":{"p":1},"y":{"q":2}}]}"#,
             "match",
         ),
         (r#"{"a":{"b":[1],"c":[2],"d":[3]}}"#, r#"{"a":[{"b":1,"c":2},{"c":2,"d":3},{"b":1,"d":3}]}"#, "no"),
-        // Repeated keys: elements of different arrays under one name go together.
+        // With a repeated key, elements of its different arrays may be combined.
         (r#"{"a":{"x":[1],"y":[2]}}"#, r#"{"a":[{"x":1},{"x":9}],"a":[{"z":1},{"y":2}]}"#, "match"),
         (r#"{"a":{"x":[1],"y":[2]}}"#, r#"{"a":[{"x":1},{"y":2}],"a":[{"y":3}]}"#, "no"),
         (r#"{"a":{"x":[1],"y":[2]}}"#, r#"{"a":[[{"x":1},{"y":2}]]}"#, "no"),
@@ -119,7 +119,7 @@ fn hostile_shapes_end_soon() {
     let both = vec![r#"{"x":1},{"y":2}"#; 20_000].join(",");
     let pattern = Pattern::parse(r#"{"a":{"x":[1],"y":[2]}}"#).unwrap();
     assert_eq!(pattern.matches(&Event::parse(&format!("{{\"a\":[{both}]}}")).unwrap()), Ok(false));
-    // The same with a key that is repeated is refused, not decided wrongly.
+    // With a repeated key, the same event gives an error rather than a wrong result.
     let repeated = Event::parse(&format!("{{\"a\":[{both}],\"a\":1}}")).unwrap();
     assert!(pattern.matches(&repeated).is_err());
     let or = format!("\"$or\":[{}]", [r#"{"a":[1]}"#; 10].join(","));
@@ -133,7 +133,7 @@ proptest! {
         let _ = verdict(&pattern, &event);
     }
 
-    /// A pattern made of an event's own leaf takes that event.
+    /// A pattern built from one of an event's values matches that event.
     #[test]
     fn an_event_matches_itself(key in "[a-z.]{1,6}", value in "\\PC{0,12}") {
         let (key, value) = (serde_json::to_string(&key).unwrap(), serde_json::to_string(&value).unwrap());

@@ -1,11 +1,11 @@
-//! `wildcard`: reading its text, and whether a string is of its form.
+//! Parses and matches the `wildcard` operator.
 
 use crate::ast::Text;
 use crate::error::{Excess, Invalid};
 use crate::event::characters;
 use crate::limits::WILDCARD_LIMIT_REPEATS;
 
-/// The pieces between the stars; `\*` and `\\` are the characters themselves.
+/// Splits a wildcard at its stars. `\*` and `\\` are a literal star and backslash.
 pub fn read(text: &[u8]) -> Result<Vec<Text>, Invalid> {
     let mut pieces = Vec::new();
     let mut piece = Vec::new();
@@ -26,9 +26,9 @@ pub fn read(text: &[u8]) -> Result<Vec<Text>, Invalid> {
     pieces.push(piece.into_boxed_slice());
     match repeats(&pieces) {
         found if found > WILDCARD_LIMIT_REPEATS => Err(Invalid::Complex(Excess {
-            // Whoever reads the pattern knows it.
+            // The pattern parser fills in the field.
             field: String::new(),
-            what: "stars in one wildcard that the same character follows",
+            what: "stars followed by the same character in one wildcard",
             found,
             limit: WILDCARD_LIMIT_REPEATS,
         })),
@@ -36,8 +36,8 @@ pub fn read(text: &[u8]) -> Result<Vec<Text>, Invalid> {
     }
 }
 
-// The service counts the states that its automaton can be in at once and does not say how many it bears. Stars followed by the
-// same character are what makes them many; the one refusal that we have on record has five of them.
+// EventBridge has an undocumented limit on the simultaneous states of its automaton. Stars followed by the same
+// character increase that number. The only rejection we have recorded has five of them.
 fn repeats(pieces: &[Text]) -> usize {
     let mut repeats = [0; 256];
     for first in pieces.iter().skip(1).filter_map(|piece| piece.first()) {
@@ -46,8 +46,8 @@ fn repeats(pieces: &[Text]) -> usize {
     repeats.into_iter().max().unwrap_or_default()
 }
 
-/// Whether `value` is the pieces in order with anything between neighbours. Linear in practice: each piece is taken at its
-/// first place, which is never worse than a later one.
+/// Whether `value` matches the wildcard. Linear in practice: takes the earliest position for each piece, which is never
+/// worse than a later one.
 pub fn matches(pieces: &[Text], value: &[u8]) -> bool {
     let Some((first, rest)) = pieces.split_first() else { return false };
     let Some((last, middle)) = rest.split_last() else { return **first == *value };

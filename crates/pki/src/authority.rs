@@ -1,4 +1,4 @@
-//! The cluster's own certificate authority: it is made once, issues leaves for nodes and clients, and signs revocation lists.
+//! The cluster's certificate authority, which issues node and client certificates and signs revocation lists.
 
 use std::fmt;
 
@@ -21,50 +21,50 @@ use crate::request;
 use crate::secret::PrivateKey;
 use crate::spiffe::SpiffeId;
 
-/// What the authority of a cluster is called: its common name.
+/// Returns the common name of a cluster's CA.
 #[must_use]
 pub fn name(cluster: ClusterId) -> String {
     format!("bascule {cluster}")
 }
 
-/// The same as the whole subject, as [`inventory`] writes issuers.
+/// Returns the full subject of a cluster's CA, in the format that [`inventory`] uses for issuers.
 #[must_use]
 pub fn subject(cluster: ClusterId) -> String {
     format!("CN={}", name(cluster))
 }
 
-/// From when to when something holds, both ends included, in seconds since the Unix epoch.
+/// A validity period, inclusive at both ends, in seconds since the Unix epoch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Validity {
-    /// First second.
+    /// The first valid second.
     pub not_before_unix_s: i64,
-    /// Last second.
+    /// The last valid second.
     pub not_after_unix_s: i64,
 }
 
-/// What a leaf is for.
+/// The purpose and names of a leaf certificate.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Leaf {
-    /// A listener that is reached by these DNS names and addresses.
+    /// A server with these DNS names and IP addresses.
     Server(Vec<String>),
-    /// A caller that is exactly this identity.
+    /// A client identified by a SPIFFE ID.
     Client(SpiffeId),
-    /// A caller that is exactly this DNS name, and has no URI.
+    /// A client identified by a DNS name, without a URI.
     Named(String),
-    /// A node of the cluster: it listens under these names, and calls its peers as this identity.
+    /// A cluster node, which serves under these names and connects to peers with this SPIFFE ID.
     Node(Vec<String>, SpiffeId),
 }
 
-/// A fresh leaf with its key.
+/// A newly issued leaf certificate and its key.
 #[derive(Debug, Clone)]
 pub struct Issued {
-    /// The leaf as PEM, without the authority's own certificate.
+    /// The leaf certificate as PEM, without the CA certificate.
     pub certificate_pem: String,
     /// The leaf's private key.
     pub key: PrivateKey,
 }
 
-/// An authority that holds its private key.
+/// A CA with its private key.
 pub struct Authority {
     certificate_pem: String,
     key: PrivateKey,
@@ -73,12 +73,12 @@ pub struct Authority {
 }
 
 impl Authority {
-    /// Makes a new authority with an ECDSA P-256 key. It may issue leaves and no further authorities.
+    /// Creates a CA with an ECDSA P-256 key. It can issue leaf certificates but not intermediate CAs.
     ///
-    /// The serial must be random (16 bytes are right) and comes from the caller; the key comes from the crypto library.
+    /// The caller supplies a random serial number; the crypto library generates the key.
     ///
     /// # Errors
-    /// [`Error::BadValidity`], [`Error::Issue`].
+    /// Fails with [`Error::BadValidity`] or [`Error::Issue`].
     pub fn create(name: &str, validity: Validity, serial: [u8; 16]) -> Result<Self, Error> {
         let mut params = blank(validity, serial)?;
         params.distinguished_name = named(name);
@@ -91,13 +91,13 @@ impl Authority {
         Ok(Self { certificate_pem, key, issuer: Issuer::new(params, pair), crl_may_begin_unix_s })
     }
 
-    /// Takes up an authority from its PEM at the time given.
+    /// Loads a CA from PEM and checks that it is valid at `now_unix_s`.
     ///
     /// # Errors
-    /// [`Error::BadPem`], [`Error::NotAuthority`], [`Error::KeyMismatch`], [`Error::Expired`],
+    /// Fails with [`Error::BadPem`], [`Error::NotAuthority`], [`Error::KeyMismatch`], [`Error::Expired`] or
     /// [`Error::NotYetValid`].
     pub fn from_pem(certificate_pem: &str, key: PrivateKey, now_unix_s: i64) -> Result<Self, Error> {
-        const WHAT: &str = "authority's certificate";
+        const WHAT: &str = "CA certificate";
         let bad = || Error::BadPem { what: WHAT };
         let der = CertificateDer::from_pem_slice(certificate_pem.as_bytes()).map_err(|_| bad())?;
         let facts = inventory::of_der(&der)?;
@@ -115,22 +115,22 @@ impl Authority {
         Ok(Self { certificate_pem: certificate_pem.to_owned(), key, issuer, crl_may_begin_unix_s })
     }
 
-    /// The authority's certificate as PEM: what the other side trusts.
+    /// Returns the CA certificate as PEM.
     pub fn certificate_pem(&self) -> &str {
         &self.certificate_pem
     }
 
-    /// The authority's private key, to be written with [`crate::secret::write_private`].
+    /// Returns the CA's private key. Store it with [`crate::secret::write_private`].
     pub fn key(&self) -> &PrivateKey {
         &self.key
     }
 
-    /// Issues a leaf with a fresh ECDSA P-256 key. The serial must be random and never used before. A validity that is
-    /// already over is issued as asked.
+    /// Issues a leaf certificate with a new ECDSA P-256 key. The serial must be random and unique. A validity period in
+    /// the past is allowed.
     ///
     /// # Errors
-    /// [`Error::BadName`] for a name that is neither DNS nor address, [`Error::BadIdentity`] for one that is no caller's,
-    /// [`Error::BadValidity`], [`Error::Issue`].
+    /// Fails with [`Error::BadName`] for an invalid DNS name or IP address, [`Error::BadIdentity`] for an invalid
+    /// client name, [`Error::BadValidity`] or [`Error::Issue`].
     pub fn issue(&self, leaf: &Leaf, validity: Validity, serial: [u8; 16]) -> Result<Issued, Error> {
         let params = params(leaf, validity, serial)?;
         let pair = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(Error::Issue)?;
@@ -138,30 +138,32 @@ impl Authority {
         Ok(Issued { certificate_pem: certificate.pem(), key: PrivateKey::from_pem(pair.serialize_pem())? })
     }
 
-    /// Issues a leaf for the key of a request for a certificate, PEM; gives the leaf as PEM. Of the request nothing but the public
-    /// key is taken: for whom the leaf is, the caller says.
+    /// Signs a PEM certificate request and returns the certificate as PEM. Only the request's public key is used; the
+    /// names come from `leaf`.
     ///
     /// # Errors
-    /// [`Error::BadRequest`] for a request that asks for more, or whose sender does not have the key; as [`Authority::issue`].
+    /// Fails with [`Error::BadRequest`] if the request asks for extensions or has an invalid signature, and otherwise
+    /// like [`Authority::issue`].
     pub fn sign(&self, request: &str, leaf: &Leaf, validity: Validity, serial: [u8; 16]) -> Result<String, Error> {
         let key = request::public_key(request)?;
         let certificate = params(leaf, validity, serial)?.signed_by(&key, &self.issuer).map_err(Error::Issue)?;
         Ok(certificate.pem())
     }
 
-    /// SHA-256 of the DER of the authority's certificate: what a join token names it by.
+    /// Returns the SHA-256 fingerprint of the CA certificate, which join tokens include.
     ///
     /// # Errors
-    /// [`Error::BadPem`].
+    /// Fails if the certificate cannot be parsed.
     pub fn fingerprint_sha256(&self) -> Result<[u8; 32], Error> {
         inventory::fingerprint_sha256(&self.certificate_pem)
     }
 
-    /// Signs a revocation list as PEM. `revoked` are serial numbers as [`crate::inventory::Facts`] gives them;
-    /// `number` must grow with each list; the validity's end is the list's next update.
+    /// Signs a revocation list and returns it as PEM. `revoked` contains serial numbers in the form used by
+    /// [`crate::inventory::Facts`]. `number` must increase with each list. The end of `validity` becomes the next
+    /// update time.
     ///
     /// # Errors
-    /// [`Error::BadValidity`], also for a list older than its authority; [`Error::Issue`].
+    /// Fails with [`Error::BadValidity`] if the period is invalid or starts before the CA's, or with [`Error::Issue`].
     pub fn revocation_list(&self, revoked: &[Vec<u8>], number: u64, validity: Validity) -> Result<String, Error> {
         let Validity { not_before_unix_s, not_after_unix_s } = validity;
         if not_before_unix_s < self.crl_may_begin_unix_s {
@@ -194,7 +196,7 @@ impl fmt::Debug for Authority {
     }
 }
 
-/// What a leaf says of itself.
+/// Builds the parameters of a leaf certificate.
 fn params(leaf: &Leaf, validity: Validity, serial: [u8; 16]) -> Result<CertificateParams, Error> {
     let mut params = blank(validity, serial)?;
     let (names, spiffe): (&[String], _) = match leaf {
@@ -204,7 +206,7 @@ fn params(leaf: &Leaf, validity: Validity, serial: [u8; 16]) -> Result<Certifica
         Leaf::Node(names, id) => (names, Some(id)),
     };
     if let Leaf::Named(name) = leaf {
-        // One that no peer could be known by is not issued.
+        // Reject a name that would not be accepted as a client identity.
         identity::dns_name(name)?;
     }
     if matches!(leaf, Leaf::Server(_) | Leaf::Node(..)) && names.is_empty() {
@@ -218,8 +220,8 @@ fn params(leaf: &Leaf, validity: Validity, serial: [u8; 16]) -> Result<Certifica
         params.subject_alt_names.push(SanType::URI(uri));
     }
     params.extended_key_usages = uses(leaf);
-    // For people who read it. Some TLS libraries take it for a server's name where there is no DNS name, so a caller's is one that no host
-    // can have.
+    // The common name is informational, but some TLS libraries treat it as a host name if there is no DNS name.
+    // Certificates with a SPIFFE ID therefore get one that is not a valid host name.
     params.distinguished_name = named(spiffe.map_or_else(|| names[0].as_str(), |_| CALLER_OR_NODE));
     params.is_ca = IsCa::ExplicitNoCa;
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
@@ -227,8 +229,9 @@ fn params(leaf: &Leaf, validity: Validity, serial: [u8; 16]) -> Result<Certifica
     Ok(params)
 }
 
-/// What a leaf is for. A certificate with a SPIFFE ID names both uses or none (X.509-SVID, section 4.4); a caller's has no DNS name, so
-/// that nobody takes it for a server's. One with a DNS name alone could pass for that server, and is for one use.
+/// Returns the extended key usages. A SPIFFE certificate must have both or neither (X.509-SVID, section 4.4); a
+/// client's has no DNS name, so it cannot impersonate a server. A client certificate with a DNS name could, so it gets
+/// client authentication only.
 fn uses(leaf: &Leaf) -> Vec<ExtendedKeyUsagePurpose> {
     use ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
     match leaf {

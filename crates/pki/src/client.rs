@@ -1,4 +1,4 @@
-//! The calling side of TLS: HTTPS to strangers, and mutual TLS to the cluster's own nodes and regions.
+//! TLS client configuration: HTTPS to external targets, and mutual TLS to Bascule nodes.
 
 use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -19,32 +19,32 @@ use crate::material::{Material, Source, Timer, alpn, now_unix_s, provider, trust
 use crate::server::own_pair;
 use crate::stream::TlsStream;
 
-/// What an HTTPS connector takes: the settings of [`outbound`], under a name for rooms that know no rustls.
+/// The configuration that [`outbound`] returns. The alias lets other crates use it without depending on rustls.
 pub type OutboundConfig = Arc<ClientConfig>;
 
-/// Which authorities an outbound HTTPS call trusts.
+/// The CAs that an outbound HTTPS call trusts.
 #[derive(Debug, Clone)]
 pub enum Roots<'a> {
-    /// The system's.
+    /// The system CAs.
     System,
-    /// The system's and a bundle of PEM.
+    /// The system CAs and a PEM bundle.
     SystemAnd(&'a str),
-    /// A bundle of PEM and nothing else.
+    /// Only a PEM bundle.
     Only(&'a str),
 }
 
-/// The configuration for outbound HTTPS: TLS 1.3 and 1.2, server verified, no client certificate. ALPN is left empty for
-/// the HTTP connector, which sets it to what it speaks.
+/// Builds the configuration for outbound HTTPS: TLS 1.3 or 1.2, server verification, no client certificate. The HTTP
+/// connector sets ALPN.
 ///
 /// # Errors
-/// [`Error::BadPem`] or [`Error::Empty`] for a bundle, [`Error::Empty`] when no authority is left.
+/// Fails with [`Error::BadPem`] for an invalid bundle, or [`Error::Empty`] if there is no usable CA.
 pub fn outbound(roots: Roots<'_>, clock: &Arc<dyn Clock>) -> Result<OutboundConfig, Error> {
     let now = now_unix_s(clock.as_ref());
     let mut store = RootCertStore::empty();
     if !matches!(roots, Roots::Only(_)) {
         let found = rustls_native_certs::load_native_certs();
         for error in &found.errors {
-            tracing::warn!(%error, "a system authority could not be read");
+            tracing::warn!(%error, "cannot read a system CA certificate");
         }
         store.add_parsable_certificates(found.certs);
     }
@@ -52,21 +52,21 @@ pub fn outbound(roots: Roots<'_>, clock: &Arc<dyn Clock>) -> Result<OutboundConf
         trust(&mut store, bundle, now)?;
     }
     if store.is_empty() {
-        return Err(Error::Empty { what: "store of system authorities" });
+        return Err(Error::Empty { what: "system CA store" });
     }
     Ok(Arc::new(versions(clock)?.with_root_certificates(store).with_no_client_auth()))
 }
 
-/// The configuration for mutual TLS: the server must come from the source's authorities, the source's leaf is shown, no
-/// session is resumed, ALPN offers `h2` and `http/1.1`.
+/// Builds a mutual TLS client configuration from the source's certificate and CAs. Session resumption is off, and ALPN
+/// offers `h2` and `http/1.1`.
 ///
 /// # Errors
-/// As [`crate::server::ServerTls::load`].
+/// Fails like [`crate::server::ServerTls::load`].
 pub fn mutual(source: &Source, clock: &Arc<dyn Clock>) -> Result<Arc<ClientConfig>, Error> {
     Ok(Loaded::from_source(source, clock)?.config)
 }
 
-/// Mutual TLS of a calling node, reloaded like a listener's.
+/// A reloadable mutual TLS client configuration.
 pub struct ClientTls {
     current: ArcSwap<Loaded>,
     source: Mutex<Source>,
@@ -79,19 +79,19 @@ struct Loaded {
 }
 
 impl ClientTls {
-    /// Loads a caller's material; it reads files, so call it where blocking is allowed.
+    /// Loads the client's certificate, key and CAs. Performs blocking file I/O.
     ///
     /// # Errors
-    /// As [`mutual`].
+    /// Fails like [`mutual`].
     pub fn load(source: Source, clock: Arc<dyn Clock>) -> Result<Self, Error> {
         let first = Loaded::from_source(&source, &clock)?;
         Ok(Self { current: ArcSwap::from_pointee(first), source: Mutex::new(source), clock })
     }
 
-    /// Reads the source anew; connections made from now on use it.
+    /// Reloads the source. Only new connections are affected.
     ///
     /// # Errors
-    /// As [`mutual`]; then the old configuration stays in use.
+    /// Fails like [`mutual`], and keeps the previous configuration.
     pub fn reload(&self) -> Result<(), Error> {
         let source = self.source.lock().unwrap_or_else(PoisonError::into_inner);
         self.current.store(Arc::new(Loaded::from_source(&source, &self.clock)?));
@@ -103,17 +103,18 @@ impl ClientTls {
         Arc::clone(&self.current.load().config)
     }
 
-    /// The facts of the leaf in use, for expiry metrics.
+    /// Returns details of the current leaf certificate, for expiry metrics.
     pub fn leaf(&self) -> Facts {
         self.current.load().leaf.clone()
     }
 
-    /// Does the handshake with a server that must prove `name` (a DNS name or an address) within `limit`.
+    /// Performs the handshake within `limit` and verifies the server against `name`, a DNS name or IP address.
     ///
-    /// In TLS 1.3 the server judges this side's certificate after this returns: a refusal shows at the first read.
+    /// In TLS 1.3 the server verifies the client certificate after this returns, so a rejection appears on the first
+    /// read.
     ///
     /// # Errors
-    /// [`Error::BadName`], [`Error::Refused`], [`Error::HandshakeTimeout`] or [`Error::Handshake`].
+    /// Fails with [`Error::BadName`], [`Error::Refused`], [`Error::HandshakeTimeout`] or [`Error::Handshake`].
     pub async fn connect(&self, tcp: TcpStream, name: &str, limit: Duration) -> Result<TlsStream, Error> {
         let server = ServerName::try_from(name.to_owned()).map_err(|_| Error::BadName { name: name.to_owned() })?;
         let shake = TlsConnector::from(self.config()).connect(server, tcp);
@@ -153,7 +154,7 @@ fn versions(clock: &Arc<dyn Clock>) -> Result<ConfigBuilder<ClientConfig, WantsV
     of_versions(&[&rustls::version::TLS13, &rustls::version::TLS12], clock)
 }
 
-/// For what nobody but the house speaks: TLS 1.3 alone.
+/// Returns a builder restricted to TLS 1.3, for connections between nodes.
 pub(crate) fn newest_only(clock: &Arc<dyn Clock>) -> Result<ConfigBuilder<ClientConfig, WantsVerifier>, Error> {
     of_versions(&[&rustls::version::TLS13], clock)
 }

@@ -1,21 +1,21 @@
-//! What can go wrong with certificates, keys and handshakes.
+//! Errors for certificates, keys and handshakes.
 
 use std::io;
 use std::path::PathBuf;
 
-/// A situation in which this room could not do what it was asked. No variant carries key material.
+/// A certificate, key or handshake error. No variant contains key material.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// A file could not be read, created or synced.
-    #[error("cannot use the file `{}`", path.display())]
+    #[error("cannot access the file `{}`", path.display())]
     File {
         /// The file, or the folder that had to be synced.
         path: PathBuf,
-        /// What the system said.
+        /// The I/O error.
         source: io::Error,
     },
-    /// A private key's file grants more than reading and writing to its owner.
-    #[error("the key file `{}` has mode `{mode:04o}`, no more than `0600` is allowed", path.display())]
+    /// A private key file's mode is more permissive than 0600.
+    #[error("the key file `{}` must be readable only by its owner, but has mode `{mode:04o}`; run `chmod 0600` on it", path.display())]
     KeyTooOpen {
         /// The key's file.
         path: PathBuf,
@@ -27,166 +27,169 @@ pub enum Error {
     TooLarge {
         /// The file.
         path: PathBuf,
-        /// The limit that it passes.
+        /// The size limit.
         limit_bytes: u64,
     },
-    /// A text is not PEM of the wanted kind, or its content does not parse.
+    /// The input is not valid PEM of the expected type.
     #[error("the {what} cannot be read as PEM")]
     BadPem {
-        /// Which part of the material it is.
+        /// The kind of input, such as "private key".
         what: &'static str,
     },
-    /// A PEM text holds no item of the wanted kind.
-    #[error("the {what} holds nothing that is valid now")]
+    /// The PEM input has no usable item of the expected type.
+    #[error("the {what} is empty or has no currently valid entry")]
     Empty {
-        /// Which part of the material it is.
+        /// The kind of input, such as "certificate chain".
         what: &'static str,
     },
     /// The private key belongs to another certificate.
     #[error("the private key does not belong to the certificate")]
     KeyMismatch,
-    /// A certificate is over.
-    #[error("the certificate of `{subject}` expired at `{not_after_unix_s}`, now is `{now_unix_s}`")]
+    /// A certificate has expired.
+    #[error("the certificate of `{subject}` expired at Unix time {not_after_unix_s}; the current time is {now_unix_s}")]
     Expired {
         /// The certificate's subject.
         subject: String,
         /// Its last valid second since the Unix epoch.
         not_after_unix_s: i64,
-        /// The second at which it was judged.
+        /// The time of the check.
         now_unix_s: i64,
     },
-    /// A certificate has not begun.
-    #[error("the certificate of `{subject}` begins at `{not_before_unix_s}`, now is `{now_unix_s}`")]
+    /// A certificate is not valid yet.
+    #[error(
+        "the certificate of `{subject}` is not valid before Unix time {not_before_unix_s}; the current time is \
+         {now_unix_s}"
+    )]
     NotYetValid {
         /// The certificate's subject.
         subject: String,
         /// Its first valid second since the Unix epoch.
         not_before_unix_s: i64,
-        /// The second at which it was judged.
+        /// The time of the check.
         now_unix_s: i64,
     },
-    /// A time lies outside what a certificate can say, or an end lies before its beginning.
-    #[error("the validity from `{not_before_unix_s}` to `{not_after_unix_s}` is not one a certificate can have")]
+    /// A validity period is out of range or ends before it starts.
+    #[error("invalid certificate validity period: Unix time {not_before_unix_s} to {not_after_unix_s}")]
     BadValidity {
-        /// Begin, seconds since the Unix epoch.
+        /// The start, in seconds since the Unix epoch.
         not_before_unix_s: i64,
-        /// End, seconds since the Unix epoch.
+        /// The end, in seconds since the Unix epoch.
         not_after_unix_s: i64,
     },
-    /// A certificate that should issue others may not.
+    /// A certificate was used as a CA but is not one.
     #[error("the certificate of `{subject}` is not a certificate authority")]
     NotAuthority {
         /// The certificate's subject.
         subject: String,
     },
-    /// A text is neither a DNS name nor an address.
+    /// A name is neither a DNS name nor an IP address.
     #[error("`{name}` is neither a DNS name nor an address")]
     BadName {
-        /// The text.
+        /// The invalid name.
         name: String,
     },
-    /// A text is not a SPIFFE ID of a workload.
+    /// A string is not a valid workload SPIFFE ID.
     #[error("`{id}` is not a workload's SPIFFE ID: {reason}")]
     BadSpiffe {
-        /// The text, cut at 256 characters.
+        /// The invalid ID, truncated to 256 characters.
         id: String,
-        /// The rule that it breaks.
+        /// The violated rule.
         reason: &'static str,
     },
-    /// A certificate does not name exactly one URI, so that nobody can say who it is.
-    #[error("the certificate names `{found}` URIs where exactly one is needed")]
+    /// A certificate does not contain exactly one URI, so its identity is ambiguous.
+    #[error("the certificate contains `{found}` URIs; exactly one is required")]
     NotOneUri {
-        /// How many it names.
+        /// The number of URIs.
         found: usize,
     },
-    /// A certificate without a URI does not name exactly one DNS name either.
-    #[error("the certificate names no URI and `{found}` DNS names, where exactly one is needed")]
+    /// A certificate has neither a URI nor exactly one DNS name.
+    #[error("the certificate contains no URI and `{found}` DNS names; exactly one name is required")]
     NotOneName {
-        /// How many DNS names it has.
+        /// The number of DNS names.
         found: usize,
     },
-    /// The one name in a certificate cannot be anybody's.
-    #[error("`{name}` is nobody's name: {reason}")]
+    /// The name in a certificate is not a valid identity.
+    #[error("`{name}` is not a valid identity: {reason}")]
     BadIdentity {
-        /// The name, cut at 256 characters, with what cannot be shown escaped.
+        /// The name, truncated to 256 characters and escaped.
         name: String,
-        /// The rule that it breaks.
+        /// The violated rule.
         reason: &'static str,
     },
-    /// An identity is of no node of this cluster.
-    #[error("`{id}` is no node of this cluster: {reason}")]
+    /// An identity does not belong to a node of this cluster.
+    #[error("`{id}` is not a node of this cluster: {reason}")]
     NotNode {
-        /// The identity, cut at 256 characters.
+        /// The identity, truncated to 256 characters.
         id: String,
-        /// Why it is none.
+        /// The reason.
         reason: &'static str,
     },
-    /// A request for a certificate is not one that is signed here.
-    #[error("the request for a certificate is refused: {reason}")]
+    /// A certificate signing request is invalid.
+    #[error("invalid certificate request: {reason}")]
     BadRequest {
-        /// What is wrong with it.
+        /// The reason.
         reason: &'static str,
     },
-    /// A join token cannot be one. Nothing of its text is told.
-    #[error("the token is refused: {reason}")]
+    /// A join token is malformed. The error never includes the token's text.
+    #[error("invalid join token: {reason}")]
     BadToken {
-        /// What is wrong with it.
+        /// The reason.
         reason: &'static str,
     },
-    /// A certificate or revocation list could not be made.
-    #[error("the certificate or list could not be issued")]
+    /// A certificate or revocation list could not be generated.
+    #[error("cannot issue the certificate or revocation list")]
     Issue(#[source] rcgen::Error),
-    /// The TLS library refused the material.
-    #[error("the TLS configuration was refused")]
+    /// The TLS library rejected the certificates or key.
+    #[error("invalid TLS configuration")]
     Tls(#[source] rustls::Error),
-    /// The peer was refused, or refused this side.
+    /// One side rejected the handshake.
     #[error("the handshake was refused: {0}")]
     Refused(Refusal),
     /// The connection broke during the handshake.
     #[error("the connection broke during the handshake")]
     Handshake(#[source] io::Error),
-    /// The peer did not end the handshake in time.
-    #[error("the handshake took longer than `{limit_ms}` ms")]
+    /// The handshake timed out.
+    #[error("the TLS handshake timed out after {limit_ms} ms")]
     HandshakeTimeout {
-        /// The caller's limit.
+        /// The timeout.
         limit_ms: u128,
     },
 }
 
-/// Why a handshake was refused, closed so that it can label a metric.
+/// The reason why a handshake was rejected. The set is fixed so that it can be a metric label.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
 pub enum Refusal {
-    /// The peer showed no certificate.
-    #[error("no certificate was shown")]
+    /// The peer presented no certificate.
+    #[error("no certificate was presented")]
     NoCertificate,
-    /// The peer's certificate leads to no authority that is trusted here.
+    /// The peer's certificate does not chain to a trusted CA.
     #[error("the certificate comes from an unknown authority")]
     UnknownAuthority,
-    /// The peer's certificate is over, or has not begun.
-    #[error("the certificate is not valid now")]
+    /// The peer's certificate has expired or is not valid yet.
+    #[error("the certificate has expired or is not valid yet")]
     NotValidNow,
     /// The peer's certificate is on a revocation list.
     #[error("the certificate is revoked")]
     Revoked,
-    /// A revocation list is over, or none covers the certificate: nobody can say that it still holds.
-    #[error("the revocation status cannot be known")]
+    /// The revocation status is unknown, because a list has expired or none covers the certificate.
+    #[error("the revocation status is unknown: a revocation list is missing or has expired")]
     UnknownStatus,
     /// The certificate is for another name or another use.
-    #[error("the certificate is for another name or use")]
+    #[error("the certificate is not valid for this name or purpose")]
     WrongUse,
-    /// The certificate is an authority's, or could sign certificates or revocation lists like one.
-    #[error("the certificate may sign others, so it can be no caller's: issue a leaf certificate with it")]
+    /// The certificate is a CA certificate, or may sign certificates or revocation lists.
+    #[error("a CA or signing certificate cannot be used as a client certificate: issue a leaf certificate with it")]
     SigningCertificate,
-    /// The peer refused this side with an alert.
-    #[error("the peer refused with an alert")]
+    /// The peer rejected the handshake with a TLS alert.
+    #[error("the other side sent a TLS alert")]
     ByPeer,
-    /// Anything else: versions, suites, garbage.
-    #[error("the peer does not speak TLS as required")]
+    /// Any other failure, such as no common version or cipher suite, or malformed data.
+    #[error("TLS protocol error, such as an unsupported version or non-TLS data")]
     Protocol,
 }
 
 impl Refusal {
-    /// The refusal that an error of the TLS library stands for.
+    /// Classifies an error from the TLS library.
     pub(crate) fn of(error: &rustls::Error) -> Self {
         use rustls::CertificateError as C;
         match error {
@@ -205,7 +208,7 @@ impl Refusal {
                 | C::NotValidForNameContext { .. }
                 | C::InvalidPurpose
                 | C::InvalidPurposeContext { .. } => Self::WrongUse,
-                // What is refused here beyond the library's own rules comes back as it was.
+                // Rejections from this crate's own verifiers are passed through unchanged.
                 C::Other(other) => other.0.downcast_ref().copied().unwrap_or(Self::Protocol),
                 _ => Self::Protocol,
             },
@@ -214,7 +217,7 @@ impl Refusal {
     }
 }
 
-/// Sorts what a handshake's I/O said: a refusal of the TLS library, or a broken connection.
+/// Classifies a handshake I/O error as a TLS rejection or a broken connection.
 pub(crate) fn handshake(error: io::Error) -> Error {
     match error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>()) {
         Some(inner) => Error::Refused(Refusal::of(inner)),

@@ -1,25 +1,25 @@
-//! The one name that a peer is known by, from the alternative names of its certificate and from nothing else.
+//! Derives a peer's identity from the subject alternative names of its certificate.
 //!
-//! A subject's text is never looked at: it has many spellings, and whoever compares it can be told another (NATS GHSA-3f24).
+//! The subject is never used, because its many possible spellings make comparisons spoofable (NATS GHSA-3f24).
 
 use crate::error::Error;
 use crate::limits::{DNS_LABEL_MAX_BYTES, DNS_NAME_MAX_BYTES, SPIFFE_ID_MAX_BYTES};
 use crate::spiffe::SpiffeId;
 
-/// Who a peer is. A certificate with one URI is that URI, whatever DNS names it has beside (X.509-SVID 2 allows them); one
-/// without a URI is its one DNS name; any other is nobody.
+/// A peer's identity: the certificate's only URI, ignoring any DNS names (X.509-SVID 2 allows them), or its only DNS
+/// name if it has no URI. Other certificates have no identity.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum PeerIdentity {
-    /// The one URI is a SPIFFE ID.
+    /// A SPIFFE ID.
     Spiffe(SpiffeId),
-    /// The one URI is another, as it stands in the certificate.
+    /// Any other URI, exactly as it appears in the certificate.
     Uri(String),
-    /// There is no URI, and one DNS name, in lower case.
+    /// A lower-case DNS name.
     Dns(String),
 }
 
 impl PeerIdentity {
-    /// The name as text. A SPIFFE ID and another URI have a colon, a DNS name has none, so that no text stands for two kinds.
+    /// Returns the identity as a string. URIs contain a colon and DNS names do not, so the kinds cannot be confused.
     pub fn as_str(&self) -> &str {
         match self {
             Self::Spiffe(id) => id.as_str(),
@@ -30,7 +30,7 @@ impl PeerIdentity {
 
 pub(crate) fn of(uris: &[String], dns: &[String]) -> Result<PeerIdentity, Error> {
     match (uris, dns) {
-        // In any case of its letters, so that none of its spellings passes for a URI of another kind.
+        // Match the scheme case-insensitively so that `SPIFFE://` is not accepted as an ordinary URI.
         ([uri], _) if scheme(uri).is_some_and(|scheme| scheme.eq_ignore_ascii_case("spiffe")) => {
             SpiffeId::parse(uri).map(PeerIdentity::Spiffe)
         }
@@ -41,10 +41,10 @@ pub(crate) fn of(uris: &[String], dns: &[String]) -> Result<PeerIdentity, Error>
     }
 }
 
-/// Refuses what is no DNS name that one peer can have: lower case, at least two labels, no wildcard, no address.
+/// Checks that a DNS name can be an identity: lower case, at least two labels, and not a wildcard or IP address.
 ///
 /// # Errors
-/// [`Error::BadIdentity`].
+/// Fails with [`Error::BadIdentity`].
 pub fn dns_name(text: &str) -> Result<(), Error> {
     named(text, dns_fault(text)).map(|_| ())
 }
@@ -72,9 +72,9 @@ fn uri_fault(uri: &str) -> Option<&'static str> {
     }
     let Some(scheme) = scheme(uri) else { return Some("it has no scheme") };
     if uri.len() == scheme.len() + 1 {
-        return Some("it is a scheme alone");
+        return Some("it has only a scheme");
     }
-    // RFC 3986, section 2, without `%`: what can be spelt in two ways is two texts for one name.
+    // RFC 3986, section 2, but without `%`, because percent-encoding gives one name several spellings.
     let allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~:/?#[]@!$&'()*+,;=".contains(&byte);
     (!uri.bytes().all(allowed)).then_some("it has a character that is not allowed")
 }
@@ -84,7 +84,7 @@ fn dns_fault(name: &str) -> Option<&'static str> {
         return Some("it is empty or too long");
     }
     if name.contains('*') {
-        return Some("a wildcard is many names");
+        return Some("wildcards are not allowed");
     }
     let mut labels = 0_usize;
     for label in name.split('.') {
@@ -94,14 +94,14 @@ fn dns_fault(name: &str) -> Option<&'static str> {
         }
         let allowed = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
         if !label.bytes().all(allowed) || label.starts_with('-') || label.ends_with('-') {
-            return Some("it has a character that is not allowed; letters are lower case");
+            return Some("it has a character that is not allowed; use lower-case letters, digits and hyphens");
         }
     }
     let last = name.rsplit('.').next().unwrap_or_default();
     if last.bytes().all(|byte| byte.is_ascii_digit()) {
         return Some("it is an address");
     }
-    (labels < 2).then_some("it has one label alone")
+    (labels < 2).then_some("it has only one label; at least two are required")
 }
 
 #[cfg(test)]
@@ -138,11 +138,11 @@ mod tests {
     fn any_other_is_nobody() {
         check(&[], &[], Err("`0` DNS names"));
         check(&[], &["a.test", "b.test"], Err("`2` DNS names"));
-        // The same name twice is two names: whoever puts it there twice means something by it.
+        // A repeated name counts as two names.
         check(&[], &["a.test", "a.test"], Err("`2` DNS names"));
         check(&["spiffe://td/a", "spiffe://td/a"], &[], Err("`2` URIs"));
         check(&["spiffe://td/a", "https://x.test/"], &["a.test"], Err("`2` URIs"));
-        // What is almost a SPIFFE ID is none, and no URI of another kind either, nor is the DNS name beside it asked.
+        // A malformed SPIFFE ID is rejected, with no fallback to an ordinary URI or the DNS name.
         for id in
             ["SPIFFE://td/a", "Spiffe://td/a", "spiffe://TD/a", "spiffe://td/a/", "spiffe://td/a%2fb", "spiffe:td/a"]
         {
@@ -152,7 +152,7 @@ mod tests {
             ("", "no scheme"),
             ("a.test", "no scheme"),
             ("1x://a", "no scheme"),
-            ("https:", "a scheme alone"),
+            ("https:", "only a scheme"),
             (" spiffe://td/a", "no scheme"),
             ("https://a\0.test/", "not allowed"),
             ("https://a.test/%61", "not allowed"),
@@ -166,7 +166,7 @@ mod tests {
             ("", "empty or too long"),
             ("*.test", "wildcard"),
             ("a.*.test", "wildcard"),
-            ("A.test", "lower case"),
+            ("A.test", "lower-case"),
             ("a.test\0.evil.test", "not allowed"),
             ("a.test.", "empty label"),
             (".a.test", "empty label"),
@@ -177,7 +177,7 @@ mod tests {
             ("xn--\u{e4}.test", "not allowed"),
             ("10.0.0.1", "an address"),
             ("localhost", "one label"),
-            // What stands in a subject does not become a name by standing here.
+            // Subject and URI syntax are not valid in a DNS name.
             ("CN=operator", "not allowed"),
             ("spiffe://td/a", "not allowed"),
         ] {

@@ -1,4 +1,4 @@
-//! What is known about a certificate without trusting it: subject, serial, validity, names; for expiry metrics and doctors.
+//! Parses certificate details without verifying them, for expiry metrics and diagnostics.
 
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, CertificateRevocationListDer};
@@ -8,28 +8,28 @@ use crate::error::Error;
 use crate::peer::sha256;
 use crate::revoked::plain;
 
-/// One certificate's plain facts.
+/// The unverified details of a certificate.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Facts {
-    /// The subject as text, for people only: never compare it.
+    /// The subject, for display only. Do not use it as an identity.
     pub subject: String,
-    /// The serial number, big-endian, as it stands in the certificate.
+    /// The raw big-endian serial number.
     pub serial: Vec<u8>,
     /// First valid second since the Unix epoch.
     pub not_before_unix_s: i64,
     /// Last valid second since the Unix epoch.
     pub not_after_unix_s: i64,
-    /// The DNS names that it is for.
+    /// The DNS subject alternative names.
     pub dns: Vec<String>,
-    /// The URIs that it names.
+    /// The URI subject alternative names.
     pub uris: Vec<String>,
 }
 
 impl Facts {
-    /// Refuses a certificate that does not hold at `now_unix_s`.
+    /// Checks that the certificate is valid at `now_unix_s`.
     ///
     /// # Errors
-    /// [`Error::Expired`] or [`Error::NotYetValid`].
+    /// Fails with [`Error::Expired`] or [`Error::NotYetValid`].
     pub fn hold_at(&self, now_unix_s: i64) -> Result<(), Error> {
         let subject = self.subject.clone();
         if now_unix_s > self.not_after_unix_s {
@@ -42,40 +42,40 @@ impl Facts {
     }
 }
 
-/// The facts of every certificate in a PEM text, in its order.
+/// Parses every certificate in a PEM string, in order.
 ///
 /// # Errors
-/// [`Error::BadPem`] when an item does not parse.
+/// Fails if a certificate cannot be parsed.
 pub fn of_pem(pem: &str) -> Result<Vec<Facts>, Error> {
     CertificateDer::pem_slice_iter(pem.as_bytes())
         .map(|item| of_der(&item.map_err(|_| Error::BadPem { what: "certificate" })?))
         .collect()
 }
 
-/// SHA-256 of the DER of the first certificate in a PEM text.
+/// Returns the SHA-256 fingerprint of the first certificate in a PEM string.
 ///
 /// # Errors
-/// [`Error::BadPem`] when there is none.
+/// Fails if there is no certificate.
 pub fn fingerprint_sha256(pem: &str) -> Result<[u8; 32], Error> {
     let der = CertificateDer::from_pem_slice(pem.as_bytes()).map_err(|_| Error::BadPem { what: "certificate" })?;
     sha256(&der)
 }
 
-/// A revocation list's plain facts.
+/// The unverified details of a revocation list.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ListFacts {
-    /// Its number; each list of an authority has a higher one than the one before.
+    /// The CRL number, which increases with each list from a CA.
     pub number: u64,
-    /// When it is over, in seconds since the Unix epoch.
+    /// The expiry time, in seconds since the Unix epoch.
     pub until_unix_s: i64,
-    /// Serial numbers of what is revoked, big-endian, in the list's order.
+    /// The revoked serial numbers, big-endian, in list order.
     pub revoked: Vec<Vec<u8>>,
 }
 
-/// The facts of the first list in a PEM text.
+/// Parses the first revocation list in a PEM string.
 ///
 /// # Errors
-/// [`Error::BadPem`] when there is none, it does not parse, or it has no number or no end.
+/// Fails if the list is missing, malformed, or lacks a CRL number or next update time.
 pub fn of_list(pem: &str) -> Result<ListFacts, Error> {
     let bad = || Error::BadPem { what: "revocation list" };
     let der = CertificateRevocationListDer::from_pem_slice(pem.as_bytes()).map_err(|_| bad())?;
@@ -90,21 +90,21 @@ pub fn of_list(pem: &str) -> Result<ListFacts, Error> {
     Ok(ListFacts { number, until_unix_s: list.next_update().ok_or_else(bad)?.timestamp(), revoked })
 }
 
-/// What tells one certificate from all others, and whom it names.
+/// The issuer, serial number and identity of a certificate.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Issuance {
-    /// Who issued it, as text.
+    /// The issuer's name.
     pub issuer: String,
-    /// Its serial number without zeros before it.
+    /// The serial number without leading zeros.
     pub serial: Vec<u8>,
-    /// The first URI that it names, else the first DNS name, else nothing.
+    /// The first URI, else the first DNS name, else an empty string.
     pub identity: String,
 }
 
-/// The same of the first certificate in a PEM text.
+/// Returns the issuer, serial number and identity of the first certificate in a PEM string.
 ///
 /// # Errors
-/// [`Error::BadPem`] when there is none.
+/// Fails if there is no certificate.
 pub fn issuance(pem: &str) -> Result<Issuance, Error> {
     let bad = || Error::BadPem { what: "certificate" };
     let der = CertificateDer::from_pem_slice(pem.as_bytes()).map_err(|_| bad())?;
@@ -114,10 +114,10 @@ pub fn issuance(pem: &str) -> Result<Issuance, Error> {
     Ok(Issuance { issuer: certificate.issuer().to_string(), serial: plain(&serial).to_vec(), identity })
 }
 
-/// The name of the first certificate of a PEM text, DER: what stands as issuer in whatever it issues.
+/// Returns the DER-encoded subject of the first certificate, which is the issuer name in certificates that it signs.
 ///
 /// # Errors
-/// [`Error::BadPem`] when there is none.
+/// Fails if there is no certificate.
 pub(crate) fn subject_der(pem: &str) -> Result<Vec<u8>, Error> {
     let bad = || Error::BadPem { what: "certificate" };
     let der = CertificateDer::from_pem_slice(pem.as_bytes()).map_err(|_| bad())?;
@@ -125,7 +125,7 @@ pub(crate) fn subject_der(pem: &str) -> Result<Vec<u8>, Error> {
     Ok(certificate.subject().as_raw().to_vec())
 }
 
-/// The public key of the first certificate of a PEM text, without what says of which kind it is.
+/// Returns the first certificate's raw public key, without the algorithm identifier.
 pub(crate) fn public_key(pem: &str) -> Result<Vec<u8>, Error> {
     let bad = || Error::BadPem { what: "certificate" };
     let der = CertificateDer::from_pem_slice(pem.as_bytes()).map_err(|_| bad())?;
@@ -133,7 +133,7 @@ pub(crate) fn public_key(pem: &str) -> Result<Vec<u8>, Error> {
     Ok(certificate.public_key().subject_public_key.data.to_vec())
 }
 
-/// Who issued a certificate, DER, and its serial number as it stands in it.
+/// Returns a certificate's DER-encoded issuer and raw serial number.
 pub(crate) fn issuer_and_serial(der: &CertificateDer<'_>) -> Result<(Vec<u8>, Vec<u8>), Error> {
     let (_, certificate) = X509Certificate::from_der(der).map_err(|_| Error::BadPem { what: "certificate" })?;
     Ok((certificate.issuer().as_raw().to_vec(), certificate.raw_serial().to_vec()))

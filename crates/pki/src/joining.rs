@@ -1,4 +1,4 @@
-//! TLS of a node that joins: it has no certificate yet, and of the cluster it knows what its token says, the hash of the authority.
+//! TLS for a joining node, which has no certificate yet and verifies the cluster by the CA fingerprint in its token.
 
 use std::fmt;
 use std::sync::Arc;
@@ -25,30 +25,32 @@ use crate::peering::{JOIN, fresh, within};
 use crate::spiffe::SpiffeId;
 use crate::stream::TlsStream;
 
-/// TLS of a node that joins a cluster.
+/// The TLS client configuration of a joining node.
 pub struct JoinTls {
     config: Arc<ClientConfig>,
     name: String,
 }
 
 impl JoinTls {
-    /// Trusts whoever is a node of `cluster` by a certificate of the one authority whose certificate's DER has this SHA-256.
+    /// Creates a configuration that trusts any node of `cluster` whose certificate comes from the CA with this
+    /// fingerprint.
     ///
     /// # Errors
-    /// [`Error::Tls`].
+    /// Fails if the TLS library rejects the configuration.
     pub fn new(cluster: ClusterId, authority_sha256: [u8; 32], clock: &Arc<dyn Clock>) -> Result<Self, Error> {
         let pinned = Pinned { cluster, authority_sha256, provider: provider() };
-        // The authority of a token is in no store of roots, and which node answers is not known before: both are judged here.
+        // A custom verifier is needed because the CA is known only by its fingerprint, and the responding node is not
+        // known in advance.
         let wanting = newest_only(clock)?.dangerous().with_custom_certificate_verifier(Arc::new(pinned));
         let config = Arc::new(fresh(wanting.with_no_client_auth(), JOIN));
         Ok(Self { config, name: format!("join.{cluster}.bascule.internal") })
     }
 
-    /// Does the handshake within `limit`.
+    /// Performs the handshake within `limit`.
     ///
     /// # Errors
-    /// [`Error::Refused`]: [`Refusal::UnknownAuthority`] for a server of another authority, [`Refusal::WrongUse`] for one that is no
-    /// node of the cluster; [`Error::HandshakeTimeout`], [`Error::Handshake`].
+    /// Fails with [`Refusal::UnknownAuthority`] if the server has another CA, [`Refusal::WrongUse`] if it is not a node
+    /// of the cluster, [`Error::HandshakeTimeout`] or [`Error::Handshake`].
     pub async fn connect(&self, tcp: TcpStream, limit: Duration) -> Result<TlsStream, Error> {
         let shake = async {
             let name =
@@ -70,7 +72,7 @@ impl fmt::Debug for JoinTls {
     }
 }
 
-/// Accepts nodes of one cluster by the hash of its authority.
+/// Verifies that a server is a node of the cluster, using a pinned CA fingerprint.
 #[derive(Debug)]
 struct Pinned {
     cluster: ClusterId,
@@ -79,7 +81,7 @@ struct Pinned {
 }
 
 impl Pinned {
-    /// The verifier that trusts the authority, if it is among what was shown, and holds.
+    /// Finds the pinned CA in the presented chain, checks its validity period, and builds a verifier that trusts it.
     fn verifier(
         &self,
         above: &[CertificateDer<'_>],
@@ -88,7 +90,7 @@ impl Pinned {
         let is_pinned = |der: &&CertificateDer<'_>| sha256(der).is_ok_and(|hash| hash == self.authority_sha256);
         let authority = above.iter().find(is_pinned).ok_or(CertificateError::UnknownIssuer)?;
         let facts = inventory::of_der(authority).map_err(|_| CertificateError::BadEncoding)?;
-        // The TLS library does not look at an authority's own validity.
+        // The TLS library does not check a root CA's validity period.
         let holds = facts.hold_at(i64::try_from(now.as_secs()).unwrap_or(i64::MAX));
         holds.map_err(|_| CertificateError::Expired)?;
         let mut roots = RootCertStore::empty();
@@ -97,7 +99,7 @@ impl Pinned {
         built.map_err(|error| rustls::Error::General(error.to_string()))
     }
 
-    /// The DNS name that the leaf must have, which its own identity says.
+    /// Derives the expected node DNS name from the leaf's SPIFFE ID.
     fn name(&self, leaf: &CertificateDer<'_>) -> Result<ServerName<'static>, CertificateError> {
         let facts = inventory::of_der(leaf).map_err(|_| CertificateError::BadEncoding)?;
         let [uri] = facts.uris.as_slice() else { return Err(CertificateError::NotValidForName) };

@@ -1,4 +1,4 @@
-//! Whether a certificate can be a caller's: what X.509 and SPIFFE demand of a leaf beyond the chain that the TLS library verifies.
+//! Applies the X.509 and SPIFFE rules for client certificates that the TLS library's chain verification does not cover.
 //!
 //! Sources: X.509-SVID, sections 4.1 to 4.4 and 5.2; RFC 5280, sections 4.2.1.3 and 4.2.1.12.
 
@@ -14,16 +14,17 @@ use crate::error::{Error, Refusal};
 use crate::identity::{self, PeerIdentity};
 use crate::inventory;
 
-/// Refuses a certificate that can be no caller's.
+/// Rejects a client certificate in any of these cases:
 ///
-/// - One that may sign certificates or revocation lists: whoever has its key could make any caller.
-/// - One that says what its key is for, and not that it may sign handshakes.
-/// - One that says what it is for, and not that it is for clients. One that says nothing is taken from workloads with a SPIFFE ID alone,
-///   since their standard lets issuers leave it out: a certificate with a DNS name and without a use is likely a server's.
-/// - One with a name that is no text: two identities could hide behind one.
+/// - It may sign certificates or revocation lists, so its holder could create any identity.
+/// - It has a key usage extension without `digitalSignature`.
+/// - Its extended key usage lacks client authentication. Only SPIFFE certificates may omit the extension, as their
+///   standard allows; a DNS certificate without it is probably a server's.
+/// - It has a malformed alternative name, which could hide a second identity.
 ///
 /// # Errors
-/// [`Refusal::SigningCertificate`], [`Refusal::WrongUse`]; [`Error::BadPem`] for what cannot be read.
+/// Fails with [`Refusal::SigningCertificate`] or [`Refusal::WrongUse`], or with [`Error::BadPem`] if the certificate is
+/// malformed.
 pub(crate) fn of_caller(der: &CertificateDer<'_>) -> Result<(), Error> {
     let bad = || Error::BadPem { what: "certificate" };
     let (_, certificate) = X509Certificate::from_der(der).map_err(|_| bad())?;
@@ -49,7 +50,7 @@ fn is_workload(der: &CertificateDer<'_>) -> Result<bool, Error> {
     Ok(matches!(identity::of(&facts.uris, &facts.dns), Ok(PeerIdentity::Spiffe(_))))
 }
 
-/// Verifies client certificates as the TLS library does, and by [`of_caller`], so that whoever is refused is told by an alert.
+/// Adds [`of_caller`] to the TLS library's verification, so that a rejected client receives a TLS alert.
 #[derive(Debug)]
 pub(crate) struct CallerVerifier(pub(crate) Arc<dyn ClientCertVerifier>);
 
@@ -71,7 +72,7 @@ impl ClientCertVerifier for CallerVerifier {
         };
         match self.0.verify_client_cert(end_entity, intermediates, now) {
             Ok(verified) => refused().map_or(Ok(verified), |why| Err(why.into())),
-            // The library has no word of its own for an authority's certificate.
+            // The library has no specific error for a CA certificate used as a leaf.
             Err(rustls::Error::InvalidCertificate(CertificateError::Other(other))) => {
                 Err(refused().unwrap_or(CertificateError::Other(other)).into())
             }

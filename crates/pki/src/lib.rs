@@ -1,9 +1,10 @@
-//! Certificates: the cluster's own CA, hot-reloaded TLS configurations, principal from a certificate.
+//! Certificates: the cluster CA, hot-reloaded TLS configurations, and client identities.
 //!
-//! In: PEM texts or files, TCP connections, the clock, serial numbers from the caller.
-//! Out: encrypted streams with verified peers, client configurations, leaves, revocation lists, expiry facts, join tokens.
-//! Never: a connection without a client certificate on a listener (but for a node that joins, which may do that alone), a resumed
-//! session, a key in a log, its own clock.
+//! In: PEM strings or files, TCP connections, a clock, serial numbers from the caller.
+//! Out: encrypted streams with verified peers, client configurations, certificates, revocation lists, expiry times,
+//! join tokens.
+//! Never: accepts a connection without a client certificate (except for joining), resumes a session, logs a key, or
+//! reads the system clock directly.
 
 pub mod authority;
 pub mod client;

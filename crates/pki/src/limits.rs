@@ -1,4 +1,4 @@
-//! Every limit of this room, with its unit last in its name.
+//! The limits of this crate. Each name ends with its unit.
 
 /// Longest SPIFFE ID accepted, as the SPIFFE ID standard (section 2.3) sets it.
 pub const SPIFFE_ID_MAX_BYTES: usize = 2_048;
@@ -11,26 +11,26 @@ pub const KEY_FILE_MAX_MODE_BITS: u32 = 0o600;
 
 /// Longest DNS name, RFC 1035.
 pub const DNS_NAME_MAX_BYTES: usize = 253;
-/// Longest label of one.
+/// Longest DNS label.
 pub const DNS_LABEL_MAX_BYTES: usize = 63;
-/// Bytes of a serial number, RFC 5280, section 4.1.2.2.
+/// Longest serial number, RFC 5280, section 4.1.2.2.
 pub const SERIAL_MAX_BYTES: usize = 20;
-/// Digits of one that is read, with some zeros before it.
+/// Most hexadecimal digits accepted for a serial number, allowing for leading zeros.
 pub const PARSED_SERIAL_MAX_CHARS: usize = 64;
-/// Files that were refused and have not changed are read again after so many looks.
+/// Number of polls after which files that failed to load are retried even if unchanged.
 pub const REFUSED_LOOKS_COUNT: u32 = 10;
-/// Longest request for a certificate, as PEM.
+/// Largest certificate signing request, as PEM.
 pub const REQUEST_MAX_BYTES: usize = 8 * 1_024;
-/// Longest text of a join token: all members with the longest names fit.
+/// Longest join token. The maximum number of members with the longest addresses fits.
 pub const TOKEN_MAX_CHARS: usize = 8 * 1_024;
 /// Longest id of a join token.
 pub const TOKEN_ID_MAX_BYTES: usize = 64;
-/// Most members that a join token names.
+/// Maximum number of member addresses in a join token.
 pub const TOKEN_MEMBERS_MAX_COUNT: usize = 16;
 /// Longest address of a peer, `host:port`.
 pub const ADDRESS_MAX_BYTES: usize = 255;
 
 const _: () = assert!(TOKEN_MEMBERS_MAX_COUNT * (ADDRESS_MAX_BYTES + 1) * 4 / 3 + 512 < TOKEN_MAX_CHARS);
-// A length is one byte.
+// Tokens encode these lengths in one byte.
 const _: () = assert!(TOKEN_ID_MAX_BYTES <= ADDRESS_MAX_BYTES && ADDRESS_MAX_BYTES < 256);
 const _: () = assert!(TRUST_DOMAIN_MAX_BYTES < SPIFFE_ID_MAX_BYTES);

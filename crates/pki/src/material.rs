@@ -1,4 +1,4 @@
-//! Chain, key, trusted authorities and revocation lists: where they come from and how they are judged before use.
+//! Loads and validates TLS material: certificate chain, key, trusted CAs and revocation lists.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -18,49 +18,49 @@ use crate::inventory;
 use crate::revoked::{self, Revoked};
 use crate::secret::{PrivateKey, read_public};
 
-/// Where one side's material comes from; a reload reads it anew.
+/// The source of TLS material. Each reload reads it again.
 #[derive(Debug, Clone)]
 pub enum Source {
-    /// PEM files, the key's of mode `0600` or less.
+    /// PEM files. The key file's mode must be `0600` or stricter.
     Files {
         /// The chain, leaf first.
         chain: PathBuf,
         /// The leaf's private key.
         key: PathBuf,
-        /// The authorities whose certificates are accepted from the other side.
+        /// The CAs trusted to verify the other side.
         authorities: PathBuf,
-        /// Revocation lists. When any is given, every certificate below an authority must be covered by one.
+        /// Revocation lists. If any are given, every non-root certificate must be covered by one.
         crls: Vec<PathBuf>,
-        /// The list of the cluster's own authority, if the file is there. What it names is refused; that it is over locks nobody out,
-        /// unless there are other lists, among which it then has to hold.
+        /// The cluster CA's revocation list, used if the file exists. Its entries are always enforced, but its expiry
+        /// matters only if `crls` is not empty.
         own_crl: Option<PathBuf>,
     },
-    /// The same as PEM texts.
+    /// PEM strings in memory.
     Pem {
         /// The chain, leaf first.
         chain: String,
         /// The leaf's private key.
         key: PrivateKey,
-        /// The authorities whose certificates are accepted from the other side.
+        /// The CAs trusted to verify the other side.
         authorities: String,
         /// Revocation lists.
         crls: Vec<String>,
     },
 }
 
-/// Material that was parsed and holds now.
+/// Parsed TLS material that was valid when loaded.
 pub(crate) struct Material {
     pub(crate) chain: Vec<CertificateDer<'static>>,
     pub(crate) key: PrivateKeyDer<'static>,
     pub(crate) roots: Arc<RootCertStore>,
-    /// The authorities that hold now, as they stand in the bundle.
+    /// The currently valid CA certificates from the bundle.
     pub(crate) authorities: Vec<CertificateDer<'static>>,
     pub(crate) crls: Vec<CertificateRevocationListDer<'static>>,
-    /// What the list of the cluster's own authority names.
+    /// The entries of the cluster CA's revocation list.
     pub(crate) revoked: Vec<Revoked>,
-    /// When the first of `crls` is over; the end of time without any.
+    /// The earliest expiry among `crls`, or `i64::MAX` if there are none.
     pub(crate) crls_until_unix_s: i64,
-    /// When the first authority is over, and when the last one is.
+    /// The earliest and latest expiry among the CAs.
     pub(crate) roots_until_unix_s: (i64, i64),
 }
 
@@ -70,12 +70,12 @@ impl Source {
             Self::Pem { chain, key, authorities, crls } => judge(chain, key, authorities, crls, now_unix_s),
             Self::Files { chain, key, authorities, crls, own_crl } => {
                 let mut crls = crls.iter().map(|path| read_public(path)).collect::<Result<Vec<_>, _>>()?;
-                // One that is there and cannot be read is an error like any other.
+                // The cluster CA's list is optional, but if it exists it must be readable.
                 let mut revoked = Vec::new();
                 if let Some(path) = own_crl.as_ref().filter(|path| path.symlink_metadata().is_ok()) {
                     let list = read_public(path)?;
                     revoked = revoked::of_lists(&list)?;
-                    // Where there are any, the library wants one for each authority.
+                    // Once any list is configured, the TLS library requires one for every CA.
                     if !crls.is_empty() {
                         crls.push(list);
                     }
@@ -103,21 +103,21 @@ fn judge(
     let mut store = RootCertStore::empty();
     let roots_until_unix_s = trust(&mut store, authorities, now_unix_s)?;
     let holds = |der: &CertificateDer<'_>| inventory::of_der(der).is_ok_and(|facts| facts.hold_at(now_unix_s).is_ok());
-    let authorities = certificates(authorities, "bundle of authorities")?.into_iter().filter(holds).collect();
+    let authorities = certificates(authorities, "CA bundle")?.into_iter().filter(holds).collect();
     let roots = Arc::new(store);
     let (key, revoked) = (key.der()?, Vec::new());
     Ok(Material { chain, key, roots, authorities, crls, revoked, crls_until_unix_s, roots_until_unix_s })
 }
 
-/// Adds a bundle's authorities. The TLS library does not look at an authority's own validity, so one that is over is
-/// left out here; a bundle that holds no other is refused. Says when the first that was added is over, and when the last one is.
+/// Adds a bundle's currently valid CAs to `store` and returns their earliest and latest expiry. The TLS library does
+/// not check a root's validity period, so expired CAs are skipped here. Fails if none remain.
 pub(crate) fn trust(store: &mut RootCertStore, bundle: &str, now_unix_s: i64) -> Result<(i64, i64), Error> {
-    const WHAT: &str = "bundle of authorities";
+    const WHAT: &str = "CA bundle";
     let (mut first, mut last) = (i64::MAX, None);
     for authority in certificates(bundle, WHAT)? {
         let facts = inventory::of_der(&authority)?;
         if let Err(error) = facts.hold_at(now_unix_s) {
-            tracing::warn!(%error, "an authority is left out of the bundle");
+            tracing::warn!(%error, "ignoring a CA certificate that has expired or is not valid yet");
             continue;
         }
         store.add(authority).map_err(Error::Tls)?;
@@ -144,7 +144,7 @@ fn revocations(texts: &[String]) -> Result<(Vec<CertificateRevocationListDer<'st
             let list = item.map_err(|_| Error::BadPem { what: WHAT })?;
             let (_, parsed) =
                 CertificateRevocationList::from_der(list.as_ref()).map_err(|_| Error::BadPem { what: WHAT })?;
-            // A list without an end could be kept for ever to hide a revocation.
+            // A list without an expiry could be replayed forever to hide later revocations.
             let end = parsed.next_update().ok_or(Error::BadPem { what: WHAT })?;
             until = until.min(end.timestamp());
             lists.push(list);
@@ -156,17 +156,17 @@ fn revocations(texts: &[String]) -> Result<(Vec<CertificateRevocationListDer<'st
     Ok((lists, until))
 }
 
-/// The one crypto provider: aws-lc-rs, ECDHE with AEAD only, the post-quantum hybrid first.
+/// Returns the crypto provider: aws-lc-rs, ECDHE with AEAD only, preferring the post-quantum hybrid.
 pub(crate) fn provider() -> Arc<CryptoProvider> {
     use aws_lc_rs::kx_group::{SECP256R1, SECP384R1, X25519, X25519MLKEM768};
     Arc::new(CryptoProvider {
-        // Named here, so that a feature switched off elsewhere cannot take the hybrid away.
+        // Listed explicitly so that a change of cargo features cannot remove the hybrid.
         kx_groups: vec![X25519MLKEM768, X25519, SECP256R1, SECP384R1],
         ..aws_lc_rs::default_provider()
     })
 }
 
-/// Offered in this order by both sides.
+/// The ALPN protocols that clients and servers offer, in order of preference.
 pub(crate) fn alpn() -> Vec<Vec<u8>> {
     vec![b"h2".to_vec(), b"http/1.1".to_vec()]
 }
@@ -176,7 +176,7 @@ pub(crate) fn now_unix_s(clock: &dyn Clock) -> i64 {
     i64::try_from(clock.wall().0 / 1_000).unwrap_or(i64::MAX)
 }
 
-/// The house's clock as the TLS library asks for time.
+/// Adapts a [`Clock`] to the TLS library's time provider.
 pub(crate) struct Timer(pub(crate) Arc<dyn Clock>);
 
 impl TimeProvider for Timer {

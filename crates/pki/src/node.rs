@@ -1,4 +1,4 @@
-//! The names of the cluster's own nodes: what their certificates say, and which node a certificate is of.
+//! Maps between node ids and the names in node certificates.
 
 use bascule_model::id::ClusterId;
 use bascule_model::uid::NodeId;
@@ -8,30 +8,30 @@ use crate::error::Error;
 use crate::peer::Peer;
 use crate::spiffe::SpiffeId;
 
-/// What the DNS name of every node ends with. Nobody else is issued a name below it.
+/// The DNS suffix reserved for node names.
 const DOMAIN: &str = "bascule.internal";
 const PATH: &str = "/node/";
 
 /// The identity of a node: `spiffe://<cluster id>/node/<number>`.
 ///
 /// # Errors
-/// [`Error::NotNode`] for the number zero, which no node has.
+/// Fails if the node id is 0.
 pub fn spiffe_id(cluster: ClusterId, node: NodeId) -> Result<SpiffeId, Error> {
     let id = SpiffeId::parse(&format!("spiffe://{cluster}{PATH}{}", node.0))?;
-    if node.0 == 0 { Err(refused(&id, "no node has the number zero")) } else { Ok(id) }
+    if node.0 == 0 { Err(refused(&id, "node id 0 is invalid")) } else { Ok(id) }
 }
 
-/// The DNS name of a node, `node-<number>.<cluster id>.bascule.internal`. No resolver knows it: it stands in the certificate, so
-/// that the usual verification of a server's name says which node of which cluster answered.
+/// Returns a node's DNS name, `node-<number>.<cluster id>.bascule.internal`. It is never resolved; it lets ordinary
+/// server name verification confirm the node and cluster.
 #[must_use]
 pub fn dns_name(cluster: ClusterId, node: NodeId) -> String {
     format!("node-{}.{cluster}.{DOMAIN}", node.0)
 }
 
-/// What a node's certificate is issued for: its identity and its DNS name, and `names` beside them.
+/// Describes a node certificate with the node's SPIFFE ID, its DNS name and the extra `names`.
 ///
 /// # Errors
-/// [`Error::NotNode`]; [`Error::BadName`] for one of `names` that could be a node's.
+/// Fails if the node id is 0 or one of `names` has the reserved node suffix.
 pub fn leaf(cluster: ClusterId, node: NodeId, names: &[String]) -> Result<Leaf, Error> {
     for name in names {
         let lower = name.to_ascii_lowercase();
@@ -45,25 +45,25 @@ pub fn leaf(cluster: ClusterId, node: NodeId, names: &[String]) -> Result<Leaf, 
     Ok(Leaf::Node(all.collect(), id))
 }
 
-/// Which node of the cluster a verified peer is.
+/// Returns the node id of a verified peer.
 ///
 /// # Errors
-/// [`Error::NotOneUri`], [`Error::BadSpiffe`], [`Error::NotNode`].
+/// Fails with [`Error::NotOneUri`], [`Error::BadSpiffe`] or [`Error::NotNode`].
 pub fn of(cluster: ClusterId, peer: &Peer) -> Result<NodeId, Error> {
     named(cluster, &peer.spiffe()?)
 }
 
-/// Which node of the cluster an identity is.
+/// Parses the node id from a SPIFFE ID of this cluster.
 pub(crate) fn named(cluster: ClusterId, id: &SpiffeId) -> Result<NodeId, Error> {
     if id.trust_domain() != cluster.to_string() {
-        return Err(refused(id, "it is of another cluster"));
+        return Err(refused(id, "it belongs to another cluster"));
     }
-    let number = id.path().strip_prefix(PATH).ok_or_else(|| refused(id, "it is a caller's"))?;
-    // One spelling for one node.
+    let number = id.path().strip_prefix(PATH).ok_or_else(|| refused(id, "it is a client identity"))?;
+    // Accept only the canonical form, so that each node has exactly one identity.
     if number.is_empty() || number.starts_with('0') || !number.bytes().all(|digit| digit.is_ascii_digit()) {
-        return Err(refused(id, "its number is none"));
+        return Err(refused(id, "the node id is invalid"));
     }
-    number.parse().map(NodeId).map_err(|_| refused(id, "its number is none"))
+    number.parse().map(NodeId).map_err(|_| refused(id, "the node id is invalid"))
 }
 
 fn refused(id: &SpiffeId, reason: &'static str) -> Error {
@@ -91,16 +91,16 @@ mod tests {
         check("spiffe://CLUSTER/node/1", Ok(1));
         check("spiffe://CLUSTER/node/18446744073709551615", Ok(u64::MAX));
         for (id, part) in [
-            ("spiffe://CLUSTER/node/0", "none"),
-            ("spiffe://CLUSTER/node/01", "none"),
-            ("spiffe://CLUSTER/node/18446744073709551616", "none"),
-            ("spiffe://CLUSTER/node/-1", "none"),
-            ("spiffe://CLUSTER/node/1a", "none"),
-            ("spiffe://CLUSTER/node/1/2", "none"),
-            ("spiffe://CLUSTER/node", "a caller's"),
-            ("spiffe://CLUSTER/operator", "a caller's"),
-            ("spiffe://CLUSTER/Node/1", "a caller's"),
-            ("spiffe://CLUSTER/a/node/1", "a caller's"),
+            ("spiffe://CLUSTER/node/0", "node id is invalid"),
+            ("spiffe://CLUSTER/node/01", "node id is invalid"),
+            ("spiffe://CLUSTER/node/18446744073709551616", "node id is invalid"),
+            ("spiffe://CLUSTER/node/-1", "node id is invalid"),
+            ("spiffe://CLUSTER/node/1a", "node id is invalid"),
+            ("spiffe://CLUSTER/node/1/2", "node id is invalid"),
+            ("spiffe://CLUSTER/node", "a client identity"),
+            ("spiffe://CLUSTER/operator", "a client identity"),
+            ("spiffe://CLUSTER/Node/1", "a client identity"),
+            ("spiffe://CLUSTER/a/node/1", "a client identity"),
             ("spiffe://other/node/1", "another cluster"),
             ("spiffe://CLUSTER/node/", "empty"),
         ] {

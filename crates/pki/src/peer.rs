@@ -1,4 +1,4 @@
-//! Who is on the other side of a connection, from the leaf certificate that the handshake verified.
+//! The verified certificate and identity of the other side of a connection.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -12,7 +12,7 @@ use crate::inventory;
 use crate::leaf;
 use crate::spiffe::SpiffeId;
 
-/// A verified peer. It keeps the chain that was shown, so that a live connection can be judged again.
+/// A verified peer. It keeps the presented chain so that an open connection can be verified again.
 #[derive(Debug, Clone)]
 pub struct Peer {
     /// SHA-256 of the leaf's DER.
@@ -29,7 +29,7 @@ pub struct Peer {
     issuer: Vec<u8>,
     chain: Arc<[CertificateDer<'static>]>,
     chain_until_unix_s: i64,
-    // One for all clones: what one of them was judged by holds for the connection.
+    // Shared by all clones, because a successful recheck applies to the whole connection.
     generation: Arc<AtomicU64>,
 }
 
@@ -37,8 +37,8 @@ impl Peer {
     /// The peer's SPIFFE ID.
     ///
     /// # Errors
-    /// [`Error::NotOneUri`] unless the leaf names exactly one URI, [`Error::BadSpiffe`] when that is no SPIFFE ID: a
-    /// certificate with two identities has none.
+    /// Fails with [`Error::NotOneUri`] unless the leaf has exactly one URI, or [`Error::BadSpiffe`] if that URI is not
+    /// a SPIFFE ID.
     pub fn spiffe(&self) -> Result<SpiffeId, Error> {
         match self.uris.as_slice() {
             [only] => SpiffeId::parse(only),
@@ -46,20 +46,20 @@ impl Peer {
         }
     }
 
-    /// The one name that the peer is known by: what principals are mapped from.
+    /// Returns the peer's identity, which is mapped to a principal.
     ///
     /// # Errors
-    /// [`Error::NotOneUri`], [`Error::NotOneName`], [`Error::BadSpiffe`], [`Error::BadIdentity`]; see [`PeerIdentity`].
+    /// Fails if the certificate has no single valid identity; see [`PeerIdentity`].
     pub fn identities(&self) -> Result<PeerIdentity, Error> {
         identity::of(&self.uris, &self.dns)
     }
 
-    /// The newest configuration of the listener that accepted it; it grows with every reload.
+    /// Returns the latest listener configuration generation that has verified this peer.
     pub fn generation(&self) -> u64 {
         self.generation.load(Ordering::Relaxed)
     }
 
-    /// The configuration of this number accepted it too.
+    /// Records that this configuration generation has verified the peer.
     pub(crate) fn accepted_by(&self, generation: u64) {
         self.generation.fetch_max(generation, Ordering::Relaxed);
     }
@@ -86,7 +86,7 @@ impl Peer {
         })
     }
 
-    /// The name of who issued the leaf, DER.
+    /// Returns the leaf's DER-encoded issuer name.
     pub(crate) fn issuer(&self) -> &[u8] {
         &self.issuer
     }
@@ -100,10 +100,10 @@ impl Peer {
     }
 }
 
-/// SHA-256 by the hash of a TLS suite that names it: the room needs no second crypto library for one digest.
+/// Computes SHA-256 through a TLS cipher suite's hash provider, which avoids a second crypto dependency.
 pub(crate) fn sha256(bytes: &[u8]) -> Result<[u8; 32], Error> {
     let missing = || Error::Tls(rustls::Error::General("SHA-256 is missing".to_owned()));
-    // Never a placeholder: two peers with the same made-up fingerprint would be one.
+    // Fail instead of using a placeholder, which would give different peers the same fingerprint.
     let suite = TLS13_AES_128_GCM_SHA256.tls13().ok_or_else(missing)?;
     suite.common.hash_provider.hash(bytes).as_ref().try_into().map_err(|_| missing())
 }

@@ -1,7 +1,7 @@
-//! TLS between the nodes of one cluster: one material for the listener and for calls, the other side is a node by its certificate.
+//! Mutual TLS between cluster nodes, using one node certificate for both incoming and outgoing connections.
 //!
-//! On the same port a node without a certificate may join: the protocol that the hello offers says which of the two is meant, and
-//! neither can be reached by way of the other.
+//! Joining nodes use the same port without a certificate. ALPN selects the peer or the join protocol, and a connection
+//! cannot switch between them.
 
 use std::fmt;
 use std::sync::Arc;
@@ -27,74 +27,72 @@ use crate::peer::Peer;
 use crate::server::{Audience, ServerTls, own_pair, unasking};
 use crate::stream::TlsStream;
 
-/// The protocol of nodes among each other.
+/// The ALPN protocol for traffic between nodes.
 pub(crate) const PEER: &[u8] = b"bascule-peer";
-/// The protocol of a node that joins.
+/// The ALPN protocol for joining.
 pub(crate) const JOIN: &[u8] = b"bascule-join";
 
-/// TLS of one node towards its peers. TLS 1.3 alone, nothing is resumed, and revocation lists count on both sides.
+/// A node's TLS for peer connections: TLS 1.3 only, no session resumption, and revocation checks in both directions.
 pub struct PeerTls {
     cluster: ClusterId,
     listening: Arc<ServerTls>,
 }
 
-/// What a listener for peers has beside its configuration.
+/// The extra configurations of a peer listener: one for joining nodes and one for outgoing connections.
 pub(crate) struct Peering {
     join: Arc<rustls::ServerConfig>,
     calling: Arc<ClientConfig>,
 }
 
-/// Who came in.
+/// An accepted connection on the peer port.
 #[derive(Debug)]
 pub enum Arrival<G> {
     /// A node of the cluster.
     Node {
-        /// Which.
+        /// The peer's node id.
         node: NodeId,
         /// The connection.
         stream: TlsStream,
         /// Its certificate, for [`PeerTls::recheck`].
         peer: Peer,
     },
-    /// Somebody who has no certificate and may do nothing but join.
+    /// A client without a certificate, which may only send a join request.
     Joining {
         /// The connection.
         stream: TlsStream,
-        /// What the caller of [`PeerTls::accept`] gave for it.
+        /// The guard returned by the callback passed to [`PeerTls::accept`].
         guard: G,
     },
 }
 
 impl PeerTls {
-    /// Loads a node's material: its certificate with its key, and the cluster's own authority as the only one. It reads files, so
-    /// call it where blocking is allowed.
+    /// Loads the node certificate and key, trusting only the cluster CA. Performs blocking file I/O.
     ///
     /// # Errors
-    /// As [`ServerTls::load`].
+    /// Fails like [`ServerTls::load`].
     pub fn load(cluster: ClusterId, source: Source, clock: Arc<dyn Clock>) -> Result<Self, Error> {
         let listening = Arc::new(ServerTls::load_for(Audience::Peers, source, clock)?);
         Ok(Self { cluster, listening })
     }
 
-    /// What reads changed files anew, for whoever looks after all listeners: both directions use what it reads.
+    /// Returns the reloadable TLS state. A reload applies to both incoming and outgoing connections.
     #[must_use]
     pub fn material(&self) -> &Arc<ServerTls> {
         &self.listening
     }
 
-    /// The cluster whose nodes these are.
+    /// Returns the cluster id.
     #[must_use]
     pub const fn cluster(&self) -> ClusterId {
         self.cluster
     }
 
-    /// Does the handshake on a fresh TCP connection within `limit`. `joining` is asked for a place once the hello says that somebody
-    /// wants to join, before anything is computed for it.
+    /// Performs the server handshake within `limit`. For a join, `joining` must grant a connection slot before any
+    /// cryptographic work is done.
     ///
     /// # Errors
-    /// [`Error::Refused`] with the reason: whoever offers anything but one of the two protocols, and a joiner without a place, are
-    /// [`Refusal::Protocol`]. [`Error::NotNode`] and its like for a certificate that is no node's; [`Error::HandshakeTimeout`],
-    /// [`Error::Handshake`].
+    /// Fails with [`Error::Refused`] ([`Refusal::Protocol`] for an unknown protocol or no free join slot), an identity
+    /// error such as [`Error::NotNode`], [`Error::HandshakeTimeout`] or [`Error::Handshake`].
     pub async fn accept<G>(
         &self,
         tcp: TcpStream,
@@ -108,14 +106,14 @@ impl PeerTls {
         const NO: Error = Error::Refused(Refusal::Protocol);
         let hello = LazyConfigAcceptor::new(Acceptor::default(), tcp).await.map_err(handshake)?;
         let offered = only_protocol(&hello.client_hello()).ok_or(NO)?;
-        // Read only now: whoever holds its hello back cannot hold an old configuration.
+        // Load the configuration after the ClientHello, so that a slow client cannot pin an old one.
         let loaded = self.listening.loaded();
         match offered.as_slice() {
             PEER => {
                 let stream = hello.into_stream(Arc::clone(&loaded.config)).await.map_err(handshake)?;
                 let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
                 let peer = Peer::from_chain(chain, loaded.generation)?;
-                // What was loaded between hello and here holds for this connection too.
+                // Apply any reload that happened during the handshake.
                 self.recheck(&peer)?;
                 let node = node::of(self.cluster, &peer)?;
                 Ok(Arrival::Node { node, stream: TlsStream(Box::new(stream.into())), peer })
@@ -130,12 +128,12 @@ impl PeerTls {
         }
     }
 
-    /// Does the handshake with the node that must be `node`, within `limit`. It returns once the other side has said something, which
-    /// it does when it has accepted this side's certificate: in TLS 1.3 a refusal shows only then.
+    /// Performs the client handshake within `limit` and verifies that the server is `node`. Waits for the server's
+    /// first data, because in TLS 1.3 a rejected client certificate shows only then.
     ///
     /// # Errors
-    /// [`Error::Refused`]: [`Refusal::WrongUse`] for a server that is another, [`Refusal::ByPeer`] if the other side refused this one;
-    /// [`Error::HandshakeTimeout`], [`Error::Handshake`].
+    /// Fails with [`Refusal::WrongUse`] if the server is another node, [`Refusal::ByPeer`] if it rejects this node,
+    /// [`Error::HandshakeTimeout`] or [`Error::Handshake`].
     pub async fn connect(&self, tcp: TcpStream, node: NodeId, limit: Duration) -> Result<(TlsStream, Peer), Error> {
         within(limit, Box::pin(self.call(tcp, node))).await
     }
@@ -152,11 +150,11 @@ impl PeerTls {
         }
         let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
         let peer = Peer::from_chain(chain, loaded.generation)?;
-        // A certificate may have a node's DNS name beside another identity: it is the identity that counts.
+        // A certificate could combine a node's DNS name with another identity, so check the SPIFFE ID too.
         if node::of(self.cluster, &peer)? != node {
             return Err(Error::Refused(Refusal::WrongUse));
         }
-        // What the cluster has revoked is no matter of the library's verifier.
+        // The library's verifier does not know the cluster's revocations.
         self.recheck(&peer)?;
         if stream.fill_buf().await.map_err(handshake)?.is_empty() {
             return Err(Error::Handshake(std::io::ErrorKind::UnexpectedEof.into()));
@@ -164,10 +162,10 @@ impl PeerTls {
         Ok((TlsStream(Box::new(stream.into())), peer))
     }
 
-    /// Judges the other side of a live connection again, whichever side made it; see [`ServerTls::recheck`].
+    /// Verifies the peer of an open connection again, in either direction; see [`ServerTls::recheck`].
     ///
     /// # Errors
-    /// [`Error::Refused`] when the connection must be cut.
+    /// Fails with [`Error::Refused`] if the connection must be closed.
     pub fn recheck(&self, peer: &Peer) -> Result<(), Error> {
         self.listening.recheck(peer)
     }
@@ -182,7 +180,7 @@ impl fmt::Debug for PeerTls {
 impl Peering {
     pub(crate) fn of(material: &Material, clock: &Arc<dyn Clock>) -> Result<Self, Error> {
         let Material { chain, key, roots, authorities, crls, .. } = material;
-        // The authority's own certificate goes with the chain: whoever joins knows nothing of it but its hash.
+        // Send the CA certificate with the chain, because a joining node has only its fingerprint.
         let whole = chain.iter().chain(authorities).cloned().collect();
         let join = unasking(whole, key.clone_key(), JOIN, clock)?;
         let mut verifier = WebPkiServerVerifier::builder_with_provider(Arc::clone(roots), crate::material::provider());
@@ -196,7 +194,7 @@ impl Peering {
     }
 }
 
-/// A caller's configuration that offers one protocol and resumes nothing.
+/// Restricts a client configuration to one ALPN protocol and disables resumption.
 pub(crate) fn fresh(mut config: ClientConfig, protocol: &[u8]) -> ClientConfig {
     config.alpn_protocols = vec![protocol.to_vec()];
     config.resumption = Resumption::disabled();
@@ -204,7 +202,7 @@ pub(crate) fn fresh(mut config: ClientConfig, protocol: &[u8]) -> ClientConfig {
     config
 }
 
-/// The protocol that a hello offers, if it is one.
+/// Returns the ClientHello's ALPN protocol if it offers exactly one.
 fn only_protocol(hello: &ClientHello<'_>) -> Option<Vec<u8>> {
     let mut offered = hello.alpn()?;
     match (offered.next(), offered.next()) {

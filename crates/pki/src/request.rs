@@ -1,4 +1,4 @@
-//! Requests for a certificate (RFC 2986): a node's key stays where it was made, and an authority takes nothing but the public key.
+//! Certificate signing requests (RFC 2986), which let a node keep its private key. The CA uses only the public key.
 
 use rcgen::{
     CertificateParams, DistinguishedName, KeyPair, PKCS_ECDSA_P256_SHA256, PublicKeyData, SubjectPublicKeyInfo,
@@ -15,10 +15,10 @@ use crate::secret::PrivateKey;
 /// `ecdsa-with-SHA256`, RFC 5758, section 3.2, as an algorithm identifier in DER.
 const ECDSA_WITH_SHA256: &[u8] = b"\x30\x0a\x06\x08\x2a\x86\x48\xce\x3d\x04\x03\x02";
 
-/// Makes a fresh ECDSA P-256 key, and a request that names nobody: the PEM to send, and the key to keep.
+/// Generates an ECDSA P-256 key and a request without names. Returns the request as PEM, and the key.
 ///
 /// # Errors
-/// [`Error::Issue`].
+/// Fails if the key or request cannot be generated.
 pub fn certificate_request() -> Result<(String, PrivateKey), Error> {
     let pair = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(Error::Issue)?;
     let mut params = CertificateParams::default();
@@ -27,13 +27,13 @@ pub fn certificate_request() -> Result<(String, PrivateKey), Error> {
     Ok((request, PrivateKey::from_pem(pair.serialize_pem())?))
 }
 
-/// The public key of a request whose signature shows that the sender has the private one.
+/// Verifies a request's signature and returns its public key.
 ///
-/// Names, uses and whatever else a request could ask for are refused and not passed over: whoever put them there believes that they
-/// will be in the certificate.
+/// Requested names and extensions are rejected instead of ignored, because the sender would expect them in the
+/// certificate.
 ///
 /// # Errors
-/// [`Error::BadRequest`].
+/// Fails with [`Error::BadRequest`].
 pub(crate) fn public_key(pem: &str) -> Result<SubjectPublicKeyInfo, Error> {
     let refused = |reason| Error::BadRequest { reason };
     if pem.len() > REQUEST_MAX_BYTES {
@@ -43,10 +43,9 @@ pub(crate) fn public_key(pem: &str) -> Result<SubjectPublicKeyInfo, Error> {
     let (Some(Ok(der)), None) = (items.next(), items.next()) else {
         return Err(refused("it is not exactly one request in PEM"));
     };
-    let (rest, request) =
-        X509CertificationRequest::from_der(&der).map_err(|_| refused("it does not read as a request"))?;
+    let (rest, request) = X509CertificationRequest::from_der(&der).map_err(|_| refused("it cannot be parsed"))?;
     if !rest.is_empty() {
-        return Err(refused("something stands behind it"));
+        return Err(refused("it has trailing data"));
     }
     let info = &request.certification_request_info;
     if info.version.0 != 0 {
@@ -56,24 +55,23 @@ pub(crate) fn public_key(pem: &str) -> Result<SubjectPublicKeyInfo, Error> {
         return Err(refused("it asks for a name"));
     }
     if !info.attributes().is_empty() {
-        return Err(refused("it asks for more than a certificate of its key"));
+        return Err(refused("it contains attributes or extensions"));
     }
-    // What is not signed is compared as bytes, since the parser takes other spellings of it for the same.
-    let head = der.len() - length_of(&der).ok_or_else(|| refused("it does not read as a request"))?;
+    // Compare the unsigned part byte for byte, because the parser accepts alternative encodings.
+    let head = der.len() - length_of(&der).ok_or_else(|| refused("it cannot be parsed"))?;
     let unsigned = der.get(head + info.raw.len()..).and_then(|rest| rest.strip_prefix(ECDSA_WITH_SHA256));
     if !matches!(unsigned, Some([0x03, _, 0x00, ..])) {
         return Err(refused("it is not signed by ECDSA with SHA-256"));
     }
-    let key =
-        SubjectPublicKeyInfo::from_der(info.subject_pki.raw).map_err(|_| refused("its key is of no known kind"))?;
+    let key = SubjectPublicKeyInfo::from_der(info.subject_pki.raw).map_err(|_| refused("its key type is unknown"))?;
     if key.algorithm() != &PKCS_ECDSA_P256_SHA256 {
         return Err(refused("its key is not on the curve P-256"));
     }
-    request.verify_signature().map_err(|_| refused("its signature is not by its key"))?;
+    request.verify_signature().map_err(|_| refused("its signature does not match its key"))?;
     Ok(key)
 }
 
-/// How many bytes a DER sequence of less than 64 KiB has behind its head.
+/// Returns the content length of a DER sequence smaller than 64 KiB.
 fn length_of(der: &[u8]) -> Option<usize> {
     match der.strip_prefix(b"\x30")?.get(..3)? {
         [0x81, length, _] => Some(usize::from(*length)),
@@ -128,7 +126,7 @@ mod tests {
     #[test]
     fn whatever_a_request_asks_for_beside_is_refused() {
         check(&asking(|params| params.distinguished_name.push(DnType::CommonName, "node-1")), "asks for a name");
-        let more = "asks for more";
+        let more = "attributes or extensions";
         check(&asking(|params| params.subject_alt_names.push(SanType::DnsName("a.test".try_into().unwrap()))), more);
         check(&asking(|params| params.is_ca = IsCa::ExplicitNoCa), more);
         check(&asking(|params| params.key_usages.push(KeyUsagePurpose::KeyCertSign)), more);
@@ -158,8 +156,8 @@ mod tests {
         check(&format!("{one}{other}"), "exactly one");
         check("", "exactly one");
         check(&"x".repeat(REQUEST_MAX_BYTES + 1), "too long");
-        check(&pem(&[&der(&one)[..], &[0]].concat()), "stands behind");
-        check(&pem(b"no request"), "does not read");
+        check(&pem(&[&der(&one)[..], &[0]].concat()), "trailing data");
+        check(&pem(b"no request"), "cannot be parsed");
         let whole = der(&one);
         assert!(public_key(&pem(&whole)).is_ok());
         for bit in [0x01, 0x80] {

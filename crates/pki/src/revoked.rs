@@ -1,7 +1,7 @@
-//! Certificates that one authority has revoked, by serial number: looked at beside what the TLS library verifies.
+//! Checks revoked serial numbers in addition to the TLS library's verification.
 //!
-//! The library's own way needs a signed list for every authority, and refuses everybody once one of them is over. The cluster knows
-//! what its authority has revoked without a signature, and must not lock its callers out because nobody signed a list in time.
+//! The library needs a signed list for every CA and rejects all clients once a list expires. The cluster knows its own
+//! revocations without a signature, so an expired list must not lock clients out.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -19,40 +19,40 @@ use crate::error::Error;
 use crate::inventory;
 use crate::limits::{PARSED_SERIAL_MAX_CHARS, SERIAL_MAX_BYTES};
 
-/// What an authority has revoked.
+/// The serial numbers that one CA has revoked.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Revoked {
-    /// The authority's name as it stands in what it issues, DER.
+    /// The CA's DER-encoded name, as it appears in the issuer field.
     issuer: Vec<u8>,
-    /// Serial numbers without zeros before them.
+    /// Serial numbers without leading zeros.
     serials: BTreeSet<Vec<u8>>,
 }
 
 impl Revoked {
-    /// What the authority with this certificate, PEM, has revoked.
+    /// Creates the set for the CA with the given PEM certificate.
     ///
     /// # Errors
-    /// [`Error::BadPem`].
+    /// Fails if the CA certificate cannot be parsed.
     pub fn by(authority_pem: &str, serials: impl IntoIterator<Item = Vec<u8>>) -> Result<Self, Error> {
         let issuer = inventory::subject_der(authority_pem)?;
         Ok(Self { issuer, serials: serials.into_iter().map(|serial| plain(&serial).to_vec()).collect() })
     }
 
-    /// Whether this authority, DER, revoked them.
+    /// Returns whether the set belongs to the CA with this DER-encoded name.
     pub(crate) fn is_by(&self, issuer: &[u8]) -> bool {
         self.issuer == issuer
     }
 
-    /// Whether it names the certificate with this issuer and serial number.
+    /// Returns whether the set contains the certificate with this issuer and serial number.
     pub(crate) fn names(&self, issuer: &[u8], serial: &[u8]) -> bool {
         self.issuer == issuer && self.serials.contains(plain(serial))
     }
 }
 
-/// What the lists of a PEM text revoke, whenever they end and whoever signed them: for lists that nobody else can write.
+/// Parses revocation lists without checking their expiry or signature. Use only for trusted files.
 ///
 /// # Errors
-/// [`Error::BadPem`] when one does not parse, [`Error::Empty`] when there is none.
+/// Fails if a list is malformed or the input contains no list.
 pub(crate) fn of_lists(pem: &str) -> Result<Vec<Revoked>, Error> {
     const WHAT: &str = "revocation list";
     let mut all = Vec::new();
@@ -65,7 +65,7 @@ pub(crate) fn of_lists(pem: &str) -> Result<Vec<Revoked>, Error> {
     if all.is_empty() { Err(Error::Empty { what: WHAT }) } else { Ok(all) }
 }
 
-/// A serial number as people write it: hexadecimal, in either case, with colons or without. None for what cannot be one.
+/// Parses a hexadecimal serial number, in either case and with optional colons.
 #[must_use]
 pub fn parse_serial(text: &str) -> Option<Vec<u8>> {
     let digits: String = text.trim().chars().filter(|digit| *digit != ':').collect();
@@ -79,25 +79,25 @@ pub fn parse_serial(text: &str) -> Option<Vec<u8>> {
     (1..=SERIAL_MAX_BYTES).contains(&serial.len()).then_some(serial)
 }
 
-/// A serial number as it is shown: two hexadecimal digits for each byte.
+/// Formats a serial number with two hexadecimal digits per byte.
 #[must_use]
 pub fn hex(serial: &[u8]) -> String {
     serial.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// A serial number without zeros before it, which are a matter of its encoding.
+/// Strips leading zeros, which depend on the encoding, from a serial number.
 #[must_use]
 pub fn plain(serial: &[u8]) -> &[u8] {
     let zeros = serial.iter().take_while(|byte| **byte == 0).count();
     serial.get(zeros..).unwrap_or_default()
 }
 
-/// Everything that a listener refuses without asking the TLS library.
+/// The revocations that a listener enforces outside the TLS library.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Denied {
-    /// What the files of its source say.
+    /// Revocations from the source's files.
     pub(crate) listed: Arc<[Revoked]>,
-    /// What the cluster says; of all configurations of one listener.
+    /// Revocations from the cluster, shared by all configuration generations.
     pub(crate) told: Arc<ArcSwap<Revoked>>,
 }
 
@@ -107,7 +107,7 @@ impl Denied {
     }
 }
 
-/// Verifies as another does, and then refuses what is revoked, so that the client hears why.
+/// Wraps a verifier and rejects revoked certificates during the handshake, so that the client gets the reason.
 pub(crate) struct Verifier {
     pub(crate) chain: Arc<dyn ClientCertVerifier>,
     pub(crate) denied: Denied,

@@ -1,4 +1,4 @@
-//! Private keys: a type that does not show itself, and files that only their owner can read.
+//! Private keys, redacted in debug output and stored in owner-only files.
 
 use std::fmt;
 use std::fs::{self, File, OpenOptions};
@@ -16,17 +16,17 @@ use crate::error::Error;
 use crate::inventory;
 use crate::limits::{KEY_FILE_MAX_MODE_BITS, PEM_FILE_MAX_BYTES};
 
-/// A private key as PEM (PKCS#8, SEC1 or PKCS#1). It is in no `Debug` output and in no error, and wiped when dropped.
+/// A private key as PEM (PKCS#8, SEC1 or PKCS#1). It never appears in `Debug` output or errors, and is zeroed on drop.
 #[derive(Clone)]
 pub struct PrivateKey {
     pem: Zeroizing<String>,
 }
 
 impl PrivateKey {
-    /// Takes a key from PEM.
+    /// Parses a key from PEM.
     ///
     /// # Errors
-    /// [`Error::BadPem`] when the text holds no private key.
+    /// Fails if the input contains no private key.
     pub fn from_pem(pem: String) -> Result<Self, Error> {
         let key = Self { pem: Zeroizing::new(pem) };
         key.der()?;
@@ -36,12 +36,12 @@ impl PrivateKey {
     /// Reads a key from a file that only its owner can read.
     ///
     /// # Errors
-    /// [`Error::KeyTooOpen`] when the file's mode grants more than `0600`; [`Error::File`], [`Error::TooLarge`] and
-    /// [`Error::BadPem`] when it cannot be read.
+    /// Fails with [`Error::KeyTooOpen`] if the mode is more permissive than `0600`, or with [`Error::File`],
+    /// [`Error::TooLarge`] or [`Error::BadPem`].
     pub fn read(path: &Path) -> Result<Self, Error> {
         let failed = |source| Error::File { path: path.to_owned(), source };
         let file = File::open(path).map_err(failed)?;
-        // Asked of the open file, so that nobody can swap the path between the question and the reading.
+        // Check the open file, not the path, so that the file cannot be swapped between the check and the read.
         let metadata = file.metadata().map_err(failed)?;
         let mode = metadata.permissions().mode() & 0o7777;
         if mode & !KEY_FILE_MAX_MODE_BITS != 0 && !is_systemd_credential(mode, metadata.uid(), metadata.gid()) {
@@ -50,7 +50,7 @@ impl PrivateKey {
         Self::from_pem(read_capped(file, path)?)
     }
 
-    /// The key as PEM, for [`write_private`] and nothing else.
+    /// Returns the key as PEM. Never log it; store it with [`write_private`].
     pub fn expose_pem(&self) -> &str {
         &self.pem
     }
@@ -66,10 +66,10 @@ impl fmt::Debug for PrivateKey {
     }
 }
 
-/// Whether a key is that of the first certificate of a PEM text.
+/// Returns whether a key matches the first certificate in a PEM string.
 ///
 /// # Errors
-/// [`Error::BadPem`] when the text holds no certificate, or the key is of a kind that is not issued here.
+/// Fails if there is no certificate or the key type is unsupported.
 pub fn belongs(key: &PrivateKey, certificate_pem: &str) -> Result<bool, Error> {
     let pair = KeyPair::from_pem(key.expose_pem()).map_err(|_| Error::BadPem { what: "private key" })?;
     Ok(inventory::public_key(certificate_pem)? == pair.public_key_raw())
@@ -78,7 +78,7 @@ pub fn belongs(key: &PrivateKey, certificate_pem: &str) -> Result<bool, Error> {
 /// Writes a private key into a new file of mode `0600` and syncs the file and its folder.
 ///
 /// # Errors
-/// [`Error::File`] when the file exists already (nothing is overwritten) or the disk refuses.
+/// Fails if the file already exists or cannot be written.
 pub fn write_private(path: &Path, key: &PrivateKey) -> Result<(), Error> {
     let failed = |source| Error::File { path: path.to_owned(), source };
     let mut file =
@@ -86,7 +86,7 @@ pub fn write_private(path: &Path, key: &PrivateKey) -> Result<(), Error> {
     file.write_all(key.pem.as_bytes()).map_err(failed)?;
     file.sync_all().map_err(failed)?;
     let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    // Without the folder's sync a power cut may lose the name of a key that is already in use.
+    // Without syncing the directory, a power failure could lose a key file that is already in use.
     fs::File::open(folder)
         .and_then(|folder| folder.sync_all())
         .map_err(|source| Error::File { path: folder.to_owned(), source })

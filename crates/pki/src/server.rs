@@ -1,4 +1,4 @@
-//! A listener's side of TLS: client certificates are mandatory, every accept uses the newest configuration.
+//! Server-side TLS. Client certificates are mandatory, and each handshake uses the latest configuration.
 
 use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -27,27 +27,27 @@ use crate::watch::{Watch, stamps};
 /// A listener's TLS. Cheap to share behind an `Arc`; accepts never wait for a reload.
 pub struct ServerTls {
     current: ArcSwap<Loaded>,
-    // Held through a whole reload, so that two of them cannot finish in the wrong order.
+    // Locked for a whole reload so that concurrent reloads cannot finish out of order.
     source: Mutex<(Source, Watch)>,
     clock: Arc<dyn Clock>,
     audience: Audience,
-    // What the cluster has revoked: of every configuration, those that are loaded later too.
+    // The cluster's revocations, shared by the current and all future configurations.
     revoked: Arc<ArcSwap<Revoked>>,
 }
 
-/// Whom a listener is for.
+/// The kind of client that a listener serves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Audience {
     /// Callers of the API.
     Callers,
-    /// Nodes of the own cluster, which are called with the same material.
+    /// Nodes of this cluster. Outgoing peer connections use the same certificates.
     Peers,
 }
 
-/// One configuration, fresh from its source: nothing of an older one is carried over, session stores least of all.
+/// One generation of the TLS configuration. No session state is carried over from earlier generations.
 pub(crate) struct Loaded {
     pub(crate) config: Arc<ServerConfig>,
-    /// What a listener for peers has beside it.
+    /// The extra configurations of a peer listener.
     pub(crate) peering: Option<Peering>,
     verifier: Arc<dyn ClientCertVerifier>,
     denied: Denied,
@@ -58,16 +58,16 @@ pub(crate) struct Loaded {
 }
 
 impl ServerTls {
-    /// Loads a listener's material and judges it: the key belongs to the leaf, the chain holds at the clock's time.
-    /// It reads files, so call it where blocking is allowed.
+    /// Loads the TLS material and checks that the key matches the leaf and the chain is currently valid. Performs
+    /// blocking file I/O.
     ///
     /// # Errors
-    /// Any of the material's errors of [`Error`]; see the variants.
+    /// Fails if the material is unreadable, invalid or expired.
     pub fn load(source: Source, clock: Arc<dyn Clock>) -> Result<Self, Error> {
         Self::load_for(Audience::Callers, source, clock)
     }
 
-    /// The same for an audience.
+    /// Like [`ServerTls::load`], for the given audience.
     pub(crate) fn load_for(audience: Audience, source: Source, clock: Arc<dyn Clock>) -> Result<Self, Error> {
         let mut watch = Watch::default();
         watch.reading(stamps(&source));
@@ -82,28 +82,28 @@ impl ServerTls {
         self.current.load_full()
     }
 
-    /// Reads the source anew and swaps the configuration. Live connections stay; see [`ServerTls::recheck`].
+    /// Reloads the source and swaps the configuration. Open connections stay open; see [`ServerTls::recheck`].
     ///
     /// # Errors
-    /// As [`ServerTls::load`]; then the old configuration stays in use.
+    /// Fails like [`ServerTls::load`], and keeps the previous configuration.
     pub fn reload(&self) -> Result<(), Error> {
         let mut held = self.source.lock().unwrap_or_else(PoisonError::into_inner);
         let (source, watch) = &mut *held;
         self.swap(source, watch)
     }
 
-    /// Looks whether the source's files have changed, and reads them anew once they stand still: to be called again and again, a
-    /// second apart or less. What was refused is read again at a change, and after a while without one. An authority that has
-    /// ended since is left out by the same reading. Whether another configuration is in use now.
+    /// Reloads if the source's files have changed and are now stable, or if a CA has expired. Call this at least once
+    /// per second. A failed reload is retried on the next change or after a delay. Returns whether the configuration
+    /// was replaced.
     ///
     /// # Errors
-    /// As [`ServerTls::load`], at each reading that fails; then the old configuration stays in use.
+    /// Fails like [`ServerTls::load`] on each failed reload, and keeps the previous configuration.
     pub fn refresh(&self) -> Result<bool, Error> {
         let mut held = self.source.lock().unwrap_or_else(PoisonError::into_inner);
         let (source, watch) = &mut *held;
         let (first, last) = self.current.load().roots_until_unix_s;
         let now = now_unix_s(self.clock.as_ref());
-        // The last one's end is judged at each use; without it there is nothing to read.
+        // Once the last CA has expired, a reload cannot help; `recheck` rejects all clients.
         let ended = now > first && now <= last;
         if !watch.look(stamps(source)) && !ended {
             return Ok(false);
@@ -111,10 +111,10 @@ impl ServerTls {
         self.swap(source, watch).map(|()| true)
     }
 
-    /// Takes another source from now on.
+    /// Switches to another source.
     ///
     /// # Errors
-    /// As [`ServerTls::load`]; then the old source and configuration stay in use.
+    /// Fails like [`ServerTls::load`], and keeps the previous source and configuration.
     pub fn replace(&self, source: Source) -> Result<(), Error> {
         let mut held = self.source.lock().unwrap_or_else(PoisonError::into_inner);
         let mut watch = Watch::default();
@@ -123,25 +123,25 @@ impl ServerTls {
         Ok(())
     }
 
-    /// Refuses these certificates from now on, instead of those that were given before; what the files of the source say counts
-    /// beside it. New handshakes know of it at once, live connections at their next [`ServerTls::recheck`].
+    /// Replaces the cluster's revocation set; the source's revocation lists still apply. New handshakes see it
+    /// immediately, and open connections at their next [`ServerTls::recheck`].
     pub fn refuse(&self, revoked: Revoked) {
         self.revoked.store(Arc::new(revoked));
     }
 
-    /// Whether it takes certificates of the authority that [`ServerTls::refuse`] was told of: else nobody is refused by that.
+    /// Returns whether this listener trusts the CA passed to [`ServerTls::refuse`]. If not, those revocations have no
+    /// effect here.
     #[must_use]
     pub fn trusts_revoking_authority(&self) -> bool {
         let revoked = self.revoked.load();
         self.current.load().verifier.root_hint_subjects().iter().any(|root| revoked.is_by(root.as_ref()))
     }
 
-    /// Does the handshake on a fresh TCP connection within `limit` and says who the client is. No session is ever
-    /// resumed, since a resumed one would skip the client's certificate.
+    /// Performs the handshake within `limit` and returns the verified client. Sessions are never resumed, because that
+    /// would skip client verification.
     ///
     /// # Errors
-    /// [`Error::Refused`] with the reason, [`Error::HandshakeTimeout`], or [`Error::Handshake`] when the connection
-    /// breaks.
+    /// Fails with [`Error::Refused`], [`Error::HandshakeTimeout`], or [`Error::Handshake`] if the connection breaks.
     pub async fn accept(&self, tcp: TcpStream, limit: Duration) -> Result<(TlsStream, Peer), Error> {
         match tokio::time::timeout(limit, Box::pin(self.shake(tcp))).await {
             Ok(done) => done,
@@ -149,15 +149,15 @@ impl ServerTls {
         }
     }
 
-    /// Judges a live connection's peer again, at the clock's time and with the newest authorities and lists. Cheap
-    /// while nothing was reloaded; after a reload it verifies the chain anew (about 0.1 ms), once.
+    /// Verifies an open connection's peer against the current time, CAs and revocations. This is cheap, except for one
+    /// chain verification (about 0.1 ms) after each reload.
     ///
     /// # Errors
-    /// [`Error::Refused`] when the connection must be cut.
+    /// Fails with [`Error::Refused`] if the connection must be closed.
     pub fn recheck(&self, peer: &Peer) -> Result<(), Error> {
         let now = now_unix_s(self.clock.as_ref());
         let loaded = self.current.load();
-        // The TLS library does not look at an authority's own end.
+        // The TLS library does not check a root CA's expiry.
         if now > loaded.roots_until_unix_s.1 {
             return Err(Error::Refused(Refusal::NotValidNow));
         }
@@ -179,25 +179,25 @@ impl ServerTls {
         }
     }
 
-    /// The facts of the leaf in use, for expiry metrics.
+    /// Returns details of the current leaf certificate, for expiry metrics.
     pub fn leaf(&self) -> Facts {
         self.current.load().leaf.clone()
     }
 
-    /// When the first revocation list in use is over, in seconds since the Unix epoch, from when on every client is refused; none
-    /// without lists, and with that of the cluster's own authority alone.
+    /// Returns the earliest revocation list expiry in Unix seconds, after which all clients are rejected. Returns
+    /// `None` if no lists other than the cluster CA's are configured.
     pub fn crls_until_unix_s(&self) -> Option<i64> {
         let until = self.current.load().crls_until_unix_s;
         (until != i64::MAX).then_some(until)
     }
 
-    /// Which configuration is in use: 1 at first, one more with every reload that held.
+    /// Returns the configuration generation, which starts at 1 and increases with each successful reload.
     pub fn generation(&self) -> u64 {
         self.current.load().generation
     }
 
     fn swap(&self, source: &Source, watch: &mut Watch) -> Result<(), Error> {
-        // Before they are read: what is written meanwhile is a change.
+        // Record the files' metadata before reading them, so that a concurrent write is detected next time.
         watch.reading(stamps(source));
         match Loaded::from_source(source, &self.clock, self.audience, &self.revoked, self.generation() + 1) {
             Ok(next) => {
@@ -213,12 +213,12 @@ impl ServerTls {
 
     async fn shake(&self, tcp: TcpStream) -> Result<(TlsStream, Peer), Error> {
         let hello = LazyConfigAcceptor::new(Acceptor::default(), tcp).await.map_err(handshake)?;
-        // Read only now: a client that holds its hello back cannot hold an old configuration.
+        // Load the configuration after the ClientHello, so that a slow client cannot pin an old one.
         let loaded = self.current.load_full();
         let stream = hello.into_stream(Arc::clone(&loaded.config)).await.map_err(handshake)?;
         let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
         let peer = Peer::from_chain(chain, loaded.generation)?;
-        // What was loaded between hello and here holds for this connection too.
+        // Apply any reload that happened during the handshake.
         self.recheck(&peer)?;
         Ok((TlsStream(Box::new(stream.into())), peer))
     }
@@ -247,7 +247,7 @@ impl Loaded {
         let leaf = inventory::of_der(chain.first().ok_or(Error::Empty { what: "certificate chain" })?)?;
         let mut verifier = WebPkiClientVerifier::builder_with_provider(roots, provider());
         if !crls.is_empty() {
-            // Both are off by default: without the second an attacker could keep an old list in place.
+            // Expiry is not enforced by default, which would let an attacker keep an old list in place.
             verifier = verifier.with_crls(crls).enforce_revocation_expiration();
         }
         let verifier = verifier.build().map_err(|error| Error::Tls(rustls::Error::General(error.to_string())))?;
@@ -265,7 +265,7 @@ impl Loaded {
     }
 }
 
-/// A listener's configuration without client certificates, for the one call of a node that joins.
+/// Builds a server configuration without client authentication, used only for join requests.
 pub(crate) fn unasking(
     chain: Vec<CertificateDer<'static>>,
     key: PrivateKeyDer<'static>,
@@ -293,7 +293,7 @@ fn unresumed(mut config: ServerConfig, protocols: Vec<Vec<u8>>) -> Arc<ServerCon
     Arc::new(config)
 }
 
-/// Says of a pair of chain and key what is wrong with it.
+/// Maps an error from loading a chain and key, recognizing a key mismatch.
 pub(crate) fn own_pair(error: rustls::Error) -> Error {
     match error {
         rustls::Error::InconsistentKeys(_) => Error::KeyMismatch,

@@ -1,4 +1,4 @@
-//! A workload's SPIFFE ID, parsed as the SPIFFE ID standard says, part by part and never as a loose string.
+//! Strict parsing of workload SPIFFE IDs according to the SPIFFE ID standard.
 
 use std::fmt;
 
@@ -19,7 +19,7 @@ impl SpiffeId {
     /// Parses an ID.
     ///
     /// # Errors
-    /// [`Error::BadSpiffe`] with the rule that the text breaks.
+    /// Fails with [`Error::BadSpiffe`], which names the violated rule.
     pub fn parse(text: &str) -> Result<Self, Error> {
         match path_start(text) {
             Ok(path_at) => Ok(Self { text: text.to_owned(), path_at }),

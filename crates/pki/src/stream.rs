@@ -1,4 +1,4 @@
-//! The encrypted byte stream of either side, so that other rooms need not know the TLS library.
+//! A client or server TLS stream, wrapped so that other crates do not depend on the TLS library.
 
 use std::io;
 use std::pin::Pin;

@@ -1,4 +1,4 @@
-//! Handshakes over real loopback connections, with material made for each test at times given as arguments.
+//! Tests handshakes over loopback, with generated certificates and a manual clock.
 
 use std::os::unix::fs::PermissionsExt;
 use std::sync::Arc;
@@ -74,7 +74,7 @@ pub(crate) fn server(ca: &Authority, crls: &[String], clock: &Arc<Hand>) -> Arc<
     Arc::new(ServerTls::load(source(&server_leaf(ca, 1), ca, crls), Arc::clone(clock) as Arc<dyn Clock>).unwrap())
 }
 
-/// A client that offers one version and keeps sessions, as a stranger's would.
+/// Builds a typical third-party client that offers one TLS version and caches sessions.
 pub(crate) fn stranger(
     ca: &Authority,
     own: Option<&Issued>,
@@ -98,7 +98,7 @@ pub(crate) fn stranger(
     Arc::new(config)
 }
 
-/// One handshake and one byte each way; what the server says of it.
+/// Runs one handshake, exchanges one byte each way, and returns the server's result.
 pub(crate) async fn shake(server: &ServerTls, config: &Arc<ClientConfig>) -> Result<(TlsStream, Peer), Error> {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
@@ -106,7 +106,7 @@ pub(crate) async fn shake(server: &ServerTls, config: &Arc<ClientConfig>) -> Res
         let tcp = TcpStream::connect(address).await.unwrap();
         let name = ServerName::try_from("node.test").unwrap();
         if let Ok(mut stream) = TlsConnector::from(Arc::clone(config)).connect(name, tcp).await {
-            // Reading takes in any ticket, so that a second handshake could resume.
+            // Reading processes any session ticket, which would let a second handshake resume.
             let _ = stream.read_u8().await;
         }
     };
@@ -180,7 +180,7 @@ async fn a_handshake_agrees_on_what_the_house_wants() {
     let ca = authority("ours");
     let server = server(&ca, &[], &hand());
     let leaf = client_leaf(&ca, LONG, 2);
-    // A classical exchange is all that TLS 1.2 has.
+    // TLS 1.2 has no post-quantum key exchange.
     for (version, said, hybrid) in [(V13, "TLSv1_3", true), (V12, "TLSv1_2", false)] {
         let config = stranger(&ca, Some(&leaf), version);
         for round in 0..2 {
@@ -223,7 +223,7 @@ async fn a_reload_swaps_and_a_bad_one_keeps_the_old() {
     assert_eq!(server.generation(), 1);
     assert_eq!(refusal(&server, &caller).await, None);
 
-    // The server's own leaf stays with the old authority, so that only the trust in clients changes.
+    // Keep the server certificate from the old CA so that only client trust changes.
     put(&server_leaf(&old, 4), &new);
     server.reload().unwrap();
     assert_eq!(server.generation(), 2);
@@ -370,7 +370,7 @@ fn a_peer_with_other_than_one_uri_is_nobody() {
     }
 }
 
-/// A leaf of `ca` with these alternative names and uses, whatever they are, and a subject that says it is the operator.
+/// Issues a leaf with arbitrary alternative names and usages, and a subject that claims to be the operator.
 pub(crate) fn odd(ca: &Authority, names: Vec<rcgen::SanType>, uses: &[rcgen::ExtendedKeyUsagePurpose]) -> Issued {
     shaped(ca, |params| {
         params.subject_alt_names = names;
@@ -378,7 +378,7 @@ pub(crate) fn odd(ca: &Authority, names: Vec<rcgen::SanType>, uses: &[rcgen::Ext
     })
 }
 
-/// The same with whatever `change` makes of it.
+/// Issues a leaf whose parameters are modified by `change`.
 pub(crate) fn shaped(ca: &Authority, change: impl FnOnce(&mut rcgen::CertificateParams)) -> Issued {
     use rcgen::{CertificateParams, DnType, Issuer, KeyPair};
     let mut params = CertificateParams::default();
@@ -455,7 +455,7 @@ fn names_that_are_no_text_are_not_passed_over() {
     };
     let one = b"\x86\x0dspiffe://td/a";
     assert_eq!(peer(one).unwrap().identities().unwrap().as_str(), "spiffe://td/a");
-    // A second name that is no text.
+    // A second name that is not valid UTF-8.
     for second in [&b"\x86\x02\xff\xfe"[..], b"\x82\x02\xc3\x28"] {
         let both = [&one[..], second].concat();
         assert!(matches!(peer(&both), Err(Error::BadPem { .. })), "{second:?}");
@@ -489,7 +489,7 @@ async fn changed_files_are_noticed_once_they_stand() {
     let facts = inventory::of_list(&list).unwrap();
     assert_eq!((facts.number, facts.until_unix_s, facts.revoked), (7, LONG.not_after_unix_s, vec![serial]));
 
-    // Half of it: said at once, and not again before a while has passed.
+    // A truncated list is reported once and not retried immediately.
     std::fs::write(at("crl"), &list[..list.len() / 2]).unwrap();
     assert!(!server.refresh().unwrap(), "it moves");
     assert!(matches!(server.refresh(), Err(Error::BadPem { .. } | Error::Empty { .. })));
@@ -501,7 +501,7 @@ async fn changed_files_are_noticed_once_they_stand() {
     assert!(matches!(server.recheck(&peer), Err(Error::Refused(Refusal::Revoked))));
     assert_eq!(refusal(&server, &caller).await, Some(Refusal::Revoked));
     assert!(!server.refresh().unwrap());
-    // The list goes, and with it what it said.
+    // Removing the list file removes its revocations.
     std::fs::remove_file(at("crl")).unwrap();
     assert!(!server.refresh().unwrap() && server.refresh().unwrap());
     assert!(server.recheck(&peer).is_ok() && peer.generation() == 3);
@@ -536,7 +536,7 @@ async fn an_authority_that_ends_vouches_for_nobody() {
     let (_live, of_one) = shake(&one, &config(V13)).await.unwrap();
     assert!(two.recheck(&of_two).is_ok() && one.recheck(&of_one).is_ok() && !two.refresh().unwrap());
     clock.0.store((NOW + 61) as u64 * 1_000, Ordering::SeqCst);
-    // Of two, the one that is over is left out by the next look; of one, nothing is left.
+    // With two CAs, the next refresh drops the expired one. With only one, nothing can be reloaded.
     assert!(two.refresh().unwrap());
     assert!(matches!(two.recheck(&of_two), Err(Error::Refused(Refusal::UnknownAuthority))));
     assert!(!one.refresh().unwrap());

@@ -1,8 +1,9 @@
-//! The token by which a node joins: which cluster, whose authority, where its members are, and the secret that lets one node in once.
+//! The join token: the cluster id, CA fingerprint, member addresses, and a secret that admits one node.
 //!
-//! The text is `bascule1.` and base64url without padding of: format (1 byte), cluster id (16), secret (32), SHA-256 of the
-//! authority's certificate (32), end in seconds since the Unix epoch (8, big endian), the token's id behind its length (1), the
-//! count of members (1) with each behind its length (1), and the first 8 bytes of SHA-256 over a label and all before.
+//! The format is `bascule1.` followed by unpadded base64url of: format (1 byte), cluster id (16), secret (32), CA
+//! fingerprint (32), expiry in Unix seconds (8, big-endian), token id, member count (1), member addresses, and a
+//! checksum. Each string has a one-byte length prefix. The checksum is the first 8 bytes of SHA-256 over a label and
+//! all preceding bytes.
 
 use std::fmt;
 use std::net::Ipv6Addr;
@@ -24,7 +25,7 @@ const FORMAT: u8 = 1;
 const LABEL: &[u8] = b"bascule join token";
 const CHECK_BYTES: usize = 8;
 
-/// A join token. It is in no `Debug` output, and its secret is wiped when it is dropped.
+/// A join token. Its secret is omitted from `Debug` output and zeroed on drop.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Token {
     cluster: ClusterId,
@@ -36,11 +37,11 @@ pub struct Token {
 }
 
 impl Token {
-    /// Makes a token: `id` by which the cluster knows it, 1 to 64 of `A-Z a-z 0-9 _ -`; its secret; SHA-256 of the DER of the
-    /// authority's certificate; its end in seconds since the Unix epoch; peer addresses of 1 to 16 members, `host:port`.
+    /// Creates a token. `id` has 1 to 64 characters from `A-Z a-z 0-9 _ -`, and `members` has 1 to 16 peer addresses as
+    /// `host:port`.
     ///
     /// # Errors
-    /// [`Error::BadToken`].
+    /// Fails if `id` or `members` is invalid.
     pub fn new(
         cluster: ClusterId,
         id: String,
@@ -52,41 +53,41 @@ impl Token {
         let secret = Zeroizing::new(secret);
         let plain = id.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-".contains(&byte));
         if id.is_empty() || id.len() > TOKEN_ID_MAX_BYTES || !plain {
-            return Err(refused("its id is none"));
+            return Err(refused("its id is invalid"));
         }
         if members.is_empty() || members.len() > TOKEN_MEMBERS_MAX_COUNT {
-            return Err(refused("it names no member, or too many"));
+            return Err(refused("it lists no members or too many"));
         }
         if members.iter().any(|member| address_fault(member).is_some()) {
-            return Err(refused("a member's address is no `host:port`"));
+            return Err(refused("a member address is not a valid `host:port`"));
         }
         Ok(Self { cluster, id, secret, authority_sha256, expires_unix_s, members })
     }
 
-    /// Reads a token's text; white space around it is passed over. Whether it is over is not looked at.
+    /// Parses a token, ignoring surrounding whitespace. Does not check the expiry.
     ///
     /// # Errors
-    /// [`Error::BadToken`], which says nothing of what the text holds.
+    /// Fails with [`Error::BadToken`], which never includes the token's contents.
     pub fn parse(text: &str) -> Result<Self, Error> {
         let text = text.trim();
         if text.len() > TOKEN_MAX_CHARS {
             return Err(refused("it is too long"));
         }
         let body = text.strip_prefix(PREFIX).ok_or_else(|| refused("it does not begin with `bascule1.`"))?;
-        let bytes = URL_SAFE_NO_PAD.decode(body).map_err(|_| refused("it has a character that no token has"))?;
+        let bytes = URL_SAFE_NO_PAD.decode(body).map_err(|_| refused("it contains an invalid character"))?;
         let bytes = Zeroizing::new(bytes);
         let (rest, sum) =
-            bytes.split_last_chunk::<CHECK_BYTES>().ok_or_else(|| refused("it is not whole: copy all of it"))?;
+            bytes.split_last_chunk::<CHECK_BYTES>().ok_or_else(|| refused("it is incomplete: copy the whole token"))?;
         if check(rest)? != *sum {
-            return Err(refused("it is not whole: copy all of it"));
+            return Err(refused("it is incomplete or was altered: copy the whole token"));
         }
         Reading(rest).token()
     }
 
-    /// The token's text: ASCII, one line. It lets a node in, so whoever shows it shows it once.
+    /// Encodes the token as one line of ASCII. It contains the secret, so display it only once.
     ///
     /// # Errors
-    /// [`Error::Tls`] if the hash is missing in this build.
+    /// Fails if this build lacks SHA-256.
     pub fn render(&self) -> Result<String, Error> {
         let mut bytes = Zeroizing::new(vec![FORMAT]);
         bytes.extend_from_slice(&self.cluster.0);
@@ -109,25 +110,25 @@ impl Token {
         self.cluster
     }
 
-    /// By which the cluster knows it.
+    /// Returns the id under which the cluster stores the token.
     #[must_use]
     pub fn id(&self) -> &str {
         &self.id
     }
 
-    /// The secret, to be shown to a member over a connection that the authority vouches for, and to nobody else.
+    /// Returns the secret. Send it only to a member that was verified against the cluster CA.
     #[must_use]
     pub fn expose_secret(&self) -> &[u8; 32] {
         &self.secret
     }
 
-    /// SHA-256 of the DER of the authority's certificate.
+    /// Returns the SHA-256 fingerprint of the CA certificate.
     #[must_use]
     pub const fn authority_sha256(&self) -> [u8; 32] {
         self.authority_sha256
     }
 
-    /// Its end, in seconds since the Unix epoch.
+    /// Returns the expiry time, in seconds since the Unix epoch.
     #[must_use]
     pub const fn expires_unix_s(&self) -> u64 {
         self.expires_unix_s
@@ -151,8 +152,8 @@ impl fmt::Debug for Token {
     }
 }
 
-/// What is wrong with a peer's address `host:port`, if anything is: a DNS name, an IPv4 address or an IPv6 address in brackets, and a
-/// port that is not 0.
+/// Returns why a `host:port` address is invalid, if it is. The host must be a DNS name, an IPv4 address or a bracketed
+/// IPv6 address, and the port must not be 0.
 #[must_use]
 pub fn address_fault(address: &str) -> Option<&'static str> {
     if address.len() > ADDRESS_MAX_BYTES {
@@ -160,18 +161,18 @@ pub fn address_fault(address: &str) -> Option<&'static str> {
     }
     let Some((host, port)) = address.rsplit_once(':') else { return Some("it has no port") };
     if !port.bytes().all(|byte| byte.is_ascii_digit()) || !port.parse::<u16>().is_ok_and(|port| port > 0) {
-        return Some("its port is none");
+        return Some("the port is invalid");
     }
     if let Some(six) = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')) {
-        return six.parse::<Ipv6Addr>().is_err().then_some("its address is none");
+        return six.parse::<Ipv6Addr>().is_err().then_some("the IPv6 address is invalid");
     }
     let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-._".contains(&byte);
     let fits = !host.is_empty() && host.len() <= DNS_NAME_MAX_BYTES && host.bytes().all(plain);
-    (!fits).then_some("its host is none")
+    (!fits).then_some("the host name is invalid")
 }
 
 fn short(bytes: &mut Vec<u8>, text: &[u8]) {
-    // Both kinds of text are shorter, by their limits.
+    // The limits on ids and addresses keep the length within one byte.
     bytes.push(u8::try_from(text.len()).unwrap_or(u8::MAX));
     bytes.extend_from_slice(text);
 }
@@ -187,7 +188,7 @@ const fn refused(reason: &'static str) -> Error {
     Error::BadToken { reason }
 }
 
-/// What is left to read.
+/// A cursor over the remaining token bytes.
 struct Reading<'a>(&'a [u8]);
 
 impl Reading<'_> {
@@ -204,22 +205,22 @@ impl Reading<'_> {
         let [count] = self.take()?;
         let members = (0..count).map(|_| self.text()).collect::<Result<Vec<_>, _>>()?;
         if !self.0.is_empty() {
-            return Err(refused("something stands behind its members"));
+            return Err(refused("it has trailing data"));
         }
         Token::new(cluster, id, *secret, authority_sha256, expires_unix_s, members)
     }
 
     fn take<const N: usize>(&mut self) -> Result<[u8; N], Error> {
-        let (first, rest) = self.0.split_first_chunk::<N>().ok_or_else(|| refused("it ends early"))?;
+        let (first, rest) = self.0.split_first_chunk::<N>().ok_or_else(|| refused("it is truncated"))?;
         self.0 = rest;
         Ok(*first)
     }
 
     fn text(&mut self) -> Result<String, Error> {
         let [length] = self.take()?;
-        let (text, rest) = self.0.split_at_checked(usize::from(length)).ok_or_else(|| refused("it ends early"))?;
+        let (text, rest) = self.0.split_at_checked(usize::from(length)).ok_or_else(|| refused("it is truncated"))?;
         self.0 = rest;
-        String::from_utf8(text.to_vec()).map_err(|_| refused("a text in it is none"))
+        String::from_utf8(text.to_vec()).map_err(|_| refused("it contains invalid UTF-8"))
     }
 }
 
@@ -238,7 +239,7 @@ mod tests {
         assert!(text.len() < 12 || !error.contains(&text[text.len() - 12..]), "{error}");
     }
 
-    /// A token of these bytes, whatever they are.
+    /// Encodes arbitrary bytes as a token with a valid checksum.
     fn written(bytes: &[u8]) -> String {
         let whole = [bytes, &check(bytes).unwrap()].concat();
         format!("{PREFIX}{}", URL_SAFE_NO_PAD.encode(whole))
@@ -261,12 +262,12 @@ mod tests {
         let text = token("t", &["n1.test:6473"]).unwrap().render().unwrap();
         check_refused("", "does not begin");
         check_refused("bascule2.AAAAAAAAAAAAAAAA", "does not begin");
-        check_refused(&format!("{text}="), "no token has");
-        check_refused(&format!("{}\u{e4}", &text[..text.len() - 1]), "no token has");
-        check_refused(&text[..text.len() - 4], "not whole");
-        check_refused("bascule1.AAAA", "not whole");
+        check_refused(&format!("{text}="), "an invalid character");
+        check_refused(&format!("{}\u{e4}", &text[..text.len() - 1]), "an invalid character");
+        check_refused(&text[..text.len() - 4], "is incomplete");
+        check_refused("bascule1.AAAA", "is incomplete");
         check_refused(&"b".repeat(TOKEN_MAX_CHARS + 1), "too long");
-        // Any character that is another one is found.
+        // Changing any single character is detected.
         for at in PREFIX.len()..text.len() {
             let mut bytes = text.clone().into_bytes();
             bytes[at] = if bytes[at] == b'A' { b'B' } else { b'A' };
@@ -276,9 +277,9 @@ mod tests {
         let body = &body[..body.len() - CHECK_BYTES];
         assert_eq!(written(body), text);
         check_refused(&written(&[&[2], &body[1..]].concat()), "format");
-        check_refused(&written(&body[..body.len() - 1]), "ends early");
-        check_refused(&written(&body[..20]), "ends early");
-        check_refused(&written(&[body, &[0]].concat()), "stands behind");
+        check_refused(&written(&body[..body.len() - 1]), "is truncated");
+        check_refused(&written(&body[..20]), "is truncated");
+        check_refused(&written(&[body, &[0]].concat()), "trailing data");
     }
 
     #[test]

@@ -1,8 +1,8 @@
-//! Whether the files of a source have changed since they were last read, and stand still.
+//! Detects when a source's files have changed and become stable.
 //!
-//! In: what the system says of each file.
-//! Out: the moment to read them: once they were seen alike twice after a change.
-//! Never: a reading of files that still move, whose half may be a list without its end.
+//! In: file metadata.
+//! Out: a signal to reload once changed files are the same in two consecutive polls.
+//! Never: reloads files that are still changing, which could yield a truncated list.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -11,10 +11,10 @@ use std::path::Path;
 use crate::limits::REFUSED_LOOKS_COUNT;
 use crate::material::Source;
 
-/// What a file was when it was looked at; none where there is no file.
+/// A file's metadata at one poll, or `None` if the file does not exist.
 pub(crate) type Stamp = Option<(u64, u64, u64, i64, i64, i64, i64)>;
 
-/// What was seen of a source's files.
+/// Tracks changes to a source's files.
 #[derive(Debug, Default)]
 pub(crate) struct Watch {
     seen: Vec<Stamp>,
@@ -23,27 +23,27 @@ pub(crate) struct Watch {
 
 #[derive(Debug, Default, PartialEq, Eq)]
 enum Standing {
-    /// Read as they are.
+    /// The current files have been loaded.
     #[default]
     Read,
-    /// They have changed.
+    /// The files have changed since they were loaded.
     Changed,
-    /// They were refused so many looks ago.
+    /// Loading failed this many polls ago.
     Refused(u32),
 }
 
 impl Watch {
-    /// What is there now is about to be read.
+    /// Records the metadata of the files that are about to be loaded.
     pub(crate) fn reading(&mut self, stamps: Vec<Stamp>) {
         *self = Self { seen: stamps, standing: Standing::Read };
     }
 
-    /// What was read last is refused: it is read again after a while, since a refusal may pass with time.
+    /// Records a failed load. It is retried after a delay, because some errors depend on the time.
     pub(crate) fn refused(&mut self) {
         self.standing = Standing::Refused(0);
     }
 
-    /// Looks once. Whether it is time to read.
+    /// Processes one poll and returns whether to reload.
     pub(crate) fn look(&mut self, stamps: Vec<Stamp>) -> bool {
         if stamps != self.seen {
             *self = Self { seen: stamps, standing: Standing::Changed };
@@ -60,7 +60,7 @@ impl Watch {
     }
 }
 
-/// What the system says of a source's files now; nothing of texts, which never change.
+/// Returns the current metadata of a source's files. An in-memory source has none.
 pub(crate) fn stamps(source: &Source) -> Vec<Stamp> {
     match source {
         Source::Pem { .. } => Vec::new(),
@@ -71,8 +71,8 @@ pub(crate) fn stamps(source: &Source) -> Vec<Stamp> {
     }
 }
 
-/// Of the file that a link leads to. A file that is replaced is another one, whatever its time says; one that is written to has
-/// another time, as fine as the file system keeps it.
+/// Returns a file's metadata, following symbolic links. The inode reveals a replacement, and the timestamps reveal
+/// writes.
 fn stamp(path: &Path) -> Stamp {
     let facts = fs::metadata(path).ok()?;
     let (changed, written) = ((facts.ctime(), facts.ctime_nsec()), (facts.mtime(), facts.mtime_nsec()));
@@ -92,13 +92,13 @@ mod tests {
         let mut watch = Watch::default();
         watch.reading(at(1));
         assert!(!watch.look(at(1)));
-        // They move, and move on, and stand.
+        // The files change twice and then stay the same.
         for (second, expected) in [(2, false), (3, false), (3, true), (3, true)] {
             assert_eq!(watch.look(at(second)), expected, "{second}");
         }
         watch.reading(at(3));
         assert!(!watch.look(at(3)));
-        // One that goes is a change too.
+        // Deleting a file is also a change.
         assert!(!watch.look(vec![None, None]));
         assert!(watch.look(vec![None, None]));
     }
@@ -110,7 +110,7 @@ mod tests {
         watch.refused();
         let reads = (0..REFUSED_LOOKS_COUNT).filter(|_| watch.look(at(1))).count();
         assert_eq!(reads, 1);
-        // And at once when something changes.
+        // A change triggers a retry without the delay.
         watch.reading(at(1));
         watch.refused();
         assert!(!watch.look(at(2)));

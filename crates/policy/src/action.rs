@@ -14,7 +14,7 @@ pub fn read(text: &str) -> Result<Template, String> {
     let service_fine = service.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
     let name_fine = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'*' | b'?'));
     if service.is_empty() || name.is_empty() || !service_fine || !name_fine {
-        return Err("it must be `*` or `service:Name` with wildcards in the name alone".to_owned());
+        return Err("it must be `*` or `service:Name`, with wildcards only in the name".to_owned());
     }
     Ok(template)
 }

@@ -10,7 +10,7 @@ pub enum Block {
 }
 
 impl Block {
-    /// Reads a block; bits of the address behind the mask say nothing.
+    /// Parses a CIDR block, ignoring any host bits.
     pub fn read(text: &str) -> Option<Self> {
         let (address, bits) = match text.split_once('/') {
             Some((address, bits)) => (address, Some(bits)),
@@ -30,7 +30,8 @@ impl Block {
         Some(Self::V6(u128::from(address) & mask, mask))
     }
 
-    /// Whether `address` is inside. An IPv4 address in IPv6's clothes, as sockets of both families give it, is an IPv4 address.
+    /// Returns whether the block contains `address`. An IPv4-mapped IPv6 address from a dual-stack socket counts as
+    /// IPv4.
     pub fn contains(&self, address: IpAddr) -> bool {
         match (self, address.to_canonical()) {
             (Self::V4(own, mask), IpAddr::V4(other)) => u32::from(other) & mask == *own,

@@ -13,19 +13,19 @@ use crate::template::{Fit, Template, Wildcards};
 
 /// Colons between the six parts. The sixth may have more of its own.
 const COLONS: usize = 5;
-/// What taking an ARN apart takes.
+/// The evaluation cost of splitting an ARN.
 const PARTS_STEPS: usize = 16;
 
-/// An operand of `ArnLike` and its kin: no wildcard crosses one of the first five colons.
+/// An operand of the ARN operators. A wildcard never matches across one of the first five colons.
 #[derive(Debug, Clone)]
 pub enum ArnPattern {
     Parts(Box<[Template]>),
-    /// A variable has the colons, so that the parts are known only with its value.
+    /// A pattern whose colons come from a variable, so it can be split only after substitution.
     Later(Template),
 }
 
 impl ArnPattern {
-    /// Reads a pattern; `Err` says what it must be.
+    /// Parses a pattern. The error describes the expected form.
     pub fn read(text: &str, version: Version) -> Result<Self, String> {
         let template = Template::read(text, version, Wildcards::Count)?;
         match template.split(COLONS) {
@@ -62,7 +62,7 @@ fn fits_parts(parts: &[Template], value: &str, request: &Metered<'_, '_>) -> Fit
         let Some(value) = values.next() else { return Fit::No };
         match part.fits(value, Case::Sensitive, request) {
             Fit::Yes => {}
-            // One part that matches nothing is enough.
+            // One mismatched part decides the result.
             Fit::No | Fit::Unresolved => return Fit::No,
             Fit::Unclear => all = Fit::Unclear,
         }
@@ -70,18 +70,18 @@ fn fits_parts(parts: &[Template], value: &str, request: &Metered<'_, '_>) -> Fit
     if values.next().is_some() { Fit::No } else { all }
 }
 
-/// An ARN with fewer than six parts, with `*` for each that is missing: `arn:aws:sqs` is every queue. AWS reads identity policies so
-/// (`reference_policies_grammar`), and no others.
+/// Pads an incomplete ARN to six parts with `*`, so `arn:aws:sqs` matches every queue. AWS does this only in identity
+/// policies (`reference_policies_grammar`).
 pub fn completed(text: &str) -> Cow<'_, str> {
     let colons = text.bytes().filter(|byte| *byte == b':').count();
-    // A variable has colons of its own, and belongs into the sixth part anyway.
+    // Skip patterns with variables, which contain their own colons and are allowed only in the sixth part.
     if !text.starts_with("arn:") || text.contains("${") || colons >= COLONS {
         return Cow::Borrowed(text);
     }
     Cow::Owned(format!("{text}{}", ":*".repeat(COLONS - colons)))
 }
 
-/// Reads an entry of `Resource`: `*`, or an ARN with wildcards, and with variables in its sixth part alone.
+/// Parses a `Resource` entry: `*`, or an ARN with wildcards anywhere and variables only in the sixth part.
 pub fn read_resource(text: &str, version: Version) -> Result<Template, String> {
     let template = Template::read(text, version, Wildcards::Count)?;
     if template.is_everything() {
@@ -91,7 +91,7 @@ pub fn read_resource(text: &str, version: Version) -> Result<Template, String> {
     let Some(parts) = template.split(COLONS) else { return Err(FORM.to_owned()) };
     let mut heads = parts.iter().take(COLONS);
     if heads.clone().any(|part| part.pieces().iter().any(|piece| matches!(piece, Piece::Variable(_)))) {
-        return Err("a variable may stand in its sixth part alone".to_owned());
+        return Err("variables are allowed only in the sixth part of an ARN".to_owned());
     }
     if heads.next().and_then(Template::literal) != Some("arn") {
         return Err(FORM.to_owned());
@@ -100,7 +100,7 @@ pub fn read_resource(text: &str, version: Version) -> Result<Template, String> {
     for (part, name) in heads.zip(["partition", "service", "region", "account"]) {
         let plain = |piece: &Piece| !matches!(piece, Piece::Text(text) if !text.chars().all(word));
         if !part.pieces().iter().all(plain) {
-            return Err(format!("its {name} may have letters, digits, `-`, `_` and wildcards"));
+            return Err(format!("its {name} may contain only letters, digits, `-`, `_` and wildcards"));
         }
         let empty = part.literal() == Some("");
         if empty && matches!(name, "partition" | "service") {

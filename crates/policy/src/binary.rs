@@ -1,6 +1,6 @@
 //! Base64, for `BinaryEquals`: `reference_policies_elements_condition_operators`, binary operators.
 
-/// The bytes of standard base64 with its padding; `None` for anything else, unused bits that are set included.
+/// Decodes standard padded base64. Returns `None` for invalid input, including non-zero trailing bits.
 pub fn decode(text: &str) -> Option<Vec<u8>> {
     let bytes = text.as_bytes();
     if !bytes.len().is_multiple_of(4) {

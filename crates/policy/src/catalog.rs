@@ -1,16 +1,16 @@
-//! What policies can be about here: every action, the resources that each is on, and the condition keys that requests have.
+//! The catalog of Bascule's actions, the resource types they apply to, and the available condition keys.
 //!
-//! Decisions do not read it: they compare text. It is for finding statements that can never apply. `tests/tests/tidy` holds it against
-//! the actions and keys that requests are decided by, so that neither list has something that the other lacks.
+//! Only the linter uses the catalog, to find statements that can never apply; decisions compare strings.
+//! `tests/tests/tidy` checks that it matches the actions and keys that requests actually use.
 
 use crate::key;
 
-/// A kind of resource, by what stands in its ARN. Words in capitals stand for what differs, see `lint::shape`.
+/// A resource type, described by its ARN format. Upper-case words are placeholders; see `lint::shape`.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Resource {
     /// Service, region and account: `events:REGION:ACCOUNT`.
     pub head: &'static str,
-    /// What follows, in each of its forms.
+    /// The possible formats of the rest of the ARN.
     pub forms: &'static [&'static str],
 }
 
@@ -54,13 +54,14 @@ pub const RESOURCES: &[&Resource] = &[
     TARGET,
 ];
 
-/// Actions of one service that are on the same resources. Those that are on none in particular are asked for on `*`.
+/// Actions of one service that apply to the same resource types. Actions without a resource type are authorized against
+/// `*`.
 pub struct Group {
     /// The service.
     pub service: &'static str,
-    /// What they are on.
+    /// The resource types that the actions apply to.
     pub on: &'static [&'static Resource],
-    /// Their names.
+    /// The action names.
     pub names: &'static [&'static str],
 }
 
@@ -220,7 +221,7 @@ pub const ACTIONS: &[Group] = &[
     group("sts", &[], &["GetCallerIdentity"]),
 ];
 
-/// Condition keys that some request has, beside those of every request, which the module `key` has.
+/// Condition keys that only some requests have. The `key` module lists those common to all requests.
 pub const KEYS: &[&str] = &[
     "aws:RequestedRegion",
     "aws:SecureTransport",
@@ -246,12 +247,12 @@ pub const KEYS: &[&str] = &[
     "sts:SourceIdentity",
 ];
 
-/// Names of the keys that every request has, or that follow from its tags.
+/// Returns the names of the condition keys that are derived from every request.
 pub fn keys_of_every_request() -> impl Iterator<Item = &'static str> {
     key::names()
 }
 
-/// Every action, written out.
+/// Returns every action as `service:Name`.
 pub fn actions() -> impl Iterator<Item = String> {
     ACTIONS.iter().flat_map(|group| group.names.iter().map(|name| format!("{}:{name}", group.service)))
 }

@@ -1,4 +1,4 @@
-//! Conditions of a statement: operators and what they hold of a request.
+//! Evaluates a statement's conditions against a request.
 //!
 //! Sources: `reference_policies_elements_condition_operators`, `reference_policies_condition-single-vs-multi-valued-context-keys`.
 
@@ -25,7 +25,7 @@ pub struct Condition {
     pub operands: Operands,
 }
 
-/// An operator's name, taken apart.
+/// A parsed condition operator.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Operator {
     pub set: Set,
@@ -37,7 +37,7 @@ pub struct Operator {
 /// How many of a request's values must pass.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Set {
-    /// The one that there is.
+    /// No set operator: the key must have a single value.
     Single,
     /// `ForAllValues:`
     All,
@@ -45,7 +45,7 @@ pub enum Set {
     Any,
 }
 
-/// What is compared.
+/// The kind of comparison.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Test {
     Text,
@@ -60,7 +60,7 @@ pub enum Test {
     Null,
 }
 
-/// How a request's value must stand to a policy's.
+/// The required ordering of the request's value relative to the policy's.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Relation {
     Equal,
@@ -83,7 +83,7 @@ pub enum Operands {
 }
 
 impl Operands {
-    /// What comparing all of them with `text` costs. Templates count for themselves.
+    /// Returns the cost of comparing all operands with `text`. Templates meter their own work.
     fn steps(&self, text: &str) -> usize {
         match self {
             Self::Texts(_) | Self::Nulls(_) => 1,
@@ -109,7 +109,7 @@ impl Relation {
 }
 
 impl Condition {
-    /// Whether it holds of `request`.
+    /// Evaluates the condition for `request`.
     pub fn holds(&self, request: &Metered<'_, '_>) -> Truth {
         let found = self.key.find(request);
         if !request.pay_search() || !request.pay(found.count()) {
@@ -130,19 +130,19 @@ impl Condition {
             return Truth::of(self.operator.if_exists || self.holds_of_nothing());
         }
         match self.operator.set {
-            // More values than the operator is for: nothing says what it means.
+            // Several values without a set operator cannot be evaluated.
             Set::Single => found.only().map_or(Truth::Unclear, |value| self.passes(value, request)),
             Set::All => truth::all(found.iter().map(|value| self.passes(value, request))),
             Set::Any => truth::any(found.iter().map(|value| self.passes(value, request))),
         }
     }
 
-    /// Whether `request` has no value for its key.
+    /// Returns whether `request` has no value for the condition's key.
     pub fn is_missing(&self, request: &Request<'_>) -> bool {
         is_null(self.key.find(request))
     }
 
-    /// A key that is not there: `false` for a positive operator, `true` for a negated one; with sets as of an empty set.
+    /// Returns the result for a missing key: true only for a negated operator. Set operators treat it as an empty set.
     fn holds_of_nothing(&self) -> bool {
         match self.operator.set {
             Set::Single => self.operator.negated,
@@ -161,7 +161,7 @@ impl Condition {
         let scratch;
         let text = match value {
             Value::Text(text) => text,
-            // Texts of other values fit the scratch.
+            // The string form of any non-string value fits in the scratch buffer.
             other => {
                 scratch = other.shown();
                 scratch.text()
@@ -184,14 +184,14 @@ impl Condition {
             (Operands::Dates(dates), Test::Date(relation)) => matches_date(dates, relation, value),
             (Operands::Bytes(bytes), _) => matches_bytes(bytes, value),
             (Operands::Blocks(blocks), _) => matches_address(blocks, value),
-            // The reader makes no other pairs.
+            // The parser never produces other combinations.
             (Operands::Numbers(_) | Operands::Dates(_) | Operands::Nulls(_), _) => Truth::Unclear,
         }
     }
 }
 
-/// A variable without a value is equal to nothing and like nothing, so that a negated condition holds:
-/// `reference_policies_variables`, policy variables with no value.
+/// A variable without a value matches nothing, so a negated condition is true (`reference_policies_variables`, policy
+/// variables with no value).
 const fn matched(fit: Fit) -> Truth {
     match fit {
         Fit::Yes => Truth::Yes,
@@ -200,7 +200,8 @@ const fn matched(fit: Fit) -> Truth {
     }
 }
 
-/// No values, or none that is more than an empty string: `reference_policies_condition-single-vs-multi-valued-context-keys`.
+/// Returns whether there are no values or only empty strings
+/// (`reference_policies_condition-single-vs-multi-valued-context-keys`).
 fn is_null(found: Found<'_>) -> bool {
     match found {
         Found::Unclear => false,
@@ -235,7 +236,7 @@ fn matches_date(dates: &[Moment], relation: Relation, value: Value<'_>) -> Truth
 fn matches_bytes(bytes: &[Box<[u8]>], value: Value<'_>) -> Truth {
     match value {
         Value::Bytes(value) => Truth::of(bytes.iter().any(|own| **own == *value)),
-        // Where a request has text, it is base64 as well.
+        // A string value in the request is also base64.
         Value::Text(text) => {
             binary::decode(text).map_or(Truth::Unclear, |value| Truth::of(bytes.iter().any(|own| **own == *value)))
         }

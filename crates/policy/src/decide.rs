@@ -1,4 +1,5 @@
-//! The decision: each layer in IAM's order, two evaluations where an account asks another.
+//! Makes the authorization decision by evaluating each policy layer in IAM's order. A cross-account request must be
+//! allowed by both accounts.
 //!
 //! Sources: `reference_policies_evaluation-logic`, `reference_policies_evaluation-logic-cross-account`,
 //! `orgs_manage_policies_scps_evaluation`, `orgs_manage_policies_rcps_evaluation`.
@@ -15,27 +16,27 @@ use crate::request::{PrincipalKind, Request};
 /// Control policies attached to one node of an organisation's tree. Each level has to allow.
 pub type Level = Box<[Arc<Policy>]>;
 
-/// Every policy that one decision looks at.
+/// All policies that apply to one decision.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Layers<'a> {
     /// Service control policies from the root of the caller's organisation down to its account. Empty where none apply:
     /// no organisation, or its management account.
     pub scps: &'a [Level],
-    /// Resource control policies, the same for the resource's account.
+    /// Resource control policies from the organization root down to the resource's account.
     pub rcps: &'a [Level],
-    /// Policies of the resource. One that denies wins.
+    /// The resource's policies. A deny in any of them wins.
     pub resource: &'a [Arc<Policy>],
-    /// What these policies have to say.
+    /// Whether the resource's policies must allow same-account requests.
     pub consent: Consent,
-    /// Policies of the caller: inline, managed, of its groups.
+    /// The caller's inline, managed and group policies.
     pub identity: &'a [Arc<Policy>],
     /// The caller's boundary, if it has one.
     pub boundary: Option<&'a Policy>,
-    /// Policies passed when the caller's session was made, if any were. One of them has to allow.
+    /// The session policies, if any were passed when the session was created. At least one must allow.
     pub session: Option<&'a [Arc<Policy>]>,
 }
 
-/// Whether a resource's own account may be used without a word of the resource's policies.
+/// Whether a same-account request needs an allow from the resource's policies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Consent {
     /// An identity policy of the same account is enough.
@@ -45,9 +46,9 @@ pub enum Consent {
     Explicit,
 }
 
-/// Decides. Total: what cannot be evaluated denies, or does not allow. Allocates nothing, except for an ARN operator whose
-/// value is a variable with the whole ARN and for ignoring case beside a variable. Ends after a bounded number of steps, see
-/// [`DECISION_LIMIT_STEPS`](crate::limits::DECISION_LIMIT_STEPS).
+/// Decides a request and never fails: a `Deny` that cannot be evaluated applies, and such an `Allow` does not. It
+/// allocates only for an ARN operand that is a whole-ARN variable, or a case-insensitive comparison with a variable.
+/// Work is bounded by [`DECISION_LIMIT_STEPS`](crate::limits::DECISION_LIMIT_STEPS).
 pub fn decide<'a>(request: &Request<'_>, layers: &Layers<'a>) -> Decision<'a> {
     match evaluate(request, layers) {
         Ok(grant) => Decision::Allowed(grant),
@@ -58,9 +59,9 @@ pub fn decide<'a>(request: &Request<'_>, layers: &Layers<'a>) -> Decision<'a> {
 fn evaluate<'a>(request: &Request<'_>, layers: &Layers<'a>) -> Result<Grant<'a>, Denial<'a>> {
     let judge = Judge { request: Metered::of(request, layers.boundary.is_some()), asked: Asked::of(request) };
     let is_service = matches!(request.principal.kind, PrincipalKind::Service { .. });
-    // Service control policies are about users and roles.
+    // Service control policies do not apply to service principals.
     let scps = if is_service { &[][..] } else { layers.scps };
-    // Each layer is asked before any conclusion: one that denies outweighs all that allow.
+    // Evaluate every layer first, because an explicit deny overrides all allows.
     let scp = judge.levels(Layer::Scp, scps)?;
     let rcp = judge.levels(Layer::Rcp, layers.rcps)?;
     let resource = judge.layer(Layer::Resource, layers.resource.iter().map(|policy| &**policy))?;
@@ -88,7 +89,7 @@ fn evaluate<'a>(request: &Request<'_>, layers: &Layers<'a>) -> Result<Grant<'a>,
             Ok(Grant { identity: None, resource: Some(source) })
         }
         None if layers.consent == Consent::Explicit => Err(implicit),
-        // A policy that names the account leaves it to the account.
+        // A resource policy that names only the account delegates to that account's identity policies.
         Some((_, Reach::Account)) | None => Ok(Grant { identity: caller.allows(request)?, resource: consents }),
     }
 }
@@ -100,13 +101,13 @@ struct Caller<'a> {
     session: Limit<'a>,
 }
 
-/// Whether a limiting layer lets pass.
+/// The result of a layer that can only restrict permissions.
 type Limit<'a> = Result<(), Denial<'a>>;
 
 impl<'a> Caller<'a> {
     fn allows(&self, request: &Request<'_>) -> Result<Option<Source<'a>>, Denial<'a>> {
         let identity = self.identity.map(|(source, _)| source);
-        // The root user may do everything in its account's name.
+        // The root user needs no identity policy.
         let is_root = matches!(request.principal.kind, PrincipalKind::Root { .. });
         if identity.is_none() && !is_root {
             return Err(Denial::Implicit { layer: Layer::Identity, level: None });
@@ -127,7 +128,7 @@ struct Judge<'q, 'r> {
 }
 
 impl Judge<'_, '_> {
-    /// The statement of a layer that allows and reaches furthest; `Err` if one denies.
+    /// Returns the layer's allowing statement with the most direct principal match, or `Err` if a statement denies.
     fn layer<'a>(
         &self,
         layer: Layer,
@@ -155,7 +156,8 @@ impl Judge<'_, '_> {
         Ok(best)
     }
 
-    /// Outer `Err`: a policy denies. Inner: the first level that does not allow.
+    /// Evaluates control policies. The outer `Err` is an explicit deny; the inner `Err` is the first level without an
+    /// allow.
     fn levels<'a>(&self, layer: Layer, levels: &'a [Level]) -> Result<Limit<'a>, Denial<'a>> {
         let mut all = Ok(());
         for (at, level) in levels.iter().enumerate() {
@@ -166,7 +168,7 @@ impl Judge<'_, '_> {
         Ok(all)
     }
 
-    /// A layer that limits where it is there.
+    /// Evaluates a layer that restricts permissions only if it is present.
     fn optional<'a>(
         &self,
         layer: Layer,
@@ -178,7 +180,8 @@ impl Judge<'_, '_> {
     }
 }
 
-/// An identity policy in a resource's place would be about everybody.
+/// Returns whether a policy kind is valid in a layer. An identity policy used as a resource policy, for example, would
+/// apply to everyone.
 pub(crate) const fn fits(layer: Layer, kind: Kind) -> bool {
     matches!(
         (layer, kind),
@@ -186,7 +189,7 @@ pub(crate) const fn fits(layer: Layer, kind: Kind) -> bool {
             | (Layer::Rcp, Kind::Rcp)
             | (Layer::Resource, Kind::Resource | Kind::Trust)
             | (Layer::Identity, Kind::Identity)
-            // A managed policy may be passed as a session's, and be a boundary.
+            // A managed policy can also be a session policy or a permissions boundary.
             | (Layer::Boundary, Kind::Boundary | Kind::Identity)
             | (Layer::Session, Kind::Session | Kind::Identity)
     )

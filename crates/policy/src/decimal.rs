@@ -2,7 +2,7 @@
 
 use std::cmp::Ordering;
 
-/// A number of digits, a sign and a point, as text without zeros that say nothing.
+/// A decimal number stored as a sign and digit strings, without leading or trailing zeros.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Decimal<'t> {
     negative: bool,
@@ -11,7 +11,7 @@ pub struct Decimal<'t> {
 }
 
 impl<'t> Decimal<'t> {
-    /// Reads `[+-]digits[.digits]`. Exponents are not read: AWS's page knows integers and decimals.
+    /// Parses `[+-]digits[.digits]`. Exponents are rejected, because AWS documents only integers and decimals.
     pub fn read(text: &'t str) -> Option<Self> {
         let (negative, digits) = match text.strip_prefix('-') {
             Some(digits) => (true, digits),
@@ -32,7 +32,7 @@ impl<'t> Decimal<'t> {
         Some(Self { negative, whole, fraction })
     }
 
-    /// Smaller, equal or greater than `other`.
+    /// Compares numerically with `other`.
     pub fn compare(&self, other: &Decimal<'_>) -> Ordering {
         match (self.negative, other.negative) {
             (false, true) => Ordering::Greater,
@@ -42,7 +42,7 @@ impl<'t> Decimal<'t> {
         }
     }
 
-    /// Without signs. Of whole parts without leading zeros the longer is the greater.
+    /// Compares absolute values. Without leading zeros, the longer integer part is the greater.
     fn size(&self, other: &Decimal<'_>) -> Ordering {
         let whole = self.whole.len().cmp(&other.whole.len()).then_with(|| self.whole.cmp(other.whole));
         whole.then_with(|| self.fraction.cmp(other.fraction))

@@ -4,57 +4,57 @@ use std::fmt;
 
 use crate::policy::Policy;
 
-/// The answer. Anything but [`Decision::Allowed`] refuses.
+/// An authorization decision.
 #[derive(Debug, Clone, Copy)]
 #[must_use]
 pub enum Decision<'a> {
-    /// Allowed.
+    /// The request is allowed.
     Allowed(Grant<'a>),
-    /// Refused.
+    /// The request is denied.
     Denied(Denial<'a>),
 }
 
 impl Decision<'_> {
-    /// Whether it is allowed.
+    /// Returns whether the request is allowed.
     #[must_use]
     pub const fn is_allowed(&self) -> bool {
         matches!(self, Self::Allowed(_))
     }
 }
 
-/// What allows: one side or both.
+/// The statements that allow a request.
 #[derive(Debug, Clone, Copy)]
 pub struct Grant<'a> {
-    /// The statement of an identity policy, where one was needed. The root user needs none.
+    /// The allowing identity policy statement, if one was needed. The root user needs none.
     pub identity: Option<Source<'a>>,
-    /// The statement of a policy of the resource, where one allows.
+    /// The allowing resource policy statement, if any.
     pub resource: Option<Source<'a>>,
 }
 
-/// What denies.
+/// The reason for a denial.
 #[derive(Debug, Clone, Copy)]
 pub enum Denial<'a> {
     /// A statement denies.
     Explicit(Source<'a>),
-    /// A statement that denies may hold and cannot be evaluated.
+    /// A `Deny` statement might apply but cannot be evaluated.
     Unclear(Source<'a>),
-    /// A policy cannot be read, or stands in a layer that it is not for.
+    /// A policy cannot be parsed or is of the wrong kind for its layer.
     Unusable {
-        /// Where.
+        /// The policy's layer.
         layer: Layer,
-        /// Which.
+        /// The unusable policy.
         policy: &'a Policy,
     },
-    /// No statement of a layer that has to allow does.
+    /// A required layer has no statement that allows the request.
     Implicit {
-        /// Which.
+        /// The layer without an allow.
         layer: Layer,
         /// For control policies the level that does not allow, counted from the root of the organisation.
         level: Option<usize>,
     },
 }
 
-/// Where a policy stands.
+/// A layer of policy evaluation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Layer {
     /// Service control policies of the caller's account.
@@ -72,13 +72,13 @@ pub enum Layer {
 }
 
 impl Layer {
-    /// Whether it belongs to the account of the resource, and not to the caller's.
+    /// Returns whether the layer belongs to the resource's account instead of the caller's.
     #[must_use]
     pub const fn is_of_resource(self) -> bool {
         matches!(self, Self::Rcp | Self::Resource)
     }
 
-    /// Its word in messages.
+    /// Returns the layer's name for messages.
     #[must_use]
     pub const fn word(self) -> &'static str {
         match self {
@@ -101,11 +101,11 @@ impl fmt::Display for Layer {
 /// One statement of one policy.
 #[derive(Debug, Clone, Copy)]
 pub struct Source<'a> {
-    /// Where the policy stands.
+    /// The policy's layer.
     pub layer: Layer,
     /// The policy.
     pub policy: &'a Policy,
-    /// Which of its statements, from zero.
+    /// The zero-based index of the statement.
     pub statement: usize,
 }
 
@@ -130,9 +130,9 @@ impl fmt::Display for Denial<'_> {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Explicit(source) => write!(out, "denied by {source}"),
-            Self::Unclear(source) => write!(out, "denied, since {source} denies and cannot be evaluated"),
+            Self::Unclear(source) => write!(out, "denied because {source} is a Deny that cannot be evaluated"),
             Self::Unusable { layer, policy } => {
-                write!(out, "denied, since {layer} `{}` cannot be evaluated", policy.name())
+                write!(out, "denied because {layer} `{}` cannot be evaluated", policy.name())
             }
             Self::Implicit { layer, level: Some(level) } => write!(out, "no {layer} of level {level} allows it"),
             Self::Implicit { layer, level: None } => write!(out, "no {layer} allows it"),
@@ -152,7 +152,9 @@ impl fmt::Display for Decision<'_> {
             ) => {
                 write!(out, "allowed by {one}")
             }
-            Self::Allowed(Grant { identity: None, resource: None }) => out.write_str("allowed to the root user"),
+            Self::Allowed(Grant { identity: None, resource: None }) => {
+                out.write_str("allowed because the caller is the root user")
+            }
         }
     }
 }

@@ -1,31 +1,32 @@
-//! Why a policy is refused: where it stands in the document, what was found, what may stand there.
+//! Policy validation errors, each with its location, the value found and what is allowed.
 
 use crate::kind::Kind;
 
-/// Why a policy is refused. Paths are as in `Statement[0].Condition.StringEquals.aws:SourceArn[1]`; values are cut.
+/// The reason why a policy is invalid. Paths look like `Statement[0].Condition.StringEquals.aws:SourceArn[1]`, and long
+/// values are truncated.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Invalid {
-    /// No JSON.
-    #[error("policy is no JSON at byte `{at}`: {reason}")]
+    /// The document is not valid JSON.
+    #[error("policy is not valid JSON at byte `{at}`: {reason}")]
     Json {
         /// Offset in bytes.
         at: usize,
-        /// What is wrong there.
+        /// The syntax error.
         reason: &'static str,
     },
-    /// Too large.
+    /// The policy exceeds a size limit.
     #[error("{kind} policy has `{found}` {unit}, the limit is {limit}")]
     Large {
-        /// Of which kind.
+        /// The policy kind.
         kind: Kind,
-        /// How much it has.
+        /// The actual size.
         found: usize,
-        /// `bytes`, `characters`, `statements`.
+        /// The unit: `bytes`, `characters` or `statements`.
         unit: &'static str,
-        /// How much it may have.
+        /// The maximum size.
         limit: usize,
     },
-    /// Objects or arrays inside each other beyond the limit.
+    /// Objects or arrays are nested too deeply.
     #[error("policy nests deeper than {limit} at byte `{at}`")]
     Deep {
         /// Offset in bytes.
@@ -33,50 +34,50 @@ pub enum Invalid {
         /// The limit.
         limit: usize,
     },
-    /// An element that stands twice.
-    #[error("{path}: `{element}` stands there twice")]
+    /// An element appears twice.
+    #[error("{path}: `{element}` appears twice")]
     Repeated {
-        /// Where.
+        /// The location in the document.
         path: String,
-        /// Which element.
+        /// The duplicate element.
         element: String,
     },
-    /// An element or operator that there is not.
+    /// An element or operator is unknown.
     #[error("{path}: `{element}` is not one of {known}")]
     Unknown {
-        /// Where.
+        /// The location in the document.
         path: String,
-        /// What stood there.
+        /// The unknown name.
         element: String,
-        /// What may stand there.
+        /// The allowed names.
         known: &'static str,
     },
-    /// An element that must be there.
+    /// A required element is missing.
     #[error("{path}: `{element}` is missing")]
     Missing {
-        /// Where.
+        /// The location in the document.
         path: String,
-        /// Which element.
+        /// The missing element.
         element: &'static str,
     },
-    /// An element that this kind of policy, or this statement, may not have.
-    #[error("{path}: `{element}` may not stand in {place}")]
+    /// An element is not allowed in this kind of policy or statement.
+    #[error("{path}: `{element}` is not allowed in {place}")]
     Misplaced {
-        /// Where.
+        /// The location in the document.
         path: String,
-        /// Which element.
+        /// The element.
         element: &'static str,
-        /// In what it may not stand.
+        /// The kind of policy or statement that forbids it.
         place: String,
     },
-    /// A value that cannot be.
-    #[error("{path}: `{found}` is refused: {reason}")]
+    /// A value is invalid.
+    #[error("{path}: `{found}` is invalid: {reason}")]
     Value {
-        /// Where.
+        /// The location in the document.
         path: String,
         /// The value.
         found: String,
-        /// What it must be.
+        /// The violated rule.
         reason: String,
     },
 }

@@ -1,4 +1,4 @@
-//! Why each statement did or did not count in a decision, for those who may know: account and cluster administrators.
+//! Explains why each statement did or did not apply to a request. Intended only for account and cluster administrators.
 
 use crate::condition::Condition;
 use crate::decide::{Layers, Level, decide};
@@ -8,64 +8,64 @@ use crate::policy::Policy;
 use crate::request::Request;
 use crate::truth::Truth;
 
-/// A decision with all that was looked at.
+/// A decision and the statements that were considered.
 #[derive(Debug)]
 pub struct Explanation<'a> {
     /// The decision.
     pub decision: Decision<'a>,
-    /// Every statement of every layer that is about the action, in IAM's order.
+    /// The statements that match the action, from all layers in IAM's order.
     pub statements: Vec<Considered<'a>>,
 }
 
-/// One statement and what became of it.
+/// One statement and its evaluation result.
 #[derive(Debug)]
 pub struct Considered<'a> {
-    /// Which.
+    /// The statement.
     pub source: Source<'a>,
     /// For control policies the level, counted from the root of the organisation.
     pub level: Option<usize>,
-    /// What became of it.
+    /// The evaluation result.
     pub outcome: Outcome<'a>,
 }
 
-/// What became of a statement.
+/// The result of evaluating a statement.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Outcome<'a> {
-    /// It applies.
+    /// The statement applies.
     Applies,
-    /// It is about other principals.
+    /// The principal does not match.
     OtherPrincipals,
-    /// It is about other resources.
+    /// The resource does not match.
     OtherResources,
-    /// Its action or resource cannot be compared with the request's: a variable has no value, a value is too long, or comparing
-    /// would be too much work. It does not allow; it does deny.
+    /// The action or resource cannot be evaluated: a variable has no value, a value is too long, or the step limit was
+    /// reached. A `Deny` then applies, and an `Allow` does not.
     Unclear,
-    /// Conditions that do not hold, by their keys.
+    /// These conditions are not met.
     Conditions(Vec<Unmet<'a>>),
 }
 
-/// A condition that does not hold.
+/// A condition that is not met.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Unmet<'a> {
-    /// The key, as the policy writes it.
+    /// The key, as written in the policy.
     pub key: &'a str,
-    /// Why.
+    /// The reason.
     pub why: Why,
 }
 
-/// Why a condition does not hold.
+/// The reason why a condition is not met.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Why {
     /// The request has no value for the key.
     Missing,
-    /// It has another.
+    /// The request's value does not match.
     Other,
-    /// It has one that cannot be compared so, or comparing would be too much work.
+    /// The request's value does not suit the operator, or the step limit was reached.
     Unclear,
 }
 
 impl<'a> Explanation<'a> {
-    /// Keys without a value that kept statements from applying, each once, in the order of the layers.
+    /// Returns the distinct missing keys that kept statements from applying, in layer order.
     #[must_use]
     pub fn missing_keys(&self) -> Vec<&'a str> {
         let mut keys: Vec<&'a str> = Vec::new();
@@ -81,7 +81,8 @@ impl<'a> Explanation<'a> {
     }
 }
 
-/// Decides as [`decide`] does and says what became of each statement that is about the action. Linear in all statements.
+/// Decides like [`decide`] and reports the outcome of each statement that matches the action. Takes time linear in the
+/// number of statements.
 #[must_use]
 pub fn explain<'a>(request: &Request<'_>, layers: &Layers<'a>) -> Explanation<'a> {
     let mut statements = Vec::new();

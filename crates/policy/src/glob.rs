@@ -1,16 +1,16 @@
-//! Whether a value is of a template's form. Each stretch between two stars is taken at its first place, which is never
-//! worse than a later one: no backtracking beyond it, so the work is at most the product of both lengths. Each step is paid
-//! for; an answer is good only if the meter is not spent.
+//! Wildcard matching. Each segment between two `*` is matched at its earliest position, which needs no backtracking and
+//! bounds the work by the product of both lengths. Every step is metered, and a result is valid only if the budget is
+//! not exhausted.
 
 use crate::meter::Metered;
 use crate::piece::{Case, Piece};
 
-/// Bytes that are compared in the time of a step.
+/// Bytes compared per metered step.
 const COMPARED_BYTES: usize = 16;
-/// Bytes that are searched in the time of a step.
+/// Bytes searched per metered step.
 const SEARCHED_BYTES: usize = 2;
 
-/// `texts` are the variables' values by their index; they stand for themselves.
+/// Returns whether `value` matches `pieces`. `texts` are the variable values by index, and are matched literally.
 pub fn fits(pieces: &[Piece], texts: &[&str], value: &str, case: Case, meter: &Metered<'_, '_>) -> bool {
     let trial = Trial { texts, value, case, meter };
     let mut stretches = pieces.split(|piece| *piece == Piece::Many);
@@ -42,7 +42,7 @@ impl<'t> Trial<'t> {
         }
     }
 
-    /// Where the stretch ends if it begins at `at`, which is the border of a character.
+    /// Matches a segment at `from`, which must be a character boundary, and returns its end offset.
     fn end_of<'p: 't>(&self, stretch: &'p [Piece], from: usize) -> Option<usize> {
         let (mut at, mut tried) = (from, 1_usize);
         let mut pieces = stretch.iter();
@@ -91,7 +91,8 @@ impl<'t> Trial<'t> {
         None
     }
 
-    /// A stretch has so many characters, whatever it meets, so its place at the end is known.
+    /// Matches a segment against the end of the value. A segment has a fixed character count, so there is only one
+    /// candidate position.
     fn ends_with<'p: 't>(&self, stretch: &'p [Piece], from: usize) -> bool {
         let count: usize = stretch.iter().map(|piece| self.text(piece).map_or(1, |text| text.chars().count())).sum();
         self.meter.pay(stretch.len() + count);

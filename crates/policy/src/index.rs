@@ -1,4 +1,4 @@
-//! Which statements of a policy can be about a request, by action and principal, so that a thousand others cost nothing.
+//! Indexes a policy's statements by action and principal so that evaluation skips unrelated ones.
 
 use crate::piece::Piece;
 use crate::principal::PrincipalPattern;
@@ -6,10 +6,11 @@ use crate::request::{PrincipalKind, Request};
 use crate::statement::Statement;
 use crate::template::Template;
 
-/// Statements by a hash of principal and action. A collision costs time alone: each candidate is tried in full.
+/// Statements by a hash of principal and action. A collision only costs time, because each candidate is evaluated in
+/// full.
 #[derive(Debug, Clone)]
 pub struct Index {
-    /// Hash, and where its statements stand in `statements`; sorted by hash.
+    /// Each hash with its range in `statements`, sorted by hash.
     places: Box<[(u64, u32, u32)]>,
     statements: Box<[u32]>,
 }
@@ -36,7 +37,7 @@ impl Index {
         Self { places: places.into(), statements: pairs.into_iter().map(|(_, at)| at).collect() }
     }
 
-    /// Statements that can be about `asked`, a few of them twice.
+    /// Returns the statements that might match the request, possibly with duplicates.
     pub fn candidates(&self, asked: &Asked) -> impl Iterator<Item = usize> {
         let principals = asked.principals.iter().flatten();
         let hashes = principals.flat_map(|principal| asked.actions.iter().map(|action| joined(*principal, *action)));
@@ -49,7 +50,7 @@ impl Index {
     }
 }
 
-/// A request's hashes, made once for all policies.
+/// A request's index hashes, computed once for all policies.
 #[derive(Debug, Clone, Copy)]
 pub struct Asked {
     principals: [Option<u64>; 4],
@@ -162,7 +163,7 @@ mod tests {
             add(&format!("arn:aws:iam::111122223333:user/u{at}"), "events:PutEvents");
             add("*", &format!("events:Put{at}"));
             add("111122223333", &format!("e{at}:*"));
-            // The same in other letters is the same.
+            // Action names are case-insensitive.
             add("*", &format!("EVENTS:PUT{at}"));
         }
         statements.pop();

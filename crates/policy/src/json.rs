@@ -1,9 +1,10 @@
-//! Reads JSON strictly: every repeated key is kept for the reader above to refuse, every number stays as it is written.
+//! A strict JSON parser. It keeps duplicate keys so that the policy parser can reject them, and keeps numbers as
+//! written.
 
 use crate::error::Invalid;
 use crate::limits::DOCUMENT_LIMIT_DEPTH;
 
-/// A value.
+/// A JSON value.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Node {
     Null,
@@ -16,7 +17,7 @@ pub enum Node {
 }
 
 impl Node {
-    /// What it is, for messages.
+    /// Returns the value's type name for messages.
     pub fn word(&self) -> &'static str {
         match self {
             Self::Null => "null",
@@ -29,17 +30,17 @@ impl Node {
     }
 }
 
-/// The one value of `text`.
+/// Parses `text` as exactly one JSON value.
 pub fn read(text: &str) -> Result<Node, Invalid> {
     let mut reader = Reader { text, at: 0 };
     let node = reader.value(0)?;
     match reader.peek() {
         None => Ok(node),
-        Some(_) => Err(reader.refused("nothing may follow the policy")),
+        Some(_) => Err(reader.refused("unexpected text after the policy")),
     }
 }
 
-/// Characters of `text` that are no white space, or stand inside a string. For text that is JSON.
+/// Counts the characters of valid JSON text, excluding whitespace outside strings.
 pub fn characters_without_space(text: &str) -> usize {
     let (mut count, mut inside, mut escaped) = (0, false, false);
     for letter in text.chars() {
@@ -68,7 +69,7 @@ impl Reader<'_> {
         self.text.as_bytes().get(self.at).copied()
     }
 
-    /// The next byte that is no white space.
+    /// Skips whitespace and returns the next byte.
     fn peek(&mut self) -> Option<u8> {
         while matches!(self.byte(), Some(b' ' | b'\t' | b'\n' | b'\r')) {
             self.at += 1;
@@ -104,18 +105,18 @@ impl Reader<'_> {
         }
         loop {
             if self.peek() != Some(b'"') {
-                return Err(self.refused("a key in double quotes must stand here"));
+                return Err(self.refused("expected a key in double quotes"));
             }
             let key = self.string()?;
             if !self.takes(b':') {
-                return Err(self.refused("a colon must stand here"));
+                return Err(self.refused("expected a colon"));
             }
             members.push((key, self.value(depth)?));
             if self.takes(b'}') {
                 return Ok(Node::Object(members));
             }
             if !self.takes(b',') {
-                return Err(self.refused("a comma or `}` must stand here"));
+                return Err(self.refused("expected a comma or `}`"));
             }
         }
     }
@@ -132,7 +133,7 @@ impl Reader<'_> {
                 return Ok(Node::List(items));
             }
             if !self.takes(b',') {
-                return Err(self.refused("a comma or `]` must stand here"));
+                return Err(self.refused("expected a comma or `]`"));
             }
         }
     }
@@ -145,7 +146,7 @@ impl Reader<'_> {
                 return Ok(node);
             }
         }
-        Err(self.refused("a value must stand here"))
+        Err(self.refused("expected a value"))
     }
 
     fn digits(&mut self) -> Result<(), Invalid> {
@@ -153,7 +154,7 @@ impl Reader<'_> {
         while self.byte().is_some_and(|byte| byte.is_ascii_digit()) {
             self.at += 1;
         }
-        if self.at == from { Err(self.refused("a digit must stand here")) } else { Ok(()) }
+        if self.at == from { Err(self.refused("expected a digit")) } else { Ok(()) }
     }
 
     fn number(&mut self) -> Result<Node, Invalid> {
@@ -196,7 +197,7 @@ impl Reader<'_> {
                     out.push(letter);
                 }
                 Some(_) => return Err(self.refused("a control character must be escaped")),
-                None => return Err(self.refused("the string does not end")),
+                None => return Err(self.refused("unterminated string")),
             }
         }
     }
@@ -211,38 +212,38 @@ impl Reader<'_> {
             Some(b'r') => '\r',
             Some(b't') => '\t',
             Some(b'u') => return self.scalar(),
-            _ => return Err(self.refused("there is no such escape")),
+            _ => return Err(self.refused("invalid escape sequence")),
         };
         self.at += 1;
         Ok(letter)
     }
 
-    /// Reads what follows `\`, from its `u`.
+    /// Parses a Unicode escape, starting at the `u`.
     fn scalar(&mut self) -> Result<char, Invalid> {
         let first = self.unit()?;
         if !(0xD800..0xDC00).contains(&first) {
-            return char::from_u32(first).ok_or_else(|| self.refused("half a character may not stand alone"));
+            return char::from_u32(first).ok_or_else(|| self.refused("unpaired UTF-16 surrogate"));
         }
         if self.byte() != Some(b'\\') {
-            return Err(self.refused("half a character may not stand alone"));
+            return Err(self.refused("unpaired UTF-16 surrogate"));
         }
         self.at += 1;
         let second = self.unit()?;
         let low = second.checked_sub(0xDC00).filter(|low| *low < 0x400);
         low.and_then(|low| char::from_u32(0x1_0000 + ((first - 0xD800) << 10) + low))
-            .ok_or_else(|| self.refused("half a character may not stand alone"))
+            .ok_or_else(|| self.refused("unpaired UTF-16 surrogate"))
     }
 
     fn unit(&mut self) -> Result<u32, Invalid> {
         let digits = self.text.get(self.at + 1..self.at + 5);
         let unit = digits.filter(|_| self.byte() == Some(b'u')).and_then(hexadecimal);
         self.at += 5;
-        unit.ok_or(Invalid::Json { at: self.at - 5, reason: "four hexadecimal digits must stand here" })
+        unit.ok_or(Invalid::Json { at: self.at - 5, reason: "expected four hexadecimal digits" })
     }
 }
 
 fn hexadecimal(digits: &str) -> Option<u32> {
-    // `from_str_radix` would take a sign.
+    // `from_str_radix` would also accept a sign.
     digits.bytes().all(|byte| byte.is_ascii_hexdigit()).then(|| u32::from_str_radix(digits, 16).ok())?
 }
 
@@ -259,19 +260,19 @@ mod tests {
             assert_eq!(read(&format!(" [ {text} , null ] ")), Ok(listed), "{text}");
         }
         let refused = [
-            ("-", 1, "a digit must stand here"),
-            ("+1", 0, "a value must stand here"),
-            (".5", 0, "a value must stand here"),
+            ("-", 1, "expected a digit"),
+            ("+1", 0, "expected a value"),
+            (".5", 0, "expected a value"),
             ("01", 2, "a number may not begin with zeros"),
             ("-012", 4, "a number may not begin with zeros"),
             ("00", 2, "a number may not begin with zeros"),
-            ("1.", 2, "a digit must stand here"),
-            ("1.e5", 2, "a digit must stand here"),
-            ("1e", 2, "a digit must stand here"),
-            ("1e+", 3, "a digit must stand here"),
-            ("1e5.5", 3, "nothing may follow the policy"),
-            ("1x", 1, "nothing may follow the policy"),
-            ("--1", 1, "a digit must stand here"),
+            ("1.", 2, "expected a digit"),
+            ("1.e5", 2, "expected a digit"),
+            ("1e", 2, "expected a digit"),
+            ("1e+", 3, "expected a digit"),
+            ("1e5.5", 3, "unexpected text after the policy"),
+            ("1x", 1, "unexpected text after the policy"),
+            ("--1", 1, "expected a digit"),
         ];
         for (text, at, reason) in refused {
             assert_eq!(read(text), Err(Invalid::Json { at, reason }), "{text}");
@@ -294,12 +295,12 @@ mod tests {
             let object = Node::Object(vec![(expected.to_owned(), Node::Boolean(true))]);
             assert_eq!(read(&format!("{{{text}:true}}")), Ok(object), "{text}");
         }
-        let half = "half a character may not stand alone";
-        let digits = "four hexadecimal digits must stand here";
+        let half = "unpaired UTF-16 surrogate";
+        let digits = "expected four hexadecimal digits";
         let refused = [
-            ("\"a", 2, "the string does not end"),
-            ("\"a\\", 3, "there is no such escape"),
-            ("\"\\x\"", 2, "there is no such escape"),
+            ("\"a", 2, "unterminated string"),
+            ("\"a\\", 3, "invalid escape sequence"),
+            ("\"\\x\"", 2, "invalid escape sequence"),
             ("\"a\nb\"", 2, "a control character must be escaped"),
             ("\"\u{1F}\"", 1, "a control character must be escaped"),
             (r#""\u12""#, 2, digits),
@@ -332,18 +333,18 @@ mod tests {
             assert_eq!(read(text), Ok(expected), "{text}");
         }
         let refused = [
-            ("", 0, "a value must stand here"),
-            ("nul", 0, "a value must stand here"),
-            ("True", 0, "a value must stand here"),
-            ("[1", 2, "a comma or `]` must stand here"),
-            ("[1 2]", 3, "a comma or `]` must stand here"),
-            ("[1,]", 3, "a value must stand here"),
-            ("[", 1, "a value must stand here"),
-            ("{1:2}", 1, "a key in double quotes must stand here"),
-            ("{\"a\" 1}", 5, "a colon must stand here"),
-            ("{\"a\":1", 6, "a comma or `}` must stand here"),
-            ("{\"a\":1,}", 7, "a key in double quotes must stand here"),
-            ("{}{}", 2, "nothing may follow the policy"),
+            ("", 0, "expected a value"),
+            ("nul", 0, "expected a value"),
+            ("True", 0, "expected a value"),
+            ("[1", 2, "expected a comma or `]`"),
+            ("[1 2]", 3, "expected a comma or `]`"),
+            ("[1,]", 3, "expected a value"),
+            ("[", 1, "expected a value"),
+            ("{1:2}", 1, "expected a key in double quotes"),
+            ("{\"a\" 1}", 5, "expected a colon"),
+            ("{\"a\":1", 6, "expected a comma or `}`"),
+            ("{\"a\":1,}", 7, "expected a key in double quotes"),
+            ("{}{}", 2, "unexpected text after the policy"),
         ];
         for (text, at, reason) in refused {
             assert_eq!(read(text), Err(Invalid::Json { at, reason }), "{text}");

@@ -1,4 +1,5 @@
-//! Names of condition keys, and where in a request their values stand. Case does not matter: `reference_policies_elements_condition`.
+//! Resolves condition keys to their values in a request. Key names are case-insensitive
+//! (`reference_policies_elements_condition`).
 
 use crate::limits::KEY_LIMIT_CHARS;
 use crate::request::{Found, PrincipalKind, Request, Tag, Value};
@@ -10,7 +11,7 @@ pub struct Key {
     place: Place,
 }
 
-/// Where a value comes from. What the request itself says cannot be overridden by its list of other keys.
+/// The source of a key's value. The request's context list cannot override a built-in key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Place {
     CurrentTime,
@@ -35,7 +36,7 @@ enum Place {
     Listed,
 }
 
-/// `reference_policies_condition-keys`.
+/// The built-in keys (`reference_policies_condition-keys`).
 const PLACES: [(&str, Place); 17] = [
     ("aws:CurrentTime", Place::CurrentTime),
     ("aws:EpochTime", Place::EpochTime),
@@ -57,7 +58,7 @@ const PLACES: [(&str, Place); 17] = [
     ("aws:TagKeys", Place::TagKeys),
 ];
 
-/// Keys that a tag's own key follows.
+/// Key prefixes that are followed by a tag key.
 const TAGS: [(&str, Place); 3] = [
     ("aws:PrincipalTag/", Place::PrincipalTag),
     ("aws:ResourceTag/", Place::ResourceTag),
@@ -65,7 +66,7 @@ const TAGS: [(&str, Place); 3] = [
 ];
 
 impl Key {
-    /// Reads `prefix:name`; `Err` says what it must be.
+    /// Parses `prefix:name`. The error describes the expected form.
     pub fn read(text: &str) -> Result<Self, String> {
         let fine = |letter: char| !letter.is_control() && !matches!(letter, '*' | '?' | '$' | '{' | '}' | '\'');
         let prefix = text.split_once(':').filter(|(prefix, name)| !prefix.is_empty() && !name.is_empty());
@@ -75,17 +76,17 @@ impl Key {
         let whole = PLACES.iter().find(|(name, _)| name.eq_ignore_ascii_case(text)).map(|(_, place)| *place);
         let tag = TAGS.iter().find(|(name, _)| tag_key(text, name).is_some()).map(|(_, place)| *place);
         if TAGS.iter().any(|(name, _)| tag_key(text, name) == Some("")) {
-            return Err("the key of a tag must follow it".to_owned());
+            return Err("a tag key must follow the slash".to_owned());
         }
         Ok(Self { name: text.into(), place: whole.or(tag).unwrap_or(Place::Listed) })
     }
 
-    /// As the policy writes it.
+    /// Returns the key as written in the policy.
     pub fn name(&self) -> &str {
         &self.name
     }
 
-    /// Its values in `request`.
+    /// Looks up the key's values in `request`.
     pub fn find<'r>(&self, request: &Request<'r>) -> Found<'r> {
         let who = &request.principal;
         let owner = &request.resource;
@@ -129,7 +130,7 @@ impl Key {
         match (found.next(), found.next()) {
             (None, _) => Found::Nothing,
             (Some((_, values)), None) => values.found(),
-            // Two values for one key, and nothing says which is meant.
+            // The key appears twice, so its value is ambiguous.
             (Some(_), Some(_)) => Found::Unclear,
         }
     }
@@ -140,13 +141,13 @@ impl Key {
         match (found.next(), found.next()) {
             (None, _) => Found::Nothing,
             (Some((_, value)), None) => Found::One(Value::Text(value)),
-            // Tags whose keys differ in case alone.
+            // Two tag keys differ only in case, so the value is ambiguous.
             (Some(_), Some(_)) => Found::Unclear,
         }
     }
 }
 
-/// Whether the key stands for what every request has, or for one of its tags.
+/// Returns whether the key is a built-in key or a tag key.
 pub fn is_of_every_request(text: &str) -> bool {
     PLACES.iter().any(|(name, _)| name.eq_ignore_ascii_case(text))
         || TAGS.iter().any(|(name, _)| tag_key(text, name).is_some())

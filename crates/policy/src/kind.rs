@@ -2,22 +2,22 @@
 
 use std::fmt;
 
-/// What a policy is attached to, and so what it may hold.
+/// The kind of a policy, which determines the elements it may contain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Kind {
     /// Attached to a user, group or role.
     Identity,
     /// Attached to a bus, archive, registry or queue.
     Resource,
-    /// Says who may assume a role.
+    /// Defines who may assume a role.
     Trust,
-    /// Service control policy: the most that principals of an organisation's accounts may do.
+    /// Service control policy: the maximum permissions of principals in an organization's accounts.
     Scp,
-    /// Resource control policy: the most that may be done to resources of an organisation's accounts.
+    /// Resource control policy: the maximum permissions on resources in an organization's accounts.
     Rcp,
     /// Permissions boundary of a user or role.
     Boundary,
-    /// Passed when a session is made.
+    /// Passed when a session is created.
     Session,
 }
 
@@ -26,7 +26,7 @@ impl Kind {
     pub const ALL: [Self; 7] =
         [Self::Identity, Self::Resource, Self::Trust, Self::Scp, Self::Rcp, Self::Boundary, Self::Session];
 
-    /// Its word in messages.
+    /// Returns the kind's name for messages.
     #[must_use]
     pub const fn word(self) -> &'static str {
         match self {
@@ -40,13 +40,13 @@ impl Kind {
         }
     }
 
-    /// Whether parts that an ARN of a resource lacks stand for `*`.
+    /// Returns whether missing parts of a resource ARN default to `*`.
     #[must_use]
     pub const fn completes_arns(self) -> bool {
         matches!(self, Self::Identity | Self::Boundary)
     }
 
-    /// Whether its statements say whom they are about.
+    /// Returns whether statements of this kind name principals.
     #[must_use]
     pub const fn names_principals(self) -> bool {
         matches!(self, Self::Resource | Self::Trust | Self::Rcp)
@@ -62,8 +62,8 @@ impl fmt::Display for Kind {
 /// Version of the policy language: `reference_policies_elements_version`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Version {
-    /// Without variables; also where no version is named.
+    /// Does not support variables. This is the default.
     V2008,
-    /// With variables.
+    /// Supports variables.
     V2012,
 }

@@ -1,9 +1,9 @@
-//! IAM's policies: parsed with a reason for each refusal, compiled, and decided by a total function that says why.
+//! Parses, compiles and evaluates IAM policies, giving a reason for every validation error and decision.
 //!
-//! In: the text of a policy and its kind; a request with its context; time as a value of that context.
-//! Out: a compiled policy, or the path, the value and the limit that refuse it; a decision with layer, statement and reason.
-//! Never: input or output, a clock, a regular expression, recursion that input can drive, work without end, access that is wider for
-//! something that could not be evaluated.
+//! In: a policy's text and kind; a request and its context, including the current time.
+//! Out: a compiled policy or a validation error with its location; a decision with layer, statement and reason.
+//! Never: performs I/O, reads a clock, uses regular expressions, does unbounded work or recursion, or grants more
+//! access because something cannot be evaluated.
 
 #![forbid(unsafe_code)]
 

@@ -1,46 +1,48 @@
-//! Limits of this room. Where AWS documents one, its page stands beside it; the others are ours.
+//! The limits of this crate. Limits that come from AWS name their documentation page.
 
 use crate::kind::Kind;
 
-/// A managed identity policy, and so a boundary: `reference_iam-quotas`. White space does not count.
+/// Maximum size of a managed policy or permissions boundary, excluding whitespace (`reference_iam-quotas`).
 pub const MANAGED_LIMIT_CHARS: usize = 6_144;
-/// A role's trust policy: `reference_iam-quotas`.
+/// Maximum size of a role trust policy (`reference_iam-quotas`).
 pub const TRUST_LIMIT_CHARS: usize = 2_048;
-/// A session policy: `API_AssumeRole`.
+/// Maximum size of a session policy (`API_AssumeRole`).
 pub const SESSION_LIMIT_CHARS: usize = 2_048;
-/// A service or resource control policy; here white space counts: `orgs_reference_limits`, `orgs_manage_policies_scps_syntax`.
+/// Maximum size of a service or resource control policy, including whitespace (`orgs_reference_limits`,
+/// `orgs_manage_policies_scps_syntax`).
 pub const CONTROL_LIMIT_CHARS: usize = 5_120;
-/// A bus policy: `eb-quota`. Other resources share it.
+/// Maximum size of a bus policy (`eb-quota`), also used for other resource policies.
 pub const RESOURCE_LIMIT_CHARS: usize = 10_240;
-/// Any document as it is sent, white space included. A raised limit of characters cannot pass it.
+/// Maximum size of any document, including whitespace. It applies even if a character quota is raised.
 pub const DOCUMENT_LIMIT_BYTES: usize = 1_048_576;
-/// Statements of one policy.
+/// Maximum number of statements in a policy.
 pub const STATEMENTS_LIMIT_COUNT: usize = 4_096;
-/// Objects and arrays inside each other. The deepest policy has six.
+/// Maximum JSON nesting depth. A valid policy needs at most six levels.
 pub const DOCUMENT_LIMIT_DEPTH: usize = 8;
-/// One string of a policy.
+/// Maximum length of a string in a policy.
 pub const TEXT_LIMIT_BYTES: usize = 2_048;
-/// Variables of one string.
+/// Maximum number of variables in one string.
 pub const VARIABLES_LIMIT_COUNT: usize = 8;
-/// Longest value of a request that wildcards are tried on. A longer one cannot be evaluated.
+/// Maximum length of a request value in wildcard matching. A longer value cannot be evaluated.
 pub const WILDCARD_VALUE_LIMIT_BYTES: usize = 2_048;
-/// Steps of one decision: enough for any one pattern on any one value. What is not tried then is unclear.
+/// The step budget of one decision, enough for any single pattern and value. Comparisons beyond it are indeterminate.
 pub const DECISION_LIMIT_STEPS: usize = 1_200_000;
-/// Name of a condition key.
+/// Maximum length of a condition key.
 pub const KEY_LIMIT_CHARS: usize = 256;
-/// A statement id. The user guides have some of 70; the shorthand of `API_PutPermission` takes 64.
+/// Maximum length of a statement id. AWS's user guides contain ids of 70 characters, although `API_PutPermission`
+/// allows only 64.
 pub const SID_LIMIT_CHARS: usize = 128;
-/// What is found of one policy that it says in vain; the rest is found once that is mended.
+/// Maximum number of lint findings reported for one policy.
 pub const FINDINGS_LIMIT_COUNT: usize = 50;
-/// Longest value that a refusal repeats.
+/// Maximum length of a value quoted in an error.
 pub const REPEATED_VALUE_MAX_CHARS: usize = 96;
 
 const _: () = assert!(WILDCARD_VALUE_LIMIT_BYTES >= 1_600, "an ARN has up to 1,600 characters");
-// A pattern of half the value's length is tried most often: at each of the other places, each time nearly to its end.
+// The worst case is a pattern half as long as the value that almost matches at every position.
 const _: () = assert!(DECISION_LIMIT_STEPS > WILDCARD_VALUE_LIMIT_BYTES / 2 * (WILDCARD_VALUE_LIMIT_BYTES / 2 + 64));
 const _: () = assert!(RESOURCE_LIMIT_CHARS <= DOCUMENT_LIMIT_BYTES);
 
-/// Characters that a document of `kind` may have where no quota was raised.
+/// Returns the default character limit for a policy of `kind`.
 #[must_use]
 pub const fn document_limit_chars(kind: Kind) -> usize {
     match kind {

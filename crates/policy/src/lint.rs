@@ -1,8 +1,8 @@
-//! What a sound policy says in vain: actions that there are not, ARNs that no resource can have, conditions on what no request has.
+//! Finds parts of a valid policy that have no effect: unknown actions, impossible ARNs and unknown condition keys.
 //!
-//! In: the text of a policy that was parsed before, and where its cluster stands, if that is known.
-//! Out: findings, each with its place, what stands there, and what to do.
-//! Never: a refusal, since IAM takes all of this too; a word against a wildcard or variable that can match something.
+//! In: the text of a valid policy, and the cluster's ARN scope if known.
+//! Out: findings, each with a location, the value and advice.
+//! Never: rejects a policy (IAM accepts all of these), or flags a wildcard or variable that could match.
 
 mod action;
 mod condition;
@@ -21,20 +21,20 @@ use crate::limits::{FINDINGS_LIMIT_COUNT, REPEATED_VALUE_MAX_CHARS};
 use crate::members::{Members, member};
 use crate::path::{Path, cut};
 
-/// What is wrong.
+/// The kind of a lint finding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Code {
     /// There is no such action.
     ActionUnknown,
-    /// A service that Bascule has not, as AWS has many.
+    /// The service does not exist in Bascule, but may exist in AWS.
     ServiceUnknown,
     /// No resource can have the ARN.
     ResourceImpossible,
     /// Resources of this cluster are in another region.
     ResourceElsewhere,
-    /// No action of the statement is on such a resource.
+    /// None of the statement's actions applies to this resource type.
     ActionNotOnResource,
-    /// A value begins or ends with a blank.
+    /// A value has leading or trailing whitespace.
     Blank,
     /// No request has this condition key.
     KeyUnknown,
@@ -52,13 +52,13 @@ impl Code {
         Self::KeyUnknown,
     ];
 
-    /// The code of this name.
+    /// Looks up a code by name.
     #[must_use]
     pub fn named(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|code| code.name() == name)
     }
 
-    /// Its name, as answers of the API have it.
+    /// Returns the name used in API responses.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -72,23 +72,23 @@ impl Code {
         }
     }
 
-    /// Whether it is likely meant so: policies are shared with AWS, and with clusters elsewhere.
+    /// Returns whether the finding is only informational, because the policy may be shared with AWS or other clusters.
     #[must_use]
     pub const fn is_note(self) -> bool {
         matches!(self, Self::ServiceUnknown | Self::ResourceElsewhere)
     }
 }
 
-/// Something that a policy says in vain.
+/// A part of a policy that has no effect.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Finding {
-    /// What is wrong.
+    /// The kind of finding.
     pub code: Code,
-    /// Where, as in `Statement[0].Action[1]`.
+    /// The location, such as `Statement[0].Action[1]`.
     pub place: String,
-    /// What stands there, at most 96 characters.
+    /// The value, truncated to 96 characters.
     pub value: String,
-    /// What that means, for people.
+    /// A human-readable explanation.
     pub message: String,
 }
 
@@ -98,7 +98,7 @@ impl fmt::Display for Finding {
     }
 }
 
-/// What a policy says in vain; nothing for a text that is no policy. In a cluster at `scope` resources stand in one region.
+/// Lints a policy. Returns no findings if `text` is not a policy. With a `scope`, also flags ARNs in other regions.
 #[must_use]
 pub fn findings(text: &str, scope: Option<&Scope>) -> Vec<Finding> {
     let Ok(Node::Object(policy)) = json::read(text) else { return Vec::new() };
@@ -124,11 +124,11 @@ struct Linting<'a> {
     found: Vec<Finding>,
 }
 
-/// A string of a statement that can match something, and what that is on.
+/// An action or resource entry that can match something, with its resource types.
 struct Sound {
     place: String,
     text: String,
-    /// On whatever there is.
+    /// Whether the entry is `*`.
     is_on_everything: bool,
     on: Vec<&'static Resource>,
 }
@@ -143,8 +143,8 @@ impl Linting<'_> {
         let in_vain = if denies { "it denies nothing" } else { "it allows nothing" };
         let actions = self.each(members, path, "Action", |lint, text, path| lint.action(text, path, in_vain));
         let resources = self.each(members, path, "Resource", |lint, text, path| lint.resource(text, path, in_vain));
-        // Lists of what a statement is not about.
-        let excepts = "it excepts nothing";
+        // Also check the exclusion lists.
+        let excepts = "it excludes nothing";
         self.each(members, path, "NotAction", |lint, text, path| lint.action(text, path, excepts));
         self.each(members, path, "NotResource", |lint, text, path| lint.resource(text, path, excepts));
         if !actions.is_empty() && !resources.is_empty() {
@@ -155,7 +155,7 @@ impl Linting<'_> {
         }
     }
 
-    /// Looks at each string of an element; gives those that can match something.
+    /// Checks each string of an element and returns those that can match something.
     fn each(
         &mut self,
         members: &Members,
@@ -177,7 +177,7 @@ impl Linting<'_> {
         }
     }
 
-    /// Whether the statement's actions are on its resources.
+    /// Checks that the statement's actions apply to its resources.
     fn together(&mut self, actions: &[Sound], resources: &[Sound], in_vain: &str) {
         let meet = |action: &Sound, resource: &Sound| {
             resource.is_on_everything
@@ -190,9 +190,9 @@ impl Linting<'_> {
             let names = actions.iter().map(|action| format!("`{}`", cut(&action.text))).collect::<Vec<_>>();
             let message = match &names[..] {
                 [one] => {
-                    format!("{one} is never asked for on such a resource, so {in_vain}; {}", asked_on(&actions[0]))
+                    format!("{one} does not apply to this resource type, so {in_vain}; {}", asked_on(&actions[0]))
                 }
-                _ => format!("no action of the statement is ever asked for on such a resource, so {in_vain} there"),
+                _ => format!("none of the statement's actions applies to this resource type, so {in_vain} there"),
             };
             self.find(Code::ActionNotOnResource, &resource.place, &resource.text, message);
         }
@@ -202,7 +202,7 @@ impl Linting<'_> {
         for action in actions.iter().filter(|action| !resources.iter().any(|resource| meet(action, resource))) {
             let name = cut(&action.text);
             let message = format!(
-                "`{name}` is never asked for on the statement's resources, so {in_vain} of it; {}",
+                "`{name}` does not apply to any of the statement's resources, so {in_vain}; {}",
                 asked_on(action)
             );
             self.find(Code::ActionNotOnResource, &action.place, &action.text, message);
@@ -216,19 +216,20 @@ impl Linting<'_> {
     }
 }
 
-/// On what an action is asked for.
+/// Describes the resource types that an action applies to.
 fn asked_on(action: &Sound) -> String {
     if action.on.is_empty() {
-        return "it is on no resource in particular and takes `\"Resource\": \"*\"`".to_owned();
+        return "the action has no resource type and requires `\"Resource\": \"*\"`".to_owned();
     }
     let forms = action.on.iter().filter_map(|resource| {
         let service = resource.head.split(':').next()?;
         Some(format!("`{}` of `{service}`", resource.forms.first()?))
     });
-    format!("it is on {}", forms.collect::<Vec<_>>().join(", "))
+    format!("the action applies to {}", forms.collect::<Vec<_>>().join(", "))
 }
 
-/// The value without blanks at its ends, if it has some. Characters without a width are blanks too: they come along when text is copied.
+/// Returns the trimmed value if it has leading or trailing whitespace. Zero-width characters count, because they often
+/// come with pasted text.
 fn trimmed(text: &str) -> Option<&str> {
     let is_blank =
         |letter: char| letter.is_whitespace() || matches!(letter, '\u{200b}'..='\u{200f}' | '\u{2060}' | '\u{feff}');
@@ -236,7 +237,7 @@ fn trimmed(text: &str) -> Option<&str> {
     (trimmed.len() < text.len()).then_some(trimmed)
 }
 
-const _: () = assert!(REPEATED_VALUE_MAX_CHARS == 96, "`Finding::value` says so");
+const _: () = assert!(REPEATED_VALUE_MAX_CHARS == 96, "the documentation of `Finding::value` states this limit");
 
 #[cfg(test)]
 mod tests;

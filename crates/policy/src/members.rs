@@ -1,4 +1,4 @@
-//! Takes the JSON of a document apart into objects, lists and strings, and refuses anything else with its place.
+//! Extracts objects, lists and strings from a policy's JSON, and reports type errors with their location.
 
 use crate::error::Invalid;
 use crate::json::Node;
@@ -7,7 +7,7 @@ use crate::path::Path;
 /// Members of an object.
 pub type Members = [(String, Node)];
 
-/// Refuses an object with a key twice.
+/// Rejects an object with duplicate keys.
 pub fn once(members: &Members, path: &Path<'_>) -> Result<(), Invalid> {
     let mut names: Vec<&str> = members.iter().map(|(name, _)| &**name).collect();
     names.sort_unstable();
@@ -31,7 +31,7 @@ pub fn string<'n>(node: &'n Node, path: &Path<'_>) -> Result<&'n str, Invalid> {
     }
 }
 
-/// Each item of an array, or the one value that stands for it.
+/// Parses each item of an array, or a single value as a one-item array.
 pub fn items<T>(
     node: &Node,
     path: &Path<'_>,

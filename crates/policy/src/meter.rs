@@ -1,5 +1,4 @@
-//! What one decision goes by: the request, and the work that it may still do. Whoever writes policies, or names what is asked
-//! about, may not stop the others.
+//! Limits the work of one decision, so that an expensive policy or request cannot stall other callers.
 
 use std::cell::Cell;
 use std::ops::Deref;
@@ -7,13 +6,13 @@ use std::ops::Deref;
 use crate::limits::DECISION_LIMIT_STEPS;
 use crate::request::Request;
 
-/// A request, and the steps that are left for its decision. A step is about one piece of a pattern tried at one place.
+/// A request with its remaining step budget. One step is roughly one pattern piece tried at one position.
 #[derive(Debug)]
 pub struct Metered<'q, 'r> {
     request: &'q Request<'r>,
     /// Whether the principal has a permissions boundary.
     pub bounded: bool,
-    /// What it takes to find a key.
+    /// The cost of one key lookup.
     search: usize,
     left: Cell<usize>,
 }
@@ -24,19 +23,19 @@ impl<'q, 'r> Metered<'q, 'r> {
         Self { request, bounded, search: 1 + request.context.len() + tags, left: Cell::new(DECISION_LIMIT_STEPS) }
     }
 
-    /// Counts one search for a key; `false` as in [`pay`](Self::pay).
+    /// Charges one key lookup. Returns `false` if the budget is exhausted.
     pub fn pay_search(&self) -> bool {
         self.pay(self.search)
     }
 
-    /// Counts `steps`; `false` once there are no more, from then on for good. What is not tried then is unclear.
+    /// Charges `steps`. Returns `false` once the budget is exhausted, after which all comparisons are indeterminate.
     pub fn pay(&self, steps: usize) -> bool {
         let left = self.left.get().saturating_sub(steps);
         self.left.set(left);
         left > 0
     }
 
-    /// How many steps were paid.
+    /// Returns the number of steps used.
     #[cfg(test)]
     pub const fn paid(&self) -> usize {
         DECISION_LIMIT_STEPS - self.left.get()

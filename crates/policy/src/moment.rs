@@ -4,7 +4,7 @@ use std::fmt;
 
 use bascule_model::time::Millis;
 
-/// A point in time: nanoseconds since 1970, before it below zero.
+/// A point in time, in signed nanoseconds since 1970.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Moment(i128);
 
@@ -20,8 +20,8 @@ impl Moment {
         Self(i128::from(seconds) * NANOS_PER_SECOND)
     }
 
-    /// Reads `YYYY`, `YYYY-MM`, `YYYY-MM-DD`, `YYYY-MM-DDThh:mmZ`, with seconds, with a fraction, with `±hh:mm` for `Z`;
-    /// or seconds since 1970. Four digits are a year: as seconds they would be 1970.
+    /// Parses `YYYY`, `YYYY-MM`, `YYYY-MM-DD`, `YYYY-MM-DDThh:mm[:ss[.fraction]]` with `Z` or `±hh:mm`, or seconds
+    /// since 1970. Exactly four digits are read as a year.
     pub fn read(text: &str) -> Option<Self> {
         let digits = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
         let unsigned = text.strip_prefix('-').unwrap_or(text);
@@ -49,12 +49,12 @@ impl Moment {
     }
 }
 
-/// Exactly `width` digits.
+/// Parses exactly `width` digits.
 fn number(text: &str, width: usize) -> Option<i64> {
     (text.len() == width && text.bytes().all(|byte| byte.is_ascii_digit())).then(|| text.parse().ok())?
 }
 
-/// Nanoseconds that `hh:mm[:ss[.fraction]]` and its zone are behind midnight in UTC.
+/// Parses `hh:mm[:ss[.fraction]]` and a time zone into nanoseconds after midnight UTC.
 fn clock(text: &str) -> Option<i128> {
     let at = text.find(['Z', '+', '-'])?;
     let (time, zone) = text.split_at(at);
@@ -112,7 +112,7 @@ const fn days_before(year: i64, month: i64, day: i64) -> i64 {
     era * 146_097 + of_era * 365 + of_era / 4 - of_era / 100 + of_year - 719_468
 }
 
-/// `YYYY-MM-DDThh:mm:ssZ`, the other way round: Hinnant, `civil_from_days`.
+/// Formats a time as `YYYY-MM-DDThh:mm:ssZ`, using Hinnant's `civil_from_days`.
 pub fn write(out: &mut impl fmt::Write, time: Millis) -> fmt::Result {
     let seconds = time.0 / 1000;
     let days = seconds / 86_400 + 719_468;
@@ -174,7 +174,7 @@ mod tests {
 
     #[test]
     fn what_is_written_is_read_again() {
-        // A prime near a day and a half, so that days, hours, minutes and seconds all go round.
+        // Step by a prime number of seconds, about a day and a half, so that all date and time fields vary.
         for at in 0..60_000_u64 {
             let time = Millis(at * 129_607_000);
             let mut shown = String::new();

@@ -1,4 +1,4 @@
-//! Reads the conditions of a statement: each operator, its keys, and their values in the operator's own type.
+//! Parses a statement's conditions: operators, keys, and values of each operator's type.
 
 use crate::address::Block;
 use crate::arn::ArnPattern;
@@ -64,7 +64,7 @@ fn operands(operator: Operator, node: &Node, version: Version, path: &Path<'_>) 
     }
 }
 
-/// Each value of `node` as text; numbers and booleans may stand without quotes.
+/// Parses each value of `node` from its text. Numbers and booleans may be unquoted.
 fn each<T>(node: &Node, path: &Path<'_>, read: impl Fn(&str) -> Result<T, String>) -> Result<Box<[T]>, Invalid> {
     items(node, path, |node, path| {
         let text = match node {
@@ -94,6 +94,6 @@ fn null(text: &str) -> Result<bool, String> {
     match text {
         _ if text.eq_ignore_ascii_case("true") => Ok(true),
         _ if text.eq_ignore_ascii_case("false") => Ok(false),
-        _ => Err("it must be `true`, if the key may not be there, or `false`, if it must".to_owned()),
+        _ => Err("it must be `true` (the key is absent) or `false` (the key is present)".to_owned()),
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::condition::{Operator, Relation, Set, Test};
 
-/// Name, what it compares, whether it is negated.
+/// Each operator's name, comparison kind, and whether it is negated.
 const OPERATORS: [(&str, Test, bool); 27] = [
     ("StringEquals", Test::Text, false),
     ("StringNotEquals", Test::Text, true),
@@ -34,8 +34,9 @@ const OPERATORS: [(&str, Test, bool); 27] = [
     ("Null", Test::Null, false),
 ];
 
-/// For refusals.
-pub const KNOWN: &str = "the condition operators of IAM, each with `ForAllValues:` or `ForAnyValue:` before and `IfExists` behind it (`Null` without)";
+/// Describes the valid operators in error messages.
+pub const KNOWN: &str = "the condition operators of IAM (all except `Null` allow the prefix `ForAllValues:` or `ForAnyValue:` and the \
+     suffix `IfExists`)";
 
 /// Reads an operator's name.
 pub fn read(name: &str) -> Option<Operator> {
@@ -48,11 +49,11 @@ pub fn read(name: &str) -> Option<Operator> {
     let (base, if_exists) = rest.strip_suffix("IfExists").map_or((rest, false), |base| (base, true));
     let (_, test, negated) = OPERATORS.iter().find(|(known, ..)| *known == base)?;
     let operator = Operator { set, test: *test, negated: *negated, if_exists };
-    // `Null` asks whether the key is there; with either it would ask twice.
+    // `Null` already tests for the key's presence, so it allows neither a set prefix nor `IfExists`.
     (*test != Test::Null || set == Set::Single && !if_exists).then_some(operator)
 }
 
-/// Every name of an operator without set and `IfExists`, and whether it is negated.
+/// Returns each base operator name and whether it is negated.
 #[cfg(test)]
 pub fn names() -> impl Iterator<Item = (&'static str, bool)> {
     OPERATORS.iter().map(|(name, _, negated)| (*name, *negated))

@@ -1,11 +1,11 @@
-//! A place in a document, written out only if something is refused there.
+//! Locations in a policy document, formatted only when an error needs them.
 
 use std::fmt;
 
 use crate::error::Invalid;
 use crate::limits::REPEATED_VALUE_MAX_CHARS;
 
-/// A place in a document.
+/// A location in a policy document.
 #[derive(Debug, Clone, Copy)]
 pub enum Path<'p> {
     Root,
@@ -43,7 +43,7 @@ impl<'p> Path<'p> {
     }
 }
 
-/// Paths are no deeper than documents, so that the recursion ends soon.
+/// The recursion is bounded by the document depth limit.
 impl fmt::Display for Path<'_> {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -55,7 +55,7 @@ impl fmt::Display for Path<'_> {
     }
 }
 
-/// The text without control characters, and no longer than a message should be.
+/// Truncates a value for use in a message and replaces control characters.
 pub fn cut(text: &str) -> String {
     let plain = |letter: char| if letter.is_control() { '\u{FFFD}' } else { letter };
     text.chars().take(REPEATED_VALUE_MAX_CHARS).map(plain).collect()

@@ -1,6 +1,6 @@
-//! What a template consists of, and whether case counts when it is compared.
+//! The elements of a template, and the case sensitivity of a comparison.
 
-/// A step of a template.
+/// One element of a template.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Piece {
     Text(Box<str>),
@@ -8,11 +8,11 @@ pub enum Piece {
     One,
     /// `*`: any characters, or none.
     Many,
-    /// The variable of that index.
+    /// The variable with this index.
     Variable(usize),
 }
 
-/// Whether letters of both cases are the same. Only ASCII's: names of actions have no others.
+/// Whether a comparison ignores ASCII case, which is sufficient for action names.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Case {
     Sensitive,

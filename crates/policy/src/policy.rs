@@ -1,4 +1,4 @@
-//! A policy, compiled: its statements, its index, and what it says about one request.
+//! A compiled policy and its evaluation against one request.
 
 use crate::error::Invalid;
 use crate::index::{Asked, Index};
@@ -13,7 +13,7 @@ use crate::statement::{Effect, Listed, Statement};
 use crate::template::{Fit, Template};
 use crate::truth::{self, Truth};
 
-/// A policy that can be asked. Immutable; share it.
+/// A compiled, immutable policy.
 #[derive(Debug, Clone)]
 pub struct Policy {
     name: Box<str>,
@@ -24,62 +24,63 @@ pub struct Policy {
 }
 
 impl Policy {
-    /// Reads the JSON of a policy. `name` is what decisions call it: an ARN, or the name of an inline policy.
+    /// Parses a JSON policy. `name` identifies it in decisions: an ARN or an inline policy's name.
     ///
     /// # Errors
-    /// [`Invalid`], with the place, what was found and the limit.
+    /// Fails with [`Invalid`], which gives the location and reason.
     pub fn parse(kind: Kind, name: &str, text: &str) -> Result<Self, Invalid> {
         Self::parse_within(kind, name, text, document_limit_chars(kind))
     }
 
-    /// The same where a quota was raised or is another: inline policies share one, see [`bascule_model::limits`].
+    /// Like [`Policy::parse`] with a custom size limit, for a raised quota or the shared quota of inline policies; see
+    /// [`bascule_model::limits`].
     ///
     /// # Errors
-    /// [`Invalid`], with the place, what was found and the limit.
+    /// Fails with [`Invalid`], which gives the location and reason.
     pub fn parse_within(kind: Kind, name: &str, text: &str, limit_chars: usize) -> Result<Self, Invalid> {
         let statements = read::document(kind, text, limit_chars)?;
         let index = Index::of(&statements);
         Ok(Self { name: name.into(), kind, statements: statements.into(), index, readable: true })
     }
 
-    /// Whether a document has an ARN such as `arn:aws:sqs`, with fewer than six parts. Builds before feature level 1 cannot read it, and
-    /// deny everything to whoever has such a policy.
+    /// Returns whether a document has an ARN with fewer than six parts, such as `arn:aws:sqs`. Builds before feature
+    /// level 1 cannot parse such a policy, and deny all requests that it applies to.
     #[must_use]
     pub fn has_short_arn(text: &str) -> bool {
         read::has_short_arn(text)
     }
 
-    /// Stands for a stored policy that this version cannot read: every decision that meets it is a denial, since nobody
-    /// knows what it would have denied.
+    /// Creates a placeholder for a stored policy that this build cannot parse. It denies every request, because the
+    /// original might contain any `Deny`.
     #[must_use]
     pub fn unreadable(kind: Kind, name: &str) -> Self {
         Self { name: name.into(), kind, statements: Box::default(), index: Index::of(&[]), readable: false }
     }
 
-    /// What decisions call it.
+    /// Returns the name used in decisions.
     #[must_use]
     pub fn name(&self) -> &str {
         &self.name
     }
 
-    /// What it is attached to.
+    /// Returns the policy kind.
     #[must_use]
     pub const fn kind(&self) -> Kind {
         self.kind
     }
 
-    /// Its statements, in order.
+    /// Returns the statements in document order.
     #[must_use]
     pub fn statements(&self) -> &[Statement] {
         &self.statements
     }
 
-    /// Statements that the index gives for `asked`.
+    /// Returns the indexes of the statements that might match the request.
     pub(crate) fn candidates(&self, asked: &Asked) -> impl Iterator<Item = usize> {
         self.index.candidates(asked)
     }
 
-    /// What it says about `request`, whose hashes are `asked`.
+    /// Evaluates the policy for `request`, using its precomputed index hashes.
     pub(crate) fn judge(&self, request: &Metered<'_, '_>, asked: &Asked) -> Judgement {
         let mut judgement = Judgement { deny: None, allow: None };
         if !self.readable {
@@ -89,7 +90,7 @@ impl Policy {
             let Some(statement) = self.statements.get(at) else { continue };
             let Some(reach) = statement.reach(request) else { continue };
             match statement.effect {
-                // Nothing is left to find out about.
+                // An equally direct allow has already been found.
                 Effect::Allow if judgement.allow.is_some_and(|(_, before)| before >= reach) => {}
                 Effect::Allow if statement.applies(request) == Truth::Yes => judgement.allow = Some((at, reach)),
                 Effect::Allow => {}
@@ -107,48 +108,49 @@ impl Policy {
     }
 }
 
-/// What one policy says.
+/// The result of evaluating one policy.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Judgement {
     pub(crate) deny: Option<Deny>,
-    /// The allowing statement that reaches furthest.
+    /// The allowing statement with the most direct principal match.
     pub(crate) allow: Option<(usize, Reach)>,
 }
 
 /// Why a policy denies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Deny {
-    /// A statement says so.
+    /// The `Deny` statement at this index applies.
     Statement(usize),
-    /// A statement may say so; it cannot be evaluated.
+    /// The `Deny` statement at this index cannot be evaluated.
     Unclear(usize),
     Unreadable,
 }
 
-/// How directly a statement names a principal, least first. In one account this decides which other policies still count:
-/// `reference_policies_evaluation-logic`, resource-based policies and implicit denies.
+/// How directly a statement names a principal, in ascending order. Within one account, this determines which other
+/// policies must also allow (`reference_policies_evaluation-logic`, resource-based policies and implicit denies).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Reach {
-    /// By its account: the account's own policies decide.
+    /// Through the account, so the principal's identity policies decide.
     Account,
-    /// By its role: boundary and session policy still limit it.
+    /// Through the role, so the boundary and session policies still apply.
     Role,
-    /// By itself, or with everybody.
+    /// By the principal's own ARN or name, or by `*`.
     Direct,
 }
 
 impl Statement {
-    /// How the statement is about the request's principal; `None` if it is not.
+    /// Returns how directly the statement matches the request's principal, or `None` if it does not.
     pub(crate) fn reach(&self, request: &Metered<'_, '_>) -> Option<Reach> {
         let Some(Listed { negated, items }) = &self.principals else { return Some(Reach::Direct) };
         if *negated {
-            // Whoever has a boundary is not spared, listed or not: `reference_policies_elements_notprincipal`.
+            // `NotPrincipal` never exempts a principal with a permissions boundary
+            // (`reference_policies_elements_notprincipal`).
             return (request.bounded || !is_spared(items, request)).then_some(Reach::Direct);
         }
         items.iter().filter_map(|pattern| reach(pattern, request)).max()
     }
 
-    /// Whether action, resource and conditions hold.
+    /// Evaluates the action, resource and conditions.
     pub(crate) fn applies(&self, request: &Metered<'_, '_>) -> Truth {
         let action = self.is_about_action(request);
         if action == Truth::No {
@@ -172,13 +174,13 @@ impl Statement {
 }
 
 impl Listed<Template> {
-    /// Whether `value` is listed, or is not where the list says what it is not about.
+    /// Returns whether `value` matches the list, inverted for `NotAction` and `NotResource`.
     fn hold(&self, value: &str, case: Case, request: &Metered<'_, '_>) -> Truth {
         let fits = |own: &Template| match own.fits(value, case, request) {
             Fit::Yes => Truth::Yes,
             Fit::No => Truth::No,
-            // A variable without a value matches no resource, in `Resource` and in `NotResource`: whether it keeps the latter
-            // from being about the request, or makes it about all, its page leaves open.
+            // A variable without a value matches no resource. AWS does not document the effect in `NotResource`, so
+            // that case is indeterminate.
             Fit::Unresolved if !self.negated => Truth::No,
             Fit::Unresolved | Fit::Unclear => Truth::Unclear,
         };
@@ -204,8 +206,8 @@ fn reach(pattern: &PrincipalPattern, request: &Request<'_>) -> Option<Reach> {
     }
 }
 
-/// Whether `NotPrincipal` spares the principal: it must be listed with all that it is, its account and its role included:
-/// `reference_policies_elements_notprincipal`.
+/// Returns whether `NotPrincipal` exempts the principal, which requires listing its account and role too
+/// (`reference_policies_elements_notprincipal`).
 fn is_spared(items: &[PrincipalPattern], request: &Request<'_>) -> bool {
     let who = &request.principal;
     let has = |text: &str| items.iter().any(|item| matches!(item, PrincipalPattern::Arn(own) if **own == *text));

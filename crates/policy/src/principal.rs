@@ -1,14 +1,14 @@
-//! Reads the entries of `Principal`: whom a statement is about.
+//! Parses the entries of `Principal`.
 
 use bascule_model::arn::Arn;
 use bascule_model::name::AccountId;
 
-/// Whom a statement is about: `reference_policies_elements_principal`.
+/// A principal named in a statement (`reference_policies_elements_principal`).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum PrincipalPattern {
     /// `*`.
     Any,
-    /// An account: everybody in it, as far as the account's own policies let them.
+    /// All principals of an account, subject to that account's own policies.
     Account(AccountId),
     /// A user, a role or a role session, by its ARN.
     Arn(Box<str>),

@@ -1,4 +1,4 @@
-//! Reads a document: JSON to statements, with what each kind of policy may hold.
+//! Parses a policy document into statements and enforces the rules for each policy kind.
 //!
 //! Sources: `reference_policies_grammar`, `orgs_manage_policies_scps_syntax`, `orgs_manage_policies_rcps_syntax`.
 
@@ -22,7 +22,7 @@ const STATEMENT_ELEMENTS: &str =
     "`Sid`, `Effect`, `Principal`, `NotPrincipal`, `Action`, `NotAction`, `Resource`, `NotResource`, `Condition`";
 const PRINCIPAL_TYPES: &str = "`AWS`, `Service`";
 
-/// The statements of `text`.
+/// Parses and validates the statements of `text`.
 pub fn document(kind: Kind, text: &str, limit_chars: usize) -> Result<Vec<Statement>, Invalid> {
     let large = |found, unit, limit| Err(Invalid::Large { kind, found, unit, limit });
     if text.len() > DOCUMENT_LIMIT_BYTES {
@@ -145,7 +145,8 @@ impl Reading {
         Ok(statement)
     }
 
-    /// `reference_policies_elements_sid`: letters and digits in IAM's own policies; other services take more. An empty one is none.
+    /// Validates a `Sid`: letters and digits, or printable ASCII in policies that name principals
+    /// (`reference_policies_elements_sid`). An empty `Sid` counts as absent.
     fn sid(self, node: &Node, path: &Path<'_>) -> Result<Option<Box<str>>, Invalid> {
         let sid = string(node, path)?;
         let own = !self.kind.names_principals();
@@ -156,7 +157,7 @@ impl Reading {
         }
         if !sid.chars().all(fine) {
             let letters = if own { "letters and digits" } else { "printable ASCII characters" };
-            return Err(path.refuses(sid, format!("it may have {letters} alone")));
+            return Err(path.refuses(sid, format!("it may contain only {letters}")));
         }
         Ok(Some(sid.into()).filter(|_| !sid.is_empty()))
     }
@@ -170,7 +171,7 @@ impl Reading {
             let text = string(node, path)?;
             let action = action::read(text).map_err(|reason| path.refuses(text, reason))?;
             if self.kind == Kind::Trust && !text.to_ascii_lowercase().starts_with("sts:") {
-                return Err(path.refuses(text, "a role trust policy is about actions of `sts` alone"));
+                return Err(path.refuses(text, "a role trust policy may contain only `sts` actions"));
             }
             Ok(action)
         })?;
@@ -184,7 +185,7 @@ impl Reading {
         };
         if self.kind == Kind::Trust {
             let element = if negated { "NotResource" } else { "Resource" };
-            return Err(path.has_no_place_for(element, "role trust policies, which are about their own role"));
+            return Err(path.has_no_place_for(element, "role trust policies, which always apply to their own role"));
         }
         let items = items(node, &path.field(name), |node, path| {
             let text = string(node, path)?;
@@ -209,19 +210,19 @@ impl Reading {
             return Err(path.has_no_place_for(element, format!("{} policies", self.kind)));
         }
         if negated && effect == Effect::Allow {
-            return Err(path.has_no_place_for(element, "a statement that allows: it would allow strangers"));
+            return Err(
+                path.has_no_place_for(element, "an `Allow` statement, where it would grant access to everyone else")
+            );
         }
         let items = principal_map(node, &path.field(name))?;
         if self.kind == Kind::Rcp && (negated || *items != [PrincipalPattern::Any]) {
-            return Err(path
-                .field(name)
-                .refuses(element, "a resource control policy has `\"Principal\": \"*\"` alone"));
+            return Err(path.field(name).refuses(element, "a resource control policy must use `\"Principal\": \"*\"`"));
         }
         Ok(Some(Listed { negated, items }))
     }
 }
 
-/// The one of two elements that is there.
+/// Returns whichever of an element and its `Not` form is present, and rejects having both.
 fn pair<'n>(
     members: &'n Members,
     plain: &'static str,
@@ -272,14 +273,14 @@ fn principal_map(node: &Node, path: &Path<'_>) -> Result<Box<[PrincipalPattern]>
     Ok(all.into())
 }
 
-/// `Allow` belongs to `RCPFullAWSAccess` alone, which allows everything.
+/// In a resource control policy, the only valid `Allow` is the allow-all of `RCPFullAWSAccess`.
 fn rcp_allows_all_or_nothing(statement: &Statement, path: &Path<'_>) -> Result<(), Invalid> {
     let everything = |listed: &Listed<Template>| !listed.negated && listed.items.iter().any(Template::is_everything);
     let all = everything(&statement.actions)
         && statement.resources.as_ref().is_some_and(everything)
         && statement.conditions.is_empty();
     if statement.effect == Effect::Allow && !all {
-        let reason = "a resource control policy denies, or allows everything to everybody";
+        let reason = "a resource control policy may use `Allow` only for all actions and resources, without conditions";
         return Err(path.field("Effect").refuses("Allow", reason));
     }
     Ok(())

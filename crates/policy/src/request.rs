@@ -1,4 +1,4 @@
-//! What is asked: who, which action, on what, and the keys that conditions look at. Everything is borrowed.
+//! An authorization request: principal, action, resource and condition keys, all borrowed.
 
 use std::fmt::{self, Write as _};
 use std::net::IpAddr;
@@ -11,40 +11,41 @@ pub type Tag<'a> = (&'a str, &'a str);
 /// A condition key's name and its values.
 pub type Entry<'a> = (&'a str, Values<'a>);
 
-/// One question. Keys about principal, resource, tags and time are taken from the fields here; `context` has all others.
+/// An authorization request. Condition keys for the principal, resource, tags and time come from its fields, and all
+/// others from `context`.
 #[derive(Debug, Clone, Copy)]
 pub struct Request<'a> {
-    /// Who asks.
+    /// The caller.
     pub principal: Principal<'a>,
     /// For example `events:PutEvents`. Case does not matter.
     pub action: &'a str,
-    /// On what.
+    /// The resource being accessed.
     pub resource: Resource<'a>,
-    /// The time that `aws:CurrentTime` and `aws:EpochTime` have.
+    /// The value of `aws:CurrentTime` and `aws:EpochTime`.
     pub now: Millis,
     /// Tags that the request would set: `aws:RequestTag/*` and `aws:TagKeys`.
     pub tags: &'a [Tag<'a>],
-    /// Further keys, for example `aws:SourceIp`, `aws:SecureTransport`, `events:source`. A key that is derived from another
-    /// field is passed over here; one that stands here twice cannot be evaluated.
+    /// Other condition keys, such as `aws:SourceIp` or `events:source`. Entries for built-in keys are ignored, and a
+    /// duplicate key cannot be evaluated.
     pub context: &'a [Entry<'a>],
 }
 
-/// Who asks.
+/// The caller of a request.
 #[derive(Debug, Clone, Copy)]
 pub struct Principal<'a> {
-    /// What it is, with its ARNs.
+    /// The principal's type and ARNs.
     pub kind: PrincipalKind<'a>,
-    /// Its account; `None` for a service.
+    /// The principal's account, or `None` for a service.
     pub account: Option<AccountId>,
-    /// Where its account stands in an organisation.
+    /// The account's position in its organization.
     pub org: Option<Membership<'a>>,
-    /// Its own tags and those of its session: `aws:PrincipalTag/*`.
+    /// The principal and session tags (`aws:PrincipalTag/*`).
     pub tags: &'a [Tag<'a>],
-    /// Its unique id: `aws:userid`. Empty if it has none.
+    /// The unique id (`aws:userid`), or an empty string.
     pub id: &'a str,
 }
 
-/// What a principal is: `reference_policies_elements_principal`.
+/// The type of a principal (`reference_policies_elements_principal`).
 #[derive(Debug, Clone, Copy)]
 pub enum PrincipalKind<'a> {
     /// An account's root user.
@@ -56,7 +57,7 @@ pub enum PrincipalKind<'a> {
     User {
         /// `arn:aws:iam::ACCOUNT:user/PATH/NAME`.
         arn: &'a str,
-        /// `NAME`: `aws:username`.
+        /// The user name (`aws:username`).
         name: &'a str,
     },
     /// A session of a role.
@@ -65,10 +66,10 @@ pub enum PrincipalKind<'a> {
         role_arn: &'a str,
         /// `arn:aws:sts::ACCOUNT:assumed-role/NAME/SESSION`.
         session_arn: &'a str,
-        /// When it was made: `aws:TokenIssueTime`.
+        /// The session's creation time (`aws:TokenIssueTime`).
         issued: Millis,
     },
-    /// A service that asks for itself.
+    /// A service acting on its own behalf.
     Service {
         /// For example `events.amazonaws.com`.
         name: &'a str,
@@ -76,7 +77,7 @@ pub enum PrincipalKind<'a> {
 }
 
 impl<'a> PrincipalKind<'a> {
-    /// `aws:PrincipalArn`: for a session the ARN of its role; services have none.
+    /// Returns `aws:PrincipalArn`: the role's ARN for a session, and `None` for a service.
     #[must_use]
     pub const fn arn(&self) -> Option<&'a str> {
         match *self {
@@ -86,7 +87,7 @@ impl<'a> PrincipalKind<'a> {
         }
     }
 
-    /// `aws:PrincipalType`.
+    /// Returns `aws:PrincipalType`.
     pub(crate) const fn word(&self) -> Option<&'static str> {
         match self {
             Self::Root { .. } => Some("Account"),
@@ -97,7 +98,7 @@ impl<'a> PrincipalKind<'a> {
     }
 }
 
-/// An account's place in an organisation.
+/// An account's position in an organization.
 #[derive(Debug, Clone, Copy)]
 pub struct Membership<'a> {
     /// For example `o-a1b2c3d4e5`.
@@ -106,25 +107,25 @@ pub struct Membership<'a> {
     pub path: &'a str,
 }
 
-/// What the action is on.
+/// The resource that a request accesses.
 #[derive(Debug, Clone, Copy)]
 pub struct Resource<'a> {
-    /// Its ARN; `*` for actions that are on no single resource.
+    /// The resource's ARN, or `*` for actions without a specific resource.
     pub arn: &'a str,
-    /// The account that owns it.
+    /// The owning account.
     pub account: AccountId,
-    /// Where that account stands in an organisation.
+    /// The owning account's position in its organization.
     pub org: Option<Membership<'a>>,
-    /// Its tags: `aws:ResourceTag/*`.
+    /// The resource's tags (`aws:ResourceTag/*`).
     pub tags: &'a [Tag<'a>],
 }
 
 /// Values of a condition key.
 #[derive(Debug, Clone, Copy)]
 pub enum Values<'a> {
-    /// One.
+    /// A single value.
     One(Value<'a>),
-    /// Any number, for keys that have several; none of them is as if the key were not there.
+    /// The values of a multivalued key. An empty list counts as a missing key.
     Many(&'a [&'a str]),
 }
 
@@ -139,7 +140,7 @@ impl<'a> Values<'a> {
     }
 }
 
-/// A value. What is no text is shown as AWS writes it where a policy compares text with it.
+/// A condition value. String operators see non-string values in AWS's text format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Value<'a> {
     /// Text.
@@ -161,7 +162,7 @@ pub enum Value<'a> {
 }
 
 impl<'a> Value<'a> {
-    /// The text, if it is one.
+    /// Returns the string if this is a string value.
     pub(crate) const fn borrowed(&self) -> Option<&'a str> {
         match self {
             Self::Text(text) => Some(text),
@@ -169,10 +170,10 @@ impl<'a> Value<'a> {
         }
     }
 
-    /// What is no text, as text. Everything but bytes fits.
+    /// Formats a non-string value as text. Bytes produce an empty string.
     pub(crate) fn shown(&self) -> Scratch {
         let mut scratch = Scratch::default();
-        // A text that does not fit is cut by the scratch, not refused.
+        // Text that is too long for the buffer is omitted.
         let _ = match self {
             Self::Text(text) => scratch.write_str(text),
             Self::Bool(value) => write!(scratch, "{value}"),
@@ -187,7 +188,7 @@ impl<'a> Value<'a> {
     }
 }
 
-/// What a request has for a key.
+/// The result of looking up a condition key in a request.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Found<'r> {
     Nothing,
@@ -195,7 +196,7 @@ pub(crate) enum Found<'r> {
     Many(&'r [&'r str]),
     /// The keys of these tags.
     Keys(&'r [Tag<'r>]),
-    /// Values that contradict each other.
+    /// The key has conflicting entries.
     Unclear,
 }
 
@@ -209,7 +210,7 @@ impl<'r> Found<'r> {
         }
     }
 
-    /// How many values.
+    /// Returns the number of values.
     pub(crate) const fn count(self) -> usize {
         match self {
             Self::Nothing | Self::Unclear => 0,
@@ -231,7 +232,7 @@ impl<'r> Found<'r> {
     }
 }
 
-/// A short text on the stack. The longest is an IPv6 address with 39 bytes.
+/// A small stack buffer for formatted values. The longest is a 39-byte IPv6 address.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Scratch {
     bytes: [u8; 48],

@@ -7,9 +7,9 @@ use crate::template::Template;
 /// What a statement does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Effect {
-    /// Allows.
+    /// Allows the request.
     Allow,
-    /// Denies, whatever allows.
+    /// Denies the request, overriding any allow.
     Deny,
 }
 
@@ -21,26 +21,26 @@ pub struct Statement {
     /// `None` where the kind of policy names no principals.
     pub(crate) principals: Option<Listed<PrincipalPattern>>,
     pub(crate) actions: Listed<Template>,
-    /// `None` in trust policies, which are about the role that they are attached to.
+    /// `None` in trust policies, which apply to the role that they are attached to.
     pub(crate) resources: Option<Listed<Template>>,
     pub(crate) conditions: Box<[Condition]>,
 }
 
 impl Statement {
-    /// Its `Sid`, if it has one.
+    /// Returns the `Sid`, if any.
     #[must_use]
     pub fn sid(&self) -> Option<&str> {
         self.sid.as_deref()
     }
 
-    /// Its effect.
+    /// Returns the effect.
     #[must_use]
     pub const fn effect(&self) -> Effect {
         self.effect
     }
 }
 
-/// A list, and whether the statement is about what is in it or about everything else.
+/// The items of a statement element, and whether the element is negated, as in `NotAction`.
 #[derive(Debug, Clone)]
 pub(crate) struct Listed<T> {
     pub(crate) negated: bool,

@@ -1,7 +1,8 @@
-//! Strings of a policy with wildcards and variables: read once, tried on a request's values without allocation.
+//! Policy strings with wildcards and variables, parsed once and matched without allocation.
 //!
-//! Sources: `reference_policies_variables`, `reference_policies_elements_resource`, `reference_policies_elements_condition_operators`.
-//! AWS does not say whether wildcards in a variable's value count. Here they do not: a name may not widen a policy.
+//! Sources: `reference_policies_variables`, `reference_policies_elements_resource`,
+//! `reference_policies_elements_condition_operators`. AWS does not specify whether wildcards in a variable's value are
+//! active. Here they are literal, so that a crafted name cannot widen a policy.
 
 use crate::glob;
 use crate::key::Key;
@@ -11,11 +12,11 @@ use crate::meter::Metered;
 use crate::piece::{Case, Piece};
 use crate::request::{Found, Scratch};
 
-/// What an allocation takes.
+/// The step cost of an allocation.
 const ALLOCATION_STEPS: usize = 64;
-/// What filling in a variable takes, beside the search for it.
+/// The step cost of substituting a variable, excluding the key lookup.
 const VARIABLE_STEPS: usize = 8;
-/// What ignoring case takes, beside what it takes for each byte.
+/// The fixed step cost of a case-insensitive comparison, excluding the per-byte cost.
 const FOLDING_STEPS: usize = 16;
 
 #[derive(Debug, Clone)]
@@ -24,33 +25,33 @@ struct Variable {
     default: Option<Box<str>>,
 }
 
-/// Whether `*` and `?` stand for others.
+/// Whether `*` and `?` are wildcards or literal characters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Wildcards {
     Count,
     AreText,
 }
 
-/// How a value fits.
+/// The result of matching a value against a template.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fit {
     Yes,
     No,
     /// A variable has no value.
     Unresolved,
-    /// A variable has several values, the value is longer than wildcards are tried on, or the decision has done all the work
-    /// that it may.
+    /// The match cannot be evaluated: a variable has several values, the value is too long for wildcards, or the step
+    /// budget is exhausted.
     Unclear,
 }
 
-/// A string of a policy.
+/// A parsed policy string with wildcards and variables.
 #[derive(Debug, Clone)]
 pub struct Template {
     pieces: Box<[Piece]>,
     variables: Box<[Variable]>,
 }
 
-/// A variable's value: a request's own text, or a short one made for the occasion.
+/// A variable's value: borrowed from the request, or formatted into a stack buffer.
 enum Filled<'r> {
     Text(&'r str),
     Short(Scratch),
@@ -66,7 +67,7 @@ impl Filled<'_> {
 }
 
 impl Template {
-    /// Reads a string; `Err` says what it must be.
+    /// Parses a policy string. The error describes the violated rule.
     pub fn read(text: &str, version: Version, wildcards: Wildcards) -> Result<Self, String> {
         if text.len() > TEXT_LIMIT_BYTES {
             return Err(format!("it has {} bytes, the limit is {TEXT_LIMIT_BYTES}", text.len()));
@@ -85,7 +86,7 @@ impl Template {
         Ok(building.done())
     }
 
-    /// The text, if it stands for itself alone.
+    /// Returns the text if the template has no wildcards or variables.
     pub fn literal(&self) -> Option<&str> {
         match &*self.pieces {
             [] => Some(""),
@@ -102,12 +103,12 @@ impl Template {
         !self.variables.is_empty()
     }
 
-    /// Whether it stands for every value.
+    /// Returns whether the template is `*`.
     pub fn is_everything(&self) -> bool {
         *self.pieces == [Piece::Many]
     }
 
-    /// Tries it on `value`.
+    /// Matches `value` against the template.
     pub fn fits(&self, value: &str, case: Case, request: &Metered<'_, '_>) -> Fit {
         if !request.pay(1) {
             return Fit::Unclear;
@@ -116,7 +117,7 @@ impl Template {
             return Fit::Yes;
         }
         if let [Piece::Text(own)] = &*self.pieces {
-            // Most templates are plain, and most values another's: their lengths tell.
+            // Fast path: most templates are literals, and most mismatches already differ in length.
             let same = match case {
                 Case::Sensitive => **own == *value,
                 Case::Ignored => own.eq_ignore_ascii_case(value),
@@ -134,7 +135,7 @@ impl Template {
     }
 
     fn tried(&self, value: &str, case: Case, texts: &[&str], request: &Metered<'_, '_>) -> Fit {
-        // Without wildcards one pass decides, however long the value is.
+        // The length limit applies only with wildcards; otherwise a single pass decides.
         let wild = || self.pieces.iter().any(|piece| matches!(piece, Piece::One | Piece::Many));
         if value.len() > WILDCARD_VALUE_LIMIT_BYTES && wild() {
             return Fit::Unclear;
@@ -147,7 +148,7 @@ impl Template {
         }
     }
 
-    /// Fills in the variables' values, or the defaults of those that have none.
+    /// Looks up each variable's value, falling back to its default.
     fn fill<'r>(&'r self, filled: &mut [Filled<'r>], request: &Metered<'_, 'r>) -> Result<(), Fit> {
         self.variables.iter().zip(filled).try_for_each(|(variable, place)| {
             if !request.pay_search() || !request.pay(VARIABLE_STEPS) {
@@ -167,7 +168,7 @@ impl Template {
         })
     }
 
-    /// With its variables' values as text, which allocates; `Err` if one has none, or several.
+    /// Returns an allocated copy with the variables substituted. Fails if a variable has no value or several.
     pub fn resolved(&self, request: &Metered<'_, '_>) -> Result<Self, Fit> {
         request.pay(ALLOCATION_STEPS * (1 + self.pieces.len()));
         let mut filled = [const { Filled::Text("") }; VARIABLES_LIMIT_COUNT];
@@ -187,9 +188,9 @@ impl Template {
         Ok(Self { pieces: self.pieces.iter().map(plain).collect(), variables: Box::default() })
     }
 
-    /// Whether `value` is the same text, letters of both cases being the same in every script.
+    /// Compares with `value`, ignoring Unicode case.
     pub fn equals_folded(&self, value: &str, request: &Metered<'_, '_>) -> Fit {
-        // A longer value is not read to its end beside a shorter text.
+        // The comparison stops at the end of the shorter string.
         let read = self.literal().map_or(value.len(), |own| own.len().min(value.len()));
         if !request.pay(FOLDING_STEPS + 2 * read) {
             return Fit::Unclear;
@@ -211,7 +212,7 @@ impl Template {
         })
     }
 
-    /// Cut at its first `cuts` colons; `None` if it has fewer, as far as its own text goes.
+    /// Splits at the first `cuts` colons outside variables. Returns `None` if there are fewer.
     pub fn split(&self, cuts: usize) -> Option<Vec<Self>> {
         let mut parts = vec![Vec::new()];
         for piece in &self.pieces {
@@ -234,14 +235,14 @@ impl Template {
             let says = |piece: &Piece| !matches!(piece, Piece::Text(text) if text.is_empty());
             Self {
                 pieces: pieces.into_iter().filter(says).collect(),
-                // Another part's variable without a value is no reason not to try this one.
+                // A part without variables must not fail because another part's variable is unset.
                 variables: if varies { self.variables.clone() } else { Box::default() },
             }
         };
         (parts.len() == cuts + 1).then(|| parts.into_iter().map(whole).collect())
     }
 
-    /// The same in lower case, for names whose case does not matter.
+    /// Converts the literal text to lower case, for case-insensitive names.
     pub fn lowered(mut self) -> Self {
         for piece in &mut self.pieces {
             if let Piece::Text(text) = piece {
@@ -274,7 +275,7 @@ impl Building {
 
     fn piece(&mut self, piece: Piece) {
         self.flush();
-        // `**` says no more than `*`.
+        // `**` is equivalent to `*`.
         if piece != Piece::Many || self.pieces.last() != Some(&Piece::Many) {
             self.pieces.push(piece);
         }
@@ -286,7 +287,7 @@ impl Building {
         }
     }
 
-    /// Reads from behind `${`, and gives what follows the `}`.
+    /// Parses a variable that starts after `${`, and returns the text after its `}`.
     fn variable<'t>(&mut self, inside: &'t str) -> Result<&'t str, String> {
         let (name, default, rest) = match variable_parts(inside) {
             Some(parts) => parts,
@@ -296,7 +297,7 @@ impl Building {
             self.text.push_str(name);
             return Ok(rest);
         }
-        let key = Key::read(name).map_err(|reason| format!("the key of its variable: {reason}"))?;
+        let key = Key::read(name).map_err(|reason| format!("invalid variable key: {reason}"))?;
         if self.variables.len() == VARIABLES_LIMIT_COUNT {
             return Err(format!("it has more than {VARIABLES_LIMIT_COUNT} variables"));
         }
@@ -312,7 +313,7 @@ impl Building {
     }
 }
 
-/// Name, default, and what follows the brace.
+/// Splits a variable into its name, its default, and the text after the closing brace.
 fn variable_parts(inside: &str) -> Option<(&str, Option<&str>, &str)> {
     let end = inside.find(['}', ','])?;
     let name = &inside[..end];

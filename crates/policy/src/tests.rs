@@ -1,4 +1,5 @@
-//! The engine as data: documented rows, refusals, the recorded decisions where they are at hand, random policies.
+//! Data-driven tests of the policy engine: documented cases, validation errors, optional recorded decisions and random
+//! policies.
 
 mod attacks;
 mod fixture;
@@ -9,7 +10,7 @@ mod rows;
 mod values;
 mod vectors;
 
-/// Leaves word for the runner that counts skips.
+/// Records a skipped test for the test runner.
 fn skip(name: &str, reason: &str) {
     use std::io::Write;
     eprintln!("skipped {name}: {reason}");

@@ -1,6 +1,6 @@
-//! Three-valued truth: what cannot be evaluated is neither, and never widens access.
+//! Three-valued logic: an expression that cannot be evaluated is neither true nor false, and never widens access.
 
-/// Ordered so that `min` is and, `max` is or.
+/// A truth value, ordered so that `min` is AND and `max` is OR.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Truth {
     No,
@@ -23,7 +23,7 @@ impl Truth {
     }
 }
 
-/// Whether all hold. Ends at the first that does not.
+/// Three-valued AND. Stops at the first false value.
 pub fn all(truths: impl Iterator<Item = Truth>) -> Truth {
     let mut sum = Truth::Yes;
     for truth in truths {
@@ -35,7 +35,7 @@ pub fn all(truths: impl Iterator<Item = Truth>) -> Truth {
     sum
 }
 
-/// Whether one holds. Ends at the first that does.
+/// Three-valued OR. Stops at the first true value.
 pub fn any(truths: impl Iterator<Item = Truth>) -> Truth {
     let mut sum = Truth::No;
     for truth in truths {

@@ -1,4 +1,4 @@
-//! The peers of a node without any: none can be reached, and no vote is ever granted in their name.
+//! The transport of a single-node cluster: every call to a peer fails as unreachable.
 
 use bascule_api::peer::v1::{
     AppendAnswer, AppendRequest, GreetAnswer, GreetRequest, HandOverAnswer, HandOverRequest, ReadIndexAnswer,
@@ -11,12 +11,12 @@ use bascule_statemachine::ports::propose::Change;
 
 use crate::peers::{AskResult, ControlResult, Flow, PeerError, Peers, ShardProposal, ShardResult};
 
-/// Leads nowhere.
+/// A transport that reaches no peer.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Alone;
 
 fn nowhere<T: Send + 'static>(peer: NodeId) -> Pending<'static, Result<T, PeerError>> {
-    Box::pin(async move { Err(PeerError::Unreachable { peer, why: "this node runs alone".to_owned() }) })
+    Box::pin(async move { Err(PeerError::Unreachable { peer, why: "this node runs without peers".to_owned() }) })
 }
 
 impl Peers for Alone {

@@ -1,18 +1,18 @@
-//! What a quorum's clocks say the time is. Pure.
+//! Computes the cluster's time from the clocks of a majority of nodes, without I/O.
 //!
-//! Each greeting gives one peer's wall clock beside this node's boot clock. The median over a quorum is a time that no minority of
-//! wrong clocks moves; it runs on with the boot clock until the next greeting.
+//! Each heartbeat pairs a peer's wall clock with this node's boot clock. A minority of wrong clocks cannot move the
+//! median over a majority. Between heartbeats, the median advances with the boot clock.
 
 use bascule_model::time::{BootMillis, Millis};
 
 use crate::limits::{CLOCK_OFF_LIMIT_MS, HEARD_LIMIT_MS};
 
-/// One clock, read at a moment.
+/// One reading of a node's wall clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Reading {
-    /// What it said.
+    /// The wall-clock time.
     pub wall: Millis,
-    /// This node's boot clock at that moment, as near as the call's duration lets it be known.
+    /// This node's boot clock at the time of the reading, accurate to the duration of the call.
     pub boot: BootMillis,
 }
 
@@ -23,7 +23,7 @@ impl Reading {
     }
 }
 
-/// The time by the median of `own` and the peers' clocks; `None` while fewer than a quorum of `voters` are known.
+/// Returns the median of `own` and the peers' clocks, or `None` without recent readings from a majority of `voters`.
 #[must_use]
 pub fn median(own: Reading, peers: &[Reading], voters: usize) -> Option<Millis> {
     let mut times: Vec<u64> = peers.iter().filter_map(|peer| peer.at(own.boot)).collect();
@@ -32,11 +32,11 @@ pub fn median(own: Reading, peers: &[Reading], voters: usize) -> Option<Millis> 
         return None;
     }
     times.sort_unstable();
-    // Of two the earlier: time that runs late breaks nothing, time that runs ahead cannot be taken back.
+    // Take the earlier of two middle values: a slow clock is harmless, but time that jumps ahead cannot be undone.
     times.get((times.len() - 1) / 2).copied().map(Millis)
 }
 
-/// How far `wall` is off, if that is more than a leader's clock may be.
+/// Returns the clock skew in milliseconds if it exceeds the limit for a leader.
 #[must_use]
 pub fn off(wall: Millis, median: Millis) -> Option<u64> {
     let off_ms = wall.0.abs_diff(median.0);

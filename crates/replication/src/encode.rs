@@ -1,4 +1,5 @@
-//! Log ids, votes, memberships and entries in our own messages, so that no disk depends on openraft's serialisation.
+//! Encodes log ids, votes, memberships and entries in Bascule's own format, so that stored data does not depend on
+//! openraft's serialization.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,24 +10,24 @@ use bascule_statemachine::codec::{self, CodecError};
 
 use crate::raft;
 
-/// Why bytes that storage returned are none of ours.
+/// An error in decoding Raft data from storage or from a peer.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum EncodeError {
-    /// They do not decode.
-    #[error("a stored {what} does not decode")]
+    /// The bytes cannot be decoded.
+    #[error("cannot decode a Raft {what}")]
     Codec {
         /// Log id, vote, membership or entry.
         what: &'static str,
-        /// What the codec said.
+        /// The codec's error.
         #[source]
         source: CodecError,
     },
-    /// They decode into something that cannot be.
-    #[error("a stored {what} is impossible: {why}")]
+    /// The decoded value is invalid.
+    #[error("invalid Raft {what}: {why}")]
     Impossible {
         /// Log id, vote, membership or entry.
         what: &'static str,
-        /// What is wrong.
+        /// Why the value is invalid.
         why: String,
     },
 }
@@ -119,7 +120,7 @@ pub fn log_id(id: &raft::LogId) -> Bytes {
 /// Reads a log id.
 ///
 /// # Errors
-/// [`EncodeError`].
+/// Fails if the bytes are not a valid encoding.
 pub fn read_log_id(bytes: &Bytes) -> Result<raft::LogId, EncodeError> {
     read::<LogId>("log id", bytes).map(our_log_id)
 }
@@ -133,7 +134,7 @@ pub fn vote(vote: &raft::Vote) -> Bytes {
 /// Reads a vote.
 ///
 /// # Errors
-/// [`EncodeError`].
+/// Fails if the bytes are not a valid encoding.
 pub fn read_vote(bytes: &Bytes) -> Result<raft::Vote, EncodeError> {
     let wire: Vote = read("vote", bytes)?;
     let vote = if wire.committed { raft::Vote::new_committed } else { raft::Vote::new };
@@ -147,10 +148,10 @@ pub fn stored_membership(stored: &raft::StoredMembership) -> Bytes {
     codec::encode(&StoredMembership { log_id, membership: Some(wire_membership(stored.membership())) })
 }
 
-/// Reads a membership; empty bytes are that of a group that has none yet.
+/// Decodes a membership. Empty input means that the group has no members yet.
 ///
 /// # Errors
-/// [`EncodeError`].
+/// Fails if the bytes are not a valid encoding.
 pub fn read_stored_membership(bytes: &Bytes) -> Result<raft::StoredMembership, EncodeError> {
     if bytes.is_empty() {
         return Ok(raft::StoredMembership::default());
@@ -160,10 +161,10 @@ pub fn read_stored_membership(bytes: &Bytes) -> Result<raft::StoredMembership, E
     Ok(raft::StoredMembership::new(wire.log_id.map(our_log_id), membership))
 }
 
-/// Whether storage need not seal what an entry carries.
+/// Whether the payload may be stored without further encryption.
 #[must_use]
 pub const fn is_clear(payload: &raft::Payload) -> bool {
-    // A membership names addresses and zones, which are the operator's business: sealed like every command that is not clear.
+    // A membership contains addresses and zones, which are confidential, so it is encrypted.
     match payload {
         raft::Payload::Blank => true,
         raft::Payload::Normal(proposal) => proposal.clear,
@@ -171,7 +172,7 @@ pub const fn is_clear(payload: &raft::Payload) -> bool {
     }
 }
 
-/// Encodes what an entry carries; its log id stands beside it in the log.
+/// Encodes an entry's payload. The log stores the log id separately.
 #[must_use]
 pub fn payload(payload: &raft::Payload) -> Bytes {
     let payload = match payload {
@@ -182,16 +183,16 @@ pub fn payload(payload: &raft::Payload) -> Bytes {
     codec::encode(&Entry { payload: Some(payload) })
 }
 
-/// Reads what an entry carries. `clear` says how storage kept it.
+/// Decodes an entry's payload. `clear` is true if it was stored without further encryption.
 ///
 /// # Errors
-/// [`EncodeError`].
+/// Fails if the bytes are not a valid encoding.
 pub fn read_payload(bytes: &Bytes, clear: bool) -> Result<raft::Payload, EncodeError> {
     match read::<Entry>("entry", bytes)?.payload {
         Some(Payload::Blank(Blank {})) => Ok(raft::Payload::Blank),
         Some(Payload::Normal(bytes)) => Ok(raft::Payload::Normal(raft::Proposal { bytes, clear })),
         Some(Payload::Membership(wire)) => our_membership(wire).map(raft::Payload::Membership),
-        None => Err(EncodeError::Impossible { what: "entry", why: "it carries nothing".to_owned() }),
+        None => Err(EncodeError::Impossible { what: "entry", why: "it has no payload".to_owned() }),
     }
 }
 

@@ -1,8 +1,8 @@
-//! One running Raft group: starts it, forms it once, proposes to it, and says who leads.
+//! Runs one Raft group: startup, initialization, proposals and leadership tracking.
 //!
-//! In: proposals, a peer's calls, changes of who belongs to it.
-//! Out: the machine's answers once they are applied here; who leads, since when a quorum confirmed it, how far everybody is.
-//! Never: a decision about who ought to belong to it.
+//! In: proposals, peer RPCs and membership changes.
+//! Out: state machine replies once applied locally, the current leader and its lease, and replication progress.
+//! Never: decides which nodes should be members.
 
 mod inbound;
 mod members;
@@ -35,14 +35,14 @@ use crate::tally::{Counts, Tally};
 pub(crate) use inbound::Inbound;
 pub use members::{Members, Replica, Role, Standing};
 
-/// Timing of a group. The defaults are those of a cluster over zones; see PD7 of the figures to reach.
+/// Raft timeouts of a group. The defaults suit a cluster that spans zones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Timing {
-    /// How often a leader speaks to its followers.
+    /// Interval between the leader's Raft heartbeats.
     pub heartbeat_ms: u64,
-    /// The least time without a leader before a follower campaigns.
+    /// Minimum time without a leader before a follower starts an election.
     pub election_min_ms: u64,
-    /// The most; also the length of a leader's lease.
+    /// Maximum election timeout, and also the length of a leader's lease.
     pub election_max_ms: u64,
 }
 
@@ -52,23 +52,23 @@ impl Default for Timing {
     }
 }
 
-/// Why a group could not be started or formed.
+/// An error in starting or initializing a group.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum StartError {
-    /// The timing contradicts itself.
-    #[error("the timing of {group} is refused: {why}")]
+    /// The timeouts are inconsistent.
+    #[error("invalid Raft timeouts for {group}: {why}")]
     Timing {
         /// The group.
         group: GroupId,
-        /// What openraft said.
+        /// The error from openraft.
         why: String,
     },
-    /// Its log or rows failed.
+    /// The group's log or tables failed.
     #[error("{group} did not start: {why}")]
     Stopped {
         /// The group.
         group: GroupId,
-        /// What openraft said.
+        /// The error from openraft.
         why: String,
     },
 }
@@ -79,7 +79,7 @@ pub struct Group<M: Machine> {
     raft: Raft<Types, GroupMachine<M>>,
     snapshots: GroupSnapshots,
     timing: Timing,
-    /// The last term whose lead was offered to another; zero before the first.
+    /// The last term in which this node started a leadership transfer, or zero.
     offered: Arc<AtomicU64>,
     tally: Arc<Tally>,
 }
@@ -93,10 +93,10 @@ impl<M: Machine> Clone for Group<M> {
 }
 
 impl<M: Machine> Group<M> {
-    /// Starts `id` on this node; what its log and rows hold is recovered first.
+    /// Starts group `id` on this node, after recovering its log and rows.
     ///
     /// # Errors
-    /// [`StartError`].
+    /// Fails if the timeouts are invalid or the log or rows cannot be recovered.
     pub async fn start(
         id: GroupId,
         node: NodeId,
@@ -113,19 +113,19 @@ impl<M: Machine> Group<M> {
         Ok(Self { id, raft, snapshots, timing, offered: Arc::default(), tally: Arc::default() })
     }
 
-    /// The same, whose log and machine count here.
+    /// Attaches the counters that the group's log and state machine update.
     #[must_use]
     pub fn counted_by(self, tally: Arc<Tally>) -> Self {
         Self { tally, ..self }
     }
 
-    /// Which group it is.
+    /// Returns the group's id.
     #[must_use]
     pub const fn id(&self) -> GroupId {
         self.id
     }
 
-    /// Why it has stopped, if it did so by itself.
+    /// Returns the fatal error that stopped the group, if any.
     #[must_use]
     pub fn failure(&self) -> Option<String> {
         match &self.raft.metrics().borrow_watched().running_state {
@@ -134,18 +134,18 @@ impl<M: Machine> Group<M> {
         }
     }
 
-    /// What it did here since the start.
+    /// Returns the group's counters on this node since startup.
     #[must_use]
     pub fn counts(&self) -> Counts {
         self.tally.counts()
     }
 
-    /// The last stretch of the log whose changes are known here as a whole.
+    /// Returns the digest of the latest log range that this node has hashed completely.
     pub(crate) fn last_digest(&self) -> Option<Digest> {
         self.tally.digests().last()
     }
 
-    /// Compares with what another node says of a stretch; gives what was found to differ since the last call.
+    /// Compares a peer's digest with the local one. Returns the mismatches found since the last call.
     pub(crate) fn compare_digest(&self, node: NodeId, theirs: Digest) -> Vec<(NodeId, Difference)> {
         let mut digests = self.tally.digests();
         digests.heard(node, theirs);
@@ -154,14 +154,15 @@ impl<M: Machine> Group<M> {
         found
     }
 
-    /// Forms the group of this one voter. A group that is formed already stays as it is.
+    /// Initializes the group with `node` as its only voter. Does nothing if it is already initialized.
     ///
     /// # Errors
-    /// [`StartError::Stopped`].
+    /// Fails if the group has stopped.
     pub async fn form(&self, node: NodeId, peer: Peer) -> Result<(), StartError> {
         match self.raft.initialize(BTreeMap::from([(node.0, peer)])).await {
             Ok(()) => {
-                // What is known of its members comes a moment after the answer; who asks before takes the group for nobody's.
+                // openraft publishes the membership shortly after it responds. Wait, or callers would see a group
+                // without members.
                 let limit = Some(Duration::from_millis(PROPOSE_LIMIT_MS));
                 let formed = self.raft.wait(limit).voter_ids([node.0], "forming").await;
                 formed.map(drop).map_err(|error| stopped(self.id, &error))
@@ -171,36 +172,39 @@ impl<M: Machine> Group<M> {
         }
     }
 
-    /// Waits until this node leads and all that was committed before is applied; answers its term.
+    /// Waits until this node is the leader and has applied all earlier commits. Returns the term.
     ///
     /// # Errors
-    /// [`StartError::Stopped`] when that takes longer than `limit`.
+    /// Fails if this node is not the leader within `limit`.
     pub async fn led(&self, node: NodeId, limit: Duration) -> Result<u64, StartError> {
         let leads = self.raft.wait(Some(limit)).current_leader(node.0, "leading").await;
         leads.map_err(|error| stopped(self.id, &error))?;
-        // A blank entry of the new term is applied behind everything that was committed before it.
+        // The new term's blank entry is applied after all previously committed entries.
         self.raft.wait_for_recovery(Some(limit)).await.map_err(|error| stopped(self.id, &error))?;
-        self.term().ok_or_else(|| StartError::Stopped { group: self.id, why: "it lost its lead at once".to_owned() })
+        self.term().ok_or_else(|| StartError::Stopped {
+            group: self.id,
+            why: "this node lost leadership right after the election".to_owned(),
+        })
     }
 
-    /// The term in which this node leads; `None` while it does not. Each put asks every group, so that nothing is copied for it.
+    /// Returns the current term if this node is the leader. Every put calls this for every group, so it avoids copying.
     #[must_use]
     pub fn term(&self) -> Option<u64> {
         led_in(&self.raft.metrics().borrow_watched())
     }
 
-    /// Who leads, as far as is known here.
+    /// Returns the leader's node id, if known.
     #[must_use]
     pub fn leader(&self) -> Option<NodeId> {
         self.raft.metrics().borrow_watched().current_leader.map(NodeId)
     }
 
-    /// Whether the node has a part in it, as far as is known here.
+    /// Whether `node` is a member, according to this node's log.
     pub(crate) fn takes_part(&self, node: NodeId) -> bool {
         self.raft.metrics().borrow_watched().membership_config.membership().get_node(&node.0).is_some()
     }
 
-    /// Returns once the group is not led by this node any more, as far as is known here; never, if it has stopped.
+    /// Waits until `leader` is no longer the known leader. Never returns if the group has stopped.
     pub async fn left_by(&self, leader: NodeId) {
         let mut metrics = self.raft.metrics();
         while metrics.borrow_watched().current_leader == Some(leader.0) {
@@ -210,26 +214,27 @@ impl<M: Machine> Group<M> {
         }
     }
 
-    /// The term in which this node leads and a quorum has confirmed it within the lease: until then nobody else does. Each attempt
-    /// asks, so that nothing is copied for it either.
+    /// Returns the current term if this node holds the leader lease, during which no other node can lead. Every
+    /// delivery attempt calls this, so it avoids copying.
     #[must_use]
     pub fn holds(&self) -> Option<u64> {
         self.holds_within(self.lease())
     }
 
-    /// The same, where only the last `limit` counts, if it is shorter than the lease.
+    /// Like `holds`, but a majority must also have confirmed leadership within the last `limit`.
     #[must_use]
     pub(crate) fn holds_within(&self, limit: Duration) -> Option<u64> {
         let metrics = self.raft.metrics();
         let now = metrics.borrow_watched();
         let term = led_in(&now)?;
-        // Who is offered the lead campaigns at once, and is voted for within the lease.
+        // A transfer voids the lease: the new leader can be elected before the lease expires.
         if self.offered.load(Ordering::Acquire) == term {
             return None;
         }
         let mut voters = now.membership_config.membership().get_joint_config().iter();
         let alone = voters.all(|voters| voters.len() == 1);
-        // Measured from when the confirmed call was sent, as followers measure from when it came, which is later.
+        // The leader measures from when it sent the request and followers from when they received it, so the leader's
+        // lease expires first.
         let limit = limit.min(self.lease());
         let confirmed = now.last_quorum_acked.is_some_and(|at| at.into_inner().elapsed() < limit);
         (alone || confirmed).then_some(term)
@@ -239,10 +244,11 @@ impl<M: Machine> Group<M> {
         Duration::from_millis(self.timing.election_max_ms)
     }
 
-    /// Proposes and waits until the entry is applied here. `only_in_term` refuses every other term than that.
+    /// Proposes an entry and waits until it is applied locally. If `only_in_term` is set, the proposal is rejected in
+    /// any other term.
     ///
     /// # Errors
-    /// [`ProposeError`]; only [`ProposeError::NotLeading`] says that nothing was written.
+    /// [`ProposeError`]. Only [`ProposeError::NotLeading`] guarantees that nothing was written.
     pub async fn propose(
         &self,
         proposal: Proposal,
@@ -251,7 +257,7 @@ impl<M: Machine> Group<M> {
         self.submit(proposal, only_in_term).await?.await
     }
 
-    /// Puts a proposal behind those submitted before, and gives what waits until it is applied here.
+    /// Queues a proposal after earlier ones. The returned future completes when it is applied locally.
     ///
     /// # Errors
     /// As [`Group::propose`].
@@ -269,9 +275,11 @@ impl<M: Machine> Group<M> {
         }
         write.await.map_err(|fatal| unknown(fatal.to_string()))?;
         Ok(async move {
-            // A leader that is cut off waits for a quorum that may never answer; whoever waits for it does not.
+            // A partitioned leader could wait for a majority forever, so bound the caller's wait.
             let limit = Duration::from_millis(PROPOSE_LIMIT_MS);
-            let late = move |_| unknown(format!("no quorum took it within {PROPOSE_LIMIT_MS} ms"));
+            let late = move |_| {
+                unknown(format!("a majority of replicas did not confirm the write within {PROPOSE_LIMIT_MS} ms"))
+            };
             let done = tokio::time::timeout(limit, complete).await.map_err(late)?;
             match done.map_err(|_| unknown("the group stopped".to_owned()))? {
                 Ok(done) => {
@@ -286,13 +294,13 @@ impl<M: Machine> Group<M> {
         })
     }
 
-    /// The index up to which the group was committed before the call, confirmed by a quorum. It may not be applied here yet.
+    /// Returns the commit index as of this call, confirmed by a majority. It may not be applied locally yet.
     ///
     /// # Errors
-    /// [`ProposeError::NotLeading`] when that cannot be told here.
+    /// Fails with [`ProposeError::NotLeading`] if this node cannot confirm that it is the leader.
     pub async fn read_index(&self) -> Result<u64, ProposeError> {
         let lost = || ProposeError::NotLeading { group: self.id, leader: self.leader() };
-        // The quorum's word does not come where there is none: the lease is how long it may take.
+        // Without a majority the confirmation never arrives, so wait at most one lease.
         let read = tokio::time::timeout(self.lease(), self.raft.get_read_linearizer(ReadPolicy::ReadIndex)).await;
         match read {
             Ok(Ok(read)) => Ok(read.read_log_id().index()),
@@ -303,25 +311,25 @@ impl<M: Machine> Group<M> {
     /// Waits until entries up to `index` are applied here.
     ///
     /// # Errors
-    /// [`ProposeError::Unknown`] when that takes longer than `limit`.
+    /// Fails if the entries are not applied within `limit`.
     pub async fn applied(&self, index: u64, limit: Duration) -> Result<(), ProposeError> {
         let waited = self.raft.wait(Some(limit)).applied_index_at_least(Some(index), "read").await;
         let behind = |why: openraft::metrics::WaitError| ProposeError::Unknown { group: self.id, why: why.to_string() };
         waited.map(drop).map_err(behind)
     }
 
-    /// Returns when the group's state changes after the call; never, if it has stopped.
+    /// Waits for the next change of the group's state. Never returns if the group has stopped.
     pub async fn changed(&self) {
         let mut metrics = self.raft.server_metrics();
-        // A copy has seen as little as what it is copied from: without this every change since the start would count as one of now.
+        // A cloned receiver inherits unseen changes. Mark them as seen, or the wait would return immediately.
         drop(metrics.borrow_and_update());
         if metrics.changed().await.is_err() {
             std::future::pending::<()>().await;
         }
     }
 
-    /// Tells `follow` of each term in which this node leads, once an entry of that term is applied, and of each end of
-    /// one; returns when the group has stopped.
+    /// Notifies `follow` when this node gains or loses leadership, until the group stops. Leadership counts from the
+    /// first applied entry of the term.
     pub async fn watch_lead(self, follow: Arc<dyn Follow>) {
         let mut metrics = self.raft.metrics();
         let mut told: Option<u64> = None;
@@ -330,7 +338,7 @@ impl<M: Machine> Group<M> {
                 let now = metrics.borrow_watched();
                 let applied = now.last_applied.as_ref().map(|last| last.committed_leader_id().term);
                 let leads = (now.state.is_leader() && applied == Some(now.current_term)).then_some(now.current_term);
-                // Between election and the first entry the lead is neither begun nor ended.
+                // Report nothing between the election and the first applied entry.
                 (leads, !now.state.is_leader() || told.is_some_and(|term| term != now.current_term))
             };
             if told.is_some() && ended {
@@ -350,42 +358,42 @@ impl<M: Machine> Group<M> {
         }
     }
 
-    /// Its snapshots at this node.
+    /// Returns the group's snapshot state on this node.
     pub(crate) const fn snapshots(&self) -> &GroupSnapshots {
         &self.snapshots
     }
 
-    /// Flushes the rows, so that the log before them may go. It is not waited for.
+    /// Starts flushing the rows so that the log can be purged. Does not wait for the flush.
     ///
     /// # Errors
-    /// [`StartError::Stopped`].
+    /// Fails if the group has stopped.
     pub async fn snapshot(&self) -> Result<(), StartError> {
         self.raft.trigger().snapshot().await.map_err(|fatal| stopped(self.id, &fatal))
     }
 
-    /// Lets the log go up to `through`, or up to what is flushed if that is less.
+    /// Purges the log up to `through` or the last flushed index, whichever is lower.
     ///
     /// # Errors
-    /// [`StartError::Stopped`].
+    /// Fails if the group has stopped.
     pub(crate) async fn purge(&self, through: u64) -> Result<(), StartError> {
         self.raft.trigger().purge_log(through).await.map_err(|fatal| stopped(self.id, &fatal))
     }
 
-    /// Returns when the group has stopped, of itself or because it was told to.
+    /// Waits until the group stops, for any reason.
     pub(crate) async fn ended(self) {
         let mut metrics = self.raft.metrics();
         while metrics.changed().await.is_ok() {}
     }
 
-    /// Stops the group; what is committed stays in its log.
+    /// Stops the group. Committed entries stay in its log.
     pub async fn stop(&self) {
-        // The only failure is that its task had ended before, which is what was wanted.
+        // This fails only if the task has already exited.
         let _ = self.raft.shutdown().await;
         self.snapshots.stop().await;
     }
 }
 
-/// The term in which the node that these are of leads by a vote that was granted.
+/// Returns the term if `metrics` show that their node is the elected leader.
 fn led_in(metrics: &RaftMetrics<Types>) -> Option<u64> {
     let vote = &metrics.vote;
     (vote.committed && vote.leader_id.voted_for == metrics.id).then_some(vote.leader_id.term)
@@ -395,7 +403,7 @@ fn stopped(group: GroupId, why: &impl ToString) -> StartError {
     StartError::Stopped { group, why: why.to_string() }
 }
 
-/// How long a heartbeat may be put off: with it, and openraft's tick, followers must hear of the leader before they campaign.
+/// Returns how long a Raft heartbeat can be postponed without triggering an election, allowing for openraft's tick.
 fn spared(timing: Timing) -> Option<u64> {
     let Timing { heartbeat_ms, election_min_ms, .. } = timing;
     let room_ms = election_min_ms.saturating_sub(heartbeat_ms + heartbeat_ms.div_ceil(4) + 1);
@@ -409,14 +417,14 @@ fn config(group: GroupId, timing: Timing) -> Result<openraft::Config, StartError
         election_timeout_min: timing.election_min_ms,
         election_timeout_max: timing.election_max_ms,
         enable_pre_vote: Some(true),
-        // Longer than lease and campaign together, else a leader could doubt a quorum that is only slow.
+        // Longer than a lease plus an election, so that a slow majority is not mistaken for a lost one.
         quorum_loss_probe_interval: Some(2 * timing.election_max_ms + timing.heartbeat_ms),
-        // A restarted leader campaigns anew: rows may be behind the log after a crash.
+        // A restarted leader must be elected again, because rows can lag behind the log after a crash.
         enable_leader_restore: Some(false),
-        // Flushing and purging go by bytes and by what replicas lack, which openraft does not see.
+        // We trigger flushes and purges ourselves, based on log size and replica lag.
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: u64::MAX,
-        // A probe that proves nothing new is not sent while appends prove that the leader lives, where elections leave time for that.
+        // Skip heartbeats while appends show that the leader is alive, if the election timeout allows it.
         heartbeat_min_interval: spared(timing),
         install_snapshot_timeout: SNAPSHOT_LIMIT_MS,
         ..openraft::Config::default()

@@ -1,8 +1,8 @@
-//! All groups of one node: started from their disks, formed once, watched, flushed, stopped; the port `Propose`.
+//! Starts, monitors and stops all Raft groups of a node, and implements the `Propose` port.
 //!
-//! In: proposals of the rooms here, and of peers for groups that are led here.
-//! Out: answers, whoever leads; what peers ask of each group, handed to it.
-//! Never: a proposal made twice that may have been written.
+//! In: local proposals, and proposals that peers forward for groups led by this node.
+//! Out: replies from the local or remote leader; peer RPCs dispatched to their group.
+//! Never: retries a proposal that may have been written.
 
 mod agreed_time;
 mod conductor;
@@ -81,69 +81,69 @@ use crate::tally::Tally;
 use crate::time::{GroupTime, Heard, Times};
 use crate::upgrade::HoldFile;
 
-/// What a node says of itself when it greets another.
+/// The identity that a node advertises in its heartbeats.
 #[derive(Debug, Clone)]
 pub struct Face {
     /// The cluster.
     pub cluster: ClusterId,
-    /// Its build.
+    /// The node's build version.
     pub build: &'static str,
-    /// Where its peers find it; empty for a node that is alone.
+    /// The address that peers connect to. Empty for a node without peers.
     pub address: String,
 }
 
-/// How a node's groups came to be.
+/// How this node became part of the cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Formation {
-    /// By this node alone: a group without a log is formed of it.
+    /// This node initialized the cluster. A group without a log is initialized with this node as its only voter.
     Founded,
-    /// By others: a group without a log waits until its leader sends one.
+    /// This node joined a cluster. A group without a log waits for its leader to send one.
     Joined,
 }
 
-/// Which groups run here, and as whom.
+/// Settings for the Raft groups of a node.
 #[derive(Debug, Clone)]
 pub struct Settings {
     /// This node.
     pub node: NodeId,
-    /// What it says of itself.
+    /// The identity sent in heartbeats.
     pub face: Face,
-    /// How the groups came to be.
+    /// How this node became part of the cluster.
     pub formation: Formation,
-    /// Where its peers find it.
+    /// This node's address and zone.
     pub peer: Peer,
     /// Timing of every group.
     pub timing: Timing,
-    /// How much log is kept of each.
+    /// How much log each group keeps.
     pub retention: Retention,
     /// The shard groups, ascending.
     pub shards: Vec<GroupId>,
-    /// How long a group may take to be led when it starts.
+    /// How long a group may take to elect a leader at startup.
     pub start_limit: Duration,
 }
 
-/// What the groups stand on and speak to.
+/// The dependencies of the groups.
 #[derive(Clone)]
 pub struct Ports {
-    /// Their logs.
+    /// Log storage.
     pub log: Arc<dyn Log>,
-    /// Their rows.
+    /// Row storage.
     pub tables: Arc<dyn Tables>,
-    /// Their rows as a whole.
+    /// Snapshot export and import.
     pub snapshots: Arc<dyn Snapshots>,
-    /// Tasks.
+    /// Spawns tasks.
     pub spawn: Arc<dyn Spawn>,
-    /// Time.
+    /// The clock.
     pub clock: Arc<dyn Clock>,
-    /// Told of the control group's changes.
+    /// Receives the control group's changes.
     pub views: Arc<dyn Views>,
-    /// Told of the shard groups' leads and effects.
+    /// Receives the shard groups' leadership changes and effects.
     pub follow: Arc<dyn Follow>,
-    /// The other nodes.
+    /// The transport to other nodes.
     pub peers: Arc<dyn Peers>,
-    /// Whether an upgrade is held, between starts.
+    /// Persists across restarts whether an upgrade is on hold.
     pub upgrade: Arc<dyn HoldFile>,
-    /// Told why the groups end, if they do so by themselves.
+    /// Records the cause if the groups stop unexpectedly.
     pub ending: Ending,
 }
 
@@ -163,11 +163,11 @@ struct Control {
 /// The running groups.
 pub struct Groups {
     node: NodeId,
-    /// A leader that was not heard for so long is not asked for anything.
+    /// Requests are not forwarded to a leader that has been silent for this long.
     silence_limit_ms: u64,
     started: BootMillis,
     face: Face,
-    /// When this process began, by the wall clock.
+    /// Wall-clock time at which this process started.
     began_ms: u64,
     known: Known,
     gate: Arc<Gate>,
@@ -180,8 +180,8 @@ pub struct Groups {
     rounds: Rounds,
     unanswered: Unanswered,
     offers: Mutex<Offers>,
-    /// Answers peers' questions about groups that are led here; set once the rooms stand. It holds the groups, and not the other way round: else
-    /// nobody would ever let go of the databases.
+    /// Handles peers' queries about groups led by this node; set once all services have started. Weak, because the
+    /// handler owns the groups and a cycle would keep the databases open.
     desk: OnceLock<Weak<dyn Ask>>,
     sleep: Sleep,
     upgrade: Remembered,
@@ -190,7 +190,7 @@ pub struct Groups {
     stop: watch::Sender<bool>,
 }
 
-/// Tells the view what the control group's rows hold, and as of which index.
+/// Rebuilds the view from the control group's rows and returns their control index.
 fn rebuild(ports: &Ports) -> Result<ControlIndex, StartError> {
     let broken = |why: String| StartError::Stopped { group: GroupId::CONTROL, why };
     let rows = ports.tables.view(GroupId::CONTROL).map_err(|error| broken(error.to_string()))?;
@@ -207,7 +207,7 @@ fn rebuild(ports: &Ports) -> Result<ControlIndex, StartError> {
     Ok(index)
 }
 
-/// The same, with a gate before the peers through which nobody passes yet.
+/// Wraps the transport in a handshake gate that starts closed for all peers.
 fn gated(ports: Ports, timing: Timing) -> (Arc<Gate>, Ports) {
     let gate = Arc::new(Gate::new(Arc::clone(&ports.clock), timing.election_max_ms));
     let peers = Gated { gate: Arc::clone(&gate), peers: Arc::clone(&ports.peers) };
@@ -215,11 +215,11 @@ fn gated(ports: Ports, timing: Timing) -> (Arc<Gate>, Ports) {
 }
 
 impl Groups {
-    /// Starts every group of this node. One in which it votes alone is led, and what its log holds applied, when this returns;
-    /// the others go on as their leaders let them.
+    /// Starts all groups of this node. Where this node is the only voter, waits until it leads and has applied the log.
+    /// Other groups catch up in the background.
     ///
     /// # Errors
-    /// [`StartError`] of the first group that does not start.
+    /// Fails if any group does not start.
     pub async fn start(settings: &Settings, ports: Ports) -> Result<Arc<Self>, StartError> {
         let at = rebuild(&ports)?;
         let times = Times::new(Arc::clone(&ports.clock), Arc::clone(&ports.tables));
@@ -241,7 +241,8 @@ impl Groups {
         }
         for shard in shards.values() {
             alone(&shard.group, settings).await?;
-            // A lead is told once an entry of its term is applied: the rows are those that the log left, whatever a crash took.
+            // Leadership is reported only after an entry of the new term is applied, so rows lost in a crash have been
+            // restored from the log by then.
             let watched = shard.group.clone().watch_lead(Arc::clone(&ports.follow));
             ports.spawn.spawn(TaskKind::Leading, Box::pin(noted(watched, shard.group.clone(), ports.ending.clone())));
         }
@@ -252,7 +253,7 @@ impl Groups {
             heard: Arc::default(),
             open: Semaphore::new(CONTROL_OPEN_LIMIT_COMMANDS),
         };
-        // Like theirs, the control group's end is the node's: it would go on by a view that nobody renews.
+        // The node also exits if the control group stops, because its view would no longer be updated.
         let ended = noted(control.group.clone().ended(), control.group.clone(), ports.ending.clone());
         ports.spawn.spawn(TaskKind::Leading, Box::pin(ended));
         let sleep = Sleep::new(ports.clock.boot(), runtime::now());
@@ -287,10 +288,10 @@ impl Groups {
         Ok(groups)
     }
 
-    /// Flushes all rows and stops all groups; what is committed stays in their logs.
+    /// Flushes all rows and stops all groups. Committed entries stay in their logs.
     pub async fn stop(&self) {
         let _ = self.stop.send(true);
-        // A flush now makes the next start short; what fails stays in the log.
+        // Flushing speeds up the next start. If it fails, the log still has the data.
         let _ = self.control.group.snapshot().await;
         for shard in self.shards.values() {
             let _ = shard.group.snapshot().await;
@@ -311,25 +312,25 @@ impl Groups {
         self.node
     }
 
-    /// Where a node said that its peers find it.
+    /// Returns the address that a node advertised in its heartbeats.
     #[must_use]
     pub fn address(&self, node: NodeId) -> Option<String> {
         self.known.address(node)
     }
 
-    /// Where the control group's log says that a node is: as old as the node's joining.
+    /// Returns a node's address from the control group's log, as recorded when it joined.
     #[must_use]
     pub fn address_in_log(&self, node: NodeId) -> Option<String> {
         self.control.group.address(node)
     }
 
-    /// Whether the control group has a leader that this node knows.
+    /// Returns the control group's leader, if known.
     #[must_use]
     pub fn control_leader(&self) -> Option<NodeId> {
         self.control.group.leader()
     }
 
-    /// The way to the others.
+    /// Returns the transport to other nodes.
     pub(crate) fn peers(&self) -> &dyn Peers {
         &*self.peers
     }
@@ -339,7 +340,7 @@ impl Groups {
         self.clock.boot()
     }
 
-    /// Who leads a shard group, as far as is known here.
+    /// Returns a shard group's leader, if known.
     pub(crate) fn shard_leader(&self, group: GroupId) -> Option<NodeId> {
         let shard = self.shards.get(&group)?;
         self.led_by(group, &shard.group, &shard.heard)
@@ -351,22 +352,23 @@ impl Groups {
         leaders.filter(|leader| *leader != self.node).collect()
     }
 
-    /// Who answers peers' questions about groups that are led here. Until then they are told that nobody leads.
+    /// Sets the handler for peers' queries about groups led by this node. Until it is set, peers get a "no leader"
+    /// response.
     pub fn introduce(&self, desk: &Arc<dyn Ask>) {
-        // A second one would be a second house over the same groups, which nobody builds.
+        // A node sets its handler only once, so a second call can be ignored.
         let _ = self.desk.set(Arc::downgrade(desk));
     }
 
-    /// Who leads a group, if it is this node, or another that was heard of late: one that is cut off or paused takes what is sent to it and
-    /// answers nobody, and what became of that is not known.
+    /// Returns the group's leader if it is this node or was heard from recently. A request sent to a partitioned or
+    /// paused leader would have an unknown outcome.
     fn led_by<M: Machine>(&self, id: GroupId, group: &Group<M>, heard: &Lately) -> Option<NodeId> {
         let now = self.clock.boot();
         let is_here = |leader: &NodeId| *leader == self.node || heard.within(now, self.silence_limit_ms);
         if let Some(leader) = group.leader().filter(is_here) {
             return Some(leader);
         }
-        // Whoever has a replica hears its leader itself, and knows of an election what no greeting says yet. One that has
-        // heard nothing for long, and not because it has just started, was perhaps let go without a word.
+        // A replica learns about elections from Raft sooner than from node heartbeats, so ignore those. The exception
+        // is a long silence, which may mean that this replica was removed without notice.
         let is_left = now.since(self.started) > HEARD_LIMIT_MS && !heard.within(now, HEARD_LIMIT_MS);
         if group.takes_part(self.node) && !is_left {
             return None;
@@ -395,7 +397,7 @@ impl Groups {
         let proposal = Proposal { bytes, clear: false };
         match self.control.group.propose(proposal, change.only_in_term).await? {
             (_, Answer::Control(reply)) => Ok(reply),
-            _ => Err(ProposeError::Unknown { group, why: "the machine gave no answer".to_owned() }),
+            _ => Err(ProposeError::Unknown { group, why: "the state machine returned no reply".to_owned() }),
         }
     }
 }
@@ -410,7 +412,7 @@ impl Groups {
         let place = control::Place { index: index + 1, term: self.control.group.term().unwrap_or_default() };
         let time_ms = self.clock.wall().0;
         let entry = Entry { time_ms, only_in_term: 0, command: Some(change.command), record: change.record };
-        // Dropped with everything that was put into it.
+        // The overlay is discarded, so nothing is written.
         let mut overlay = Overlay::over(&*rows);
         let applied = control::apply(&mut overlay, place, &entry).map_err(|error| broken(error.to_string()))?;
         Ok(applied.0)
@@ -477,7 +479,7 @@ impl Propose for Groups {
     }
 
     fn time(&self, group: GroupId, term: u64) -> Millis {
-        // A group that does not run here has no time that anything could be due by.
+        // Return zero for an unknown group, so that nothing becomes due.
         let shard = |shard: &Shard| shard.handle.time(term);
         if group == GroupId::CONTROL {
             self.control.time.now(term)
@@ -487,7 +489,7 @@ impl Propose for Groups {
     }
 }
 
-/// Does the work that lasts as long as the group, and notes why the group has ended.
+/// Runs `work`, which ends when the group stops, then records the group's failure, if any.
 async fn noted<M: Machine>(work: impl Future<Output = ()>, group: Group<M>, ending: Ending) {
     work.await;
     if let Some(why) = group.failure() {
@@ -495,7 +497,7 @@ async fn noted<M: Machine>(work: impl Future<Output = ()>, group: Group<M>, endi
     }
 }
 
-/// Waits for a group that this node forms by itself, if it does; there is nobody else who could lead it.
+/// If this node is the group's only voter, waits until it is the leader and returns true.
 async fn alone<M: Machine>(group: &Group<M>, settings: &Settings) -> Result<bool, StartError> {
     let alone = group.members().is_alone(settings.node);
     if alone {

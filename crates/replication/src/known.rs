@@ -1,4 +1,4 @@
-//! What this node has heard of the others: where they are, what their clocks say, what they lead.
+//! Stores the latest heartbeat data of each peer: address, clock, group states and disk space.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,46 +11,46 @@ use bascule_statemachine::ports::space::{Space, Stage};
 
 use crate::clocks::Reading;
 
-/// What was heard last of one node.
+/// The latest heartbeat data of one peer.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Heard {
-    /// Where its peers find it, by its own word.
+    /// The peer's advertised address.
     pub address: String,
     /// Its build.
     pub build: String,
     /// Its clock.
     pub clock: Reading,
-    /// When its process began, by its own clock; the epoch for one that does not say.
+    /// When the peer's process started, by its own clock. Zero if not reported.
     pub began: Millis,
     /// Its groups.
     pub groups: Vec<GroupState>,
     /// The highest feature level that its build supports; 0 for a build without levels.
     pub highest_level: u32,
-    /// Its disk; none for one that does not say.
+    /// The peer's disk space, if reported.
     pub space: Option<Space>,
 }
 
-/// Everything that was heard. Bounded by the number of members.
+/// The heartbeat data of all peers. Bounded by the number of members.
 #[derive(Default)]
 pub(crate) struct Known(Mutex<BTreeMap<NodeId, Heard>>);
 
 impl Known {
-    /// Keeps what a node said when it greeted, or was greeted.
+    /// Stores the data from a heartbeat request or response.
     pub(crate) fn heard(&self, node: NodeId, heard: Heard) {
         self.0.lock().insert(node, heard);
     }
 
-    /// Forgets whoever is no member.
+    /// Removes nodes that are not members.
     pub(crate) fn keep(&self, is_member: impl Fn(NodeId) -> bool) {
         self.0.lock().retain(|node, _| is_member(*node));
     }
 
-    /// Where a node said that it is.
+    /// Returns a node's advertised address.
     pub(crate) fn address(&self, node: NodeId) -> Option<String> {
         self.0.lock().get(&node).map(|heard| heard.address.clone())
     }
 
-    /// Who said within `limit_ms` that it leads the group; of two, the one with the later term.
+    /// Returns the node that reported leading the group within `limit_ms`. The highest term wins.
     pub(crate) fn leader(&self, group: GroupId, now: BootMillis, limit_ms: u64) -> Option<NodeId> {
         let known = self.0.lock();
         let of_late = known.iter().filter(|(_, heard)| now.since(heard.clock.boot) <= limit_ms);
@@ -61,20 +61,20 @@ impl Known {
         claims.max().map(|(_, node)| node)
     }
 
-    /// The disks of all nodes that said something of them within `limit_ms`.
+    /// Returns the disk space of all nodes that reported it within `limit_ms`.
     pub(crate) fn spaces(&self, now: BootMillis, limit_ms: u64) -> BTreeMap<NodeId, Space> {
         let known = self.0.lock();
         let of_late = known.iter().filter(|(_, heard)| now.since(heard.clock.boot) <= limit_ms);
         of_late.filter_map(|(node, heard)| Some((*node, heard.space?))).collect()
     }
 
-    /// The same of one node.
+    /// Returns one node's disk space, if reported within `limit_ms`.
     pub(crate) fn space(&self, node: NodeId, now: BootMillis, limit_ms: u64) -> Option<Space> {
         let known = self.0.lock();
         known.get(&node).filter(|heard| now.since(heard.clock.boot) <= limit_ms)?.space
     }
 
-    /// Who votes in a group, by the word of whoever said last that it leads it.
+    /// Returns a group's voters as reported by its latest leader.
     pub(crate) fn voters(&self, group: GroupId) -> BTreeSet<NodeId> {
         let known = self.0.lock();
         let states = known.values().flat_map(|heard| &heard.groups);
@@ -83,14 +83,14 @@ impl Known {
         replicas.iter().filter(|replica| replica.votes).map(|replica| NodeId(replica.node)).collect()
     }
 
-    /// Everybody, ascending.
+    /// Returns the data of all peers.
     pub(crate) fn all(&self) -> BTreeMap<NodeId, Heard> {
         self.0.lock().clone()
     }
 }
 
 impl Heard {
-    /// Of a caller, whose clock was read a little before `now`.
+    /// Builds the data from a heartbeat request received at `now`.
     pub(crate) fn of_request(request: &GreetRequest, now: BootMillis) -> Self {
         Self {
             address: request.address.clone(),
@@ -103,7 +103,7 @@ impl Heard {
         }
     }
 
-    /// Of whoever was called between two moments; its clock was read in the middle, as far as one can tell.
+    /// Builds the data from a heartbeat response. Assumes that the peer read its clock halfway through the call.
     pub(crate) fn of_answer(answer: GreetAnswer, began: BootMillis, ended: BootMillis) -> Self {
         let boot = BootMillis(began.0 + ended.since(began) / 2);
         let clock = Reading { wall: Millis(answer.clock_ms), boot };
@@ -114,7 +114,7 @@ impl Heard {
     }
 }
 
-/// A node's disk, as it says it to others.
+/// Converts disk space to its wire format.
 pub(crate) fn write_space(space: Space) -> DiskSpace {
     let Space { free_bytes, total_bytes, refuse_below_bytes, stage } = space;
     DiskSpace { free_bytes, total_bytes, refuse_below_bytes, stage: stage.number() }

@@ -1,8 +1,9 @@
-//! Raft groups behind the ports: openraft over storage's logs and tables, with its types named here alone.
+//! Runs the node's Raft groups on top of the storage ports. This is the only crate that uses openraft.
 //!
-//! In: the ports `Log`, `Tables` and `Snapshots`, the machines of `statemachine`, and what peers ask.
-//! Out: the node's groups running, the ports `Propose`, `Ask` and `Cluster` whoever leads, and calls of the ports `Views` and `Follow`.
-//! Never: RocksDB, openraft's own serialisation, or a decision that belongs to a machine.
+//! In: the `Log`, `Tables` and `Snapshots` ports, the state machines of `statemachine`, and peer RPCs.
+//! Out: the `Propose`, `Ask` and `Cluster` ports, which forward to leaders as needed, and calls to the `Views` and
+//! `Follow` ports.
+//! Never: RocksDB, openraft's own serialization, or decisions that belong to a state machine.
 
 pub mod alone;
 pub mod clocks;

@@ -1,106 +1,111 @@
-//! How much may wait for a group's log, and how large one entry may be.
+//! Size limits, timeouts and intervals of replication.
 
-/// How long every node must have supported a feature level before the cluster works at it by itself. Until then the older build can be
-/// put back.
+/// How long all nodes must support a feature level before it is raised automatically. Until then, a downgrade is
+/// possible.
 pub const LEVEL_RAISE_AFTER_MS: u64 = 24 * 60 * 60 * 1000;
 
-/// Commands are joined into one entry up to this.
+/// Commands are batched into one entry up to this size.
 pub const ENTRY_SOFT_BYTES: usize = 1_048_576;
-/// No entry is larger.
+/// Maximum size of an entry.
 pub const ENTRY_LIMIT_BYTES: usize = 2 * 1_048_576;
-/// Commands of one entry.
+/// Maximum number of commands in an entry.
 pub const ENTRY_LIMIT_COMMANDS: usize = 1_024;
-/// What may wait for one group, entries on their way included.
+/// Maximum pending bytes per group, including entries in flight.
 pub const GROUP_WAITING_LIMIT_BYTES: usize = 8 * 1_048_576;
-/// What may wait for all groups of a node.
+/// Maximum pending bytes across all groups of a node.
 pub const NODE_WAITING_LIMIT_BYTES: usize = 64 * 1_048_576;
-/// Calls that may wait for one group; each has at least one command.
+/// Maximum pending calls per group. Each has at least one command.
 pub const GROUP_WAITING_LIMIT_CALLS: usize = 8_192;
-/// The end of one group's log that is kept in memory beside the disk.
+/// Size of the in-memory cache of each group's newest log entries.
 pub const RECENT_LIMIT_BYTES: usize = 2 * 1_048_576;
-/// Entries of one group on their way at once, and one more that could not go with them: while one is, the next is gathered. What an entry costs is the same for one event and for
-/// a thousand, so that two half ones are dearer than a whole one.
+/// Entries in flight per group, not counting one that did not fit into the batch. The next batch accumulates meanwhile.
+/// An entry has the same overhead for one event as for a thousand, so fewer, larger entries are cheaper.
 pub const GROUP_OPEN_LIMIT_ENTRIES: usize = 1;
-/// Control commands on their way at once.
+/// Maximum control commands in flight.
 pub const CONTROL_OPEN_LIMIT_COMMANDS: usize = 256;
-/// How far a leader's stamps may run ahead of its boot clock.
+/// How far a leader's timestamps may run ahead of its boot clock.
 pub const STAMP_AHEAD_LIMIT_MS: u64 = 2_000;
-/// How often it is looked whether rows should be flushed and logs may go.
+/// Interval between log compaction checks.
 pub const UPKEEP_INTERVAL_MS: u64 = 1_000;
-/// While the disk is short of room, a group's rows are flushed after so much was written to its log,
+/// With low disk space: log bytes after which a group's rows are flushed.
 pub const PRESSED_UNFLUSHED_BYTES: u64 = 1_048_576;
-/// so much log is kept for a replica that is away,
+/// With low disk space: log bytes kept for an unresponsive replica.
 pub const PRESSED_ABSENT_BYTES: u64 = 64 * 1_048_576;
-/// so much for one that answers and lacks it,
+/// With low disk space: log bytes kept for a replica that responds but lags.
 pub const PRESSED_PRESENT_BYTES: u64 = 1_024 * 1_048_576;
-/// and so many entries for whoever leads next.
+/// With low disk space: flushed entries kept for the next leader.
 pub const PRESSED_NEAR_ENTRIES: u64 = 16;
-/// Such looks in a row by which a replica gets no further before it is told.
+/// Consecutive compaction checks without progress before a replica is reported as stalled.
 pub const STALLED_LIMIT_TIMES: u32 = 30;
 
-/// How long a proposal may wait for a quorum before its outcome counts as unknown.
+/// How long a proposal waits for a majority before its outcome counts as unknown.
 pub const PROPOSE_LIMIT_MS: u64 = 5_000;
-/// A leader that has answered nothing of what was proposed to it for so long is asked last: far longer than a quorum's disks take, and less than
-/// it takes to notice that a leader is gone.
+/// A leader that has not responded to any proposal for this long is tried last. Much longer than a replicated write,
+/// but shorter than failure detection.
 pub const ANSWER_OWED_LIMIT_MS: u64 = 100;
-/// Nothing was sent to a leader for so long: it is asked in turn again.
+/// An unresponsive leader is tried normally again once nothing has been sent to it for this long.
 pub const ANSWER_OWED_FORGOTTEN_MS: u64 = 10_000;
-/// What openraft is told a snapshot may take. It only hands it on: a snapshot is as large as its group, and ends by its connection.
+/// The snapshot timeout given to openraft, which passes it back without enforcing it. A transfer can take as long as
+/// its connection stays up.
 pub const SNAPSHOT_LIMIT_MS: u64 = 10 * 60 * 1_000;
-/// How long a sender waits after a break before it asks where it is to go on.
+/// How long a sender waits before resuming an interrupted snapshot.
 pub const SNAPSHOT_PAUSE_MS: u64 = 500;
-/// Breaks in a row between which nothing came of a snapshot: half a minute where a peer refuses, and two and a half where it does not
-/// answer. Then its rows are let go, and the next one begins anew.
+/// Consecutive interruptions without progress before a snapshot is abandoned and must start over. That is 30 seconds if
+/// the peer rejects it, or 150 seconds if the peer does not respond.
 pub const SNAPSHOT_LIMIT_BREAKS: u32 = 60;
-/// Looks, one each [`UPKEEP_INTERVAL_MS`], for which a receiver keeps what came of a snapshot whose sender is silent. It may have to wait
-/// for another group's turn.
+/// How many intervals of [`UPKEEP_INTERVAL_MS`] a receiver keeps a partial snapshot from a silent sender. The sender
+/// may be busy with another group's snapshot.
 pub const UNFINISHED_LIMIT_LOOKS: u32 = 600;
-/// How long a change of the control group, or a linearizable read, waits for a leader: twice the longest election and a half second.
+/// How long a control change or linearizable read waits for a leader: twice the maximum election timeout plus 500 ms.
 pub const LEADER_WAIT_LIMIT_MS: u64 = 2_300;
-/// How long a follower may take to apply what a linearizable read waits for.
+/// How long a linearizable read waits for a follower to apply the required entries.
 pub const READ_APPLY_LIMIT_MS: u64 = 2_000;
-/// How long the leader of a group may take to answer a question.
+/// Timeout for a query to a group's leader.
 pub const ASK_LIMIT_MS: u64 = 5_000;
-/// How long a question waits while nobody leads its group: longer than a lead takes to be handed over, and less than callers wait.
+/// How long a query waits for its group to have a leader. Longer than a leadership transfer, but shorter than callers'
+/// timeouts.
 pub const ASK_LEADER_LIMIT_MS: u64 = 700;
-/// How long another node may take to say which of its groups have something visible.
+/// Timeout for asking a peer which of its groups have visible messages.
 pub const HINT_LIMIT_MS: u64 = 500;
-/// How often nodes greet each other.
+/// Interval between node heartbeats.
 pub const GREET_INTERVAL_MS: u64 = 1_000;
-/// How long a greeting may take; a longer one says nothing about a clock either.
+/// Timeout for a heartbeat. A slower one would also be useless as a clock reading.
 pub const GREET_LIMIT_MS: u64 = 900;
-/// How long a call of Raft waits for the greeting that has to come before it; about as long as a peer may think about a vote.
+/// How long a Raft RPC waits for the first heartbeat with its peer. Roughly the timeout of a vote request.
 pub const GATE_WAIT_LIMIT_MS: u64 = 300;
-/// How long peers that have answered wait at the gate for those that have not, one of which may know what is missing here; less than a
-/// group goes without a leader before it elects one. After a start they wait for as long as a greeting may take.
+/// How long the gate stays closed for peers that have responded, in case a slower peer reports lost entries. Shorter
+/// than the election timeout. The first round after startup waits for the full heartbeat timeout instead.
 pub const GATHER_LIMIT_MS: u64 = 150;
-/// How old what a node knows of its own logs may be: by so much it may lag behind what its leader heard of them.
+/// How far a node's published log state may lag behind what it has acknowledged to the leader.
 pub const OWN_STATE_LIMIT_MS: u64 = 50;
-/// Looks in a row by which a log lacks something before that is certain.
+/// Consecutive checks that must find entries missing before the loss is confirmed.
 pub const BEHIND_LIMIT_TIMES: u32 = 3;
-/// What a node heard of another counts for so long.
+/// How long a peer's heartbeat data stays valid.
 pub const HEARD_LIMIT_MS: u64 = 5_000;
-/// What a node said of its leads counts for so long where there is no replica that would hear the leader itself: two greetings and a late one.
+/// How long a node without a replica trusts a peer's report that it leads a group. Allows for two heartbeats and a late
+/// third.
 pub const LEAD_HEARD_LIMIT_MS: u64 = 3_000;
-/// How far a leader's clock may be off the median of a quorum's before it gives up its leads.
+/// Maximum difference between a leader's clock and the cluster median before it gives up leadership.
 pub const CLOCK_OFF_LIMIT_MS: u64 = 2_000;
-/// Entries that a replica may lack and still count as caught up: what is on its way under load.
+/// How many entries a replica may lag and still count as caught up. This many can be in flight under load.
 pub const CAUGHT_UP_LIMIT_ENTRIES: u64 = 256;
-/// How often a leader looks whether its group is as it is to be.
+/// Interval at which a leader compares its group with the desired assignment.
 pub const CONDUCT_INTERVAL_MS: u64 = 500;
-/// How long one step of that may take before it is looked at anew.
+/// Timeout for one rebalancing step.
 pub const STEP_LIMIT_MS: u64 = 10_000;
-/// How long a group's lead stays where it is after it was offered to another that did not keep it.
+/// Pause before the next leadership transfer after one that failed or did not last.
 pub const HAND_OVER_PAUSE_MS: u64 = 15_000;
-/// A lead that was kept for so long was taken: longer than a node that stops, or has a wrong clock, may count as well.
+/// Leadership counts as stable after this long. Longer than a stopping node, or one with a skewed clock, can appear
+/// healthy.
 pub const LEAD_SETTLED_MS: u64 = 2_000;
-/// Entries that a group's log may have at a start before its rows are flushed: a node that restarts often writes little in between.
+/// A log with more entries than this is compacted at startup. A node that restarts often might otherwise never reach
+/// the byte threshold.
 pub const KEPT_AT_START_LIMIT_ENTRIES: u64 = 10_000;
-/// Voters of a shard group, once there are as many nodes.
+/// Number of voters per shard group, given enough nodes.
 pub const REPLICAS_COUNT: usize = 3;
-/// Formats of logs, tables, commands and peer calls that this build reads and writes.
+/// The format version of logs, tables, commands and peer RPCs in this build.
 pub const FORMAT: u32 = 1;
-/// How often a group without a leader is looked at again.
+/// Interval for polling a group that has no leader.
 pub const LEADER_LOOK_MS: u64 = 25;
 
 const _: () = assert!(GREET_LIMIT_MS < GREET_INTERVAL_MS && GREET_INTERVAL_MS < HEARD_LIMIT_MS);

@@ -1,4 +1,4 @@
-//! One group's log for openraft, over the port `Log`: encodes, decodes, and passes on; decides nothing.
+//! Adapts the `Log` port to openraft's log storage interface for one group.
 
 use std::collections::VecDeque;
 use std::fmt::Debug;
@@ -19,7 +19,7 @@ use crate::limits::RECENT_LIMIT_BYTES;
 use crate::raft::{Entry, LogId, Payload, Types, Vote};
 use crate::tally::Tally;
 
-/// The most that one read of the log hands to replication or apply.
+/// Maximum bytes returned by one read of the log.
 const READ_LIMIT_BYTES: usize = 2 << 20;
 
 /// The log of one group. Cheap to clone: openraft reads and writes through clones.
@@ -28,13 +28,13 @@ pub struct LogStore {
     log: Arc<dyn Log>,
     group: GroupId,
     recent: Arc<Mutex<Recent>>,
-    /// Whose votes are elections of its own.
+    /// This node, used to count the elections that it starts.
     node: NodeId,
     tally: Arc<Tally>,
 }
 
-/// The end of the log, as it was appended. Each follower's replication and apply read it at once: from disk each would read, check
-/// and decode it again.
+/// A cache of the newest entries. Apply and each follower's replication read them immediately, and would otherwise each
+/// load, verify and decode them.
 #[derive(Default)]
 struct Recent {
     entries: VecDeque<Entry>,
@@ -43,7 +43,7 @@ struct Recent {
 
 impl Recent {
     fn push(&mut self, entry: Entry) {
-        // What does not follow begins anew: between the two something may lie on disk that is not here.
+        // Reset the cache on a gap, because the disk may hold entries that it lacks.
         if self.entries.back().is_some_and(|last| last.log_id.index() + 1 != entry.log_id.index()) {
             (self.entries, self.bytes) = (VecDeque::new(), 0);
         }
@@ -68,7 +68,7 @@ impl Recent {
         }
     }
 
-    /// Entries from `from` on, up to `to` or `limit_bytes`; `None` where that cannot be told from here.
+    /// Returns entries starting at `from`, up to `to` or `limit_bytes`. Returns `None` on a cache miss.
     fn read(&self, from: u64, to: u64, limit_bytes: usize) -> Option<Vec<Entry>> {
         let first = self.entries.front()?.log_id.index();
         let skipped = usize::try_from(from.checked_sub(first)?).ok()?;
@@ -83,7 +83,7 @@ impl Recent {
     }
 }
 
-/// What an entry counts for.
+/// Returns an entry's size for cache accounting.
 fn size(entry: &Entry) -> usize {
     let payload = match &entry.payload {
         Payload::Normal(proposal) => proposal.bytes.len(),
@@ -99,7 +99,7 @@ impl LogStore {
         Self { log, group, recent: Arc::default(), node: NodeId(0), tally: Arc::default() }
     }
 
-    /// The same at this node, counted.
+    /// Attaches this node's id and the group's counters.
     #[must_use]
     pub fn counting(self, node: NodeId, tally: Arc<Tally>) -> Self {
         Self { node, tally, ..self }
@@ -151,7 +151,7 @@ impl RaftLogReader<Types> for LogStore {
     {
         let (mut from, to) = bounds(&range);
         let mut entries = Vec::new();
-        // openraft takes what is missing here for the end of the log, so the whole range is read, piece by piece.
+        // openraft treats a short result as the end of the log, so read the whole range in chunks.
         while from < to {
             let more = self.read(from, to, READ_LIMIT_BYTES)?;
             let Some(last) = more.last() else { break };
@@ -189,11 +189,13 @@ impl RaftLogStorage<Types> for LogStore {
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
         let (done, synced) = oneshot::channel();
         let report = Box::new(move |result: Result<(), LogError>| {
-            // The caller is gone only when the group has stopped; the vote is saved all the same.
+            // The receiver is dropped only if the group has stopped. The vote is saved regardless.
             let _ = done.send(result);
         });
         self.log.save_vote(self.group, encode::vote(vote), report).map_err(io::Error::other)?;
-        let result = synced.await.map_err(|_| io::Error::other("the sync thread ended before the vote was on disk"))?;
+        let result = synced
+            .await
+            .map_err(|_| io::Error::other("the log sync thread exited before the vote was written to disk"))?;
         result.map_err(io::Error::other)?;
         self.tally.voted(vote, self.node.0);
         Ok(())

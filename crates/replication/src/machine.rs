@@ -1,4 +1,4 @@
-//! One group's state machine for openraft: applies stretches of the log to the tables, each as one batch, then answers.
+//! Adapts a group's state machine to openraft: applies log entries to the tables in batches, then sends the replies.
 
 use std::io;
 use std::sync::Arc;
@@ -23,21 +23,21 @@ use crate::raft::{Entry, LogId, Payload, SnapshotMeta, StoredMembership, Types};
 use crate::snapshot::{GroupSnapshot, GroupSnapshots, SnapshotRows, applied_state};
 use crate::tally::Tally;
 
-/// The most entries that become one batch of row changes.
+/// Maximum number of entries applied in one batch.
 const STRETCH_LIMIT_ENTRIES: usize = 64;
 
-/// What one group's machine answers to one entry: opaque to openraft.
+/// The state machine's reply to one entry. Opaque to openraft.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Answer {
-    /// A blank or membership entry, which no proposer of ours waits for.
+    /// No reply, for a blank or membership entry.
     Nothing,
-    /// The control machine's.
+    /// The control state machine's reply.
     Control(ControlReply),
-    /// The shard machine's, one for each command.
+    /// The shard state machine's replies, one per command.
     Shard(Vec<ShardReply>),
 }
 
-/// Where an entry stands.
+/// An entry's position in the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Place {
     /// Index in the group's log.
@@ -46,51 +46,51 @@ pub struct Place {
     pub term: u64,
 }
 
-/// Why an entry could not be applied. The group stops: to go on without it would be to differ from the others.
+/// An error in applying an entry. The group stops, because skipping the entry would make this replica diverge.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ApplyError {
-    /// The rows failed.
+    /// Reading or writing the tables failed.
     #[error(transparent)]
     Tables(#[from] TableError),
-    /// The entry is none that this build can read.
-    #[error("entry {index} of {group} cannot be applied")]
+    /// This build cannot decode the entry.
+    #[error("cannot decode entry {index} of {group}")]
     Codec {
         /// The group.
         group: GroupId,
         /// The entry's index.
         index: u64,
-        /// What the codec said.
+        /// The codec's error.
         #[source]
         source: CodecError,
     },
-    /// The control machine cannot go on.
-    #[error("the control machine stopped at entry {index}")]
+    /// The control state machine failed.
+    #[error("the control state machine failed at entry {index}")]
     Control {
         /// The entry's index.
         index: u64,
-        /// Why.
+        /// The cause.
         #[source]
         source: control::Error,
     },
-    /// A shard machine cannot go on.
-    #[error("the machine of {group} stopped at entry {index}")]
+    /// A shard state machine failed.
+    #[error("the state machine of {group} failed at entry {index}")]
     Shard {
         /// The group.
         group: GroupId,
         /// The entry's index.
         index: u64,
-        /// Why.
+        /// The cause.
         #[source]
         source: shard::Error,
     },
 }
 
-/// The control or shard machine as a group runs it.
+/// The interface through which a group runs the control or shard state machine.
 pub trait Machine: Send + Sync + 'static {
-    /// What apply leaves for others to do once the rows are written.
+    /// Effects to publish after the rows are written.
     type Effects: Send;
 
-    /// Applies one command to the rows. Deterministic: no clock, no chance, nothing but its arguments.
+    /// Applies one command to the rows. Must be deterministic: no clocks, no randomness, no input but the arguments.
     ///
     /// # Errors
     /// [`ApplyError`]; the group then stops.
@@ -101,17 +101,17 @@ pub trait Machine: Send + Sync + 'static {
         command: &Bytes,
     ) -> Result<(Answer, Self::Effects), ApplyError>;
 
-    /// Told when all rows were replaced by those of a snapshot, and `place` is what is applied in them.
+    /// Called after a snapshot has replaced all rows, with the position of its last applied entry.
     ///
     /// # Errors
     /// [`ApplyError`]; the group then stops.
     fn installed(&self, rows: &dyn Read, place: Place) -> Result<(), ApplyError>;
 
-    /// Told after the rows up to and including `place` are readable, before anybody is answered.
+    /// Called once the rows up to and including the given position are readable, before any reply is sent.
     fn written(&self, place: Place, effects: Vec<Self::Effects>);
 }
 
-/// A group's rows and machine.
+/// A group's tables and state machine.
 pub struct GroupMachine<M: Machine> {
     tables: Arc<dyn Tables>,
     snapshots: GroupSnapshots,
@@ -121,7 +121,7 @@ pub struct GroupMachine<M: Machine> {
 }
 
 impl<M: Machine> GroupMachine<M> {
-    /// The machine of `group` over its rows.
+    /// Creates the state machine adapter for `group`.
     #[must_use]
     pub fn new(
         tables: Arc<dyn Tables>,
@@ -134,7 +134,7 @@ impl<M: Machine> GroupMachine<M> {
         Self { tables, snapshots, group, machine, tally: Arc::default() }
     }
 
-    /// The same, counted.
+    /// Attaches the group's counters.
     #[must_use]
     pub fn counting(self, tally: Arc<Tally>) -> Self {
         Self { tally, ..self }
@@ -145,13 +145,13 @@ impl<M: Machine> GroupMachine<M> {
         Arc::clone(&self.tally)
     }
 
-    /// Its snapshots, for whoever receives one from a peer.
+    /// Returns the snapshot handle, used to receive snapshots from peers.
     #[must_use]
     pub fn snapshots(&self) -> GroupSnapshots {
         self.snapshots.clone()
     }
 
-    /// Applies one stretch and writes it as one batch; answers go out only after that.
+    /// Applies consecutive entries, writes them as one batch, then sends the replies.
     fn apply_stretch(&self, stretch: Vec<EntryResponder<Types>>) -> io::Result<()> {
         let Some((last, _)) = stretch.last() else {
             return Ok(());
@@ -174,7 +174,7 @@ impl<M: Machine> GroupMachine<M> {
                         Answer::Nothing
                     }
                     Payload::Normal(proposal) => {
-                        // On a layer of its own, so that its changes are known apart from those of the stretch.
+                        // Use a separate layer, so that this entry's changes can be hashed independently of the batch.
                         let mut layer = Overlay::over(&rows);
                         let done = self.machine.apply(&mut layer, self::place(&entry), &proposal.bytes);
                         let (answer, effect) = done.map_err(io::Error::other)?;

@@ -1,4 +1,4 @@
-//! The two machines as groups run them: entries decoded, applied, and their effects told to the ports.
+//! Runs the control and shard state machines: decodes entries, applies them and passes their effects to the ports.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU16, Ordering};
@@ -18,12 +18,12 @@ use crate::machine::{Answer, ApplyError, Machine, Place};
 /// The control machine.
 pub struct ControlMachine {
     views: Arc<dyn Views>,
-    /// Of the rows, for entries that hold no command.
+    /// The current incarnation, used for the control index of entries without a command.
     incarnation: AtomicU16,
 }
 
 impl ControlMachine {
-    /// Keeps `views`, which are told of everything after `at`.
+    /// Creates a state machine that reports all changes after `at` to `views`.
     #[must_use]
     pub fn new(views: Arc<dyn Views>, at: ControlIndex) -> Self {
         Self { views, incarnation: AtomicU16::new(at.incarnation()) }
@@ -45,7 +45,7 @@ impl Machine for ControlMachine {
         let at = control::Place { index, term: place.term };
         let (reply, effects) =
             control::apply(rows, at, &entry).map_err(|source| ApplyError::Control { index, source })?;
-        // The place of this entry, even if the reply is the first one's to a repeated request.
+        // Use this entry's index: the reply to a repeated request carries the original entry's index.
         let here = control::index_of(rows, index).map_err(|source| ApplyError::Control { index, source })?;
         Ok((Answer::Control(reply), (here, effects)))
     }
@@ -63,7 +63,7 @@ impl Machine for ControlMachine {
         if let Some((last, _)) = effects.last() {
             self.incarnation.store(last.incarnation(), Ordering::Release);
         }
-        // A blank entry changes nothing and counts all the same: whoever waits for the group's last index waits for this.
+        // Report blank entries too, because readers may be waiting for the group's last index.
         let Some(index) = ControlIndex::new(self.incarnation.load(Ordering::Acquire), place.index) else {
             return;
         };
@@ -96,13 +96,13 @@ impl Machine for ShardMachine {
     ) -> Result<(Answer, Self::Effects), ApplyError> {
         let (group, index) = (self.group, place.index);
         let entry = codec::decode(command).map_err(|source| ApplyError::Codec { group, index, source })?;
-        // A layer of its own: a machine that cannot go on leaves half a change behind.
+        // A failure can leave a partial change in `rows`, which is this entry's own layer.
         let applied =
             shard::apply(rows, place.term, &entry).map_err(|source| ApplyError::Shard { group, index, source })?;
         Ok((Answer::Shard(applied.replies), applied.effects))
     }
 
-    // Only a leader follows a group, and no leader is sent a snapshot.
+    // Nothing to do: only leaders act on effects, and a leader never receives a snapshot.
     fn installed(&self, _: &dyn Read, _: Place) -> Result<(), ApplyError> {
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! Raft's network over the port [`Peers`]: openraft's calls of one group to one peer, turned into messages and limited in time.
+//! Implements openraft's network on the [`Peers`] port, converting messages and applying timeouts.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -29,21 +29,22 @@ use crate::snapshot::{GroupSnapshot, PinnedRows, SnapshotRows};
 use crate::tally::Tally;
 use crate::wire::{self, Campaign};
 
-/// Connections of one group's Raft to its peers.
+/// Creates one group's connections to its peers.
 #[derive(Clone)]
 pub struct Network {
     peers: Arc<dyn Peers>,
     group: GroupId,
     node: NodeId,
-    /// How long an append that was sent may go without an answer.
+    /// Timeout for the response to an append request.
     append_limit: Duration,
-    /// How long a peer may think about a vote. Between zones a slow answer is better than none.
+    /// Timeout for a vote request. Generous, because responses across zones can be slow.
     vote_limit: Duration,
     tally: Arc<Tally>,
 }
 
 impl Network {
-    /// The network of `group` at `node`. `election_max` is the group's; whoever takes longer is as good as gone.
+    /// Creates the network of `group` on `node`. Timeouts derive from `election_max`, the group's maximum election
+    /// timeout.
     #[must_use]
     pub fn new(peers: Arc<dyn Peers>, group: GroupId, node: NodeId, election_max: Duration, tally: Arc<Tally>) -> Self {
         Self { peers, group, node, append_limit: election_max, vote_limit: election_max / 2, tally }
@@ -53,13 +54,13 @@ impl Network {
 impl RaftNetworkFactory<Types> for Network {
     type Network = Connection;
 
-    // The address of a membership is as old as the membership: who carries the calls knows where a node is now.
+    // Ignore the membership's address, which may be stale. The transport knows the current one.
     async fn new_client(&mut self, target: u64, _: &Peer) -> Connection {
         Connection { network: self.clone(), target: NodeId(target) }
     }
 }
 
-/// One group's way to one peer.
+/// One group's connection to one peer.
 pub struct Connection {
     network: Network,
     target: NodeId,
@@ -83,13 +84,13 @@ impl Connection {
         Timeout { action, id: self.network.node.0, target: self.target.0, timeout }.into()
     }
 
-    /// Sends pinned rows until all are there: after a break it goes on behind what had come.
+    /// Sends all pinned rows, resuming after interruptions.
     async fn send_rows(&self, head: &SnapshotHead, rows: &PinnedRows) -> Result<SnapshotAnswer, PeerError> {
         let (group, peer) = (self.network.group, self.target);
         let (mut breaks, mut reached) = (0, Cursor::new());
         let mut counted = false;
         loop {
-            // Without parts it only asks where the peer stands, which is the beginning unless there was a break.
+            // A request without chunks asks the peer where to resume.
             let asked = self.network.peers.snapshot(peer, parts(head, stream::empty(), peer)).await;
             let sent = match asked {
                 Ok(SnapshotAnswer { missing: Some(SnapshotMissing { cursor }), .. }) => {
@@ -98,7 +99,7 @@ impl Connection {
                         self.network.tally.sends_snapshot();
                     }
                     if cursor != reached {
-                        tracing::info!(%group, peer = peer.0, breaks, "a snapshot goes on behind what had come of it");
+                        tracing::info!(%group, peer = peer.0, breaks, "resuming an interrupted snapshot");
                         (breaks, reached) = (0, cursor.clone());
                     }
                     self.network.peers.snapshot(peer, parts(head, rows.chunks(cursor), peer)).await
@@ -107,9 +108,10 @@ impl Connection {
             };
             let error = match sent {
                 Ok(answer) if answer.missing.is_none() => return Ok(answer),
-                Ok(_) => PeerError::Broken { peer, why: "the last rows have not come".to_owned() },
+                Ok(_) => PeerError::Broken { peer, why: "the end of the snapshot was not received".to_owned() },
                 Err(error @ PeerError::Removed { .. }) => return Err(error),
-                // Also refused: a peer that has not found the old connection dead takes no second snapshot.
+                // Retry rejections too: the peer rejects a second snapshot until it notices that the old connection is
+                // dead.
                 Err(error) => error,
             };
             breaks += 1;
@@ -134,7 +136,7 @@ impl Connection {
 
 fn failed(error: PeerError) -> RPCError<Types> {
     match error {
-        // openraft then waits before it tries again.
+        // `Unreachable` makes openraft back off before it retries.
         PeerError::Unreachable { .. } | PeerError::Refused { .. } | PeerError::Removed { .. } => {
             Unreachable::from_string(error.to_string()).into()
         }
@@ -150,7 +152,7 @@ fn streaming(error: RPCError<Types>) -> StreamingError<Types> {
     error.into()
 }
 
-/// Answers as they come; the first that is late although something was sent ends them.
+/// Streams append responses, and ends with an error if an outstanding request times out.
 fn timely(
     answers: Flow<Result<bascule_api::peer::v1::AppendAnswer, PeerError>>,
     sent: Arc<AtomicU64>,
@@ -164,7 +166,7 @@ fn timely(
             let (mut answers, mut came) = state?;
             loop {
                 let next = match tokio::time::timeout(limit, answers.next()).await {
-                    // Nothing is owed: the leader has nothing to say.
+                    // No request is outstanding, so keep waiting.
                     Err(_) if sent.load(Ordering::Acquire) == came => continue,
                     Err(_) => {
                         let action = RPCTypes::AppendEntries;
@@ -200,7 +202,7 @@ impl RaftNetworkV2<Types> for Connection {
                 Ok(AppendEntriesResponse::HigherVote(vote))
             }
             Some(Err(error)) => Err(error),
-            None => Err(NetworkError::from_string("the peer ended the stream without an answer").into()),
+            None => Err(NetworkError::from_string("the peer closed the stream without a response").into()),
         }
     }
 
@@ -235,7 +237,7 @@ impl RaftNetworkV2<Types> for Connection {
         self.campaign(&request, Campaign::Vote).await
     }
 
-    // openraft's default grants, which would make pre-vote worth nothing.
+    // openraft's default implementation always grants, which would defeat pre-vote.
     async fn pre_vote(
         &mut self,
         request: VoteRequest<Types>,
@@ -252,8 +254,10 @@ impl RaftNetworkV2<Types> for Connection {
         _: RPCOption,
     ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
         let SnapshotRows::Pinned(rows) = snapshot.snapshot else {
-            // What is sent was pinned a moment before: openraft keeps none that was received.
-            return Err(streaming(Unreachable::from_string("rows that were received are not sent on").into()));
+            // Not expected: openraft always pins a new snapshot before sending.
+            return Err(streaming(
+                Unreachable::from_string("cannot forward a snapshot that was received from another node").into(),
+            ));
         };
         let head = SnapshotHead {
             group: self.network.group.0,
@@ -265,7 +269,7 @@ impl RaftNetworkV2<Types> for Connection {
         let sent = self.send_rows(&head, &rows);
         tokio::select! {
             biased;
-            // A leader that has been deposed sends no more: what it would install may be older than what is there.
+            // A former leader stops sending, because its snapshot may be older than the peer's data.
             closed = cancel => Err(closed.into()),
             answer = sent => {
                 let answer = answer.map_err(|error| streaming(failed(error)))?;
@@ -283,16 +287,16 @@ impl RaftNetworkV2<Types> for Connection {
         let request = wire::transfer(self.network.group, &request);
         let call = self.network.peers.transfer(self.target, request);
         let answer = self.within(self.network.vote_limit, RPCTypes::TransferLeader, call).await?;
-        // What it refuses it says in words, for the log: the old leader's lease ends and an election comes either way.
+        // Only log a rejection: the old leader's lease expires and an election follows anyway.
         if !answer.refused.is_empty() {
-            tracing::info!(group = %self.network.group, to = self.target.0, why = answer.refused, "a transfer was refused");
+            tracing::info!(group = %self.network.group, to = self.target.0, why = answer.refused, "leadership transfer was rejected");
         }
         Ok(Ok(()))
     }
 }
 
-/// A head, and the chunks behind it as a peer takes them. One that could not be read is told, so that the receiver does not take what
-/// came so far for the whole.
+/// Builds the snapshot stream: a header, then the chunks. Read errors are passed on, so that the receiver cannot
+/// mistake a partial snapshot for a complete one.
 fn parts(
     head: &SnapshotHead,
     chunks: impl Stream<Item = Result<Chunk, TableError>> + Send + 'static,

@@ -1,7 +1,7 @@
-//! The port between nodes: what one asks of another, the same trait on both sides of whatever carries it.
+//! The port for RPCs between nodes. The sending and receiving sides implement the same trait.
 //!
-//! A transport over mTLS fills it for calls that go out, and hands what comes in to the node's own; a simulation joins the two
-//! with a network of its own.
+//! In production, an mTLS transport implements it for outgoing calls and passes incoming calls to the local
+//! implementation. Simulations use their own network instead.
 
 use std::pin::Pin;
 
@@ -20,7 +20,7 @@ use bascule_statemachine::ports::ask::question::{Answer, Question};
 use bascule_statemachine::ports::propose::{Change, ProposeError};
 use bascule_statemachine::shard::reply::Reply as ShardReply;
 
-/// A stream that crosses the port.
+/// A stream of messages to or from a peer.
 pub type Flow<T> = Pin<Box<dyn Stream<Item = T> + Send>>;
 
 /// Commands for one log entry of a shard group.
@@ -41,35 +41,35 @@ pub type ShardResult = Result<Vec<ShardReply>, ProposeError>;
 /// The leader's response to a question.
 pub type AskResult = Result<Answer, AskError>;
 
-/// Why a peer gave no answer.
+/// An error in a peer RPC.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum PeerError {
-    /// The call never left: nothing was done.
+    /// The request was not sent and had no effect.
     #[error("node {} cannot be reached: {why}", peer.0)]
     Unreachable {
         /// The peer.
         peer: NodeId,
-        /// Why.
+        /// The reason.
         why: String,
     },
-    /// The call left, and whether anything was done is unknown.
-    #[error("node {} gave no answer: {why}", peer.0)]
+    /// The request was sent, but its outcome is unknown.
+    #[error("node {} did not respond: {why}", peer.0)]
     Broken {
         /// The peer.
         peer: NodeId,
-        /// Why.
+        /// The reason.
         why: String,
     },
-    /// The peer refused the call as it stands: nothing was done.
-    #[error("node {} refused: {why}", peer.0)]
+    /// The peer rejected the request, so it had no effect.
+    #[error("node {} rejected the request: {why}", peer.0)]
     Refused {
         /// The peer.
         peer: NodeId,
-        /// Why.
+        /// The reason.
         why: String,
     },
-    /// The peer says that the cluster has let this node go: nothing was done, and never will be.
-    #[error("node {} says that this node was removed from the cluster", peer.0)]
+    /// The peer reports that this node was removed. The request had no effect, and retrying cannot succeed.
+    #[error("node {} reports that this node was removed from the cluster", peer.0)]
     Removed {
         /// The peer.
         peer: NodeId,
@@ -84,31 +84,31 @@ impl PeerError {
     }
 }
 
-/// What nodes ask of each other. `peer` is whom a call goes to where it goes out, and who called where it comes in.
+/// RPCs between nodes. `peer` is the recipient of an outgoing call, or the sender of an incoming one.
 ///
-/// Nothing here waits forever by itself on the receiving side; who calls out sets a limit to its own waiting.
+/// Handlers never wait indefinitely. Callers apply their own timeouts.
 pub trait Peers: Send + Sync + 'static {
-    /// Requests of one group in order; answers come in the same order, and end with the first that is not a match.
+    /// Streams one group's append requests. Responses arrive in the same order and end at the first mismatch.
     fn append(
         &self,
         peer: NodeId,
         requests: Flow<AppendRequest>,
     ) -> Pending<'_, Result<Flow<Result<AppendAnswer, PeerError>>, PeerError>>;
 
-    /// A vote, or a tentative one.
+    /// Requests a vote or a pre-vote.
     fn vote(&self, peer: NodeId, request: VoteRequest) -> Pending<'_, Result<VoteAnswer, PeerError>>;
 
-    /// A snapshot, in parts; it is installed when this answers. A sender that failed ends the parts with an error.
+    /// Streams a snapshot and responds once it is installed. If the sender fails, it ends the stream with an error.
     fn snapshot(
         &self,
         peer: NodeId,
         parts: Flow<Result<SnapshotPart, PeerError>>,
     ) -> Pending<'_, Result<SnapshotAnswer, PeerError>>;
 
-    /// The receiver is to campaign.
+    /// Tells the receiver to start an election.
     fn transfer(&self, peer: NodeId, request: TransferRequest) -> Pending<'_, Result<TransferAnswer, PeerError>>;
 
-    /// Who is there.
+    /// Exchanges a node heartbeat.
     fn greet(&self, peer: NodeId, request: GreetRequest) -> Pending<'_, Result<GreetAnswer, PeerError>>;
 
     /// Proposes a change to the control group, which the receiver leads.
@@ -117,12 +117,12 @@ pub trait Peers: Send + Sync + 'static {
     /// Proposes commands to a shard group that the receiver leads.
     fn propose_shard(&self, peer: NodeId, proposal: ShardProposal) -> Pending<'_, Result<ShardResult, PeerError>>;
 
-    /// The index of a linearizable read of the control group.
+    /// Gets the index for a linearizable read of the control group.
     fn read_index(&self, peer: NodeId, request: ReadIndexRequest) -> Pending<'_, Result<ReadIndexAnswer, PeerError>>;
 
-    /// A question that a leader answers.
+    /// Forwards a query to a group's leader.
     fn ask(&self, peer: NodeId, question: Question) -> Pending<'_, Result<AskResult, PeerError>>;
 
-    /// A group is to be led by another.
+    /// Asks the receiver to transfer a group's leadership.
     fn hand_over(&self, peer: NodeId, request: HandOverRequest) -> Pending<'_, Result<HandOverAnswer, PeerError>>;
 }

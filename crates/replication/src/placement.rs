@@ -1,22 +1,22 @@
-//! Which nodes are to have which group: pure, and the same answer on every node.
+//! Assigns groups to nodes. Deterministic, so every node computes the same plan.
 //!
-//! In: the nodes with their zones and states, the groups, and the assignments in force.
-//! Out: the assignments that change, with their steps; and one group's next step from where it really stands.
-//! Never: a vote, a network, or a move that no rule asks for.
+//! In: the nodes with their zones and states, the groups, and the current assignments.
+//! Out: the changed assignments with their steps, and a group's next step from its actual membership.
+//! Never: elections, network access, or moves that no rule requires.
 //!
-//! The rules, strongest first:
+//! The rules, in order of priority:
 //!
-//! 1. Replicas are on usable nodes alone: active or draining ones.
-//! 2. The control group has five voters from five usable nodes on, three from three on, else one; every other usable node follows
-//!    it, since each needs its view. A shard group has `replicas` voters, three while there are too few nodes for more, and one
-//!    below three nodes; with two nodes the second follows.
+//! 1. Replicas are placed only on usable nodes: active or draining ones.
+//! 2. The control group has five, three or one voter: the most that the usable nodes allow. All other usable nodes
+//!    are learners, because each needs a view. A shard group has `replicas`, three or one voter in the same way. With
+//!    two nodes, the second is a learner.
 //! 3. Voters of a group are in different zones, or spread evenly where there are fewer zones.
-//! 4. Replicas of shard groups are spread over the nodes: no move to an active node that the rules above allow evens out a difference
-//!    of two or more. Below three nodes nothing moves for it: each move would only be undone by the third.
-//! 5. The first voter of a group is to lead it. Those are active nodes where there is one, spread over nodes to within one where the
-//!    replicas allow it, and then over zones.
+//! 4. Shard replicas move to active nodes while that reduces a load difference of two or more and the rules above
+//!    allow it. With fewer than three nodes they do not move, because a third node would undo the moves.
+//! 5. A group's first voter is its preferred leader, and is an active node if possible. Leaders are balanced across
+//!    nodes to within one where the replicas allow it, then across zones.
 //!
-//! What satisfies the rules stays as it is.
+//! Assignments that already satisfy the rules do not change.
 
 mod balance;
 mod leaders;
@@ -34,12 +34,12 @@ use bascule_statemachine::ports::cluster::{Assignment, Plan};
 
 pub use step::{Membership, next_step};
 
-/// Voters of the control group, once there are as many nodes.
+/// Number of control group voters, given enough nodes.
 const CONTROL_VOTERS_COUNT: usize = 5;
-/// Voters of a group, once there are as many nodes and not enough for more.
+/// Number of voters when there are at least this many nodes, but too few for the full count.
 const VOTERS_COUNT: usize = 3;
 
-/// A node, as far as placement minds.
+/// The properties of a node that matter for placement.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Node {
     /// Its id.
@@ -62,8 +62,8 @@ impl Node {
     }
 }
 
-/// Plans for `nodes` and the shard groups `shards`, of which each is to have `replicas` voters (an odd number). The control group
-/// is planned too. Without a usable node nothing changes.
+/// Plans the control group and the shard groups `shards`. Each shard group should have `replicas` voters, an odd
+/// number. Returns an empty plan if no node is usable.
 #[must_use]
 pub fn plan(nodes: &[Node], shards: &[GroupId], current: &[Assignment], replicas: usize) -> Plan {
     let ground = Ground::of(nodes);
@@ -89,13 +89,13 @@ pub fn plan(nodes: &[Node], shards: &[GroupId], current: &[Assignment], replicas
     plan
 }
 
-/// The order of those who are not to lead says nothing.
+/// Compares assignments, ignoring the order of voters after the first.
 fn is_same(a: &Assignment, b: &Assignment) -> bool {
     let set = |assignment: &Assignment| assignment.voters.iter().copied().collect::<BTreeSet<NodeId>>();
     a.voters.first() == b.voters.first() && set(a) == set(b) && a.learners == b.learners
 }
 
-/// Who follows a group without a vote.
+/// Returns a group's learners.
 fn followers(ground: &Ground<'_>, group: GroupId, voters: &BTreeSet<NodeId>) -> BTreeSet<NodeId> {
     let all = group == GroupId::CONTROL || ground.nodes.len() < VOTERS_COUNT;
     let others = ground.nodes.keys().copied().filter(|node| !voters.contains(node));

@@ -1,4 +1,4 @@
-//! One shard group's proposer: commands of many callers joined into one entry while the one before is on its way to disk.
+//! Batches a shard group's commands into one log entry while the previous entry is being written.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -37,7 +37,7 @@ struct Call {
     replied: Replied,
 }
 
-/// Bytes that wait, of one group and of its node.
+/// Counts the pending bytes of one group and of the whole node.
 #[derive(Debug)]
 pub(crate) struct Waiting {
     group: AtomicUsize,
@@ -66,7 +66,7 @@ impl Waiting {
     }
 }
 
-/// Where calls go in. Cheap to clone.
+/// Submits commands to a proposer. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Handle {
     group: GroupId,
@@ -89,7 +89,7 @@ impl Handle {
         (handle, Proposer { id, group, calls, held: None, waiting, time })
     }
 
-    /// What an entry of `term` would be stamped with now.
+    /// Returns the timestamp that an entry of `term` would get now.
     pub(crate) fn time(&self, term: u64) -> Millis {
         self.time.now(term)
     }
@@ -125,23 +125,23 @@ impl Handle {
     }
 }
 
-/// Gathers calls into entries. Its end answers whoever still waits that the outcome is unknown.
+/// Batches calls into entries. If it stops, waiting callers get an unknown-outcome error.
 pub(crate) struct Proposer {
     id: GroupId,
     group: Group<ShardMachine>,
     calls: mpsc::Receiver<Call>,
-    /// A call that did not fit into the entry before.
+    /// A call that did not fit into the previous entry.
     held: Option<Call>,
     waiting: Arc<Waiting>,
     time: Arc<GroupTime>,
 }
 
 impl Proposer {
-    /// Serves until every handle is gone.
+    /// Runs until all handles are dropped.
     pub(crate) async fn run(mut self) {
         let mut open: FuturesUnordered<Pending<'static, ()>> = FuturesUnordered::new();
         loop {
-            // What could not go with those before it, by its size or its term, does not wait for them either.
+            // A call that could not join the previous batch, because of its size or term, does not wait for that batch.
             if open.len() >= GROUP_OPEN_LIMIT_ENTRIES + usize::from(self.held.is_some()) {
                 open.next().await;
                 continue;
@@ -165,7 +165,7 @@ impl Proposer {
         while open.next().await.is_some() {}
     }
 
-    /// What is there already goes into the same entry; nothing waits for more to come.
+    /// Batches the calls that are already queued, without waiting for more.
     fn gather(&mut self, first: Call) -> Vec<Call> {
         let (only_in_term, mut bytes, mut commands) = (first.only_in_term, first.bytes, first.commands.len());
         let mut batch = vec![first];
@@ -212,7 +212,8 @@ impl Proposer {
     }
 }
 
-/// Whether a command holds nothing but uids, integers, MACs and sealed frames: fault texts and attributes are more than that.
+/// Whether a command contains only uids, integers, MACs and encrypted frames. Error texts and attributes still need
+/// encryption.
 fn is_clear(command: &Command) -> bool {
     match &command.kind {
         Some(Kind::Append(_) | Kind::Checkpoint(_) | Kind::Attach(_) | Kind::Receive(_) | Kind::Settle(_)) => true,
@@ -240,12 +241,12 @@ fn hand_out(
                 if mine.len() == count {
                     Ok(mine)
                 } else {
-                    Err(ProposeError::Unknown { group, why: "the machine gave too few answers".to_owned() })
+                    Err(ProposeError::Unknown { group, why: "the state machine returned too few replies".to_owned() })
                 }
             }
             Err(error) => Err(error.clone()),
         };
-        // A caller that has gone away does not wait for its answer.
+        // The caller may have stopped waiting.
         let _ = replied.send(mine);
     }
 }

@@ -1,6 +1,6 @@
-//! Questions that only a group's leader answers, carried to it: the port `Ask` for a node that may not lead.
+//! Implements the `Ask` port by routing each query to its group's leader.
 //!
-//! What this node leads its own desk answers. The rest goes to the leader; a question that is about no one group goes to everybody.
+//! Queries about groups led by this node are handled locally. Queries that name no group go to all leaders.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,7 +21,7 @@ use bascule_statemachine::shard::reply::{Received, Settled};
 use crate::groups::Groups;
 use crate::limits::{ASK_LEADER_LIMIT_MS, ASK_LIMIT_MS, HINT_LIMIT_MS, LEADER_LOOK_MS};
 
-/// Answers a question from a desk.
+/// Dispatches a query to the local handler.
 pub(crate) async fn answer(desk: &dyn Ask, question: Question) -> Result<Answer, AskError> {
     match question {
         Question::Hinted { queue } => Ok(Answer::Groups(desk.hinted(queue).await)),
@@ -43,25 +43,26 @@ pub(crate) async fn answer(desk: &dyn Ask, question: Question) -> Result<Answer,
     }
 }
 
-/// Carries questions to whoever leads.
+/// Routes queries to group leaders.
 pub struct Carrier {
     desk: Arc<dyn Ask>,
     groups: Arc<Groups>,
 }
 
 impl Carrier {
-    /// Before the desk of this node.
+    /// Wraps this node's local query handler.
     #[must_use]
     pub fn before(desk: Arc<dyn Ask>, groups: Arc<Groups>) -> Arc<Self> {
         Arc::new(Self { desk, groups })
     }
 
-    /// The node that leads the group, if it is another one.
+    /// Returns the group's leader if it is another node.
     fn away(&self, group: GroupId) -> Option<NodeId> {
         self.groups.shard_leader(group).filter(|leader| *leader != self.groups.node())
     }
 
-    /// Asks again while nobody leads the group, for a little: a lead is handed over in less, and nothing was done meanwhile.
+    /// Retries briefly while the group has no leader, as during a leadership transfer. Such failed attempts have no
+    /// effect.
     async fn patiently<'a, T>(
         &'a self,
         ask: impl Fn() -> Pending<'a, Result<T, AskError>> + Send,
@@ -85,16 +86,16 @@ impl Carrier {
             Ok(Ok(answer)) => return answer,
             Ok(Err(error)) if error.nothing_done() => return Err(AskError::NoLeader { group }),
             Ok(Err(error)) => error.to_string(),
-            Err(_) => format!("node {} gave no answer within {ASK_LIMIT_MS} ms", leader.0),
+            Err(_) => format!("node {} did not respond within {ASK_LIMIT_MS} ms", leader.0),
         };
         match question {
-            // It changes rows, which may have happened.
+            // A purge is a write, and may have been applied.
             Question::Purge { .. } => Err(ProposeError::Unknown { group, why }.into()),
             _ => Err(AskError::NoLeader { group }),
         }
     }
 
-    /// Asks every other node that leads something; those that do not answer in time are left out.
+    /// Queries all other nodes that lead a shard group, ignoring those that do not respond in time.
     async fn everybody(&self, question: Question, limit_ms: u64) -> Vec<GroupId> {
         let limit = Duration::from_millis(limit_ms);
         let asking: FuturesUnordered<_> = self
@@ -113,7 +114,7 @@ impl Carrier {
         asking.filter_map(|groups| async move { groups }).concat().await
     }
 
-    /// Returns once one other node has something visible; never, if none says so.
+    /// Waits until another node reports a visible message. Never returns if none does.
     async fn visible_elsewhere(&self, queue: Uid, limit_ms: u64) {
         let question = Question::Visible { queue, limit_ms };
         let limit = Duration::from_millis(limit_ms + HINT_LIMIT_MS);
@@ -170,7 +171,7 @@ impl Carrier {
             return self.desk.letters(group, bus, after, limit_rows).await;
         };
         let (mut letters, mut after) = (Vec::new(), after);
-        // An answer has room for some of them; each brings one at least, so that this ends.
+        // A response may hold only some of the dead letters. Each holds at least one, so the loop terminates.
         while letters.len() < limit_rows {
             let asked = (limit_rows - letters.len()).min(LETTERS_LIMIT_ROWS);
             let question = Question::Letters { group, bus, after, limit_rows: asked };
@@ -214,7 +215,7 @@ impl Carrier {
 }
 
 fn surprise<T>(group: GroupId) -> Result<T, AskError> {
-    Err(ProposeError::Unknown { group, why: "the leader answered another question".to_owned() }.into())
+    Err(ProposeError::Unknown { group, why: "the leader's response does not match the query".to_owned() }.into())
 }
 
 impl Ask for Carrier {
@@ -248,7 +249,7 @@ impl Ask for Carrier {
         visibility_ms: u64,
         redrive: Option<Redrive>,
     ) -> Pending<'_, Result<Vec<Received>, AskError>> {
-        // A command, which goes to the leader by itself.
+        // This proposes a command, and proposals are already forwarded to the leader.
         let receive = move || self.desk.receive(group, queue, limit, visibility_ms, redrive.clone());
         Box::pin(self.patiently(receive))
     }

@@ -1,4 +1,4 @@
-//! Our concrete openraft types, named once.
+//! The concrete openraft types used by this crate.
 
 use std::fmt;
 
@@ -6,12 +6,13 @@ use bytes::Bytes;
 use openraft::impls::leader_id_std::LeaderId;
 use openraft::vote::RaftLeaderId;
 
-/// A command as the log carries it.
+/// A command as stored in the log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Proposal {
     /// The encoded entry of the control or shard machine.
     pub bytes: Bytes,
-    /// Whether it holds nothing but uids, integers, MACs and sealed frames, so that storage need not seal it again.
+    /// Whether the entry contains only uids, integers, MACs and encrypted frames, so that storage need not encrypt it
+    /// again.
     pub clear: bool,
 }
 
@@ -21,17 +22,17 @@ impl fmt::Display for Proposal {
     }
 }
 
-/// A member of a group: where its peers find it. The address is a hint, the id is what counts.
+/// A group member's location. The address is only a hint; the node id identifies the member.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Peer {
-    /// `host:port` of its peer listener; empty for a node that is alone.
+    /// `host:port` of the peer listener. Empty for a node without peers.
     pub address: String,
-    /// The zone it stands in.
+    /// The node's zone.
     pub zone: String,
 }
 
 openraft::declare_raft_types!(
-    /// What every group of Bascule runs on: standard Raft with one leader a term.
+    /// The openraft configuration of all groups: standard Raft with one leader per term.
     pub Types:
         D = Proposal,
         R = crate::machine::Answer,
@@ -41,19 +42,19 @@ openraft::declare_raft_types!(
         AsyncRuntime = crate::runtime::Runtime,
 );
 
-/// Who led when an entry was proposed: a term.
+/// The term in which an entry was proposed.
 pub type CommittedLeader = <LeaderId<u64, u64> as RaftLeaderId>::Committed;
-/// A place in a log.
+/// A position in a log.
 pub type LogId = openraft::LogId<CommittedLeader>;
 /// A vote.
 pub type Vote = openraft::impls::Vote<LeaderId<u64, u64>>;
-/// What an entry carries.
+/// An entry's payload.
 pub type Payload = openraft::EntryPayload<Proposal, u64, Peer>;
 /// A log entry.
 pub type Entry = openraft::Entry<CommittedLeader, Payload>;
-/// Who belongs to a group.
+/// A group's members.
 pub type Membership = openraft::Membership<u64, Peer>;
-/// Who belonged to it as of a log id.
+/// A membership with the log id that set it.
 pub type StoredMembership = openraft::StoredMembership<CommittedLeader, u64, Peer>;
-/// What a snapshot says of itself.
+/// A snapshot's metadata.
 pub type SnapshotMeta = openraft::storage::SnapshotMeta<CommittedLeader, u64, Peer>;

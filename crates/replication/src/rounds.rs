@@ -1,5 +1,5 @@
-//! Reads of the control group's index that share rounds: whoever asks while a round is under way is served by the next one, which
-//! begins after the call and so confirms everything that was committed before it.
+//! Batches read-index requests for the control group. A request joins the next round that has not started, so the
+//! result covers everything committed before the request.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -14,17 +14,17 @@ use bascule_statemachine::ports::propose::ProposeError;
 pub(crate) type Answer = Result<u64, ProposeError>;
 pub(crate) type Round = Shared<Pin<Box<dyn Future<Output = Answer> + Send>>>;
 
-/// Rounds of one node. Cheap to clone.
+/// A node's read-index batcher. Cheap to clone.
 #[derive(Clone, Default)]
 pub(crate) struct Rounds {
-    /// The round that has not begun.
+    /// The next round, which has not started yet.
     waiting: Arc<Mutex<Option<Round>>>,
-    /// Held by the round that has.
+    /// Held by the running round.
     turn: Arc<tokio::sync::Mutex<()>>,
 }
 
 impl Rounds {
-    /// The answer of the next round. `ask` is made into one, if none waits yet.
+    /// Joins the next round, creating it from `ask` if there is none yet.
     pub(crate) fn next<F>(&self, ask: impl FnOnce() -> F) -> Round
     where
         F: Future<Output = Answer> + Send + 'static,
@@ -35,7 +35,7 @@ impl Rounds {
                 let (asking, rounds) = (ask(), self.clone());
                 let round = async move {
                     let _turn = rounds.turn.lock().await;
-                    // From here on a new call is not served by this round.
+                    // Later calls must join a new round.
                     rounds.waiting.lock().take();
                     asking.await
                 };
@@ -75,7 +75,7 @@ mod tests {
         for one in later {
             assert_eq!(one.await.unwrap(), Ok(2), "all that waited share the second round");
         }
-        // Whoever has gone away takes nobody's turn with it.
+        // A cancelled caller does not block later ones.
         drop(rounds.next(ask));
         gate.add_permits(1);
         assert_eq!(rounds.next(ask).await, Ok(3));

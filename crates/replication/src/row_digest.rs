@@ -1,19 +1,19 @@
-//! Digests of what each stretch of a group's log changed in its rows, by which replicas notice that they do not store the same.
+//! Hashes the row changes made by log entries, so that replicas can detect divergence.
 //!
-//! A digest covers the entries of one window, so that a node that restarted or received all rows as a snapshot can compare from the next
-//! window on.
+//! Each digest covers one window of entries, so a node that restarted or installed a snapshot can compare again from
+//! the next window.
 
 use std::collections::{BTreeMap, VecDeque};
 
 use bascule_model::uid::NodeId;
 use bascule_statemachine::ports::tables::Batch;
 
-/// Entries of a window.
+/// Number of entries per window.
 const WINDOW_ENTRIES: u64 = 64;
-/// Windows that are remembered: replicas may be so far apart and still compare.
+/// Number of windows kept. Replicas can be this far apart and still compare digests.
 const WINDOWS_LIMIT_COUNT: usize = 1_024;
 
-/// What the entries up to an index changed.
+/// A hash of the row changes in one window.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Digest {
     /// The last entry of the window.
@@ -22,16 +22,16 @@ pub struct Digest {
     pub value: u64,
 }
 
-/// Two replicas that stored different rows for the same entries.
+/// A range of entries for which two replicas stored different rows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Difference {
-    /// The first entry that may be the one.
+    /// The first index of the range.
     pub from: u64,
-    /// The last.
+    /// The last index of the range.
     pub to: u64,
 }
 
-/// FNV-1a with 64 bits: quick, and the same in every build. It guards against mistakes, not against attackers.
+/// A 64-bit hash based on FNV-1a: fast, and identical in every build. It detects mistakes, not attacks.
 fn add(mut hash: u64, bytes: &[u8]) -> u64 {
     let mut eights = bytes.chunks_exact(8);
     for eight in &mut eights {
@@ -60,20 +60,20 @@ fn of(index: u64, changes: &Batch) -> u64 {
 /// The windows of one group at this node.
 #[derive(Debug, Default)]
 pub struct Digests {
-    /// Whole windows, ascending.
+    /// Completed windows, oldest first.
     windows: VecDeque<Digest>,
-    /// The last entry that was added, and the sum so far; `None` while the window's beginning is not known here.
+    /// The last added index and the running sum. `None` if this node missed the start of the window.
     open: Option<Digest>,
-    /// What others said of windows that have not ended here yet.
+    /// Peers' digests of windows that this node has not completed yet.
     waiting: BTreeMap<NodeId, Digest>,
-    /// The last window of each other node that was compared: it says the same until its next one.
+    /// The last window compared with each peer. Peers repeat a digest until their next window completes.
     compared: BTreeMap<NodeId, u64>,
-    /// What was found and not told yet.
+    /// Mismatches that have not been reported yet.
     found: Vec<(NodeId, Difference)>,
 }
 
 impl Digests {
-    /// Takes what an entry changed. Entries come in the log's order; after a gap the next window begins anew.
+    /// Adds an entry's changes, in log order. After a gap, hashing resumes at the next window.
     pub fn applied(&mut self, index: u64, changes: &Batch) {
         let begins = index % WINDOW_ENTRIES == 1;
         let sum = match self.open {
@@ -95,13 +95,13 @@ impl Digests {
         }
     }
 
-    /// The last whole window.
+    /// Returns the digest of the last completed window.
     #[must_use]
     pub fn last(&self) -> Option<Digest> {
         self.windows.back().copied()
     }
 
-    /// Compares with what another node says, now or once this one is as far.
+    /// Compares a peer's digest, now or once this node completes that window.
     pub fn heard(&mut self, node: NodeId, theirs: Digest) {
         match self.windows.binary_search_by_key(&theirs.index, |ours| ours.index) {
             Ok(_) if self.compared.insert(node, theirs.index) == Some(theirs.index) => {}
@@ -109,14 +109,14 @@ impl Digests {
                 self.found.extend(differs(self.windows[place], theirs).map(|difference| (node, difference)));
             }
             Err(place) if place == self.windows.len() => {
-                // The first word stays: a node that is always behind would otherwise never compare.
+                // Keep the oldest digest, or a node that always lags would never compare any.
                 self.waiting.entry(node).or_insert(theirs);
             }
             Err(_) => {}
         }
     }
 
-    /// What was found since the last call.
+    /// Returns the mismatches found since the last call.
     pub fn take_found(&mut self) -> Vec<(NodeId, Difference)> {
         std::mem::take(&mut self.found)
     }
@@ -141,7 +141,7 @@ mod tests {
         Batch { changes: vec![(Key::new(Table::Meta, [Part::Number(index)]), Some(Bytes::from_static(row)))] }
     }
 
-    /// Applies entries, of which one stores another row.
+    /// Applies entries. The one at index `other` stores a different row.
     fn applied(entries: std::ops::RangeInclusive<u64>, other: u64) -> Digests {
         let mut digests = Digests::default();
         for index in entries {
@@ -153,7 +153,7 @@ mod tests {
     #[test]
     fn replicas_that_store_the_same_have_the_same_digests() {
         let mut ours = applied(1..=200, 0);
-        // Of one that began later: it has the whole windows since.
+        // A node that started later has only the windows that it saw completely.
         let theirs = applied(30..=200, 0);
         assert_eq!(theirs.windows, [ours.windows[1], ours.windows[2]]);
         for digest in &theirs.windows {
@@ -169,7 +169,7 @@ mod tests {
         let mut ahead = applied(1..=300, 0);
         ahead.heard(TWO, theirs);
         assert_eq!(ahead.take_found(), difference);
-        // It says so again each second.
+        // The peer repeats the digest every second.
         ahead.heard(TWO, theirs);
         assert_eq!(ahead.take_found(), []);
         let mut behind = applied(1..=70, 0);

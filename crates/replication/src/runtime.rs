@@ -1,8 +1,8 @@
-//! The runtime that openraft runs on: tokio, without an order of chance, and with chance that a simulation can seed.
+//! A Tokio runtime for openraft with deterministic wake order and randomness that simulations can seed.
 //!
 //! In: openraft's tasks, waits and channels.
-//! Out: the same on tokio.
-//! Never: another choice of chance in production than the system's.
+//! Out: their Tokio equivalents.
+//! Never: seeded randomness in production.
 
 mod watch;
 
@@ -17,26 +17,25 @@ use openraft::impls::TokioRuntime;
 use rand::TryRng;
 
 thread_local! {
-    /// Openraft asks its runtime's type for chance and hands it nothing, so that a seed can only stand beside it.
+    /// Thread-local, because openraft obtains its generator through a function without arguments.
     static SEED: Cell<Option<u64>> = const { Cell::new(None) };
 }
 
-/// From now on everything that openraft takes for chance on this thread follows from `seed`. For simulations: without this it is the
-/// system's.
+/// Seeds openraft's randomness on this thread, for simulations. Without a seed, system randomness is used.
 pub fn seed_thread(seed: u64) {
     SEED.set(Some(seed));
 }
 
-/// The time that openraft measures leases by. It stands still while the machine sleeps.
+/// Reads the clock that openraft uses for leases. It stops while the machine is suspended.
 pub(crate) fn now() -> tokio::time::Instant {
     tokio::time::Instant::now()
 }
 
-/// Tokio.
+/// The Tokio runtime adapter for openraft.
 #[derive(Debug)]
 pub struct Runtime(TokioRuntime);
 
-/// The thread's chance.
+/// The current thread's random number generator.
 #[derive(Debug, Clone)]
 pub struct Chance;
 

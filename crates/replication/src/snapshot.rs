@@ -1,7 +1,8 @@
-//! One group's rows as a whole: pinned and read to be sent, flushed so that the log before them may go, received and installed.
+//! Pins, flushes, receives and installs snapshots of one group's rows.
 //!
-//! openraft counts a snapshot as installed from the moment it is given one, and stops the group if its rows do not come. So it is given
-//! none before every row is on this disk. What came before a sender was cut off stays for a while, and the same snapshot goes on behind it.
+//! openraft treats a snapshot as installed as soon as it gets one, and stops the group if rows are missing. We
+//! therefore pass it on only once all rows are on disk. A partial snapshot is kept for a while, so that its transfer
+//! can resume.
 
 use std::io;
 use std::sync::Arc;
@@ -20,60 +21,61 @@ use crate::encode;
 use crate::limits::UNFINISHED_LIMIT_LOOKS;
 use crate::raft::{CommittedLeader, LogId, Peer, SnapshotMeta, StoredMembership, Types};
 
-/// What openraft calls a snapshot of ours.
+/// openraft's snapshot type for a group.
 pub type GroupSnapshot = Snapshot<CommittedLeader, u64, Peer, SnapshotRows>;
 
 /// The rows of a snapshot.
 pub enum SnapshotRows {
-    /// Pinned here.
+    /// Local rows, pinned for reading.
     Pinned(PinnedRows),
-    /// Received whole from a peer.
+    /// Rows received completely from a peer.
     Received(Received),
-    /// The group's own, which hold all of it already.
+    /// The group already has all of the snapshot's data.
     Present,
 }
 
-/// Rows that are pinned here until this and all that read them are dropped.
+/// Local rows that stay pinned until this value and all readers are dropped.
 pub struct PinnedRows {
-    /// Which of this group's at this node, since its start.
+    /// The snapshot's sequence number for this group on this node, counted from startup.
     pub(crate) number: u64,
     rows: Arc<dyn Pinned>,
     workshop: Workshop,
 }
 
-/// Which rows a snapshot has: one goes on only behind rows of the same.
+/// Identifies a snapshot. A transfer resumes only if the origin is the same.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Origin {
     pub(crate) node: NodeId,
-    /// [`PinnedRows::number`] there.
+    /// The sender's [`PinnedRows::number`].
     pub(crate) number: u64,
-    /// A node that starts anew counts anew, and then has these rows or others.
+    /// Distinguishes snapshots with the same number, since numbering restarts with the sender.
     pub(crate) applied: Applied,
 }
 
-/// What has come of a snapshot: rows in a generation that nobody reads yet.
+/// A partly received snapshot, stored in a generation that is not yet in use.
 pub(crate) struct Unfinished {
     origin: Origin,
     install: Box<dyn Install>,
-    /// Looks since something came of it.
+    /// Number of checks since the sender was last active.
     looks: u32,
 }
 
-/// The one that a group may have: two would both be its next generation. Held by whoever receives or installs it.
+/// The lock held while receiving or installing a snapshot. A group allows only one, because it becomes the next
+/// generation.
 pub(crate) type Slot = OwnedMutexGuard<Option<Unfinished>>;
 
-/// A snapshot of which every row is here.
+/// A completely received snapshot.
 pub struct Received(Slot);
 
-/// What there is when a sender has no more to say.
+/// The result of receiving one stream of chunks.
 pub(crate) enum Reception {
-    /// Every row.
+    /// All rows have arrived.
     Whole(Received),
-    /// Rows are missing behind this.
+    /// Rows after this cursor are missing.
     Missing(Cursor),
 }
 
-/// Threads that may wait for a disk.
+/// Runs disk operations on blocking threads.
 #[derive(Clone)]
 struct Workshop {
     spawn: Arc<dyn Spawn>,
@@ -81,20 +83,20 @@ struct Workshop {
 }
 
 impl Workshop {
-    /// Whoever waited may be gone; what was made for it is then dropped here.
+    /// Runs `work` on a blocking thread. If the caller is cancelled, the result is dropped on that thread.
     async fn work<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> Result<T, TableError> + Send + 'static,
     ) -> Result<T, TableError> {
         let (done, told) = oneshot::channel();
         self.spawn.block(TaskKind::Upkeep, Box::new(move || drop(done.send(work()))));
-        let why = "the thread that does it ended early".to_owned();
+        let why = "the snapshot worker thread exited early".to_owned();
         told.await.unwrap_or(Err(TableError::Disk { group: self.group, verb: "written", why }))
     }
 }
 
 impl PinnedRows {
-    /// The chunks behind `cursor` up to the last, or to an error; none is read before the one before it was taken.
+    /// Lazily streams the chunks after `cursor`, stopping at the first error.
     pub(crate) fn chunks(&self, cursor: Cursor) -> impl Stream<Item = Result<Chunk, TableError>> + Send + use<> {
         let (rows, workshop) = (Arc::clone(&self.rows), self.workshop.clone());
         stream::try_unfold(cursor, move |cursor| {
@@ -109,7 +111,7 @@ impl PinnedRows {
 pub struct GroupSnapshots {
     snapshots: Arc<dyn Snapshots>,
     workshop: Workshop,
-    /// How many were pinned.
+    /// Number of snapshots pinned so far.
     count: Arc<AtomicU64>,
     /// The last entry whose rows were flushed since the start.
     flushed: Arc<AtomicU64>,
@@ -117,15 +119,15 @@ pub struct GroupSnapshots {
 }
 
 impl GroupSnapshots {
-    /// Those of `group`.
+    /// Creates the snapshot state of `group`.
     #[must_use]
     pub fn new(snapshots: Arc<dyn Snapshots>, spawn: Arc<dyn Spawn>, group: GroupId) -> Self {
         let workshop = Workshop { spawn, group };
         Self { snapshots, workshop, count: Arc::default(), flushed: Arc::default(), unfinished: Arc::default() }
     }
 
-    /// The last entry of which it is certain that its rows are on disk: zero until the first flush since the start, for what openraft calls
-    /// a snapshot is then whatever it has applied, and a crash takes that.
+    /// Returns the last index whose rows are known to be on disk, or zero before the first flush since startup. Until
+    /// then, openraft's snapshot index includes rows that a crash could lose.
     pub(crate) fn flushed(&self) -> u64 {
         self.flushed.load(Ordering::Acquire)
     }
@@ -135,7 +137,7 @@ impl GroupSnapshots {
         let (snapshots, Workshop { spawn, group }) = (Arc::clone(&self.snapshots), self.workshop.clone());
         let pinned = self.workshop.work(move || {
             let rows = Arc::clone(&snapshots).pin(group, &*spawn)?;
-            // Flushed after pinning: what the meta names is then on disk, and perhaps more.
+            // Flush after pinning, so that at least the pinned rows are on disk.
             if flush {
                 snapshots.flush(group)?;
             }
@@ -151,16 +153,16 @@ impl GroupSnapshots {
         Ok(Snapshot { meta, snapshot: SnapshotRows::Pinned(rows) })
     }
 
-    /// Waits until no other snapshot is received or installed.
+    /// Waits until no other snapshot is being received or installed.
     pub(crate) async fn turn(&self) -> Slot {
         Arc::clone(&self.unfinished).lock_owned().await
     }
 
-    /// Receives rows into a generation of their own, behind those of the same snapshot that came before. What had come of another
-    /// snapshot is dropped.
+    /// Receives rows into a new generation, resuming a partial transfer of the same snapshot. Discards any other
+    /// partial snapshot.
     ///
     /// # Errors
-    /// The first of the chunks', or [`TableError`] of this disk. What came before it stays.
+    /// Fails if a chunk is an error or cannot be written. Chunks received earlier are kept.
     pub(crate) async fn receive(
         &self,
         slot: Slot,
@@ -168,7 +170,7 @@ impl GroupSnapshots {
         chunks: impl Stream<Item = Result<Chunk, TableError>>,
     ) -> Result<Reception, TableError> {
         let (snapshots, group) = (Arc::clone(&self.snapshots), self.workshop.group);
-        // The slot goes where the work goes: a call that is given up in the middle leaves in it what came.
+        // Move the slot to the worker, so that cancelling this call keeps the received data.
         let mut slot = self.workshop.work(move || begin(slot, snapshots, group, origin)).await?;
         let mut chunks = std::pin::pin!(chunks);
         while let Some(chunk) = chunks.next().await {
@@ -180,17 +182,17 @@ impl GroupSnapshots {
         Ok(if is_whole { Reception::Whole(Received(slot)) } else { Reception::Missing(cursor) })
     }
 
-    /// Puts a snapshot's rows in the place of the group's.
+    /// Replaces the group's rows with those of a snapshot.
     ///
     /// # Errors
-    /// [`TableError`]; the old rows then stand.
+    /// Fails with [`TableError`], leaving the old rows in place.
     pub(crate) async fn install(&self, rows: SnapshotRows, applied: Applied) -> Result<(), TableError> {
         let group = self.workshop.group;
         let (last, _) =
             applied_state(&applied).map_err(|error| TableError::Damaged { group, table: 0, why: error.to_string() })?;
         let Received(mut slot) = match rows {
             SnapshotRows::Received(received) => received,
-            // openraft installs none that is not newer than what it has committed.
+            // Not expected: openraft installs only snapshots newer than its commit index.
             SnapshotRows::Present => return Err(gone(group)),
             SnapshotRows::Pinned(rows) => {
                 let origin = Origin { node: NodeId(0), number: rows.number, applied: rows.rows.applied().clone() };
@@ -209,7 +211,7 @@ impl GroupSnapshots {
         self.flushed.fetch_max(last.map_or(0, LogId::index), Ordering::AcqRel);
     }
 
-    /// Looks whether something has come of an unfinished snapshot lately, and drops one whose sender stays away.
+    /// Discards a partial snapshot whose sender has been silent for too long. Called periodically.
     pub(crate) async fn look(&self) {
         let Ok(mut slot) = Arc::clone(&self.unfinished).try_lock_owned() else { return };
         let Some(unfinished) = &mut *slot else { return };
@@ -219,7 +221,7 @@ impl GroupSnapshots {
         }
     }
 
-    /// Leaves nothing of an unfinished snapshot behind, for the group stops. One that is just received goes with its call.
+    /// Discards any partial snapshot when the group stops. One that is still being received is dropped with its call.
     pub(crate) async fn stop(&self) {
         if let Ok(slot) = Arc::clone(&self.unfinished).try_lock_owned() {
             self.drop_unfinished(slot).await;
@@ -227,7 +229,7 @@ impl GroupSnapshots {
     }
 
     async fn drop_unfinished(&self, mut slot: Slot) {
-        // It only fails where the threads have ended; the next start then drops it.
+        // This fails only if the worker threads have exited. The next start then cleans up.
         let _ = self
             .workshop
             .work(move || {
@@ -242,7 +244,7 @@ fn begin(mut slot: Slot, snapshots: Arc<dyn Snapshots>, group: GroupId, origin: 
     match &mut *slot {
         Some(unfinished) if unfinished.origin == origin => unfinished.looks = 0,
         _ => {
-            // The old one goes first: the next would have its name.
+            // Drop the old generation first, because the new one reuses its name.
             *slot = None;
             *slot = Some(Unfinished { origin, install: snapshots.install(group)?, looks: 0 });
         }
@@ -256,7 +258,7 @@ fn take(mut slot: Slot, group: GroupId, chunk: Chunk) -> Result<Slot, TableError
 }
 
 fn gone(group: GroupId) -> TableError {
-    TableError::Damaged { group, table: 0, why: "the snapshot's rows are not all there".to_owned() }
+    TableError::Damaged { group, table: 0, why: "the snapshot is incomplete".to_owned() }
 }
 
 impl RaftSnapshotBuilder<Types> for GroupSnapshots {
@@ -267,7 +269,7 @@ impl RaftSnapshotBuilder<Types> for GroupSnapshots {
     }
 }
 
-/// What rows say is applied in them.
+/// Decodes the last applied log id and membership.
 pub(crate) fn applied_state(applied: &Applied) -> io::Result<(Option<LogId>, StoredMembership)> {
     let log_id = if applied.log_id.is_empty() { None } else { Some(encode::read_log_id(&applied.log_id)?) };
     Ok((log_id, encode::read_stored_membership(&applied.membership)?))

@@ -1,45 +1,46 @@
-//! Group time: what a leader stamps on its entries, and by which it decides what is due. Pure.
+//! Computes group time, which a leader writes into its entries and uses to decide what is due.
 //!
-//! It is the wall clock where a quorum's clocks agree with it within two seconds, and theirs where they do not. Without them it never
-//! runs ahead of the boot clock by more than two seconds within a term, so that a wall clock set wrong moves leases and retention by no
-//! more than that. It never goes back, and it never stands: behind what was stamped before it goes on at half speed, until the clock has
-//! come after. What is due in a minute is due in two then, and not whenever a clock that was set back is where it was.
+//! Group time is the wall clock, clamped to within two seconds of the cluster median. Without a median, it gains at
+//! most two seconds on the boot clock per term, which limits how much a wrong clock affects leases and retention. It
+//! never goes back or stops: while the clock is behind the last timestamp, group time advances at half speed. After a
+//! clock is set back, something due in one minute is therefore due in two.
 
 use bascule_model::time::{BootMillis, Millis};
 
 use crate::limits::STAMP_AHEAD_LIMIT_MS;
 
-/// Whose word a leader has for what time it is.
+/// The time reference available to a leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Agreed {
-    /// Nobody's but its own: it is the only voter.
+    /// Only the local clock, because this node is the only voter.
     Alone,
-    /// A quorum's clocks say this.
+    /// The median of a majority's clocks.
     Median(Millis),
     /// Too few clocks are known now.
     Unknown,
 }
 
-/// The stamps of one group on this node.
+/// Generates one group's timestamps on this node.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Stamper {
     /// The first stamp of the term being led, with the boot clock at that time.
     began: Option<(u64, Millis, BootMillis)>,
-    /// The last stamp that was a clock's word, and when: from there time goes on at half speed at least.
+    /// The last timestamp taken from a clock, and its boot time. Group time advances from there at half speed or
+    /// faster.
     last: (Millis, BootMillis),
 }
 
 impl Stamper {
-    /// Begins behind what the rows say was stamped last.
+    /// Starts from the last stored timestamp.
     pub(crate) const fn after(last: Millis, boot: BootMillis) -> Self {
         Self { began: None, last: (last, boot) }
     }
 
-    /// The stamp of the next entry of `term`.
+    /// Returns the timestamp for the next entry of `term`.
     pub(crate) fn stamp(&mut self, term: u64, wall: Millis, boot: BootMillis, agreed: Agreed) -> Millis {
         let least = self.last.0.plus(boot.since(self.last.1) / 2);
         let now = match (self.began, agreed) {
-            // The quorum's time is the better clock at any moment of a term: this one's may be set wrong meanwhile.
+            // Always prefer the median, because the local clock can be changed during a term.
             (_, Agreed::Median(median)) => {
                 let earliest = Millis(median.0.saturating_sub(STAMP_AHEAD_LIMIT_MS));
                 let now = wall.clamp(earliest, median.plus(STAMP_AHEAD_LIMIT_MS));
@@ -50,12 +51,12 @@ impl Stamper {
                 wall.min(stamp.plus(boot.since(at)).plus(STAMP_AHEAD_LIMIT_MS))
             }
             (_, Agreed::Alone) => {
-                // The first of a term: a node alone has no other clock to ask than its own.
+                // First timestamp of the term: a single node can only trust its own clock.
                 self.began = Some((term, wall.max(least), boot));
                 wall
             }
             (_, Agreed::Unknown) => {
-                // No clock is believed until a quorum says what time it is: it may run late, but not ahead.
+                // Distrust the wall clock until a median is known. Group time may lag, but must not jump ahead.
                 self.began = Some((term, least, boot));
                 least
             }
@@ -66,7 +67,7 @@ impl Stamper {
         now.max(least)
     }
 
-    /// What another leader stamped meanwhile counts too.
+    /// Accounts for timestamps written by other leaders.
     pub(crate) fn seen(&mut self, last: Millis, boot: BootMillis) {
         if last > self.last.0.plus(boot.since(self.last.1) / 2) {
             self.last = (last, boot);
@@ -100,19 +101,19 @@ mod tests {
     fn a_quorum_says_what_time_it_is() {
         let mut stamper = Stamper::after(Millis(1_000), BootMillis(10));
         let median = |at| Agreed::Median(Millis(at));
-        // Term, wall clock, boot clock, what others say → stamp.
+        // Term, wall clock, boot clock, time reference → timestamp.
         for (term, wall, boot, agreed, expected) in [
-            // Nobody says anything: no clock is believed at first, and then the boot clock.
+            // Without a median, the wall clock is ignored at first, then capped by the boot clock.
             (1, 9_000_000, 10, Agreed::Unknown, 1_000),
             (1, 9_000_000, 510, Agreed::Unknown, 1_000 + 500 + 2_000),
             (1, 9_000_000, 600, median(8_999_900), 9_000_000),
-            // A clock that jumps ahead takes group time along by two seconds and no more.
+            // A clock that jumps ahead advances group time by at most two seconds.
             (1, 99_000_000, 700, median(9_000_100), 9_002_100),
             (1, 99_000_000, 800, Agreed::Unknown, 9_002_100 + 100 + 2_000),
-            // One that is behind holds it up by two seconds and no more; it never goes back.
+            // A slow clock delays group time by at most two seconds, and never moves it back.
             (2, 50, 900, median(9_010_000), 9_008_000),
             (2, 9_011_000, 1_000, median(9_010_100), 9_011_000),
-            // A quorum's clocks were ahead and are set right: time goes on at half speed.
+            // The majority's clocks were ahead and are corrected, so time advances at half speed.
             (2, 5_011_100, 1_100, median(5_011_100), 9_011_050),
             (2, 5_012_000, 2_000, median(5_012_000), 9_011_500),
         ] {
@@ -128,7 +129,7 @@ mod tests {
         let mut stamper = Stamper::after(Millis(0), BootMillis(0));
         let hour_ms = 3_600_000;
         assert_eq!(stamper.stamp(1, Millis(2 * hour_ms), BootMillis(0), Agreed::Alone), Millis(2 * hour_ms));
-        // Asked every millisecond or never between, it is the same time.
+        // The result does not depend on how often the time is read.
         for boot in 1..=60_000 {
             let stamp = stamper.stamp(1, Millis(hour_ms + boot), BootMillis(boot), Agreed::Alone);
             assert_eq!(stamp, Millis(2 * hour_ms + boot / 2));

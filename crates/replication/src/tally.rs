@@ -1,4 +1,4 @@
-//! What a group did at this node since its start, counted where it happens: by the log and by whoever sends and installs snapshots.
+//! Counts a group's elections, log writes and snapshots on this node since startup.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -10,9 +10,9 @@ use crate::row_digest::Digests;
 /// Counters of one group.
 #[derive(Debug, Default)]
 pub struct Tally {
-    /// Elections that this node stood for: each begins with its own vote for itself on disk.
+    /// Elections that this node started, counted when it stores its vote for itself.
     elections: AtomicU64,
-    /// Leaders that were elected, itself among them, as far as this node followed them.
+    /// Elected leaders that this node has seen, including itself.
     leaders: AtomicU64,
     append_entries: AtomicU64,
     append_bytes: AtomicU64,
@@ -21,26 +21,26 @@ pub struct Tally {
     /// The term of the leader that was counted last.
     led: Mutex<u64>,
     digests: Mutex<Digests>,
-    /// Stretches of the log for which another replica stored other rows.
+    /// Log ranges for which another replica stored different rows.
     differences: AtomicU64,
 }
 
-/// The same at one moment.
+/// A snapshot of a group's counters.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Counts {
-    /// Elections that this node stood for.
+    /// Elections that this node started.
     pub elections: u64,
-    /// Leaders that it followed or was.
+    /// Elected leaders that this node has seen, including itself.
     pub leaders: u64,
-    /// Entries that it wrote to its log.
+    /// Entries written to the log.
     pub append_entries: u64,
-    /// Bytes of their payloads.
+    /// Payload bytes written to the log.
     pub append_bytes: u64,
-    /// Snapshots that it began to send.
+    /// Snapshot transfers started.
     pub snapshots_sent: u64,
-    /// Snapshots that it installed.
+    /// Snapshots installed.
     pub snapshots_installed: u64,
-    /// Stretches of the log for which another replica stored other rows.
+    /// Log ranges for which another replica stored different rows.
     pub differences: u64,
 }
 
@@ -77,7 +77,7 @@ impl Tally {
         add(&self.snapshots_installed, 1);
     }
 
-    /// What stretches of the log changed here.
+    /// Locks the group's row digests.
     pub(crate) fn digests(&self) -> MutexGuard<'_, Digests> {
         self.digests.lock()
     }
@@ -86,7 +86,7 @@ impl Tally {
         add(&self.differences, 1);
     }
 
-    /// All of them.
+    /// Reads all counters.
     #[must_use]
     pub fn counts(&self) -> Counts {
         let read = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
@@ -109,7 +109,7 @@ mod tests {
     #[test]
     fn an_election_is_a_vote_for_oneself_and_a_leader_is_counted_once() {
         let tally = Tally::default();
-        // Who is voted for in which term, and whether a quorum did → elections and leaders counted at node 1 by then.
+        // Term, candidate, whether the vote is committed → node 1's election and leader counts so far.
         for (term, node, committed, expected) in [
             (1, 1, false, (1, 0)),
             (1, 1, true, (1, 1)),

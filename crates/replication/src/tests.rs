@@ -1,4 +1,4 @@
-//! The adaptors under openraft's own storage suite, over ports held in memory, and apply's own promises.
+//! Runs openraft's storage test suite on the adapters with in-memory ports, and tests apply.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -91,7 +91,7 @@ impl Log for MemoryLog {
 /// Chunks of a snapshot in memory.
 const CHUNKS: u8 = 5;
 
-/// Rows in memory. Each chunk of a snapshot is the number of a copy that all tables share, and its own.
+/// In-memory tables. A snapshot chunk holds the index of a shared copy of the rows, and the chunk number.
 #[derive(Clone, Default)]
 struct MemoryTables {
     rows: Arc<Mutex<(InMemory, Applied)>>,
@@ -101,7 +101,7 @@ struct MemoryTables {
 }
 
 impl MemoryTables {
-    /// Tables of another node, to which snapshots of these can be sent.
+    /// Creates another node's tables, which can receive snapshots from these.
     fn beside(&self) -> Self {
         Self { copies: Arc::clone(&self.copies), ..Self::default() }
     }
@@ -203,7 +203,7 @@ impl Spawn for Threads {
     }
 }
 
-/// Writes each command into the row of its index, and keeps how often it was told of written rows.
+/// Writes each command to the row for its index, and records calls to `written`.
 #[derive(Default)]
 struct Recorder {
     told: Arc<Mutex<Vec<(u64, usize)>>>,
@@ -226,7 +226,7 @@ impl Machine for Recorder {
     }
 }
 
-/// An answer that tells commands apart.
+/// Builds a reply that identifies the command.
 fn echo(command: &Bytes) -> Answer {
     let said = command.iter().map(|byte| Sequence(u64::from(*byte))).collect();
     Answer::Shard(vec![Reply::Appended(said)])
@@ -325,7 +325,7 @@ async fn a_group_of_one_answers_and_remembers() {
     group.stop().await;
     assert!(matches!(group.propose(proposal(0), None).await, Err(ProposeError::Unknown { .. })));
 
-    // As after a crash that took every row with it: the log alone brings them back.
+    // Simulate a crash that lost all rows. The log must restore them.
     let tables = MemoryTables::default();
     let group = group_over(&log, &tables).await;
     group.form(NODE, Peer::default()).await.unwrap();
@@ -348,7 +348,7 @@ async fn what_was_applied_before_the_start_does_not_count_as_flushed() {
     group.stop().await;
     let group = group_over(&log, &tables).await;
     group.led(NODE, LIMIT).await.unwrap();
-    // A crash would take the rows, and the log that brings them back must be there then.
+    // The rows are not flushed yet, so the log must be kept.
     assert!(group.standing().applied > place.index);
     assert_eq!(group.standing().snapshot, 0);
     group.snapshot().await.unwrap();

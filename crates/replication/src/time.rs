@@ -1,4 +1,4 @@
-//! Where leaders take the time from: this node's clocks, what a quorum's say, and what was stamped before.
+//! Provides group time from the local clocks, the cluster median and the last stored timestamp.
 
 use std::sync::Arc;
 
@@ -14,21 +14,21 @@ use crate::clocks::Reading;
 use crate::limits::HEARD_LIMIT_MS;
 use crate::stamp::{Agreed, Stamper};
 
-/// The time of one node's leads.
+/// The time sources shared by a node's groups.
 pub(crate) struct Times {
     clock: Arc<dyn Clock>,
     tables: Arc<dyn Tables>,
     heard: Mutex<Heard>,
 }
 
-/// What the greetings said last.
+/// The latest time reference derived from heartbeats.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Heard {
-    /// There is nobody else.
+    /// This node has no peers.
     Alone,
-    /// A quorum's time at a moment.
+    /// A reading of the cluster median.
     Median(Reading),
-    /// Too few clocks were heard.
+    /// Too few clock readings are available.
     Nothing,
 }
 
@@ -37,7 +37,7 @@ impl Times {
         Arc::new(Self { clock, tables, heard: Mutex::new(Heard::Nothing) })
     }
 
-    /// From now on this is what others say.
+    /// Replaces the time reference.
     pub(crate) fn heard(&self, heard: Heard) {
         *self.heard.lock() = heard;
     }
@@ -47,7 +47,7 @@ impl Times {
         (self.clock.wall(), self.clock.boot())
     }
 
-    /// Whose word there is for the time of now.
+    /// Returns the time reference, advanced to the present.
     fn agreed(&self) -> Agreed {
         match *self.heard.lock() {
             Heard::Alone => Agreed::Alone,
@@ -59,8 +59,8 @@ impl Times {
         }
     }
 
-    /// What a group's rows say was stamped last. Rows that cannot be read stop the group elsewhere, and here stand for nothing: apply
-    /// never lets a stamp go back.
+    /// Returns a group's last stored timestamp, or zero if its rows cannot be read. That is safe: the read error stops
+    /// the group elsewhere, and apply never lets time go back.
     fn last(&self, group: GroupId) -> Millis {
         let Ok(rows) = self.tables.view(group) else { return Millis(0) };
         if group == GroupId::CONTROL {
@@ -71,11 +71,11 @@ impl Times {
     }
 }
 
-/// The time of one group: what is stamped on its entries here, and what whoever leads it here goes by.
+/// One group's clock, which its leader uses for entry timestamps and deadlines.
 pub(crate) struct GroupTime {
     group: GroupId,
     times: Arc<Times>,
-    /// With the term that was asked for last.
+    /// The most recently requested term and the timestamp generator.
     stamper: Mutex<(u64, Stamper)>,
 }
 
@@ -85,7 +85,7 @@ impl GroupTime {
         Arc::new(Self { group, times, stamper: Mutex::new((0, stamper)) })
     }
 
-    /// The time of now, as an entry of `term` is stamped with it.
+    /// Returns the current timestamp for an entry of `term`.
     pub(crate) fn now(&self, term: u64) -> Millis {
         let (led, stamper) = &mut *self.stamper.lock();
         let (wall, boot) = self.times.now();

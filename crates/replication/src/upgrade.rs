@@ -1,4 +1,4 @@
-//! When the cluster's feature level rises: decided from what its nodes say of themselves, without a clock or a disk.
+//! Decides from the nodes' reports when to raise the cluster's feature level, without I/O.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -10,53 +10,54 @@ use bascule_statemachine::ports::cluster::Upgrade;
 
 use crate::limits::LEVEL_RAISE_AFTER_MS;
 
-/// Whether the level is kept from rising. Nodes tell each other; the latest word counts everywhere.
+/// Whether raising the level is on hold. Nodes exchange this value, and the latest change wins.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Hold {
-    /// Whether it is held.
+    /// Whether the upgrade is on hold.
     pub held: bool,
-    /// When somebody said so; the epoch if nobody ever did.
+    /// When the value was last set, or zero if never.
     pub changed: Millis,
 }
 
 impl Hold {
-    /// The later word; of two at the same time the one that holds.
+    /// Returns the newer value. On a tie, the hold wins.
     #[must_use]
     pub fn or(self, other: Self) -> Self {
         if (other.changed, other.held) > (self.changed, self.held) { other } else { self }
     }
 }
 
-/// Since when every node has supported a level above the cluster's.
+/// Records since when all nodes have supported a higher level than the cluster's.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Ready {
     /// The level.
     pub level: u32,
-    /// Since when, by this node's clock.
+    /// The start time, by this node's clock.
     pub since: Millis,
 }
 
-/// What a node remembers of an upgrade.
+/// A node's state of an upgrade.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Notes {
     /// Whether the upgrade is held.
     pub hold: Hold,
-    /// Since when it could be finished. It begins anew with each start: an older build may have run meanwhile, and notes nothing.
+    /// Since when all nodes have been ready. Reset at startup, because an older build may have run in between.
     pub ready: Option<Ready>,
 }
 
-/// Where a node keeps its [`Hold`] between starts. It is no part of the replicated state: a build without levels would stop at it.
+/// Persists a node's [`Hold`] across restarts. The hold is not replicated, because builds without feature levels could
+/// not apply it.
 pub trait HoldFile: Send + Sync {
-    /// What was written last; the default if nothing ever was.
+    /// Returns the stored value, or the default if there is none.
     fn read(&self) -> Hold;
-    /// Writes it, whole or not at all.
+    /// Stores the value atomically.
     ///
     /// # Errors
-    /// The system's.
+    /// Fails on an I/O error.
     fn write(&self, hold: Hold) -> io::Result<()>;
 }
 
-/// A hold that is gone with the process: for tests and simulations.
+/// A [`HoldFile`] that stores nothing, for tests and simulations.
 #[derive(Debug, Default)]
 pub struct Unwritten;
 
@@ -70,16 +71,16 @@ impl HoldFile for Unwritten {
     }
 }
 
-/// What is known of one node.
+/// One node's upgrade readiness.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Member {
-    /// The highest level that its build supports, as it last said; `None` if nothing was heard of it since this node's start.
+    /// The highest level that the node reported, or `None` if it has sent no heartbeat since this node started.
     pub highest: Option<u32>,
-    /// Whether it answers now.
+    /// Whether the node currently responds.
     pub answers: bool,
 }
 
-/// How the upgrade stands, and the notes as they are to be now.
+/// Returns the upgrade's status and the updated state.
 #[must_use]
 pub fn look(now: Millis, level: u32, members: &BTreeMap<NodeId, Member>, notes: Notes) -> (Upgrade, Notes) {
     let known = members.values().filter_map(|member| member.highest);
@@ -91,7 +92,7 @@ pub fn look(now: Millis, level: u32, members: &BTreeMap<NodeId, Member>, notes: 
     let ready = match notes.ready {
         _ if next <= level => None,
         Some(ready) if ready.level == next => Some(ready),
-        // A node that is not heard yet may have any build: nothing begins before its word.
+        // A node that has not reported yet could run any build, so the waiting period does not start.
         _ if members.values().any(|member| member.highest.is_none()) => None,
         _ => Some(Ready { level: next, since: now }),
     };
@@ -114,7 +115,7 @@ mod tests {
 
     const HOUR_MS: u64 = 3_600_000;
 
-    /// What nodes 1, 2, … say: the highest level of each, `None` for one that was not heard yet.
+    /// Builds nodes 1, 2, … from their highest levels. `None` means that the node has not reported.
     fn members(highest: &[Option<u32>]) -> BTreeMap<NodeId, Member> {
         let member = |highest: &Option<u32>| Member { highest: *highest, answers: highest.is_some() };
         (1..).map(NodeId).zip(highest.iter().map(member)).collect()
@@ -123,7 +124,7 @@ mod tests {
     #[test]
     fn the_level_rises_a_day_after_every_node_supports_it() {
         let mut notes = Notes::default();
-        // Hours since the start, what the nodes say → the hour in which the level is to rise.
+        // Hours since startup, reported levels → the hour at which the level will be raised.
         let mut check = |hour: u64, highest: &[Option<u32>], expected: Option<u64>| {
             let (upgrade, next) = look(Millis(hour * HOUR_MS), 0, &members(highest), notes);
             notes = next;
@@ -134,9 +135,9 @@ mod tests {
         check(2, &[new, new, unknown], None);
         check(3, &[new, new, new], Some(27));
         check(9, &[new, new, new], Some(27));
-        // One that was restarted, or is away for a moment, begins nothing anew.
+        // A restart or brief outage does not reset the waiting period.
         check(10, &[new, unknown, new], Some(27));
-        // The old build was put back: the day begins when it is gone again.
+        // After a downgrade, the waiting period restarts once the node is upgraded again.
         check(11, &[new, old, new], None);
         check(12, &[new, new, new], Some(36));
     }
@@ -149,7 +150,7 @@ mod tests {
         let held = Notes { hold: Hold { held: true, changed: Millis(1) }, ready: None };
         let (upgrade, notes) = look(Millis(5), 0, &members(&[Some(1)]), held);
         assert_eq!((upgrade.held, upgrade.raises_at), (true, None));
-        // The day goes on meanwhile: whoever lets go wants it to rise.
+        // The waiting period continues during a hold, so that releasing it does not add another day.
         assert_eq!(notes.ready, Some(Ready { level: 1, since: Millis(5) }));
         let (upgrade, notes) = look(Millis(5), 1, &members(&[Some(1)]), notes);
         assert_eq!((upgrade.next, notes.ready), (1, None), "the cluster is at the highest level");

@@ -1,4 +1,4 @@
-//! What Raft says to peers, as messages of `bascule.peer.v1` and back; whatever is none of ours is refused here.
+//! Converts between openraft's RPC types and `bascule.peer.v1` messages, rejecting invalid ones.
 
 use openraft::raft::{
     AppendEntriesRequest, StreamAppendError, StreamAppendResult, TransferLeaderRequest, VoteRequest, VoteResponse,
@@ -10,7 +10,7 @@ use bascule_model::uid::GroupId;
 use crate::encode::{self, EncodeError};
 use crate::raft::{Entry, LogId, Types, Vote};
 
-/// A log id as peers see it.
+/// Converts a log id to its wire format.
 pub(crate) fn log_id(id: &LogId) -> peer::LogId {
     peer::LogId { term: id.committed_leader_id().term, index: id.index() }
 }
@@ -19,7 +19,7 @@ pub(crate) fn read_log_id(wire: peer::LogId) -> LogId {
     LogId::new_term_index(wire.term, wire.index)
 }
 
-/// A vote as peers see it.
+/// Converts a vote to its wire format.
 pub(crate) fn vote(vote: &Vote) -> peer::Vote {
     peer::Vote { term: vote.leader_id.term, node: vote.leader_id.voted_for, committed: vote.committed }
 }
@@ -30,7 +30,7 @@ pub(crate) fn read_vote(wire: Option<peer::Vote>) -> Result<Vote, EncodeError> {
     Ok(of(wire.term, wire.node))
 }
 
-/// Entries for a follower.
+/// Converts an append request to its wire format.
 pub(crate) fn append(group: GroupId, request: AppendEntriesRequest<Types>) -> peer::AppendRequest {
     peer::AppendRequest {
         group: group.0,
@@ -49,8 +49,7 @@ fn entry(entry: &Entry) -> peer::Entry {
     }
 }
 
-/// A leader's entries. They must follow each other without a gap, and the first the one before it: a leader that sends anything else is
-/// broken, and its word would tear the log.
+/// Decodes an append request. Entries must follow the previous log id without gaps, or they would corrupt the log.
 pub(crate) fn read_append(wire: peer::AppendRequest) -> Result<AppendEntriesRequest<Types>, EncodeError> {
     let previous = wire.previous.map(read_log_id);
     let first = previous.map_or(0, |previous| previous.index() + 1);
@@ -58,7 +57,7 @@ pub(crate) fn read_append(wire: peer::AppendRequest) -> Result<AppendEntriesRequ
     for (due, entry) in (first..).zip(wire.entries) {
         let id = read_log_id(entry.id.ok_or_else(|| missing("log id"))?);
         if id.index() != due {
-            let why = format!("entry {} comes where {due} is due", id.index());
+            let why = format!("got entry {}, expected entry {due}", id.index());
             return Err(EncodeError::Impossible { what: "append", why });
         }
         entries.push(Entry { log_id: id, payload: encode::read_payload(&entry.payload, entry.clear)? });
@@ -71,7 +70,7 @@ pub(crate) fn read_append(wire: peer::AppendRequest) -> Result<AppendEntriesRequ
     })
 }
 
-/// What became of an append.
+/// Converts an append result to its wire format.
 pub(crate) fn appended(result: &StreamAppendResult<Types>) -> peer::AppendAnswer {
     use peer::append_answer::Result as Answer;
     let answer = match result {
@@ -84,14 +83,14 @@ pub(crate) fn appended(result: &StreamAppendResult<Types>) -> peer::AppendAnswer
 
 pub(crate) fn read_appended(wire: peer::AppendAnswer) -> Result<StreamAppendResult<Types>, EncodeError> {
     use peer::append_answer::Result as Answer;
-    Ok(match wire.result.ok_or_else(|| missing("answer to an append"))? {
+    Ok(match wire.result.ok_or_else(|| missing("append response"))? {
         Answer::Matched(matched) => Ok(matched.last.map(read_log_id)),
         Answer::Conflict(at) => Err(StreamAppendError::Conflict(read_log_id(at))),
         Answer::Higher(higher) => Err(StreamAppendError::HigherVote(read_vote(Some(higher))?)),
     })
 }
 
-/// Whether a vote is asked for, or only asked about.
+/// Whether a request is a vote or a pre-vote.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Campaign {
     Vote,

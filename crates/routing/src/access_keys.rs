@@ -1,7 +1,7 @@
-//! Access keys: drawn and sealed for a user, and opened by their ids. Nothing in this build verifies a signature by one yet.
+//! Generates, encrypts and looks up access keys. This build does not verify signatures with them yet.
 //!
-//! A secret is sealed with the data key of the default bus of its account: every account has one, it is never deleted, and whoever
-//! rotates or loses that key does so for all that the account has stored.
+//! Secrets are encrypted with the data key of the account's default bus. Every account has that bus and cannot delete
+//! it, so the secrets share that key's rotation or loss.
 
 use std::fmt;
 use std::sync::Arc;
@@ -15,27 +15,27 @@ use crate::realm::{AccessKey, User};
 use crate::vault::{Place, Vault};
 use crate::view::View;
 
-/// What ids are spelt with: base32 (RFC 4648, section 6).
+/// The alphabet of key ids: Base32 (RFC 4648, section 6).
 const LETTERS_OF_IDS: &[u8; 32] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
-/// What secrets are spelt with: base64 (RFC 4648, section 4).
+/// The alphabet of secrets: Base64 (RFC 4648, section 4).
 const LETTERS_OF_SECRETS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-/// Chance in an id: 16 letters.
+/// Random bytes in a key id, encoded as 16 characters.
 const ID_BYTES: usize = 10;
-/// Chance in a secret: 40 letters.
+/// Random bytes in a secret, encoded as 40 characters.
 const SECRET_BYTES: usize = 30;
 
-/// A key that was drawn, and that no row has yet.
+/// A generated key that is not stored yet.
 #[derive(Debug)]
 pub struct Drawn {
     /// Its id: `AKIA` and 16 letters.
     pub id: AccessKeyId,
-    /// Its secret: 40 letters of base64. It is shown to whoever made it, and to nobody else.
+    /// The secret: 40 Base64 characters, shown only to the key's creator.
     pub secret: Secret,
-    /// The secret, sealed to account, user and id.
+    /// The encrypted secret, bound to the account, user and key id.
     pub sealed: Bytes,
 }
 
-/// A key with its secret, for whoever verifies a signature.
+/// A key with its decrypted secret, for verifying signatures.
 #[derive(Clone)]
 pub struct Opened {
     /// Its account.
@@ -44,20 +44,20 @@ pub struct Opened {
     pub user: Arc<User>,
     /// Its secret.
     pub secret: Secret,
-    /// Whether it is in force: if not, whoever signs with it is nobody.
+    /// Whether the key is active. An inactive key must not authenticate a request.
     pub active: bool,
 }
 
 impl fmt::Debug for Opened {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(out, "Opened {{ user: {:?}, active: {} }}", self.user.arn, self.active)
+        write!(out, "DecryptedAccessKey {{ user: {:?}, active: {} }}", self.user.arn, self.active)
     }
 }
 
-/// Draws a key for a user, and seals its secret.
+/// Generates a key for a user and encrypts its secret.
 ///
 /// # Errors
-/// [`SealError`]; then nothing may be written.
+/// Fails if randomness or encryption is unavailable. Nothing may be stored then.
 pub async fn draw(vault: &Arc<Vault>, view: &View, user: &User) -> Result<Drawn, SealError> {
     let (mut id, mut secret) = ([0; ID_BYTES], [0; SECRET_BYTES]);
     vault.chance(&mut id)?;
@@ -71,28 +71,30 @@ pub async fn draw(vault: &Arc<Vault>, view: &View, user: &User) -> Result<Drawn,
     Ok(Drawn { id, secret, sealed })
 }
 
-/// The key of this id, with its secret; `None` if nobody has one. Whether its account is closed is `rights`' to say, as of every caller.
+/// Returns the key with this id and its secret, if it exists. It does not check whether the account is closed; `rights`
+/// does that.
 ///
 /// # Errors
-/// [`SealError`]: nobody may be let in then.
+/// Fails if the secret cannot be decrypted. The caller must then be rejected.
 pub async fn open(vault: &Arc<Vault>, view: &View, id: &str) -> Result<Option<Opened>, SealError> {
     let Some((user, key)) = view.realm.access_key(id) else { return Ok(None) };
     let secret = secret(vault, view, user, key).await?;
     Ok(Some(Opened { account: user.account, user: Arc::clone(user), secret, active: key.active }))
 }
 
-/// The secret of a key of this user.
+/// Decrypts the secret of one of the user's keys.
 ///
 /// # Errors
-/// [`SealError`].
+/// Fails if the secret cannot be decrypted.
 pub async fn secret(vault: &Arc<Vault>, view: &View, user: &User, key: &AccessKey) -> Result<Secret, SealError> {
     let place = Place::of_access_key(user.account, user.uid, &key.id);
     let opened = vault.open_bytes(view, place, &key.encrypted_secret).await?;
-    let text = String::from_utf8(opened.to_vec()).map_err(|_| SealError::Seal("a secret is no text".to_owned()))?;
+    let text = String::from_utf8(opened.to_vec())
+        .map_err(|_| SealError::Seal("the decrypted secret is not valid UTF-8".to_owned()))?;
     Ok(Secret::new(text))
 }
 
-/// Bytes as letters of an alphabet, 5 or 6 bits each; what is spelt here divides without a rest.
+/// Encodes bytes as Base32 or Base64. The input length must not require padding.
 fn spelt<const LETTERS: usize>(bytes: &[u8], alphabet: &[u8; LETTERS]) -> String {
     let bits = LETTERS.ilog2();
     let (mut held, mut count) = (0_usize, 0);

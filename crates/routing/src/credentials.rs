@@ -1,4 +1,4 @@
-//! A connection's credentials between the nouns and the control group's opaque bytes. Pure.
+//! Converts connection credentials between model types and the opaque bytes stored in the control group.
 
 use bascule_model::connection::{Auth, AuthKind, Connection, Parameter, Place, Secret};
 use bascule_model::destination::Method;
@@ -8,7 +8,7 @@ use bascule_statemachine::codec::control::credentials::{self, Credentials};
 
 use crate::view;
 
-/// The message of what a connection authenticates with.
+/// Encodes a connection's credentials for a command.
 #[must_use]
 pub fn to_wire(auth: &Auth, parameters: &[Parameter]) -> wire::Auth {
     let secret = |secret: &Secret| vec![secret.reveal().to_owned()];
@@ -56,7 +56,7 @@ fn parameter_to_wire(parameter: &Parameter) -> credentials::Parameter {
     }
 }
 
-/// What of a connection may be shown: its kind, and its credentials without secrets. `None` once deauthorised.
+/// Returns a connection's authentication kind and non-secret settings, or `None` if it is deauthorized.
 #[must_use]
 pub fn shown(stored: &view::Connection) -> Option<(AuthKind, Credentials)> {
     let auth = stored.auth.as_ref()?;
@@ -73,7 +73,7 @@ fn kind(auth: &wire::Auth) -> Option<AuthKind> {
     }
 }
 
-/// The connection with its secrets, for delivery; `None` if it is deauthorised or of a later build.
+/// Returns the connection with its secrets, for delivery. Returns `None` if it is deauthorized or in a newer format.
 #[must_use]
 pub fn connection(stored: &view::Connection) -> Option<Connection> {
     let auth = stored.auth.as_ref().filter(|_| stored.authorized)?;

@@ -1,4 +1,4 @@
-//! What a detail must be: one JSON object, not too deep. Decided without recursion, whatever it holds.
+//! Validates, without recursion, that an event's detail is one JSON object of limited depth.
 
 use serde_json::value::RawValue;
 
@@ -6,9 +6,9 @@ use bascule_model::event::EntryRefusal;
 
 use crate::limits::DETAIL_LIMIT_LEVELS;
 
-/// The object's own text, without what surrounds it.
+/// Returns the object's text without surrounding whitespace.
 pub(crate) fn check(detail: &str) -> Result<&str, EntryRefusal> {
-    // Depth first: the grammar's check is then bounded whatever the library does inside.
+    // Check the depth first, so that the JSON parser's work is bounded.
     if levels(detail) > DETAIL_LIMIT_LEVELS {
         let reason = format!("Detail must have at most {DETAIL_LIMIT_LEVELS} levels.");
         return Err(EntryRefusal::argument("Detail", &reason));
@@ -20,7 +20,7 @@ pub(crate) fn check(detail: &str) -> Result<&str, EntryRefusal> {
     if text.starts_with('{') { Ok(text) } else { Err(EntryRefusal::malformed_detail()) }
 }
 
-/// How deep brackets open outside of strings.
+/// Returns the maximum bracket nesting outside strings.
 fn levels(text: &str) -> usize {
     let (mut depth, mut deepest): (usize, usize) = (0, 0);
     let (mut quoted, mut escaped) = (false, false);
@@ -65,7 +65,7 @@ mod tests {
             ("null", false),
             ("{", false),
             ("{}}", false),
-            // Text that would break out of its place in the envelope.
+            // Text that would inject fields into the envelope.
             (r#"{},"source":"aws.ec2""#, false),
             (r#"{} {}"#, false),
             ("{\"a\":1,}", false),

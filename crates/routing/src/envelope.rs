@@ -1,4 +1,4 @@
-//! The envelope: an entry as patterns and targets see it. Pure.
+//! Builds the event envelope, the JSON that patterns match and targets receive.
 //!
 //! Fields and their order are those of the user guide's page on event structure
 //! (<https://docs.aws.amazon.com/eventbridge/latest/userguide/aws-events.html>).
@@ -11,7 +11,7 @@ use bascule_pattern::matcher::Known;
 
 use crate::detail;
 
-/// The fields around an entry's detail, before anything is written.
+/// An event's envelope fields, not yet serialized.
 #[derive(Debug)]
 pub struct Envelope<'e> {
     entry: &'e Entry,
@@ -22,14 +22,14 @@ pub struct Envelope<'e> {
     detail: &'e str,
 }
 
-/// The envelope's version, the only one there is.
+/// The only envelope version.
 const VERSION: &str = "0";
 
 impl<'e> Envelope<'e> {
-    /// The envelope of an entry. `now` stands for a time that it does not give; fractions of a second are dropped.
+    /// Builds the envelope of an entry. The time defaults to `now` and is truncated to seconds.
     ///
     /// # Errors
-    /// [`EntryRefusal`] for a detail that is no JSON object or too deep.
+    /// Fails if the detail is not a JSON object or is nested too deeply.
     pub fn of(entry: &'e Entry, id: EventId, scope: &'e Scope, now: Millis) -> Result<Self, EntryRefusal> {
         Ok(Self {
             entry,
@@ -41,7 +41,7 @@ impl<'e> Envelope<'e> {
         })
     }
 
-    /// The fields by their keys, all but the detail.
+    /// Returns all fields except the detail, with their keys.
     #[must_use]
     pub fn fields(&self) -> [(&'static str, Known<'_>); 8] {
         [
@@ -87,10 +87,10 @@ impl<'e> Envelope<'e> {
     }
 }
 
-/// The event as JSON text, as [`Envelope::write`].
+/// Builds an envelope and serializes it with [`Envelope::write`].
 ///
 /// # Errors
-/// As [`Envelope::of`].
+/// Fails like [`Envelope::of`].
 pub fn render(entry: &Entry, id: EventId, scope: &Scope, now: Millis) -> Result<String, EntryRefusal> {
     Envelope::of(entry, id, scope, now).map(|envelope| envelope.write())
 }
@@ -142,7 +142,7 @@ mod tests {
         };
         let id = EventId([0x11; 16]);
         let text = render(&entry, id, &scope, Millis(1_795_426_200_999)).unwrap();
-        // What the sender wrote inside the detail stays as it is, byte for byte.
+        // The detail is preserved byte for byte.
         assert_eq!(
             text,
             concat!(

@@ -1,4 +1,4 @@
-//! Why a put, or one entry of it, was not taken, and why a frame was not opened.
+//! Errors from publishing events and from encrypting or decrypting payloads.
 
 use bascule_keyring::error::OpenError;
 use bascule_keyring::secret::KeyId;
@@ -8,94 +8,95 @@ use bascule_model::uid::ControlIndex;
 use bascule_statemachine::codec::CodecError;
 use bascule_statemachine::ports::space::Shortage;
 
-/// Why a call was refused as a whole; nothing of it was written.
+/// An error that fails a whole PutEvents call. Nothing was written.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    /// The call cannot be.
+    /// The request is invalid.
     #[error(transparent)]
     Fault(#[from] Fault),
     /// The view has not reached the index that the caller asked for.
-    #[error("this node's view stands at `{view}`, before `{asked}`")]
+    #[error("this node is at control index `{view}` and has not reached `{asked}` yet; try again")]
     Stale {
-        /// Where it stands.
+        /// The view's index.
         view: ControlIndex,
-        /// What was asked for.
+        /// The requested index.
         asked: ControlIndex,
     },
     /// There is no cluster yet.
-    #[error("the cluster is not initialised")]
+    #[error("the cluster is not initialized")]
     NotInitialised,
 }
 
-/// Why one entry was not taken.
+/// Why one entry was rejected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum EntryError {
-    /// It cannot be.
+    /// The entry is invalid.
     #[error(transparent)]
     Refused(#[from] EntryRefusal),
     /// There is no such bus.
     #[error("event bus `{0}` does not exist")]
     NoBus(String),
-    /// A rule of its bus cannot be decided for this event within bounds.
-    #[error("the event's repeated keys and nested arrays are too many to decide a rule")]
+    /// Matching the event against a rule would exceed the work limit.
+    #[error("the event has too many repeated keys and nested arrays to be matched against a rule")]
     TooManyCombinations,
-    /// More rules and queues want it than a stamp holds.
-    #[error("`{count}` rules and queues want the event, a stamp holds {limit}")]
+    /// The event matches more rules and queues than a match stamp can hold.
+    #[error("the event matches {count} rules and queues; the limit is {limit}")]
     TooManyMatches {
-        /// How many.
+        /// The number of matches.
         count: usize,
-        /// How many there may be.
+        /// The maximum number of matches.
         limit: usize,
     },
     /// The bus's key cannot be used now. Nothing was written.
-    #[error("data key `{0}` cannot be used now")]
+    #[error("data key `{0}` is currently unavailable")]
     Key(KeyId),
-    /// Too much waits already. Nothing was written.
-    #[error("too much waits to be written, try again")]
+    /// The write queue is full. Nothing was written.
+    #[error("not stored: too many events are waiting to be written; try again")]
     Busy,
     /// The disks of too many nodes are nearly full. Nothing was written.
     #[error(
-        "no new events are taken: {0}. Free some space there, or put it again later; deliveries, deletes and reads go on"
+        "new events are rejected: {0}. Free some disk space on that node, or try again later; deliveries, \
+         deletes and reads continue"
     )]
     StorageFull(Shortage),
-    /// No group is led here now. Nothing was written.
-    #[error("no shard group has a leader here now")]
+    /// No shard group has a reachable leader. Nothing was written.
+    #[error("not stored: no shard group has a reachable leader; try again once a majority of the nodes is up")]
     NoLeader,
-    /// It was proposed, and whether it was written is not known.
-    #[error("the event was proposed, and whether it was stored is not known")]
+    /// The write was proposed but not confirmed.
+    #[error("the write was not confirmed: the event may be stored, so sending it again may duplicate it")]
     Unknown,
-    /// A fault of ours; nothing was written.
-    #[error("the event could not be sealed or stored: {0}")]
+    /// An internal error. Nothing was written.
+    #[error("the event could not be encrypted or stored: {0}")]
     Internal(String),
 }
 
-/// Why sealing or opening did not work.
+/// Why encryption or decryption failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum SealError {
-    /// The frame is not what was sealed there.
+    /// The frame could not be decrypted or authenticated.
     #[error(transparent)]
     Open(#[from] OpenError),
-    /// The key is not to be had now.
-    #[error("data key `{key}` cannot be used now: {why}")]
+    /// The data key is currently unavailable.
+    #[error("data key `{key}` is currently unavailable: {why}")]
     Key {
-        /// Which.
+        /// The key's id.
         key: KeyId,
-        /// What the provider said, free of secrets.
+        /// The key provider's error, without secrets.
         why: String,
     },
-    /// Nothing is known of the key, or of the cluster.
-    #[error("no data key is known for this")]
+    /// The view has no such key, or no cluster.
+    #[error("the required data key is not known to this node")]
     NoKey,
-    /// The payload was not sealed.
-    #[error("the payload was not sealed: {0}")]
+    /// Encryption failed.
+    #[error("cannot encrypt the payload: {0}")]
     Seal(String),
-    /// The frame is whole, and what it holds is of a later build.
+    /// The frame is authentic, but its content was written by a newer build.
     #[error("the payload cannot be read: {0}")]
     Payload(#[from] CodecError),
 }
 
 impl SealError {
-    /// Whether trying again can never help: the frame is not what was sealed there.
+    /// Whether the failure is permanent, because the frame failed authentication.
     #[must_use]
     pub const fn is_final(&self) -> bool {
         matches!(self, Self::Open(OpenError::Unauthentic))

@@ -1,8 +1,8 @@
-//! How fresh a node's view is: since when it is known that nobody had changed anything that the view does not show.
+//! Tracks when a node's view was last confirmed to be up to date.
 //!
-//! Every second a node asks the control group for its index, confirmed by a quorum. Once the view has reached that index, it is as
-//! fresh as the *start* of the question: a right that was taken away before is gone here. A node that is cut off grows stale, and
-//! past the limit decides, delivers and opens nothing more (architecture, "Freshness").
+//! Every second the node requests the control group's read index. Once the view reaches it, the view includes every
+//! change made before the request *started*, such as a revoked permission. A partitioned node's view grows stale, and
+//! past the limit the node stops authorizing, delivering and decrypting.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -18,28 +18,29 @@ use crate::limits::{FRESHNESS_INTERVAL_MS, STALENESS_LIMIT_MS};
 use crate::vault::Vault;
 use crate::viewer::Viewer;
 
-/// A view that is too old to decide by.
+/// The view is too old to be used for authorization.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "this node has not heard from a quorum of the control group for `{age_ms}` ms, the limit is {STALENESS_LIMIT_MS}"
+    "this node has not reached a majority of the cluster for {age_ms} ms (limit {STALENESS_LIMIT_MS} ms); \
+     check that the other nodes are running and reachable"
 )]
 pub struct Stale {
-    /// For how long.
+    /// Time since the last confirmation.
     pub age_ms: u64,
 }
 
-/// One node's freshness. Before the first confirmation nothing is fresh.
+/// The freshness of a node's view. The view is stale until its first confirmation.
 #[derive(Debug, Default)]
 pub struct Freshness {
-    /// One more than the boot clock at the newest confirmation's start; 0 for none.
+    /// The boot time at which the latest confirmation started, plus 1; 0 if there was none.
     since: AtomicU64,
 }
 
 impl Freshness {
-    /// Whether the view may decide at that moment.
+    /// Checks that the view is fresh enough to use at `now`.
     ///
     /// # Errors
-    /// [`Stale`].
+    /// Fails with [`Stale`] if the last confirmation is too old.
     pub fn check(&self, now: BootMillis) -> Result<(), Stale> {
         let age_ms = match self.since.load(Ordering::Acquire) {
             0 => now.0.max(STALENESS_LIMIT_MS + 1),
@@ -48,13 +49,13 @@ impl Freshness {
         if age_ms > STALENESS_LIMIT_MS { Err(Stale { age_ms }) } else { Ok(()) }
     }
 
-    /// The view has reached what was confirmed by a question that began then.
+    /// Records that the view has reached the read index requested at `began`.
     pub fn confirmed(&self, began: BootMillis) {
         self.since.fetch_max(began.0 + 1, Ordering::AcqRel);
     }
 }
 
-/// Asks again and again until `stop`; while the view is stale, data keys are forgotten.
+/// Confirms the view periodically until `stop`. Drops cached data keys when the view becomes stale.
 pub async fn run(
     (viewer, vault): (Arc<Viewer>, Arc<Vault>),
     ask: Arc<dyn Ask>,
@@ -72,13 +73,19 @@ pub async fn run(
         let began = clock.boot();
         match ask.barrier().await {
             Ok(index) if viewer.reached(index).await.is_some() => viewer.freshness().confirmed(began),
-            Ok(index) => tracing::warn!(%index, "the view does not reach what the control group has committed"),
-            Err(error) => tracing::debug!(%error, "the control group gave no index"),
+            Ok(index) => {
+                tracing::warn!(%index, "this node's view has not caught up with the control group's commit index")
+            }
+            Err(error) => tracing::debug!(%error, "cannot get a read index from the control group"),
         }
         match (viewer.freshness().check(clock.boot()), stale) {
             (Err(why), false) => {
                 stale = true;
-                tracing::error!(age_ms = why.age_ms, "the view is stale: nothing is taken, delivered or opened");
+                tracing::error!(
+                    age_ms = why.age_ms,
+                    "the view is stale: this node rejects requests and pauses deliveries until it reaches a \
+                     majority of the cluster again"
+                );
                 vault.forget();
             }
             (Ok(()), true) => {
@@ -103,7 +110,7 @@ mod tests {
         let age_ms = STALENESS_LIMIT_MS + 1;
         assert_eq!(freshness.check(BootMillis(age_ms)), Err(Stale { age_ms }));
         freshness.confirmed(BootMillis(5_000));
-        // An older answer that comes late takes nothing away.
+        // A late, older confirmation does not reduce freshness.
         freshness.confirmed(BootMillis(3_000));
         assert_eq!(freshness.check(BootMillis(5_000 + STALENESS_LIMIT_MS)), Ok(()));
     }

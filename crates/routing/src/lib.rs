@@ -1,8 +1,10 @@
-//! One node's view, what it lets whom do, and the one put path: envelope → match → seal → pick a group → propose.
+//! Holds a node's view, authorizes against it, and publishes events: envelope → match → encrypt → select a group →
+//! propose.
 //!
-//! In: effects of the control group, entries that ingress has authorised, frames that somebody may read.
-//! Out: a view that is swapped whole, acknowledged events, opened payloads.
-//! Never: a listener, a target, a table, a right that the view cannot show, or an acknowledgement before the group's log is durable.
+//! In: control group effects, entries authorized by ingress, and frames to decrypt.
+//! Out: atomically swapped views, acknowledged events and decrypted payloads.
+//! Never: listening, invoking targets, accessing storage, granting a permission that is not in the view, or
+//! acknowledging a write before it is durable.
 
 pub mod access_keys;
 pub mod credentials;

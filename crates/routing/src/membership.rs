@@ -1,4 +1,4 @@
-//! Nodes of the cluster, the tokens by which others join, and which groups each is to have, as a view has them.
+//! The view's nodes, join tokens and group assignments.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -40,7 +40,7 @@ impl JoinToken {
     }
 }
 
-/// Everything about nodes as of one control index.
+/// Cluster membership at one control index.
 #[derive(Debug, Clone, Default)]
 pub struct Members {
     nodes: BTreeMap<NodeId, Arc<ClusterNode>>,
@@ -53,7 +53,7 @@ impl Members {
         self.nodes.insert(NodeId(row.id), Arc::new(ClusterNode::from_row(row)));
     }
 
-    /// What tells a good secret from a bad one is apply's alone.
+    /// Stores a token without its secret hash, which only the state machine needs.
     pub(crate) fn put_token(&mut self, row: JoinTokenRow) {
         self.tokens.insert(Uid(row.uid), Arc::new(JoinToken::from_row(row)));
     }
@@ -68,55 +68,55 @@ impl Members {
         self.tokens.remove(&uid);
     }
 
-    /// A node, also one that is gone.
+    /// Returns a node, even if it has been removed.
     #[must_use]
     pub fn node(&self, id: NodeId) -> Option<&Arc<ClusterNode>> {
         self.nodes.get(&id)
     }
 
-    /// Every node that ever was, ascending.
+    /// Returns all nodes, including removed ones, ordered by id.
     pub fn nodes(&self) -> impl Iterator<Item = &Arc<ClusterNode>> {
         self.nodes.values()
     }
 
-    /// Whether the node is one of the cluster: known, and not gone.
+    /// Whether the node is known and has not been removed.
     #[must_use]
     pub fn is_member(&self, id: NodeId) -> bool {
         self.node(id).is_some_and(|node| node.state != NodeState::Gone)
     }
 
-    /// Whether the node may be one of the cluster: it is known and not gone, or it came after everybody whom this view knows. A view
-    /// that is behind must let in whoever brings what it lacks, and no id of a node is ever used again.
+    /// Whether the node is a member or has a higher id than any in this view. A lagging node must accept newer peers in
+    /// order to catch up. This is safe because node ids are never reused.
     #[must_use]
     pub fn may_be_member(&self, id: NodeId) -> bool {
         let newest = self.nodes.last_key_value().map(|(newest, _)| *newest);
         self.is_member(id) || newest.is_none_or(|newest| id > newest)
     }
 
-    /// Where the node's peers find it, `host:port`.
+    /// Returns the node's peer address, `host:port`.
     #[must_use]
     pub fn address(&self, id: NodeId) -> Option<&str> {
         self.node(id).map(|node| node.facts.address.as_str())
     }
 
-    /// Join tokens in order of creation, without what tells a good secret.
+    /// Returns the join tokens in creation order, without secret hashes.
     pub fn tokens(&self) -> impl Iterator<Item = &Arc<JoinToken>> {
         self.tokens.values()
     }
 
-    /// The join token of this uid, the same way.
+    /// Returns one join token, without its secret hash.
     #[must_use]
     pub fn token(&self, uid: Uid) -> Option<&Arc<JoinToken>> {
         self.tokens.get(&uid)
     }
 
-    /// Which nodes the group is to have.
+    /// Returns the nodes assigned to a group.
     #[must_use]
     pub fn assignment(&self, group: GroupId) -> Option<&Arc<Assignment>> {
         self.assignments.get(&group)
     }
 
-    /// Which nodes each group is to have, ascending by group.
+    /// Returns all assignments, ordered by group.
     pub fn assignments(&self) -> impl Iterator<Item = &Arc<Assignment>> {
         self.assignments.values()
     }

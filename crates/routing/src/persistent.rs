@@ -1,5 +1,4 @@
-//! Maps that persist in each of their copies: a copy costs next to nothing, for it shares whatever does not change. A view is copied
-//! for each change of it.
+//! Persistent maps whose clones share unchanged entries, which makes cloning the view for every change cheap.
 
 use std::borrow::Borrow;
 use std::fmt;
@@ -7,10 +6,10 @@ use std::ops::RangeFrom;
 
 use immutable_chunkmap::map;
 
-/// Entries that stand together and are copied together: few, since most changes are of one.
+/// Entries per copy-on-write chunk. Small, because most changes touch one entry.
 const CHUNK_COUNT: usize = 32;
 
-/// A map in the order of its keys.
+/// A persistent ordered map.
 #[derive(Clone)]
 pub struct Map<K: Ord + Clone, V: Clone>(map::Map<K, V, CHUNK_COUNT>);
 
@@ -27,7 +26,7 @@ impl<K: Ord + Clone + fmt::Debug, V: Clone + fmt::Debug> fmt::Debug for Map<K, V
 }
 
 impl<K: Ord + Clone, V: Clone> Map<K, V> {
-    /// What stands under a key.
+    /// Returns the value for a key.
     #[must_use]
     pub fn get<Q: Ord + ?Sized>(&self, key: &Q) -> Option<&V>
     where
@@ -36,7 +35,7 @@ impl<K: Ord + Clone, V: Clone> Map<K, V> {
         self.0.get(key)
     }
 
-    /// The same to be changed, in this copy alone.
+    /// Returns a mutable value. Other clones of the map are unaffected.
     pub fn get_mut<Q: Ord + ?Sized>(&mut self, key: &Q) -> Option<&mut V>
     where
         K: Borrow<Q>,
@@ -44,7 +43,7 @@ impl<K: Ord + Clone, V: Clone> Map<K, V> {
         self.0.get_mut_cow(key)
     }
 
-    /// Whether something stands under a key.
+    /// Whether the map contains the key.
     #[must_use]
     pub fn contains_key<Q: Ord + ?Sized>(&self, key: &Q) -> bool
     where
@@ -53,12 +52,12 @@ impl<K: Ord + Clone, V: Clone> Map<K, V> {
         self.0.get(key).is_some()
     }
 
-    /// Puts a value under a key and gives the one that stood there.
+    /// Inserts a value and returns the previous one.
     pub fn insert(&mut self, key: K, value: V) -> Option<V> {
         self.0.insert_cow(key, value)
     }
 
-    /// Takes the value under a key away.
+    /// Removes a key and returns its value.
     pub fn remove(&mut self, key: &K) -> Option<V> {
         self.0.remove_cow(key)
     }
@@ -73,7 +72,7 @@ impl<K: Ord + Clone, V: Clone> Map<K, V> {
         self.iter().map(|(_, value)| value)
     }
 
-    /// The entries from a key on.
+    /// Returns the entries starting at a key.
     pub fn range(&self, from: RangeFrom<K>) -> impl Iterator<Item = (&K, &V)> {
         self.0.range(from)
     }
@@ -84,7 +83,7 @@ impl<K: Ord + Clone, V: Clone> Map<K, V> {
         self.0.len()
     }
 
-    /// Whether there is none.
+    /// Whether the map is empty.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0

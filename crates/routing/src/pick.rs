@@ -1,19 +1,19 @@
-//! Which group takes an event: what no key binds to one, the first that has room; the rest, its slot's. Pure.
+//! Selects the shard group for an event: by hash slot if it has a key, otherwise the first group with capacity.
 //!
-//! Cost is per append per group, so one group is filled before the next is begun.
+//! Each append to a group has a fixed cost, so one group's batch is filled before the next is used.
 
 use bascule_model::id;
 use bascule_model::name::AccountId;
 use bascule_model::uid::{GroupId, Uid};
 use bascule_statemachine::ports::propose::Led;
 
-/// Bytes that may wait in one group before the next is used: one entry's worth.
+/// Pending bytes in a group before the next group is used, equal to one full log entry.
 const FILLED_BYTES: usize = 1_048_576;
 
-/// Slots of what is bound; fixed for good (replicated.md, "Groups").
+/// Number of hash slots. It must never change.
 const SLOTS_COUNT: u16 = 1_024;
 
-/// The group for `bytes` more; `None` when this node leads none or all are full.
+/// Selects a group with capacity for `bytes`. Returns `None` if this node leads no group or all are full.
 pub(crate) fn pick(led: &[Led], bytes: usize) -> Option<GroupId> {
     let unfilled = led.iter().find(|led| led.waiting_bytes + bytes <= FILLED_BYTES);
     let emptiest = || led.iter().min_by_key(|led| (led.waiting_bytes, led.group));
@@ -21,7 +21,7 @@ pub(crate) fn pick(led: &[Led], bytes: usize) -> Option<GroupId> {
     (found.waiting_bytes + bytes <= found.limit_bytes).then_some(found.group)
 }
 
-/// The group of what a key or token binds: 1,024 fixed slots, dealt to the groups in turn.
+/// Returns the group for a key. The 1,024 hash slots are assigned to groups round-robin.
 pub(crate) fn bound(groups: &[GroupId], account: AccountId, bus: Uid, key: &[u8]) -> Option<GroupId> {
     let [high, low, ..] = id::hash("slot", &[&account.number().to_be_bytes(), &bus.0.to_be_bytes(), key]);
     let slot = usize::from(u16::from_be_bytes([high, low]) % SLOTS_COUNT);

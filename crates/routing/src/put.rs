@@ -1,4 +1,5 @@
-//! The one put path: envelope → match → seal → pick a group → propose. What nothing wants is acknowledged before any log.
+//! Publishes events: envelope → match → encrypt → select a group → propose. Events that match nothing are acknowledged
+//! without being stored.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -34,22 +35,22 @@ use crate::{envelope, pick, stamp};
 /// Whether events are written, or only checked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Mode {
-    /// Written, if something wants them.
+    /// Stores the events that match a rule.
     Write,
-    /// Checked as far as can be without writing.
+    /// Validates the events without storing them.
     ValidateOnly,
 }
 
-/// What became of a call.
+/// The result of a PutEvents call.
 #[derive(Debug)]
 pub struct Outcome {
-    /// The view that decided.
+    /// The index of the view used for matching.
     pub index: ControlIndex,
     /// One for each entry, in order.
     pub entries: Vec<Result<EventId, EntryError>>,
 }
 
-/// The put path of one node.
+/// Publishes events on one node.
 pub struct Put {
     viewer: Arc<Viewer>,
     vault: Arc<Vault>,
@@ -65,46 +66,46 @@ pub struct Put {
 
 /// An event on its way from one bus to another.
 pub struct Hop {
-    /// Uid of the bus where it goes.
+    /// Uid of the destination bus.
     pub bus: Uid,
-    /// Its id, which stays.
+    /// The event id, which does not change.
     pub event: EventId,
-    /// Its arrival there: the hop's delivery id.
+    /// The arrival id on the destination bus, equal to the hop's delivery id.
     pub arrival: ArrivalId,
-    /// How many buses it was on, this hop counted.
+    /// Number of hops, including this one.
     pub hops: u32,
     /// The event.
     pub payload: Payload,
 }
 
-/// An entry that can be accepted.
+/// A validated and matched entry.
 struct Prepared {
     id: EventId,
-    /// What is to be written, if something wants it.
+    /// The event to store, if anything matched.
     event: Option<Event>,
-    /// Who looks at the bus is shown this, once it is accepted; of what is only tried there is nothing to see.
+    /// The copy passed to tails once the event is accepted. `None` in a dry run.
     seen: Option<(Uid, Passing)>,
 }
 
-/// When an append was written.
+/// Which proposal stored an append.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Written {
-    /// By this proposal.
+    /// This proposal.
     Now,
-    /// By one before it under the same token.
+    /// An earlier proposal with the same token.
     Before,
 }
 
 /// Where an event comes from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Origin {
-    /// A caller: it is refused where a disk is nearly full.
+    /// An API caller. Rejected when a disk is nearly full.
     Caller,
-    /// A delivery to another bus, which goes on as all deliveries do.
+    /// A delivery from another bus. Accepted even when a disk is nearly full.
     Delivery,
 }
 
-/// An entry that is to be written, with its place in the call.
+/// An entry to store, with its position in the request.
 struct Wanted {
     at: usize,
     id: EventId,
@@ -112,7 +113,7 @@ struct Wanted {
 }
 
 impl Put {
-    /// A path over these.
+    /// Creates a publisher.
     #[must_use]
     pub fn new(
         viewer: Arc<Viewer>,
@@ -124,7 +125,7 @@ impl Put {
     ) -> Self {
         let entries = meter
             .u64_counter("bascule.put.entries")
-            .with_description("Entries of PutEvents by what became of them.")
+            .with_description("PutEvents entries, by outcome.")
             .with_unit("{entry}")
             .build();
         for outcome in ["accepted", "refused"] {
@@ -144,16 +145,16 @@ impl Put {
         }
     }
 
-    /// Where one can look at what is accepted.
+    /// Returns the registry of event tails.
     #[must_use]
     pub const fn taps(&self) -> &Arc<Taps> {
         &self.taps
     }
 
-    /// Puts the entries of one call of `account`. An entry that is taken is on disk, or nothing wanted it.
+    /// Publishes one call's entries for `account`. An accepted entry is durable, unless nothing matched it.
     ///
     /// # Errors
-    /// [`Error`]: nothing was written.
+    /// Fails, writing nothing, if the call is invalid, the view is behind or the cluster is not initialized.
     pub async fn put(
         &self,
         account: AccountId,
@@ -185,7 +186,7 @@ impl Put {
         if !wanted.is_empty() {
             self.write(wanted, &mut results).await;
         }
-        // Nobody is shown what was not accepted.
+        // Tails see only accepted events.
         let accepted = seen.into_iter().filter(|(at, _)| results.get(*at).is_some_and(Result::is_ok));
         self.taps.pass(&accepted.map(|(_, seen)| seen).collect::<Vec<_>>());
         for result in &results {
@@ -195,7 +196,7 @@ impl Put {
         Ok(Outcome { index: view.index, entries: results })
     }
 
-    /// Checks, matches and seals one entry; `None` if nothing wants it.
+    /// Validates, matches and encrypts one entry.
     async fn prepare(
         &self,
         view: &View,
@@ -213,7 +214,7 @@ impl Put {
         let id = self.draw_id()?;
         let envelope = Envelope::of(entry, id, &scope, self.clock.wall())?;
         let stamp = stamp::stamp(view, bus, Arriving::Entry(&envelope), &self.scratches, self.may(view))?;
-        // What nobody wants and nobody looks at is not written at all.
+        // Skip serialization if no rule matched and no tail is watching.
         let watched = self.taps.is_watched(bus.uid);
         if mode == Mode::ValidateOnly || (stamp.is_none() && !watched) {
             return Ok(Prepared { id, event: None, seen: None });
@@ -250,11 +251,11 @@ impl Put {
         Ok(Event { event_id, arrival_id, bus: uid.0, stamp: Some(stamp), frame })
     }
 
-    /// Puts an event that was on another bus: id, time and everything else stay, and it is matched anew. It is on disk then, or
-    /// nothing wants it there.
+    /// Publishes an event from another bus unchanged and matches it against the destination bus. On success it is
+    /// durable, unless nothing matched.
     ///
     /// # Errors
-    /// [`EntryError`]: it is not there, or after [`EntryError::Unknown`] may be.
+    /// Fails if the event was not stored. After [`EntryError::Unknown`] it may have been.
     pub async fn hop(&self, view: &View, hop: Hop) -> Result<(), EntryError> {
         let bus = view.bus_by_uid(hop.bus).ok_or_else(|| EntryError::NoBus(hop.bus.to_string()))?;
         let text = std::str::from_utf8(&hop.payload.body).map_err(|error| EntryError::Internal(error.to_string()))?;
@@ -269,7 +270,8 @@ impl Put {
         Ok(())
     }
 
-    /// Whether a target may be invoked, decided at most once a second for each, or when an epoch moves.
+    /// Returns a check for whether a target may be invoked. Decisions are cached for a second, or until an epoch
+    /// changes.
     fn may<'a>(&'a self, view: &'a View) -> impl Fn(&Rule, &Arc<Lane>) -> bool + use<'a> {
         let now = self.clock.wall();
         move |rule, lane| self.verdicts.may(view, rule, lane, now)
@@ -281,7 +283,7 @@ impl Put {
         Ok(EventId::from_random(random))
     }
 
-    /// All of a call in one command, so that it costs one append.
+    /// Writes all of a call's events in one command, so that they cost one append.
     async fn write(&self, wanted: Vec<Wanted>, results: &mut [Result<EventId, EntryError>]) {
         let (places, events): (Vec<_>, Vec<_>) =
             wanted.into_iter().map(|wanted| ((wanted.at, wanted.id), wanted.event)).unzip();
@@ -294,11 +296,11 @@ impl Put {
         }
     }
 
-    /// Puts the event of a scheduled rule's due time, for that rule alone: once, however often it is said within
-    /// [`SCHEDULE_TOKEN_KEPT_MS`] milliseconds of group time. It is on disk then, or the rule has no target.
+    /// Publishes a scheduled event to its rule only. Repeats within [`SCHEDULE_TOKEN_KEPT_MS`] of group time are
+    /// deduplicated. On success it is durable, unless the rule has no targets.
     ///
     /// # Errors
-    /// [`EntryError`].
+    /// Fails if the event cannot be encrypted or stored.
     pub async fn scheduled(&self, view: &View, bus: &Bus, rule: &Rule, due: Millis) -> Result<(), EntryError> {
         let (Some(stamp), Some(cluster)) = (stamp::of_rule(view, rule, self.may(view)), &view.cluster) else {
             return Ok(());
@@ -318,9 +320,9 @@ impl Put {
         let payload = Payload { body: Bytes::from(envelope::render(&entry, id, &scope, due)?), ..Payload::default() };
         let seen = seen(bus, id, &payload.body);
         let event = self.seal(view, bus, stamp, (id, id.arrival()), &payload).await?;
-        // The name is nobody's secret, so that it is its own MAC; content follows from it.
+        // The name is not secret and determines the content, so it serves as both MAC and content hash.
         let token = Bytes::copy_from_slice(&name);
-        // All due times of a rule go one way, so that the token of the last one can go with the next.
+        // All events of a rule go to one group, so that each token can replace the previous one.
         let group = pick::bound(&cluster.groups, account, bus.uid, &rule.uid.0.to_be_bytes());
         let group = group.ok_or(EntryError::NoLeader)?;
         let token = Token {
@@ -332,15 +334,15 @@ impl Put {
             replaces: Bytes::copy_from_slice(&before),
         };
         let written = self.propose(group, Append { events: vec![event], token: Some(token) }).await?;
-        // A due time that was put before is not accepted now.
+        // Do not pass a duplicate to tails.
         if written == Written::Now {
             self.taps.pass(&[seen]);
         }
         Ok(())
     }
 
-    /// Into a group that this node leads; else, by whoever leads another. A group that certainly took nothing is passed over: only
-    /// there is the same event offered again.
+    /// Appends to a group that this node leads, or else forwards to another leader. Tries another group only when the
+    /// previous one definitely stored nothing.
     async fn append(&self, events: Vec<Event>, origin: Origin) -> Result<(), EntryError> {
         let bytes: usize = events.iter().map(|event| event.frame.len() + 256).sum();
         debug_assert!(bytes < 2 * 1_048_576 + PUT_OVERHEAD_LIMIT_BYTES);
@@ -362,7 +364,7 @@ impl Put {
             if !matches!(refused, EntryError::NoLeader) || waited_ms >= PUT_LEADER_LIMIT_MS {
                 return Err(refused);
             }
-            // All were tried: an election is under way, or this node is cut off.
+            // Every group was tried: an election is in progress, or this node is partitioned.
             passed.clear();
             tokio::time::sleep(Duration::from_millis(PUT_LOOK_MS)).await;
         }
@@ -373,7 +375,7 @@ impl Put {
         let mut led = self.propose.led();
         let full = led.iter().find_map(|led| short(led.group));
         led.retain(|led| short(led.group).is_none());
-        // What a leader without a quorum takes is neither written nor refused: its caller would have to wait, and would never know.
+        // Skip groups where this leader has lost its majority: a proposal there would hang with an unknown outcome.
         led.retain(|led| !passed.contains(&led.group) && self.propose.holds(led.group, led.term));
         if let Some(group) = pick::pick(&led, bytes) {
             return Ok(group);
@@ -383,7 +385,7 @@ impl Put {
         elsewhere.retain(|group| short(*group).is_none());
         let found = elsewhere.iter().find(|group| !passed.contains(group)).copied();
         found.ok_or(match full {
-            // Groups that were tried in vain may have a leader again in a moment.
+            // Report full disks only if no other group remains, because a leaderless group may recover soon.
             Some(shortage) if led.is_empty() && elsewhere.is_empty() => EntryError::StorageFull(shortage),
             _ if led.is_empty() => EntryError::NoLeader,
             _ => EntryError::Busy,
@@ -405,14 +407,14 @@ impl Put {
             }
             [Reply::Repeated(_)] => Ok(Written::Before),
             [Reply::TokensFull] => Err(EntryError::Busy),
-            // Dropped by a later term: nothing was written.
+            // A later term dropped the command, so nothing was written.
             [Reply::Deposed] => Err(EntryError::NoLeader),
-            other => Err(EntryError::Internal(format!("the machine answered {other:?}"))),
+            other => Err(EntryError::Internal(format!("unexpected reply from the state machine: {other:?}"))),
         }
     }
 }
 
-/// What whoever looks at the bus is shown. It shares the text, so that it costs nothing where nobody looks.
+/// Builds the copy for tails. It shares the event text, so it is cheap.
 fn seen(bus: &Bus, id: EventId, text: &Bytes) -> (Uid, Passing) {
     (bus.uid, Passing { id, text: text.clone() })
 }
@@ -437,14 +439,14 @@ fn why(error: &ProposeError) -> EntryError {
     }
 }
 
-/// The name of a rule's due time, which is its event's id and token.
+/// Derives a scheduled event's id and deduplication token from its rule and due time.
 #[must_use]
 pub fn due_name(rule_uid: u64, due: Millis) -> [u8; 16] {
     id::hash("schedule", &[&rule_uid.to_be_bytes(), &due.0.to_be_bytes()])
 }
 
-/// The entry's bus by name or ARN; the account's default one if it names none. That the account may put there, if it is another's,
-/// was decided before.
+/// Looks up the entry's bus by name or ARN, defaulting to the account's default bus. Access has already been
+/// authorized.
 fn find_bus<'view>(view: &'view View, account: AccountId, entry: &Entry) -> Result<&'view Bus, EntryError> {
     let text = entry.bus.as_deref().filter(|bus| !bus.is_empty()).unwrap_or(BusName::DEFAULT);
     let gone = || EntryError::NoBus(text.chars().take(256).collect());

@@ -1,7 +1,6 @@
-//! The organisation, its principals and their policies, as a part of the view: found by id, name, ARN, certificate identity and
-//! access key, and compiled once, when they change. Pure.
+//! The view's index of the organization, its principals and their policies, which are compiled once per change.
 //!
-//! What cannot be read here is kept as what denies: nobody knows what it would have denied.
+//! An unreadable policy denies everything, because it might have contained a denial.
 
 use std::sync::Arc;
 
@@ -22,10 +21,10 @@ mod entities;
 use entities::kind_of;
 pub use entities::{AccessKey, Account, Attached, Grants, Managed, Organization, Role, Unit, User, Version};
 
-/// Deeper than any tree that apply makes, so that a row that it did not make ends no search late.
+/// Deeper than any valid tree. Bounds the walk if a row is corrupt.
 const TREE_LIMIT_DEPTH: usize = 8;
 
-/// All of them.
+/// All IAM entities, indexed by id, name, certificate identity and access key.
 #[derive(Debug, Clone, Default)]
 pub struct Realm {
     organization: Option<Arc<Organization>>,
@@ -43,7 +42,7 @@ pub struct Realm {
 }
 
 impl Realm {
-    /// The organisation; none in a cluster that began without and has not been given one.
+    /// Returns the organization, if the cluster has one.
     #[must_use]
     pub const fn organization(&self) -> Option<&Arc<Organization>> {
         self.organization.as_ref()
@@ -71,7 +70,7 @@ impl Realm {
         self.accounts.values()
     }
 
-    /// Where an account stands: `o-…/r-…/ou-…/`, down to its parent, as `aws:PrincipalOrgPaths` has it.
+    /// Returns an account's path down to its parent, as in `aws:PrincipalOrgPaths`: `o-…/r-…/ou-…/`.
     #[must_use]
     pub fn path(&self, account: AccountId) -> Option<String> {
         let organization = self.organization.as_ref()?;
@@ -83,14 +82,14 @@ impl Realm {
         Some(path)
     }
 
-    /// The role of this name in this account, in this case.
+    /// Looks up a role by its case-sensitive name.
     #[must_use]
     pub fn role(&self, account: AccountId, name: &str) -> Option<&Arc<Role>> {
         let uid = self.role_names.get(&(account, name.to_ascii_lowercase()))?;
         self.roles.get(uid).filter(|role| role.name == name)
     }
 
-    /// The role of an ARN, path and all.
+    /// Looks up a role by its full ARN, including the path.
     #[must_use]
     pub fn role_of(&self, arn: &str) -> Option<&Arc<Role>> {
         let mut parts = arn.splitn(6, ':');
@@ -104,7 +103,7 @@ impl Realm {
         named(&self.role_names, account).filter_map(|uid| self.roles.get(uid))
     }
 
-    /// The user of this name in this account, in this case.
+    /// Looks up a user by its case-sensitive name.
     #[must_use]
     pub fn user(&self, account: AccountId, name: &str) -> Option<&Arc<User>> {
         let uid = self.user_names.get(&(account, name.to_ascii_lowercase()))?;
@@ -116,20 +115,20 @@ impl Realm {
         named(&self.user_names, account).filter_map(|uid| self.users.get(uid))
     }
 
-    /// Whose a certificate's identity is.
+    /// Returns the user that owns a certificate identity.
     #[must_use]
     pub fn user_of(&self, identity: &Identity) -> Option<&Arc<User>> {
         self.users.get(self.identities.get(identity)?)
     }
 
-    /// The access key of this id, whichever user's it is.
+    /// Looks up an access key and its user by key id.
     #[must_use]
     pub fn access_key(&self, id: &str) -> Option<(&Arc<User>, &AccessKey)> {
         let user = self.users.get(self.access_keys.get(id)?)?;
         Some((user, user.access_keys.iter().find(|key| key.id == id)?))
     }
 
-    /// The managed policy of this ARN, if it has a row: shipped ones have none.
+    /// Looks up a stored managed policy. Built-in policies are not included.
     #[must_use]
     pub fn policy(&self, arn: &PolicyArn) -> Option<&Arc<Managed>> {
         let account = match arn.owner() {
@@ -148,7 +147,7 @@ impl Realm {
         self.policy_names.range(first..).take_while(of).filter_map(|(_, uid)| self.policies.get(uid))
     }
 
-    /// A managed policy as decisions ask it, whoever has it. One that is not there denies.
+    /// Returns a compiled stored or built-in policy. A missing policy denies everything.
     pub(crate) fn compiled(&self, attached: &Attached, kind: Document) -> Arc<Policy> {
         let found = attached.arn.as_ref().and_then(|arn| match self.policy(arn) {
             Some(managed) => Some(&managed.compiled),
@@ -157,20 +156,20 @@ impl Realm {
         found.map_or_else(|| Arc::new(Policy::unreadable(kind, &attached.text)), Arc::clone)
     }
 
-    /// Control policies of one kind from the root down to the account, level by level; `None` if none apply: there is no
-    /// organisation, or it is its management account.
+    /// Returns the control policies of one kind for each level from the root to the account. Returns `None` for the
+    /// management account or if there is no organization.
     pub(crate) fn levels(&self, account: AccountId, kind: PolicyKind) -> Option<Vec<Box<[Arc<Policy>]>>> {
         let organization = self.organization.as_ref()?;
         if organization.management == account {
             return None;
         }
-        // One whose ARN nobody can read may be of any kind.
+        // An unparsable ARN could be of any kind, so include it.
         let of = |attached: &[Attached]| {
             let attached = attached.iter().filter(|one| one.arn.as_ref().is_none_or(|arn| arn.kind() == kind));
             attached.map(|one| self.compiled(one, shipped::kind(kind))).collect()
         };
         let mut levels = vec![of(&organization.attached)];
-        // An account that stands nowhere has a level that allows nothing.
+        // An account outside the tree gets a level that allows nothing.
         match self.units_above(account) {
             Some(units) => levels.extend(units.iter().map(|unit| of(&unit.attached))),
             None => levels.push(Box::default()),
@@ -179,7 +178,7 @@ impl Realm {
         Some(levels)
     }
 
-    /// Units from the root down to an account; `None` if the account does not stand below the root.
+    /// Returns the units from the root down to an account, or `None` if the account is not in the tree.
     fn units_above(&self, account: AccountId) -> Option<Vec<&Arc<Unit>>> {
         let root = &self.organization.as_ref()?.root;
         let mut parent = &self.account(account)?.parent;
@@ -237,7 +236,7 @@ impl Realm {
         self.users.insert(user.uid, Arc::new(user));
     }
 
-    /// A user's identities may have become another's before this one's row comes, so that only its own go; and so with access keys.
+    /// Removes a user's identities and access keys from the index, except those that already belong to another user.
     fn forget_credentials(&mut self, uid: Uid) {
         let Some(user) = self.users.get(&uid) else { return };
         for key in &user.access_keys {
@@ -255,7 +254,8 @@ impl Realm {
     pub(crate) fn put_policy(&mut self, partition: &str, row: PolicyRow) {
         let (uid, account) = (Uid(row.uid), AccountId::from_number(row.account));
         let (Some(account), Some(kind), Ok(name)) = (account, kind_of(row.kind), PolicyName::parse(&row.name)) else {
-            tracing::error!(%uid, "a policy of a later build is passed over, so that whoever has it is denied");
+            tracing::error!(%uid, "cannot read a policy written by a newer version; principals that use it are denied until this \
+                 node is upgraded");
             return;
         };
         let organization = self.organization.as_ref().and_then(|all| OrganizationId::parse(&all.id).ok());
@@ -298,7 +298,7 @@ impl Realm {
     }
 }
 
-/// A name may be another's already, when what had it goes.
+/// Removes a name unless it already belongs to another uid.
 fn forget<K: Ord + Clone>(names: &mut Map<K, Uid>, key: &K, uid: Uid) {
     if names.get(key) == Some(&uid) {
         names.remove(key);

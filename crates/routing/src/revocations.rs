@@ -1,4 +1,4 @@
-//! Certificates of the cluster's own authority that are revoked, as a view has them.
+//! The view's list of revoked certificates issued by the cluster CA.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -34,7 +34,7 @@ impl Revocation {
     }
 }
 
-/// All that are revoked as of one control index. A copy shares the rows.
+/// All revocations at one control index. Clones share the rows.
 #[derive(Debug, Clone, Default)]
 pub struct Revocations(Arc<BTreeMap<Bytes, Revocation>>);
 
@@ -45,7 +45,7 @@ impl Revocations {
         }
     }
 
-    /// The row of a serial number without zeros before it.
+    /// Looks up a serial number, given without leading zeros.
     #[must_use]
     pub fn get(&self, serial: &[u8]) -> Option<&Revocation> {
         self.0.get(serial)
@@ -68,12 +68,12 @@ impl Revocations {
         self.0.iter()
     }
 
-    /// The same behind a serial number.
+    /// Returns the revocations after a serial number.
     pub fn after<'it>(&'it self, serial: &'it [u8]) -> impl Iterator<Item = (&'it Bytes, &'it Revocation)> {
         self.0.range::<[u8], _>((Bound::Excluded(serial), Bound::Unbounded))
     }
 
-    /// Whether nothing was revoked between the two.
+    /// Whether both are the same snapshot, meaning that nothing was revoked in between.
     #[must_use]
     pub fn is_same(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.0, &other.0)

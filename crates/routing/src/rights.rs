@@ -1,14 +1,14 @@
-//! Who asks, as one view shows them, and whether they may: the one place where an access becomes an answer. Pure.
+//! Makes all authorization decisions, as a pure function of a view.
 //!
-//! In: a view; a certificate's identity, a session or a role; an action on a resource with what the request brings along.
-//! Out: leave, or why not: in full for the log, and for whoever asked as much as they may know.
-//! Never: an answer that a policy which cannot be read would have given; a word of another account's policies.
+//! In: a view; a certificate identity, session or role; an action, a resource and the request context.
+//! Out: success, or the reason for the denial: in full for the log, and redacted for the caller.
+//! Never: granting access despite an unreadable policy, or revealing another account's policies.
 //!
-//! Ingress asks it for callers, delivery for the roles of targets.
+//! Ingress uses it for API callers, and delivery for the roles of targets.
 //!
-//! In: a view, who asks, what is asked.
-//! Out: yes, or a reason for whoever asks and one for the log.
-//! Never: a policy's text that an account does not show, an answer that something unreadable widens.
+//! In: a view, a principal and a request.
+//! Out: the decision, with one reason for the caller and one for the log.
+//! Never: exposing policy text that belongs to another account.
 
 pub mod admitting;
 pub mod invoking;
@@ -33,25 +33,25 @@ use crate::shipped;
 use crate::stored_fields::compile_policy;
 use crate::view::{self, Bus, Rule, View};
 
-/// The service that invokes targets, as policies know it.
+/// The service principal that invokes targets.
 pub const EVENTS_SERVICE: &str = "events.amazonaws.com";
-/// The action by which a role is taken.
+/// The action for assuming a role.
 pub const ASSUME_ROLE: &str = "sts:AssumeRole";
-/// What whoever is of another account is told where nothing of the resource's lets them in.
+/// The only reason given to a caller from another account when the resource's account does not allow the request.
 const NOT_ADMITTED: &str = "no resource policy allows it";
-/// The key that says which account created a rule.
+/// The condition key for the account that created a rule.
 pub const CREATOR: &str = "events:creatorAccount";
 /// Name of the sessions in which targets are invoked.
 const DELIVERY_SESSION: &str = "bascule-delivery";
 
-/// A principal as one view shows it, with every policy that limits or widens what it may do.
+/// A principal resolved from a view, with all policies that apply to it.
 #[derive(Debug, Clone)]
 pub struct Caller {
     who: Who,
     account: Option<AccountId>,
     place: Option<Place>,
     tags: Vec<(String, String)>,
-    /// Further keys, of a session: `aws:SourceIdentity` and the like.
+    /// A session's additional condition keys, such as `aws:SourceIdentity`.
     keys: Vec<(&'static str, String)>,
     id: String,
     identity: Vec<Arc<Policy>>,
@@ -68,42 +68,42 @@ enum Who {
     Service { name: &'static str },
 }
 
-/// Where an account stands.
+/// An account's position in the organization.
 #[derive(Debug, Clone)]
 struct Place {
     organization: String,
     path: String,
 }
 
-/// Why somebody is no principal.
+/// Why a caller cannot be resolved to a principal.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Unknown {
-    /// Nobody has the certificate's identity.
+    /// No user has the certificate's identity.
     #[error("no user has this certificate's identity")]
     Nobody,
     /// The account is closed.
     #[error("the account `{0}` is closed")]
     Closed(AccountId),
-    /// The role is not there any more.
-    #[error("the role is gone")]
+    /// The role no longer exists.
+    #[error("the role no longer exists")]
     RoleGone,
-    /// Sessions of that time were revoked.
-    #[error("the role's sessions of that time are revoked")]
+    /// The session was revoked.
+    #[error("the session was revoked: assume the role again")]
     Revoked,
 }
 
-/// What a session adds to its role: what was given when it was made.
+/// The attributes of a role session, fixed when it was issued.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Session {
     /// ARN of the role.
     pub role_arn: String,
-    /// Its uid: a later role of the same ARN is another.
+    /// The role's uid, which distinguishes it from a later role with the same ARN.
     pub role_uid: Uid,
     /// The session's name.
     pub name: String,
-    /// When it was made.
+    /// When the session was issued.
     pub issued: Millis,
-    /// Session tags, which hide the role's own of the same key.
+    /// Session tags, which override role tags with the same key.
     pub tags: Vec<(String, String)>,
     /// Text of the session policy; empty for none.
     pub policy: String,
@@ -111,31 +111,31 @@ pub struct Session {
     pub source_identity: String,
 }
 
-/// One access that is asked for.
+/// One action on one resource to authorize, with its context.
 #[derive(Debug, Clone, Copy)]
 pub struct Question<'a> {
     /// For example `events:PutRule`.
     pub action: &'a str,
-    /// What it is on, as the asking one may know it; `*` for no single resource.
+    /// The resource's ARN as derived from the request, or `*` if there is no specific resource.
     pub arn: &'a str,
-    /// Whose it is.
+    /// The account that owns the resource.
     pub owner: AccountId,
-    /// Where the view would have it.
+    /// How to find the resource in the view.
     pub on: On<'a>,
     /// Tags that would be set.
     pub tags: &'a [Tag<'a>],
-    /// Keys that only the request has.
+    /// Condition keys supplied by the request.
     pub keys: &'a [Entry<'a>],
-    /// Where it comes from, if that is known.
+    /// The source IP address, if known.
     pub from: Option<IpAddr>,
-    /// Now.
+    /// The current time.
     pub now: Millis,
 }
 
-/// Where the view would have a resource, if it is something with tags or policies.
+/// How to find a resource in the view, to read its tags and policy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum On<'a> {
-    /// Nowhere, or nothing of the kind.
+    /// The resource is not in this cluster, or has neither tags nor a policy.
     Nothing,
     /// A bus of the owner.
     Bus(&'a str),
@@ -148,33 +148,33 @@ pub enum On<'a> {
     },
     /// A queue of the owner.
     Queue(&'a str),
-    /// A resource of the owner, of a kind that has one description.
+    /// A generic resource, such as an API destination.
     Resource {
         /// Its kind, as in its ARN.
         kind: &'a str,
         /// Its name.
         name: &'a str,
     },
-    /// A role of the owner, by name: its path is not asked for.
+    /// A role, by name without its path.
     Role(&'a str),
     /// A user of the owner, by name.
     User(&'a str),
 }
 
-/// Why not.
+/// The reason for a denial.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Refused {
-    /// For who asked: of another account's policies no more than which kind it was.
+    /// The reason shown to the caller. For another account's policies it reveals at most the policy type.
     pub told: String,
-    /// For this cluster's log.
+    /// The full reason, for the log.
     pub why: String,
 }
 
 impl Caller {
-    /// The user whose certificate says so.
+    /// Resolves the user that owns a certificate identity.
     ///
     /// # Errors
-    /// [`Unknown::Nobody`], [`Unknown::Closed`].
+    /// Fails if no user has the identity or the account is closed.
     pub fn of_identity(realm: &Realm, identity: &Identity) -> Result<Self, Unknown> {
         Self::of_user(realm, realm.user_of(identity).ok_or(Unknown::Nobody)?)
     }
@@ -182,17 +182,17 @@ impl Caller {
     /// A user.
     ///
     /// # Errors
-    /// [`Unknown::Closed`].
+    /// Fails if the account is closed.
     pub fn of_user(realm: &Realm, user: &User) -> Result<Self, Unknown> {
         let tags = user.grants.tags.clone().into_iter().collect();
         let who = Who::User { arn: user.arn.clone(), name: user.name.clone() };
         Ok(Self { tags, id: format!("{:016x}", user.uid.0), ..Self::holding(realm, who, user.account, &user.grants)? })
     }
 
-    /// A session of a role that was given before; whether it may still be used is decided here.
+    /// Resolves an existing role session and checks that it is still valid.
     ///
     /// # Errors
-    /// [`Unknown`].
+    /// Fails if the role no longer exists, the session was revoked or the account is closed.
     pub fn of_session(realm: &Realm, session: &Session) -> Result<Self, Unknown> {
         let role = realm.role_of(&session.role_arn).filter(|role| role.uid == session.role_uid);
         let role = role.ok_or(Unknown::RoleGone)?;
@@ -213,10 +213,10 @@ impl Caller {
         Ok(caller)
     }
 
-    /// A session of a role that is given now.
+    /// Builds the caller for a new role session.
     ///
     /// # Errors
-    /// [`Unknown::Closed`].
+    /// Fails if the account is closed.
     pub fn of_role(realm: &Realm, role: &Role, session: &str, issued: Millis) -> Result<Self, Unknown> {
         let (partition, name) = (role.arn.split(':').nth(1).unwrap_or("aws"), &role.name);
         let session_arn = format!("arn:{partition}:sts::{}:assumed-role/{name}/{session}", role.account);
@@ -226,7 +226,7 @@ impl Caller {
         Ok(Self { tags, id, ..Self::holding(realm, who, role.account, &role.grants)? })
     }
 
-    /// The service that invokes targets, asking for itself.
+    /// The events service acting as itself, without a role.
     #[must_use]
     pub const fn events() -> Self {
         Self {
@@ -243,13 +243,13 @@ impl Caller {
         }
     }
 
-    /// The role of a target, as the events service takes it: its trust policy decides, on `keys`.
+    /// Assumes a target's role as the events service. The trust policy is evaluated with `keys`.
     ///
     /// # Errors
-    /// [`Refused`].
+    /// Fails if the role does not exist or cannot be assumed.
     pub fn delivering(view: &View, role_arn: &str, keys: &[Entry<'_>], now: Millis) -> Result<Self, Refused> {
         let refused = |why: String| Refused { told: why.clone(), why };
-        let gone = || refused(format!("the role `{role_arn}` is not there"));
+        let gone = || refused(format!("the role `{role_arn}` does not exist"));
         let role = view.realm.role_of(role_arn).ok_or_else(gone)?;
         let events = Self::events();
         let question = Question {
@@ -288,7 +288,7 @@ impl Caller {
         })
     }
 
-    /// With further policies, for whoever asks what they would do.
+    /// Adds identity policies for a simulation.
     #[must_use]
     pub fn with_identity_policies(mut self, policies: Vec<Arc<Policy>>) -> Self {
         self.identity.extend(policies);
@@ -301,7 +301,7 @@ impl Caller {
         self.account
     }
 
-    /// Its ARN: of a session the session's own; of a service its name.
+    /// Returns the user's or session's ARN, or the service's name.
     #[must_use]
     pub fn arn(&self) -> &str {
         match &self.who {
@@ -311,7 +311,7 @@ impl Caller {
         }
     }
 
-    /// The name of the user that it is; none for a session or a service.
+    /// Returns the user name, or `None` for a session or service.
     #[must_use]
     pub fn user_name(&self) -> Option<&str> {
         match &self.who {
@@ -337,10 +337,10 @@ impl Caller {
     }
 }
 
-/// Whether the caller may.
+/// Authorizes one request.
 ///
 /// # Errors
-/// [`Refused`].
+/// Fails with [`Refused`] if the request is denied.
 pub fn may(view: &View, caller: &Caller, question: &Question<'_>) -> Result<(), Refused> {
     if view.realm.account(question.owner).is_some_and(|owner| owner.closed) {
         let why = Unknown::Closed(question.owner).to_string();
@@ -352,9 +352,9 @@ pub fn may(view: &View, caller: &Caller, question: &Question<'_>) -> Result<(), 
     })
 }
 
-/// As [`may`], and what became of each statement that was looked at; `tell` makes of it what is kept.
+/// Like [`may`], but also explains each evaluated statement. `tell` converts the explanation into the result.
 ///
-/// Of another account's policies nothing is shown, and the decision is told as it is to whoever is refused.
+/// Another account's policies are hidden, and the reason is redacted as for a real caller.
 pub fn why<T>(
     view: &View,
     caller: &Caller,
@@ -373,7 +373,7 @@ pub fn why<T>(
     })
 }
 
-/// The epochs of all that decisions about these accounts read.
+/// Returns the epochs of all state that decisions about these accounts depend on.
 #[must_use]
 pub fn epochs(realm: &Realm, accounts: impl IntoIterator<Item = AccountId>) -> Epochs {
     let mut accounts: Vec<AccountId> = accounts.into_iter().collect();
@@ -394,20 +394,20 @@ fn with<T>(
     let owner_place = place(realm, question.owner);
     let (own_tags, resource_tags) = (borrowed(&caller.tags), found.tags());
     let creator = found.creator(question, caller);
-    // What the request says of it is about a rule that is yet to be made.
+    // The request's creator key applies only to a new rule, so a known creator overrides it.
     let is_said = |name: &str| creator.is_some() && name.eq_ignore_ascii_case(CREATOR);
     let mut context: Vec<Entry<'_>> = question.keys.iter().filter(|(name, _)| !is_said(name)).copied().collect();
     context.extend(creator);
     context.push(("aws:SecureTransport", Values::One(Value::Bool(true))));
     let region = view.cluster.as_ref().map(|cluster| ("aws:RequestedRegion", Value::Text(cluster.scope.region())));
-    // No service here acts with the credentials of whoever called it.
+    // No Bascule service acts with its caller's credentials.
     let always = region.into_iter().chain([("aws:ViaAWSService", Value::Bool(false))]);
-    // A simulated request may come from elsewhere.
+    // A simulation may override these keys.
     let is_given = |name: &str| question.keys.iter().any(|(given, _)| given.eq_ignore_ascii_case(name));
     context.extend(always.filter(|(name, _)| !is_given(name)).map(|(name, value)| (name, Values::One(value))));
     context.extend(question.from.map(|from| ("aws:SourceIp", Values::One(Value::Address(from)))));
     context.extend(caller.keys.iter().map(|(key, value)| (*key, Values::One(Value::Text(value)))));
-    // Of a role that is not there nobody knows whom it would admit: it is as one that admits nobody.
+    // A missing role behaves like one that trusts no principal.
     let taken = is_of_trust(question.action);
     let resource = if matches!(found, Found::Role(_)) && !taken { Vec::new() } else { found.policies() };
     let rcps = realm.levels(question.owner, PolicyKind::ResourceControl).unwrap_or_default();
@@ -442,8 +442,8 @@ fn with<T>(
     then(&request, &layers)
 }
 
-/// What another account has tells nothing of itself before it admits the caller: not by which policy it refuses, and not by what the
-/// caller's own policies say of its tags and its place.
+/// Hides the reason unless the resource's account allows the caller. Otherwise it could leak that account's policies,
+/// tags or organization path.
 fn refused(denial: &Denial<'_>, admitted: bool) -> Refused {
     let why = denial.to_string();
     Refused { told: if admitted { why.clone() } else { NOT_ADMITTED.to_owned() }, why }
@@ -453,20 +453,21 @@ fn is_foreign(caller: &Caller, question: &Question<'_>) -> bool {
     caller.account != Some(question.owner)
 }
 
-/// Whether the resource's account lets the caller in, if the caller's own lets them out.
+/// Whether the resource's account allows the request, assuming that the caller's account does.
 fn admits(request: &Request<'_>, layers: &Layers<'_>) -> bool {
     let everything = shipped::administrator();
     let only = Layers { rcps: layers.rcps, resource: layers.resource, identity: &everything, ..Layers::default() };
     decide(request, &only).is_allowed()
 }
 
-/// Whether the question names a principal without its path, as requests do that have no room for one. Who takes a role says it whole.
+/// Whether the ARN names this principal without its path, as most IAM requests do. Assuming a role requires the full
+/// ARN.
 fn is_by_name(question: &Question<'_>, kind: &str, name: &str) -> bool {
     let resource = question.arn.splitn(6, ':').nth(5).unwrap_or_default();
     !is_of_trust(question.action) && resource.split_once('/') == Some((kind, name))
 }
 
-/// Whether a role's trust policy is about an action; about all others it says nothing.
+/// Whether trust policies govern this action.
 fn is_of_trust(action: &str) -> bool {
     [ASSUME_ROLE, "sts:TagSession", "sts:SetSourceIdentity"].iter().any(|of| of.eq_ignore_ascii_case(action))
 }
@@ -486,11 +487,11 @@ fn borrowed(tags: &[(String, String)]) -> Vec<Tag<'_>> {
     tags.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect()
 }
 
-/// What the view has of the resource.
+/// The resource as found in the view.
 enum Found<'a> {
     Nothing,
     Bus(&'a Bus),
-    /// A rule, there or yet to be made, on a bus that is there.
+    /// An existing or new rule on an existing bus.
     Rule(&'a Bus, Option<&'a Rule>),
     Queue(Option<&'a Arc<Policy>>),
     Resource(&'a view::Resource),
@@ -528,7 +529,7 @@ impl<'a> Found<'a> {
         }
     }
 
-    /// The policies of the resource: a rule has its bus's.
+    /// Returns the resource policies. A rule uses its bus's policy.
     fn policies(&self) -> Vec<Arc<Policy>> {
         let policy = match self {
             Self::Nothing | Self::User(_) => None,
@@ -540,7 +541,7 @@ impl<'a> Found<'a> {
         policy.cloned().into_iter().collect()
     }
 
-    /// The whole ARN of what the request names without its path.
+    /// Returns the full ARN of a user or role, including its path.
     fn arn(&self) -> Option<&'a str> {
         match self {
             Self::Role(role) => Some(&role.arn),
@@ -562,7 +563,7 @@ impl<'a> Found<'a> {
         pairs.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect()
     }
 
-    /// Who made a rule; of one that is yet to be made it is who asks.
+    /// Returns the creator key of a rule. For a new rule it is the caller's account.
     fn creator(&self, question: &Question<'_>, caller: &Caller) -> Option<Entry<'static>> {
         let creator = match self {
             Self::Rule(_, Some(rule)) => rule.creator,

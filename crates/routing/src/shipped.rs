@@ -1,6 +1,6 @@
-//! Managed policies that come with the build. They have no rows: an upgrade brings their next text, and nobody edits them.
+//! The built-in managed policies, which are compiled into the program and change only with an upgrade.
 //!
-//! They keep apart who publishes, who sets up rules, who consumes, who looks, and who administers.
+//! They cover publishers, rule managers, consumers, auditors and administrators.
 
 use std::sync::{Arc, LazyLock};
 
@@ -8,14 +8,14 @@ use bascule_model::name::PolicyName;
 use bascule_model::policy::{PolicyArn, PolicyKind, PolicyOwner};
 use bascule_policy::{Kind, Policy};
 
-/// One of them.
+/// A built-in policy.
 #[derive(Debug)]
 pub struct Shipped {
-    /// What it is attached to.
+    /// The policy's type.
     pub kind: PolicyKind,
     /// Its name.
     pub name: &'static str,
-    /// What it is for.
+    /// A description for users.
     pub description: &'static str,
     /// The document.
     pub document: &'static str,
@@ -73,19 +73,19 @@ static ALL: &[Shipped] = &[
     },
 ];
 
-/// Every one.
+/// Returns all built-in policies.
 #[must_use]
 pub fn all() -> &'static [Shipped] {
     ALL
 }
 
-/// The one of this ARN, in whichever partition.
+/// Looks up a built-in policy by ARN, ignoring the partition.
 #[must_use]
 pub fn find(arn: &PolicyArn) -> Option<&'static Shipped> {
     place(arn).and_then(|place| ALL.get(place))
 }
 
-/// What allows everything, compiled.
+/// Returns the compiled administrator policy, which allows everything.
 pub(crate) fn administrator() -> [Arc<Policy>; 1] {
     static COMPILED: LazyLock<Arc<Policy>> = LazyLock::new(|| {
         let administrator = ALL.iter().find(|shipped| shipped.name == ADMINISTRATOR);
@@ -94,7 +94,7 @@ pub(crate) fn administrator() -> [Arc<Policy>; 1] {
     [Arc::clone(&COMPILED)]
 }
 
-/// The same, compiled.
+/// Looks up a compiled built-in policy by ARN.
 pub(crate) fn compiled(arn: &PolicyArn) -> Option<&'static Arc<Policy>> {
     static COMPILED: LazyLock<Vec<Arc<Policy>>> = LazyLock::new(|| ALL.iter().map(Shipped::compile).collect());
     place(arn).and_then(|place| COMPILED.get(place))
@@ -116,7 +116,7 @@ impl Shipped {
     fn compile(&self) -> Arc<Policy> {
         let name = self.arn_for("aws").map(|arn| arn.to_string()).unwrap_or_default();
         let kind = kind(self.kind);
-        // One that could not be read would allow nobody anything.
+        // Fail closed if the document does not parse.
         Arc::new(Policy::parse(kind, &name, self.document).unwrap_or_else(|_| Policy::unreadable(kind, &name)))
     }
 }

@@ -1,4 +1,4 @@
-//! Matching and stamping: which rules and queues want an event, by one view. Pure.
+//! Matches an event and builds its match stamp, the list of rules and queues that receive it.
 
 use std::sync::Arc;
 
@@ -15,16 +15,16 @@ use crate::wanted::Scratches;
 /// An event that is to be matched.
 #[derive(Clone, Copy)]
 pub enum Arriving<'e> {
-    /// As it was written once.
+    /// An event that is already serialized.
     Written(&'e str),
-    /// As its entry says it.
+    /// A new entry's envelope, not yet serialized.
     Entry(&'e Envelope<'e>),
 }
 
-/// The stamp of an event on `bus`; `None` if nothing wants it. `may` says of a queue target whether it may be invoked.
+/// Returns the event's match stamp, or `None` if nothing matches. `may` tells whether a queue target may be invoked.
 ///
 /// # Errors
-/// [`EntryError::TooManyCombinations`], [`EntryError::TooManyMatches`], [`EntryError::Internal`].
+/// Fails if the event cannot be parsed, is too complex to match, or matches too many rules and queues.
 pub(crate) fn stamp(
     view: &View,
     bus: &Bus,
@@ -59,7 +59,7 @@ pub(crate) fn stamp(
     })
 }
 
-/// The stamp of an event that one rule alone gets; `None` if it has no target.
+/// Returns the stamp of an event addressed to a single rule, or `None` if the rule has no targets.
 pub fn of_rule(view: &View, rule: &Rule, may: impl Fn(&Rule, &Arc<Lane>) -> bool) -> Option<Stamp> {
     let mut stamp = Stamp { control_index: view.index.0, ..Stamp::default() };
     add(&mut stamp, view, rule, &may);
@@ -75,14 +75,14 @@ fn add(stamp: &mut Stamp, view: &View, rule: &Rule, may: &impl Fn(&Rule, &Arc<La
             None => others = true,
         }
     }
-    // A rule whose targets all become messages at once needs no row of its own to be followed.
+    // If all targets are direct queue deliveries, the rule needs no delivery tracking.
     if others {
         stamp.rules.push(rule.uid.0);
     }
 }
 
-/// The queue into which the event goes as it is. A queue that is not there is a delivery, and fails as one; so is, and does, one
-/// that may not be invoked. One with a limit is a delivery, too, since it may be full.
+/// Returns the queue if the event can be enqueued directly. A transformed input, a missing queue or a queue with a size
+/// limit needs a normal delivery, which can fail.
 fn direct(view: &View, lane: &Lane) -> Option<u64> {
     if lane.target.input != Input::Event {
         return None;

@@ -26,12 +26,12 @@ pub(crate) fn resource_policy(resource: &str, text: &str) -> Option<Arc<Policy>>
     (!text.is_empty()).then(|| compile_policy(Document::Resource, resource, text))
 }
 
-/// What was stored was within its limit when it was, so that none is asked here.
+/// Compiles a stored policy. The size limit was checked when it was stored.
 pub(crate) fn compile_policy(kind: Document, name: &str, text: &str) -> Arc<Policy> {
     match Policy::parse_within(kind, name, text, text.len()) {
         Ok(policy) => Arc::new(policy),
         Err(why) => {
-            tracing::error!(policy = name, %why, "a policy cannot be read, so that whoever it is about is denied");
+            tracing::error!(policy = name, %why, "cannot parse a stored policy; all requests that it applies to are denied");
             Arc::new(Policy::unreadable(kind, name))
         }
     }

@@ -1,8 +1,8 @@
-//! Taps on the put path: who wants to see what is accepted on a bus sees it beside its way, and never holds it up.
+//! Copies accepted events to live tails without blocking publishers.
 //!
 //! In: events that were accepted.
-//! Out: the same events to each tap of their bus, or how many it missed.
-//! Never: a put that waits for a tap, nor a tap that keeps more than its bound.
+//! Out: the events for each tail of their bus, or the number that it missed.
+//! Never: blocking a publisher, or buffering more than the limit.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -17,17 +17,17 @@ use bascule_model::uid::Uid;
 
 use crate::limits::{TAP_LIMIT_BYTES, TAP_LIMIT_EVENTS, TAPS_LIMIT_COUNT};
 
-/// Why there is no further tap.
+/// The node has reached its limit of tails.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("there are {TAPS_LIMIT_COUNT} taps already")]
+#[error("this node already has the maximum of {TAPS_LIMIT_COUNT} event tails; close one and try again")]
 pub struct Full;
 
-/// What came through a tap.
+/// An item received by a tail.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Passed {
     /// An event was accepted.
     Event(Passing),
-    /// So many were accepted before the next one and not kept: whoever looks was too slow.
+    /// This many events were dropped because the reader was too slow.
     Missed(u64),
 }
 
@@ -40,10 +40,10 @@ pub struct Passing {
     pub text: Bytes,
 }
 
-/// What an event says is nobody's business in a log.
+/// Omits the event's content, which must not be logged.
 impl std::fmt::Debug for Passing {
     fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        out.debug_struct("Passing").field("id", &self.id).field("bytes", &self.text.len()).finish_non_exhaustive()
+        out.debug_struct("AcceptedEvent").field("id", &self.id).field("bytes", &self.text.len()).finish_non_exhaustive()
     }
 }
 
@@ -51,7 +51,8 @@ impl std::fmt::Debug for Passing {
 struct Waiting {
     events: VecDeque<Passing>,
     bytes: usize,
-    /// Since the last of `events`. While it counts, nothing is kept, so that all of it lies behind them.
+    /// Events dropped after the last one in `events`. While it is nonzero, new events are dropped too, so that the gap
+    /// stays at the end.
     missed: u64,
 }
 
@@ -92,19 +93,19 @@ struct Open {
     of_bus: BTreeMap<(Uid, u64), Arc<Shelf>>,
 }
 
-/// The taps of one node.
+/// The open tails of one node.
 #[derive(Default)]
 pub struct Taps {
     open: RwLock<Open>,
-    /// How many there are, so that puts ask nothing else while there is none.
+    /// Number of open tails, so that publishing skips the lock when there are none.
     count: AtomicUsize,
 }
 
 impl Taps {
-    /// Opens a tap on a bus. It sees what is accepted from now on.
+    /// Opens a tail that receives the bus's events from now on.
     ///
     /// # Errors
-    /// [`Full`].
+    /// Fails with [`Full`] if too many tails are open.
     pub fn open(self: &Arc<Self>, bus: Uid) -> Result<Tap, Full> {
         let mut open = self.open.write();
         if open.of_bus.len() >= TAPS_LIMIT_COUNT {
@@ -118,13 +119,13 @@ impl Taps {
         Ok(Tap { taps: Arc::clone(self), key, shelf })
     }
 
-    /// Whether anybody looks at a bus.
+    /// Whether the bus has an open tail.
     pub(crate) fn is_watched(&self, bus: Uid) -> bool {
         self.count.load(Ordering::Acquire) > 0
             && self.open.read().of_bus.range((bus, 0)..=(bus, u64::MAX)).next().is_some()
     }
 
-    /// Shows accepted events, each with its bus, to whoever looks there.
+    /// Copies accepted events to the tails of their buses.
     pub(crate) fn pass(&self, events: &[(Uid, Passing)]) {
         if events.is_empty() || self.count.load(Ordering::Acquire) == 0 {
             return;
@@ -138,7 +139,7 @@ impl Taps {
     }
 }
 
-/// A tap on a bus, until it is dropped.
+/// A subscription to a bus's events, closed on drop.
 pub struct Tap {
     taps: Arc<Taps>,
     key: (Uid, u64),
@@ -146,16 +147,16 @@ pub struct Tap {
 }
 
 impl Tap {
-    /// What waits now, if anything.
+    /// Returns the next buffered item, if any.
     #[must_use]
     pub fn try_next(&self) -> Option<Passed> {
         self.shelf.take()
     }
 
-    /// The next thing that came through, in the order of acceptance by each call. Nothing is lost if the wait is given up.
+    /// Waits for the next item, in order of acceptance. Cancel safe.
     pub async fn next(&self) -> Passed {
         loop {
-            // A word that came before the wait is kept for it.
+            // `Notify` remembers a notification that arrives before the wait.
             match self.shelf.take() {
                 Some(passed) => return passed,
                 None => self.shelf.told.notified().await,
@@ -220,7 +221,7 @@ mod tests {
         let taps = Arc::new(Taps::default());
         let tap = taps.open(Uid(7)).unwrap();
         (0..TAP_LIMIT_EVENTS + 3).for_each(|_| pass(&taps, 7, passing(1, 1)));
-        // There would be room for this one, but then nobody could say where the gap was.
+        // This event would fit, but buffering it would hide the position of the gap.
         assert_eq!(tap.shelf.take(), Some(Passed::Event(passing(1, 1))));
         pass(&taps, 7, passing(2, 1));
         let told = all(&tap);

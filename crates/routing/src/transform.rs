@@ -1,8 +1,8 @@
-//! What a target is sent instead of the event: a constant, a part, or a template with parts in it. Pure.
+//! Transforms an event into a target's input: a constant, a part of the event, or a filled template.
 //!
-//! In: a target's input as its owner wrote it, and events.
-//! Out: the text to send, or why there is none.
-//! Never: a value that recursion must follow, or a text longer than may be sent.
+//! In: a target's input settings, and events.
+//! Out: the text to send, or an error.
+//! Never: recursing into JSON values, or exceeding the size limit.
 
 mod fuel;
 mod json;
@@ -28,65 +28,68 @@ const INGESTION_TIME: &str = "aws.events.event.ingestion-time";
 const EVENT_WITHOUT_DETAIL: &str = "aws.events.event";
 const EVENT: &str = "aws.events.event.json";
 
-/// Variables that are there without a path
+/// Predefined template variables
 /// (<https://docs.aws.amazon.com/eventbridge/latest/userguide/eb-transform-target-input.html>).
 pub const RESERVED: [&str; 5] = [RULE_ARN, RULE_NAME, INGESTION_TIME, EVENT_WITHOUT_DETAIL, EVENT];
 
-/// An input that was read.
+/// A compiled input transformation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Transform {
     /// The event itself.
     Event,
-    /// This text.
+    /// A constant text.
     Constant(String),
-    /// What stands at this path.
+    /// The value at this path.
     Path(Path),
     /// A template over these paths.
     Template(BTreeMap<String, Path>, Template),
 }
 
-/// What a template may say beside the event.
+/// The values of predefined variables that do not come from the event.
 #[derive(Debug, Clone, Copy)]
 pub struct About<'a> {
     /// ARN of the rule.
     pub rule_arn: &'a str,
-    /// Its name.
+    /// The rule's name.
     pub rule_name: &'a str,
     /// When the event was accepted.
     pub accepted: Millis,
 }
 
-/// Why an event makes no input for a target.
+/// Why an event could not be transformed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Refused {
-    /// Nothing stands at the path.
-    #[error("nothing stands at the input path")]
+    /// The input path matches nothing.
+    #[error("the event has no value at the input path")]
     Missing,
-    /// The result is no JSON.
+    /// The result is not valid JSON.
     #[error("the transformed input is not valid JSON: {0}")]
     NotJson(String),
-    /// The result is longer than may be sent.
+    /// The result exceeds the size limit.
     #[error("the transformed input has more than {} bytes", crate::limits::TRANSFORMED_LIMIT_BYTES)]
     TooLong,
-    /// Nothing stands at the path of an HTTP parameter.
-    #[error("nothing stands at `{0}`, which an HTTP parameter is taken from")]
+    /// The path of an HTTP parameter matches nothing.
+    #[error("the event has no value at `{0}`, which an HTTP parameter refers to")]
     Parameter(String),
-    /// Its paths would read the event too often.
-    #[error("the paths would read the event more than {} times", crate::limits::TRANSFORM_READ_LIMIT_TIMES)]
+    /// Evaluating the paths would exceed the read budget.
+    #[error(
+        "the paths would read the event more than {} times; use fewer or shorter paths",
+        crate::limits::TRANSFORM_READ_LIMIT_TIMES
+    )]
     TooMuch,
 }
 
 impl Transform {
-    /// Reads the input of the target `id`.
+    /// Compiles the input settings of target `id`.
     ///
     /// # Errors
-    /// [`Fault::Invalid`], in the service's words where it has some.
+    /// Fails if the settings are invalid, with EventBridge's message where there is one.
     pub fn compile(id: &str, input: &Input) -> Result<Self, Fault> {
         match input {
             Input::Event => Ok(Self::Event),
             Input::Constant(text) => {
                 serde_json::from_str::<&RawValue>(text)
-                    .map_err(|why| Fault::invalid("Input", format!("it is no JSON text: {why}"), id))?;
+                    .map_err(|why| Fault::invalid("Input", format!("it is not valid JSON: {why}"), id))?;
                 Ok(Self::Constant(text.clone()))
             }
             Input::Path(path) => Ok(Self::Path(compile_path("InputPath", path)?)),
@@ -102,10 +105,10 @@ impl Transform {
         }
     }
 
-    /// What is sent for `event`.
+    /// Returns the text to send for `event`.
     ///
     /// # Errors
-    /// [`Refused`].
+    /// Fails if the input path matches nothing, the result is invalid or too large, or the read budget is exceeded.
     pub fn apply(&self, event: &str, about: About<'_>) -> Result<String, Refused> {
         let fuel = Fuel::of(event);
         let made = match self {
@@ -136,7 +139,7 @@ fn is_path(value: &str) -> bool {
 /// Checks the paths among the values of HTTP parameters.
 ///
 /// # Errors
-/// [`Fault::Invalid`].
+/// Fails if a path is malformed.
 pub fn check_parameters(parameters: &HttpParameters) -> Result<(), Fault> {
     let HttpParameters { path_values, headers, query } = parameters;
     let named = headers.iter().chain(query).map(|(name, value)| (name.as_str(), value));
@@ -146,10 +149,10 @@ pub fn check_parameters(parameters: &HttpParameters) -> Result<(), Fault> {
         .try_for_each(|(name, path)| compile_path(&format!("HttpParameters.{name}"), path).map(drop))
 }
 
-/// HTTP parameters with what stands in the event instead of its paths: a string's letters, of anything else the JSON.
+/// Replaces paths in HTTP parameters with values from the event. Strings are unquoted; other values stay JSON.
 ///
 /// # Errors
-/// [`Refused::Parameter`] for a path that leads nowhere, [`Refused::TooMuch`].
+/// Fails if a path matches nothing or the read budget is exceeded.
 pub fn parameters(given: &HttpParameters, event: &str) -> Result<HttpParameters, Refused> {
     let fuel = Fuel::of(event);
     let one = |value: &String| {

@@ -1,5 +1,4 @@
-//! Seals and opens payloads, and secrets of access keys, with the data keys of buses, which it has unwrapped by the provider when first
-//! needed.
+//! Encrypts and decrypts payloads and access key secrets with the buses' data keys, which are unwrapped on first use.
 
 use std::sync::Arc;
 
@@ -25,16 +24,16 @@ use bascule_statemachine::shard::stored::{BodyKind, StoredEvent, StoredMessage};
 use crate::error::SealError;
 use crate::view::View;
 
-/// What a frame is bound to, beside its cluster.
+/// The associated data that binds an encrypted frame to its record, in addition to the cluster id.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Place {
-    /// The bus, or who owns what was sealed.
+    /// The bus, or the owner of the record.
     pub bus: Uid,
-    /// The event, or the id that stands for what was sealed.
+    /// The event id, or an id derived for the record.
     pub event: EventId,
-    /// What was sealed.
+    /// The kind of record.
     pub kind: RecordKind,
-    /// Of the event's stamp; zeros where there is none.
+    /// Hash of the event's match stamp; zeros if there is none.
     pub stamp_hash: [u8; 16],
 }
 
@@ -45,13 +44,13 @@ impl Place {
         Self::of_stamp(event.bus, event.id, &event.stamp)
     }
 
-    /// The place of the payload of an event with this stamp.
+    /// Returns the binding for an event with this stamp.
     #[must_use]
     pub fn of_stamp(bus: Uid, event: EventId, stamp: &Stamp) -> Self {
         Self { bus, event, kind: RecordKind::Event, stamp_hash: stamp_hash(stamp) }
     }
 
-    /// The place of a message's body; `None` for a row that is none, or of a later build.
+    /// Returns the binding of a message body, or `None` if the row is malformed or from a newer build.
     #[must_use]
     pub fn of_message(message: &StoredMessage) -> Option<Self> {
         let kind = match message.body_kind()? {
@@ -61,7 +60,7 @@ impl Place {
         Some(Self { bus: message.bus(), event: message.event_id()?, kind, stamp_hash: message.stamp_hash()? })
     }
 
-    /// The place of an access key's secret: its account, its user and its id, so that it opens in no other row.
+    /// Binds an access key's secret to its account, user and id, so that it cannot be moved to another row.
     #[must_use]
     pub fn of_access_key(account: AccountId, user: Uid, key: &str) -> Self {
         let event = EventId(id::hash("access key", &[&account.number().to_be_bytes(), key.as_bytes()]));
@@ -74,7 +73,7 @@ impl Place {
     }
 }
 
-/// Data keys, sealer and provider of one node.
+/// A node's cipher, key provider and cache of data keys.
 pub struct Vault {
     sealer: Sealer,
     keys: DataKeys,
@@ -85,7 +84,7 @@ pub struct Vault {
 }
 
 impl Vault {
-    /// A vault with no key open yet.
+    /// Creates an instance with an empty key cache.
     #[must_use]
     pub fn new(
         sealer: Sealer,
@@ -97,10 +96,10 @@ impl Vault {
         Arc::new(Self { sealer, keys: DataKeys::default(), provider, clock, entropy, spawn })
     }
 
-    /// Draws a data key and has it wrapped: for a new bus, or as a bus's next one.
+    /// Generates and wraps a data key, for a new bus or a key rotation.
     ///
     /// # Errors
-    /// [`SealError::Seal`], [`SealError::Key`].
+    /// Fails if randomness or the key provider is unavailable.
     pub async fn draw(self: &Arc<Self>, cluster: ClusterId) -> Result<wire::DataKey, SealError> {
         let key = DataKey::draw(&*self.entropy).map_err(|error| SealError::Seal(error.to_string()))?;
         let key = Arc::new(key);
@@ -113,23 +112,23 @@ impl Vault {
         Ok(wire::DataKey { key_id, wrapped: Bytes::copy_from_slice(wrapped.as_bytes()) })
     }
 
-    /// Lets go of every open key: each is unwrapped anew when it is needed next.
+    /// Clears the key cache. Keys are unwrapped again on their next use.
     pub fn forget(&self) {
         self.keys.clear();
     }
 
-    /// Fills `bytes` by chance that nobody can foretell.
+    /// Fills `bytes` with cryptographically secure randomness.
     ///
     /// # Errors
-    /// [`SealError::Seal`].
+    /// Fails if no randomness is available.
     pub fn chance(&self, bytes: &mut [u8]) -> Result<(), SealError> {
         self.entropy.fill(bytes).map_err(|error| SealError::Seal(error.to_string()))
     }
 
-    /// The open data key of this id.
+    /// Returns the unwrapped data key with this id.
     ///
     /// # Errors
-    /// [`SealError::NoKey`], [`SealError::Key`].
+    /// Fails if the key is unknown or cannot be unwrapped.
     pub async fn key(self: &Arc<Self>, view: &View, id: KeyId) -> Result<Arc<DataKey>, SealError> {
         if let Some(key) = self.keys.get(id) {
             return Ok(key);
@@ -143,10 +142,10 @@ impl Vault {
         opened.await.map_err(|why| SealError::Key { key: id, why })
     }
 
-    /// Seals a payload to its place with the key `key`.
+    /// Encrypts a payload with `key`, bound to its record.
     ///
     /// # Errors
-    /// [`SealError`]; then nothing may be written.
+    /// Fails if the key is unavailable or encryption fails. Nothing may be stored then.
     pub async fn seal(
         self: &Arc<Self>,
         view: &View,
@@ -157,10 +156,10 @@ impl Vault {
         self.seal_bytes(view, key, place, &codec::encode(payload)).await
     }
 
-    /// Seals bytes that are no payload to their place with the key `key`.
+    /// Encrypts raw bytes with `key`, bound to their record.
     ///
     /// # Errors
-    /// As [`Vault::seal`].
+    /// Fails like [`Vault::seal`].
     pub async fn seal_bytes(
         self: &Arc<Self>,
         view: &View,
@@ -174,18 +173,18 @@ impl Vault {
         sealed.map_err(|error| SealError::Seal(error.to_string()))
     }
 
-    /// Opens a frame at its place.
+    /// Decrypts a frame and decodes its payload.
     ///
     /// # Errors
-    /// [`SealError`]: only [`OpenError::Unauthentic`] is for good.
+    /// Fails if the frame cannot be decrypted or decoded. Only [`OpenError::Unauthentic`] is permanent.
     pub async fn open(self: &Arc<Self>, view: &View, place: Place, sealed: &[u8]) -> Result<Payload, SealError> {
         Ok(codec::decode(&self.open_bytes(view, place, sealed).await?)?)
     }
 
-    /// Opens a frame of bytes that are no payload at its place.
+    /// Decrypts a frame of raw bytes.
     ///
     /// # Errors
-    /// As [`Vault::open`].
+    /// Fails like [`Vault::open`].
     pub async fn open_bytes(self: &Arc<Self>, view: &View, place: Place, sealed: &[u8]) -> Result<Bytes, SealError> {
         let cluster = view.cluster.as_ref().ok_or(SealError::NoKey)?.id;
         let context = place.context(cluster);
@@ -200,7 +199,7 @@ impl Vault {
         Ok(Bytes::copy_from_slice(&opened))
     }
 
-    /// Runs what may block off this thread.
+    /// Runs blocking work on another thread.
     async fn off<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> Result<T, bascule_keyring::error::Error> + Send + 'static,
@@ -209,13 +208,13 @@ impl Vault {
         self.spawn.block(TaskKind::Call, Box::new(move || drop(send.send(work()))));
         match done.await {
             Ok(result) => result.map_err(|error| error.to_string()),
-            Err(_) => Err("the key provider's thread ended early".to_owned()),
+            Err(_) => Err("the key provider's thread exited unexpectedly".to_owned()),
         }
     }
 }
 
-/// Data keys are wrapped before apply mints their bus's uid, so that the owner is left open: the random key id binds the wrapped
-/// key, and the frame's place binds the bus.
+/// The owner is zero because data keys are wrapped before their bus has a uid. The random key id binds the wrapped key,
+/// and each frame's associated data binds the bus.
 fn key_context(cluster: ClusterId, key: KeyId) -> KeyContext {
     KeyContext { cluster, owner: Uid(0), key, purpose: KeyPurpose::Data }
 }

@@ -1,4 +1,4 @@
-//! What was decided of lanes a moment ago, so that a put costs no decision for each event.
+//! Caches authorization decisions per lane, so that publishing does not evaluate policies for every event.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use crate::limits::{VERDICT_KEPT_MS, VERDICTS_LIMIT_COUNT};
 use crate::rights::invoking::{Footing, Leave, SEND_MESSAGE, leave};
 use crate::view::{Lane, Rule, View};
 
-/// One verdict for each lane, as long as nothing moves that decisions about it read.
+/// One cached decision per lane, valid while its inputs are unchanged.
 #[derive(Default)]
 pub(crate) struct Verdicts(RwLock<HashMap<Uid, Verdict>>);
 
@@ -23,8 +23,8 @@ struct Verdict {
 }
 
 impl Verdicts {
-    /// Whether every event may be delivered to the lane's target, which is a queue: at most one decision in [`VERDICT_KEPT_MS`] milliseconds, or when
-    /// an epoch moves.
+    /// Whether all events may be delivered to the lane's queue. The result is cached for [`VERDICT_KEPT_MS`], or until
+    /// an epoch changes.
     pub(crate) fn may(&self, view: &View, rule: &Rule, lane: &Arc<Lane>, now: Millis) -> bool {
         let holds = |known: &&Verdict| known.is_fresh(now) && known.footing.holds(view, rule, lane);
         if let Some(known) = self.0.read().get(&lane.uid).filter(holds) {
@@ -37,7 +37,7 @@ impl Verdicts {
 
     fn keep(&self, lane: Uid, verdict: Verdict) {
         let mut all = self.0.write();
-        // Which of them are asked for most nobody knows, and each costs one decision.
+        // Usage is not tracked, so clear everything. Each entry costs only one decision to rebuild.
         if all.len() >= VERDICTS_LIMIT_COUNT && !all.contains_key(&lane) {
             all.clear();
         }
@@ -46,7 +46,7 @@ impl Verdicts {
 }
 
 impl Verdict {
-    /// Conditions may be about the time, which a clock may set back as well.
+    /// Entries expire because conditions can depend on the time. A clock that moves backwards also expires them.
     fn is_fresh(&self, now: Millis) -> bool {
         self.at <= now && now.since(self.at) < VERDICT_KEPT_MS
     }

@@ -1,11 +1,11 @@
-//! One node's view: everything that puts, deliveries and listings read, as of one control index. Pure.
+//! The view: a node's in-memory copy of the control state at one control index.
 //!
-//! A view is a function of the control group's rows and their index. It is changed only aside, in a copy that shares what did
-//! not change, and swapped whole.
+//! A view depends only on the control group's rows. Changes are applied to a clone that shares unchanged data and then
+//! replaces the view atomically.
 //!
-//! In: rows of the control group as of an index, and what changes them.
-//! Out: buses, rules, lanes, queues, keys by name, number or ARN; pieces of matchers to be merged elsewhere.
-//! Never: a clock, a lock, or a change of what somebody reads.
+//! In: the control group's rows at an index, and later effects.
+//! Out: buses, rules, lanes, queues and keys by name, uid or ARN; matcher merges to run in the background.
+//! Never: reading a clock, taking a lock, or modifying a view that readers can see.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -39,28 +39,28 @@ pub use entries::{Connection, Queue, Tombstone};
 pub use resources::Resource;
 use resources::Resources;
 
-/// Everything as of one control index.
+/// The control state at one control index.
 #[derive(Debug, Clone, Default)]
 pub struct View {
     /// The index.
     pub index: ControlIndex,
     /// Absent before `init`.
     pub cluster: Option<Arc<Cluster>>,
-    /// Who there is, and what they may do.
+    /// Principals, policies and the organization.
     pub realm: Realm,
-    /// The nodes there are, and which groups they are to have.
+    /// Nodes and group assignments.
     pub members: Members,
-    /// Certificates that every node refuses.
+    /// Revoked certificates.
     pub revocations: Revocations,
     buses: Map<Uid, Arc<Bus>>,
     bus_names: Map<(AccountId, String), Uid>,
-    /// Rules by bus and name that changed since the buses' matchers were built; none between two changes.
+    /// Rules changed since the matchers were last updated, by bus and name. Empty between updates.
     touched: BTreeSet<(Uid, Arc<str>)>,
-    /// Buses whose matchers have changed since somebody asked for what is to be merged.
+    /// Buses whose matchers changed since the last call to `merges`.
     unsettled: BTreeSet<Uid>,
-    /// Which bus a rule stands on, and its name there.
+    /// Each rule's bus and name.
     rules: Map<Uid, (Uid, Arc<str>)>,
-    /// Those with a schedule: few among many.
+    /// The rules that have a schedule, indexed separately because they are rare.
     scheduled: Map<Uid, ()>,
     lanes: Map<Uid, Arc<Lane>>,
     connections: Map<Uid, Arc<Connection>>,
@@ -73,12 +73,12 @@ pub struct View {
 }
 
 impl View {
-    /// The view of everything.
+    /// Builds a view from the complete control state.
     #[must_use]
     pub fn of(index: ControlIndex, state: State) -> Self {
         let mut view = Self { index, ..Self::default() };
         let rows = [state.cluster.map(Row::Cluster)].into_iter().flatten();
-        // A control policy needs its organisation.
+        // Load the organization before its control policies.
         let rows = rows.chain(state.organization.map(Row::Organization));
         let rows = rows.chain(state.units.into_values().map(Row::Unit));
         let rows = rows.chain(state.accounts.into_values().map(Row::Account));
@@ -106,12 +106,12 @@ impl View {
         view
     }
 
-    /// Takes one effect in.
+    /// Applies one effect.
     pub fn absorb(&mut self, effect: Effect) {
         self.absorb_all([effect]);
     }
 
-    /// Takes effects in. Many at once cost each bus one change of its matcher.
+    /// Applies a batch of effects, updating each bus's matcher only once.
     pub fn absorb_all(&mut self, effects: impl IntoIterator<Item = Effect>) {
         for effect in effects {
             match effect {
@@ -122,7 +122,7 @@ impl View {
         self.match_touched();
     }
 
-    /// Brings the buses' matchers in step with the rules that changed.
+    /// Updates the matchers for the rules that changed.
     fn match_touched(&mut self) {
         let touched = std::mem::take(&mut self.touched);
         let touched: Vec<(Uid, Arc<str>)> = touched.into_iter().collect();
@@ -139,8 +139,8 @@ impl View {
         }
     }
 
-    /// What changes have left of the buses' matchers in pieces, each to be made one aside and given to [`View::merged`]: a bus of many
-    /// rules takes seconds, for which no change is to wait.
+    /// Returns jobs that merge fragmented matchers. Run them in the background and pass the results to
+    /// [`View::merged`], since merging a large bus takes seconds.
     pub fn merges(&mut self) -> Vec<(Uid, Merge)> {
         let mut merges = Vec::new();
         for uid in std::mem::take(&mut self.unsettled) {
@@ -153,7 +153,7 @@ impl View {
         merges
     }
 
-    /// Takes in what was merged of a bus's matcher. It matches as before, only faster.
+    /// Installs a merged matcher. It gives the same results, but faster.
     pub fn merged(&mut self, uid: Uid, merged: Merged) {
         if let Some(bus) = self.buses.get_mut(&uid) {
             Arc::make_mut(&mut Arc::make_mut(bus).wanted).merged(merged);
@@ -169,7 +169,7 @@ impl View {
             Row::Target(row) => self.put_target(row),
             Row::Connection(row) => self.put_connection(row),
             Row::Destination(row) => {
-                // One of before feature level 1 is shown as it will be.
+                // Convert a destination stored before feature level 1 to a generic resource.
                 let scope = self.cluster.as_ref().map(|cluster| &cluster.scope);
                 let (partition, region) = scope.map_or(("", ""), |scope| (scope.partition(), scope.region()));
                 self.resources.put(destination::as_resource(&row, partition, region));
@@ -258,7 +258,7 @@ impl View {
         let (target, transform) = match row.target.as_ref().map(|target| target_of(target).and_then(read)) {
             Some(Ok(read)) => read,
             _ => {
-                tracing::error!(%uid, "a target of a later build is passed over");
+                tracing::error!(%uid, "ignoring a target written by a newer version; upgrade this node");
                 return;
             }
         };
@@ -311,7 +311,7 @@ impl View {
             }
             Kind::Unit | Kind::Role | Kind::User | Kind::Policy => self.realm.delete(kind, uid),
             Kind::JoinToken => self.members.delete_token(uid),
-            // None of these is ever deleted, or is in the view.
+            // These kinds are either never deleted or not in the view.
             Kind::Cluster
             | Kind::Event
             | Kind::DataKey

@@ -1,4 +1,4 @@
-//! Holds the view: takes effects from the control group's apply, builds aside on a thread of its own, swaps whole.
+//! Holds the current view, and builds the next one from control group effects on a background thread.
 
 use std::mem;
 use std::sync::Arc;
@@ -21,15 +21,16 @@ use crate::view::View;
 #[derive(Default)]
 struct Waiting {
     rebuilt: Option<(ControlIndex, State)>,
-    /// Bounded by what the control group has on its way: apply waits for nobody, and the thread is never slower for long.
+    /// Pending effects. Apply never waits here; the size is bounded by the control group's in-flight entries, because
+    /// the builder keeps up.
     effects: Vec<Effect>,
-    /// Pieces of buses' matchers that were made one.
+    /// Completed matcher merges.
     merged: Vec<(Uid, Merged)>,
     index: ControlIndex,
     stopped: bool,
 }
 
-/// The one root. Readers take it once a call and never wait for a builder.
+/// Publishes the current view. Readers load it once per call and never wait for the builder.
 pub struct Viewer {
     root: ArcSwap<View>,
     reached: watch::Sender<ControlIndex>,
@@ -39,7 +40,7 @@ pub struct Viewer {
 }
 
 impl Viewer {
-    /// An empty view, and the thread that keeps it.
+    /// Starts the builder thread with an empty view.
     #[must_use]
     pub fn start(spawn: Arc<dyn Spawn>) -> Arc<Self> {
         let viewer = Arc::new(Self {
@@ -54,13 +55,14 @@ impl Viewer {
         viewer
     }
 
-    /// The view as of now.
+    /// Returns the current view.
     #[must_use]
     pub fn now(&self) -> Arc<View> {
         self.root.load_full()
     }
 
-    /// The view once it has reached `index`; `None` if that takes too long. An index of an older incarnation is reached.
+    /// Waits for the view to reach `index`, and returns `None` on timeout. An index from an earlier incarnation counts
+    /// as reached.
     pub async fn reached(&self, index: ControlIndex) -> Option<Arc<View>> {
         self.reached_within(index, VIEW_WAIT_LIMIT_MS).await
     }
@@ -75,19 +77,19 @@ impl Viewer {
         }
     }
 
-    /// How fresh it is.
+    /// Returns the view's freshness tracker.
     #[must_use]
     pub const fn freshness(&self) -> &Freshness {
         &self.freshness
     }
 
-    /// Told of every change of the view.
+    /// Subscribes to view changes.
     #[must_use]
     pub fn changes(&self) -> watch::Receiver<ControlIndex> {
         self.reached.subscribe()
     }
 
-    /// Lets the thread end.
+    /// Stops the builder thread.
     pub fn stop(&self) {
         self.waiting.lock().stopped = true;
         self.wake.notify_all();

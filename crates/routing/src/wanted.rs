@@ -1,4 +1,4 @@
-//! Which rules of a bus want an event: its matcher, kept in step with its rules. Pure.
+//! Keeps a bus's pattern matcher in sync with its rules.
 
 use std::sync::Arc;
 
@@ -10,14 +10,14 @@ use bascule_pattern::matcher::{Matcher, Merge, Merged, Scratch};
 use crate::limits::SCRATCHES_LIMIT_COUNT;
 use crate::persistent::Map;
 
-/// The rules of a bus that pick events, by their numbers in its matcher.
+/// A bus's matcher, with the mapping between rule names and matcher numbers.
 #[derive(Debug, Clone, Default)]
 pub struct Wanted {
     matcher: Matcher,
     slots: Map<Arc<str>, Slot>,
-    /// By number, the rule's name.
+    /// Rule names by number.
     names: Map<u32, Arc<str>>,
-    /// The number after the last that was given.
+    /// The next number to assign.
     next: u32,
 }
 
@@ -28,12 +28,12 @@ struct Slot {
 }
 
 impl Wanted {
-    /// Takes changed rules in, by name with the pattern by which each picks events now, if it does.
+    /// Applies rule changes. Each item is a rule name with its pattern, or `None` if the rule no longer matches events.
     pub(crate) fn change<'r>(&mut self, rules: impl Iterator<Item = (&'r Arc<str>, Option<Arc<Pattern>>)>) {
         let (mut gone, mut new) = (Vec::new(), Vec::new());
         for (name, pattern) in rules {
             match (self.slots.get_mut(name), pattern) {
-                // Patterns are compiled anew only if their text changed.
+                // A pattern is recompiled only when its text changes, so pointer equality suffices.
                 (Some(slot), Some(pattern)) if Arc::ptr_eq(&slot.pattern, &pattern) => {}
                 (Some(slot), Some(pattern)) => {
                     slot.pattern = Arc::clone(&pattern);
@@ -59,7 +59,7 @@ impl Wanted {
     }
 
     fn number(&mut self) -> u32 {
-        // After four billion rules the first numbers come again, but for those that somebody still has.
+        // Numbers wrap after four billion rules, so skip those still in use.
         while self.names.contains_key(&self.next) {
             self.next = self.next.wrapping_add(1);
         }
@@ -68,15 +68,15 @@ impl Wanted {
         number
     }
 
-    /// What changes have left in pieces, if it pays to make them one: see [`Matcher::merge`].
+    /// Returns a merge job if the matcher is fragmented enough; see [`Matcher::merge`].
     pub(crate) fn merge(&mut self) -> Option<Merge> {
         self.matcher.merge()
     }
 
-    /// Takes merged pieces in, if they are this bus's.
+    /// Installs a merge result if it belongs to this matcher.
     pub(crate) fn merged(&mut self, merged: Merged) {
         if !self.matcher.merged(merged) {
-            tracing::debug!("a matcher that is gone was merged");
+            tracing::debug!("discarding the merge result of a matcher that no longer exists");
         }
     }
 
@@ -86,19 +86,19 @@ impl Wanted {
         &self.matcher
     }
 
-    /// The name of the rule that has a number.
+    /// Returns the name of the rule with this number.
     #[must_use]
     pub fn name(&self, number: u32) -> Option<&str> {
         self.names.get(&number).map(|name| &**name)
     }
 }
 
-/// Memory of matching, lent to one event at a time.
+/// A pool of scratch buffers for matching.
 #[derive(Default)]
 pub(crate) struct Scratches(Mutex<Vec<(Scratch, Vec<u32>)>>);
 
 impl Scratches {
-    /// Runs `work` with a scratch that no other has.
+    /// Runs `work` with exclusive use of a scratch buffer.
     pub(crate) fn with<T>(&self, work: impl FnOnce(&mut Scratch, &mut Vec<u32>) -> T) -> T {
         let (mut scratch, mut found) = self.0.lock().pop().unwrap_or_default();
         let done = work(&mut scratch, &mut found);
@@ -130,13 +130,13 @@ mod tests {
         wanted.change([(&a, pattern(r#"{"x":[1]}"#)), (&b, pattern(r#"{"x":[2]}"#))].into_iter());
         assert_eq!((found(&wanted, r#"{"x":1}"#), found(&wanted, r#"{"x":2}"#)), (vec!["a".into()], vec!["b".into()]));
         let before = wanted.clone();
-        // One goes and another comes in one step, and a third has its pattern changed.
+        // One update removes a rule, adds another and changes a third.
         wanted.change([(&a, None), (&c, pattern(r#"{"x":[1]}"#)), (&b, pattern(r#"{"x":[1]}"#))].into_iter());
         assert_eq!(found(&wanted, r#"{"x":1}"#), ["b", "c"]);
         assert_eq!(found(&before, r#"{"x":1}"#), ["a"]);
         wanted.change([(&d, pattern(r#"{"x":[3]}"#)), (&gone, None)].into_iter());
         assert_eq!((found(&wanted, r#"{"x":3}"#), wanted.names.len()), (vec!["d".to_owned()], 3));
-        // The last number there is, and then the first that is free.
+        // After the highest number, the lowest free one is used.
         wanted.next = u32::MAX;
         wanted.change([(&e, pattern(r#"{"x":[4]}"#)), (&f, pattern(r#"{"x":[4]}"#))].into_iter());
         assert_eq!((found(&wanted, r#"{"x":4}"#), wanted.next), (vec!["e".to_owned(), "f".to_owned()], 1));

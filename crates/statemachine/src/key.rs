@@ -1,17 +1,17 @@
-//! Logical keys: a table and typed parts, the form in which apply and the state hash see a row's place.
+//! Logical row keys, made of a table and typed parts, as used by apply and the state hash.
 
 use bascule_model::uid::{Sequence, Uid};
 
 use crate::register::Table;
 
-/// One part of a key. Parts at the same place of a table's keys are always of the same kind.
+/// One part of a key. Within a table, each position always has the same type.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Part {
     /// A uid, sequence, time or other number: eight bytes, big endian, so that order is kept.
     Number(u64),
-    /// A name that a user chose. Storage writes its MAC: no order, no walking by name.
+    /// A user-chosen name. Storage writes only its MAC, so rows cannot be sorted or scanned by name.
     Name(String),
-    /// Sixteen bytes that give nothing away: an id or a MAC.
+    /// Sixteen non-sensitive bytes: an id or a MAC.
     Bytes([u8; 16]),
 }
 
@@ -39,7 +39,7 @@ impl From<&str> for Part {
     }
 }
 
-/// Where a row stands within its group.
+/// A row's key within its group.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Key {
     /// The table.
@@ -55,7 +55,8 @@ impl Key {
         Self { table, parts: parts.into_iter().collect() }
     }
 
-    /// Canonical bytes for the state hash and for associated data: table, then each part behind its kind (names also behind their length).
+    /// Encodes the key for the state hash and associated data: the table, then each part prefixed with its type. Names
+    /// also have a length prefix.
     #[must_use]
     pub fn canonical(&self) -> Vec<u8> {
         let mut bytes = vec![self.table as u8];
@@ -79,7 +80,7 @@ impl Key {
         bytes
     }
 
-    /// The numbers of this key, in order; names and ids are passed over.
+    /// Returns the key's numeric parts in order.
     pub fn numbers(&self) -> impl Iterator<Item = u64> + '_ {
         self.parts.iter().filter_map(|part| if let Part::Number(number) = part { Some(*number) } else { None })
     }
@@ -92,20 +93,20 @@ pub struct Range {
     pub table: Table,
     /// Leading numbers that every row shares.
     pub prefix: Vec<u64>,
-    /// The least next number, inclusive; `None` takes all rows behind the prefix, whatever their next part is.
+    /// Inclusive lower bound for the number after the prefix. `None` also matches parts that are not numbers.
     pub from: Option<u64>,
-    /// The least next number that is left out; `None` goes to the end of the prefix.
+    /// Exclusive upper bound for the number after the prefix, if any.
     pub to: Option<u64>,
 }
 
 impl Range {
-    /// All rows of `table` behind `prefix`.
+    /// Selects all rows of `table` that start with `prefix`.
     #[must_use]
     pub fn all(table: Table, prefix: impl IntoIterator<Item = u64>) -> Self {
         Self { table, prefix: prefix.into_iter().collect(), from: None, to: None }
     }
 
-    /// Whether `key` lies in this range.
+    /// Whether `key` is in this range.
     #[must_use]
     pub fn contains(&self, key: &Key) -> bool {
         if key.table != self.table || key.parts.len() < self.prefix.len() {

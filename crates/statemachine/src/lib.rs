@@ -1,8 +1,8 @@
-//! The replicated truth: two deterministic machines, command in, reply and effects out, and the ports around them.
+//! The deterministic control and shard state machines, and the ports around them.
 //!
 //! In: committed commands with the leader's time, and the rows that a group holds.
-//! Out: row changes, replies, and effects as values that only a leader carries out.
-//! Never: a clock, chance, the environment, the network, a disk, or async code.
+//! Out: row changes, replies, and effects for the leader to act on.
+//! Never: clocks, randomness, the environment, the network, disks or async code.
 
 pub mod codec;
 pub mod control;

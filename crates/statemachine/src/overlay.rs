@@ -1,4 +1,4 @@
-//! A group's rows with the changes of the commands being applied laid over them, written out as one batch.
+//! Buffers the row changes of commands on top of a group's rows, to be written as one batch.
 
 use std::collections::BTreeMap;
 
@@ -7,14 +7,14 @@ use bytes::Bytes;
 use crate::key::{Key, Part, Range};
 use crate::ports::tables::{Batch, Read, TableError};
 
-/// Reads through to the rows below; keeps every change until [`Overlay::into_batch`].
+/// Buffers changes until [`Overlay::into_batch`]. Reads see them on top of the underlying rows.
 pub struct Overlay<'rows> {
     below: &'rows dyn Read,
     changes: BTreeMap<Key, Option<Bytes>>,
 }
 
 impl<'rows> Overlay<'rows> {
-    /// No changes yet over `below`.
+    /// Creates an empty overlay on `below`.
     #[must_use]
     pub fn over(below: &'rows dyn Read) -> Self {
         Self { below, changes: BTreeMap::new() }
@@ -25,12 +25,12 @@ impl<'rows> Overlay<'rows> {
         self.changes.insert(key, Some(row));
     }
 
-    /// Takes the row at `key` away, if there is one.
+    /// Deletes the row at `key`, if any.
     pub fn delete(&mut self, key: Key) {
         self.changes.insert(key, None);
     }
 
-    /// Takes changes that were made on a layer above.
+    /// Merges the changes of a nested overlay.
     pub fn take(&mut self, batch: Batch) {
         self.changes.extend(batch.changes);
     }
@@ -65,7 +65,7 @@ impl Read for Overlay<'_> {
     }
 }
 
-/// Rows in memory: the model that storage is held against, and the ground of the machines' own tests.
+/// In-memory rows: the reference model for storage tests, and the backend for state machine tests.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct InMemory {
     rows: BTreeMap<Key, Bytes>,

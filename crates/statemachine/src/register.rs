@@ -1,12 +1,12 @@
-//! The append-only register of tables: every prefix that a row's key may begin with, for good.
+//! The permanent numbers of all tables, which prefix their keys.
 //!
-//! A number is never reused or given another meaning; a retired table keeps its line.
+//! A number is never reused or redefined. Retired tables stay in the list.
 
 /// A table of one group. The number is the first byte of each of its keys.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(u8)]
 pub enum Table {
-    /// Every group: one row, what the machine itself counts (next sequence, watermark, group time).
+    /// Every group: one row of state machine metadata (next sequence number, watermark, group time).
     Meta = 1,
 
     /// Control: (account, bus name) → bus.
@@ -15,23 +15,23 @@ pub enum Table {
     Rules = 17,
     /// Control: (rule uid, target id) → target.
     Targets = 18,
-    /// Control: (account, connection name) → connection, its secrets sealed under the cluster's at-rest key.
+    /// Control: (account, connection name) → connection, with secrets encrypted by the cluster's at-rest key.
     Connections = 19,
     /// Control: (account, API destination name) → API destination.
     Destinations = 20,
     /// Control: (account, queue name) → queue.
     Queues = 21,
-    /// Control: (uid) → what a deleted bus, rule, target or queue was, and the groups that have not confirmed.
+    /// Control: (uid) → tombstone of a deleted resource, with the groups that have not confirmed it.
     Deleted = 22,
     /// Control: (key id) → wrapped data key of a bus.
     DataKeys = 23,
-    /// Control: (account, operation, request id) → the first answer, for a day of control time.
+    /// Control: (account, operation, request id) → the original reply, kept for a day.
     Requests = 24,
     /// Control: () → the organisation.
     Organization = 25,
     /// Control: (unit id) → organisational unit.
     Units = 26,
-    /// Control: (id of a root or unit, unit name) → the unit of that name there.
+    /// Control: (parent id, unit name) → unit id.
     UnitNames = 27,
     /// Control: (account) → account.
     Accounts = 28,
@@ -45,47 +45,48 @@ pub enum Table {
     Identities = 32,
     /// Control: (access key id) → the user it belongs to.
     AccessKeys = 33,
-    /// Control: (account, kind, name) → resource of a kind that has one description.
+    /// Control: (account, kind, name) → generic resource.
     Resources = 34,
-    /// Control: (node id) → node of the cluster, for good.
+    /// Control: (node id) → node. Never deleted.
     Nodes = 40,
-    /// Control: (token id) → token by which one node joins.
+    /// Control: (token id) → join token.
     JoinTokens = 41,
-    /// Control: (group) → the nodes that have its replicas, as planned.
+    /// Control: (group) → the nodes assigned to it.
     Assignments = 42,
-    /// Control: (serial number in hexadecimal) → certificate of the cluster's own authority that is refused.
+    /// Control: (serial number in hexadecimal) → revoked certificate.
     RevokedCertificates = 43,
 
-    /// Shard: (sequence) → event that a lane or archive still owes.
+    /// Shard: (sequence) → event that is still needed for delivery.
     Events = 64,
-    /// Shard: (target uid, sequence) → what outlives the watermark: attempts, due, last fault.
+    /// Shard: (target uid, sequence) → reference: a pending delivery's attempts, due time and last error, kept
+    /// independently of the watermark.
     Refs = 65,
     /// Shard: (target uid) → a detached lane and its reason.
     Lanes = 66,
-    /// Shard: (sequence) → done targets of an event above the watermark.
+    /// Shard: (sequence) → finished targets of an event above the watermark.
     Exceptions = 67,
     /// Shard: (target uid) → how many deliveries ended in each terminal state.
     Counts = 68,
     /// Shard: (queue uid, sequence, target uid) → message.
     Messages = 69,
-    /// Shard: (queue uid, due, sequence, target uid) → nothing; the order in which messages become visible.
+    /// Shard: (queue uid, due, sequence, target uid) → empty. Indexes messages by the time they become visible.
     Visible = 70,
-    /// Shard: (bus uid, sequence, target uid) → dead letter without a queue of its own.
+    /// Shard: (bus uid, sequence, target uid) → dead letter that did not go to a dead-letter queue.
     DeadLetters = 71,
-    /// Shard: (uid) → a deleted queue, bus or archive that later stamps may still name.
+    /// Shard: (uid) → tombstone of a deleted queue or bus that match stamps may still refer to.
     Tombstones = 72,
     /// Shard: (sequence, target uid) → outcome other than `delivered`.
     Outcomes = 73,
     /// Shard: (bus uid, token MAC) → the event that was put with the token.
     Tokens = 74,
-    /// Shard: (until, bus uid, token MAC) → nothing; the order in which tokens are forgotten.
+    /// Shard: (expiry, bus uid, token MAC) → empty. Indexes tokens by expiry time.
     TokenAges = 75,
-    /// Shard: (bus uid, first half of an event's id, second half, sequence) → nothing; where the event's row stands.
+    /// Shard: (bus uid, both halves of the event id, sequence) → empty. Indexes events by id.
     EventIds = 76,
 }
 
 impl Table {
-    /// Every table there is, in order of number.
+    /// All tables, sorted by number.
     pub const ALL: [Self; 37] = [
         Self::Meta,
         Self::Buses,
@@ -126,15 +127,16 @@ impl Table {
         Self::EventIds,
     ];
 
-    /// The table of a number; `None` for numbers that this build does not know.
+    /// Returns the table with this number, if this build knows it.
     #[must_use]
     pub fn from_number(number: u8) -> Option<Self> {
         Self::ALL.into_iter().find(|table| *table as u8 == number)
     }
 
-    /// Whether the rows hold nothing but uids, ids of events, integers, MACs and sealed frames, so that storage need not seal them again.
+    /// Whether the rows contain only uids, event ids, integers, MACs and encrypted frames, so that storage need not
+    /// encrypt them again.
     ///
-    /// Only the tables of the hot path are clear; all others are sealed under the at-rest key.
+    /// This applies only to tables on the hot path. All others are encrypted with the at-rest key.
     #[must_use]
     pub const fn is_clear(self) -> bool {
         matches!(

@@ -1,4 +1,4 @@
-//! Remembers the first damage that the databases met while they were open, so that whoever ends because of it can say so.
+//! Records the first corruption error in an open database so that the daemon can report it on exit.
 
 use std::sync::{Arc, OnceLock};
 
@@ -8,12 +8,12 @@ use bascule_statemachine::ports::tables::TableError;
 use crate::error::Error;
 use crate::files::sorted;
 
-/// What was met first. Clones share it.
+/// The first corruption error, shared by all clones.
 #[derive(Debug, Clone, Default)]
 pub struct Witness(Arc<OnceLock<String>>);
 
 impl Witness {
-    /// The first damage, with the file if it lies in one.
+    /// Returns the first corruption error, including the file name if known.
     #[must_use]
     pub fn first(&self) -> Option<&str> {
         self.0.get().map(String::as_str)
@@ -23,7 +23,7 @@ impl Witness {
         let _ = self.0.set(why.to_owned());
     }
 
-    /// Takes a database's error as text.
+    /// Converts a database error to text, and records it if it indicates corruption.
     pub(crate) fn words(&self, error: rocksdb::Error) -> String {
         if !is_damage(&error) {
             return error.into_string();
@@ -42,7 +42,7 @@ impl Witness {
         move |error| TableError::Disk { group, verb: "written", why: self.words(error) }
     }
 
-    /// Lets a row's error pass.
+    /// Returns a callback that records row corruption errors.
     pub(crate) fn row(&self) -> impl Fn(&TableError) {
         move |error| {
             if let TableError::Damaged { .. } = error {
@@ -52,7 +52,7 @@ impl Witness {
     }
 }
 
-/// Whether a database says that a file is not what was written, or is gone.
+/// Returns whether a database error indicates a corrupt or missing file.
 pub(crate) fn is_damage(error: &rocksdb::Error) -> bool {
     match error.kind() {
         rocksdb::ErrorKind::Corruption => true,
@@ -61,7 +61,7 @@ pub(crate) fn is_damage(error: &rocksdb::Error) -> bool {
     }
 }
 
-/// Why the `what` did not open.
+/// Returns a function that maps an error from opening the database named `what`.
 pub(crate) fn unopened(what: &'static str) -> impl Fn(rocksdb::Error) -> Error {
     move |error| {
         if !is_damage(&error) {

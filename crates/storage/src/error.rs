@@ -1,4 +1,4 @@
-//! Why the databases of a node could not be opened.
+//! Errors from opening a node's databases.
 
 use std::path::PathBuf;
 
@@ -8,7 +8,7 @@ use bascule_statemachine::ports::log::LogError;
 use crate::files::Place;
 use crate::stamp::Owner;
 
-/// What stands in the way of a start. Nothing is deleted on any of them.
+/// An error that prevents a start. None of these errors causes data to be deleted.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// A database or file could not be opened, read or written.
@@ -16,80 +16,82 @@ pub enum Error {
     Open {
         /// `log database`, `table database` or `synced marker`.
         what: &'static str,
-        /// The system's own words.
+        /// The underlying error message.
         why: String,
     },
-    /// A file is not what was written, and no start can help.
+    /// A file is corrupt, and restarting will not help.
     #[error("`{}` is damaged at byte {position}: {why}", file.display())]
     Damaged {
         /// The file.
         file: PathBuf,
-        /// Where in it.
+        /// The byte offset of the damage.
         position: u64,
-        /// What is wrong there.
+        /// The kind of damage.
         why: String,
     },
-    /// A database found something damaged, and named it in its own words.
+    /// RocksDB reported corruption.
     #[error("the {what} is damaged: {why}")]
     Corrupt {
         /// `log database` or `table database`.
         what: &'static str,
-        /// The database's own words, with the file.
+        /// RocksDB's message, including the file name.
         why: String,
     },
-    /// What was acknowledged is missing, and this is where it ended.
+    /// Acknowledged writes are missing after a known file position.
     #[error("{missing}; {why} at byte {} of `{}`", place.position, place.file.display())]
     MissingBehind {
         /// Where the log ends, or is damaged.
         place: Place,
-        /// What is there.
+        /// The problem at that position.
         why: &'static str,
-        /// What is missing.
+        /// The error that describes the missing writes.
         missing: Box<Error>,
     },
-    /// A part of the folder belongs to another cluster or node.
+    /// Part of the data folder belongs to another cluster or node.
     #[error(
-        "the {what} `{}` belongs to node {} of cluster {}, and this is node {} of cluster {}",
+        "the {what} `{}` belongs to node {} of cluster {}, but this is node {} of cluster {}",
         path.display(), found.node.0, found.cluster, owner.node.0, owner.cluster
     )]
     Foreign {
         /// `log database`, `table database` or `synced marker`.
         what: &'static str,
-        /// Where it lies.
+        /// The path of that part.
         path: PathBuf,
-        /// Whose it is.
+        /// The recorded owner.
         found: Owner,
-        /// Whose it should be.
+        /// The expected owner.
         owner: Owner,
     },
-    /// The same, where nothing says whose it is.
-    #[error("the {what} `{}` does not open with the keys of this cluster: it belongs to another, or is damaged", path.display())]
+    /// A database has no recorded owner and cannot be decrypted with this cluster's keys.
+    #[error("the {what} `{}` cannot be decrypted with the keys of this cluster: it belongs to another cluster or is \
+         damaged", path.display())]
     OtherKeys {
         /// `log database` or `table database`.
         what: &'static str,
-        /// Where it lies.
+        /// The database's path.
         path: PathBuf,
     },
-    /// A loss was to be accepted where other nodes have what is missing.
-    #[error("no loss is accepted on a node that is one of several")]
+    /// Accepting data loss was requested, but peers have the missing data.
+    #[error("data loss cannot be accepted on a node of a multi-node cluster")]
     LossOfMember,
-    /// A database was replaced by an older copy, or lost what was synced.
+    /// A database was replaced by an older copy or lost synced writes.
     #[error(
-        "the {what} is older than the {beside} beside it: it was last opened at start {starts} of this node, and the {beside} at start {other}"
+        "the {what} is older than the {beside}: it was last opened at start {starts} of this node, but the \
+         {beside} at start {other}"
     )]
     Older {
         /// `log database` or `table database`.
         what: &'static str,
         /// `table database` or `synced marker`.
         beside: &'static str,
-        /// The start at which it was last opened; 0: before starts were counted.
+        /// The node's start count when the database was last opened, or 0 if it predates the counter.
         starts: u64,
-        /// The same of what lies beside it.
+        /// The start count recorded in the newer part.
         other: u64,
     },
-    /// Rows say that more was applied than the log holds.
+    /// The tables have applied more entries than the log contains.
     #[error(
-        "the tables of {group} hold what entry {applied} did, but its log {}: acknowledged entries are missing",
+        "the tables of {group} have applied entry {applied}, but its log {}: acknowledged entries are missing",
         ends(*log)
     )]
     TablesAhead {
@@ -100,9 +102,10 @@ pub enum Error {
         /// The last entry of the log, if it has any.
         log: Option<u64>,
     },
-    /// The log begins behind what is applied.
+    /// The log has purged entries that the tables have not applied.
     #[error(
-        "the tables of {group} {}, but its log begins behind entry {purged}: the tables are an older copy, or lost what they held",
+        "the applied state of {group} {}, but its log is purged through entry {purged}: the tables are an \
+         older copy or have lost data",
         ends(*applied)
     )]
     TablesBehind {
@@ -110,34 +113,34 @@ pub enum Error {
         group: GroupId,
         /// The last entry that is applied, if any is.
         applied: Option<u64>,
-        /// The last entry that is not in the log any more.
+        /// The last purged entry.
         purged: u64,
     },
-    /// Neither slot of the `synced` marker is whole.
-    #[error("the synced marker is damaged at both places that could hold it, bytes 0 and 65536")]
+    /// Both slots of the `synced` marker are corrupt.
+    #[error("the synced marker is damaged in both slots (at bytes 0 and 65536)")]
     MarkerDamaged,
-    /// There are logs, yet no marker that says how far they were synced.
-    #[error("the synced marker is missing beside logs that hold records")]
+    /// The logs have records, but the `synced` marker is missing.
+    #[error("the synced marker is missing, although the logs contain records")]
     MarkerMissing,
     /// The log lost records that were acknowledged as synced.
     #[error("the log of {group} {}, but entry {marker} was synced", ends(*log))]
     LogBehindMarker {
         /// The group.
         group: GroupId,
-        /// The index that the marker names.
+        /// The last synced index according to the marker.
         marker: u64,
         /// The index at which the log ends, purged ones included.
         log: Option<u64>,
     },
-    /// Records behind the damage say that what it hit was synced.
-    #[error("change {first} of the log database is damaged, and everything up to change {synced} was synced")]
+    /// Records after the damage show that the damaged data had been synced.
+    #[error("the log database is damaged at sequence number {first}, but everything up to {synced} was synced")]
     SyncedDamaged {
-        /// The first change that cannot be read.
+        /// The first unreadable sequence number.
         first: u64,
-        /// The last that was synced.
+        /// The last synced sequence number.
         synced: u64,
     },
-    /// The log lost a vote that was acknowledged as synced, or holds another record where the marker names one.
+    /// The log's vote or last synced record differs from the marker's.
     #[error("the {what} of {group} is not the one that was synced")]
     NotAsSynced {
         /// The group.
@@ -145,12 +148,12 @@ pub enum Error {
         /// `vote` or `last record`.
         what: &'static str,
     },
-    /// Rows of a group are there, but not the generation that is in force.
-    #[error("generation {generation} of the tables of {group} is missing while others are there")]
+    /// A group has tables, but not those of the active generation.
+    #[error("the active generation {generation} of the tables of {group} is missing, although other generations exist")]
     GenerationMissing {
         /// The group.
         group: GroupId,
-        /// The generation in force.
+        /// The active generation.
         generation: u64,
     },
     /// A log could not be read.
@@ -159,7 +162,7 @@ pub enum Error {
 }
 
 impl Error {
-    /// Whether acknowledged writes are missing that a node which is alone can go on without.
+    /// Returns whether the error is a loss of acknowledged writes that a single node could accept.
     #[must_use]
     pub fn is_loss(&self) -> bool {
         match self {
@@ -175,7 +178,7 @@ impl Error {
         }
     }
 
-    /// Whether data is not what was written, so that a second start would see the same.
+    /// Returns whether the error is permanent, so that a restart would fail in the same way.
     #[must_use]
     pub fn is_lasting(&self) -> bool {
         match self {

@@ -1,8 +1,9 @@
-//! What lies in the folders of the databases, looked at without opening them: where it is whole, where not, and how it is cut there.
+//! Inspects RocksDB's files without opening the database, to locate and truncate damage.
 //!
-//! In: a database's folder.
-//! Out: the byte at which its write-ahead log or its manifest stops making sense; a copy for trying a cut; the cut itself.
-//! Never: a decision whether what would be cut may go, a sorted file changed.
+//! In: a database directory.
+//! Out: the offset of the first damage in the write-ahead log or manifest; a truncated trial copy; the truncation
+//! itself.
+//! Never: decides whether a truncation is safe, or modifies an SST file.
 
 pub mod frames;
 pub mod journal;
@@ -15,17 +16,17 @@ use std::path::{Path, PathBuf};
 
 use crate::error::Error;
 
-/// A byte in a file.
+/// A byte offset in a file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Place {
     /// The file.
     pub file: PathBuf,
-    /// How many bytes stand before it.
+    /// The offset from the start of the file.
     pub position: u64,
 }
 
 impl Place {
-    /// The error that names it.
+    /// Creates a corruption error for this position.
     #[must_use]
     pub fn damaged(self, why: impl Into<String>) -> Error {
         Error::Damaged { file: self.file, position: self.position, why: why.into() }
@@ -37,38 +38,39 @@ fn failed(path: &Path) -> impl Fn(io::Error) -> Error {
     move |error| Error::Open { what: "database", why: format!("`{}`: {error}", path.display()) }
 }
 
-/// What was found in a database's folder.
+/// The result of inspecting a database directory.
 #[derive(Debug, Clone)]
 pub struct Found {
     /// The folder.
     pub folder: PathBuf,
     /// Its manifest.
     pub manifest: manifest::Manifest,
-    /// Its write-ahead log; none where nothing that matters is written to one.
+    /// The write-ahead log, or `None` for a database that does not rely on one.
     pub journal: Option<journal::Extent>,
 }
 
-/// Looks at the log database in `folder`; `None` if there is none yet.
+/// Inspects the log database in `folder`. Returns `None` if it does not exist yet.
 ///
 /// # Errors
-/// [`Error::Damaged`] for what no cut can help, [`Error::Open`].
+/// Fails with [`Error::Damaged`] if truncation cannot repair the damage, or with [`Error::Open`].
 pub fn look_at_log(folder: &Path) -> Result<Option<Found>, Error> {
     let Some(found) = look_at_tables(folder)? else { return Ok(None) };
     let journal = journal::read(folder, found.manifest.log_number)?;
     Ok(Some(Found { journal: Some(journal), ..found }))
 }
 
-/// Looks at the table database in `folder`, whose write-ahead log holds nothing; `None` if there is none yet.
+/// Inspects the table database in `folder`, which does not use its write-ahead log. Returns `None` if it does not exist
+/// yet.
 ///
 /// # Errors
-/// As [`look_at_log`].
+/// Fails like [`look_at_log`].
 pub fn look_at_tables(folder: &Path) -> Result<Option<Found>, Error> {
     let manifest = manifest::read(folder)?;
     Ok(manifest.map(|manifest| Found { folder: folder.to_owned(), manifest, journal: None }))
 }
 
 impl Found {
-    /// Where something must be cut off before the database opens, and what is wrong there.
+    /// Returns the position and kind of any damage that must be truncated before the database is opened.
     #[must_use]
     pub fn damage(&self) -> Option<(Place, &'static str)> {
         let of_manifest = self.manifest.damage.as_ref();
@@ -83,21 +85,23 @@ impl Found {
         self.journal.as_ref()?.end.as_ref()
     }
 
-    /// Whether the log begins behind what the sorted files hold, so that something between them may be missing.
+    /// Returns whether there is a sequence number gap between the SST files and the write-ahead log, which may mean
+    /// lost data.
     #[must_use]
     pub fn begins_late(&self) -> bool {
         let first = self.journal.as_ref().and_then(|journal| journal.first);
         first.is_some_and(|first| first > self.manifest.last_sequence + 1)
     }
 
-    /// The number of the last change that can be read.
+    /// Returns the last readable sequence number.
     #[must_use]
     pub fn last_change(&self) -> u64 {
         let next = self.journal.as_ref().and_then(|journal| journal.next).unwrap_or_default();
         self.manifest.last_sequence.max(next.saturating_sub(1))
     }
 
-    /// Whether records behind the damage say that it hit something synced: the first change that is lost, and the last that was synced.
+    /// Returns the first lost and last synced sequence numbers if later records show that the damaged data had been
+    /// synced.
     #[must_use]
     pub fn synced_behind_damage(&self) -> Option<(u64, u64)> {
         let journal = self.journal.as_ref().filter(|journal| journal.damage.is_some())?;
@@ -105,7 +109,7 @@ impl Found {
         (journal.synced >= next).then_some((next, journal.synced))
     }
 
-    /// Files that are to be shortened, with the length that stays, and files that are to go.
+    /// Returns the files to truncate, with their new lengths, and the files to delete.
     fn cuts(&self) -> Result<(Vec<Place>, Vec<PathBuf>), Error> {
         let mut shorter = Vec::new();
         let mut gone = Vec::new();
@@ -121,15 +125,16 @@ impl Found {
         Ok((shorter, gone))
     }
 
-    /// Cuts off what is damaged and all that is behind it. What is left after a crash in its middle is damaged at the same place.
+    /// Removes the damage and everything after it. If this is interrupted, the next start finds the damage at the same
+    /// position.
     ///
     /// # Errors
-    /// [`Error::Open`].
+    /// Fails on an I/O error.
     pub fn cut(&self) -> Result<(), Error> {
         let (shorter, gone) = self.cuts()?;
         let sync_folder =
             || File::open(&self.folder).and_then(|folder| folder.sync_all()).map_err(failed(&self.folder));
-        // The last file first: a gap that a crash leaves here would else look like the end.
+        // Delete the newest file first; otherwise a crash here could leave a gap that looks like the end of the log.
         for path in gone.iter().rev() {
             fs::remove_file(path).map_err(failed(path))?;
             sync_folder()?;
@@ -145,10 +150,10 @@ impl Found {
         Ok(())
     }
 
-    /// Makes a copy in `to` in which the cut is done: sorted files, which never change, are linked.
+    /// Creates a truncated copy of the database in `to`. Immutable files are hard-linked.
     ///
     /// # Errors
-    /// [`Error::Open`].
+    /// Fails on an I/O error.
     pub fn copy_cut(&self, to: &Path) -> Result<(), Error> {
         let (shorter, gone) = self.cuts()?;
         fs::create_dir_all(to).map_err(failed(to))?;

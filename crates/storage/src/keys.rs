@@ -1,4 +1,5 @@
-//! Physical keys of rows, append-only: register number, numbers big endian, ids as they are, names as MACs.
+//! Encodes row keys for disk: table number, big-endian numbers, raw ids, and MACs of names. The format may only be
+//! extended.
 
 use bascule_model::uid::GroupId;
 use bascule_statemachine::key::{Key, Part, Range};
@@ -6,10 +7,10 @@ use bascule_statemachine::register::Table;
 
 use crate::seal::Seal;
 
-/// Where a column family holds what is applied: below every table, whose numbers begin at 1.
+/// The key of a column family's applied state. It sorts before all tables, whose numbers start at 1.
 pub const APPLIED: &[u8] = &[0];
 
-/// The bytes under which a row lies within its group's column family.
+/// Returns a row's key within its group's column family.
 #[must_use]
 pub fn physical(key: &Key, seal: &dyn Seal) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(1 + 16 * key.parts.len());
@@ -17,7 +18,7 @@ pub fn physical(key: &Key, seal: &dyn Seal) -> Vec<u8> {
     for part in &key.parts {
         match part {
             Part::Number(number) => bytes.extend_from_slice(&number.to_be_bytes()),
-            // The table in the label keeps a reader of the disk from seeing that two tables share a name.
+            // Including the table in the label hides from a disk reader that two tables contain the same name.
             Part::Name(name) => bytes.extend_from_slice(&seal.name(&format!("row {}", key.table as u8), name)),
             Part::Bytes(sixteen) => bytes.extend_from_slice(sixteen),
         }
@@ -25,13 +26,14 @@ pub fn physical(key: &Key, seal: &dyn Seal) -> Vec<u8> {
     bytes
 }
 
-/// Whether the key itself must be sealed: it holds what a user wrote.
+/// Returns whether the key contains a user-supplied name and must therefore be encrypted.
 #[must_use]
 pub fn holds_name(key: &Key) -> bool {
     key.parts.iter().any(|part| matches!(part, Part::Name(_)))
 }
 
-/// The physical keys that a range may touch: first, and the first behind. Rows in between still ask [`Range::contains`].
+/// Returns the inclusive start and exclusive end of a range's physical keys. Rows must still be filtered with
+/// [`Range::contains`].
 #[must_use]
 pub fn bounds(range: &Range) -> (Vec<u8>, Vec<u8>) {
     let mut prefix = vec![range.table as u8];
@@ -44,7 +46,8 @@ pub fn bounds(range: &Range) -> (Vec<u8>, Vec<u8>) {
     (first, end)
 }
 
-/// The least bytes above everything that begins with `prefix`. A table's number is below 255, so there always are some.
+/// Returns the smallest key greater than all keys that start with `prefix`. One always exists, because table numbers
+/// are below 255.
 #[must_use]
 pub fn successor(mut prefix: Vec<u8>) -> Vec<u8> {
     while let Some(last) = prefix.pop() {
@@ -56,7 +59,7 @@ pub fn successor(mut prefix: Vec<u8>) -> Vec<u8> {
     prefix
 }
 
-/// Reads [`Key::canonical`] back; `None` if that could not have been written.
+/// Parses the output of [`Key::canonical`]. Returns `None` if the input is malformed.
 #[must_use]
 pub fn parse(canonical: &[u8]) -> Option<Key> {
     let (&table, mut rest) = canonical.split_first()?;
@@ -84,7 +87,7 @@ pub fn parse(canonical: &[u8]) -> Option<Key> {
     Some(key)
 }
 
-/// What a row's record and seals are bound to: the group and `within` it, the logical or the physical key.
+/// Returns the context that a row's checksum and encryption are bound to: the group and the logical or physical key.
 #[must_use]
 pub fn place(group: GroupId, within: &[u8]) -> Vec<u8> {
     [b"row\x01", &group.0.to_be_bytes()[..], within].concat()

@@ -1,8 +1,8 @@
-//! What disks hold: the Raft logs of all groups in one RocksDB, their tables in another, and the `synced` marker.
+//! On-disk storage: one RocksDB for the Raft logs of all groups, another for their tables, and the `synced` marker.
 //!
 //! In: records, votes, batches of rows and chunks of snapshots, through the ports of `statemachine`.
-//! Out: the same, checked on every read; callbacks once something is on disk.
-//! Never: a row's meaning, a clock or thread of its own, a name in clear, a damaged record passed over.
+//! Out: the stored data, verified on every read; callbacks when writes are durable.
+//! Never: interprets rows, uses its own clock or threads, stores a name in plain text, or skips a damaged record.
 
 pub mod damage;
 pub mod error;

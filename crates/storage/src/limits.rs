@@ -1,27 +1,27 @@
-//! Every bound of this room, each with its unit last in its name.
+//! The limits of this crate. Each name ends with its unit.
 
-/// Jobs that may wait for the sync thread; a writer beyond it waits, so that memory is bounded when a disk is slow.
+/// Capacity of the sync thread's queue. Writers block when it is full, which bounds memory on a slow disk.
 pub const SYNC_QUEUE_JOBS: usize = 4_096;
-/// Jobs that one sync acknowledges.
+/// Maximum number of jobs acknowledged by one sync.
 pub const SYNC_ROUND_JOBS: usize = 1_024;
-/// How long the `synced` marker may lie unsynced behind the log. Half of the second after which damage to what was synced is always
-/// found, so that the marker's own sync is over by then.
+/// Maximum delay before the `synced` marker is itself synced. Damage is guaranteed to be detected in writes older than
+/// one second; using half of that leaves time for the sync.
 pub const MARKER_SYNC_MS: u64 = 500;
-/// How long the sync thread waits for work while the marker is synced.
+/// How long the sync thread waits for work when the marker has no unsynced changes.
 pub const SYNC_WAIT_MS: u64 = 1_000;
-/// Each of the two slots of the marker file.
+/// Size of each of the marker file's two slots.
 pub const MARKER_SLOT_BYTES: usize = 64 * 1024;
-/// A chunk of a snapshot, head included; one larger row goes alone.
+/// Maximum size of a snapshot chunk, including its header. A larger row gets a chunk of its own.
 pub const CHUNK_BYTES: usize = 1024 * 1024;
-/// Memtable of the log database: large, so that purged entries die before they are flushed.
+/// Memtable size of the log database. It is large so that entries are usually purged before they are flushed.
 pub const LOG_MEMTABLE_BYTES: usize = 64 * 1024 * 1024;
-/// Memtables of the log database.
+/// Maximum number of memtables in the log database.
 pub const LOG_MEMTABLES_COUNT: i32 = 4;
-/// Write-ahead log that the log database keeps at most.
+/// Maximum size of the log database's write-ahead log.
 pub const LOG_WAL_BYTES: u64 = 512 * 1024 * 1024;
-/// Memtable of one group's column family.
+/// Memtable size of each group's column family.
 pub const TABLE_MEMTABLE_BYTES: usize = 8 * 1024 * 1024;
-/// All memtables of the table database together.
+/// Total size of all memtables in the table database.
 pub const TABLE_MEMTABLES_BYTES: usize = 128 * 1024 * 1024;
 
 const _: () = assert!(SYNC_ROUND_JOBS <= SYNC_QUEUE_JOBS);

@@ -1,9 +1,8 @@
-//! The `synced` marker: a small file beside the databases that says, per group, what was acknowledged as synced.
+//! The `synced` marker: a small file outside the databases that records each group's last synced vote and log entry.
 //!
-//! One file with two slots is enough. Until its next sync every rewrite goes to the same slot; only after a sync has
-//! succeeded do writes move to the other one. So whatever a power cut does to the slot being written, the other holds
-//! the last synced state, and a slot is taken only if its checksum fits. Both slots share an inode, but no block, since
-//! each begins at a multiple of 64 KiB. The file itself is made whole under another name and renamed.
+//! The file has two checksummed slots. Writes go to one slot until a sync succeeds and then switch to the other, so one
+//! slot always holds the last synced state, even after a power failure. Slots are 64 KiB apart and never share a disk
+//! block. The file is created under a temporary name and then renamed.
 
 use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};
@@ -22,32 +21,32 @@ use crate::stamp::{STAMP_BYTES, Stamp};
 
 const MAGIC: &[u8; 4] = b"BSM\x01";
 const HEAD_BYTES: usize = 4 + 4 + 4;
-/// Begins the stamp, which lies behind the marks: there commit 0de5cab looks at nothing.
+/// Starts the stamp, which follows the marks so that the first release (commit 0de5cab) ignores it.
 const STAMP_MAGIC: &[u8; 4] = b"BSS\x01";
-/// The stamp, and the number of the last synced change.
+/// Size of the trailer: the stamp and the last synced sequence number.
 const BEHIND_BYTES: usize = STAMP_BYTES + 8;
 
-/// Where the marker lies: a file, or the simulation's stand-in.
+/// The marker's backing store: a real or simulated file.
 pub trait SlotFile: Send {
-    /// The whole file, `None` if there is none.
+    /// Reads the whole file, or returns `None` if it does not exist.
     ///
     /// # Errors
-    /// The system's.
+    /// Fails on an I/O error.
     fn read(&self) -> io::Result<Option<Vec<u8>>>;
-    /// Makes the file with these contents, whole and synced or not at all.
+    /// Creates the file with these contents, atomically and durably.
     ///
     /// # Errors
-    /// The system's.
+    /// Fails on an I/O error.
     fn create(&mut self, bytes: &[u8]) -> io::Result<()>;
-    /// Writes into the file, which may tear.
+    /// Writes at an offset. A crash may leave the write torn.
     ///
     /// # Errors
-    /// The system's.
+    /// Fails on an I/O error.
     fn write_at(&mut self, offset: usize, bytes: &[u8]) -> io::Result<()>;
     /// Returns when all writes are on disk.
     ///
     /// # Errors
-    /// The system's; what is on disk is then unknown.
+    /// Fails on an I/O error, after which the contents on disk are unknown.
     fn sync(&mut self) -> io::Result<()>;
 }
 
@@ -103,32 +102,32 @@ impl SlotFile for MarkerFile {
     }
 }
 
-/// What the marker says of one group.
+/// The synced state of one group.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Mark {
-    /// How many votes were saved so far, and the last.
+    /// The number of votes saved so far, and the latest vote.
     pub vote: Option<(u64, Bytes)>,
     /// Index and encoded id of the last record.
     pub last: Option<(u64, Bytes)>,
 }
 
-/// What a marker file says.
+/// The parsed contents of a marker file.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Contents {
-    /// Of each group.
+    /// The synced state of each group.
     pub marks: BTreeMap<GroupId, Mark>,
-    /// Whose it is; none: an older build wrote it.
+    /// The owner stamp, or `None` if an older build wrote the marker.
     pub stamp: Option<Stamp>,
-    /// The number of the last change of the log database that was synced; with a stamp alone.
+    /// The log database's last synced sequence number. Valid only if there is a stamp.
     pub synced: u64,
     number: u64,
     slot: usize,
 }
 
-/// Reads a marker and changes nothing; `None` if there is none.
+/// Reads the marker without modifying it. Returns `None` if it does not exist.
 ///
 /// # Errors
-/// [`Error::MarkerDamaged`], [`Error::Open`].
+/// Fails with [`Error::MarkerDamaged`] or [`Error::Open`].
 pub fn read(file: &dyn SlotFile) -> Result<Option<Contents>, Error> {
     let Some(bytes) = file.read().map_err(failed)? else {
         return Ok(None);
@@ -144,13 +143,14 @@ pub fn read(file: &dyn SlotFile) -> Result<Option<Contents>, Error> {
     newer.map(Some).ok_or(Error::MarkerDamaged)
 }
 
-/// The marker in memory, with the file behind it.
+/// The in-memory marker and its backing file.
 pub struct Marker {
     file: Box<dyn SlotFile>,
     marks: BTreeMap<GroupId, Mark>,
     stamp: Option<Stamp>,
     synced: u64,
-    /// How often a group's mark was lowered since the start: what was submitted before must not raise it again.
+    /// How often each group's mark was lowered since startup. Writes submitted before a truncation must not raise the
+    /// mark again.
     lowered: BTreeMap<GroupId, u64>,
     number: u64,
     slot: usize,
@@ -159,24 +159,24 @@ pub struct Marker {
 }
 
 impl Marker {
-    /// Reads the marker; hands `file` back if there is none yet.
+    /// Opens the marker, or returns `file` unchanged if no marker exists yet.
     ///
     /// # Errors
-    /// [`Error::MarkerDamaged`], [`Error::Open`].
+    /// Fails with [`Error::MarkerDamaged`] or [`Error::Open`].
     pub fn open(mut file: Box<dyn SlotFile>, now: BootMillis) -> Result<Result<Self, Box<dyn SlotFile>>, Error> {
         let Some(Contents { marks, stamp, synced, number, slot }) = read(&*file)? else {
             return Ok(Err(file));
         };
-        // What a killed process wrote may still be in the page cache only; from here on it counts as the synced slot.
+        // A killed process may have left this slot in the page cache only, so sync it before relying on it.
         file.sync().map_err(failed)?;
         let lowered = BTreeMap::new();
         Ok(Ok(Self { file, marks, stamp, synced, lowered, number, slot: 1 - slot, dirty: false, synced_at: now }))
     }
 
-    /// Makes a marker anew that says `marks`.
+    /// Creates a new marker that contains `marks`.
     ///
     /// # Errors
-    /// [`Error::Open`].
+    /// Fails on an I/O error.
     pub fn create(mut file: Box<dyn SlotFile>, marks: BTreeMap<GroupId, Mark>, now: BootMillis) -> Result<Self, Error> {
         let mut bytes = image(1, &marks, None, 0).map_err(failed)?;
         bytes.resize(2 * MARKER_SLOT_BYTES, 0);
@@ -185,10 +185,10 @@ impl Marker {
         Ok(Self { file, marks, stamp: None, synced: 0, lowered, number: 1, slot: 1, dirty: false, synced_at: now })
     }
 
-    /// Says from now on whose it is, and is synced with that. Of the log database everything up to this change is on disk.
+    /// Records the owner stamp and the log database's last synced sequence number, then syncs the marker.
     ///
     /// # Errors
-    /// [`Error::Open`].
+    /// Fails on an I/O error.
     pub fn set_stamp(&mut self, stamp: Stamp, synced: u64, now: BootMillis) -> Result<(), Error> {
         (self.stamp, self.synced) = (Some(stamp), synced);
         self.rewrite().and_then(|()| self.sync(now)).map_err(failed)
@@ -200,21 +200,22 @@ impl Marker {
         self.dirty.then(|| MARKER_SYNC_MS.saturating_sub(now.since(self.synced_at)))
     }
 
-    /// What is said of each group.
+    /// Returns each group's mark.
     #[must_use]
     pub fn marks(&self) -> &BTreeMap<GroupId, Mark> {
         &self.marks
     }
 
-    /// Notes the number of the last change that a sync made safe; it is written with the next [`Marker::raise`].
+    /// Sets the last synced sequence number, which the next [`Marker::raise`] writes.
     pub const fn note_synced(&mut self, change: u64) {
         self.synced = change;
     }
 
-    /// Takes what one sync made safe: per group how often it had been lowered at submission, and the new mark's parts.
+    /// Advances the marks after a sync. Each item has the group, its truncation count when the write was submitted, and
+    /// the new mark.
     ///
     /// # Errors
-    /// The system's; nothing more may then be acknowledged.
+    /// Fails on an I/O error, after which no more writes may be acknowledged.
     pub fn raise(&mut self, synced: impl IntoIterator<Item = (GroupId, u64, Mark)>) -> io::Result<()> {
         for (group, lowered, mark) in synced {
             let entry = self.marks.entry(group).or_default();
@@ -228,11 +229,11 @@ impl Marker {
         self.rewrite()
     }
 
-    /// Lowers a group's mark to the record before a truncation and syncs it; no effect if it stands there or below.
-    /// Returns how often the group was lowered.
+    /// Lowers a group's mark to the last record that survives a truncation and syncs it, unless it is already that low.
+    /// Returns the group's truncation count.
     ///
     /// # Errors
-    /// The system's; the log must then not be truncated.
+    /// Fails on an I/O error, in which case the log must not be truncated.
     pub fn lower(&mut self, group: GroupId, last: Option<(u64, Bytes)>, now: BootMillis) -> io::Result<u64> {
         let count = self.lowered.entry(group).or_default();
         *count += 1;
@@ -250,7 +251,7 @@ impl Marker {
     /// Syncs the file if something was written and the last sync is [`MARKER_SYNC_MS`] old.
     ///
     /// # Errors
-    /// The system's.
+    /// Fails on an I/O error.
     pub fn settle(&mut self, now: BootMillis) -> io::Result<()> {
         if self.dirty && now.since(self.synced_at) >= MARKER_SYNC_MS { self.sync(now) } else { Ok(()) }
     }
@@ -258,7 +259,7 @@ impl Marker {
     /// Syncs the file if something was written.
     ///
     /// # Errors
-    /// The system's.
+    /// Fails on an I/O error.
     pub fn stop(&mut self, now: BootMillis) -> io::Result<()> {
         if self.dirty { self.sync(now) } else { Ok(()) }
     }
@@ -283,7 +284,8 @@ fn failed(error: io::Error) -> Error {
     Error::Open { what: "synced marker", why: error.to_string() }
 }
 
-/// Magic, length, checksum, then number and marks; behind them the stamp with what is synced, whose checksum binds them to these marks.
+/// Encodes a slot: magic, length, checksum, write counter and marks. A trailer with the stamp and synced sequence
+/// number follows, and its checksum also covers the marks.
 fn image(number: u64, marks: &BTreeMap<GroupId, Mark>, stamp: Option<Stamp>, synced: u64) -> io::Result<Vec<u8>> {
     let mut body = number.to_be_bytes().to_vec();
     for (group, mark) in marks {
@@ -301,7 +303,7 @@ fn image(number: u64, marks: &BTreeMap<GroupId, Mark>, stamp: Option<Stamp>, syn
     }
     let length = u32::try_from(body.len()).ok().filter(|_| HEAD_BYTES + body.len() <= MARKER_SLOT_BYTES);
     let Some(length) = length else {
-        return Err(io::Error::other("the marks of all groups do not fit a slot"));
+        return Err(io::Error::other("the sync state of all groups is too large for the marker file"));
     };
     let sum = crc32c::crc32c_append(crc32c::crc32c(&length.to_be_bytes()), &body);
     let mut bytes = [MAGIC, &length.to_be_bytes(), &sum.to_be_bytes(), &body[..]].concat();
@@ -314,7 +316,8 @@ fn image(number: u64, marks: &BTreeMap<GroupId, Mark>, stamp: Option<Stamp>, syn
     Ok(bytes)
 }
 
-/// What lies behind the marks of a slot; anything that does not belong to these marks is what an older build left there.
+/// Parses a slot's trailer. A trailer that does not match the marks is stale, because an older build has rewritten
+/// them.
 fn parse_behind(bytes: &[u8], marks_sum: u32) -> Option<(Stamp, u64)> {
     let (sum, rest) = bytes.strip_prefix(STAMP_MAGIC)?.split_first_chunk::<4>()?;
     let behind = rest.get(..BEHIND_BYTES)?;
@@ -398,7 +401,7 @@ mod tests {
         for length in 0..=written.len() {
             let mut torn = before.clone();
             torn[offset..offset + length].copy_from_slice(&written[..length]);
-            // The rest of the slot may have become anything.
+            // The rest of the slot may contain garbage.
             torn[offset + length..offset + length.max(200)].fill(0xee);
             std::fs::write(&path, &torn).unwrap();
             let last = open(&path).unwrap().marks()[&GroupId(1)].last.as_ref().unwrap().0;
@@ -437,7 +440,7 @@ mod tests {
         marker.note_synced(8);
         marker.raise([(GroupId(1), 0, mark(2))]).unwrap();
         assert_eq!((read().stamp, read().synced, read().marks[&GroupId(1)].clone()), (Some(stamp), 8, mark(2)));
-        // The build without stamps writes marks of the same length over these, and leaves the stamp behind them.
+        // A build without stamps overwrites the marks with the same length and leaves the stale trailer in place.
         let older = image(99, &BTreeMap::from([(GroupId(1), mark(3))]), None, 0).unwrap();
         let mut bytes = std::fs::read(&path).unwrap();
         bytes[..older.len()].copy_from_slice(&older);

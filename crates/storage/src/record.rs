@@ -1,32 +1,33 @@
-//! The one form of every value on disk: format version, flags, checksum, body; all checked on each read.
+//! The format of every stored value: version, flags, checksum and body, all verified on each read.
 
 /// The format that this build writes.
 pub const FORMAT: u8 = 1;
-/// The logical key in the body is sealed.
+/// Flag: the logical key in the body is encrypted.
 pub const KEY_SEALED: u8 = 1;
-/// What stands behind the key or id in the body is sealed.
+/// Flag: the part of the body after the key or id is encrypted.
 pub const BODY_SEALED: u8 = 2;
 const KNOWN_FLAGS: u8 = KEY_SEALED | BODY_SEALED;
 const HEAD_BYTES: usize = 6;
 
-/// Why bytes are no record of this build.
+/// The reason why a record cannot be decoded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Fault {
-    /// They end before they should.
+    /// The record is truncated.
     #[error("the record is cut short")]
     Short,
-    /// A later build wrote them.
+    /// A newer build wrote the record.
     #[error("the record has format {0}, newer than this build")]
     Newer(u8),
-    /// A flag that no build of this format sets, or format zero.
-    #[error("the record's head is unknown")]
+    /// The header has an unknown flag or format 0.
+    #[error("the record header is invalid")]
     Head,
-    /// The checksum over place and body is another.
+    /// The checksum does not match the body and its location.
     #[error("the checksum is wrong")]
     Checksum,
 }
 
-/// A record that holds `parts` one behind another and is valid at `place` only.
+/// Encodes the concatenated `parts` as a record. The checksum covers `place`, so the record is invalid at any other
+/// location.
 #[must_use]
 pub fn write(place: &[u8], flags: u8, parts: &[&[u8]]) -> Vec<u8> {
     let body: usize = parts.iter().map(|part| part.len()).sum();
@@ -40,10 +41,10 @@ pub fn write(place: &[u8], flags: u8, parts: &[&[u8]]) -> Vec<u8> {
     bytes
 }
 
-/// Flags and body of a record read at `place`.
+/// Verifies a record against `place` and returns its flags and body.
 ///
 /// # Errors
-/// [`Fault`].
+/// Fails if the record is corrupt or has an unknown format.
 pub fn read<'a>(place: &[u8], bytes: &'a [u8]) -> Result<(u8, &'a [u8]), Fault> {
     match bytes.first() {
         None => return Err(Fault::Short),
@@ -62,7 +63,7 @@ pub fn read<'a>(place: &[u8], bytes: &'a [u8]) -> Result<(u8, &'a [u8]), Fault> 
     Ok((flags, body))
 }
 
-/// Four bytes of length, then the field.
+/// Encodes a field with a four-byte length prefix.
 #[must_use]
 pub fn field(bytes: &[u8]) -> Vec<u8> {
     let mut out = Vec::with_capacity(4 + bytes.len());
@@ -72,10 +73,10 @@ pub fn field(bytes: &[u8]) -> Vec<u8> {
     out
 }
 
-/// Takes a [`field`] off the front: the field and what follows.
+/// Splits a [`field`] off the front and returns it with the remaining bytes.
 ///
 /// # Errors
-/// [`Fault::Short`].
+/// Fails if the input is truncated.
 pub fn take_field(bytes: &[u8]) -> Result<(&[u8], &[u8]), Fault> {
     let (length, rest) = bytes.split_first_chunk::<4>().ok_or(Fault::Short)?;
     rest.split_at_checked(u32::from_be_bytes(*length) as usize).ok_or(Fault::Short)

@@ -1,8 +1,8 @@
-//! Opens the databases of a node after whatever ended it: finds what is damaged or not of one piece, and cuts off what nobody was promised.
+//! Crash recovery: opens the databases, detects damaged or mismatched parts, and truncates unacknowledged writes.
 //!
-//! A power cut leaves what was not synced torn, as zeros or not at all, and the databases refuse to open on some of that. What is
-//! damaged is therefore cut off before, and with it all that was written behind it. First the cut is tried on a copy, in which the
-//! log must still hold everything that the `synced` marker and the tables know of; if it does not, nothing is changed.
+//! A power failure can leave unsynced writes torn, zeroed or missing, which may prevent RocksDB from opening. Recovery
+//! removes the damage and everything after it. It first tries this on a copy, whose log must still cover the `synced`
+//! marker and the tables; otherwise nothing is changed.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -25,10 +25,10 @@ use crate::seal::Seal;
 use crate::stamp::{self, Owner, Stamp, Stamps};
 use crate::tables::{Access, Compression, Database};
 
-/// Rows of each group that are opened to see whose keys they were sealed with, where no stamp says it.
+/// Rows per group to decrypt as an ownership check when the database has no stamp.
 const SAMPLE_ROWS: usize = 16;
 
-/// Where the parts of a data folder lie.
+/// The storage paths within a data folder.
 #[derive(Debug, Clone)]
 pub struct Places {
     /// The log database.
@@ -37,52 +37,52 @@ pub struct Places {
     pub tables: PathBuf,
     /// The `synced` marker.
     pub marker: PathBuf,
-    /// A folder that is made to try a cut, and removed.
+    /// A temporary directory for the trial truncation.
     pub trial: PathBuf,
 }
 
-/// What the databases are opened with.
+/// Options for opening the databases.
 pub struct Terms<'a> {
-    /// Whose they must be.
+    /// The expected owner.
     pub owner: Owner,
-    /// Seals rows.
+    /// Encrypts rows.
     pub seal: Arc<dyn Seal>,
-    /// Whether sorted files are compressed.
+    /// Whether SST files are compressed.
     pub compression: Compression,
-    /// Go on where acknowledged writes are missing.
+    /// Continue even if acknowledged writes are missing.
     pub accept_loss: bool,
-    /// The index in an encoded log id.
+    /// Extracts the index from an encoded log id.
     pub index_of: fn(&Bytes) -> Option<u64>,
-    /// Whether other nodes have, or had, what may be missing here. Then no loss is accepted.
+    /// Returns whether the node has or had peers, in which case data loss cannot be accepted.
     pub is_one_of_several: &'a dyn Fn(&Database) -> bool,
 }
 
-/// The databases, open.
+/// The open databases.
 pub struct Opened {
     /// The log database.
     pub log: Arc<Rocks>,
     /// The table database.
     pub tables: Database,
-    /// What the marker is to say of itself from now on.
+    /// The stamp to write to the marker.
     pub stamp: Stamp,
 }
 
-/// Opens or makes both databases.
+/// Opens or creates both databases, recovering them if needed.
 ///
 /// # Errors
-/// [`Error`]; nothing was then cut off or dropped.
+/// Fails if the data cannot be recovered safely, in which case nothing is truncated or dropped.
 pub fn open(places: &Places, terms: &Terms<'_>) -> Result<Opened, Error> {
     let log = files::look_at_log(&places.log)?;
     let tables = files::look_at_tables(&places.tables)?;
     let hurt: Vec<&Found> = [&log, &tables].into_iter().flatten().filter(|found| found.damage().is_some()).collect();
-    // INVARIANT ST-1: the cut is tried before it is done.
+    // INVARIANT ST-1: a truncation is tried on a copy before it is applied.
     if !hurt.is_empty() || log.as_ref().is_some_and(|log| may_lack(places, log)) {
         try_cut(places, terms, log.as_ref(), tables.as_ref())?;
         for found in hurt {
             if let Some((Place { file, position }, why)) = found.damage() {
                 tracing::warn!(
                     file = %file.display(), position, why,
-                    "the end of a file is damaged, as a power cut leaves what was not synced: it is cut off there"
+                    "truncating the damaged end of a file; this is expected after a power failure"
                 );
             }
             found.cut()?;
@@ -94,7 +94,7 @@ pub fn open(places: &Places, terms: &Terms<'_>) -> Result<Opened, Error> {
     let mut database = database.map_err(|error| met(error, &[("log database", disk.damage())]))?;
     let stamps = look_through(places, terms, &disk, &database, log.as_ref())?;
     database.drop_stale()?;
-    // INVARIANT ST-2: the log's first; the marker's is written by whoever opens the logs.
+    // INVARIANT ST-2: stamp the log first. The marker is stamped later, when the logs are opened.
     let stamp = stamps.next(terms.owner);
     let failed = |why: String| Error::Open { what: "log database", why };
     let written = disk.write(vec![Change::Put(stamp::KEY.to_vec(), stamp.to_row())]);
@@ -103,26 +103,27 @@ pub fn open(places: &Places, terms: &Terms<'_>) -> Result<Opened, Error> {
     Ok(Opened { log: disk, tables: database, stamp })
 }
 
-/// Whether a log that is whole may lack something all the same, so that it is judged before it is opened to be written.
+/// Returns whether an undamaged log may still be missing writes, so that it must be verified before it is opened for
+/// writing.
 fn may_lack(places: &Places, log: &Found) -> bool {
     let marker = marker::read(&MarkerFile::at(&places.marker)).ok().flatten();
     let synced = marker.filter(|marker| marker.stamp.is_some()).map(|marker| marker.synced);
     log.begins_late() || synced.is_none_or(|synced| log.last_change() < synced)
 }
 
-/// What lies in a data folder that nobody uses.
+/// The result of examining a stopped node's databases.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Examined {
-    /// What the next start would cut off.
+    /// The damage that the next start would truncate.
     pub cuts: Vec<(Place, &'static str)>,
-    /// Whether every row was read, or `go_on` said no before.
+    /// Whether every row was read before the caller stopped the scan.
     pub is_read_through: bool,
 }
 
-/// Looks at the databases as [`open`] would, reads every row as long as `go_on` says yes, and changes nothing.
+/// Checks the databases as [`open`] would, without modifying them, and then reads rows while `go_on` returns true.
 ///
 /// # Errors
-/// As [`open`]; [`Error::Corrupt`] for damage in a sorted file.
+/// Fails like [`open`], or with [`Error::Corrupt`] for a damaged SST file.
 pub fn examine(places: &Places, terms: &Terms<'_>, go_on: &dyn Fn() -> bool) -> Result<Examined, Error> {
     let (log, tables) = (files::look_at_log(&places.log)?, files::look_at_tables(&places.tables)?);
     let tried = try_cut(places, terms, log.as_ref(), tables.as_ref())?;
@@ -143,15 +144,16 @@ pub fn examine(places: &Places, terms: &Terms<'_>, go_on: &dyn Fn() -> bool) -> 
     Ok(Examined { cuts, is_read_through })
 }
 
-/// Databases in which a cut is done, open to be read.
+/// The databases after a trial truncation, opened read-only.
 struct Tried {
     disk: Arc<Rocks>,
     tables: Database,
-    /// Behind them, so that it goes after them.
+    /// Declared last so that the directory is removed after the databases are closed.
     _trial: Trial,
 }
 
-/// Judges what would be left after the cut; `None` where no database is yet. Databases that need no cut are read where they are.
+/// Verifies the state that a truncation would leave. Undamaged databases are read in place. Returns `None` if the
+/// databases do not exist yet.
 fn try_cut(
     places: &Places,
     terms: &Terms<'_>,
@@ -173,7 +175,7 @@ fn try_cut(
     let (log_at, tables_at) = (copied(log, &places.log, "log")?, copied(tables, &places.tables, "tables")?);
     let disk = Arc::new(Rocks::open_to_read(&log_at).map_err(|error| named(error, log))?);
     if tables.is_none() {
-        // A first start that did not come so far: nothing was acknowledged then.
+        // The first start was interrupted before it created the tables, so nothing was acknowledged.
         return if is_empty(&*disk)? { Ok(None) } else { Err(Error::MarkerMissing) };
     }
     let (switch, seal) = (Arc::clone(&disk) as Arc<dyn Disk>, Arc::clone(&terms.seal));
@@ -183,7 +185,7 @@ fn try_cut(
     Ok(Some(Tried { disk, tables, _trial: trial }))
 }
 
-/// The folder of a trial, which goes with it.
+/// The trial directory, which is removed on drop.
 struct Trial(PathBuf);
 
 impl Trial {
@@ -207,12 +209,12 @@ impl Drop for Trial {
     fn drop(&mut self) {
         // The next start removes what is left.
         if let Err(error) = self.remove() {
-            tracing::warn!(folder = %self.0.display(), %error, "a copy that was made for a trial could not be removed");
+            tracing::warn!(folder = %self.0.display(), %error, "cannot remove the temporary recovery directory");
         }
     }
 }
 
-/// Adds to an error where the log is damaged, or else where it ends, if that is what it speaks of.
+/// Adds the position of the log's damage or end to an error, where relevant.
 fn named(error: Error, log: Option<&Found>) -> Error {
     let is_short = matches!(
         error,
@@ -224,16 +226,16 @@ fn named(error: Error, log: Option<&Found>) -> Error {
     let damage = log.and_then(Found::damage).filter(|_| is_short || error.is_lasting());
     let end = log.and_then(Found::end).filter(|_| is_short).map(|place| (place.clone(), "the log ends"));
     match damage.or(end) {
-        // What the database says of the copy would name a file that is gone by then.
+        // RocksDB's message would refer to the temporary copy, so name the original file instead.
         Some((place, why)) if matches!(error, Error::Corrupt { .. }) => {
-            place.damaged(format!("{why}, and without what stood there the database does not open"))
+            place.damaged(format!("{why}, and the database cannot be opened without the damaged part"))
         }
         Some((place, why)) => Error::MissingBehind { place, why, missing: Box::new(error) },
         None => error,
     }
 }
 
-/// Judges the databases; whatever a damaged file led to is told as that.
+/// Verifies the databases, and reports file corruption in place of the errors that it caused.
 fn look_through(
     places: &Places,
     terms: &Terms<'_>,
@@ -245,7 +247,7 @@ fn look_through(
     judged.map_err(|error| met(error, &[("log database", disk.damage()), ("table database", database.damage())]))
 }
 
-/// The damage that an error came from, if any was met.
+/// Replaces a transient-looking error with the recorded corruption, if any.
 fn met(error: Error, witnesses: &[(&'static str, &Witness)]) -> Error {
     let first = witnesses.iter().find_map(|(what, damage)| Some((*what, damage.first()?.to_owned())));
     match first {
@@ -254,7 +256,8 @@ fn met(error: Error, witnesses: &[(&'static str, &Witness)]) -> Error {
     }
 }
 
-/// Whether log, tables and marker are this node's, of one day, and lack nothing. A loss that is accepted is told and passed over.
+/// Checks that log, tables and marker belong to this node, are consistent with each other, and are complete. An
+/// accepted loss is logged and ignored.
 fn judge(
     places: &Places,
     terms: &Terms<'_>,
@@ -309,11 +312,11 @@ fn judge(
             is_unbroken(disk, group).map_err(|error| named(error, log))?;
         }
     }
-    // The marker may be half a second behind; what was written later than the damage knows more.
+    // The marker can lag by half a second, so also check the sync notes in records after the damage.
     let proven = log.and_then(Found::synced_behind_damage);
     losses.extend(proven.map(|(first, synced)| Error::SyncedDamaged { first, synced }));
     match losses.into_iter().next() {
-        Some(loss) if terms.accept_loss => tracing::warn!(%loss, "starting nevertheless, as it was asked for"),
+        Some(loss) if terms.accept_loss => tracing::warn!(%loss, "starting despite data loss because of --accept-loss"),
         Some(loss) => return Err(named(loss, log)),
         None => {}
     }

@@ -1,4 +1,5 @@
-//! One row as it lies on disk: its logical key, sealed if it holds a name, and its value, sealed if its table is.
+//! The on-disk encoding of a row. The key is encrypted if it contains a name, and the value if its key or table is
+//! encrypted.
 
 use bascule_model::uid::GroupId;
 use bascule_statemachine::key::Key;
@@ -9,10 +10,10 @@ use crate::keys;
 use crate::record::{self, BODY_SEALED, Fault, KEY_SEALED};
 use crate::seal::{Seal, SealError};
 
-/// The record of `row` for the physical key `at`.
+/// Encodes `row` as the record for the physical key `at`.
 ///
 /// # Errors
-/// [`SealError::NoEntropy`].
+/// Fails if no random bytes are available.
 pub fn encode(seal: &dyn Seal, group: GroupId, key: &Key, at: &[u8], row: &[u8]) -> Result<Vec<u8>, SealError> {
     let canonical = key.canonical();
     let place = keys::place(group, at);
@@ -20,7 +21,7 @@ pub fn encode(seal: &dyn Seal, group: GroupId, key: &Key, at: &[u8], row: &[u8])
     let mut head = None;
     let mut body = None;
     if keys::holds_name(key) {
-        // A scan knows only the physical key before it has opened this, so the key's own seal is bound to that.
+        // Bind the encrypted key to the physical key, which is all that a scan knows before decrypting.
         flags |= KEY_SEALED;
         head = Some(seal.seal(&place, &canonical)?);
     }
@@ -32,10 +33,10 @@ pub fn encode(seal: &dyn Seal, group: GroupId, key: &Key, at: &[u8], row: &[u8])
     Ok(record::write(&place, flags, &[&head, body.as_deref().unwrap_or(row)]))
 }
 
-/// Key and value of the record at the physical key `at`. A record that belongs elsewhere is damage too.
+/// Decodes the key and value of the record at the physical key `at`. A misplaced record counts as damage.
 ///
 /// # Errors
-/// [`TableError::Damaged`], [`TableError::Newer`].
+/// Fails with [`TableError::Damaged`] or [`TableError::Newer`].
 pub fn decode(seal: &dyn Seal, group: GroupId, at: &[u8], bytes: &[u8]) -> Result<(Key, Bytes), TableError> {
     let table = at.first().copied().unwrap_or_default();
     let damaged = |why: String| TableError::Damaged { group, table, why };
@@ -52,11 +53,11 @@ pub fn decode(seal: &dyn Seal, group: GroupId, at: &[u8], bytes: &[u8]) -> Resul
     };
     let key = keys::parse(canonical).ok_or_else(|| damaged("the key does not parse".into()))?;
     if keys::physical(&key, seal) != at {
-        return Err(damaged("the row lies under another key".into()));
+        return Err(damaged("the row is stored under the wrong key".into()));
     }
     let sealed = keys::holds_name(&key) || !key.table.is_clear();
     if sealed != (flags & BODY_SEALED != 0) {
-        return Err(damaged("the row is not sealed as its table is".into()));
+        return Err(damaged("the row's encryption flag does not match its table".into()));
     }
     let row = if sealed {
         let place = keys::place(group, canonical);
@@ -67,7 +68,7 @@ pub fn decode(seal: &dyn Seal, group: GroupId, at: &[u8], bytes: &[u8]) -> Resul
     Ok((key, row))
 }
 
-/// A fault of a record as the port names it.
+/// Converts a record error to a [`TableError`].
 #[must_use]
 pub fn in_table(group: GroupId, table: u8, fault: Fault) -> TableError {
     match fault {

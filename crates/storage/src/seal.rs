@@ -1,45 +1,45 @@
-//! What this room asks of the keyring: to seal bytes to their place, to open them, and to hide names.
+//! The encryption interface that storage needs: location-bound encryption, decryption, and MACs of names.
 
 use bascule_keyring::atrest::{AtRest, Place};
 use bascule_keyring::error::OpenError;
 use bascule_keyring::mac::IndexKey;
 
-/// Why bytes were not sealed or opened. It never says what they were.
+/// An encryption or decryption error. It never includes the data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum SealError {
-    /// The bytes are not what was sealed at this place.
-    #[error("the seal does not fit its place")]
+    /// The ciphertext was modified or belongs to another location.
+    #[error("decryption failed: the data is corrupt, misplaced or encrypted with another key")]
     Broken,
-    /// A later build's format.
-    #[error("sealed in format `{format}`, newer than this build")]
+    /// A newer build encrypted the data.
+    #[error("encrypted in format `{format}`, which is newer than this build supports")]
     Newer {
-        /// Its number.
+        /// The format number.
         format: u8,
     },
-    /// Nothing could be sealed: there were no random bytes.
-    #[error("nothing could be sealed: the system gave no random bytes")]
+    /// No random bytes were available for encryption.
+    #[error("cannot encrypt: the system provided no random bytes")]
     NoEntropy,
 }
 
-/// Sealing under the cluster's at-rest key. The implementation adds the cluster id to every place.
+/// Encryption with the cluster's at-rest key. Implementations also bind each ciphertext to the cluster id.
 pub trait Seal: Send + Sync {
-    /// Seals `plain` so that it opens at `place` only.
+    /// Encrypts `plain` so that it can be decrypted only with the same `place`.
     ///
     /// # Errors
-    /// [`SealError::NoEntropy`].
+    /// Fails if no random bytes are available.
     fn seal(&self, place: &[u8], plain: &[u8]) -> Result<Vec<u8>, SealError>;
 
-    /// Opens what [`Seal::seal`] sealed at the same `place`.
+    /// Decrypts the output of [`Seal::seal`] for the same `place`.
     ///
     /// # Errors
-    /// [`SealError`].
+    /// Fails if authentication fails or the format is unknown.
     fn open(&self, place: &[u8], sealed: &[u8]) -> Result<Vec<u8>, SealError>;
 
     /// The MAC of `name` under the index key; `label` keeps equal names of different tables apart.
     fn name(&self, label: &str, name: &str) -> [u8; 16];
 }
 
-/// The keyring's at-rest and index keys as this room's [`Seal`].
+/// Implements [`Seal`] with the keyring's at-rest and index keys.
 #[derive(Debug)]
 pub struct Keys {
     at_rest: AtRest,
@@ -56,7 +56,7 @@ impl Keys {
 
 impl Seal for Keys {
     fn seal(&self, place: &[u8], plain: &[u8]) -> Result<Vec<u8>, SealError> {
-        // An at-rest sealer refuses for want of chance alone: places and lengths are all the same to it.
+        // At-rest encryption accepts any location and length, so it can fail only for lack of randomness.
         self.at_rest.seal(&Place::Encoded(place), plain).map_err(|_| SealError::NoEntropy)
     }
 
@@ -73,12 +73,12 @@ impl Seal for Keys {
     }
 }
 
-/// For tests: hides bytes from a grep and notices a wrong place, and is no cipher.
+/// A fake cipher for tests. It obscures bytes and detects a wrong location, but is not secure.
 #[cfg(test)]
 pub mod toy {
     use super::{Seal, SealError};
 
-    /// Stands in for the keyring: a keyed sum, no secrecy.
+    /// A test replacement for the keyring that uses a keyed checksum and offers no secrecy.
     pub struct Toy;
 
     impl Seal for Toy {

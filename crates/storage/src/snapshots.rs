@@ -1,4 +1,4 @@
-//! Snapshots of one group: rows pinned at what is applied in them, sent in chunks, installed as a new generation.
+//! Group snapshots: rows are pinned at an applied index, sent in chunks, and installed as a new generation.
 
 use std::sync::{Arc, mpsc};
 
@@ -15,24 +15,24 @@ use crate::tables::{Database, View, decode_applied, encode_applied, family_name,
 use crate::{keys, record, row};
 
 const CHUNK_HEAD_BYTES: usize = 6 + 9;
-/// Where the rows of tables begin. What is applied lies before them, and travels in the snapshot's meta.
+/// The first key of table rows. The applied state sorts before it and is sent in the snapshot's metadata.
 const FIRST_ROW: &[u8] = &[1];
 
 impl Snapshots for Database {
     fn flush(&self, group: GroupId) -> Result<Applied, TableError> {
-        // Read before the flush: what is applied in between may or may not be on disk.
+        // Read the applied state first, because entries applied during the flush may not be included in it.
         let applied = self.applied(group)?;
         self.db.flush_cf(&self.current(group)?).map_err(self.failed(group))?;
         Ok(applied)
     }
 
-    // RocksDB lends its snapshots, so that they stay where the database is held: on a thread that ends with whoever asks it.
+    // A RocksDB snapshot borrows the database, so it lives on a dedicated thread that exits when the handle is dropped.
     fn pin(self: Arc<Self>, group: GroupId, spawn: &dyn Spawn) -> Result<Box<dyn Pinned>, TableError> {
         let (pinned, told) = mpsc::sync_channel(1);
         let (asks, asked) = mpsc::sync_channel::<Ask>(1);
         let work = move || {
             let waits = hold(&self, group, &pinned, &asked);
-            // Whoever waits is told when nothing is held any more.
+            // Release the database before notifying the waiter.
             drop(self);
             drop(waits);
         };
@@ -59,10 +59,10 @@ fn damaged(group: GroupId, why: &str) -> TableError {
 }
 
 fn ended(group: GroupId) -> TableError {
-    TableError::Disk { group, verb: "read", why: "the thread that holds the pinned rows has ended".to_owned() }
+    TableError::Disk { group, verb: "read", why: "the snapshot reader thread has exited".to_owned() }
 }
 
-/// The number of the next chunk and the last key before it, if there is one.
+/// Encodes a cursor: the next chunk number and the last key sent, if any.
 fn write_cursor(number: u64, last: &[u8]) -> Cursor {
     Bytes::from([&number.to_be_bytes(), last].concat())
 }
@@ -73,23 +73,24 @@ fn read_cursor(group: GroupId, cursor: &Cursor) -> Result<(u64, &[u8]), TableErr
     }
     match cursor.split_first_chunk::<8>() {
         Some((number, last)) if last.is_empty() || last >= FIRST_ROW => Ok((u64::from_be_bytes(*number), last)),
-        _ => Err(damaged(group, "the cursor names no row")),
+        _ => Err(damaged(group, "the snapshot cursor is invalid")),
     }
 }
 
 type Answer = Result<Option<(Chunk, Cursor)>, TableError>;
 
-/// What is asked of the thread that holds rows.
+/// A request to the thread that owns a pinned snapshot.
 enum Ask {
     Chunk {
         behind: Cursor,
         answer: mpsc::SyncSender<Answer>,
     },
-    /// It is to let go of them, and drops this when it has.
+    /// Release the snapshot. The thread drops this sender when it is done.
     End(mpsc::SyncSender<()>),
 }
 
-/// Pins the rows, says what is applied in them, and reads them until it is told to end, by whom it then returns.
+/// Pins the rows, reports their applied state, and serves chunks until asked to stop. Returns the stop request's
+/// sender.
 fn hold(
     database: &Database,
     group: GroupId,
@@ -105,7 +106,7 @@ fn hold(
     };
     loop {
         match asked.recv().ok()? {
-            // Whoever asked may have gone away, and others may ask.
+            // Keep serving even if this requester has gone away.
             Ask::Chunk { behind, answer } => drop(answer.send(rows.chunk(&behind))),
             Ask::End(waits) => return Some(waits),
         }
@@ -132,7 +133,8 @@ impl Pinned for Sender {
 
 impl Drop for Sender {
     fn drop(&mut self) {
-        // The database must not be closed on a thread of which nobody knows. Nothing is read now, so that this takes no time.
+        // Wait for the thread so that it cannot end up closing the database in the background. It is idle, so this is
+        // quick.
         let (waits, gone) = mpsc::sync_channel(0);
         if self.asks.send(Ask::End(waits)).is_ok() {
             let _ = gone.recv();
@@ -164,14 +166,14 @@ impl<'db> Rows<'db> {
         } else {
             rows.seek([last, &[0]].concat());
         }
-        // A group without rows has one chunk all the same.
+        // An empty group still has one chunk.
         if number > 0 && !rows.valid() {
             rows.status().map_err(self.database.damage.read(self.group))?;
             return Ok(None);
         }
         let (mut body, mut sent, mut is_last) = (Vec::new(), Vec::new(), true);
         while let Some((at, value)) = rows.item() {
-            // Damage on this disk must not become the follower's truth.
+            // Verify each row so that local corruption does not spread to the follower.
             row::decode(&*self.database.seal, self.group, at, value)?;
             let more = 8 + at.len() + value.len();
             if !body.is_empty() && CHUNK_HEAD_BYTES + body.len() + more > CHUNK_BYTES {
@@ -196,7 +198,8 @@ struct Receiver {
     new: u64,
     cursor: Cursor,
     complete: bool,
-    /// Set once the switch may be on disk: from then on only the next start can tell which generation stands.
+    /// Set once the generation switch may be on disk. After that, only the next start can tell which generation is
+    /// active.
     keep: bool,
 }
 
@@ -209,7 +212,7 @@ impl Install for Receiver {
         let (last, mut body) = body.split_first().ok_or_else(|| damaged(group, "the chunk is cut short"))?;
         let (due, mut end) = read_cursor(group, &self.cursor)?;
         if self.complete || u64::from_be_bytes(*number) != due {
-            return Err(damaged(group, "the chunk is not the next one"));
+            return Err(damaged(group, "the snapshot chunk is out of order"));
         }
         let family = self.database.handle(group, self.new)?;
         let mut batch = WriteBatch::default();
@@ -237,7 +240,7 @@ impl Install for Receiver {
     fn finish(mut self: Box<Self>, applied: Applied) -> Result<(), TableError> {
         let (group, database) = (self.group, Arc::clone(&self.database));
         if !self.complete {
-            return Err(damaged(group, "the last chunk has not come"));
+            return Err(damaged(group, "the last snapshot chunk is missing"));
         }
         let family = database.handle(group, self.new)?;
         let mut batch = WriteBatch::default();
@@ -252,8 +255,8 @@ impl Install for Receiver {
         database.switch.sync().map_err(failed)?;
         database.generations.write().insert(group, self.new);
         if let Err(error) = database.db.drop_cf(&family_name(group, self.old)) {
-            // The new generation is in force; the next start drops the old one.
-            tracing::warn!(%group, %error, "the old generation could not be dropped");
+            // The new generation is active; the next start drops the old one.
+            tracing::warn!(%group, %error, "cannot drop the old tables after installing a snapshot; the next start will drop them");
         }
         Ok(())
     }
@@ -264,7 +267,7 @@ impl Drop for Receiver {
         if !self.keep
             && let Err(error) = self.database.db.drop_cf(&family_name(self.group, self.new))
         {
-            tracing::warn!(group = %self.group, %error, "an unfinished generation could not be dropped");
+            tracing::warn!(group = %self.group, %error, "cannot drop a partially installed snapshot; the next start will drop it");
         }
     }
 }

@@ -1,9 +1,9 @@
-//! Whose a database is, and how often its node had started when it was last opened: so that parts of different folders, or of
-//! different days, are not taken for one.
+//! Stamps each database with its owner and the node's start count, to detect parts that come from different nodes or
+//! backups.
 //!
-//! Both databases and the marker hold one. At a start the log's is written first and synced, then that of the tables, then the
-//! marker's: whatever a crash leaves, the log's is the greatest, unless an older log was put in its place. Commit 0de5cab writes
-//! none and reads past them.
+//! Each start stamps and syncs the log, then the tables, then the marker. The log's count is therefore always the
+//! highest, even after a crash, unless an older log was restored. The first release (commit 0de5cab) neither writes nor
+//! reads stamps.
 
 use std::path::Path;
 
@@ -13,12 +13,12 @@ use bascule_model::uid::NodeId;
 use crate::error::Error;
 use crate::record;
 
-/// Where a database holds its stamp: behind every key that a group has.
+/// The key of a database's stamp, which sorts after all group keys.
 pub const KEY: &[u8] = b"\xffstamp";
-/// Cluster, node, starts.
+/// Size of an encoded stamp: cluster id, node id and start count.
 pub const STAMP_BYTES: usize = 16 + 8 + 8;
 
-/// A node of a cluster.
+/// The cluster and node that own a database.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Owner {
     /// The cluster.
@@ -27,17 +27,17 @@ pub struct Owner {
     pub node: NodeId,
 }
 
-/// What a database or marker says of itself.
+/// The owner and start count recorded in a database or marker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Stamp {
-    /// Whose it is.
+    /// The owning node.
     pub owner: Owner,
-    /// How often the node had started.
+    /// The node's start count when the stamp was written.
     pub starts: u64,
 }
 
 impl Stamp {
-    /// The stamp as the marker holds it.
+    /// Encodes the stamp for the marker.
     #[must_use]
     pub fn to_bytes(self) -> [u8; STAMP_BYTES] {
         let mut bytes = [0; STAMP_BYTES];
@@ -47,7 +47,7 @@ impl Stamp {
         bytes
     }
 
-    /// Reads [`Stamp::to_bytes`] back.
+    /// Decodes the output of [`Stamp::to_bytes`].
     #[must_use]
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
         let (cluster, rest) = bytes.split_first_chunk::<16>()?;
@@ -56,35 +56,35 @@ impl Stamp {
         Some(Self { owner, starts: u64::from_be_bytes(starts.try_into().ok()?) })
     }
 
-    /// The stamp as a row of a database.
+    /// Encodes the stamp as a database record.
     #[must_use]
     pub fn to_row(self) -> Vec<u8> {
         record::write(KEY, 0, &[&self.to_bytes()])
     }
 
-    /// Reads [`Stamp::to_row`] back.
+    /// Decodes the output of [`Stamp::to_row`].
     #[must_use]
     pub fn from_row(row: &[u8]) -> Option<Self> {
         record::read(KEY, row).ok().and_then(|(_, body)| Self::from_bytes(body))
     }
 }
 
-/// The stamps of one data folder, none where a part has none.
+/// The stamps found in a data folder.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Stamps {
-    /// The log database's.
+    /// The log database's stamp, if any.
     pub log: Option<Stamp>,
-    /// The table database's.
+    /// The table database's stamp, if any.
     pub tables: Option<Stamp>,
-    /// The marker's.
+    /// The marker's stamp, if any.
     pub marker: Option<Stamp>,
 }
 
 impl Stamps {
-    /// Whether every part is this owner's.
+    /// Checks that every stamp names `owner`.
     ///
     /// # Errors
-    /// [`Error::Foreign`].
+    /// Fails with [`Error::Foreign`].
     pub fn are_of(&self, owner: Owner, [log, tables, marker]: [&Path; 3]) -> Result<(), Error> {
         let parts = [("log database", log, self.log), ("table database", tables, self.tables)];
         for (what, path, stamp) in parts.into_iter().chain([("synced marker", marker, self.marker)]) {
@@ -95,10 +95,10 @@ impl Stamps {
         Ok(())
     }
 
-    /// Whether each database is as new as what is written after it.
+    /// Checks that no database is older than a part that is stamped after it.
     ///
     /// # Errors
-    /// [`Error::Older`].
+    /// Fails with [`Error::Older`].
     pub fn agree(&self) -> Result<(), Error> {
         let starts = |stamp: Option<Stamp>| stamp.map_or(0, |stamp| stamp.starts);
         let log = ("log database", starts(self.log));
@@ -112,7 +112,7 @@ impl Stamps {
         Ok(())
     }
 
-    /// What the next start writes.
+    /// Returns the stamp for a new start.
     #[must_use]
     pub fn next(&self, owner: Owner) -> Stamp {
         let starts = [self.log, self.tables, self.marker].into_iter().flatten().map(|stamp| stamp.starts).max();
@@ -142,11 +142,11 @@ mod tests {
     fn a_database_is_older_where_what_is_written_after_it_has_seen_more_starts() {
         for (log, tables, marker, older) in [
             (None, None, None, None),
-            // The first start of this build, as far as it came.
+            // Starts that were interrupted partway through stamping.
             (stamp(1), None, None, None),
             (stamp(2), stamp(1), stamp(1), None),
             (stamp(2), stamp(2), stamp(1), None),
-            // The marker was last written by the build that writes none.
+            // A build without stamps last wrote the marker.
             (stamp(2), stamp(2), None, None),
             (stamp(1), stamp(2), stamp(1), Some(("log database", "table database"))),
             (stamp(1), stamp(1), stamp(2), Some(("log database", "synced marker"))),

@@ -1,4 +1,5 @@
-//! The table database: one column family a group and generation, no write-ahead log, what is applied beside the rows.
+//! The table database: one column family per group and generation, containing the rows and the applied state. It uses
+//! no write-ahead log.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -26,13 +27,13 @@ use crate::{keys, record, row};
 pub(crate) type Rocks = DBWithThreadMode<MultiThreaded>;
 pub(crate) type View<'db> = SnapshotWithThreadMode<'db, Rocks>;
 
-/// Whether sorted files are compressed: lz4 above, zstd in the last level.
+/// Whether SST files are compressed, with zstd in the last level and lz4 in the others.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Compression {
     /// lz4 and zstd.
     #[default]
     On,
-    /// Rows as they are.
+    /// No compression.
     Off,
 }
 
@@ -46,28 +47,28 @@ pub struct Database {
     compression: Compression,
     /// The first write that failed.
     failure: OnceLock<String>,
-    /// Column families that an interrupted installation left.
+    /// Column families left by an interrupted snapshot installation.
     stale: Vec<String>,
 }
 
-/// Sees physical key and record of a row, and says whether it wants the next one.
+/// A callback that receives a row's physical key and record, and returns whether to continue.
 type Visit<'a> = dyn FnMut(&[u8], &[u8]) -> Result<bool, TableError> + 'a;
 
 /// Whether a database may be written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Access {
-    /// It may.
+    /// Read and write.
     Write,
-    /// Nothing in its folder changes.
+    /// Read-only; no file is modified.
     Read,
 }
 
 impl Database {
-    /// Opens or makes the database in `folder`. `switch` is the log database, which says which generation is in force;
-    /// column families of other generations are what an interrupted installation left, and are dropped.
+    /// Opens or creates the database in `folder` and drops generations left by interrupted snapshot installations.
+    /// `switch` is the log database, which records each group's active generation.
     ///
     /// # Errors
-    /// [`Error::Open`], [`Error::Corrupt`]; [`Error::GenerationMissing`], with nothing dropped.
+    /// Fails with [`Error::Open`] or [`Error::Corrupt`], or with [`Error::GenerationMissing`] before dropping anything.
     pub fn open(
         folder: &Path,
         switch: Arc<dyn Disk>,
@@ -79,10 +80,10 @@ impl Database {
         Ok(database)
     }
 
-    /// The same, with everything left in place.
+    /// Like [`Database::open`], but keeps stale generations.
     ///
     /// # Errors
-    /// As [`Database::open`].
+    /// Fails like [`Database::open`].
     pub fn open_as_is(
         folder: &Path,
         switch: Arc<dyn Disk>,
@@ -95,9 +96,9 @@ impl Database {
         options.set_db_write_buffer_size(TABLE_MEMTABLES_BYTES);
         options.set_paranoid_checks(true);
         options.set_keep_log_file_num(4);
-        // Nothing is written to its write-ahead log, so that no damage there can matter.
+        // The write-ahead log is unused, so damage to it is harmless.
         options.set_wal_recovery_mode(DBRecoveryMode::SkipAnyCorruptedRecord);
-        // A folder without this file holds no database yet; any other failure to list is a failure to open.
+        // Only a missing `CURRENT` file means a new database. Any other listing failure is an error.
         let names = if folder.join("CURRENT").exists() {
             Rocks::list_cf(&options, folder).map_err(unopened("table database"))?
         } else {
@@ -116,13 +117,13 @@ impl Database {
 
     pub(crate) fn drop_stale(&mut self) -> Result<(), Error> {
         for name in std::mem::take(&mut self.stale) {
-            tracing::info!(family = %name, "dropping what an interrupted installation left");
+            tracing::info!(family = %name, "dropping tables left by an interrupted snapshot installation");
             self.db.drop_cf(&name).map_err(unopened("table database"))?;
         }
         Ok(())
     }
 
-    /// Tells of the first damage that was met.
+    /// Returns the tracker that records the first corruption error.
     #[must_use]
     pub const fn damage(&self) -> &Witness {
         &self.damage
@@ -134,13 +135,13 @@ impl Database {
         self.generations.read().keys().copied().collect()
     }
 
-    /// Whose the database is, if that was written down.
+    /// Reads the owner stamp, if any.
     pub(crate) fn stamp(&self) -> Result<Option<Stamp>, Error> {
         let row = self.db.get(stamp::KEY).map_err(unopened("table database"))?;
         Ok(row.and_then(|row| Stamp::from_row(&row)))
     }
 
-    /// Writes down whose the database is; on disk on return.
+    /// Writes and flushes the owner stamp.
     pub(crate) fn set_stamp(&self, stamp: Stamp) -> Result<(), Error> {
         let written = self.db.put_opt(stamp::KEY, stamp.to_row(), &no_log());
         written.and_then(|()| self.db.flush()).map_err(unopened("table database"))
@@ -158,7 +159,7 @@ impl Database {
         Ok(())
     }
 
-    /// Reads every row as long as `go_on` says yes; whether it did to the end.
+    /// Verifies rows while `go_on` returns true, and returns whether all were read.
     pub(crate) fn read_through(&self, go_on: &dyn Fn() -> bool) -> Result<bool, TableError> {
         let mut is_whole = true;
         for group in self.groups() {
@@ -170,10 +171,10 @@ impl Database {
         Ok(is_whole)
     }
 
-    /// Shows every row of a group as it lies on disk, until `visit` says `false`.
+    /// Calls `visit` for each raw row of a group until it returns `false`.
     fn visit(&self, group: GroupId, visit: &mut Visit<'_>) -> Result<(), TableError> {
         let mut rows = self.db.raw_iterator_cf(&self.current(group)?);
-        // What is applied lies before the first row.
+        // Skip the applied state, which sorts before the first row.
         rows.seek([1]);
         while let Some((at, value)) = rows.item() {
             if !visit(at, value)? {
@@ -188,13 +189,13 @@ impl Database {
         self.db.create_cf(family_name(group, generation), &family(self.compression)).map_err(self.damage.written(group))
     }
 
-    /// The first write that failed, in the database's own words: the group that it was for has stopped.
+    /// Returns the error of the first failed write, which has stopped the affected group.
     #[must_use]
     pub fn failure(&self) -> Option<String> {
         self.failure.get().cloned()
     }
 
-    /// A write of a group's rows that failed.
+    /// Returns a function that records and converts a write error.
     pub(crate) fn failed(&self, group: GroupId) -> impl Fn(rocksdb::Error) -> TableError {
         let written = self.damage.written(group);
         move |error| {
@@ -204,11 +205,11 @@ impl Database {
         }
     }
 
-    /// Gives back room that deleted rows still take, of each group whose rows need no more than `spare_bytes` meanwhile. It may take
-    /// minutes.
+    /// Compacts each group that needs at most `spare_bytes` of temporary space, to free the space of deleted rows. This
+    /// may take minutes.
     ///
     /// # Errors
-    /// [`TableError::Disk`].
+    /// Fails on a disk error.
     pub fn reclaim(&self, spare_bytes: u64) -> Result<(), TableError> {
         let groups: Vec<GroupId> = self.generations.read().keys().copied().collect();
         for group in groups {
@@ -222,7 +223,7 @@ impl Database {
         Ok(())
     }
 
-    /// The group's generation in force, made if the group is new.
+    /// Returns the group's active generation, creating it for a new group.
     pub(crate) fn generation(&self, group: GroupId) -> Result<u64, TableError> {
         if let Some(generation) = self.generations.read().get(&group) {
             return Ok(*generation);
@@ -240,7 +241,7 @@ impl Database {
         self.db.cf_handle(&family_name(group, generation)).ok_or_else(|| TableError::Disk {
             group,
             verb: "read",
-            why: format!("generation `{generation}` is not there"),
+            why: format!("generation `{generation}` does not exist"),
         })
     }
 
@@ -249,14 +250,14 @@ impl Database {
     }
 }
 
-/// The generation of each group, and the column families that are none of them.
+/// Returns each group's active generation and the names of all stale column families.
 fn sort_generations(switch: &dyn Disk, names: &[String]) -> Result<(BTreeMap<GroupId, u64>, Vec<String>), Error> {
     let mut found: BTreeMap<GroupId, Vec<u64>> = BTreeMap::new();
     for name in names.iter().filter(|name| *name != "default") {
         let parsed = name.strip_prefix('g').and_then(|name| name.split_once('.'));
         let parsed = parsed.and_then(|(group, generation)| Some((group.parse().ok()?, generation.parse().ok()?)));
         let Some((group, generation)) = parsed else {
-            return Err(Error::Open { what: "table database", why: format!("`{name}` is no group's rows") });
+            return Err(Error::Open { what: "table database", why: format!("unexpected column family `{name}`") });
         };
         found.entry(GroupId(group)).or_default().push(generation);
     }
@@ -269,7 +270,7 @@ fn sort_generations(switch: &dyn Disk, names: &[String]) -> Result<(BTreeMap<Gro
             None => 1,
             Some(value) => parse_generation(&key, value).ok_or_else(|| Error::Open {
                 what: "log database",
-                why: format!("the switch of {group} is damaged"),
+                why: format!("the generation record of {group} is damaged"),
             })?,
         };
         if !generations.contains(&generation) {
@@ -356,7 +357,7 @@ impl Tables for Database {
     }
 }
 
-/// A view: it keeps the column family alive even when a new generation takes its place.
+/// A read snapshot of a group. It keeps the column family alive even if a new generation replaces it.
 struct Rows<'db> {
     group: GroupId,
     seal: &'db dyn Seal,
@@ -373,7 +374,7 @@ impl Read for Rows<'_> {
         };
         let (held, value) = row::decode(self.seal, self.group, &at, &value).inspect_err(self.damage.row())?;
         if held != *key {
-            let why = "the row lies under another key".into();
+            let why = "the row is stored under the wrong key".into();
             return Err(TableError::Damaged { group: self.group, table: key.table as u8, why });
         }
         Ok(Some(value))

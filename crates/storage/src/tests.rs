@@ -1,4 +1,4 @@
-//! Tables and snapshots on RocksDB, held against the model in memory.
+//! Tests tables and snapshots on RocksDB against the in-memory model.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -124,7 +124,7 @@ fn a_snapshot_is_pinned_and_installed_or_leaves_the_old() {
         assert!(install.chunk(bad.into()).is_err());
         assert!(Arc::clone(&to).install(ONE).is_err());
         drop(install);
-        // As a crash would leave it: begun, and not tidied up.
+        // Simulate a crash during a snapshot installation.
         to.create(ONE, to.generation(ONE).unwrap() + 1).unwrap();
     }
     let to = open(b.path(), &switch);
@@ -151,7 +151,7 @@ fn a_snapshot_goes_on_behind_what_came_of_it() {
     let mut count = 0;
     while let Some((chunk, behind)) = pinned.chunk(&install.cursor()).unwrap() {
         assert!(chunk.len() <= CHUNK_BYTES, "{}", chunk.len());
-        // What is written meanwhile is not in it, and who asks again is given the same.
+        // Later writes are not in the snapshot, and a repeated request returns the same chunk.
         put(&from, event(count + 2), b"changed", 2);
         assert_eq!(pinned.chunk(&install.cursor()).unwrap().unwrap(), (chunk.clone(), behind.clone()));
         if !install.is_whole()
@@ -170,7 +170,7 @@ fn a_snapshot_goes_on_behind_what_came_of_it() {
     for cursor in [&b"short"[..], b"\0\0\0\0\0\0\0\x01\0"] {
         assert!(pinned.chunk(&Cursor::from_static(cursor)).is_err(), "{cursor:?}");
     }
-    // A group without rows is one chunk too.
+    // An empty group also has one chunk.
     let pinned = to.pin(GroupId(2), &Threads).unwrap();
     let mut install = from.install(GroupId(2)).unwrap();
     let (chunk, behind) = pinned.chunk(&install.cursor()).unwrap().unwrap();

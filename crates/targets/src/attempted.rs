@@ -1,4 +1,4 @@
-//! How an attempt to deliver went, with what a dead letter would say of it.
+//! The outcome of a delivery attempt, with the error details for a dead letter.
 
 use std::fmt::Display;
 
@@ -8,73 +8,73 @@ use bascule_routing::view::View;
 
 use crate::code::Code;
 
-/// How an attempt went.
+/// The outcome of a delivery attempt.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Attempted {
-    /// The target took it.
+    /// The target accepted the event.
     Taken,
-    /// It ended by a command that the attempt proposed itself, or had ended before.
+    /// The attempt completed the delivery with its own command, or the delivery was already complete.
     Settled,
-    /// It failed in a way that may pass.
+    /// The attempt failed and can be retried.
     Failed {
         /// The error code that a dead letter would have.
         code: Code,
-        /// What happened.
+        /// The error message.
         message: String,
-        /// What the target asked for, for this delivery.
+        /// The delay that the target requested before retrying this delivery.
         retry_after_ms: Option<u64>,
-        /// And for all that it is sent.
+        /// The pause that the target requested for all deliveries.
         quiet_ms: u64,
     },
-    /// It was not made, by a fault of this node that may pass: it is no attempt.
+    /// A temporary problem on this node prevented the attempt, which is not counted.
     Held {
-        /// What happened.
+        /// The error message.
         message: String,
     },
-    /// It failed in a way that will not pass.
+    /// The attempt failed permanently.
     Refused {
         /// The error code of the dead letter.
         code: Code,
-        /// What happened.
+        /// The error message.
         message: String,
     },
-    /// It was not made: a policy refuses it, which may pass.
+    /// A policy currently denies the delivery, so no attempt was made.
     Forbidden {
-        /// What is refused.
+        /// Whether the denial covers the whole lane.
         scope: Scope,
-        /// By the view of this index.
+        /// The index of the view that denied it.
         index: ControlIndex,
-        /// Why.
+        /// The reason for the denial.
         message: String,
     },
     /// The target was removed.
     Cancelled,
-    /// The event's frame is not what was sealed.
+    /// The event's encrypted frame failed authentication.
     Undecryptable,
     /// The bus's key cannot be used now.
     NoKey {
-        /// What the provider said.
+        /// The key provider's error.
         message: String,
     },
 }
 
-/// Whether a whole lane is meant, or single deliveries.
+/// Whether something applies to a whole lane or to individual deliveries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Scope {
-    /// Everything that is owed to the target, now and later.
+    /// All current and future deliveries to the target.
     Lane,
     /// Single deliveries.
     Single,
 }
 
 impl Attempted {
-    /// A failure that may pass, after which the target asks for nothing.
+    /// A retryable failure with no delay requested by the target.
     #[must_use]
     pub const fn failed(code: Code, message: String) -> Self {
         Self::Failed { code, message, retry_after_ms: None, quiet_ms: 0 }
     }
 
-    /// The target, or what it needs, does not exist: no retry changes that.
+    /// A permanent failure because the target or something it needs does not exist.
     #[must_use]
     pub fn missing(what: &str) -> Self {
         Self::Refused { code: Code::NoResource, message: format!("{what} does not exist") }
@@ -93,9 +93,9 @@ impl Attempted {
         }
     }
 
-    /// A fault of this node, which may pass. What it is goes to the log alone: a dead letter is read by others.
+    /// A temporary problem on this node. The cause is only logged, because users can read dead letters.
     pub fn internal(why: impl Display) -> Self {
-        tracing::warn!(%why, "an attempt was not made");
-        Self::Held { message: "a fault of this node, see its log".to_owned() }
+        tracing::warn!(%why, "delivery attempt postponed because of a problem on this node");
+        Self::Held { message: "internal error; see the node's log".to_owned() }
     }
 }

@@ -1,36 +1,35 @@
-//! The error codes of dead letters, word for word EventBridge's.
+//! The error codes of dead letters, identical to EventBridge's.
 
-/// Why a delivery failed, as `ERROR_CODE` of its dead letter says
-/// (<https://docs.aws.amazon.com/eventbridge/latest/userguide/eb-rule-dlq.html>).
+/// The `ERROR_CODE` of a dead letter (<https://docs.aws.amazon.com/eventbridge/latest/userguide/eb-rule-dlq.html>).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Code {
-    /// No connection, or one that broke before an answer.
+    /// The connection failed, or broke before a response arrived.
     ConnectionFailure,
     /// Another account's bus refused the event.
     CrossAccountIngestionFailed,
     /// Another region's bus refused the event.
     CrossRegionIngestionFailed,
-    /// The target answered that it failed.
+    /// The target returned an error.
     ErrorFromTarget,
     /// The target refused some events of a batch.
     EventsInBatchRequestRejected,
     /// The role could not be assumed.
     FailedToAssumeRole,
-    /// A fault of Bascule itself.
+    /// An internal error in Bascule.
     InternalError,
-    /// What was to be sent is no JSON.
+    /// The payload is not valid JSON.
     InvalidJson,
-    /// What was to be sent, or how, cannot be.
+    /// The payload or a request parameter is invalid.
     InvalidParameter,
     /// The call was not allowed.
     NoPermissions,
-    /// The target is not there.
+    /// The target does not exist.
     NoResource,
-    /// What was to be made is there already.
+    /// The resource to create already exists.
     ResourceAlreadyExists,
     /// The target is full.
     ResourceLimitExceeded,
-    /// Others change the target at the same time.
+    /// The target was modified concurrently.
     ResourceModificationCollision,
     /// The target refused the call.
     SdkClientError,
@@ -38,9 +37,9 @@ pub enum Code {
     ThirdAccountHopDetected,
     /// The event went through too many regions.
     ThirdRegionHopDetected,
-    /// The target asks for fewer calls.
+    /// The target is throttling requests.
     Throttling,
-    /// No answer in time.
+    /// The target did not respond in time.
     Timeout,
     /// The role could not be assumed just now.
     TransientAssumeRole,
@@ -74,7 +73,7 @@ impl Code {
         Self::Unknown,
     ];
 
-    /// The word of a dead letter's attribute.
+    /// Returns the value of the `ERROR_CODE` attribute.
     #[must_use]
     pub const fn word(self) -> &'static str {
         match self {
@@ -102,7 +101,7 @@ impl Code {
         }
     }
 
-    /// Reads the word back; `None` for any other.
+    /// Parses an `ERROR_CODE` value.
     #[must_use]
     pub fn parse(word: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|code| code.word() == word)

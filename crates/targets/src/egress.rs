@@ -1,18 +1,18 @@
-//! Where targets may be: public addresses, and what the operator has allowed besides. Pure.
+//! Restricts outgoing connections to public addresses and ranges that the operator allows.
 //!
-//! The check is made where the connection is made, on the addresses that it is made to: a name that later resolves to another
-//! address gains nothing. One forbidden address among those of a name refuses the name.
+//! The resolved addresses are checked at connection time, which defeats DNS rebinding. A name is rejected if any of its
+//! addresses is forbidden.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-/// A range that is not what an operator may write.
+/// A malformed address range.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("`{0}` is no range of addresses such as `10.0.0.0/8` or `fd00::/8`")]
+#[error("`{0}` is not an address range such as `10.0.0.0/8` or `fd00::/8`")]
 pub struct Error(pub String);
 
-/// An address that no target may have.
+/// An address that targets may not use.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("address `{0}` is not public, and no range that the operator allows has it")]
+#[error("address `{0}` is not public; to allow it, add its range to `delivery.allow_private`")]
 pub struct Forbidden(pub IpAddr);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -22,7 +22,7 @@ struct Range {
     is_v4: bool,
 }
 
-/// What is allowed.
+/// The policy for outgoing connections.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Egress {
     allowed: Vec<Range>,
@@ -47,7 +47,7 @@ const SPECIAL_V4: [(Ipv4Addr, u32); 15] = [
     (Ipv4Addr::new(240, 0, 0, 0), 4),
 ];
 
-/// IPv6 likewise, and what carries an IPv4 address inside: NAT64, 6to4, Teredo.
+/// Non-public IPv6 ranges, including those that embed an IPv4 address: NAT64, 6to4 and Teredo.
 const SPECIAL_V6: [(Ipv6Addr, u32); 13] = [
     (Ipv6Addr::UNSPECIFIED, 96),
     (Ipv6Addr::new(0x64, 0xff9b, 0, 0, 0, 0, 0, 0), 32),
@@ -65,10 +65,10 @@ const SPECIAL_V6: [(Ipv6Addr, u32); 13] = [
 ];
 
 impl Egress {
-    /// Public addresses, and those of these ranges.
+    /// Allows public addresses and the given CIDR ranges.
     ///
     /// # Errors
-    /// [`Error`] for the first that is none.
+    /// Fails on the first malformed range.
     pub fn new(allow: Vec<String>) -> Result<Self, Error> {
         let ranges = allow.into_iter().map(|text| range(&text).ok_or(Error(text)));
         Ok(Self { allowed: ranges.collect::<Result<_, _>>()? })
@@ -77,9 +77,9 @@ impl Egress {
     /// Whether a connection may be made to this address.
     ///
     /// # Errors
-    /// [`Forbidden`].
+    /// Fails if the address is neither public nor in an allowed range.
     pub fn check(&self, address: IpAddr) -> Result<(), Forbidden> {
-        // A mapped address reaches the IPv4 one.
+        // An IPv4-mapped address connects to the IPv4 address, so check that.
         let real = address.to_canonical();
         let allowed = self.allowed.iter().any(|range| range.has(real));
         if allowed || is_public(real) { Ok(()) } else { Err(Forbidden(address)) }

@@ -1,8 +1,9 @@
-//! HTTPS to targets: one call each, to addresses that the operator allows.
+//! The HTTPS client for targets, restricted to allowed addresses.
 //!
 //! In: a request.
-//! Out: the answer, and what it means for a delivery.
-//! Never: a redirect followed, a proxy of the environment, a plain connection, an answer read beyond its bound.
+//! Out: the response, and the delivery outcome that it implies.
+//! Never: following redirects, using a proxy from the environment, connecting without TLS, or reading an unbounded
+//! response.
 
 mod answer;
 mod connect;
@@ -25,7 +26,7 @@ use crate::limits::{HTTP_BODY_LIMIT_MS, HTTP_LIMIT_MS};
 pub use answer::Answer;
 pub use connect::Failure;
 
-/// The one client of the node: connections to a host are shared by all its targets.
+/// The node's HTTPS client. All targets on the same host share its connections.
 pub struct Http {
     client: HttpClient,
     egress: Egress,
@@ -38,12 +39,12 @@ impl Http {
         Self { client: connect::client(outbound, egress.clone(), spawn), egress }
     }
 
-    /// Makes one call, and reads so much of the answer's body.
+    /// Sends one request and reads up to `limit_bytes` of the response body.
     ///
     /// # Errors
-    /// [`Failure`] if no answer came back.
+    /// Fails if the address is forbidden, the connection fails or the request times out.
     pub async fn call(&self, request: http::Request<Full<Bytes>>, limit_bytes: usize) -> Result<Answer, Failure> {
-        // A literal address is not resolved, so it is looked at here.
+        // IP literals bypass the resolver, so check them here.
         if let Some(address) = connect::literal(request.uri()) {
             self.egress.check(address).map_err(|_| Failure::PrivateAddress(address))?;
         }
@@ -56,7 +57,7 @@ impl Http {
         let retry_after = head.headers.get(http::header::RETRY_AFTER);
         let retry_after = retry_after.and_then(|value| value.to_str().ok()).map(str::to_owned);
         let status = head.status.as_u16();
-        // The status is the answer; a body that is too long, too slow or broken off changes nothing of it.
+        // The status determines the outcome. An oversized, slow or truncated body is ignored.
         let body = Limited::new(body, limit_bytes).collect();
         let body = tokio::time::timeout(Duration::from_millis(HTTP_BODY_LIMIT_MS), body).await;
         let body = body.ok().and_then(Result::ok).map(http_body_util::Collected::to_bytes).unwrap_or_default();
@@ -68,8 +69,8 @@ impl From<Failure> for Attempted {
     fn from(failure: Failure) -> Self {
         let (code, message) = match failure {
             Failure::Forbidden(why) => {
-                // Which address it was tells the owner of a target what names resolve to in here.
-                tracing::info!(why, "a target may not be called");
+                // Only log the address: showing it would reveal internal DNS records to the target's owner.
+                tracing::info!(why, "delivery blocked: the target's address is not allowed");
                 let message = "the host name resolves to a private address, shown in the node's log. Allow it in `delivery.allow_private`";
                 (Code::NoPermissions, message.to_owned())
             }
@@ -77,7 +78,7 @@ impl From<Failure> for Attempted {
                 (Code::NoPermissions, format!("{address} is a private address. Allow it in `delivery.allow_private`"))
             }
             Failure::Connection(why) => (Code::ConnectionFailure, why),
-            Failure::Timeout => (Code::Timeout, format!("there was no answer within {HTTP_LIMIT_MS} ms")),
+            Failure::Timeout => (Code::Timeout, format!("the endpoint did not respond within {HTTP_LIMIT_MS} ms")),
         };
         Self::failed(code, message)
     }

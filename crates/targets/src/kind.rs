@@ -1,4 +1,4 @@
-//! What the product has to know of a kind of target. Each kind implements this in one file under `kinds`.
+//! The traits that each target kind implements in its file under `kinds`.
 
 use std::sync::Arc;
 
@@ -22,65 +22,66 @@ use crate::attempted::Attempted;
 use crate::http::Http;
 use crate::log::Sink;
 
-/// A kind of target. Its facts are the same on every node and at any time; what a call remembers belongs to its [`Caller`].
+/// A kind of target. Implementations are stateless; runtime state belongs in the kind's [`Caller`].
 pub trait TargetKind: Send + Sync {
-    /// What users call it, such as `event bus`. The message about an unknown type of target lists these names.
+    /// The user-facing name, such as `event bus`, listed in the error for an unknown target type.
     fn name(&self) -> &'static str;
 
-    /// One word for it: the value of `kind` in the metrics of deliveries, and its part of the ARN where the kind has no AWS service.
+    /// A one-word label, used as `kind` in delivery metrics and in the ARNs of kinds that have no AWS service.
     fn label(&self) -> &'static str;
 
-    /// Whether an ARN is that of such a target, by its service and the type of resource. At most one kind says so.
+    /// Whether the ARN's service and resource type belong to this kind. At most one kind may match.
     fn owns(&self, arn: &Arn) -> bool {
         own_name(arn, self.label()).is_some()
     }
 
-    /// Whether a target of this kind can have such a name.
+    /// Validates the resource name in the ARN.
     ///
     /// # Errors
-    /// [`Fault::Invalid`], which `PutTargets` answers.
+    /// Fails if the name is invalid. `PutTargets` returns the error.
     fn check_arn(&self, _: &Arn) -> Result<(), Fault> {
         Ok(())
     }
 
-    /// The action that the target's role, or the resource's policy, has to allow. An action that is not in the catalogue of the
-    /// crate `policy` has to be added there, so that policies with it are not warned about.
+    /// The action that the target's role or resource policy must allow. Add new actions to the catalog in the `policy`
+    /// crate, or policies that use them get a warning.
     fn action(&self) -> &'static str {
         INVOKE_TARGET
     }
 
-    /// Checks what a target of this kind takes, beside what is the same for all kinds.
+    /// Validates the target settings that are specific to this kind.
     ///
     /// # Errors
-    /// [`Fault::Invalid`], which `PutTargets` answers.
+    /// Fails if a setting is invalid. `PutTargets` returns the error.
     fn check(&self, _: &Target) -> Result<(), Fault> {
         Ok(())
     }
 
-    /// Why `PutTargets` may not name a retry policy; `None` if it may.
+    /// Returns the reason if this kind does not accept a retry policy.
     fn refuses_retry_policy(&self) -> Option<&'static str> {
         None
     }
 
-    /// Whether the rule can send there: by default, only within the cluster's partition and region.
+    /// Checks that the rule can reach the target. By default, it must be in the cluster's partition and region.
     ///
     /// # Errors
-    /// [`Fault::Invalid`], which `PutTargets` answers.
+    /// Fails if the rule cannot send there. `PutTargets` returns the error.
     fn check_place(&self, arn: &Arn, rule: &RulePlace<'_>) -> Result<(), Fault> {
         rule.cluster.check_here("Arn", "The target's ARN", arn)
     }
 
-    /// What keeps the target from being called as things are now: `PutTargets` accepts it with a warning. Only the owner is told.
+    /// Returns why the target cannot currently be invoked. `PutTargets` shows it as a warning, but only to the owning
+    /// account.
     fn obstacle(&self, _: &View, _: &Arn) -> Option<Obstacle> {
         None
     }
 
-    /// How often it may be called, if its owner has set that.
+    /// Returns the target's rate limit, if it has one.
     fn rate(&self, _: &View, _: &Arn) -> Option<Rate> {
         None
     }
 
-    /// What calls targets of this kind on a running node.
+    /// Creates the node's invoker for this kind.
     fn caller(&self, ports: &Arc<Ports>) -> Box<dyn Caller>;
 }
 
@@ -93,14 +94,14 @@ pub fn own_name<'a>(arn: &'a Arn, label: &str) -> Option<&'a str> {
 
 /// Calls the targets of one kind, for all groups of a node. It may keep connections and tokens.
 pub trait Caller: Send + Sync {
-    /// Makes one attempt. It is made again by `delivery` if the outcome says so, never here.
+    /// Makes one attempt. Retries are handled by `delivery`.
     fn call<'a>(&'a self, target: &'a Target, order: Order<'a>) -> Pending<'a, Attempted>;
 
-    /// Forgets what belongs to resources that the view no longer has. It is called every few seconds.
+    /// Drops state for deleted resources. Called every few seconds.
     fn forget_deleted(&self, _: &View) {}
 }
 
-/// Where a rule is that a target is put on.
+/// The location of the rule that a target is added to.
 #[derive(Debug, Clone, Copy)]
 pub struct RulePlace<'a> {
     /// The cluster's partition and region.
@@ -114,65 +115,65 @@ pub struct RulePlace<'a> {
 /// Why a target cannot be called yet.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Obstacle {
-    /// It does not exist: what and its name, as a sentence begins, such as ``Queue `orders` ``.
+    /// The target does not exist. Holds its capitalized type and name, such as ``Queue `orders` ``.
     Missing(String),
-    /// It exists and cannot be used.
+    /// The target exists but is inactive.
     Inactive {
-        /// Why, as a sentence without its end.
+        /// The reason, as a sentence without the final period.
         why: String,
-        /// What the owner has to do: it follows `until`.
+        /// The fix, phrased to follow the word "until".
         until: &'static str,
     },
 }
 
-/// How often a target may be called.
+/// A target's rate limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Rate {
-    /// The resource whose rate it is: all targets that name it share the rate.
+    /// The rate-limited resource. All targets that use it share the limit.
     pub of: Uid,
     /// Calls in a second, at least one.
     pub per_second: u32,
 }
 
-/// One delivery: the event, and what a call may need to know of it.
+/// The event and context of one delivery attempt.
 pub struct Order<'a> {
     /// The group whose leader delivers.
     pub group: GroupId,
-    /// Its term.
+    /// The leader's term.
     pub term: u64,
     /// The target.
     pub target: Uid,
-    /// The event in its group.
+    /// The event's sequence number in its group.
     pub sequence: Sequence,
-    /// The view by which the target may be called.
+    /// The view that authorized the delivery.
     pub view: Arc<View>,
-    /// The same at each attempt, so that a target can drop a repeat.
+    /// The delivery id. It is the same for every attempt, so that targets can deduplicate.
     pub delivery: DeliveryId,
-    /// Where the event was sealed.
+    /// The associated data with which the event was encrypted.
     pub place: Place,
     /// How many buses the event was on before.
     pub hops: u32,
-    /// What the target is sent, as JSON, and what travels with it.
+    /// The JSON body to send, and its trace header.
     pub payload: Payload,
     /// The target's HTTP parameters, with values taken from the event.
     pub http: &'a HttpParameters,
 }
 
-/// What calls may use of the node.
+/// The node services available to target kinds.
 pub struct Ports {
-    /// Rows of this node.
+    /// The node's local tables.
     pub tables: Arc<dyn Tables>,
-    /// The way into the groups' logs.
+    /// Proposes commands to the Raft groups.
     pub propose: Arc<dyn Propose>,
-    /// Answers of other nodes.
+    /// Sends queries to group leaders.
     pub ask: Arc<dyn Ask>,
-    /// Seals what is stored.
+    /// Encrypts payloads for storage.
     pub vault: Arc<Vault>,
     /// Puts events on buses.
     pub put: Arc<Put>,
     /// Time.
     pub clock: Arc<dyn Clock>,
-    /// HTTPS to addresses that the operator allows. No kind makes connections of its own past these.
+    /// The HTTPS client that enforces the egress policy. Target kinds must not open their own connections.
     pub http: Http,
     /// Where log groups are written.
     pub log: Arc<dyn Sink>,

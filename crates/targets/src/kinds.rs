@@ -1,8 +1,8 @@
-//! The register of all kinds of targets, and the kind of an ARN.
+//! The registry of target kinds, with lookup by ARN.
 //!
 //! In: an ARN, or a delivery.
 //! Out: its kind, or the kind's caller.
-//! Never: a fact about one kind.
+//! Never: logic specific to one kind.
 
 mod api_destination;
 mod event_bus;
@@ -25,16 +25,16 @@ use crate::kind::{Caller, Order, Ports, TargetKind};
 static KINDS: &[&dyn TargetKind] =
     &[&queue::Queue, &event_bus::EventBus, &api_destination::ApiDestination, &log_group::LogGroup];
 
-/// The kind of target whose ARN this is; `None` if this build has no such kind.
+/// Returns the target kind of an ARN, or `None` if this build does not support it.
 #[must_use]
 pub fn of(arn: &Arn) -> Option<&'static dyn TargetKind> {
     KINDS.iter().copied().find(|kind| kind.owns(arn))
 }
 
-/// The kind of target whose ARN this is, if a target can have that ARN.
+/// Validates a target ARN and returns its kind.
 ///
 /// # Errors
-/// [`Fault::Invalid`] for an ARN of another kind, without region or account, or with a name that its kind cannot have.
+/// Fails if the kind is unknown, the region or account is missing, or the name is invalid.
 pub fn checked(arn: &Arn) -> Result<&'static dyn TargetKind, Fault> {
     let refused = |reason: String| Fault::invalid("Arn", reason, &arn.to_string());
     let unknown = || {
@@ -43,7 +43,7 @@ pub fn checked(arn: &Arn) -> Result<&'static dyn TargetKind, Fault> {
     };
     let kind = of(arn).ok_or_else(unknown)?;
     if arn.scope().is_none() {
-        return Err(refused("a target needs region and account".to_owned()));
+        return Err(refused("a target's ARN must include a region and an account".to_owned()));
     }
     kind.check_arn(arn)?;
     Ok(kind)
@@ -54,11 +54,11 @@ pub fn labels() -> impl Iterator<Item = &'static str> {
     KINDS.iter().map(|kind| kind.label())
 }
 
-/// The callers of all kinds, for one node.
+/// A node's invokers, one per target kind.
 pub struct Callers(Vec<(&'static dyn TargetKind, Box<dyn Caller>)>);
 
 impl Callers {
-    /// Callers that have called nothing yet.
+    /// Creates an invoker for each kind.
     #[must_use]
     pub fn new(ports: &Arc<Ports>) -> Self {
         Self(KINDS.iter().map(|kind| (*kind, kind.caller(ports))).collect())
@@ -68,11 +68,11 @@ impl Callers {
     pub async fn call(&self, target: &Target, order: Order<'_>) -> Attempted {
         match self.0.iter().find(|(kind, _)| kind.owns(&target.arn)) {
             Some((_, caller)) => caller.call(target, order).await,
-            None => Attempted::internal(format!("this build has no kind of target for `{}`", target.arn)),
+            None => Attempted::internal(format!("this build does not support the target type of `{}`", target.arn)),
         }
     }
 
-    /// Forgets what belongs to resources that the view no longer has.
+    /// Drops state for deleted resources.
     pub fn forget_deleted(&self, view: &View) {
         for (_, caller) in &self.0 {
             caller.forget_deleted(view);
@@ -96,13 +96,13 @@ mod tests {
             (format!("events:{at}:api-destination/d/uuid"), Ok("http")),
             (format!("events:{at}:event-bus/b"), Ok("bus")),
             (format!("logs:{at}:log-group:/a/b:*"), Ok("log")),
-            // Of a kind that there is, with a name that it cannot have.
+            // Known kinds with invalid names.
             (format!("sqs:{at}:a.fifo"), Err("")),
             (format!("sqs:{at}:a:b"), Err("")),
             (format!("events:{at}:event-bus/"), Err("")),
             (format!("logs:{at}:log-group:"), Err("the log group has no name")),
-            ("sqs:us-east-1::q".to_owned(), Err("a target needs region and account")),
-            ("sqs::000000000000:q".to_owned(), Err("a target needs region and account")),
+            ("sqs:us-east-1::q".to_owned(), Err("a target's ARN must include a region and an account")),
+            ("sqs::000000000000:q".to_owned(), Err("a target's ARN must include a region and an account")),
             (format!("events:{at}:rule/r"), Err(unknown)),
             (format!("bascule:{at}:target/smtp/n"), Err(unknown)),
         ] {

@@ -1,8 +1,9 @@
-//! The kinds of targets: what each is called, needs and checks, and how it is called.
+//! Defines the target kinds: their validation, required permissions and delivery.
 //!
-//! In: a target of a rule; for a call, the opened event and what the view says.
-//! Out: which action the target asks for, what is wrong with it, and how an attempt went.
-//! Never: a retry, a secret in a message, an address that the operator has not allowed; a kind that another file knows.
+//! In: a rule's target; for a delivery, the decrypted event and the view.
+//! Out: the target's required action, validation errors and attempt outcomes.
+//! Never: retrying, putting a secret in a message, connecting to a forbidden address, or kind-specific logic outside
+//! that kind's module.
 
 pub mod attempted;
 pub mod code;

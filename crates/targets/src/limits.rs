@@ -1,33 +1,33 @@
-//! Bounds of calls to targets, each with its unit last in its name.
+//! Limits on calls to targets, each named with its unit last.
 
-/// Time of an HTTP attempt until the answer's head, connection included: EventBridge's for API destinations.
+/// Timeout for connecting and receiving the response headers. Matches EventBridge's API destinations.
 pub const HTTP_LIMIT_MS: u64 = 5_000;
-/// And for the answer's body behind it.
+/// Additional timeout for reading the response body.
 pub const HTTP_BODY_LIMIT_MS: u64 = 1_000;
-/// Bytes of an answer's body that are read, so that the connection can be used again; a longer one is cut off.
+/// Maximum response body size to read. Reading the body lets the connection be reused.
 pub const HTTP_ANSWER_LIMIT_BYTES: usize = 64 * 1_024;
-/// Idle connections to one host that are kept.
+/// Maximum idle connections per host.
 pub const HTTP_IDLE_LIMIT_CONNECTIONS: usize = 32;
-/// For how long.
+/// How long an idle connection is kept.
 pub const HTTP_IDLE_LIMIT_MS: u64 = 30_000;
-/// Bytes of an OAuth token answer.
+/// Maximum size of an OAuth token response.
 pub const TOKEN_ANSWER_LIMIT_BYTES: usize = 16 * 1_024;
-/// A new token is asked for this long before one ends.
+/// How long before its expiry a token is refreshed.
 pub const TOKEN_EARLY_MS: u64 = 60_000;
-/// A token that says nothing of its end is used for this long.
+/// Assumed lifetime of a token without `expires_in`.
 pub const TOKEN_DEFAULT_MS: u64 = 300_000;
-/// Tokens that are kept.
+/// Maximum cached tokens.
 pub const TOKENS_LIMIT_COUNT: usize = 3_000;
-/// Names that are looked up at once.
+/// Maximum concurrent DNS lookups.
 pub const LOOKUPS_LIMIT_COUNT: usize = 16;
-/// Of these of one name.
+/// Maximum concurrent DNS lookups of the same name.
 pub const LOOKUPS_OF_NAME_LIMIT_COUNT: usize = 4;
-/// How long what is known of the size of a queue with a limit counts, while messages are laid there.
+/// Interval between recounts of a size-limited queue that is receiving messages.
 pub const QUEUE_COUNT_INTERVAL_MS: u64 = 1_000;
-/// The same while it is full.
+/// Interval between recounts of a full queue.
 pub const QUEUE_FULL_LOOK_MS: u64 = 250;
-/// How long a message waits until its queue is counted, before the attempt ends and is made again.
+/// How long an attempt waits for a queue count before it is postponed.
 pub const QUEUE_SPACE_WAIT_LIMIT_MS: u64 = 5_000;
-/// Buses behind the first on which an event may be, within one region
+/// Maximum number of times that an event is forwarded between buses in one region
 /// (<https://docs.aws.amazon.com/eventbridge/latest/userguide/eb-bus-to-bus.html>).
 pub const HOPS_LIMIT_COUNT: u32 = 1;

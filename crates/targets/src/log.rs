@@ -1,4 +1,4 @@
-//! Where the lines of log groups go: a port that the daemon fills.
+//! The port through which log group targets write, implemented by the daemon.
 
 use std::io;
 
@@ -7,19 +7,19 @@ use bascule_model::id::DeliveryId;
 /// One delivery to a log group.
 #[derive(Debug, Clone, Copy)]
 pub struct Line<'a> {
-    /// The log group's name, as users wrote it: it is not to be trusted.
+    /// The log group's name. This is untrusted user input.
     pub group: &'a str,
     /// The event as JSON text.
     pub event: &'a str,
-    /// The same through retries, so that a reader can drop a repeat.
+    /// The delivery id. It is the same on retries, so that readers can deduplicate.
     pub delivery_id: DeliveryId,
 }
 
-/// Where lines go. A line that was taken is written, or at least handed to the system.
+/// A destination for log lines. An accepted line has at least been passed to the operating system.
 pub trait Sink: Send + Sync {
     /// Writes one line.
     ///
     /// # Errors
-    /// What the system said; then the delivery is tried again.
+    /// Fails on an I/O error. The delivery is then retried.
     fn write(&self, line: Line<'_>) -> io::Result<()>;
 }

@@ -1,4 +1,4 @@
-//! Whether a rule's target may be invoked, by the action that its kind asks for. `routing` decides.
+//! Authorizes target invocations by passing each kind's action to `routing`.
 
 use bascule_model::arn::Arn;
 use bascule_model::time::Millis;
@@ -8,7 +8,7 @@ use bascule_routing::view::{Lane, View};
 
 use crate::kinds;
 
-/// What may be delivered to the lane's target now.
+/// Returns which events may currently be delivered to the lane's target.
 #[must_use]
 pub fn leave(view: &View, lane: &Lane, now: Millis) -> Leave {
     match kinds::of(&lane.target.arn) {
@@ -17,16 +17,16 @@ pub fn leave(view: &View, lane: &Lane, now: Millis) -> Leave {
     }
 }
 
-/// Whether this event may be delivered to the lane's target now; without one, whether every event may.
+/// Authorizes delivering one event to the lane's target, or all events if `about` is `None`.
 ///
 /// # Errors
-/// [`Refused`].
+/// Fails if the delivery is denied or the target kind is unknown.
 pub fn deliverable(view: &View, lane: &Lane, about: Option<&About>, now: Millis) -> Result<(), Refused> {
     let kind = kinds::of(&lane.target.arn).ok_or_else(|| unknown(&lane.target.arn))?;
     invoking::deliverable(view, lane, kind.action(), about, now)
 }
 
-/// The same as [`leave`] of a target that need not be there: a rule's, invoked in `role` or, without one, by the service itself.
+/// Like [`leave`], for a target that need not exist yet. Without a `role`, the events service acts as itself.
 #[must_use]
 pub fn foresee(view: &View, rule: &Arn, role: Option<&str>, target: &Arn, now: Millis) -> Leave {
     match kinds::of(target) {
@@ -35,9 +35,11 @@ pub fn foresee(view: &View, rule: &Arn, role: Option<&str>, target: &Arn, now: M
     }
 }
 
-/// Another node may run a later build, which has the kind.
+/// Returns the denial for an unknown target kind, which a node with a newer build may have stored.
 fn unknown(arn: &Arn) -> Refused {
-    let why =
-        format!("the build of this node has no kind of target for `{arn}`: install the build that the other nodes run");
+    let why = format!(
+        "this node's build does not support the target type of `{arn}`: install the build that the other \
+             nodes run"
+    );
     Refused { told: why.clone(), why }
 }

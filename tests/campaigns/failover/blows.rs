@@ -1,4 +1,4 @@
-//! Each fault, from the blow to the moment when nothing keeps the victim from working any more.
+//! Injects each kind of fault and then undoes it.
 
 use std::time::Duration;
 
@@ -12,32 +12,32 @@ use crate::failover::cluster::Cluster;
 use crate::failover::plan::Fault;
 use crate::unsynced::Written;
 
-/// Milliseconds, from and to.
+/// The lower and upper bound of a random value.
 type Span = (u64, u64);
 
-/// A node that was killed stays away for so long.
+/// How long a killed node stays down.
 const AWAY_MS: Span = (300, 2_500);
-/// So long a pause is.
+/// How long a node is paused.
 const PAUSED_MS: Span = (1_000, 5_000);
-/// So long a node is cut off: past a lease, and now and then past what a view may be behind.
+/// How long a node is partitioned: longer than a lease, and sometimes longer than a view may be stale.
 const CUT_MS: Span = (1_000, 11_000);
-/// The same for each of the cuts of one that flaps, and for each time between two.
+/// How long a flapping link stays up or down.
 const FLAP_MS: Span = (100, 1_200);
-/// Cuts of one that flaps.
+/// The number of flapping cycles.
 const FLAPS: Span = (3, 6);
-/// A daemon whose disk is gone must not acknowledge; it gets a moment in which it could.
+/// How long a daemon runs without its disk, during which it must not acknowledge anything.
 const DISKLESS_MS: Span = (0, 150);
 
-/// What a blow came to.
+/// The result of injecting a fault.
 pub struct Struck {
-    /// Daemons that did not start on what was left.
+    /// Errors of daemons that failed to restart.
     pub wrong: Vec<String>,
 }
 
-/// Strikes, and heals.
+/// Injects a fault and then undoes it.
 ///
 /// # Errors
-/// What keeps it from striking; a daemon that does not come back is a finding.
+/// Fails if the fault cannot be injected. A failed restart is reported as a finding instead.
 pub async fn strike(
     cluster: &mut Cluster,
     fault: Fault,
@@ -82,7 +82,7 @@ pub async fn strike(
         }
     }
     for number in cluster.nodes.numbers() {
-        // Whoever did not start is said already.
+        // Failed starts have already been reported.
         let node = cluster.nodes.node_mut(number)?;
         if wrong.is_empty() && !node.is_running()? {
             wrong.push(format!("node {number} ended by itself:\n{}", node.log_end()));
@@ -91,12 +91,12 @@ pub async fn strike(
     Ok(Struck { wrong })
 }
 
-/// Whether the daemons lose what they acknowledge, on purpose.
+/// Whether the daemons deliberately lose acknowledged data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Planted {
-    /// They do.
+    /// The daemons acknowledge without syncing.
     NoSync,
-    /// They must not.
+    /// The daemons behave normally.
     Nothing,
 }
 
@@ -106,7 +106,7 @@ async fn power_cut(
     chance: &mut Chance,
     is_planted: Planted,
 ) -> Outcome<Vec<String>> {
-    // Half of the cuts leave damage in what was not synced; a daemon that does not sync loses all of it.
+    // Half of the power cuts corrupt unsynced data. A negative control always loses all of it.
     let mut written = Vec::new();
     if is_planted == Planted::Nothing && chance.below(2) == 0 {
         for victim in victims {
@@ -119,7 +119,7 @@ async fn power_cut(
     }
     pause(chance, DISKLESS_MS).await;
     for victim in victims {
-        // One that lost its disk may have ended by itself, which this takes note of too.
+        // This also reaps a daemon that exited after losing its disk.
         cluster.nodes.node_mut(*victim)?.kill9()?;
     }
     for victim in victims {
@@ -134,8 +134,8 @@ async fn power_cut(
     start(cluster, victims, is_planted)
 }
 
-/// Starts daemons together. Those that refuse what is left are a finding; with a planted fault each would, so that the loss is accepted
-/// and it is seen what is lost.
+/// Starts daemons concurrently and returns their failures. A negative control uses `--accept-loss`, so that the daemons
+/// start and the loss can be measured.
 fn start(cluster: &mut Cluster, victims: &[u64], is_planted: Planted) -> Outcome<Vec<String>> {
     let words: &[&str] = if is_planted == Planted::NoSync { &["--accept-loss"] } else { &[] };
     let refused = block_in_place(|| cluster.nodes.start_together(victims, words))?;

@@ -1,4 +1,4 @@
-//! What all callers write down and the campaign reads: puts and what they were told, gaps, writes of the control plane, messages.
+//! Shared records of the load: put outcomes, availability gaps, control writes and received messages.
 
 use std::collections::BTreeMap;
 use std::mem;
@@ -17,19 +17,19 @@ pub struct Gap {
 }
 
 impl Gap {
-    /// Counts from now on.
+    /// Starts measuring at `now`.
     #[must_use]
     pub const fn begin(now: Instant) -> Self {
         Self { last: now, longest: Duration::ZERO }
     }
 
-    /// An acknowledgement.
+    /// Records an acknowledgement.
     pub fn end(&mut self, now: Instant) {
         self.longest = self.longest(now);
         self.last = now;
     }
 
-    /// The longest so far, the one that is open included.
+    /// Returns the longest gap so far, including the current one.
     #[must_use]
     pub fn longest(&self, now: Instant) -> Duration {
         self.longest.max(now.saturating_duration_since(self.last))
@@ -39,27 +39,27 @@ impl Gap {
 /// The longest times without an acknowledgement.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Gaps {
-    /// Of puts, whoever put them.
+    /// The longest gap between puts of any producers.
     pub puts: Duration,
-    /// Of puts of one producer: of the one that waited longest.
+    /// The longest gap seen by a single producer.
     pub producer: Duration,
-    /// Of writes of the control plane.
+    /// The longest gap between control writes.
     pub control: Duration,
 }
 
-/// Writes of the control plane: a slot holds the value that was written into it last.
+/// Control plane writes. Each slot must hold the last value written to it.
 #[derive(Debug, Default)]
 pub struct Writes {
     /// Slot → the last value that was acknowledged.
     pub acknowledged: BTreeMap<u64, u64>,
     /// The value that was sent last, and its slot.
     pub sent: Option<(u64, u64)>,
-    /// How many were acknowledged.
+    /// The number of acknowledged writes.
     pub count: u64,
 }
 
 impl Writes {
-    /// Slots that hold something else than what was acknowledged, or than what was sent after it.
+    /// Reports slots that hold neither the last acknowledged value nor the one in flight.
     #[must_use]
     pub fn wrong(&self, found: &BTreeMap<u64, u64>) -> Vec<String> {
         let other = self.acknowledged.iter().filter(|(slot, value)| {
@@ -72,7 +72,7 @@ impl Writes {
     }
 }
 
-/// The board.
+/// The records shared by the load generators and the campaign.
 #[derive(Debug)]
 pub struct Board {
     acknowledged: AtomicU64,
@@ -88,7 +88,7 @@ pub struct Board {
 }
 
 impl Board {
-    /// An empty one for so many producers.
+    /// Creates empty records for `producers` producers.
     #[must_use]
     pub fn new(producers: usize, now: Instant) -> Self {
         Self {
@@ -105,24 +105,24 @@ impl Board {
         }
     }
 
-    /// A caller is at work, retries and pauses included.
+    /// Marks a caller as busy, including its retries, until the guard is dropped.
     pub fn work(&self) -> Open<'_> {
         self.busy.fetch_add(1, Ordering::SeqCst);
         Open(&self.busy)
     }
 
-    /// Whether nobody is at work.
+    /// Whether no caller is busy.
     #[must_use]
     pub fn is_quiet(&self) -> bool {
         self.busy.load(Ordering::SeqCst) == 0
     }
 
-    /// Lets callers begin nothing new, until they may again.
+    /// Pauses or resumes the start of new calls.
     pub fn hold(&self, is_held: bool) {
         self.is_held.store(is_held, Ordering::SeqCst);
     }
 
-    /// Whether nothing new may begin.
+    /// Whether new calls are paused.
     #[must_use]
     pub fn is_held(&self) -> bool {
         self.is_held.load(Ordering::SeqCst)
@@ -134,7 +134,7 @@ impl Board {
         self.acknowledged.load(Ordering::SeqCst)
     }
 
-    /// What became of entries of one producer.
+    /// Records the outcomes of one producer's entries.
     pub fn told(&self, producer: usize, puts: Vec<Put>, now: Instant) {
         let acknowledged = puts.iter().filter(|put| matches!(put.fate, Fate::Acknowledged(_))).count() as u64;
         if acknowledged > 0 {
@@ -151,34 +151,34 @@ impl Board {
         self.acknowledged.fetch_add(acknowledged, Ordering::SeqCst);
     }
 
-    /// A call was refused, and is repeated.
+    /// Counts a rejected call that will be retried.
     pub fn refused(&self, why: String) {
         *locked(&self.refusals).entry(why).or_default() += 1;
     }
 
-    /// Entries, since the last time.
+    /// Takes the entries recorded since the last call.
     #[must_use]
     pub fn puts(&self) -> Vec<Put> {
         mem::take(&mut *locked(&self.puts))
     }
 
-    /// Messages that were received.
+    /// Records received messages.
     pub fn received(&self, messages: Vec<QueueMessage>) {
         locked(&self.messages).extend(messages);
     }
 
-    /// Messages, since the last time.
+    /// Takes the messages recorded since the last call.
     #[must_use]
     pub fn messages(&self) -> Vec<QueueMessage> {
         mem::take(&mut *locked(&self.messages))
     }
 
-    /// A write of the control plane is sent.
+    /// Records that a control write is being sent.
     pub fn write(&self, slot: u64, value: u64) {
         locked(&self.writes).sent = Some((slot, value));
     }
 
-    /// It is acknowledged.
+    /// Records that a control write was acknowledged.
     pub fn written(&self, slot: u64, value: u64, now: Instant) {
         locked(&self.control_gap).end(now);
         let mut writes = locked(&self.writes);
@@ -186,19 +186,19 @@ impl Board {
         writes.count += 1;
     }
 
-    /// The writes.
+    /// Locks and returns the control writes.
     pub fn writes(&self) -> MutexGuard<'_, Writes> {
         locked(&self.writes)
     }
 
-    /// All gaps are counted from now on.
+    /// Resets all gap measurements.
     pub fn begin_gaps(&self, now: Instant) {
         for gap in [&self.put_gap, &self.control_gap].into_iter().chain(&self.producer_gaps) {
             *locked(gap) = Gap::begin(now);
         }
     }
 
-    /// The longest gaps since then.
+    /// Returns the longest gaps since the last reset.
     #[must_use]
     pub fn gaps(&self, now: Instant) -> Gaps {
         Gaps {
@@ -208,14 +208,14 @@ impl Board {
         }
     }
 
-    /// Why entries were not acknowledged and writes were repeated, and how many each time.
+    /// Returns the number of failed entries and retried writes by reason.
     #[must_use]
     pub fn refusals(&self) -> BTreeMap<String, u64> {
         locked(&self.refusals).clone()
     }
 }
 
-/// Somebody at work. Dropping it ends it.
+/// A guard that marks a caller as busy.
 pub struct Open<'a>(&'a AtomicU64);
 
 impl Drop for Open<'_> {

@@ -9,10 +9,10 @@ use bascule_tests::nodes::{Nodes, Plan};
 
 use crate::disk::Disk;
 
-/// Open attempts and outcomes of a group that are not written: what a failover may repeat. The default, so that lanes are as fast as users have
-/// them.
+/// Maximum unconfirmed deliveries per group, which a failover may duplicate. Equals the default, for realistic
+/// throughput.
 pub const UNCONFIRMED_DELIVERIES: u64 = 1_024;
-/// Shard groups of the cluster: with the control group as many as nodes, so that each leads one while nothing has happened.
+/// The number of shard groups. With the control group, each node initially leads one group.
 pub const GROUPS: u32 = 2;
 /// Nodes of the cluster.
 pub const NODES: u32 = 3;
@@ -20,18 +20,18 @@ pub const NODES: u32 = 3;
 /// How all nodes are started.
 #[derive(Debug, Clone, Default)]
 pub struct Manner {
-    /// Another binary.
+    /// Overrides the daemon binary.
     pub binary: Option<PathBuf>,
-    /// More environment.
+    /// An additional environment variable.
     pub environment: Option<(&'static str, &'static str)>,
-    /// Whether each has a disk whose power can be cut.
+    /// Whether each node gets a disk that can simulate power loss.
     pub has_disks: bool,
 }
 
 /// Nodes and their disks.
 pub struct Cluster {
-    // Unmounted once the processes are gone.
-    /// The daemons, and the wires between them.
+    // Field order matters: stop the processes before unmounting their disks.
+    /// The daemons and their network links.
     pub nodes: Nodes,
     disks: BTreeMap<u64, Disk>,
 }
@@ -40,7 +40,7 @@ impl Cluster {
     /// Forms a cluster in this folder.
     ///
     /// # Errors
-    /// A disk is not made, a daemon does not start, or the cluster is not whole in time.
+    /// Fails if a disk cannot be created, a daemon does not start, or the cluster is not healthy in time.
     pub async fn form(home: &Path, manner: &Manner) -> Outcome<Self> {
         let mut disks = BTreeMap::new();
         if manner.has_disks {
@@ -57,10 +57,10 @@ impl Cluster {
         Ok(Self { nodes: Nodes::form(&plan).await?, disks })
     }
 
-    /// Stops the daemons in order, and lets their disks go.
+    /// Stops the daemons gracefully and unmounts their disks.
     ///
     /// # Errors
-    /// One does not end, or ends with a failure.
+    /// Fails if a daemon does not exit cleanly.
     pub fn stop(self) -> Outcome {
         let Self { nodes, disks: _disks } = self;
         nodes.end()
@@ -69,7 +69,7 @@ impl Cluster {
     /// The disk of a node.
     ///
     /// # Errors
-    /// It has none of its own.
+    /// Fails if the node has no simulated disk.
     pub fn disk(&self, id: u64) -> Outcome<&Disk> {
         self.disks.get(&id).with_context(|| format!("node {id} has no disk of its own"))
     }

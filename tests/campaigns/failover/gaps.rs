@@ -1,4 +1,4 @@
-//! Tables of gaps, beside the goals that speak of them. Pure.
+//! Formats tables that compare availability gaps with their goals.
 
 use std::fmt::Write;
 use std::time::Duration;
@@ -7,17 +7,17 @@ use crate::failover::board::Gaps;
 use crate::failover::page::Strike;
 use crate::failover::plan::{Fault, Role};
 
-/// PD7a: of unkeyed puts half of the gaps are shorter,
+/// The goal for the median gap of unkeyed puts.
 const PUT_MEDIAN_GOAL_MS: u128 = 500;
-/// and all are shorter than this.
+/// The goal for the maximum gap of unkeyed puts.
 const PUT_MOST_GOAL_MS: u128 = 1_500;
-/// PD7b: twice the longest election and a half second.
+/// The goal for the maximum gap of control writes: two election timeouts plus 500 ms.
 const CONTROL_MOST_GOAL_MS: u128 = 2 * 900 + 500;
 
-/// Which gap is meant.
+/// Selects one kind of gap.
 type Figure = fn(&Gaps) -> Duration;
 
-/// The half, 99 of 100, and the most, in milliseconds.
+/// The median, 99th percentile and maximum, in milliseconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Spread {
     count: usize,
@@ -31,13 +31,13 @@ impl Spread {
         let mut all: Vec<u128> = strikes.iter().map(|strike| figure(&strike.gaps).as_millis()).collect();
         all.sort_unstable();
         let count = all.len();
-        // The least that so many of a hundred do not exceed.
+        // Nearest-rank percentile.
         let at = |of_100: usize| all.get((count * of_100).div_ceil(100).saturating_sub(1)).copied();
         Some(Self { count, median: at(50)?, most_of_100: at(99)?, most: at(100)? })
     }
 }
 
-/// The goals' table and that of every fault and role.
+/// Formats the goals table and the breakdown by fault and role.
 #[must_use]
 pub fn tables(strikes: &[Strike]) -> String {
     format!("{}\n{}", goals(strikes), by_fault_and_role(strikes))
@@ -61,7 +61,7 @@ fn goals(strikes: &[Strike]) -> String {
             let is_reached = most <= most_goal && median_goal.is_none_or(|goal| median <= goal);
             let goal = median_goal.map(|goal| format!("p50 < {goal}, ")).unwrap_or_default();
             let verdict = if is_reached { "reached" } else { "missed" };
-            // A String takes everything.
+            // Writing to a String cannot fail.
             let _ = writeln!(
                 text,
                 "| {name} | {count} | {median} | {most_of_100} | {most} | {goal}max < {most_goal} | {verdict} |"

@@ -1,5 +1,5 @@
-//! Callers over all nodes by the client library: producers, a writer of the control plane, consumers. The library goes to another node
-//! when one fails, and repeats a put only if it certainly was not written.
+//! Generates load with producers, a control plane writer and consumers. They use the client library, which fails over
+//! and retries only puts that certainly were not stored.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -29,42 +29,42 @@ use crate::failover::session::Door;
 pub const SOURCE: &str = "failover";
 /// The queue of the queue lane.
 pub const QUEUE: &str = "kept";
-/// Tags that a resource gets: fewer than it may have.
+/// Tags per resource. Below the tag limit.
 const KEYS: u64 = 40;
 
-/// Producers at once.
+/// The number of concurrent producers.
 pub const PRODUCERS: usize = 8;
-/// Consumers of the queue at once.
+/// The number of concurrent queue consumers.
 const CONSUMERS: usize = 6;
 /// Entries of a call.
 const BATCH: u64 = 10;
-/// Time of one call of a producer: all of them together put 800 entries in a second, which leaves a small machine its processors.
+/// Interval between a producer's calls. Gives 800 entries per second in total, which does not saturate a small machine.
 const PUT_EVERY: Duration = Duration::from_millis(100);
-/// The same of the writer of the control plane.
+/// Interval between control plane writes.
 const WRITE_EVERY: Duration = Duration::from_millis(100);
-/// What one node may take to answer a put or a write, as PD8 says, and what a call may take over all nodes.
+/// Deadlines for puts and control writes: per node, and for the whole call.
 const PUT_DEADLINES: Deadlines = Deadlines { attempt_ms: 1_000, call_ms: 10_000 };
-/// The same of a receive, which waits a second for the first message.
+/// Deadlines for receives, which include a one-second long poll.
 const RECEIVE_DEADLINES: Deadlines = Deadlines { attempt_ms: 2_500, call_ms: 10_000 };
-/// Milliseconds for a look at one node.
+/// Timeout of a status request to one node.
 pub const LOOK_MS: u64 = 3_000;
 /// A pause after a call that failed at all nodes.
 const PAUSE: Duration = Duration::from_millis(20);
-/// A message that was received is hidden for so long.
+/// The visibility timeout of received messages.
 const HIDDEN_SECONDS: u32 = 5;
 
 /// All callers, and the nodes that producers call.
 pub struct Load {
-    /// Where puts go: a clone of what all producers share.
+    /// A clone of the endpoints that all producers share.
     pub puts: Endpoints,
-    // Dropped, they end.
+    // Dropping the set aborts the tasks.
     _tasks: JoinSet<()>,
 }
 
-/// Starts all callers over these nodes, with the rules whose tags are written.
+/// Starts all callers. The control plane writer sets tags on `rules`.
 ///
 /// # Errors
-/// The contexts cannot be used.
+/// Fails if a context is invalid.
 pub fn start(contexts: &[Context], board: &Arc<Board>, rules: &[String]) -> Outcome<Load> {
     let over = |deadlines| -> Outcome<Endpoints> {
         Ok(Endpoints::new(contexts, Arc::new(Air), Arc::new(Air))?.with_deadlines(deadlines))
@@ -88,7 +88,7 @@ async fn produce(number: usize, nodes: Endpoints, board: Arc<Board>) {
     let mut next = 0;
     loop {
         ticks.tick().await;
-        // At work first: whoever holds all and finds nobody at work may trust in it.
+        // Become busy before checking for a pause, so that "paused and idle" guarantees that no call starts.
         let _work = board.work();
         if board.is_held() {
             continue;
@@ -117,10 +117,10 @@ async fn produce(number: usize, nodes: Endpoints, board: Arc<Board>) {
     }
 }
 
-/// What became of one entry.
+/// The result of one attempt to put an entry.
 enum Told {
     Over(Fate),
-    /// It certainly was not written, and why.
+    /// The entry certainly was not stored, for this reason.
     NotWritten(String),
 }
 
@@ -152,7 +152,7 @@ fn of_error(error: &Error) -> Told {
 fn of_reason(reason: Option<Reason>, name: &str) -> Told {
     match reason.map(|reason| (reason, reason.again())) {
         Some((_, Again::Later)) => Told::NotWritten(name.to_owned()),
-        // Whoever withdraws a call, or breaks in it, does not know what became of it, although repeating it is not advised.
+        // Cancelled calls and internal errors have an unknown outcome, even though they are not marked as retryable.
         Some((reason, Again::Never)) if reason != Reason::Cancelled && reason != Reason::Internal => {
             Told::Over(Fate::Refused(name.to_owned()))
         }
@@ -160,12 +160,12 @@ fn of_reason(reason: Option<Reason>, name: &str) -> Told {
     }
 }
 
-/// Where a write goes: the rule's place, the tag's key.
+/// Maps a slot to a rule index and a tag key.
 fn place(slot: u64) -> (u64, String) {
     (slot / KEYS, format!("slot-{}", slot % KEYS))
 }
 
-/// Writes tags, one after the other, each until it is acknowledged: the same value into the same slot, under one request id.
+/// Writes tags one at a time, retrying each with the same request id until it is acknowledged.
 async fn write(nodes: Endpoints, board: Arc<Board>, rules: Vec<String>) {
     let mut ticks = interval(WRITE_EVERY);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -200,7 +200,7 @@ async fn write(nodes: Endpoints, board: Arc<Board>, rules: Vec<String>) {
     }
 }
 
-/// An error without what differs each time.
+/// Returns a stable label for an error, without variable details.
 fn word(error: &Error) -> String {
     match error {
         Error::Refused(refusal) => refusal.reason.name().to_owned(),
@@ -212,7 +212,7 @@ fn word(error: &Error) -> String {
 /// The values that tags of these rules hold, by slot.
 ///
 /// # Errors
-/// The node does not say.
+/// Fails if the tags cannot be read.
 pub async fn held(door: &mut Door, rules: &[String]) -> Outcome<BTreeMap<u64, u64>> {
     let client = door.client().await?;
     let mut held = BTreeMap::new();
@@ -228,7 +228,7 @@ pub async fn held(door: &mut Door, rules: &[String]) -> Outcome<BTreeMap<u64, u6
     Ok(held)
 }
 
-/// Receives and deletes, through whatever happens.
+/// Keeps receiving and deleting messages, regardless of errors.
 async fn consume(nodes: Endpoints, board: Arc<Board>) {
     loop {
         if let Err(error) = receive(&nodes, &board).await {
@@ -248,7 +248,7 @@ async fn receive(nodes: &Endpoints, board: &Board) -> Result<(), Error> {
     let receive = |session: Session, request| async move { session.queues().receive_message(request).await };
     let messages = nodes.call(Repeat::Freely, request, receive).await?.messages;
     let receipt_handles: Vec<String> = messages.iter().map(|message| message.receipt_handle.clone()).collect();
-    // Whatever becomes of the deletion: what was received is received, and comes again at most.
+    // Record the messages even if deleting fails. At worst they are received again.
     board.received(messages);
     if receipt_handles.is_empty() {
         return Ok(());

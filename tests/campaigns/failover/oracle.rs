@@ -1,12 +1,12 @@
-//! What was acknowledged and what arrived, event by event, kept up while both go on. Pure.
+//! Incrementally reconciles acknowledged events with delivered ones.
 //!
-//! Each event has one lane, said by the end of its mark.
+//! Each event belongs to one lane, determined by the suffix of its mark.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use bascule_tests::ledger::{Arrived, Fate, Put};
 
-/// Things that are named of a finding.
+/// Maximum examples per finding.
 const NAMED: usize = 5;
 
 /// Where an event goes.
@@ -14,26 +14,26 @@ const NAMED: usize = 5;
 pub enum Lane {
     /// To a receiver, which may get it again after a failover.
     Hook,
-    /// Into a queue, which it enters in the apply of its put: once.
+    /// To a queue. The message is enqueued exactly once, when its put is applied.
     Queue,
 }
 
 impl Lane {
-    /// The ends of the marks of this lane.
+    /// The mark suffixes that select this lane.
     #[must_use]
     pub const fn ends(self) -> &'static [&'static str] {
         match self {
             Self::Hook => &["0", "1", "2", "3", "4", "5", "6", "7"],
-            // A receive and a deletion are writes too: more would take longer than their puts.
+            // Receives and deletes are writes too, so with a larger share the consumers would fall behind.
             Self::Queue => &["8", "9"],
         }
     }
 }
 
-/// One mark's arrivals: by id, how often.
+/// The number of arrivals of one mark, by event id.
 type Arrivals = BTreeMap<String, u64>;
 
-/// The account so far.
+/// The acknowledged and delivered events so far.
 #[derive(Debug, Default)]
 pub struct Oracle {
     /// Mark → id and the number of the acknowledgement.
@@ -48,7 +48,7 @@ pub struct Oracle {
 }
 
 impl Oracle {
-    /// What a producer was told of one entry.
+    /// Records the outcome of one entry.
     pub fn put(&mut self, put: Put) {
         match put.fate {
             Fate::Acknowledged(id) => {
@@ -61,7 +61,7 @@ impl Oracle {
             Fate::Unknown(_) => {
                 self.unknown.insert(put.mark);
             }
-            // If it arrives all the same, nobody put it.
+            // If a rejected event arrives anyway, it is reported as unexpected.
             Fate::Refused(_) => {}
         }
     }
@@ -89,7 +89,7 @@ impl Oracle {
         self.acknowledgements
     }
 
-    /// Puts of which nobody knows what became.
+    /// The number of puts with an unknown outcome.
     #[must_use]
     pub fn unknown(&self) -> u64 {
         self.unknown.len() as u64
@@ -107,26 +107,27 @@ impl Oracle {
         self.arrived.values().map(|ids| ids.len() as u64).sum()
     }
 
-    /// Arrivals at the receiver beyond the first of an event.
+    /// The number of duplicate webhook deliveries.
     #[must_use]
     pub const fn repeats(&self) -> u64 {
         self.repeats
     }
 
-    /// Of the first so many acknowledged events, those that have not arrived.
+    /// Counts the events among the first `of_first` acknowledged ones that have not arrived.
     #[must_use]
     pub fn missing(&self, of_first: u64) -> u64 {
         self.missing.range(..=of_first).count() as u64
     }
 
-    /// Some of them.
+    /// Returns a few examples of missing events.
     #[must_use]
     pub fn named_missing(&self) -> Vec<String> {
         let id = |mark: &String| self.acknowledged.get(mark).map(|(id, _)| id.as_str()).unwrap_or_default();
         self.missing.values().take(NAMED).map(|mark| format!("{mark} = {}", id(mark))).collect()
     }
 
-    /// What is wrong whoever waits for how long: call it while no put is open, since an event may arrive before its producer is told.
+    /// Returns violations that waiting cannot fix. Call it only while no put is in flight, since an event may arrive
+    /// before its acknowledgement.
     #[must_use]
     pub fn wrong(&self) -> Vec<String> {
         let mut wrong = Vec::new();
@@ -142,7 +143,7 @@ impl Oracle {
         wrong
     }
 
-    /// Another event than the acknowledged one, two events of one put, or one that was never put.
+    /// Whether an arrival has the wrong id, was stored twice, or was never put.
     fn is_strange(&self, mark: &String, ids: &Arrivals) -> bool {
         match self.acknowledged.get(mark) {
             Some((id, _)) => ids.keys().any(|other| other != id),
@@ -163,7 +164,8 @@ mod tests {
         Arrived { id: id.to_owned(), mark: mark.to_owned() }
     }
 
-    /// Puts (id, `?` for an unknown one, `!` for a refused one) and arrivals, against missing, repeats, and how many kinds of wrong.
+    /// Checks the numbers of missing events, duplicates and findings. Each put has an event id, `?` (unknown) or `!`
+    /// (rejected).
     fn check(puts: &[(&str, &str)], arrivals: &[(Lane, &str, &str)], missing: u64, repeats: u64, wrong: usize) {
         for arrivals_first in [0, arrivals.len()] {
             let mut oracle = Oracle::default();

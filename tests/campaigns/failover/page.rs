@@ -1,4 +1,4 @@
-//! The page of a failover's campaign: every fault with its figures, the gaps, the account. Pure but for the machine's description.
+//! Formats the report of a failover campaign: faults, availability gaps and event totals.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -11,42 +11,42 @@ use crate::failover::cluster::{GROUPS, UNCONFIRMED_DELIVERIES};
 use crate::failover::gaps;
 use crate::failover::plan::{Fault, Role};
 
-/// What one fault was like.
+/// The measurements of one fault.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Strike {
-    /// What was done.
+    /// The kind of fault.
     pub fault: Fault,
-    /// What the victim was.
+    /// The victim's role.
     pub role: Role,
-    /// Its number.
+    /// The victim's node id.
     pub node: u64,
-    /// The groups that it led, or of a follower those that it followed, each with its term before and after.
+    /// The groups that the victim led (or followed, if it led none), with their terms before and after.
     pub groups: Vec<(u32, u64, u64)>,
-    /// Puts that were not answered at that moment: of all nodes, and of the victim.
+    /// Puts in flight at the time of the fault: in total, and at the victim.
     pub unanswered: (usize, usize),
-    /// The longest times without an acknowledgement, from the fault until all was whole again.
+    /// The longest gaps between acknowledgements, from the fault until recovery.
     pub gaps: Gaps,
-    /// Entries that were acknowledged since the fault before.
+    /// Entries acknowledged since the previous fault.
     pub acknowledged: u64,
-    /// Terms that all groups went on since the fault before.
+    /// The total term increase of all groups since the previous fault.
     pub terms: u64,
-    /// Those of the shard groups: each ends at most one lead.
+    /// The term increase of the shard groups, an upper bound on their leader changes.
     pub leads_ended: u64,
-    /// Deliveries to the receiver beyond the first, since the fault before.
+    /// Duplicate webhook deliveries since the previous fault.
     pub repeats: u64,
-    /// The most that there may be.
+    /// The maximum allowed duplicates.
     pub repeats_limit: u64,
-    /// From the fault's end, the start of the killed included, until all replicas were there and had caught up.
+    /// Time from the end of the fault, including any restart, until all replicas had caught up.
     pub whole_after: Duration,
-    /// From then until everything acknowledged had arrived.
+    /// Additional time until all acknowledged events had arrived.
     pub drained_after: Duration,
-    /// What was slow, and is not wrong.
+    /// Slow recoveries, which do not fail the campaign.
     pub slow: Vec<String>,
-    /// What was wrong.
+    /// Findings that fail the campaign.
     pub wrong: Vec<String>,
 }
 
-/// What shard groups may repeat when so many of their terms have ended: each of them what was not confirmed.
+/// Returns the maximum duplicates that this many shard leader changes may cause.
 #[must_use]
 pub const fn repeats_of(leads_ended: u64) -> u64 {
     leads_ended * UNCONFIRMED_DELIVERIES
@@ -67,7 +67,7 @@ impl Strike {
     }
 }
 
-/// One line for whoever watches.
+/// Formats a progress line.
 #[must_use]
 pub fn line(number: usize, of: usize, strike: &Strike) -> String {
     format!(
@@ -92,23 +92,23 @@ pub fn line(number: usize, of: usize, strike: &Strike) -> String {
     )
 }
 
-/// Everything that is told.
+/// The content of the report.
 pub struct Page<'a> {
-    /// The commit that was checked out when it began.
+    /// The commit that was checked out when the campaign started.
     pub commit: &'a str,
-    /// What was asked for.
+    /// The campaign's arguments.
     pub arguments: &'a Arguments,
     /// Faults that were planned.
     pub planned: usize,
     /// Every fault.
     pub strikes: &'a [Strike],
-    /// The last findings, of no single fault.
+    /// Final findings that belong to no single fault.
     pub wrong: &'a [String],
-    /// Figures of the whole, with their names.
+    /// Named totals for the whole campaign.
     pub figures: Vec<(String, u64)>,
-    /// How long it took.
+    /// The campaign's duration.
     pub took: Duration,
-    /// Whether it passed.
+    /// Whether the campaign passed.
     pub has_passed: bool,
 }
 
@@ -126,7 +126,7 @@ pub fn verdict(page: &Page<'_>) -> String {
     }
 }
 
-/// How many of each, by fault and role.
+/// Formats the number of faults by kind and role.
 fn counts(strikes: &[Strike]) -> String {
     let mut rows: BTreeMap<Fault, [usize; Role::ALL.len()]> = BTreeMap::new();
     for strike in strikes {
@@ -137,13 +137,13 @@ fn counts(strikes: &[Strike]) -> String {
     let mut text = format!("| fault | {names} | all |\n|{}\n", "---|".repeat(Role::ALL.len() + 2));
     for (fault, row) in rows {
         let cells = row.map(|count| count.to_string()).join(" | ");
-        // A String takes everything.
+        // Writing to a String cannot fail.
         let _ = writeln!(text, "| {} | {cells} | {} |", fault.word(), row.iter().sum::<usize>());
     }
     text
 }
 
-/// How often so many terms went by.
+/// Formats the term increases by kind of fault.
 fn terms(strikes: &[Strike]) -> String {
     let mut rows: BTreeMap<Fault, Vec<u64>> = BTreeMap::new();
     for strike in strikes {
@@ -186,14 +186,14 @@ fn all(strikes: &[Strike]) -> String {
     text
 }
 
-/// What is slow and not wrong.
+/// Lists the slow recoveries.
 fn slow(strikes: &[Strike]) -> String {
     let rows = (1..).zip(strikes).flat_map(|(number, strike)| strike.slow.iter().map(move |slow| (number, slow)));
     let text: String = rows.map(|(number, slow)| format!("- fault {number}: {slow}\n")).collect();
     if text.is_empty() { "Nothing was slow.\n".to_owned() } else { format!("Slow, and not wrong:\n\n{text}") }
 }
 
-/// What is the same on every page.
+/// The report's fixed introduction.
 fn introduction() -> String {
     format!(
         "Three daemons in three zones, {GROUPS} shard groups. 8 producers put batches of ten without a key or token over all nodes by the client\n\
@@ -214,7 +214,7 @@ fn introduction() -> String {
     )
 }
 
-/// The page.
+/// Formats the report.
 #[must_use]
 pub fn text(page: &Page<'_>) -> String {
     let Arguments { seed, typed, planted, .. } = page.arguments;
@@ -250,7 +250,7 @@ pub fn text(page: &Page<'_>) -> String {
 pub mod tests {
     use super::*;
 
-    /// A strike whose control gap is twice that of its puts.
+    /// Builds a test record whose control gap is twice its put gap.
     pub fn strike(fault: Fault, role: Role, gap_ms: u64) -> Strike {
         let ms = Duration::from_millis;
         Strike {

@@ -1,38 +1,38 @@
-//! Which faults strike whom, drawn from one seed. Pure.
+//! Plans the faults and their victims' roles from a seed.
 
 use bascule_tests::chance::Chance;
 
-/// What is done to a node.
+/// A fault to inject into a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Fault {
     /// SIGKILL, and a start on the same folder.
     Kill,
     /// SIGSTOP for a while.
     Pause,
-    /// Nothing comes to it or from it.
+    /// All of the node's peer traffic is blocked.
     CutOff,
-    /// Nothing comes from it; what is sent to it arrives.
+    /// Only the node's outgoing traffic is blocked.
     CutOneWay,
-    /// Cut off and not, again and again.
+    /// The node is repeatedly partitioned and reconnected.
     Flapping,
-    /// Its disk loses what is not synced.
+    /// The node's disk loses unsynced data.
     PowerCut,
-    /// The same of all nodes at once.
+    /// All nodes lose power at once.
     PowerCutOfAll,
 }
 
 impl Fault {
-    /// Every fault, in the order of tables.
+    /// All faults, in report order.
     pub const ALL: [Self; 7] =
         [Self::Kill, Self::Pause, Self::CutOff, Self::CutOneWay, Self::Flapping, Self::PowerCut, Self::PowerCutOfAll];
 
-    /// Whether it is done to a disk.
+    /// Whether the fault needs a simulated disk.
     #[must_use]
     pub const fn takes_a_disk(self) -> bool {
         matches!(self, Self::PowerCut | Self::PowerCutOfAll)
     }
 
-    /// What a table calls it.
+    /// The name used in reports.
     #[must_use]
     pub const fn word(self) -> &'static str {
         match self {
@@ -47,7 +47,7 @@ impl Fault {
     }
 }
 
-/// Whom it strikes, by what a node leads at that moment.
+/// A node's leadership role at the time of a fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Role {
     /// The leader of the control group, and of nothing else.
@@ -56,7 +56,7 @@ pub enum Role {
     Shards,
     /// The leader of the control group, which leads a shard group too.
     Both,
-    /// One that leads nothing.
+    /// A node that leads no group.
     Follower,
 }
 
@@ -64,7 +64,7 @@ impl Role {
     /// Every role.
     pub const ALL: [Self; 4] = [Self::Control, Self::Shards, Self::Both, Self::Follower];
 
-    /// What a table calls it.
+    /// The name used in reports.
     #[must_use]
     pub const fn word(self) -> &'static str {
         match self {
@@ -75,7 +75,7 @@ impl Role {
         }
     }
 
-    /// The role of a node that leads the control group or not, and so many shard groups.
+    /// Derives the role from the groups that a node leads.
     #[must_use]
     pub const fn of(leads_control: bool, shards: usize) -> Self {
         match (leads_control, shards) {
@@ -87,18 +87,18 @@ impl Role {
     }
 }
 
-/// How many of each.
+/// The number of faults of each kind.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Wanted {
     /// Kills.
     pub kills: u32,
     /// Pauses and partitions.
     pub cuts: u32,
-    /// Power cuts; every third of them is of all nodes.
+    /// Power cuts. Every third one affects all nodes.
     pub power: u32,
 }
 
-/// The faults of a campaign, in their order: each kind over all roles.
+/// Returns the faults in random order, with each kind spread across all roles.
 #[must_use]
 pub fn plan(wanted: Wanted, chance: &mut Chance) -> Vec<(Fault, Role)> {
     const CUTS: [Fault; 4] = [Fault::Pause, Fault::CutOff, Fault::CutOneWay, Fault::Flapping];
@@ -111,7 +111,7 @@ pub fn plan(wanted: Wanted, chance: &mut Chance) -> Vec<(Fault, Role)> {
         let before = plan.iter().filter(|(other, _)| *other == fault).count();
         plan.push((fault, Role::ALL[before % Role::ALL.len()]));
     }
-    // Fisher and Yates, from the back.
+    // Fisher-Yates shuffle.
     for last in (1..plan.len()).rev() {
         let other = usize::try_from(chance.below(last as u64 + 1)).unwrap_or_default();
         plan.swap(last, other);

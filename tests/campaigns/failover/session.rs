@@ -1,4 +1,4 @@
-//! A way to one node that is opened when it is needed, and anew after it broke.
+//! A connection to one node that is opened on demand and reopened after a failure.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,12 +9,12 @@ use bascule_tests::Outcome;
 use bascule_tests::chance::Air;
 use bascule_tests::client::Client;
 
-/// How long a connection may take.
+/// Connection timeout.
 const CONNECT_LIMIT: Duration = Duration::from_millis(1_000);
 
-/// One.
+/// A lazily opened connection to one node.
 pub struct Door {
-    /// The node behind it.
+    /// The node's id.
     pub node: u64,
     context: Context,
     attempt_ms: u64,
@@ -22,16 +22,16 @@ pub struct Door {
 }
 
 impl Door {
-    /// To this node, with so many milliseconds for each call.
+    /// Prepares a connection with a timeout of `attempt_ms` per call.
     #[must_use]
     pub const fn to(node: u64, context: Context, attempt_ms: u64) -> Self {
         Self { node, context, attempt_ms, open: None }
     }
 
-    /// The client, connected if it is not.
+    /// Returns the client, connecting first if necessary.
     ///
     /// # Errors
-    /// There is no connection, in which case nothing was sent.
+    /// Fails if the connection cannot be established. No request has been sent then.
     pub async fn client(&mut self) -> Outcome<Client> {
         if let Some(open) = &self.open {
             return Ok(open.clone());
@@ -44,7 +44,7 @@ impl Door {
         Ok(client)
     }
 
-    /// The connection is of no use any more.
+    /// Drops the connection, so that the next call reconnects.
     pub fn close(&mut self) {
         self.open = None;
     }

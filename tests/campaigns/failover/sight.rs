@@ -1,4 +1,4 @@
-//! The cluster as a node that answers sees it: who leads what, in which term, and whether all have caught up.
+//! A snapshot of the cluster's status: leaders, terms and replication progress.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,21 +13,21 @@ use crate::failover::session::Door;
 
 /// The number of the control group.
 pub const CONTROL: u32 = 0;
-/// How long a node may take to say what it sees.
+/// Timeout of a status request.
 const ASK_LIMIT: Duration = Duration::from_secs(3);
 
 /// One group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Group {
-    /// Who leads it; 0: nobody.
+    /// The leader's node id, or 0 if there is none.
     pub leader: u64,
-    /// In which term.
+    /// The current term.
     pub term: u64,
-    /// Its replicas.
+    /// The number of replicas.
     pub replicas: usize,
-    /// Those of them that vote and have what the leader has.
+    /// The number of voters that have caught up.
     pub ready: usize,
-    /// The entries that the one lacks which lacks most.
+    /// The largest lag of any replica, in entries.
     pub lag: u64,
 }
 
@@ -35,22 +35,22 @@ pub struct Group {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Sight(pub BTreeMap<u32, Group>);
 
-/// Whom a fault strikes.
+/// The node chosen for a fault.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Victim {
     /// The node.
     pub node: u64,
-    /// What it is.
+    /// The node's role.
     pub role: Role,
-    /// The groups that it leads; of a follower, those that it follows.
+    /// The groups that the node leads, or all groups if it leads none.
     pub groups: Vec<u32>,
 }
 
 impl Sight {
-    /// As the first node that answers sees it.
+    /// Returns the status from the first node that responds.
     ///
     /// # Errors
-    /// None does.
+    /// Fails if no node responds.
     pub async fn any(doors: &mut [Door]) -> Outcome<Self> {
         let mut said = String::new();
         for door in doors {
@@ -63,10 +63,10 @@ impl Sight {
         bail!("no node says what it sees: {said}")
     }
 
-    /// As every node sees it, each asked.
+    /// Returns the status from every node.
     ///
     /// # Errors
-    /// One does not answer.
+    /// Fails if any node does not respond.
     pub async fn all(doors: &mut [Door]) -> Outcome<Vec<Self>> {
         let mut sights = Vec::new();
         for door in doors {
@@ -76,7 +76,7 @@ impl Sight {
         Ok(sights)
     }
 
-    /// Of each group the newest that any node says: each hears of the others once a second, and knows of itself at once.
+    /// Merges the newest state of each group. A node's information about its peers can be a second old.
     #[must_use]
     pub fn newest(sights: &[Self]) -> Self {
         let mut newest = Self::default();
@@ -108,7 +108,7 @@ impl Sight {
         Self(rows.collect())
     }
 
-    /// Whether each group is led, and has this many replicas, all of them ready.
+    /// Whether every group has a leader and `replicas` replicas, all ready.
     #[must_use]
     pub fn is_whole(&self, groups: usize, replicas: usize) -> bool {
         let is_well = |group: &Group| group.leader != 0 && group.replicas == replicas && group.ready == replicas;
@@ -121,20 +121,20 @@ impl Sight {
         self.0.get(&group).map_or(0, |group| group.term)
     }
 
-    /// Terms that all groups have gone on since an earlier sight.
+    /// Returns the total term increase of all groups since `earlier`.
     #[must_use]
     pub fn terms_since(&self, earlier: &Self) -> u64 {
         self.0.iter().map(|(id, group)| group.term.saturating_sub(earlier.term(*id))).sum()
     }
 
-    /// The same of shard groups alone.
+    /// Returns the total term increase of the shard groups since `earlier`.
     #[must_use]
     pub fn shard_terms_since(&self, earlier: &Self) -> u64 {
         let control = self.term(CONTROL).saturating_sub(earlier.term(CONTROL));
         self.terms_since(earlier) - control
     }
 
-    /// What a node is now.
+    /// Returns a node's current role and groups.
     #[must_use]
     pub fn role(&self, node: u64) -> Victim {
         let led: Vec<u32> = self.led_by(node).collect();
@@ -149,8 +149,8 @@ impl Sight {
         nodes.iter().any(|node| self.role(*node).role == role)
     }
 
-    /// Whom to drain so that somebody comes to have a role that nobody has: another than the leader of control, which takes over what it
-    /// leads, or not. None: draining is no way there.
+    /// Picks a node other than the control leader whose draining may give some node `role`. Returns `None` if draining
+    /// cannot help.
     #[must_use]
     pub fn to_drain(&self, role: Role, nodes: &[u64]) -> Option<u64> {
         let control = self.0.get(&CONTROL)?.leader;
@@ -165,10 +165,10 @@ impl Sight {
         self.0.iter().filter(move |(_, group)| group.leader == node).map(|(id, _)| *id)
     }
 
-    /// Somebody with this role, if there is one; else whoever comes nearest to it.
+    /// Picks a node with `role`, or else with the closest role.
     ///
     /// # Errors
-    /// Nobody leads the control group.
+    /// Fails if the control group has no leader.
     pub fn victim(&self, role: Role, nodes: &[u64], chance: &mut Chance) -> Outcome<Victim> {
         let control = self.0.get(&CONTROL).context("no control group is seen")?.leader;
         anyhow::ensure!(control != 0, "nobody leads the control group");

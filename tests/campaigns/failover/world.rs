@@ -1,4 +1,4 @@
-//! A cluster with everything around it: receiver, rules, callers, and the account of every event and every written tag.
+//! The failover test environment: cluster, receiver, rules, load, and the records of all events and tag writes.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -21,36 +21,36 @@ use crate::failover::plan::Role;
 use crate::failover::session::Door;
 use crate::failover::sight::Sight;
 
-/// Until all replicas have caught up, and until what was acknowledged has arrived, without load: what takes longer does not come.
+/// Timeout for replicas and deliveries to catch up while the load is paused.
 const HEAL_LIMIT: Duration = Duration::from_secs(120);
-/// So long the load goes on meanwhile: on a machine that is busy it may keep the rest from what they have to do.
+/// How long to wait under load before pausing it. On a busy machine, the load may starve the recovery.
 const LOADED_LIMIT: Duration = Duration::from_secs(20);
-/// The same where a fault is planted, and what is missing is what is looked for.
+/// A shorter timeout for negative controls, where events are expected to be missing.
 const PLANTED_LIMIT: Duration = Duration::from_secs(20);
 /// Rules whose tags are written.
 const TAGGED: usize = 5;
-/// How long leads may take to move to where they are wanted.
+/// Timeout for leadership to move after a drain.
 const STEER_LIMIT: Duration = Duration::from_secs(3);
-/// How long callers may take to come to rest.
+/// Timeout for in-flight calls to finish after a pause.
 const REST_LIMIT: Duration = Duration::from_secs(30);
 /// How long the load before a fault may take, on a machine that does other work too.
 const LOAD_LIMIT: Duration = Duration::from_secs(120);
 
-/// Everything.
+/// The cluster under test with its load and records.
 pub struct World {
-    // Callers go first, and the nodes last.
+    // Field order matters: drop the load first and the nodes last.
     load: Option<Load>,
-    /// What callers write down.
+    /// The callers' records.
     pub board: Arc<Board>,
-    /// The account.
+    /// The reconciliation of acknowledged and delivered events.
     pub oracle: Oracle,
-    /// A way to each node.
+    /// A connection to each node.
     pub doors: Vec<Door>,
     rules: Vec<String>,
     requests: Requests,
     messages: Messages,
     _receiver: Receiver,
-    /// How long everything may take that must come.
+    /// Timeout for recovery and deliveries.
     patience: Duration,
     lost_writes: u64,
     /// The daemons.
@@ -58,10 +58,10 @@ pub struct World {
 }
 
 impl World {
-    /// Founds a cluster in this folder and makes all that is needed. Nobody calls yet.
+    /// Initializes a cluster in `home` and creates its resources. Does not start the load.
     ///
     /// # Errors
-    /// A daemon's, or a refusal.
+    /// Fails if a daemon does not start or a call is rejected.
     pub async fn build(home: &Path, manner: &Manner, is_planted: bool) -> Outcome<Self> {
         let cluster = Cluster::form(home, manner).await?;
         let nodes = &cluster.nodes;
@@ -100,26 +100,26 @@ impl World {
         })
     }
 
-    /// Lets all callers begin.
+    /// Starts the load.
     ///
     /// # Errors
-    /// A file of a certificate cannot be read.
+    /// Fails if a certificate file cannot be read.
     pub fn begin(&mut self) -> Outcome {
         self.board.begin_gaps(Instant::now());
         self.load = Some(load::start(&self.cluster.nodes.contexts()?, &self.board, &self.rules)?);
         Ok(())
     }
 
-    /// Ends all callers, and stops the daemons in order.
+    /// Stops the load, then stops the daemons gracefully.
     ///
     /// # Errors
-    /// One does not end, or ends with a failure.
+    /// Fails if a daemon does not exit cleanly.
     pub fn stop(self) -> Outcome {
         drop(self.load);
         self.cluster.stop()
     }
 
-    /// Calls of producers without an answer: at all nodes, and at one.
+    /// Returns the number of puts in flight: in total, and at `node`.
     #[must_use]
     pub fn unanswered(&self, node: u64) -> (usize, usize) {
         let Some(load) = &self.load else { return (0, 0) };
@@ -128,18 +128,18 @@ impl World {
         (self.cluster.nodes.numbers().into_iter().map(at).sum(), at(node))
     }
 
-    /// Waits until all replicas of all groups are there and have caught up, under load.
+    /// Waits under load until all replicas of all groups have caught up.
     ///
     /// # Errors
-    /// They have not for a while, which is slow and may be no more.
+    /// Fails on timeout, which may only mean that the machine is slow.
     pub async fn whole(&mut self) -> Outcome<Sight> {
         whole(&mut self.doors, LOADED_LIMIT.min(self.patience)).await
     }
 
-    /// The same without load: what does not come then is stuck.
+    /// Like [`World::whole`], with the load paused. A timeout here means that the cluster is stuck.
     ///
     /// # Errors
-    /// They have not in time.
+    /// Fails on timeout.
     pub async fn whole_at_rest(&mut self) -> Outcome<Sight> {
         self.board.hold(true);
         let sight = whole(&mut self.doors, self.patience).await;
@@ -147,10 +147,10 @@ impl World {
         sight
     }
 
-    /// The newest that nodes say, of those that answer.
+    /// Returns the newest status that the nodes report.
     ///
     /// # Errors
-    /// None does.
+    /// Fails if no node responds.
     pub async fn sight(&mut self) -> Outcome<Sight> {
         match Sight::all(&mut self.doors).await {
             Ok(sights) => Ok(Sight::newest(&sights)),
@@ -158,10 +158,10 @@ impl World {
         }
     }
 
-    /// Sees to it that somebody has this role, if that can be had by draining a node; the drained one.
+    /// Drains a node if that may give some node `role`. Returns the drained node.
     ///
     /// # Errors
-    /// Nobody says what he sees, or refuses.
+    /// Fails if no node responds or the drain is rejected.
     pub async fn steer(&mut self, role: Role) -> Outcome<Option<u64>> {
         let nodes = self.cluster.nodes.numbers();
         let sight = self.sight().await?;
@@ -169,14 +169,14 @@ impl World {
         wait::until("a node drains", HEAL_LIMIT, async || {
             let client = self.door()?.client().await?;
             let request = DrainNodeRequest { node_id, ..DrainNodeRequest::default() };
-            // Somebody else's change may have come between: it is asked again.
+            // Retry, since a concurrent change may have interfered.
             Ok(client.session().cluster().drain_node(request).await.ok())
         })
         .await?;
         let waited = wait::until("somebody has the role", STEER_LIMIT, async || {
             Ok(self.sight().await?.has(role, &nodes).then_some(()))
         });
-        // Leads that were moved just now stay for a while: then it is whoever comes nearest.
+        // Recently moved leadership does not move again for a while. The closest role is used then.
         let _ = waited.await;
         Ok(Some(node_id))
     }
@@ -184,7 +184,7 @@ impl World {
     /// Lets a node that was drained lead again.
     ///
     /// # Errors
-    /// The refusal.
+    /// Fails if the call keeps being rejected.
     pub async fn resume(&mut self, node_id: u64) -> Outcome {
         wait::until("a node that was drained leads again", HEAL_LIMIT, async || {
             let client = self.door()?.client().await?;
@@ -198,10 +198,10 @@ impl World {
         self.doors.first_mut().context("there is no node")
     }
 
-    /// Takes in what callers were told and what arrived.
+    /// Feeds new put outcomes and arrivals to the oracle.
     ///
     /// # Errors
-    /// Something arrived that is no event of a campaign.
+    /// Fails if an arrival is not a campaign event.
     pub fn take_in(&mut self) -> Outcome {
         self.board.puts().into_iter().for_each(|put| self.oracle.put(put));
         for (_, event) in self.requests.taken()? {
@@ -213,10 +213,10 @@ impl World {
         Ok(())
     }
 
-    /// Waits until everything that is acknowledged by now has arrived: under load, and if need be without.
+    /// Waits until all events acknowledged so far have arrived, pausing the load if necessary.
     ///
     /// # Errors
-    /// It has not in time.
+    /// Fails on timeout.
     pub async fn drained(&mut self) -> Outcome {
         self.take_in()?;
         let of_first = self.oracle.acknowledgements();
@@ -243,7 +243,7 @@ impl World {
         .await
     }
 
-    /// What the cluster itself says of its groups and of what is pending: late is not lost.
+    /// Describes the groups and pending deliveries, to help distinguish late events from lost ones.
     async fn told(&mut self) -> String {
         let sight = match Sight::any(&mut self.doors).await {
             Ok(sight) => format!("{sight:?}"),
@@ -269,17 +269,17 @@ impl World {
         told.join("; ")
     }
 
-    /// Messages in the queue, those that somebody has included.
+    /// Returns the number of queue messages, including those in flight.
     async fn queue_depth(&mut self) -> Outcome<u64> {
         let request = DescribeQueueRequest { queue_name: QUEUE.to_owned(), ..DescribeQueueRequest::default() };
         let told = self.door()?.client().await?.session().queues().describe_queue(request).await?.into_inner();
         Ok(told.visible_message_count + told.in_flight_message_count)
     }
 
-    /// Holds all callers, and looks for every event and every written tag. What is wrong, in words.
+    /// Pauses the load, verifies every event and tag, and returns the findings.
     ///
     /// # Errors
-    /// What keeps one from looking.
+    /// Fails if the checks cannot be run.
     pub async fn audit(&mut self) -> Outcome<Vec<String>> {
         self.board.hold(true);
         let wrong = self.look().await;
@@ -314,16 +314,16 @@ impl World {
         Ok(wrong)
     }
 
-    /// What was acknowledged and is not there: events, and writes of the control plane as far as they were looked for.
+    /// Counts the acknowledged events and audited control writes that are missing.
     #[must_use]
     pub fn lost(&self) -> u64 {
         self.oracle.missing(u64::MAX) + self.lost_writes
     }
 
-    /// Waits until so many events are acknowledged.
+    /// Waits until `count` events are acknowledged.
     ///
     /// # Errors
-    /// They are not in time.
+    /// Fails on timeout.
     pub async fn acknowledged(&self, count: u64) -> Outcome {
         let board = &self.board;
         let waited = wait::until("enough is acknowledged", LOAD_LIMIT, async || {

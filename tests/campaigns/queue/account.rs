@@ -1,4 +1,5 @@
-//! What a book of a queue says: lost, repeated and why, or come again after its deletion was acknowledged. Pure.
+//! Analyses the queue history for lost messages, redeliveries and their causes, and messages that return after
+//! deletion.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,50 +8,52 @@ use bascule_tests::ledger::{Fate, Put};
 use crate::queue::book::{Ask, Book, Message, Receipt, Refused, STALE, UNKNOWN};
 use crate::queue::cause::{Cause, TOLERANCE_MS, Times};
 
-/// What may be refused for a kill, and for nothing else.
+/// Error codes that are acceptable only around a kill.
 const PASSING: [&str; 4] = [UNKNOWN, "NO_LEADER", "OVERLOADED", "DRAINING"];
 
-/// The account.
+/// The result of analysing a queue history.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Account {
     /// Events that were acknowledged.
     pub owed: u64,
-    /// Events of which nobody knows whether they were accepted, and that came.
+    /// Events with an unknown put outcome that arrived.
     pub unknown_came: u64,
-    /// Acknowledged, and no subscriber ever had it.
+    /// Acknowledged events that no subscriber received.
     pub lost: Vec<String>,
-    /// Some subscriber had it, and nothing that its last one asked for can have deleted it: gone, if the queue is empty.
+    /// Messages that were received, but that their last holder cannot have deleted. They are lost if the queue is
+    /// empty.
     pub vanished: Vec<String>,
-    /// Deletion acknowledged.
+    /// Messages whose deletion was acknowledged.
     pub deleted: u64,
-    /// Deletion asked for, the answer lost.
+    /// Messages whose deletion was requested but got no response.
     pub unanswered: u64,
-    /// Events that nobody put, or under another id.
+    /// Events that were never put, or that have a different id.
     pub strangers: Vec<String>,
-    /// Events that lay in the queue as two messages.
+    /// Events that were enqueued twice.
     pub doubled: Vec<String>,
-    /// Two receipts of one number, or a first receipt that was taken back: what was handed out is durable before it is heard.
+    /// Messages with a repeated receive count or a rolled-back first receive. A receive must be durable before the
+    /// client sees it.
     pub twice: Vec<String>,
-    /// Received after its deletion had been acknowledged.
+    /// Messages received after their deletion was acknowledged.
     pub resurrected: Vec<String>,
-    /// Settlements that were refused without a reason that anybody could see.
+    /// Settlements that were rejected for no valid reason.
     pub refused: Vec<String>,
-    /// Receipts beyond the first, by cause.
+    /// Redeliveries by cause.
     pub repeats: BTreeMap<Cause, u64>,
-    /// Receipts that were given back.
+    /// Receipts that were released with a nack.
     pub nacks: u64,
-    /// Receipts that were open, or on their way, at a kill.
+    /// Receipts that were unsettled or in transit during a kill.
     pub at_kill: u64,
-    /// Other receipts for which nothing was asked until it may have been too late.
+    /// Other receipts that may have expired before the subscriber settled them.
     pub late: u64,
     /// Receipts that were held past the first timeout, by extensions, and then deleted.
     pub kept: u64,
-    /// Of the early ones and those that were ignored, a description of each.
+    /// Descriptions of premature redeliveries and ignored settlements.
     pub early: Vec<String>,
 }
 
 impl Account {
-    /// Of what was put and what was seen; messages were hidden for so long at least.
+    /// Reconciles the puts with the history. `hidden_ms` is the minimum visibility timeout.
     #[must_use]
     pub fn of(puts: &[Put], book: &Book, hidden_ms: u64) -> Self {
         let mut account = Self::default();
@@ -96,7 +99,7 @@ impl Account {
         let (receipts, last) = (&message.receipts, message.last_number());
         let named = format!("{} (message {id})", message.mark);
         let can_be_gone = |it: &Receipt| it.number == last && it.ack_asked.is_some() && !it.ack_refused;
-        // Whoever had it before the last can delete it no more, whatever it is told.
+        // Only the last holder can delete the message, whatever response earlier holders got.
         if !receipts.iter().any(can_be_gone) {
             self.vanished.push(format!("{named}, event {}", message.event));
         } else if receipts.iter().any(|receipt| receipt.ack_done.is_some()) {
@@ -127,7 +130,7 @@ impl Account {
     fn receipt(&mut self, named: &str, message: &Message, receipt: &Receipt, times: &Times, hidden_ms: u64) {
         self.nacks += u64::from(receipt.nacked);
         self.at_kill += u64::from(receipt.at_kill);
-        // Of these the cause is known.
+        // These receipts already have a known cause of redelivery.
         let is_told = receipt.nacked || receipt.left || receipt.at_kill;
         self.late += u64::from(!is_told && times.is_late(receipt));
         let held_ms = receipt.asked_ms.unwrap_or_default().saturating_sub(receipt.heard_ms);
@@ -140,14 +143,14 @@ impl Account {
         }
     }
 
-    /// How often it was for this reason.
+    /// Returns the number of redeliveries with this cause.
     #[must_use]
     pub fn repeats_by(&self, cause: Cause) -> u64 {
         self.repeats.get(&cause).copied().unwrap_or_default()
     }
 }
 
-/// What of a message was handed out twice as the same receipt.
+/// Describes a receive count that was issued twice for the message, if any.
 fn twice(message: &Message) -> Option<String> {
     let mut takers: BTreeMap<u32, Vec<usize>> = BTreeMap::new();
     for receipt in &message.receipts {
@@ -158,8 +161,8 @@ fn twice(message: &Message) -> Option<String> {
     number.or_else(|| message.began_anew.then(|| "it was received for the first time at two times".to_owned()))
 }
 
-/// A receipt that was taken after a deletion by the same or an earlier receipt had been acknowledged. One that was handed out before
-/// the deletion and lay on its way is none: then the deletion was done by a later receipt, asked for before.
+/// Finds a receipt that arrived after a deletion by the same or an earlier receipt was acknowledged. A receipt that was
+/// in transit while a later one deleted the message does not count.
 fn resurrected(receipts: &[Receipt]) -> Option<&Receipt> {
     receipts.iter().find(|after| {
         let deleted =
@@ -170,13 +173,13 @@ fn resurrected(receipts: &[Receipt]) -> Option<&Receipt> {
     })
 }
 
-/// Whether a refusal has a reason: the message was, or can have been, received again by then; what was asked again had been done; or
-/// the daemon was killed.
+/// Whether a rejection is justified: the message may have been received again, a retried request had already succeeded,
+/// or the daemon was killed.
 fn is_fair(message: &Message, receipt: &Receipt, refused: &Refused, times: &Times) -> bool {
     if refused.code != STALE {
         return PASSING.contains(&refused.code.as_str()) && (receipt.at_kill || receipt.asked_again);
     }
-    // Extended and deleted, the answers lost with the stream, and both asked again.
+    // An extension and a deletion were both retried after the stream lost their responses.
     let is_own = refused.ask == Ask::Extend && receipt.asked_again && receipt.ack_asked.is_some();
     let in_time = refused.heard_ms.saturating_add(TOLERANCE_MS) >= times.over_ms(receipt.number);
     is_own || (in_time && message.last_number() > receipt.number)
@@ -196,7 +199,7 @@ mod tests {
         Put { mark: mark.to_owned(), fate: Fate::Acknowledged(format!("event-of-{mark}")) }
     }
 
-    /// The message `m`, as its receipt `number` has it.
+    /// Builds the message `m` with the receive count `number`.
     fn receipt(number: u32) -> QueueMessage {
         QueueMessage {
             message_id: "id-of-m".to_owned(),
@@ -208,9 +211,9 @@ mod tests {
         }
     }
 
-    /// Subscribers and what they do, second by second: `h2@9` hears receipt 2 at second 9, `a2` asks to delete it, `d2` hears that it is
-    /// done, `s2` that it came too late, `r2` that nobody leads, `n2` gives it back, `e2` extends it, `b` breaks, `x` leaves, `o2` hears
-    /// receipt 2 from a stream of before the last kill; and `k`: the daemon is killed.
+    /// Analyses a script of `SUBSCRIBER:STEP` items. `h2@9` receives receipt 2 at second 9. `a2`, `n2` and `e2` ack,
+    /// nack and extend it. `d2`, `s2` and `r2` get the response done, stale or no leader. `o2` receives it from a
+    /// stream older than the last kill. `b` breaks the stream, `x` abandons it, and `k` kills the daemon.
     fn played(script: &str) -> Account {
         let (mut book, mut now_ms) = (Book::default(), 0);
         for step in script.split_whitespace() {
@@ -242,7 +245,7 @@ mod tests {
         Account::of(&[put("m")], &book, HIDDEN_MS)
     }
 
-    /// What an account finds, by name.
+    /// Returns the names of the report's findings.
     fn found(account: &Account) -> Vec<&'static str> {
         let rows = [
             ("lost", &account.lost),
@@ -262,18 +265,18 @@ mod tests {
         for (script, causes) in [
             ("0:h1@1 0:a1 0:d1", vec![]),
             ("0:h1@1 0:n1 0:d1 0:h2@2 0:a2 0:d2", vec![Cause::Nack]),
-            // A nack that came too late gave nothing back.
+            // A late nack does not cause the redelivery.
             ("0:h1@1 0:n1@6 0:h2@7 0:s1 0:a2 0:d2", vec![Cause::Timeout]),
-            // One that was done, its answer lost, and asked again after the message was received again, did.
+            // A nack whose response was lost does cause it, even if its retry is stale.
             ("0:h1@1 0:n1 k 0:b 1:h2@2 0:s1 1:a2 1:d2", vec![Cause::Nack]),
             ("0:h1@1 0:x 1:h2@7 1:a2 1:d2", vec![Cause::Left]),
             ("0:h1@1 0:a1 k 1:h2@7 0:s1 1:a2 1:d2", vec![Cause::Timeout]),
-            // On its way at a kill, and taken after it: what it became of is seen late.
+            // A receipt that is in transit during a kill is observed late.
             ("0:h1@1 0:x k 1:h3@11 2:o2@9 1:a3 1:d3 2:a2 2:d2", vec![Cause::Left, Cause::Timeout]),
             ("0:h1@1 0:a1 k 0:b 0:r1@6 0:h2@7 0:a2 0:d2", vec![Cause::Timeout]),
             ("0:h2@7 0:a2 0:d2", vec![Cause::Unheard]),
             ("0:h3@12 0:n3 0:d3 0:h4@12 0:a4 0:d4", vec![Cause::Nack, Cause::Unheard, Cause::Unheard]),
-            // Extended, so that it came again after its first timeout and not before the second; then deleted, twice asked.
+            // Redelivery after an extended timeout; then an extension and a deletion that are both retried.
             ("0:h1@1 0:e1@4 0:d1 0:x 1:h2@9 1:a2 1:d2", vec![Cause::Left]),
             ("0:h1@1 0:e1 0:a1 k 0:b 0:s1 0:d1", vec![]),
         ] {
@@ -290,17 +293,17 @@ mod tests {
     #[test]
     fn what_no_correct_daemon_does_is_found() {
         for (script, finds) in [
-            // A kill takes back a receipt together with its acknowledged deletion.
+            // A kill rolls back a receive and its acknowledged deletion.
             ("0:h1@1 0:a1 0:d1 0:b 1:h1@3 1:a1 1:d1", vec!["twice", "resurrected"]),
             ("0:h1@1 0:a1 0:d1 k 0:b 0:h1@3 0:a1 0:d1", vec!["twice", "resurrected"]),
-            // One message is handed to two at once, or handed out again as if it never had been.
+            // A message goes to two subscribers at once, or is redelivered as if it were new.
             ("0:h1@1 1:h1@1 0:a1 1:a1 0:d1 1:d1", vec!["twice"]),
             ("0:h1@1 k 0:b 1:h1@2 1:a1 1:d1", vec!["twice"]),
             ("0:h1@1 k 0:b 1:h2@2 1:a2 1:d2", vec!["early"]),
             ("0:h2@2 0:a2 0:d2", vec!["early"]),
             ("0:h1@1 0:x 1:h2@3 1:a2 1:d2", vec!["early"]),
             ("0:h1@1 1:h2@3 1:a2 1:d2", vec!["early"]),
-            // Refused, and gone all the same; or refused before anybody else can have had it.
+            // A deletion is rejected but the message is gone, or is rejected before the receipt can be stale.
             ("0:h1@1 0:a1 0:s1", vec!["vanished", "refused"]),
             ("0:h1@1 0:a1@6 0:s1@7", vec!["vanished", "refused"]),
             ("0:h1@1 k 0:a1@6 0:s1@7", vec!["vanished", "refused"]),
@@ -308,9 +311,9 @@ mod tests {
             ("0:h1@1 0:e1@2 0:s1 0:a1 0:d1", vec!["refused"]),
             ("0:h1@1 0:n1 0:s1 0:h2@7 0:a2 0:d2", vec!["refused", "early"]),
             ("0:h1@1 0:a1 0:r1 0:h2@7 0:a2 0:d2", vec!["refused", "early"]),
-            // Not even refused: it just came again. With a kill in between that may be.
+            // A timely ack is ignored and the message is redelivered. Only a kill would justify that.
             ("0:h1@1 0:a1 1:h2@7 0:s1 1:a2 1:d2", vec!["early"]),
-            // Whoever had it last asked for nothing.
+            // The last holder never deleted the message.
             ("0:h1@1 0:a1 k 1:h2@7 0:s1 1:x", vec!["vanished"]),
             // An extension that was acknowledged and did nothing.
             ("0:h1@1 0:e1@4 0:d1 1:h2@7 1:a2 1:d2 0:a1@9 0:d1", vec!["early"]),
@@ -342,7 +345,7 @@ mod tests {
             ("0:h1@1 0:a1 0:d1 1:h2@9", 1),
             ("0:h1@1 0:a1 0:d1 1:h2@9 1:a2 1:d2", 1),
             ("0:h1@1 0:a1 0:d1 1:h3@9", 1),
-            // On its way while a later receipt deleted the message: the second was handed out before.
+            // The second receipt was still in transit when a later one deleted the message.
             ("0:h1@1 2:h3@12 0:a1 2:a3 2:d3 0:d1 1:h2@13", 0),
             ("0:h1@1 1:h2@7 1:a2 1:d2 0:a1 0:d1", 0),
         ] {

@@ -1,32 +1,32 @@
-//! What was seen of a queue's messages, written down as it was seen. Pure.
+//! Records the history of each queue message as subscribers observed it.
 //!
-//! In: each receipt, each thing that was asked for it and what was answered, each stream that was left.
-//! Out: the same, by message.
-//! Never: a judgement; that is [`account`](super::account)'s.
+//! In: receipts, settlement requests and responses, and abandoned streams.
+//! Out: those observations, grouped by message.
+//! Never: analysis, which is the job of [`account`](super::account).
 
 use std::collections::{BTreeMap, VecDeque};
 
 use bascule_api::v1::{QueueMessage, SettledReceipt};
 use bascule_tests::ledger::read_event;
 
-/// The code of a message that is gone or was received again.
+/// The error code for a message that was deleted or received again.
 pub const STALE: &str = "RECEIPT_HANDLE_STALE";
-/// The code of what may have been done.
+/// The error code for a request with an unknown outcome.
 pub const UNKNOWN: &str = "OUTCOME_UNKNOWN";
 
-/// What was asked for a receipt.
+/// A request on a receipt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Ask {
-    /// To delete the message.
+    /// Deletes the message.
     Ack,
-    /// To give it back.
+    /// Releases the message.
     Nack,
-    /// To keep it hidden.
+    /// Extends the visibility timeout.
     Extend,
 }
 
 impl Ask {
-    /// Its name on the page.
+    /// The name used in reports.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -40,46 +40,46 @@ impl Ask {
 /// A settlement that was refused.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Refused {
-    /// What was asked.
+    /// The request.
     pub ask: Ask,
-    /// Why it was not done.
+    /// The error code.
     pub code: String,
-    /// When that was heard, in milliseconds since 1970.
+    /// The time of the response, in Unix milliseconds.
     pub heard_ms: u64,
 }
 
 /// One receipt of a message.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Receipt {
-    /// Who took it.
+    /// The subscriber that received the message.
     pub subscriber: usize,
-    /// Which receipt the server says it is, from 1.
+    /// The receive count reported by the server, starting at 1.
     pub number: u32,
-    /// When it was taken, in milliseconds since 1970.
+    /// The time of arrival, in Unix milliseconds.
     pub heard_ms: u64,
-    /// When it was taken, in the book's own order.
+    /// The logical time of arrival.
     pub heard: u64,
-    /// It was taken from a stream that was opened after the last kill.
+    /// Whether it came from a stream opened after the last kill.
     pub fresh: bool,
-    /// It was open, or on its way, when the daemon was killed.
+    /// Whether it was unsettled or in transit when the daemon was killed.
     pub at_kill: bool,
-    /// When its deletion or return was asked for, in milliseconds since 1970.
+    /// The time of the ack or nack request, in Unix milliseconds.
     pub asked_ms: Option<u64>,
-    /// When its deletion was asked for, in the book's own order.
+    /// The logical time of the delete request.
     pub ack_asked: Option<u64>,
-    /// When its deletion was acknowledged, in the book's own order.
+    /// The logical time at which the deletion was acknowledged.
     pub ack_done: Option<u64>,
-    /// Its deletion was refused, and cannot have been done.
+    /// Whether the deletion was definitively rejected.
     pub ack_refused: bool,
-    /// When the last extension was asked for that was acknowledged, in milliseconds since 1970.
+    /// The request time of the last successful extension, in Unix milliseconds.
     pub extended_ms: Option<u64>,
-    /// It was given back, and not refused to be.
+    /// Whether a nack was sent and not rejected.
     pub nacked: bool,
-    /// Its stream was left while it was open.
+    /// Whether the stream was abandoned while the receipt was unsettled.
     pub left: bool,
-    /// Its stream broke while something was open: that may have been done, and is asked again.
+    /// Whether the stream broke with a request pending, which may have succeeded and is retried.
     pub asked_again: bool,
-    /// What was refused.
+    /// The rejected requests.
     pub refused: Vec<Refused>,
     open: VecDeque<(Ask, u64)>,
 }
@@ -91,37 +91,37 @@ pub struct Message {
     pub event: String,
     /// The mark that its producer gave it.
     pub mark: String,
-    /// When it was received for the first time, by the server's word, in milliseconds since 1970.
+    /// The first receive time reported by the server, in Unix milliseconds.
     pub first_received_ms: u64,
-    /// A later receipt said another time: the first was taken back.
+    /// Whether a later receipt reported a different first receive time, which indicates a rollback.
     pub began_anew: bool,
-    /// Its receipts as they were taken.
+    /// The receipts, in order of arrival.
     pub receipts: Vec<Receipt>,
 }
 
 impl Message {
-    /// The highest number of a receipt that was taken.
+    /// The highest receive count seen.
     #[must_use]
     pub fn last_number(&self) -> u32 {
         self.receipts.iter().map(|receipt| receipt.number).max().unwrap_or_default()
     }
 }
 
-/// Everything that was seen.
+/// The history of all messages.
 #[derive(Debug, Default)]
 pub struct Book {
     /// By the message's id.
     pub messages: BTreeMap<String, Message>,
-    /// Answers by what was asked and the code, `OK` where it is empty.
+    /// Response counts by request kind and error code (`OK` for success).
     pub answers: BTreeMap<(Ask, String), u64>,
-    /// Receipts that were taken.
+    /// The number of receipts.
     pub receipts: u64,
     /// Deletions that were acknowledged.
     pub deleted: u64,
-    /// Receipts that were open when their streams were left.
+    /// Receipts that were unsettled when their streams were abandoned.
     pub left: u64,
     moment: u64,
-    /// Where each receipt that is open lies: message and place; by subscriber and handle.
+    /// The message id and receipt index of each unsettled receipt, by subscriber and handle.
     open: BTreeMap<usize, BTreeMap<String, (String, usize)>>,
 }
 
@@ -131,7 +131,7 @@ impl Book {
         self.moment
     }
 
-    /// A subscriber took a message, `fresh` if from a stream that was opened after the last kill.
+    /// Records a received message. `fresh` means that its stream was opened after the last kill.
     pub fn heard(&mut self, subscriber: usize, message: &QueueMessage, fresh: bool, now_ms: u64) {
         let heard = self.next();
         self.receipts += 1;
@@ -163,7 +163,7 @@ impl Book {
         self.messages.get_mut(message)?.receipts.get_mut(*at)
     }
 
-    /// Something is about to be asked for receipts.
+    /// Records a request that is about to be sent.
     pub fn asked(&mut self, subscriber: usize, handles: &[String], ask: Ask, now_ms: u64) {
         let moment = self.next();
         for handle in handles {
@@ -171,26 +171,27 @@ impl Book {
             receipt.open.push_back((ask, now_ms));
             match ask {
                 Ask::Ack => (receipt.ack_asked, receipt.asked_ms) = (Some(moment), Some(now_ms)),
-                // Until it is refused: what has no answer may have been done.
+                // Assume success until rejected, since a request without a response may have succeeded.
                 Ask::Nack => (receipt.nacked, receipt.asked_ms) = (true, Some(now_ms)),
                 Ask::Extend => {}
             }
         }
     }
 
-    /// What became of receipts. Answers come in the order in which was asked.
+    /// Records settlement results, which arrive in request order.
     pub fn settled(&mut self, subscriber: usize, results: &[SettledReceipt], now_ms: u64) {
         let moment = self.next();
         for result in results {
             let is_done = result.error_code.is_empty();
-            // One that is not in the book belongs to a subscriber that forgets.
+            // Unknown receipts come from the forgetful subscriber of the negative control.
             let Some(receipt) = self.receipt(subscriber, &result.receipt_handle) else { continue };
             let Some((ask, asked_ms)) = receipt.open.pop_front() else { continue };
             let code = if is_done { "OK" } else { &result.error_code };
             match ask {
                 Ask::Ack if is_done => receipt.ack_done = Some(moment),
                 Ask::Extend if is_done => receipt.extended_ms = Some(asked_ms),
-                // The message is there and another has it; any other refusal may follow on something that was done.
+                // Stale means that another subscriber holds the message. Other errors may follow an earlier attempt
+                // that succeeded.
                 Ask::Ack => receipt.ack_refused = code == STALE || (!receipt.asked_again && code != UNKNOWN),
                 Ask::Nack if !is_done && !receipt.asked_again => receipt.nacked = false,
                 Ask::Nack | Ask::Extend => {}
@@ -206,7 +207,7 @@ impl Book {
         }
     }
 
-    /// Changes what a subscriber holds; says how much that is.
+    /// Applies `change` to a subscriber's unsettled receipts and returns their number.
     fn of_open(&mut self, subscriber: usize, change: impl Fn(&mut Receipt)) -> u64 {
         let handles: Vec<String> = self.open.get(&subscriber).into_iter().flat_map(BTreeMap::keys).cloned().collect();
         for handle in &handles {
@@ -217,19 +218,19 @@ impl Book {
         handles.len() as u64
     }
 
-    /// The daemon was killed: what is open may not have been done.
+    /// Records a kill, which may have lost pending requests.
     pub fn killed(&mut self) {
         for subscriber in self.open.keys().copied().collect::<Vec<_>>() {
             self.of_open(subscriber, |receipt| receipt.at_kill = true);
         }
     }
 
-    /// A stream broke; what has no answer yet is asked again on the next one.
+    /// Records a broken stream. Pending requests are retried on the next stream.
     pub fn broke(&mut self, subscriber: usize) {
         self.of_open(subscriber, |receipt| receipt.asked_again |= !receipt.open.is_empty());
     }
 
-    /// A subscriber leaves its stream without a word, and with it what it holds.
+    /// Records that a subscriber abandoned its stream and its unsettled receipts.
     pub fn left(&mut self, subscriber: usize) {
         self.left += self.of_open(subscriber, |receipt| receipt.left = true);
         self.open.remove(&subscriber);

@@ -1,37 +1,37 @@
-//! Why a message was received again, and when it may have been at the earliest. Pure.
+//! Determines why a message was redelivered, and the earliest time at which that was allowed.
 
 use std::collections::BTreeSet;
 
 use crate::queue::book::{Message, Receipt};
 
-/// What clocks of one machine, and a message's way to its subscriber, may make of a time.
+/// Tolerance for clock differences on one machine and for delivery latency.
 pub const TOLERANCE_MS: u64 = 500;
 
-/// What ended the receipt before.
+/// The reason that the previous receipt ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Cause {
-    /// Its subscriber gave it back.
+    /// The subscriber released the message.
     Nack,
-    /// Its subscriber left the stream without a word while it held the message.
+    /// The subscriber abandoned its stream while holding the message.
     Left,
-    /// It was handed out and reached nobody: on its way when a stream was left or a connection broke.
+    /// The message was in transit when a stream was abandoned or a connection broke.
     Unheard,
-    /// Its visibility timeout ended while the daemon was killed, or before its subscriber asked for anything.
+    /// The visibility timeout expired during a kill, or before the subscriber settled the message.
     Timeout,
-    /// Its deletion was acknowledged: the message is one that came back.
+    /// The message came back after an acknowledged deletion.
     Deleted,
-    /// Its settlement was asked for long before its visibility timeout ended, no kill came between, and it came again.
+    /// The message was redelivered although it was settled in good time and no kill intervened.
     Ignored,
-    /// None of these: it came again before its time.
+    /// The message was redelivered before its visibility timeout expired.
     Early,
 }
 
 impl Cause {
-    /// All, in the order of the page.
+    /// All causes, in report order.
     pub const ALL: [Self; 7] =
         [Self::Nack, Self::Left, Self::Unheard, Self::Timeout, Self::Deleted, Self::Ignored, Self::Early];
 
-    /// Its name on the page.
+    /// The description used in reports.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -46,21 +46,21 @@ impl Cause {
     }
 }
 
-/// When each receipt of a message may have been handed out at the earliest, as far as what was seen allows.
+/// The earliest time at which each receipt of a message can have been issued.
 ///
-/// The server says when the first was. Each further one needs the one before to be given back or its time to be over, and time is at
-/// least the visibility timeout from then, or from the last extension that was acknowledged.
+/// The server reports the time of the first. Each later receipt requires the previous one to be released or to expire,
+/// at least one visibility timeout after its issue or its last acknowledged extension.
 #[derive(Debug)]
 pub struct Times {
-    /// Of the receipt 1, 2, …, and of the one after the last.
+    /// The earliest times of receipts 1, 2, …, plus that of the next receipt.
     from_ms: Vec<u64>,
-    /// Receipts that another followed too early.
+    /// Receipts whose successor came too early.
     early: BTreeSet<u32>,
     hidden_ms: u64,
 }
 
 impl Times {
-    /// Of a message that is hidden for so long at least by each receipt.
+    /// Computes the times for a minimum visibility timeout of `hidden_ms`.
     #[must_use]
     pub fn of(message: &Message, hidden_ms: u64) -> Self {
         let (mut from_ms, mut early) = (vec![message.first_received_ms], BTreeSet::new());
@@ -72,27 +72,28 @@ impl Times {
             if again.is_some_and(|again| again.saturating_add(TOLERANCE_MS) < over) {
                 early.insert(number);
             }
-            // One that came too early is told once, and not of all that follow.
+            // Report an early receipt once, without also flagging its successors.
             earliest = again.map_or(over, |again| over.min(again));
             from_ms.push(earliest);
         }
         Self { from_ms, early, hidden_ms }
     }
 
-    /// When the time of a receipt was over at the earliest.
+    /// Returns the earliest time at which a receipt can have expired.
     #[must_use]
     pub fn over_ms(&self, number: u32) -> u64 {
         self.from_ms.get(usize::try_from(number).unwrap_or(usize::MAX)).copied().unwrap_or_default()
     }
 
-    /// Whether a receipt's subscriber asked for nothing until a quarter of a timeout before its end: then a correct daemon may be too late.
+    /// Whether the receipt was still unsettled in the last quarter of its timeout, so that a correct daemon may
+    /// redeliver it.
     #[must_use]
     pub fn is_late(&self, receipt: &Receipt) -> bool {
         let over_ms = self.over_ms(receipt.number);
         receipt.asked_ms.is_none_or(|asked_ms| asked_ms.saturating_add(self.hidden_ms / 4) >= over_ms)
     }
 
-    /// What ended a receipt that another followed.
+    /// Returns the reason for the redelivery after receipt `number`.
     #[must_use]
     pub fn cause(&self, message: &Message, number: u32, came_back: bool) -> Cause {
         let receipt = message.receipts.iter().find(|receipt| receipt.number == number);
@@ -113,7 +114,7 @@ fn over_ms(receipt: &Receipt, handed_out_ms: u64, hidden_ms: u64) -> u64 {
         return receipt.asked_ms.unwrap_or_default().max(handed_out_ms);
     }
     let extended_ms = receipt.extended_ms.map_or(0, |asked_ms| asked_ms.saturating_add(hidden_ms));
-    // On a stream that no kill cut, what is taken was handed out half a timeout before at most.
+    // On a stream not affected by a kill, assume that a receipt arrives within half a timeout of its issue.
     let taken_ms = match receipt.number {
         2.. if receipt.fresh => receipt.heard_ms.saturating_add(hidden_ms / 2),
         _ => 0,

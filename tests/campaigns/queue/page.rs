@@ -1,4 +1,4 @@
-//! The page of a queue's campaign: what was seen, what it comes to, and what was wrong.
+//! Formats the report of a queue campaign.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -15,12 +15,12 @@ use crate::queue::subscriber::Habit;
 use crate::queue::watch::{Counts, PLENTY, STUCK, Standing};
 use crate::queue::{Campaign, Shape};
 
-/// Items that are named of a finding.
+/// Maximum examples per finding.
 const NAMED: usize = 10;
 
-/// Everything that is told.
+/// The content of the report.
 pub struct Page<'a> {
-    /// What was wrong.
+    /// The findings.
     pub wrong: Vec<String>,
     arguments: &'a Arguments,
     commit: &'a str,
@@ -36,18 +36,18 @@ pub struct Page<'a> {
     served_ms: Vec<u64>,
 }
 
-/// What repeats may come to, and why.
+/// The maximum number of redeliveries for each cause.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Bounds {
-    /// Receipts that were given back.
+    /// Receipts that were released.
     nacks: u64,
-    /// What subscribers held that left.
+    /// Receipts held on abandoned streams.
     left: u64,
     /// Credits of streams that ended without having been closed.
     unheard: u64,
-    /// Receipts that were open or on their way at a kill, and those for which nothing was asked in time.
+    /// Receipts that were unsettled or in transit during a kill, or were not settled in time.
     timeout: u64,
-    /// Messages that came back, which are told by themselves.
+    /// Messages that came back after deletion, which are reported separately.
     deleted: u64,
 }
 
@@ -69,7 +69,7 @@ impl Bounds {
 }
 
 impl<'a> Page<'a> {
-    /// Of a campaign that is over.
+    /// Builds the report of a finished campaign.
     pub fn of(campaign: &Campaign, arguments: &'a Arguments, puts: &[Put], commit: &'a str, took: Duration) -> Self {
         let book = campaign.shared.book();
         let mut page = Self {
@@ -117,7 +117,7 @@ impl<'a> Page<'a> {
         let bounds = self.bounds();
         for cause in Cause::ALL {
             let (repeats, most) = (account.repeats_by(cause), bounds.of(cause));
-            // The others are told message by message.
+            // Early and ignored redeliveries are reported per message.
             if repeats > most && !matches!(cause, Cause::Early | Cause::Ignored) {
                 found.push(format!("REPEATS: {repeats} of at most {most}: {}", cause.name()));
             }
@@ -138,7 +138,7 @@ impl<'a> Page<'a> {
         }
     }
 
-    /// What was planted, if something was: its findings, and no others, must be there.
+    /// Returns the findings that the injected fault must cause, if this is a negative control.
     fn planted(&self) -> Option<(&[String], &'static str)> {
         let Arguments { planted, forgetful, .. } = self.arguments;
         match (planted, forgetful) {
@@ -148,7 +148,7 @@ impl<'a> Page<'a> {
         }
     }
 
-    /// Whether it ended as it must: nothing wrong, or with a planted fault exactly what that does.
+    /// Whether there were no findings or, in a negative control, only the expected one.
     #[must_use]
     pub fn has_passed(&self) -> bool {
         match self.planted() {
@@ -180,7 +180,7 @@ impl<'a> Page<'a> {
         }
     }
 
-    /// All of it.
+    /// Formats the report.
     #[must_use]
     pub fn text(&self) -> String {
         let Arguments { seed, typed, planted, forgetful, .. } = self.arguments;
@@ -258,7 +258,7 @@ impl<'a> Page<'a> {
                         | received again because | repeats | at most |\n|---|---|---|\n"
             .to_owned();
         for cause in Cause::ALL {
-            // A String takes everything.
+            // Writing to a String cannot fail.
             let _ = writeln!(text, "| {} | {} | {} |", cause.name(), self.account.repeats_by(cause), bounds.of(cause));
         }
         text

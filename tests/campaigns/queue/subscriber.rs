@@ -1,4 +1,4 @@
-//! One subscriber: follows the queue through kills, each after its habit, and writes down what it sees and does.
+//! A subscriber that consumes the queue across kills and records what it receives and requests.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -13,40 +13,40 @@ use tokio::time::timeout;
 use crate::queue::book::Ask;
 use crate::queue::watch::Shared;
 
-/// Most messages that a subscriber has in its hand.
+/// Maximum messages that a subscriber handles in one batch.
 pub const HAND: usize = 10;
-/// How long the end of a stream may take.
+/// Timeout for closing a stream.
 const CLOSE_LIMIT: Duration = Duration::from_secs(10);
-/// Before a stream is opened that could not be opened.
+/// Pause before retrying to open a stream.
 const PAUSE: Duration = Duration::from_millis(100);
-/// Extensions of what is kept, in one visibility timeout.
+/// Extensions per visibility timeout for held messages.
 const EXTENSIONS: u32 = 4;
-/// What is kept is kept for at least 8, and at most 20 fifths of a visibility timeout: until few messages are visible, so that
-/// somebody has time for it if an extension did nothing.
+/// Minimum and maximum hold time, in fifths of a visibility timeout. Messages are held until the backlog is small, so
+/// that a failed extension would lead to a redelivery.
 const KEPT_FIFTHS: (u32, u32) = (8, 20);
-/// So many are few.
+/// The number of visible messages that counts as a small backlog.
 const FEW: u64 = 50;
 
 /// What a subscriber does with messages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Habit {
-    /// Deletes all.
+    /// Deletes every message.
     Steady,
-    /// Gives every tenth back, for up to two seconds, and deletes the others.
+    /// Releases every tenth message with a delay of up to two seconds, and deletes the others.
     Giver,
-    /// Keeps them hidden for longer, takes its time, then deletes them; and a hand now and then past its timeout.
+    /// Extends messages before deleting them, and sometimes holds a batch past its original timeout.
     Keeper,
-    /// Leaves its stream without a word now and then, with messages in its hand.
+    /// Sometimes abandons its stream with unsettled messages.
     Leaver,
-    /// Takes 30 ms for each.
+    /// Takes 30 ms per message.
     Slow,
 }
 
 impl Habit {
-    /// All, in turn.
+    /// All behaviours, assigned to subscribers in turn.
     pub const ALL: [Self; 5] = [Self::Steady, Self::Giver, Self::Keeper, Self::Leaver, Self::Slow];
 
-    /// Its name on the page.
+    /// The description used in reports.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -58,7 +58,7 @@ impl Habit {
         }
     }
 
-    /// Credits of its streams.
+    /// Returns the stream credits for the nth subscriber with this behaviour.
     #[must_use]
     pub const fn credits(self, nth: usize) -> u32 {
         match self {
@@ -77,7 +77,7 @@ enum Left {
     WithoutAWord,
 }
 
-/// What is held past its timeout, by extensions.
+/// Messages held past their timeout by repeated extensions.
 pub struct Kept {
     handles: Vec<String>,
     since: Instant,
@@ -88,26 +88,26 @@ pub struct Kept {
 pub struct Subscriber {
     /// Its number.
     pub number: usize,
-    /// What it does.
+    /// The subscriber's behaviour.
     pub habit: Habit,
     /// Its connection, which it may share.
     pub session: Session,
-    /// What to follow.
+    /// The subscription's parameters.
     pub following: Following,
-    /// Its own chance.
+    /// The subscriber's random number generator.
     pub chance: Chance,
-    /// Deletes one message of which it writes nothing down.
+    /// Negative control: deletes one message without recording it.
     pub forgets: bool,
-    /// What it keeps.
+    /// The messages that are currently held.
     pub kept: Option<Kept>,
-    /// Messages until it keeps some again.
+    /// The number of messages until the next batch is held.
     pub until_kept: u64,
-    /// What all write to.
+    /// The state shared by all subscribers.
     pub shared: Arc<Shared>,
 }
 
 impl Subscriber {
-    /// Follows until it is stopped.
+    /// Consumes the queue until the campaign stops.
     pub async fn run(mut self) {
         while !self.shared.is_stopping() {
             let Some(kills) = self.shared.opens(self.number) else {
@@ -166,7 +166,7 @@ impl Subscriber {
                 let heard = heard?;
                 let is_message = matches!(heard, Heard::Message(_));
                 self.hear(heard, &mut hand);
-                // Whoever does not wait opens no stream either.
+                // Poll without waiting only after a message, since such a poll cannot reopen a stream.
                 if !is_message || hand.len() >= HAND {
                     break;
                 }
@@ -189,7 +189,7 @@ impl Subscriber {
         match heard {
             Heard::Message(message) => {
                 let fresh = self.shared.received(self.number);
-                // The planted fault: nobody will ever know of this one.
+                // Injected fault: do not record this message.
                 if self.forgets && message.receive_count == 1 && self.shared.forget() {
                     hand.push(*message);
                     return;
@@ -248,7 +248,7 @@ impl Subscriber {
         self.following.visibility_timeout.unwrap_or_default()
     }
 
-    /// Between two extensions of what is kept.
+    /// Returns the interval between extensions of held messages.
     fn extension(&self) -> Duration {
         Duration::from_secs(self.hidden_s().into()) / EXTENSIONS
     }
@@ -258,7 +258,7 @@ impl Subscriber {
         stream.extend(handles, self.hidden_s()).await
     }
 
-    /// Extends what is kept, if it is time, and deletes it in the end.
+    /// Extends the held messages when due, and eventually deletes them.
     async fn tend(&mut self, stream: &mut Subscription) -> Result<(), Error> {
         let interval = self.extension();
         let Some(kept) = self.kept.as_mut().filter(|kept| kept.extended.elapsed() >= interval) else { return Ok(()) };
@@ -273,7 +273,7 @@ impl Subscriber {
         stream.ack(handles).await
     }
 
-    /// Hears what became of all that was asked, and leaves in order.
+    /// Closes the stream gracefully and records the remaining responses.
     async fn close(&mut self, stream: Subscription) {
         let heard = match timeout(CLOSE_LIMIT, stream.close()).await {
             Ok(Ok(heard)) => heard,
@@ -287,7 +287,7 @@ impl Subscriber {
     }
 }
 
-/// What an error is called.
+/// Returns a stable label for an error.
 fn name(error: &Error) -> String {
     match error {
         Error::Refused(refusal) => refusal.reason.name().to_owned(),

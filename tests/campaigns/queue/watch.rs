@@ -1,5 +1,5 @@
-//! What all subscribers write to, and who watches that each of them is served: between any two kills, and at any time while others'
-//! messages lie there.
+//! The subscribers' shared state, which checks that each gets messages between any two kills and none starves while
+//! there is a backlog.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -10,11 +10,11 @@ use tokio::sync::watch;
 
 use crate::queue::book::Book;
 
-/// A subscriber that gets nothing for so long, while others' messages lie there, is stuck.
+/// A subscriber that gets nothing for this long despite a large backlog is stuck.
 pub const STUCK: Duration = Duration::from_secs(20);
-/// So many visible messages are more than other subscribers have taken by the time one looks.
+/// A large backlog: more messages than other subscribers can consume between two checks.
 pub const PLENTY: u64 = 500;
-/// The message that a subscriber forgets on purpose.
+/// The ordinal of the message that the forgetful subscriber does not record.
 const FORGOTTEN: u64 = 50;
 
 /// Where a subscriber's messages come from.
@@ -22,77 +22,77 @@ const FORGOTTEN: u64 = 50;
 enum Stream {
     /// A stream that was opened before the last kill.
     Old,
-    /// None, or one that said nothing yet.
+    /// No stream, or a stream that has not responded yet.
     Opening,
-    /// One that was opened after it.
+    /// A stream that was opened after the last kill.
     Fresh,
 }
 
-/// How one subscriber stands.
+/// The progress of one subscriber.
 #[derive(Debug, Clone)]
 pub struct Standing {
     /// Its last state, by name.
     pub state: String,
-    /// Messages, in all.
+    /// The total number of messages received.
     pub received: u64,
-    /// Messages since the last kill, of streams that were opened after it.
+    /// Messages received on streams opened after the last kill.
     pub lately: u64,
     stream: Stream,
-    /// When it last got one of those, or there was nobody to be blamed.
+    /// The time of the last such message, or of the last reset.
     served: Instant,
-    /// For how long there was plenty since then.
+    /// How long the backlog has been large since then.
     starved: Duration,
     is_stuck: bool,
 }
 
-/// Everybody, and the time between two kills.
+/// The state of all subscribers in the current period between kills.
 #[derive(Debug)]
 struct Hall {
     standings: Vec<Standing>,
     /// Subscribers may open streams.
     is_open: bool,
     kills: u64,
-    /// From just before a kill until the daemon is dead.
+    /// True from just before a kill until the daemon is dead.
     is_dying: bool,
-    /// The last look that was answered, if there was plenty.
+    /// The time of the last successful check, if the backlog was large.
     plenty_at: Option<Instant>,
-    /// For how long there was plenty since the last kill.
+    /// How long the backlog has been large since the last kill.
     plenty: Duration,
-    /// How often there was.
+    /// The number of checks that found a large backlog.
     plenty_looks: u64,
 }
 
-/// What all subscribers write to.
+/// The state shared by all subscribers.
 #[derive(Debug)]
 pub struct Shared {
     book: Mutex<Book>,
     hall: Mutex<Hall>,
     counts: Mutex<Counts>,
     stopping: watch::Sender<bool>,
-    /// Visible messages, by the last look that was answered.
+    /// The number of visible messages at the last successful check.
     visible: AtomicU64,
-    /// Messages of the subscriber that forgets.
+    /// The number of messages that the forgetful subscriber has received.
     forgetting: AtomicU64,
 }
 
-/// What was counted by name.
+/// Counters and findings about streams.
 #[derive(Debug, Clone, Default)]
 pub struct Counts {
-    /// States that streams told.
+    /// The number of reports of each stream state.
     pub states: BTreeMap<String, u64>,
-    /// Ends of streams.
+    /// The number of ended streams by reason.
     pub ends: BTreeMap<String, u64>,
     /// Credits of streams that ended without having been closed.
     pub lent: u64,
-    /// Streams that their subscribers' client gave up.
+    /// Streams that the client library stopped retrying.
     pub given_up: Vec<String>,
     /// Subscribers that were stuck.
     pub stuck: Vec<String>,
     /// Subscribers that got nothing between two kills.
     pub unserved: Vec<String>,
-    /// Times between two kills in which there never was plenty.
+    /// Periods between kills in which the backlog was never large.
     pub scarce: Vec<String>,
-    /// Least messages of a subscriber between two kills.
+    /// The fewest messages that any subscriber got between two kills.
     pub least: Option<u64>,
 }
 
@@ -101,7 +101,7 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Shared {
-    /// For so many subscribers.
+    /// Creates the state for `subscribers` subscribers.
     #[must_use]
     pub fn new(subscribers: usize) -> Self {
         let standing = Standing {
@@ -132,36 +132,36 @@ impl Shared {
         }
     }
 
-    /// The book.
+    /// Locks and returns the message history.
     pub fn book(&self) -> MutexGuard<'_, Book> {
         locked(&self.book)
     }
 
-    /// What was counted.
+    /// Returns a copy of the counters.
     #[must_use]
     pub fn counts(&self) -> Counts {
         locked(&self.counts).clone()
     }
 
-    /// How all stand.
+    /// Returns the progress of every subscriber.
     #[must_use]
     pub fn standings(&self) -> Vec<Standing> {
         locked(&self.hall).standings.clone()
     }
 
-    /// Whether subscribers are to end.
+    /// Whether the subscribers should stop.
     #[must_use]
     pub fn is_stopping(&self) -> bool {
         *self.stopping.borrow()
     }
 
-    /// Ends when they are.
+    /// Waits until the subscribers should stop.
     pub async fn stopped(&self) {
-        // The sender is here, so that it does not go away meanwhile.
+        // This cannot fail, because `self` owns the sender.
         let _ = self.stopping.subscribe().wait_for(|stopping| *stopping).await;
     }
 
-    /// They are.
+    /// Tells the subscribers to stop.
     pub fn stop(&self) {
         self.stopping.send_replace(true);
     }
@@ -172,7 +172,7 @@ impl Shared {
         self.forgetting.fetch_add(1, Ordering::Relaxed) + 1 == FORGOTTEN
     }
 
-    /// How many were visible lately.
+    /// Returns the last known number of visible messages.
     #[must_use]
     pub fn visible(&self) -> u64 {
         self.visible.load(Ordering::Relaxed)
@@ -184,14 +184,14 @@ impl Shared {
         }
     }
 
-    /// Lets subscribers in: there is plenty for them.
+    /// Allows the subscribers to open streams.
     pub fn open(&self) {
         locked(&self.hall).is_open = true;
         self.begins_anew();
     }
 
-    /// A subscriber is about to open a stream; gives the kills so far, or nothing before the doors open and while the daemon is about
-    /// to be killed: whether that stream belongs before or after, nobody could say.
+    /// Announces that a subscriber is opening a stream, and returns the number of kills so far. Returns `None` before
+    /// the start, and during a kill, when the stream could belong to either daemon process.
     #[must_use]
     pub fn opens(&self, subscriber: usize) -> Option<u64> {
         let mut hall = locked(&self.hall);
@@ -204,14 +204,14 @@ impl Shared {
         Some(hall.kills)
     }
 
-    /// Whether no kill came while it opened it; after one it must open another.
+    /// Whether no kill happened while the stream was opening. Otherwise it must be reopened.
     #[must_use]
     pub fn opened(&self, kills: u64) -> bool {
         locked(&self.hall).kills == kills
     }
 
-    /// A subscriber took a message; whether from a stream that was opened after the last kill. Any other says nothing about the
-    /// daemon that runs now.
+    /// Records a message and returns whether its stream was opened after the last kill. Only such messages show that
+    /// the current daemon works.
     #[must_use]
     pub fn received(&self, subscriber: usize) -> bool {
         let mut is_fresh = false;
@@ -226,7 +226,7 @@ impl Shared {
         is_fresh
     }
 
-    /// A stream told its state, as each does before its first message.
+    /// Records a stream's state. Every stream reports one before its first message.
     pub fn state(&self, subscriber: usize, name: &str) {
         let name = name.strip_prefix("SUBSCRIPTION_STATE_").unwrap_or(name);
         *locked(&self.counts).states.entry(name.to_owned()).or_default() += 1;
@@ -238,12 +238,12 @@ impl Shared {
         });
     }
 
-    /// A stream ended by itself: all it brought was taken, and the next is another.
+    /// Records that a stream broke, so later messages come from a new stream.
     pub fn broke(&self, subscriber: usize) {
         self.standing(subscriber, |standing| standing.stream = Stream::Opening);
     }
 
-    /// A stream ended; so many credits may have been used up by messages that nobody heard of.
+    /// Records the end of a stream. Up to `credits` messages may have been lost in transit.
     pub fn ended(&self, subscriber: usize, code: &str, credits: u32) {
         let mut counts = locked(&self.counts);
         *counts.ends.entry(code.to_owned()).or_default() += 1;
@@ -252,13 +252,13 @@ impl Shared {
         self.standing(subscriber, |standing| standing.state = format!("ended: {code}"));
     }
 
-    /// The client gave a stream up, which it must not for what passes.
+    /// Records that the client gave up on a stream, which must not happen for transient errors.
     pub fn gave_up(&self, subscriber: usize, code: &str, credits: u32) {
         self.ended(subscriber, code, credits);
         locked(&self.counts).given_up.push(format!("subscriber {subscriber}: {code}"));
     }
 
-    /// The daemon is about to be killed: what streams bring from here on may be of before.
+    /// Announces a kill. From now on, existing streams count as old.
     pub fn dying(&self) {
         self.stretch();
         let mut hall = locked(&self.hall);
@@ -266,7 +266,7 @@ impl Shared {
         hall.standings.iter_mut().for_each(|standing| standing.stream = Stream::Old);
     }
 
-    /// It is dead; whatever is opened now is opened with the next.
+    /// Records that the daemon is dead. New streams will connect to the next process.
     pub fn dead(&self) {
         self.book().killed();
         let mut hall = locked(&self.hall);
@@ -277,7 +277,7 @@ impl Shared {
         }
     }
 
-    /// It serves again: nobody can be blamed for what was before.
+    /// Resets the starvation tracking once the daemon is ready again.
     pub fn begins_anew(&self) {
         let mut hall = locked(&self.hall);
         (hall.plenty_at, hall.plenty, hall.plenty_looks) = (None, Duration::ZERO, 0);
@@ -286,8 +286,8 @@ impl Shared {
         }
     }
 
-    /// A kill, or the end, ends a stretch: each subscriber must have been served in it, and there must have been plenty, or it shows
-    /// nothing that some were.
+    /// Closes the period that a kill or the campaign's end terminates. Every subscriber must have received a message in
+    /// it, and the backlog must have been large for that check to be meaningful.
     pub fn stretch(&self) {
         let mut hall = locked(&self.hall);
         let (after, plenty_s) = (hall.kills, hall.plenty.as_secs());
@@ -306,26 +306,26 @@ impl Shared {
         }
     }
 
-    /// Whether every subscriber had a message since the last kill, and whether there was plenty.
+    /// Returns whether every subscriber got a message since the last kill, and whether the backlog was large.
     #[must_use]
     pub fn served(&self) -> (bool, bool) {
         let hall = locked(&self.hall);
         (hall.standings.iter().all(|standing| standing.lately > 0), hall.plenty_looks > 0)
     }
 
-    /// For how long there was plenty since the last kill.
+    /// Returns how long the backlog has been large since the last kill.
     #[must_use]
     pub fn plenty(&self) -> Duration {
         locked(&self.hall).plenty
     }
 
-    /// So many messages are visible now. A look that is not answered is none: it speaks for nobody.
+    /// Records the number of visible messages. Failed checks (`None`) are ignored.
     pub fn look(&self, visible: Option<u64>) {
         let Some(visible) = visible else { return };
         self.visible.store(visible, Ordering::Relaxed);
         let (mut stuck, mut hall) = (Vec::new(), locked(&self.hall));
         let is_plenty = visible >= PLENTY;
-        // Time counts if there was plenty at both its ends.
+        // An interval counts only if the backlog was large at both ends.
         let passed = hall.plenty_at.filter(|_| is_plenty).map_or(Duration::ZERO, |at| at.elapsed());
         hall.plenty_at = is_plenty.then(Instant::now);
         hall.plenty += passed;
@@ -347,7 +347,7 @@ impl Shared {
 mod tests {
     use super::*;
 
-    /// Some looks later, each so many seconds after the one before.
+    /// Simulates a series of checks, `seconds` apart.
     fn looks(shared: &Shared, visible: &[Option<u64>], seconds: u64) {
         for visible in visible {
             let passed = Duration::from_secs(seconds);
@@ -371,7 +371,7 @@ mod tests {
         let shared = Shared::new(2);
         shared.state(1, "SUBSCRIPTION_STATE_NO_LEADER");
         let (plenty, few) = (Some(PLENTY), Some(PLENTY - 1));
-        // Neither a look that fails nor one that sees few makes forget what was; but what is not known is not counted.
+        // Failed checks and small backlogs neither add to the starvation time nor reset it.
         for (seen, seconds, is_stuck) in [
             (vec![plenty, plenty, plenty], 5, false),
             (vec![few, few, few, None, None], 9, false),
@@ -387,7 +387,7 @@ mod tests {
         let stuck = shared.counts().stuck;
         assert!(stuck[0].starts_with("subscriber 1 got nothing for 2"), "{stuck:?}");
         assert!(stuck[0].ends_with("last NO_LEADER"), "{stuck:?}");
-        // A start of the daemon makes forget it.
+        // A daemon restart resets the starvation time.
         let shared = Shared::new(1);
         looks(&shared, &[plenty, plenty], 19);
         shared.begins_anew();
@@ -414,7 +414,7 @@ mod tests {
         assert!(serve(&shared, 0));
         shared.look(Some(PLENTY));
         assert_eq!(shared.served(), (true, true));
-        // A stream that a subscriber opens of its own accord, and one around a kill.
+        // Open one stream normally, and one during a kill.
         let kills = shared.opens(0).unwrap();
         assert!(shared.opened(kills) && serve(&shared, 0));
         let kills = shared.opens(0).unwrap();

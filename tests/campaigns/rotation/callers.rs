@@ -1,4 +1,4 @@
-//! Callers of the campaign: each takes another certificate when it is told to, and goes on with what it does.
+//! The campaign's callers, which keep working while their certificates are replaced.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -18,14 +18,14 @@ use tokio::time::timeout;
 
 use crate::rotation::{EMPTY, QUEUE, SOURCE};
 
-/// Between two looks whether it is over.
+/// Interval between checks of the stop flag.
 const LOOK: Duration = Duration::from_millis(500);
-/// Failures that are kept word for word.
+/// Maximum failure messages to keep.
 const KEPT_FAILURES: usize = 20;
-/// Messages on their way.
+/// Maximum messages in flight on the subscription.
 const CREDITS: u32 = 50;
 
-/// What all callers have seen.
+/// Statistics shared by all callers.
 #[derive(Debug, Default)]
 pub struct Seen {
     over: AtomicBool,
@@ -44,7 +44,7 @@ impl Seen {
         self.calls.load(Ordering::Relaxed)
     }
 
-    /// Messages that a subscription brought.
+    /// Messages received through the subscription.
     pub fn received(&self) -> u64 {
         self.received.load(Ordering::Relaxed)
     }
@@ -54,12 +54,12 @@ impl Seen {
         self.tailed.load(Ordering::Relaxed)
     }
 
-    /// Certificates that clients took.
+    /// Client certificate renewals.
     pub fn renewals(&self) -> u64 {
         self.renewals.load(Ordering::Relaxed)
     }
 
-    /// Receives that waited for nothing.
+    /// Long polls that returned no message.
     pub fn waits(&self) -> u64 {
         self.waits.load(Ordering::Relaxed)
     }
@@ -69,12 +69,12 @@ impl Seen {
         self.ends.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// What failed.
+    /// The recorded failure messages.
     pub fn failures(&self) -> Vec<String> {
         self.failures.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Everybody ends.
+    /// Tells all callers to stop.
     pub fn stop(&self) {
         self.over.store(true, Ordering::Relaxed);
     }
@@ -90,7 +90,7 @@ impl Seen {
         }
     }
 
-    /// A stream that a retired connection ends is opened again; any other end is a failure.
+    /// Records the end of a stream. Any reason other than a draining connection is a failure.
     fn ended(&self, what: &str, code: &str, why: &dyn std::fmt::Display) {
         let mut ends = self.ends.lock().unwrap_or_else(PoisonError::into_inner);
         *ends.entry(format!("{what}: {code}")).or_default() += 1;
@@ -112,15 +112,15 @@ impl Caller {
     /// Connects.
     ///
     /// # Errors
-    /// It cannot.
+    /// Fails if the connection cannot be established.
     pub async fn connect(context: &Context, seen: Arc<Seen>) -> Outcome<Self> {
         Ok(Self { session: Client::connect(context).await?.session().clone(), seen })
     }
 
-    /// Takes another certificate.
+    /// Switches to a new certificate.
     ///
     /// # Errors
-    /// The connection with it cannot be made.
+    /// Fails if no connection can be established with the new certificate.
     pub async fn renew(&self, context: &Context) -> Outcome {
         self.session.renew(context).await?;
         self.seen.renewals.fetch_add(1, Ordering::Relaxed);
@@ -142,12 +142,12 @@ impl Caller {
                 Ok(answer) => self.seen.failed("a put", &format!("{:?}", answer.entries)),
                 Err(error) => self.seen.failed("a put", &error),
             }
-            // A load that leaves the other processes of this machine room.
+            // Leave CPU time for other processes.
             tokio::time::sleep(Duration::from_millis(2)).await;
         }
     }
 
-    /// Waits for messages of a queue that has none, as long as a receive may.
+    /// Long-polls an empty queue with the maximum wait time.
     pub async fn wait(&self) {
         const WAIT_SECONDS: u32 = 20;
         while !self.seen.is_over() {
@@ -170,7 +170,7 @@ impl Caller {
         }
     }
 
-    /// Follows the queue, and deletes what comes.
+    /// Subscribes to the queue and deletes each message.
     pub async fn follow(&self) {
         let following = Following { queue_name: QUEUE.to_owned(), credits: CREDITS, visibility_timeout: Some(60) };
         let mut subscription = match self.session.subscribe(following).await {
@@ -197,7 +197,7 @@ impl Caller {
         Ok(())
     }
 
-    /// Looks on at the default bus; opens the tail again when its connection retires.
+    /// Tails the default bus, reopening the tail when its connection is drained.
     pub async fn tail(&self) {
         while !self.seen.is_over() {
             let mut tail = match self.session.tail(TailEventsRequest::default()).await {

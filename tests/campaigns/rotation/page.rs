@@ -1,4 +1,4 @@
-//! The page that the campaign of certificates leaves.
+//! Formats the report of the rotation campaign.
 
 use std::fmt::Write as _;
 use std::time::Duration;
@@ -8,7 +8,7 @@ use crate::evidence;
 use crate::rotation::Campaign;
 use crate::rotation::victims::Cause;
 
-/// What is told.
+/// The content of the report.
 pub(super) struct Page<'a> {
     pub(super) arguments: &'a Arguments,
     pub(super) commit: &'a str,

@@ -1,5 +1,4 @@
-//! Who is cut off: a caller whose certificate is revoked, or whose authority is no longer one, with a stream open on which nothing
-//! happens.
+//! Measures how fast a client with an idle stream is disconnected after its certificate is revoked or its CA removed.
 
 use std::fmt;
 use std::fs;
@@ -19,32 +18,32 @@ use tonic::Status;
 
 use crate::rotation::{QUIET, replace};
 
-/// Within which a cut must come.
+/// The time within which the client must be disconnected.
 pub const LIMIT_MS: u64 = 5_000;
-/// How long it is waited for, to say how long it took.
+/// A longer timeout, so that a failure can report the actual time.
 const PATIENCE: Duration = Duration::from_secs(30);
-/// How long the certificates and lists of victims hold: they are cut before.
+/// The base lifetime of the victims' certificates and lists, long enough not to expire first.
 const HOLDS_S: i64 = 3_600;
 
-/// Why somebody is cut off.
+/// The reason for disconnecting a client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Cause {
-    /// The certificate is on the list.
+    /// The certificate is on the revocation list.
     Revoked,
-    /// The authority has gone from the bundle.
+    /// The CA was removed from the trust bundle.
     AuthorityRemoved,
 }
 
-/// A cut, from when the file was in its place.
+/// The timing of a disconnect, measured from the file's replacement.
 #[derive(Debug, Clone)]
 pub struct Cut {
-    /// Why.
+    /// The reason for the disconnect.
     pub cause: Cause,
     /// Until the open stream ended, in milliseconds.
     pub stream_ms: u64,
     /// Until a new connection was refused, in milliseconds.
     pub refused_ms: u64,
-    /// Whose.
+    /// The disconnected client's context.
     whose: Context,
 }
 
@@ -58,10 +57,10 @@ impl fmt::Display for Cut {
     }
 }
 
-/// Lets somebody in, and cuts them off. Whoever was revoked before stays revoked.
+/// Connects a client and then withdraws its access. Earlier revocations stay in effect.
 ///
 /// # Errors
-/// They were not let in, or not cut off.
+/// Fails if the client cannot connect at first, or is not disconnected.
 pub async fn cut_off(
     daemon: &Daemon,
     outsiders: &Outsiders,
@@ -77,7 +76,7 @@ pub async fn cut_off(
         Cause::Revoked => outsiders.for_seconds("operator", HOLDS_S)?,
         Cause::AuthorityRemoved => outsiders.foreign()?,
     };
-    // Every authority has its list, or nobody of it would be let in.
+    // Each CA needs a revocation list, or its clients would be rejected.
     let lists = |revoked: &[&Context], turn: u64| -> Outcome<String> {
         let number = u64::from(number) * 2 + turn;
         Ok(outsiders.revoking(revoked, number, 48 * HOLDS_S)? + &outsiders.another_list(number, 48 * HOLDS_S)?)
@@ -118,12 +117,12 @@ pub async fn cut_off(
     Ok(Cut { cause, stream_ms: millis(stream), refused_ms: millis(refused), whose: victim })
 }
 
-/// The bundle without the other house's authority.
+/// Returns the bundle without the other CA.
 fn own_authority(bundle: &str, other: &str) -> String {
     bundle.replace(other, "")
 }
 
-/// A client of somebody who is known once the daemon has read the files.
+/// Connects as soon as the daemon has reloaded its files and accepts the client.
 async fn let_in(context: &Context) -> Outcome<Client> {
     let began = Instant::now();
     while began.elapsed() < PATIENCE {
@@ -135,7 +134,7 @@ async fn let_in(context: &Context) -> Outcome<Client> {
     bail!("somebody with a good certificate is not let in")
 }
 
-/// Whether somebody is let in and known: what they ask for is absent, and they are told so.
+/// Whether the client is authenticated: a call on a missing queue returns a not-found error.
 async fn answered(context: &Context) -> bool {
     let Ok(client) = Client::connect(context).await else { return false };
     let Err(error) = client.receive("absent", None).await else { return true };

@@ -1,4 +1,4 @@
-//! The account of three zones: what was acknowledged, what arrived, and what did not.
+//! Compares acknowledged and delivered events for the three-zone demo.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
@@ -8,14 +8,14 @@ use bascule_tests::traffic::Sent;
 
 use crate::zones::setup::RULES;
 
-/// What became of all puts.
+/// The outcomes of all puts.
 #[derive(Debug)]
 pub struct Puts {
     sent: Vec<Sent>,
 }
 
 impl Puts {
-    /// Of these.
+    /// Wraps the producers' records.
     #[must_use]
     pub const fn of(sent: Vec<Sent>) -> Self {
         Self { sent }
@@ -31,7 +31,7 @@ impl Puts {
         self.count(|fate| matches!(fate, Fate::Acknowledged(_)))
     }
 
-    /// Of how many nobody knows.
+    /// Returns the number of puts with an unknown outcome.
     #[must_use]
     pub fn unknown(&self) -> usize {
         self.count(|fate| matches!(fate, Fate::Unknown(_)))
@@ -54,7 +54,7 @@ impl Puts {
         ids.collect()
     }
 
-    /// Marks of the puts of these detail types of which nobody knows.
+    /// Returns the marks of puts with these detail types and an unknown outcome.
     fn open(&self, detail_types: &[&str]) -> BTreeSet<&str> {
         let of = self.sent.iter().filter(|sent| detail_types.contains(&sent.detail_type.as_str()));
         of.filter(|sent| matches!(sent.put.fate, Fate::Unknown(_))).map(|sent| sent.put.mark.as_str()).collect()
@@ -65,23 +65,23 @@ impl Puts {
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
 struct Row {
     name: String,
-    /// Acknowledged events that the rule takes.
+    /// Acknowledged events that the rule matches.
     acknowledged: u64,
     /// Of these, how many arrived.
     delivered: u64,
-    /// Arrivals beyond an event's first.
+    /// Duplicate deliveries.
     repeated: u64,
     /// Acknowledged, and did not arrive.
     missing: u64,
-    /// Puts of unknown outcome that the rule takes.
+    /// Puts with an unknown outcome that the rule matches.
     unknown: u64,
     /// Of these, how many arrived.
     stored: u64,
-    /// Arrived, and nobody put it, or not as this event.
+    /// Events that were never put, or arrived with a different id.
     strange: u64,
 }
 
-/// All rows, and how much may be repeated.
+/// The result rows and the limit on duplicates.
 #[derive(Debug)]
 pub struct Account {
     rows: Vec<Row>,
@@ -89,7 +89,7 @@ pub struct Account {
 }
 
 impl Account {
-    /// From what producers were told and what arrived by each rule.
+    /// Builds the rows from the put outcomes and each rule's arrivals.
     #[must_use]
     pub fn of(puts: &Puts, seen: &BTreeMap<&'static str, Vec<Arrived>>, repeats_limit: u64) -> Self {
         let rows = RULES.iter().map(|rule| {
@@ -113,8 +113,7 @@ impl Account {
         total
     }
 
-    /// Whether nothing is missing, nothing came from nowhere, and no more was repeated than may be. An account of nothing is not
-    /// right.
+    /// Whether some events were acknowledged, none is missing or unexpected, and duplicates are within the limit.
     #[must_use]
     pub fn is_right(&self) -> bool {
         let total = self.total();
@@ -124,19 +123,20 @@ impl Account {
     /// Writes the table.
     ///
     /// # Errors
-    /// Nobody takes it.
+    /// Fails if the output cannot be written.
     pub fn write(&self, out: &mut dyn Write) -> io::Result<()> {
         let head = ["rule → target", "acknowledged", "delivered", "repeated", "missing", "unknown", "stored"];
         line(out, head.map(str::to_owned), "")?;
         for row in self.rows.iter().chain([&self.total()]) {
             let verdict = if row.missing + row.strange > 0 { "  WRONG" } else { "" };
-            let strange = if row.strange > 0 { format!(" ({} from nowhere)", row.strange) } else { String::new() };
+            let strange = if row.strange > 0 { format!(" ({} unexpected)", row.strange) } else { String::new() };
             line(out, cells(row), &format!("{verdict}{strange}"))?;
         }
         writeln!(
             out,
-            "repeated: arrivals beyond the first, at most {}. unknown: puts that nobody answered for sure, none of which was repeated;\n\
-             stored: those of them that arrived. Each stands in every row whose rule takes it.",
+            "repeated: duplicate deliveries, at most {} allowed. unknown: puts with an unknown outcome, which \
+             were not retried.\nstored: unknown puts that arrived. An event counts in every row whose rule \
+             matches it.",
             self.repeats_limit
         )
     }
@@ -150,7 +150,7 @@ fn row(name: &str, owed: &BTreeSet<&str>, open: &BTreeSet<&str>, arrived: &[Arri
         let is_first = ids.insert(event.id.as_str());
         row.repeated += u64::from(!is_first);
         if open.contains(event.mark.as_str()) {
-            // Put once: two ids under its mark are one too many.
+            // Each mark was put once, so a second id for it is unexpected.
             row.strange += u64::from(is_first && !stored.insert(event.mark.as_str()));
         } else if !owed.contains(event.id.as_str()) {
             row.strange += 1;

@@ -1,4 +1,4 @@
-//! Consumers of the queue, one at each node: each receives, writes down and deletes, whoever leads what it asks for.
+//! Queue consumers, one per node, that receive, record and delete messages.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -11,9 +11,9 @@ use bascule_tests::client::Client;
 use bascule_tests::ledger::{Arrived, read_event};
 use tokio::task::JoinSet;
 
-/// How long a message that was received is hidden: if it is not deleted, it comes again.
+/// The visibility timeout of received messages.
 const HIDDEN_S: u32 = 10;
-/// How long one call may take; a receive waits for a second itself.
+/// Call timeout, including the one-second long poll.
 const ANSWER_LIMIT_MS: u64 = 5_000;
 /// A pause before a node is asked again.
 const AGAIN_PAUSE: Duration = Duration::from_millis(100);
@@ -28,12 +28,12 @@ pub struct Consumers {
 #[derive(Debug, Default)]
 struct Desk {
     stop: AtomicBool,
-    /// By id of the message: one that is received twice is one message.
+    /// Received messages, deduplicated by message id.
     messages: Mutex<BTreeMap<String, Arrived>>,
 }
 
 impl Consumers {
-    /// One at each of these.
+    /// Starts one consumer per context.
     #[must_use]
     pub fn start(contexts: Vec<Context>, queue: &'static str) -> Self {
         let desk = Arc::new(Desk::default());
@@ -51,10 +51,10 @@ impl Consumers {
         messages.values().map(|arrived| arrived.id.clone()).collect()
     }
 
-    /// Lets open calls end, and gives each message once.
+    /// Stops the consumers after their in-flight calls and returns each message once.
     ///
     /// # Errors
-    /// A consumer panicked.
+    /// Fails if a consumer panicked.
     pub async fn stop(mut self) -> Outcome<Vec<Arrived>> {
         self.desk.stop.store(true, Ordering::Relaxed);
         while let Some(ended) = self.tasks.join_next().await {
@@ -79,7 +79,7 @@ async fn consume(context: Context, queue: &str, desk: Arc<Desk>) {
             },
         };
         if done.is_err() {
-            // Dead or cut off. What it had given and was not told to delete comes again, here or elsewhere.
+            // The node is down or partitioned. Undeleted messages will be received again through any node.
             client = None;
             tokio::time::sleep(AGAIN_PAUSE).await;
         }

@@ -1,4 +1,4 @@
-//! The rules of three zones, where their targets are, and what arrived there.
+//! Defines the rules and targets of the three-zone demo, and collects their deliveries.
 
 use std::collections::BTreeMap;
 
@@ -17,11 +17,11 @@ pub const QUEUE: &str = "orders";
 /// A rule with one target.
 #[derive(Debug)]
 pub struct Rule {
-    /// Its name, the target's too.
+    /// The name of the rule and its target.
     pub name: &'static str,
-    /// Detail types that it takes.
+    /// The detail types that the rule matches.
     pub detail_types: &'static [&'static str],
-    /// The path at which the receiver sees its events; none: they go to the queue.
+    /// The receiver path of the target, or `None` for the queue.
     pub path: Option<&'static str>,
 }
 
@@ -44,10 +44,10 @@ pub fn queued() -> &'static [&'static str] {
     RULES.iter().find(|rule| rule.path.is_none()).map_or(&[], |rule| rule.detail_types)
 }
 
-/// Makes queue, destinations, rules and targets; gives the control index from which on all of them hold.
+/// Creates the queue, destinations, rules and targets. Returns the control index at which they are in effect.
 ///
 /// # Errors
-/// A refusal.
+/// Fails if a call is rejected.
 pub async fn everything(client: &Client, receiver: &Receiver) -> Outcome<u64> {
     let mut control_index = 0;
     for rule in RULES {
@@ -63,10 +63,10 @@ pub async fn everything(client: &Client, receiver: &Receiver) -> Outcome<u64> {
     Ok(control_index)
 }
 
-/// What arrived by each rule: of the queue what its consumers took.
+/// Returns each rule's delivered events. `queued` holds those that the queue consumers received.
 ///
 /// # Errors
-/// The receiver's file cannot be read.
+/// Fails if the receiver's file cannot be read.
 pub fn look(receiver: &Receiver, queued: Vec<Arrived>) -> Outcome<BTreeMap<&'static str, Vec<Arrived>>> {
     let mut seen = BTreeMap::new();
     let mut queued = Some(queued);

@@ -1,4 +1,4 @@
-//! The account finds what is planted: losses, repeats, strangers, counts that do not add up.
+//! Tests that the ledger detects injected losses, duplicates, unexpected events and wrong counters.
 
 use super::*;
 
@@ -10,7 +10,7 @@ fn arrived(mark: &str, id: &str) -> Arrived {
     Arrived { id: id.to_owned(), mark: mark.to_owned() }
 }
 
-/// Two acknowledged, one refused, one unknown, all for `hook`; the second for `queue` too.
+/// Records four puts for lane `hook`: two acknowledged, one rejected and one unknown. The second also goes to `queue`.
 fn ledger() -> Ledger {
     let mut ledger = Ledger::default();
     ledger.put(&put("a", Fate::Acknowledged("1".to_owned())), &["hook"]);
@@ -35,7 +35,7 @@ fn a_complete_run_is_in_order() {
     let account = delivered(&ALL);
     account.demand_exact().unwrap();
     assert_eq!(account.owed, 3);
-    // The unknown one may come, as whatever event.
+    // The put with the unknown outcome may arrive with any id.
     delivered(&[&ALL[..], &[("hook", "d", "9")]].concat()).demand_exact().unwrap();
 }
 

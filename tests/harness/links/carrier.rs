@@ -1,4 +1,4 @@
-//! A thread that carries connections of TCP from where somebody listens to where it stands itself, which may be another host.
+//! A thread that relays TCP connections, possibly between network namespaces.
 
 use std::io;
 use std::net::{SocketAddr, TcpListener as StdListener};
@@ -18,10 +18,10 @@ use tokio::sync::{oneshot, watch};
 use super::{Cuts, Pair};
 use crate::Outcome;
 
-/// Bytes that are held of one direction of a connection.
+/// Buffer size per direction of a connection.
 const HELD_BYTES: usize = 64 * 1024;
 
-/// The thread. Dropping it closes every connection.
+/// The relay thread. Dropping it closes every connection.
 #[derive(Debug)]
 pub(super) struct Carrier {
     handle: Handle,
@@ -30,8 +30,8 @@ pub(super) struct Carrier {
 }
 
 impl Carrier {
-    /// In this network namespace, `/proc/PID/ns/net`; none: in that of the test. In a thread of its own: a test that waits for a process
-    /// must not hold up what its nodes say to each other.
+    /// Starts a relay in `namespace` (`/proc/PID/ns/net`), or in the test's own. It has its own thread so that a
+    /// blocked test does not stall traffic between nodes.
     pub(super) fn start(namespace: Option<&Path>) -> Outcome<Self> {
         let place = namespace.map(std::fs::File::open).transpose()?;
         let (send, begun) = mpsc::channel::<io::Result<Handle>>();
@@ -46,7 +46,7 @@ impl Carrier {
             match runtime() {
                 Ok(runtime) => {
                     let _ = send.send(Ok(runtime.handle().clone()));
-                    // An error says that the sender is gone, which is what is waited for.
+                    // An error means that the sender was dropped, which is the stop signal.
                     let _ = runtime.block_on(stopped);
                 }
                 Err(error) => drop(send.send(Err(error))),
@@ -56,7 +56,7 @@ impl Carrier {
         Ok(Self { handle, stop: Some(stop), thread: Some(thread) })
     }
 
-    /// Listens there; another thread may take what comes.
+    /// Binds a listener in this relay's namespace. Another relay may accept on it.
     pub(super) fn listen(&self, address: SocketAddr) -> Outcome<StdListener> {
         let (send, bound) = mpsc::channel();
         self.handle.spawn(async move { send.send(StdListener::bind(address)) });
@@ -65,7 +65,7 @@ impl Carrier {
         Ok(listener)
     }
 
-    /// Carries what comes to `listener` to `target`, as this thread sees it, for as long as the way of the pair is not cut.
+    /// Forwards connections from `listener` to `target` in this relay's namespace, pausing while the link is cut.
     pub(super) fn carry(&self, pair: Pair, listener: StdListener, target: SocketAddr, cuts: watch::Receiver<Cuts>) {
         self.handle.spawn(async move {
             let Ok(listener) = TcpListener::from_std(listener) else { return };
@@ -80,7 +80,7 @@ impl Drop for Carrier {
     fn drop(&mut self) {
         self.stop = None;
         if let Some(thread) = self.thread.take() {
-            // It ends with its runtime; what it could say, nobody hears any more.
+            // The thread exits with its runtime. Its result no longer matters.
             let _ = thread.join();
         }
     }
@@ -88,11 +88,11 @@ impl Drop for Carrier {
 
 async fn connect(pair: Pair, near: TcpStream, target: SocketAddr, mut cuts: watch::Receiver<Cuts>) {
     let back = (pair.1, pair.0);
-    // Its first packet and the answer to it.
+    // The TCP handshake needs both directions.
     if cuts.wait_for(|cuts| !cuts.contains(&pair) && !cuts.contains(&back)).await.is_err() {
         return;
     }
-    // Dropped, `near` is closed: nobody listens there.
+    // If the target is not listening, dropping `near` closes the client's connection.
     let Ok(far) = TcpStream::connect(target).await else { return };
     let _ = (near.set_nodelay(true), far.set_nodelay(true));
     let (near_read, near_write) = near.into_split();
@@ -100,12 +100,12 @@ async fn connect(pair: Pair, near: TcpStream, target: SocketAddr, mut cuts: watc
     tokio::join!(carry(pair, near_read, far_write, cuts.clone()), carry(back, far_read, near_write, cuts));
 }
 
-/// One direction, until its sender has no more to say or its receiver is gone.
+/// Copies one direction until either side closes.
 async fn carry(way: Pair, mut from: OwnedReadHalf, mut to: OwnedWriteHalf, mut cuts: watch::Receiver<Cuts>) {
     let mut held = vec![0; HELD_BYTES];
     loop {
         let count = from.read(&mut held).await.unwrap_or(0);
-        // Looked at after the read: what comes while the wire is cut stays here.
+        // Check after the read, so that data sent during a cut is held back.
         if cuts.wait_for(|cuts| !cuts.contains(&way)).await.is_err() || count == 0 {
             return;
         }

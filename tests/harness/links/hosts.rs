@@ -1,7 +1,7 @@
-//! Hosts of their own on one machine: a network namespace for each node, joined by a bridge in another.
+//! Simulates separate hosts with one network namespace per node, connected by a bridge.
 //!
-//! What is cut is really lost: packets go to a hardware address that nobody has, and the kernels at both ends go on as they would
-//! if a cable were pulled. Everything ends with the shells that live there, also if the test is killed.
+//! A cut sends packets to an unused MAC address, so both ends behave as if a cable had been pulled. Each namespace
+//! disappears with its shell, even if the test is killed.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -16,14 +16,14 @@ use super::carrier::Carrier;
 use super::{Cuts, Pair};
 use crate::Outcome;
 
-/// `relays` here keeps wires from being hosts.
+/// Set this variable to `relays` to disable network namespaces.
 const WIRES_ENV: &str = "BASCULE_WIRES";
 
 /// A shell in a network namespace of its own.
 #[derive(Debug)]
 struct Shell {
     child: Child,
-    /// What it is told, and what it says.
+    /// The shell's standard input and output.
     talk: Mutex<(ChildStdin, BufReader<ChildStdout>)>,
 }
 
@@ -31,12 +31,12 @@ impl Shell {
     fn start() -> Outcome<Self> {
         let mut command = Command::new("unshare");
         command.args(["--net", "sh"]).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
-        // A root shell without login may lack the folders of administration.
+        // A non-login root shell may not have the `sbin` folders in its PATH.
         let path = std::env::var("PATH").unwrap_or_default();
         let mut child = command.env("PATH", format!("{path}:/usr/sbin:/sbin")).spawn().context("`unshare`")?;
         let (input, output) = (child.stdin.take().context("no input")?, child.stdout.take().context("no output")?);
         let shell = Self { child, talk: Mutex::new((input, BufReader::new(output))) };
-        // Their addresses are loopback ones, which no packet leaves a machine for by mistake; here they may go over wires.
+        // Nodes use loopback addresses so that no packet can leave the machine. Allow routing them over the bridge.
         shell.run(
             "ip link set lo up\nip address delete 127.0.0.1/8 dev lo\nip address add 127.0.0.1/32 dev lo\n\
              echo 1 >/proc/sys/net/ipv4/conf/all/route_localnet",
@@ -71,7 +71,7 @@ impl Drop for Shell {
     }
 }
 
-/// Why there can be no such hosts here; none if there can.
+/// Returns why network namespaces are unavailable, or `None` if they work.
 pub(super) fn why_not() -> Option<&'static str> {
     static WHY_NOT: OnceLock<Option<String>> = OnceLock::new();
     let tried = || {
@@ -84,13 +84,13 @@ pub(super) fn why_not() -> Option<&'static str> {
     WHY_NOT.get_or_init(|| tried().err().map(|error| format!("{error:#}"))).as_deref()
 }
 
-/// Where a node takes its peers; `move_count` is how often all have moved.
+/// Returns a node's peer address. `move_count` is how often the whole cluster has changed addresses.
 pub(super) fn address(number: u64, move_count: u8, port: u16) -> SocketAddr {
     let [.., number] = number.to_be_bytes();
     SocketAddr::new(IpAddr::V4(Ipv4Addr::new(127, 18, move_count, number)), port)
 }
 
-/// One of them, and the way into it.
+/// One node's namespace and its relay.
 #[derive(Debug)]
 pub(super) struct Host {
     number: u64,
@@ -99,19 +99,19 @@ pub(super) struct Host {
     shell: Shell,
 }
 
-/// All of them.
+/// The namespaces of all nodes.
 #[derive(Debug)]
 pub(super) struct Hosts {
     pub(super) hosts: Vec<Host>,
-    /// In the test's own namespace.
+    /// The relay in the test's own namespace.
     pub(super) outside: Carrier,
     _switch: Shell,
-    /// Between a test and a node nothing is ever cut.
+    /// Always empty: links between the test and a node are never cut.
     pub(super) uncut: watch::Sender<Cuts>,
 }
 
 impl Hosts {
-    /// One for each node, with the address where it takes its peers.
+    /// Creates a namespace for each node, with its peer address.
     pub(super) fn between(nodes: &[(u64, SocketAddr)]) -> Outcome<Self> {
         let switch = Shell::start()?;
         switch.run("ip link add between type bridge\nip link set between up")?;
@@ -139,7 +139,7 @@ impl Hosts {
         self.hosts.iter().find(|host| host.number == number).map(|host| host.shell.namespace())
     }
 
-    /// Makes these ways whole, or cuts them.
+    /// Restores or cuts the given links.
     pub(super) fn set(&self, ways: &[Pair], is_whole: bool) -> Outcome {
         for from in &self.hosts {
             let to = |to: &&Host| to.number != from.number && ways.contains(&(from.number, to.number));
@@ -155,7 +155,7 @@ impl Hosts {
         Ok(())
     }
 
-    /// Whoever calls a node's client port on the test's host reaches the node.
+    /// Forwards `address` from the test's namespace to the node's.
     pub(super) fn let_in(&self, number: u64, address: SocketAddr) -> Outcome {
         let host = self.hosts.iter().find(|host| host.number == number).context("there is no such host")?;
         let listener = self.outside.listen(address)?;
@@ -163,7 +163,7 @@ impl Hosts {
         Ok(())
     }
 
-    /// Every node reaches somebody who listens on the test's host.
+    /// Forwards `address` from every node's namespace to the test's.
     pub(super) fn let_out(&self, address: SocketAddr) -> Outcome {
         for host in &self.hosts {
             let listener = host.carrier.listen(address)?;
@@ -173,7 +173,7 @@ impl Hosts {
     }
 }
 
-/// The hardware address of a node's host, or one that nobody has.
+/// Returns the node's MAC address, or an unused one if `is_there` is false.
 fn hardware(number: u64, is_there: bool) -> String {
     format!("02:00:00:00:{}:{number:02x}", if is_there { "00" } else { "ff" })
 }

@@ -1,4 +1,4 @@
-//! Both kinds of wires, by the same bytes.
+//! Runs the same tests on both link implementations.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::*;
 
-/// What the reader has within a while, as far as it came.
+/// Returns `bytes` if that many bytes arrive in time, and otherwise 0.
 fn hear(from: &mut TcpStream, bytes: usize, within: Duration) -> usize {
     from.set_read_timeout(Some(within)).unwrap();
     let mut all = vec![0; bytes];
@@ -62,7 +62,7 @@ fn a_cut_holds_bytes_in_its_direction_alone_and_healing_gives_them() {
         far.write_all(b"j").unwrap();
         assert_eq!(hear(&mut near, 1, short), 0, "it is not heard, {kind:?}");
         if kind == Kind::Relays {
-            // Between hosts the other end may hold back what it sends, for nothing is acknowledged.
+            // With namespaces, TCP may delay the other end's data because it gets no acknowledgements.
             assert_eq!(hear(&mut far, 1, long), 1, "it hears");
         }
     }

@@ -1,4 +1,4 @@
-//! Nodes that come, go and move.
+//! Adds, restarts and readdresses the nodes of a test cluster.
 
 use std::net::SocketAddr;
 use std::thread;
@@ -11,7 +11,7 @@ use crate::Outcome;
 use crate::links::{Kind, Links};
 
 impl Nodes {
-    /// The first `count` nodes of the plan; the others have a configuration and nothing else, and [`Nodes::admit`] makes them.
+    /// Starts the first `count` nodes. The others get a configuration file; add them with [`Nodes::admit`].
     ///
     /// # Errors
     /// As [`Nodes::form`].
@@ -24,10 +24,10 @@ impl Nodes {
         Ok(nodes)
     }
 
-    /// Makes the next node by a token for its zone, and starts it.
+    /// Joins the next node with a token for its zone, and starts it.
     ///
     /// # Errors
-    /// It is not let in, or does not start.
+    /// Fails if the node cannot join or start.
     pub async fn admit(&mut self, number: u64) -> Outcome {
         let zone = self.zone(number)?.to_owned();
         let token = self.token(&zone).await?;
@@ -41,25 +41,25 @@ impl Nodes {
         self.start(number)
     }
 
-    /// As the operator, at the place of every node of the plan, whether it is there or not.
+    /// Returns the operator's context for every planned node, whether started or not.
     ///
     /// # Errors
-    /// The first node was never started.
+    /// Fails if the first node was never started.
     pub fn places(&self) -> Outcome<Vec<Context>> {
         let operator = self.context(1)?;
         self.numbers().into_iter().map(|number| self.at(number, &operator)).collect()
     }
 
-    /// Where each node takes its peers.
+    /// Returns each node's peer address.
     #[must_use]
     pub fn peer_addresses(&self) -> Vec<SocketAddr> {
         self.places.iter().map(|place| place.peer).collect()
     }
 
-    /// Stops every node in order, all at once.
+    /// Stops all nodes gracefully and concurrently.
     ///
     /// # Errors
-    /// One does not end, or ends with a failure.
+    /// Fails if a node does not exit cleanly.
     pub fn stop_all(&mut self) -> Outcome {
         for daemon in &self.daemons {
             daemon.ask_to_stop()?;
@@ -71,10 +71,10 @@ impl Nodes {
         Ok(())
     }
 
-    /// Starts every node, all at once: none serves before a quorum is there.
+    /// Starts all nodes concurrently, since none becomes ready without a majority.
     ///
     /// # Errors
-    /// One does not serve.
+    /// Fails if a node does not become ready.
     pub fn start_all(&mut self) -> Outcome {
         thread::scope(|scope| {
             let starting: Vec<_> = self.daemons.iter_mut().map(|daemon| scope.spawn(|| daemon.start_again())).collect();
@@ -85,13 +85,13 @@ impl Nodes {
         })
     }
 
-    /// Gives every node, all of which are stopped, another address and other wires, and tells each the others' in its configuration.
-    /// Receivers that were made before are out of reach.
+    /// Gives all nodes new addresses and links, and updates their configuration. The nodes must be stopped. Existing
+    /// receivers become unreachable.
     ///
     /// # Errors
-    /// No port is free, or a file cannot be written.
+    /// Fails if no port is free or a file cannot be written.
     pub fn move_all(&mut self) -> Outcome {
-        // Held until all are found, and the old ones are not among them.
+        // Keep the listeners open so that the new ports are distinct, and skip the old ports.
         let mut held = Vec::new();
         let old: Vec<u16> = self.peer_addresses().iter().map(SocketAddr::port).collect();
         while held.len() < self.places.len() {
@@ -104,7 +104,7 @@ impl Nodes {
         for (place, listener) in self.places.iter_mut().zip(&held) {
             place.peer = self.wires.address(place.number, self.move_count, listener.local_addr()?.port());
         }
-        // The old ones go first: they hold the clients' ports.
+        // Drop the old links first, because they occupy the client ports.
         self.links = Links::between(Kind::Relays, &[])?;
         self.links = wired(&self.places, self.wires)?;
         for (daemon, place) in self.daemons.iter_mut().zip(&self.places) {
@@ -113,10 +113,10 @@ impl Nodes {
         self.places.iter().try_for_each(|place| self.configure(place))
     }
 
-    /// Gives a node that is stopped another address, of which the others' configurations know nothing.
+    /// Gives a stopped node a new address without updating the other nodes' configuration.
     ///
     /// # Errors
-    /// There is no such node, no port is free, or a file cannot be written.
+    /// Fails if there is no such node, no port is free, or a file cannot be written.
     pub fn move_one(&mut self, number: u64) -> Outcome {
         let port = free_port()?.local_addr()?.port();
         for place in self.places.iter_mut().filter(|place| place.number == number) {

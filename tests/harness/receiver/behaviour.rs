@@ -1,24 +1,24 @@
-//! How a receiver answers, as the paths of its URLs say it. Pure.
+//! Maps the receiver's URL paths to responses, without I/O.
 
 use std::collections::BTreeMap;
 
-/// What a request is answered with.
+/// The response to a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Answer {
-    /// This status, after so many milliseconds, with `Retry-After` in seconds.
+    /// An HTTP status, optionally delayed or with `Retry-After`.
     Status {
         /// The status.
         status: u16,
-        /// The wait before it.
+        /// The delay before responding.
         after_ms: u64,
-        /// What the sender is asked to wait.
+        /// The `Retry-After` value in seconds.
         retry_after_s: Option<u64>,
     },
     /// An OAuth token.
     Token,
-    /// Nothing, and the connection stays.
+    /// Never responds, but keeps the connection open.
     Hang,
-    /// Nothing, and the connection ends; of HTTP/2 the stream.
+    /// Closes the connection (or the HTTP/2 stream) without responding.
     Close,
 }
 
@@ -27,7 +27,7 @@ impl Answer {
         Self::Status { status, after_ms: 0, retry_after_s: None }
     }
 
-    /// The status on the wire; 0 for none.
+    /// The HTTP status, or 0 if there is no response.
     #[must_use]
     pub const fn code(self) -> u16 {
         match self {
@@ -38,7 +38,7 @@ impl Answer {
     }
 }
 
-/// How a path behaves. What stands behind the words of a behaviour is a label: `/ok/orders` is `/ok`.
+/// The behaviour of a path. Extra segments are only a label: `/ok/orders` behaves like `/ok`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Behaviour {
     /// `/ok`, `/slow/MS`, `/status/CODE?retry-after=S`, `/token`, `/hang`, `/close`.
@@ -75,7 +75,7 @@ impl Behaviour {
     }
 }
 
-/// What has been answered so far, as far as the next answer depends on it.
+/// Request counters for the stateful behaviours.
 #[derive(Debug, Default)]
 pub struct Memory {
     by_path: BTreeMap<String, u64>,

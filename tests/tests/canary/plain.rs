@@ -1,4 +1,4 @@
-//! What lies plain: nothing, in a daemon as it is; everything, in one whose sealing is planted away.
+//! Checks that a normal daemon stores no canary in plain text, and that one with encryption disabled stores them all.
 
 use std::collections::BTreeSet;
 use std::env;
@@ -14,12 +14,12 @@ use bascule_tests::{Outcome, skip};
 use super::search::{Found, Search};
 use super::songs::{NEVER_KEPT, Songs};
 
-/// The variable that names a daemon with planted faults; `./x test --long` builds one.
+/// The variable with the path of a daemon built with fault injection. `./x test --long` builds one.
 const PLANTED_ENV: &str = "BASCULED_PLANTED";
-/// A folder with less in it cannot have taken all that was sent.
+/// A smaller data folder cannot contain everything that was sent.
 const LEAST_BYTES: u64 = 100_000;
 
-/// Rows are searched as they lie on disk, so they must not be squeezed first.
+/// Disables compression, because the search reads the raw files.
 fn options() -> Options {
     Options::default().set("storage.compress_tables=false")
 }
@@ -41,7 +41,7 @@ async fn nothing_lies_plain_in_the_data_folder() -> Outcome {
     ensure!(daemon.terminate()?.success(), "it did not end well");
     nothing("after an orderly stop", &search.below(&daemon.data())?)?;
     daemon.start_again()?;
-    // Work in the middle of which it is killed.
+    // Kill the daemon while it is busy.
     let client = Client::operator(&daemon).await?;
     let canary = &songs.all[0].text;
     for _ in 0..20 {
@@ -51,7 +51,7 @@ async fn nothing_lies_plain_in_the_data_folder() -> Outcome {
     nothing("after a kill", &search.below(&daemon.data())?)?;
     daemon.start_again()?;
     nothing("after the recovery", &search.below(&daemon.data())?)?;
-    // Its log is no place for a user's words either, and the search can find: the receiver was sent most of them.
+    // The log must not contain user data either. As a control, the search must find canaries in the receiver's records.
     let mut told = BTreeSet::new();
     search.find(&std::fs::read(daemon.log_path())?, &mut told);
     told.retain(|place| !place.ends_with(" name"));

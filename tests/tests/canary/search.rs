@@ -1,4 +1,4 @@
-//! The search: pieces of each canary in every spelling, through every file of a folder.
+//! Searches all files in a folder for pieces of each canary in several encodings.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fs;
@@ -10,34 +10,34 @@ use bascule_tests::chance::Chance;
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD_NO_PAD, URL_SAFE_NO_PAD};
 
-/// Hex digits of one piece: a record that lies in two blocks still holds a whole one.
+/// Hex digits per piece. Short enough that a record split across two blocks still contains a whole piece.
 const PIECE_DIGITS: usize = 32;
-/// Bytes by which pieces are looked up.
+/// Length of the prefix by which pieces are indexed.
 const HEAD_BYTES: usize = 8;
 
-/// Words that stand in one place, as lower-case hex digits.
+/// A random marker value for one field.
 #[derive(Debug, Clone)]
 pub struct Canary {
-    /// Where they were put.
+    /// The field that the canary is sent in.
     pub place: &'static str,
-    /// The words.
+    /// The value, as lower-case hex digits.
     pub text: String,
 }
 
 impl Canary {
-    /// Of so many random bytes, twice as many digits.
+    /// Creates a canary from `bytes` random bytes.
     pub fn new(place: &'static str, bytes: usize, chance: &mut Chance) -> Self {
         Self { place, text: hex::encode(chance.bytes(bytes)) }
     }
 }
 
-/// Everything that is looked for, by its first bytes.
+/// All search strings, indexed by their prefix.
 pub struct Search {
     needles: HashMap<[u8; HEAD_BYTES], Vec<(Vec<u8>, &'static str)>>,
 }
 
 impl Search {
-    /// For these canaries.
+    /// Prepares a search for these canaries.
     pub fn new(canaries: &[Canary]) -> Self {
         let mut needles: HashMap<_, Vec<_>> = HashMap::new();
         for canary in canaries {
@@ -52,7 +52,7 @@ impl Search {
         Self { needles }
     }
 
-    /// The places whose words are somewhere in these bytes.
+    /// Adds the fields whose canaries occur in `bytes` to `found`.
     pub fn find(&self, bytes: &[u8], found: &mut BTreeSet<&'static str>) {
         for at in 0..bytes.len().saturating_sub(HEAD_BYTES - 1) {
             let rest = &bytes[at..];
@@ -65,7 +65,7 @@ impl Search {
         }
     }
 
-    /// The places whose words are in files below a folder, in their names too, and in which files.
+    /// Searches the names and contents of all files below `folder`.
     pub fn below(&self, folder: &Path) -> Outcome<Found> {
         let mut report = Found::default();
         let mut open = vec![folder.to_owned()];
@@ -81,7 +81,7 @@ impl Search {
                     continue;
                 }
                 let bytes = match fs::read(&path) {
-                    // A running daemon takes files away.
+                    // A running daemon may delete files.
                     Err(error) if error.kind() == ErrorKind::NotFound => continue,
                     bytes => bytes?,
                 };
@@ -101,17 +101,17 @@ impl Search {
 /// What a search found.
 #[derive(Debug, Default)]
 pub struct Found {
-    /// Places and files.
+    /// The files in which each field's canary was found.
     pub places: BTreeMap<&'static str, Vec<PathBuf>>,
-    /// Bytes that were looked through.
+    /// The number of bytes searched.
     pub bytes: u64,
 }
 
-/// Every way in which a piece may have been written.
+/// Returns all encodings of a piece.
 fn spellings(digits: &[u8]) -> Vec<Vec<u8>> {
     let upper = digits.to_ascii_uppercase();
     let mut all = vec![digits.to_vec(), upper.clone()];
-    // A piece is of hex digits, so this is never empty.
+    // A piece consists of hex digits, so decoding cannot fail.
     let bytes = hex::decode(digits).unwrap_or_default();
     for word in [digits, &upper] {
         all.push(hex::encode(word).into_bytes());
@@ -129,13 +129,13 @@ fn spellings(digits: &[u8]) -> Vec<Vec<u8>> {
     all
 }
 
-/// The inner digits of base64, which hold whatever stands before and behind, for each of the three ways to begin.
+/// Returns, for each of the three alignments, the base64 characters that do not depend on the surrounding bytes.
 fn in_base64(word: &[u8]) -> Vec<Vec<u8>> {
     let mut all = Vec::new();
     for before in 0..3 {
         let padded = [&vec![0; before][..], word].concat();
         let whole = padded.len() / 3 * 4;
-        // What the bytes before and the end have a part in is left out.
+        // Omit the characters that depend on neighbouring bytes.
         let from = (before * 8).div_ceil(6);
         for text in [STANDARD_NO_PAD.encode(&padded), URL_SAFE_NO_PAD.encode(&padded)] {
             all.push(text.as_bytes()[from..whole].to_vec());

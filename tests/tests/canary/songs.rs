@@ -1,4 +1,4 @@
-//! Every place where a user's words go, each with a canary of its own, and a run that takes all of them through the daemon.
+//! Defines a canary for every field that users control, and sends them all through the daemon.
 
 use anyhow::{Context as _, ensure};
 use bascule_api::v1::connection_authorization::Method;
@@ -18,7 +18,7 @@ use base64::engine::general_purpose::STANDARD;
 
 use super::search::Canary;
 
-/// Places and the bytes of their canaries: 64, but for names that may not be so long.
+/// The fields and their canary sizes in bytes: 64, except for names with a lower length limit.
 const PLACES: [(&str, usize); 22] = [
     ("detail", 64),
     ("detail of a dead letter in a queue", 64),
@@ -44,7 +44,7 @@ const PLACES: [(&str, usize); 22] = [
     ("client secret", 64),
 ];
 
-/// The signing secret is of bytes, not of digits; it is spelt as base64.
+/// The signing secret, which is sent as base64 of raw bytes instead of as hex digits.
 pub const SIGNING: &str = "signing secret";
 /// A parameter whose value is hidden.
 pub const PARAMETER: &str = "hidden parameter";
@@ -67,7 +67,7 @@ impl Songs {
         Ok(&canary.with_context(|| format!("no canary for `{place}`"))?.text)
     }
 
-    /// Sends each through the daemon: events delivered, queued, waiting, dead; everything else written and kept.
+    /// Sends every canary: in delivered, queued, pending and dead-lettered events, and in stored resources.
     pub async fn sing(&self, client: &Client, receiver: &Receiver) -> Outcome {
         self.bus_and_rule(client).await?;
         self.connections(client).await?;
@@ -82,7 +82,7 @@ impl Songs {
             Ok((dead >= 6 && delivered >= 3).then_some(()))
         })
         .await?;
-        // Received and given back: a message with a history, and one without.
+        // Receive and release one message, so the queue has messages with and without a receive history.
         let queue = self.of("queue name")?;
         let held = until("a message", PATIENCE, async || Ok(client.receive(queue, Some(0)).await?.pop())).await?;
         ensure!(held.body.contains(self.of("source")?), "the message is not the event");
@@ -199,5 +199,5 @@ impl Songs {
     }
 }
 
-/// Places whose words are kept nowhere: there is nothing to be found even where nothing is sealed.
+/// Fields that are never stored, so their canaries are not found even without encryption.
 pub const NEVER_KEPT: [&str; 1] = ["detail that nothing wants"];

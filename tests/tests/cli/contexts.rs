@@ -1,4 +1,4 @@
-//! Named contexts: added from the file that a daemon wrote, used, shown, struck out.
+//! Tests adding, using, showing and removing named contexts.
 
 use std::fs;
 
@@ -16,9 +16,9 @@ fn a_daemons_own_context_gets_a_name() -> Outcome {
     ensure!(none.errors.contains("CONTEXT_NOT_FOUND") && none.errors.contains("hint:"), "{}", none.errors);
     let file = daemon.context_path().display().to_string();
     let added = terminal.ends(&format!("context add dev --file {file}"), 0)?;
-    assert_eq!(added.output, "context `dev` written down\n");
+    assert_eq!(added.output, "context `dev` saved\n");
     assert_eq!(added.errors, "undo: bascule context remove dev\n");
-    // The first one is in use; by name and by path it is the same.
+    // The first context becomes the default. Selecting it by name or by path has the same effect.
     for line in ["bus list", "--context dev bus list", &format!("--context {file} bus list")] {
         ensure!(terminal.ends(line, 0)?.output.contains("default"), "{line}");
     }

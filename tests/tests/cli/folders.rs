@@ -1,4 +1,4 @@
-//! `plan`, `apply` and `export`: a busy node's setup goes through a folder to an empty node, and comes back as the same bytes.
+//! Tests `plan`, `apply` and `export`: an export applied to an empty node is exported again byte for byte.
 
 use std::fs;
 
@@ -37,7 +37,7 @@ async fn fill(client: &Client) -> Outcome {
         client.targets("orders", &name, vec![target("q", &inbox), last]).await?;
     }
     client.rule("", "on-default", r#"{"source":["shop"]}"#).await?;
-    // Its name stands before that of the queue which it needs.
+    // This queue sorts before the dead-letter queue that it depends on.
     let redrive = RedrivePolicy { dead_letter_target_arn: dead, max_receive_count: 3 };
     let again =
         CreateQueueRequest { name: "again".to_owned(), redrive_policy: Some(redrive), ..CreateQueueRequest::default() };
@@ -58,7 +58,7 @@ async fn a_setup_goes_to_another_node_and_comes_back_the_same() -> Outcome {
     let expected = ["buses/default.yaml", "buses/orders.yaml", "connections.yaml", "destinations.yaml"];
     assert!(names.starts_with(&expected) && names.contains(&"queues.yaml"), "{names:?}");
     ensure!(!written.iter().any(|(_, text)| text.contains("whsec_")), "a secret was exported");
-    // The node that it came from has nothing to do.
+    // The plan for the source node is empty.
     let same = from.ends(&format!("plan {} --detailed-exitcode", first.display()), 0)?;
     assert_eq!(same.output, "nothing to do\n");
 
@@ -77,7 +77,7 @@ async fn a_setup_goes_to_another_node_and_comes_back_the_same() -> Outcome {
     let second = to.path("second");
     to.ends(&format!("export {}", second.display()), 0)?;
     assert_eq!(files(&second)?, written);
-    // Tags alone can change.
+    // A change to only the tags is applied too.
     let orders = first.join("buses/orders.yaml");
     fs::write(&orders, fs::read_to_string(&orders)?.replace("team:", "owner:"))?;
     let changed = to.ends(&format!("apply {} -o jsonl", first.display()), 0)?.output;
@@ -98,10 +98,10 @@ async fn changes_deletions_and_failures_are_told() -> Outcome {
     let typo = "EventBus:\n  Name: default\n  Rules:\n    - Name: r\n      EventPatern: {source: [a]}\n";
     fs::write(dir.join("bus.yaml"), typo)?;
     let said = terminal.ends(&format!("plan {at}"), 2)?;
-    ensure!(said.errors.contains("line 5: there is no key `EventPatern`"), "{}", said.errors);
+    ensure!(said.errors.contains("line 5: unknown key `EventPatern`"), "{}", said.errors);
     ensure!(said.errors.contains("did you mean `EventPattern`?"), "{}", said.errors);
     terminal.ends(&format!("plan {at} --detailed-exitcode"), 1)?;
-    // A rule that is fine, and one that the cluster refuses: what was done before stays told.
+    // One valid rule and one that the cluster rejects: the earlier steps are still reported.
     let half = typo.replace("EventPatern", "EventPattern") + "    - Name: s\n      EventPattern: {source: a}\n";
     fs::write(dir.join("bus.yaml"), &half)?;
     let plan = terminal.ends(&format!("plan {at}"), 3)?;
@@ -120,7 +120,7 @@ async fn changes_deletions_and_failures_are_told() -> Outcome {
     );
     ensure!(!plan.contains("delete"), "{plan}");
     let left = terminal.ends(&format!("plan {at}"), 0)?.output;
-    ensure!(left.contains("3 not in the folder and left alone"), "{left}");
+    ensure!(left.contains("resources kept that are not in the folder: 3;"), "{left}");
     let pruned = terminal.ends(&format!("apply {at} --prune"), 0)?;
     ensure!(pruned.errors.ends_with("deleted queue `old`\n"), "{}", pruned.errors);
     terminal.ends("queue describe old", 3)?;
@@ -128,7 +128,8 @@ async fn changes_deletions_and_failures_are_told() -> Outcome {
     Ok(())
 }
 
-/// A queue and the rule that sends to it come in any order; one that nobody creates is told of, in text and JSON.
+/// A queue and its rule may be declared in any order. A queue that is never created causes a warning in text and JSON
+/// output.
 #[tokio::test(flavor = "multi_thread")]
 async fn plan_and_apply_warn_of_targets_that_will_not_be_there() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
@@ -141,7 +142,7 @@ async fn plan_and_apply_warn_of_targets_that_will_not_be_there() -> Outcome {
             "EventBus:\n  Name: orders\n  Rules:\n    - Name: r\n      EventPattern: {{source: [a]}}\n      Targets:\n        - Id: t\n          Arn: arn:aws:sqs:{region}:000000000000:inbox\n"
         )
     };
-    // Its file comes after that of the rule.
+    // The queue's file sorts after the rule's.
     fs::write(dir.join("a.yaml"), rule("us-east-1"))?;
     fs::write(dir.join("b.yaml"), "Queues:\n  - Name: inbox\n")?;
     let plan = terminal.ends(&format!("plan {at}"), 0)?.output;
@@ -151,7 +152,7 @@ async fn plan_and_apply_warn_of_targets_that_will_not_be_there() -> Outcome {
     ensure!(plan.contains("warning: target `orders/r/t`: queue `inbox` is neither in the folder nor"), "{plan}");
     let plan = terminal.ends(&format!("plan {at} -o json"), 0)?.output;
     ensure!(plan.contains("\"Warnings\": [") && plan.contains("queue `inbox` is neither"), "{plan}");
-    // What can never be is told before anything is done, though the rule is not there yet.
+    // An impossible target is reported before any change, even though its rule does not exist yet.
     fs::write(dir.join("a.yaml"), rule("eu-west-1"))?;
     let plan = terminal.ends(&format!("plan {at} -o json"), 3)?.output;
     ensure!(plan.contains("says eu-west-1, but this cluster is us-east-1. Correct the ARN."), "{plan}");

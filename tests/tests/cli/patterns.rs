@@ -1,4 +1,4 @@
-//! `pattern test` against the rules of a bus, and that it says what the cluster says.
+//! Tests `pattern test` against the rules of a bus, and that it agrees with the cluster.
 
 use anyhow::ensure;
 use bascule_tests::Outcome;
@@ -35,11 +35,11 @@ async fn an_event_is_tested_against_every_rule_of_a_bus() -> Outcome {
         if let Some((path, found)) = mismatch {
             assert_eq!((&row["Mismatch"]["Path"], &row["Mismatch"]["Found"]), (&(*path).into(), &(*found).into()));
         }
-        // The cluster says the same.
+        // The cluster gives the same result.
         let asked = terminal.run_words(&["pattern", "test", "--remote", "--pattern", pattern, "--event", EVENT], "")?;
         assert_eq!(asked.code, Some(i32::from(mismatch.is_some())), "{name}: {}", asked.errors);
     }
-    ensure!(said.output.contains("none of the 2 alternatives held"), "{}", said.output);
+    ensure!(said.output.contains("none of the 2 alternatives matched"), "{}", said.output);
     let table = terminal.run("pattern test --bus orders --event - --all", EVENT)?;
     assert_eq!(table.code, Some(1));
     ensure!(table.output.ends_with("1 of 4 rules matched\n"), "{}", table.output);

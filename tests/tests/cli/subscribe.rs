@@ -1,4 +1,4 @@
-//! A queue and a bus followed by the command: through a kill of the daemon, until a signal, or until nobody reads.
+//! Tests the CLI's streaming commands with daemon crashes, signals and closed pipes.
 
 use std::collections::BTreeSet;
 use std::fs::OpenOptions;
@@ -19,13 +19,13 @@ use serde_json::Value;
 
 /// How long the command may take to end after a signal, with a margin for a slow machine.
 const END_MAX: Duration = Duration::from_secs(4);
-/// More of these than a pipe holds are put where nobody reads: 64 KiB.
+/// Event size for filling an unread pipe, which holds 64 KiB.
 const LARGE_BYTES: usize = 16 * 1024;
 
-/// `bascule queue subscribe inbox`, or another command that follows, as it runs; it goes with its test.
+/// A running streaming command, such as `bascule queue subscribe inbox`. Killed when dropped.
 struct Following {
     child: Child,
-    /// What it writes, while somebody reads.
+    /// The command's standard output, until the test closes it.
     lines: Option<BufReader<ChildStdout>>,
 }
 
@@ -57,13 +57,13 @@ impl Following {
         Ok(ids)
     }
 
-    /// Its exit code, and what it told.
+    /// Waits for the exit and returns the exit code and standard error.
     fn end(mut self) -> Outcome<(Option<i32>, String)> {
         let told = std::io::read_to_string(self.child.stderr.take().context("its errors are not piped")?)?;
         Ok((self.child.wait()?.code(), told))
     }
 
-    /// Its exit code, which it must have soon.
+    /// Returns the exit code. Fails unless the command exits within `END_MAX`.
     async fn ends_soon(&mut self) -> Outcome<Option<i32>> {
         Ok(until("the command's end", END_MAX, async || Ok(self.child.try_wait()?)).await?.code())
     }
@@ -99,7 +99,7 @@ async fn lies(client: &Client) -> Outcome<(u64, u64)> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_followed_queue_outlives_its_daemon_and_ends_with_a_signal() -> Outcome {
-    // The daemon must be found again where it was.
+    // The daemon must restart on the same address.
     let place: SocketAddr = TcpListener::bind("127.0.0.1:0")?.local_addr()?;
     let (mut daemon, client) = inbox(&Options::default().grpc(place)).await?;
     let mut following = Following::start(&daemon, &["--delete", "--verbose"])?;
@@ -134,7 +134,7 @@ async fn what_is_only_looked_at_stays() -> Outcome {
     let (code, told) = following.end()?;
     assert_eq!((code, told.as_str()), (Some(0), ""));
     assert_eq!(lies(&client).await?, (3, 2));
-    // Who stops reading has had enough: the command ends well when it has more to write, and what was not written goes back.
+    // After the pipe closes, the command exits successfully on its next write and releases the unwritten messages.
     let mut following = Following::start(&daemon, &["--visibility-timeout", "600"])?;
     following.events(3)?;
     following.lines = None;
@@ -145,7 +145,7 @@ async fn what_is_only_looked_at_stays() -> Outcome {
     Ok(())
 }
 
-/// Large events, and time for whoever follows to fill a pipe with them.
+/// Puts large events and gives the subscriber time to fill its pipe.
 async fn put_large(client: &Client, count: usize) -> Outcome {
     let detail = format!("{{\"filler\":\"{}\"}}", "x".repeat(LARGE_BYTES));
     client.put((0..count).map(|_| entry("test.queue", "t", &detail)).collect()).await?;
@@ -164,7 +164,7 @@ async fn a_signal_ends_a_followed_queue_while_nobody_reads() -> Outcome {
         following.signal(signal)?;
         let code = following.ends_soon().await?;
         assert_eq!(code, Some(0));
-        // What nobody has read was not deleted, and can be received at once.
+        // Unread messages were not deleted and are visible again immediately.
         let (visible, hidden) = lies(&client).await?;
         ensure!(visible > 0 && hidden == 0, "{visible} visible, {hidden} hidden");
     }
@@ -178,7 +178,7 @@ async fn a_signal_ends_a_tail_while_nobody_reads() -> Outcome {
     let told = following.child.stderr.take().context("its errors are not piped")?;
     let mut started = String::new();
     BufReader::new(told).read_line(&mut started)?;
-    ensure!(started.contains("from now on"), "{started}");
+    ensure!(started.contains("showing new events"), "{started}");
     put_large(&client, 10).await?;
     following.signal(Signal::TERM)?;
     assert_eq!(following.ends_soon().await?, Some(0));
@@ -195,7 +195,7 @@ async fn a_full_disk_gives_back_what_was_not_written() -> Outcome {
     let code = following.ends_soon().await?;
     let (_, told) = following.end()?;
     assert_eq!(code, Some(2), "{told}");
-    ensure!(told.contains("OUTPUT_FAILED") && !told.contains("not known"), "{told}");
+    ensure!(told.contains("OUTPUT_FAILED") && !told.contains("not confirmed"), "{told}");
     assert_eq!(lies(&client).await?, (5, 0));
     Ok(())
 }
@@ -224,7 +224,7 @@ async fn looking_shows_each_message_once_and_leaves_it_where_it_is() -> Outcome 
     assert_eq!(following.events(3)?.into_iter().collect::<BTreeSet<_>>(), expected);
     let (code, told) = following.end()?;
     assert_eq!(code, Some(0), "{told}");
-    ensure!(told.contains("comes again"), "{told}");
+    ensure!(told.contains("was received a second time"), "{told}");
     let (visible, hidden) = lies(&client).await?;
     assert_eq!(visible + hidden, 3);
     Ok(())

@@ -1,4 +1,4 @@
-//! A terminal of the test's own: a home without settings, and the command in it.
+//! Runs the CLI in an isolated, empty home folder.
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -10,19 +10,19 @@ use bascule_tests::binaries::Program;
 use bascule_tests::command::Said;
 use tempfile::TempDir;
 
-/// A home, and variables that are set in it.
+/// A temporary home folder and environment variables.
 pub struct Terminal {
     home: TempDir,
     variables: Vec<(String, String)>,
 }
 
 impl Terminal {
-    /// A home without anything.
+    /// Creates an empty home folder.
     pub fn open() -> Outcome<Self> {
         Ok(Self { home: tempfile::tempdir()?, variables: Vec::new() })
     }
 
-    /// The same with a variable set.
+    /// Sets an environment variable.
     pub fn with(mut self, name: &str, value: &str) -> Self {
         self.variables.push((name.to_owned(), value.to_owned()));
         self
@@ -33,26 +33,26 @@ impl Terminal {
         self.home.path().join(within)
     }
 
-    /// Runs a command with these words on its standard input.
+    /// Runs a command line with `input` on standard input.
     pub fn run(&self, line: &str, input: &str) -> Outcome<Said> {
         self.run_words(&line.split_whitespace().collect::<Vec<_>>(), input)
     }
 
-    /// The same with words that may hold spaces.
+    /// Like `run`, for arguments that may contain spaces.
     pub fn run_words(&self, words: &[&str], input: &str) -> Outcome<Said> {
         let mut command = Command::new(Program::Command.find()?);
         command.args(words).env_remove("BASCULE_CONTEXT").env("XDG_CONFIG_HOME", self.home.path());
         command.envs(self.variables.iter().map(|(name, value)| (name, value)));
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = command.spawn().context("`bascule` cannot be started")?;
-        // Who reads nothing of it may have ended already.
+        // A command that does not read its input may have exited already.
         let _ = child.stdin.take().context("no standard input")?.write_all(input.as_bytes());
         let done = child.wait_with_output()?;
         let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();
         Ok(Said { code: done.status.code(), output: text(done.stdout), errors: text(done.stderr) })
     }
 
-    /// Runs a command and demands its exit code; gives what it said.
+    /// Runs a command, checks its exit code, and returns its output.
     pub fn ends(&self, line: &str, code: i32) -> Outcome<Said> {
         let said = self.run(line, "")?;
         ensure!(said.code == Some(code), "`bascule {line}` ended with {:?}: {}{}", said.code, said.output, said.errors);
@@ -60,7 +60,7 @@ impl Terminal {
     }
 }
 
-/// Every file below a folder with its text, by its path within.
+/// Returns the relative path and content of every file below `dir`.
 pub fn files(dir: &Path) -> Outcome<Vec<(String, String)>> {
     let mut found = Vec::new();
     let mut open = vec![dir.to_owned()];

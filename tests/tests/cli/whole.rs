@@ -1,5 +1,5 @@
-//! An export is the whole setting: users, roles, policies, quotas and the organisation go through a folder to an empty node, and come back
-//! as the same files. Whoever may not read a part is told so.
+//! Tests that users, roles, policies, quotas and the organization survive an export and apply unchanged, and that
+//! unreadable parts are reported.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
@@ -22,14 +22,14 @@ fn terminal(daemon: &Daemon) -> Outcome<Terminal> {
     Ok(Terminal::open()?.with("BASCULE_CONTEXT", &daemon.context_path().display().to_string()))
 }
 
-/// The text that a command answers below this path of its JSON.
+/// Runs a command and returns the string at the JSON pointer `path` in its output.
 fn told(terminal: &Terminal, line: &str, path: &str) -> Outcome<String> {
     let answer: Value = serde_json::from_str(&terminal.ends(&format!("{line} -o json"), 0)?.output)?;
     let found = answer.pointer(path).and_then(Value::as_str);
     Ok(found.with_context(|| format!("`{line}` answers no `{path}`: {answer}"))?.to_owned())
 }
 
-/// Fills a node by the commands that people use.
+/// Populates a node through the CLI.
 fn fill(terminal: &Terminal) -> Outcome {
     let write = |name: &str, text: &str| fs::write(terminal.path(name), text).map(|()| terminal.path(name));
     let organization = told(terminal, "org show", "/Id")?;
@@ -37,7 +37,7 @@ fn fill(terminal: &Terminal) -> Outcome {
     let cluster = told(terminal, "whoami", "/Identity")?;
     let domain = cluster.rsplit_once('/').context("no SPIFFE id")?.0.to_owned();
     let identity = write("identity.json", &allow("events:PutEvents", "*"))?.display().to_string();
-    // Several lines, and in an order of its own.
+    // A multi-line document with an unusual key order.
     let other = "{\n  \"Version\": \"2012-10-17\",\n  \"Statement\": {\"Effect\": \"Deny\", \"Resource\": \"*\", \"Action\": \"events:*\"}\n}\n";
     let other = write("other.json", other)?.display().to_string();
     let everybody = format!(
@@ -83,7 +83,7 @@ fn fill(terminal: &Terminal) -> Outcome {
     Ok(())
 }
 
-/// Changes something of each part, and adds what the folder does not have.
+/// Changes something in each part and adds resources that are not in the folder.
 fn change(terminal: &Terminal) -> Outcome {
     let root = told(terminal, "org show", "/RootId")?;
     let limits = told(terminal, "org policy list --type scp", "/Policies/1/Arn")?;
@@ -113,7 +113,7 @@ fn change(terminal: &Terminal) -> Outcome {
         "bus permission add shop --statement-id stray --principal 111111111111".to_owned(),
         "connection update gone --api-key-name x-key --api-key-value-file -".to_owned(),
     ];
-    // More versions than there may be: the oldest gives way.
+    // Exceed the version limit, so that the oldest version must be deleted.
     let versions = (0..4).map(|_| format!("policy version create {MANAGED} --set-default --document {document}"));
     for line in lines.into_iter().chain(versions) {
         let said = terminal.run(&line, "hunter2")?;
@@ -175,14 +175,17 @@ async fn a_whole_setting_goes_to_an_empty_node_and_comes_back_the_same() -> Outc
     assert_eq!((&done["UpdateCount"], &done["DeleteCount"]), (&11.into(), &5.into()), "{done}");
     to.ends(&format!("export {}", second.display()), 0)?;
     assert_eq!(files(&second)?, written);
-    // The caller's own access stays, whatever the folder says.
+    // Pruning never removes the caller's own access.
     fs::write(first.join("users.yaml"), "Users: []\n")?;
     let refused = to.ends(&format!("apply {at} --prune"), 2)?.errors;
-    ensure!(refused.contains("the user `administrator` is you") && refused.contains("nothing was done"), "{refused}");
+    ensure!(
+        refused.contains("you are acting as user `administrator`") && refused.contains("nothing was changed"),
+        "{refused}"
+    );
     Ok(())
 }
 
-/// Writes a context file for somebody into the terminal's home.
+/// Writes `context` as a context file in the terminal's home folder.
 fn settings_of(terminal: &Terminal, context: &Context) -> Outcome<String> {
     let put = |name: &str, bytes: &[u8]| -> Outcome {
         fs::write(terminal.path(name), bytes)?;
@@ -218,11 +221,11 @@ async fn who_may_not_read_a_part_is_told_which() -> Outcome {
         ensure!(exported.contains(&format!("warning: not exported: {part}")), "{exported}");
     }
     ensure!(!exported.contains("not exported: roles"), "{exported}");
-    // What the developer may not read stays as the operator exported it.
+    // Files for parts that the developer may not read are left as the operator exported them.
     let names = |files: &[(String, String)]| files.iter().map(|(name, _)| name.clone()).collect::<Vec<_>>();
     assert_eq!(names(&files(&folder)?), names(&before));
     let refused = home.ends(&format!("plan {at}"), 3)?.errors;
-    ensure!(refused.contains("PART_DENIED") && refused.contains("take this part out of the folder"), "{refused}");
+    ensure!(refused.contains("PART_DENIED") && refused.contains("remove this section from the folder"), "{refused}");
     for part in ["organization.yaml", "policies.yaml", "users.yaml"] {
         fs::remove_file(folder.join(part))?;
     }

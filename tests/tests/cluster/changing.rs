@@ -1,4 +1,4 @@
-//! Nodes join and are let go under load: no put of a client that retries fails, and whoever was removed is out for good.
+//! Adds and removes nodes under load: no retried put fails, and a removed node cannot return.
 
 use std::time::{Duration, Instant};
 
@@ -9,11 +9,12 @@ use bascule_tests::load::Load;
 use bascule_tests::nodes::{FORM_LIMIT, Nodes, Plan};
 use bascule_tests::wait;
 
-/// What a daemon exits with that must not be started again as it is.
+/// The exit code of a daemon that must not be restarted unchanged.
 const OUT: i32 = 78;
-/// How long nothing may be acknowledged while groups change hands in order: no election's time, and what a busy machine adds.
+/// Maximum gap between acknowledgements during leadership transfers. Allows for a busy machine, but not for an
+/// election.
 const SILENCE_LIMIT: Duration = Duration::from_secs(2);
-/// How long a node may take to hear that it was removed, and to end.
+/// How long a removed node may take to notice its removal and exit.
 const END_LIMIT: Duration = Duration::from_secs(30);
 
 /// Every group has three voters, in three zones.
@@ -28,7 +29,7 @@ async fn demand_spread(nodes: &Nodes, asked: u64) -> Outcome {
     Ok(())
 }
 
-/// Removes a node as an operator does, and waits until it is gone and has ended.
+/// Removes a node through the CLI and waits until it has left the cluster and exited.
 async fn remove(nodes: &mut Nodes, number: u64, left: &[u64]) -> Outcome {
     let asked = nodes.node(left[0])?;
     let shown = command::ask(asked, &["cluster", "remove", &number.to_string()])?;
@@ -68,7 +69,7 @@ async fn three_nodes_become_five_and_three_again_under_load() -> Outcome {
     }
     let silence = load.silence(began);
     demand_spread(&nodes, 3).await?;
-    // A removed node that is started again is told again, whatever its certificate says.
+    // A removed node is rejected again after a restart, regardless of its certificate.
     let again = nodes.node_mut(1)?.start_again().err().context("a removed node serves")?;
     ensure!(format!("{again:#}").contains(&OUT.to_string()), "{again:#}");
     demand_told(&nodes, 1)?;

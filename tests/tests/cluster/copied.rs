@@ -1,4 +1,4 @@
-//! A node that is sent all rows of a group and is cut off in the middle: they go on where they stopped.
+//! Tests that a snapshot transfer interrupted by a partition resumes where it stopped.
 
 use std::fs;
 use std::time::Duration;
@@ -12,18 +12,18 @@ use bascule_tests::wait::{self, PATIENCE};
 
 use super::figures::{samples, scrape};
 
-/// Events in one group's queue: so many that its log before them goes, and that they take seconds on their way.
+/// Events in one group's queue: enough to compact the log and to make the snapshot take seconds.
 const EVENTS: usize = 480;
-/// Bytes of each.
+/// Size of each event.
 const EVENT_BYTES: usize = 200_000;
-/// Puts at once.
+/// Concurrent puts.
 const PUTTERS: usize = 4;
-/// Of which so many have come before the cut.
+/// Snapshot bytes to transfer before the partition.
 const COME_BYTES: u64 = 12_000_000;
-/// Longer than it takes to find the connection dead.
+/// Partition duration. Longer than it takes to detect the dead connection.
 const CUT_SPAN: Duration = Duration::from_secs(6);
-/// What a leader says then.
-const GOES_ON: &str = "a snapshot goes on behind what had come of it";
+/// The leader's log message when it resumes a snapshot.
+const GOES_ON: &str = "resuming an interrupted snapshot";
 
 async fn fill(nodes: &Nodes) -> Outcome {
     let client = nodes.client(1).await?;
@@ -63,7 +63,7 @@ async fn rows_that_are_cut_off_in_the_middle_go_on_where_they_stopped() -> Outco
     nodes.admit(4).await?;
     let empty = nodes.node(4)?.rss_bytes()?;
     wait::until("rows are sent", PATIENCE, async || Ok((sent(&nodes, &[1, 2])? > before).then_some(()))).await?;
-    // Rows that come are in its memory first.
+    // Incoming rows show up first as memory growth.
     let come = async || Ok((nodes.node(4)?.rss_bytes()? > empty + COME_BYTES).then_some(()));
     wait::until("some rows have come", PATIENCE, come).await?;
     nodes.links().cut_off(4)?;
@@ -78,7 +78,7 @@ async fn rows_that_are_cut_off_in_the_middle_go_on_where_they_stopped() -> Outco
         goes_on += log?.matches(GOES_ON).count();
     }
     ensure!(goes_on > 0, "no snapshot went on: all had come before the cut, or began anew");
-    // The new node has what came in two pieces, and is needed now.
+    // Kill a node, so the cluster depends on the new node and its resumed snapshot.
     nodes.node_mut(1)?.kill9()?;
     let client = nodes.client(4).await?;
     let first = wait::until("the new node gives messages", PATIENCE, async || {

@@ -1,4 +1,5 @@
-//! A node that is cut off from a majority: it writes nothing, and after ten seconds lets nobody in by what it last knew.
+//! Tests that a node cut off from the majority writes nothing, and after ten seconds stops authorizing calls with its
+//! stale view.
 
 use std::time::{Duration, Instant};
 
@@ -11,20 +12,20 @@ use bascule_tests::nodes::{FORM_LIMIT, Nodes, Plan};
 use bascule_tests::people::{People, allow, document};
 use bascule_tests::wait::{self, PATIENCE};
 
-/// For how long a node may let callers in by what it last knew.
+/// How long a node may authorize calls with a stale view.
 const STALE_LIMIT: Duration = Duration::from_secs(10);
-/// What a look may take on a machine that does other work too.
+/// Allowance for one probe on a busy machine.
 const LOOK_SPAN: Duration = Duration::from_secs(1);
-/// How long the node is watched after that.
+/// How long the node is observed after its view expires.
 const WATCH_SPAN: Duration = Duration::from_secs(3);
-/// How long it may take to answer that it cannot write.
+/// How long the node may take to reject a write.
 const WRITE_LIMIT: Duration = Duration::from_secs(30);
-/// Half of a turn of one that flaps.
+/// How long a flapping link stays up or down.
 const FLAP_SPAN: Duration = Duration::from_millis(400);
-/// The one right of the test's user.
+/// The test user's only permission.
 const PUT: &str = "events:PutEvents";
 
-/// The reason of the refusal of a put that nothing wants; none if it is taken. Such a put needs no group.
+/// Puts an event that matches no rule, and so needs no shard group. Returns the error reason, if any.
 async fn put(client: &Client) -> Option<String> {
     match client.try_put(vec![entry("test.nothing", "put", "{}")]).await {
         Ok(answer) => answer.entries.into_iter().map(|told| told.error_code).find(|code| !code.is_empty()),
@@ -46,9 +47,9 @@ async fn write(client: &Client, name: &str) -> Option<String> {
 enum Cut {
     /// Both ways.
     Off,
-    /// It hears nobody, and is heard.
+    /// The node can send but not receive.
     Deaf,
-    /// Nobody hears it, and it hears everybody.
+    /// The node can receive but not send.
     Mute,
 }
 
@@ -62,13 +63,13 @@ impl Cut {
         }
     }
 
-    /// One that hears everybody may have heard that the right is gone.
+    /// Whether this error is expected. A node that still receives may have learned of the revocation.
     fn may_say(self, reason: &str) -> bool {
         reason == "STALE_VIEW" || (self == Self::Mute && reason == "ACCESS_DENIED")
     }
 }
 
-/// A user with one right, who calls at the node that is cut off, and everybody who matters.
+/// The test's clients, including a user with one permission who calls the partitioned node.
 struct Cast {
     victim: u64,
     user: String,
@@ -89,7 +90,8 @@ impl Cast {
         Ok(Self { victim, user: user.to_owned(), alice, operator, others })
     }
 
-    /// The others take the right away; gives how long after that the last put began that it let in, and why the next was refused.
+    /// Revokes the permission through the majority. Returns how long afterwards the last accepted put started, and the
+    /// error of the next put.
     async fn revoke(&self) -> Outcome<(Duration, String)> {
         let denied = document(&[("Deny", PUT, "*")]);
         let revoke = async || Ok(self.others.allow(&self.user, &denied).await.ok());
@@ -109,7 +111,8 @@ impl Cast {
     }
 }
 
-/// A node that leads the control group, or one that does not, and not the one that the operator asks.
+/// Runs the scenario on `victim`, which may be the control group's leader or a follower. The operator revokes through
+/// another node.
 async fn check(victim: u64, nodes: &Nodes, cut: Cut, user: &str) -> Outcome {
     let cast = Cast::at(nodes, victim, user).await?;
     let Cast { alice, operator, .. } = &cast;
@@ -149,7 +152,7 @@ async fn demand_back(nodes: &Nodes, cast: &Cast) -> Outcome {
     wait::until("the operator may put", PATIENCE, async || Ok(put(operator).await.is_none().then_some(()))).await
 }
 
-/// Cuts a node off and heals it, again and again.
+/// Repeatedly partitions and reconnects a node.
 async fn flap(nodes: &Nodes, victim: u64) -> Outcome {
     loop {
         nodes.links().cut_off(victim)?;

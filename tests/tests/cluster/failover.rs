@@ -1,4 +1,4 @@
-//! The node that leads a group is killed: nothing that was acknowledged is missing, and everything goes on through the others.
+//! Kills a group's leader and checks that the cluster keeps working and loses no acknowledged event.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use bascule_tests::wait::{self, PATIENCE};
 
 /// Events that are acknowledged before the kill, while the node is dead, and after it is back.
 const SPELL: usize = 60;
-/// Both lanes.
+/// The names of the webhook lane and the queue lane.
 const LANES: [&str; 2] = ["hook", "kept"];
 
 async fn spell(traffic: &Traffic, when: &str) -> Outcome {

@@ -1,4 +1,4 @@
-//! What a scrape of each node says of the groups: one leads each, the others follow, and the labels are as many as groups.
+//! Tests the Raft metrics of each node: every group has one leader and one label set.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Read, Write};
@@ -10,7 +10,7 @@ use bascule_tests::Outcome;
 use bascule_tests::client::entry;
 use bascule_tests::nodes::{Nodes, Plan};
 
-/// Figures that every group has at every node.
+/// Metrics that every node reports for every group.
 const OF_EACH: [&str; 13] = [
     "bascule_raft_role",
     "bascule_raft_term",

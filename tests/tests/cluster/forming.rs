@@ -1,4 +1,4 @@
-//! Three nodes form a cluster by themselves, and an event that is put at any of them is delivered once.
+//! Tests that three nodes form a cluster, and that an event put at any node is delivered once.
 
 use std::collections::BTreeSet;
 

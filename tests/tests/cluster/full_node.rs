@@ -1,5 +1,5 @@
-//! Nodes whose disks are nearly full: one of three leads nothing and stops nobody, and with two of three events are refused until there is
-//! room.
+//! Tests nearly full disks: one full node of three gives up leadership without an outage, and two cause events to be
+//! rejected until space is freed.
 
 use std::fs;
 
@@ -10,10 +10,10 @@ use bascule_tests::client::{entry, target};
 use bascule_tests::nodes::{FORM_LIMIT, Nodes, Plan};
 use bascule_tests::wait::{PATIENCE, until};
 
-/// More than any disk has: the node is always below it.
+/// A free-space threshold that no disk can meet.
 const ALL: &str = "4096TiB";
 
-/// Starts a node again with other limits of free space: those for refusing events, and for writing nothing more.
+/// Restarts a node with new free-space thresholds for rejecting events and for pausing writes.
 fn limit(nodes: &mut Nodes, number: u64, refuse: &str, pause: &str) -> Outcome {
     let path = nodes.node(number)?.home().join("node.toml");
     let text = fs::read_to_string(&path)?;
@@ -23,7 +23,7 @@ fn limit(nodes: &mut Nodes, number: u64, refuse: &str, pause: &str) -> Outcome {
     nodes.node_mut(number)?.restart()
 }
 
-/// What a node's disk allows it, as node 1 sees it.
+/// Returns a node's disk stage as reported by node 1.
 async fn stage(nodes: &Nodes, number: u64) -> Outcome<DiskStage> {
     let status = nodes.status(1).await?;
     Ok(status.disks.iter().find(|disk| disk.node_id == number).map_or(DiskStage::Unspecified, |disk| disk.stage()))
@@ -34,7 +34,7 @@ async fn put(nodes: &Nodes, number: u64) -> Outcome<String> {
     Ok(answer.entries.first().context("no answer to the entry")?.error_code.clone())
 }
 
-/// Events are answered so, whichever node takes them.
+/// Waits until every node responds to a put with the error `code`.
 async fn answered(nodes: &Nodes, code: &str) -> Outcome {
     for number in nodes.numbers() {
         let what = format!("node {number} answers a put with `{code}`");
@@ -66,10 +66,10 @@ async fn one_full_node_of_three_leads_nothing_and_stops_nobody() -> Outcome {
         answered(&nodes, "").await?;
         ensure!(nodes.node_mut(3)?.is_running()?, "the full node ended");
     }
-    // With a second one there is no majority that could keep new events.
+    // With two full nodes, no majority can store new events.
     limit(&mut nodes, 2, ALL, "0")?;
     answered(&nodes, "STORAGE_FULL").await?;
-    // Room for both: the one that wrote nothing catches up.
+    // Once both have disk space again, the paused node catches up.
     limit(&mut nodes, 2, "0", "0")?;
     limit(&mut nodes, 3, "0", "0")?;
     nodes.whole(FORM_LIMIT).await?;

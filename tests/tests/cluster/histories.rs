@@ -1,4 +1,5 @@
-//! What clients at all nodes were told about buses fits one order, through kills, pauses, cuts and flapping; and a stale read would not.
+//! Tests that bus operations stay linearizable through kills, pauses, partitions and flapping, and that the checker
+//! detects a stale read.
 
 use std::time::Duration;
 
@@ -9,15 +10,15 @@ use bascule_tests::history::{Recorder, demand_order, plant_stale_read};
 use bascule_tests::nodes::{FORM_LIMIT, Nodes, Plan};
 use bascule_tests::wait::{self, PATIENCE};
 
-/// Clients.
+/// The number of concurrent clients.
 const CLIENTS: u64 = 5;
 /// Calls that are answered between two faults.
 const SPELL: usize = 60;
-/// How long a node is held, or cut off: longer than an election, so that another leads meanwhile.
+/// Duration of a pause or partition. Long enough to elect another leader.
 const FAULT_SPAN: Duration = Duration::from_millis(2_500);
-/// Half of a turn of one that flaps.
+/// How long a flapping link stays up or down.
 const FLAP_SPAN: Duration = Duration::from_millis(400);
-/// Turns of it.
+/// The number of flapping cycles.
 const FLAPS: u32 = 4;
 
 async fn spell(recorder: &Recorder) -> Outcome {
@@ -25,7 +26,7 @@ async fn spell(recorder: &Recorder) -> Outcome {
     wait::until("calls are answered", PATIENCE, async || Ok((recorder.answered() >= least).then_some(()))).await
 }
 
-/// For as long as the fault lasts, callers go on.
+/// Waits while the clients keep calling during a fault.
 async fn through(span: Duration) {
     tokio::time::sleep(span).await;
 }
@@ -49,7 +50,7 @@ async fn faults(nodes: &mut Nodes, recorder: &Recorder) -> Outcome {
     nodes.links().heal()?;
     spell(recorder).await?;
 
-    // It hears everybody, and nobody hears it; then the other way round.
+    // One-way partitions of the leader: first outgoing, then incoming.
     for outward in [true, false] {
         let leader = nodes.leader(0, &nodes.numbers()).await?;
         for other in nodes.others(leader) {

@@ -1,4 +1,4 @@
-//! Addresses change: those of all nodes at once while they are stopped, and that of one while the others run.
+//! Tests address changes: of all nodes while stopped, and of one node while the others run.
 
 use anyhow::ensure;
 use bascule_tests::Outcome;
@@ -6,7 +6,7 @@ use bascule_tests::client::entry;
 use bascule_tests::nodes::{FORM_LIMIT, Nodes, Plan};
 use bascule_tests::wait::{self, PATIENCE};
 
-/// Every node takes a put that goes through a group's log.
+/// Checks that each node accepts a put that needs replication.
 async fn demand_puts(nodes: &Nodes, asked: &[u64]) -> Outcome {
     for number in asked {
         let client = nodes.client(*number).await?;
@@ -33,12 +33,12 @@ async fn all_addresses_change_at_once_and_then_one_alone() -> Outcome {
     nodes.whole(FORM_LIMIT).await?;
     demand_puts(&nodes, &[1, 2, 3]).await?;
 
-    // The others' configurations still name the old place of the one that moves; it tells them where it is.
+    // The other nodes still have the old address configured. The moved node announces its new one.
     nodes.node_mut(3)?.terminate()?;
     nodes.move_one(3)?;
     nodes.node_mut(3)?.start_again()?;
     nodes.whole(FORM_LIMIT).await?;
-    // It counts: without it there would be no quorum now.
+    // Kill another node, so that the majority depends on the moved node.
     nodes.node_mut(1)?.kill9()?;
     demand_puts(&nodes, &[2, 3]).await
 }

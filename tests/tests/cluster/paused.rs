@@ -1,4 +1,4 @@
-//! A leader that hangs and comes back: others lead meanwhile, and what they had was neither lost nor delivered twice by it.
+//! Tests that a leader that hangs and resumes neither loses nor duplicates events that the new leader handled.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -10,7 +10,7 @@ use bascule_tests::load::Load;
 use bascule_tests::nodes::{FORM_LIMIT, Nodes, Plan};
 use bascule_tests::traffic::Sent;
 
-/// For how long it hangs once others lead: past its lease.
+/// How long the old leader stays paused after the election. Longer than its lease.
 const HANG_SPAN: Duration = Duration::from_secs(2);
 
 #[tokio::test(flavor = "multi_thread")]
@@ -32,7 +32,7 @@ async fn a_leader_that_hangs_acknowledges_and_delivers_nothing_past_its_lease() 
     nodes.whole(FORM_LIMIT).await?;
     load.spell("once it is back").await?;
     let ended = load.end(&nodes.client(victim).await?).await?;
-    // What was put while it hung is no business of its.
+    // The old leader must not deliver events that were put during its pause.
     let meanwhile: BTreeSet<String> = from
         .iter()
         .flat_map(|(producer, from)| {

@@ -1,4 +1,4 @@
-//! A queue is one queue at every node: what goes in through one is received through another and deleted through a third.
+//! Tests that a queue message can be put, received and deleted through three different nodes.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -12,12 +12,12 @@ use bascule_tests::wait::{self, PATIENCE};
 
 /// Events of one round.
 const EVENTS: usize = 5;
-/// Longer than a round takes: what is received and not deleted would come again.
+/// Visibility timeout. Longer than a round, so that messages do not reappear before they are deleted.
 const HIDDEN_S: u32 = 5;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn messages_are_received_and_deleted_through_nodes_that_do_not_lead() -> Outcome {
-    // Of one group of events two nodes lead nothing of it, so that most ways through three nodes go through one of them.
+    // Each shard group has two followers, so most combinations of nodes need forwarding.
     let mut plan = Plan::zones(3);
     plan.groups = 2;
     let nodes = Nodes::form(&plan).await?;
@@ -50,7 +50,7 @@ async fn messages_are_received_and_deleted_through_nodes_that_do_not_lead() -> O
         );
         at(2).delete("kept", handles).await?;
     }
-    // Had a deletion not happened, its messages would be seen again once they are no longer hidden.
+    // If a deletion was lost, its messages would reappear after the visibility timeout.
     let hidden = Duration::from_secs(u64::from(HIDDEN_S) + 1);
     wait::stays("the queue is empty", hidden, async || Ok(clients[0].receive("kept", None).await?.is_empty())).await
 }

@@ -1,4 +1,4 @@
-//! A node that is cut off says of a put, within a caller's second, that it was not written: another node may be asked then.
+//! Tests that a partitioned node definitively rejects a put within a second, so that the client can try another node.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,12 +13,12 @@ use bascule_tests::client::{Client, entry, reason, target};
 use bascule_tests::nodes::{FORM_LIMIT, Nodes, Plan};
 use bascule_tests::wait::{self, PATIENCE};
 
-/// What a caller waits for.
+/// The client's deadlines.
 const SECOND: Deadlines = Deadlines { attempt_ms: 1_000, call_ms: 10_000 };
 /// How long the cut is watched.
 const WATCH_SPAN: Duration = Duration::from_secs(2);
 
-/// What one put that needs a group is told; empty: it is taken.
+/// Puts an event that needs replication. Returns the error code, which is empty on success.
 async fn put(client: &Client, control_index: u64) -> String {
     match client.try_put_after(control_index, vec![entry("test.refusing", "put", "{}")]).await {
         Ok(answer) => answer.entries.into_iter().map(|told| told.error_code).collect(),
@@ -39,7 +39,7 @@ async fn a_leader_that_is_cut_off_says_that_a_put_was_not_written() -> Outcome {
     wait::until("a put is taken", PATIENCE, async || Ok(put(&there, index).await.is_empty().then_some(()))).await?;
 
     nodes.links().cut_off(victim)?;
-    // Until it has missed its quorum for a lease it may take one, and not know.
+    // Until its lease expires, the node may still propose a put and report an unknown outcome.
     wait::until("it misses its quorum", PATIENCE, async || Ok((put(&there, index).await == "NO_LEADER").then_some(())))
         .await?;
     wait::stays("it refuses for certain", WATCH_SPAN, async || Ok(put(&there, index).await == "NO_LEADER")).await?;

@@ -1,4 +1,4 @@
-//! A node that was removed: its certificate, which is good for a year, opens nothing any more, and what it had open is cut.
+//! Tests that peers close a removed node's connections and reject its certificate, even though it has not expired.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -24,11 +24,11 @@ use bascule_tests::wait::{self, PATIENCE};
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
 
-/// The node that goes.
+/// The node to remove.
 const GONE: u64 = 4;
 const LIMIT: Duration = Duration::from_secs(10);
 
-/// As the node, with the files that it has.
+/// Loads the TLS identity of the node to remove.
 fn files_of(nodes: &Nodes, cluster: ClusterId) -> Outcome<PeerTls> {
     let pki = nodes.node(GONE)?.pki();
     let source = Source::Files {
@@ -41,20 +41,20 @@ fn files_of(nodes: &Nodes, cluster: ClusterId) -> Outcome<PeerTls> {
     Ok(PeerTls::load(cluster, source, Arc::new(Air))?)
 }
 
-/// Where a node listens for its peers itself, past all wires.
+/// Returns a node's real peer address, bypassing the relays.
 fn address(nodes: &Nodes, number: u64) -> Outcome<String> {
     let config: toml::Value = toml::from_str(&fs::read_to_string(nodes.node(number)?.home().join("node.toml"))?)?;
     let address = config.get("listen").and_then(|listen| listen.get("peer")).and_then(toml::Value::as_str);
     address.map(str::to_owned).context("no `listen.peer`")
 }
 
-/// A connection as the node that is held open.
+/// Opens a connection with the removed node's identity.
 async fn hold(tls: &PeerTls, nodes: &Nodes, number: u64) -> Outcome<TlsStream> {
     let tcp = TcpStream::connect(address(nodes, number)?).await?;
     Ok(tls.connect(tcp, NodeId(number), LIMIT).await?.0)
 }
 
-/// Where the others are, for calls as the node.
+/// The other nodes' addresses.
 struct Others(BTreeMap<NodeId, String>);
 
 impl Directory for Others {
@@ -63,7 +63,7 @@ impl Directory for Others {
     }
 }
 
-/// Tasks of the test's runtime.
+/// Spawns tasks on the test's runtime.
 struct Tasks;
 
 impl Spawn for Tasks {
@@ -76,7 +76,7 @@ impl Spawn for Tasks {
     }
 }
 
-/// Reads to the end of what is open.
+/// Whether the peer closes the connection in time.
 async fn is_cut(stream: &mut TlsStream) -> bool {
     let mut rest = Vec::new();
     tokio::time::timeout(LIMIT, stream.read_to_end(&mut rest)).await.is_ok()
@@ -84,7 +84,7 @@ async fn is_cut(stream: &mut TlsStream) -> bool {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_certificate_of_a_node_that_was_removed_opens_nothing() -> Outcome {
-    // The test calls as a node itself, from where it runs.
+    // Use relays, because the test itself connects as a peer.
     let nodes = Nodes::form(&Plan { ways: Ways::Relayed, ..Plan::zones(4) }).await?;
     let cluster = Token::parse(&nodes.token("").await?)?.cluster();
     let tls = Arc::new(files_of(&nodes, cluster)?);
@@ -114,7 +114,7 @@ async fn the_certificate_of_a_node_that_was_removed_opens_nothing() -> Outcome {
         })
         .await?;
     }
-    // Its daemon runs on and calls again and again, as one would that was stolen with its disk.
+    // The removed daemon keeps running and reconnecting, as a stolen machine would.
     for (number, mut stream) in open {
         ensure!(is_cut(&mut stream).await, "node {number} holds an open connection");
         let told = wait::until("a call is refused", PATIENCE, async || {

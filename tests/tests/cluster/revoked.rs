@@ -1,5 +1,5 @@
-//! A certificate that is revoked on one node is refused by all: within five seconds under load, and by a node that was away before it
-//! takes a call.
+//! Tests that all nodes reject a revoked certificate within five seconds under load, and that a restarted node does so
+//! from its first call.
 
 use std::fs;
 use std::path::PathBuf;
@@ -18,9 +18,9 @@ use bascule_tests::traffic::{self, Traffic};
 use bascule_tests::wait::{self, PATIENCE};
 use tokio::task::JoinSet;
 
-/// Within which every node must refuse it.
+/// The time within which every node must reject the certificate.
 const LIMIT: Duration = Duration::from_secs(5);
-/// How long a test waits for it, to say how long it took.
+/// A longer timeout, so that a failure can report the actual time.
 const CUT_PATIENCE: Duration = Duration::from_secs(20);
 const PRODUCERS: usize = 6;
 
@@ -29,8 +29,8 @@ async fn answered(context: &Context) -> bool {
     client.try_put(vec![entry("test.nothing", "put", "{}")]).await.is_ok()
 }
 
-/// A client that puts one event after the other over one connection, and one that connects anew each time; when each was last let in. The
-/// refusal itself may take longer: the client tries again before it gives up.
+/// Starts one client that reuses its connection and one that reconnects for each call. Each returns the time of its
+/// last success, because retries delay the first visible failure.
 async fn refused(nodes: &Nodes, number: u64, whose: &Context) -> Outcome<JoinSet<(u64, &'static str, Instant)>> {
     let context = nodes.at(number, whose)?;
     let client = Client::connect(&context).await?;
@@ -62,7 +62,7 @@ fn file(nodes: &Nodes, name: &str, whose: &Context) -> Outcome<PathBuf> {
     Ok(path)
 }
 
-/// Has `revoke` revoke this certificate, and demands that every node refuses it in time.
+/// Runs `revoke` and checks that every node rejects the certificate in time.
 async fn check(nodes: &Nodes, whose: &Context, revoke: impl AsyncFnOnce() -> Outcome) -> Outcome {
     let mut all = Vec::new();
     for number in nodes.numbers() {
@@ -128,12 +128,12 @@ async fn a_certificate_revoked_on_one_node_under_load_is_refused_by_all_within_f
         let path = file(&nodes, "by-daemon.pem", &callers[2])?.display().to_string();
         let config = nodes.node(2)?.home().join("node.toml").display().to_string();
         let said = nodes.basculed(2, &["revoke", "--config", &config, "--certificate", &path])?;
-        ensure!(said.code == Some(0) && said.output.contains("Every node refuses it"), "{said:?}");
+        ensure!(said.code == Some(0) && said.output.contains("Every node will reject the certificate"), "{said:?}");
         Ok(())
     })
     .await?;
 
-    // Nobody else has noticed.
+    // Other clients were not affected.
     let sent = traffic.stop().await?;
     let lost = sent.iter().filter(|sent| !matches!(sent.put.fate, Fate::Acknowledged(_))).count();
     ensure!(sent.len() > PRODUCERS && lost == 0, "{lost} of {} puts of others failed", sent.len());

@@ -1,4 +1,4 @@
-//! `bascule cluster restart`: three nodes are restarted one after the other under load, and no put fails for whoever tries again.
+//! Tests that `bascule cluster restart` restarts three nodes in turn under load without failing any retried put.
 
 use std::fs;
 use std::path::Path;
@@ -15,7 +15,7 @@ use bascule_tests::traffic::{self, Traffic};
 use bascule_tests::wait;
 use serde_json::Value;
 
-/// How long the whole may take.
+/// Timeout for the whole rolling restart.
 const ROLL_LIMIT: Duration = Duration::from_secs(240);
 const PRODUCERS: usize = 6;
 
@@ -26,7 +26,7 @@ fn bascule(context: &Path, words: &[&str]) -> Outcome<Command> {
     Ok(command)
 }
 
-/// The events of a restart: each with the node that it is about.
+/// Parses the command's progress events and their node ids.
 fn events(output: &Output) -> Outcome<Vec<(String, u64)>> {
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
     let event = |line: &str| -> Outcome<(String, u64)> {
@@ -37,7 +37,7 @@ fn events(output: &Output) -> Outcome<Vec<(String, u64)>> {
     text.lines().map(event).collect()
 }
 
-/// Restarts each node whose number the command asks for, as systemd would, until the command has ended.
+/// Acts as the service manager: restarts each node that the command requests, until it exits.
 async fn serve(nodes: &mut Nodes, asked: &Path, mut roll: std::process::Child) -> Outcome<Output> {
     wait::until("the restart ends", ROLL_LIMIT, async || {
         for number in nodes.numbers() {
@@ -101,7 +101,8 @@ async fn three_nodes_are_restarted_under_load_and_no_put_fails() -> Outcome {
     nodes.whole(FORM_LIMIT).await?;
     let again = traffic.again();
     let sent = traffic.stop().await?;
-    // What was cut off on its way is put again by whoever may deliver twice; these producers never repeat what may have been written.
+    // A few interrupted puts have an unknown outcome. Clients that tolerate duplicates would retry them, but these
+    // producers do not.
     let failed: Vec<_> = sent.iter().filter(|sent| matches!(sent.put.fate, Fate::Refused(_))).collect();
     let cut: Vec<_> = sent.iter().filter(|sent| matches!(sent.put.fate, Fate::Unknown(_))).collect();
     ensure!(

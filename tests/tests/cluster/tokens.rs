@@ -1,4 +1,4 @@
-//! Join tokens: each lets one node in, once, into its zone; whoever is refused has nothing of the cluster.
+//! Tests that a join token admits one node, once, in its zone, and that a rejected node receives no cluster secrets.
 
 use anyhow::ensure;
 use bascule_api::admin::v1::DeleteJoinTokenRequest;
@@ -20,12 +20,12 @@ fn forged(text: &str) -> Outcome<String> {
     Ok(forged.render()?)
 }
 
-/// Whoever is refused is told so and has neither keys nor identity.
+/// Checks that the join fails with a clear error and leaves no keys or identity behind.
 fn check(nodes: &Nodes, number: u64, token: &str, what: &str) -> Outcome {
     let said = nodes.join(number, token)?;
     ensure!(said.code != Some(0), "node {number} was let in by {what}: {}", said.output);
-    ensure!(said.errors.contains("this node did not join"), "{what}: {}", said.errors);
-    ensure!(said.errors.contains("the token lets nobody in"), "{what} is told more than that: {}", said.errors);
+    ensure!(said.errors.contains("cannot join the cluster"), "{what}: {}", said.errors);
+    ensure!(said.errors.contains("the join token is invalid"), "{what} is told more than that: {}", said.errors);
     let home = nodes.home().join(format!("node-{number}"));
     for name in ["data/identity", "root.key", "pki/node.key", "pki/authority.key"] {
         ensure!(!home.join(name).exists(), "node {number} has `{name}` by {what}");
@@ -53,7 +53,7 @@ async fn a_token_lets_one_node_in_once_into_its_zone() -> Outcome {
     ensure!(said.code == Some(0), "a good token: {}", said.errors);
     nodes.start(2)?;
     check(&nodes, 3, &good, "a token that was used")?;
-    // What was refused to another zone's node took nothing from it.
+    // The failed attempt from another zone did not use up the token.
     let said = nodes.join(3, &elsewhere)?;
     ensure!(said.code == Some(0), "the token of its own zone: {}", said.errors);
     nodes.start(3)?;

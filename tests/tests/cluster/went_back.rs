@@ -1,4 +1,5 @@
-//! A node whose data folder is an older copy: peers say so before it votes or follows, it ends for good, and the others go on.
+//! Tests that a node restored from an older data folder is detected before it votes or replicates, and exits while the
+//! others continue.
 
 use std::fs;
 use std::path::Path;
@@ -10,7 +11,7 @@ use bascule_tests::nodes::{FORM_LIMIT, Nodes, Plan};
 
 /// Events that the older copy lacks, in every group.
 const EVENTS: usize = 60;
-/// A second start would see the same.
+/// The exit code for an error that a restart cannot fix.
 const FOR_GOOD: i32 = 78;
 
 fn copy(from: &Path, to: &Path) -> Outcome {
@@ -58,11 +59,12 @@ async fn a_node_whose_log_went_back_is_stopped_before_it_follows_and_the_others_
     let refused = nodes.node_mut(victim)?.start_again().err().context("the node started with an older log")?;
     let refused = format!("{refused:#}");
     ensure!(refused.contains(&format!("exit status: {FOR_GOOD}")), "{refused}");
-    for words in ["lacks what it had acknowledged", "bascule cluster replace", "an older copy"] {
+    for words in ["has lost log entries or a vote that it had acknowledged", "bascule cluster replace", "an older copy"]
+    {
         ensure!(refused.contains(words), "`{words}` is not said: {refused}");
     }
 
-    // openraft's leader would have stopped its group, and with it the node, had it heard of the older log.
+    // Had an openraft leader seen the rolled-back log, it would have stopped its group and its node.
     for number in &others {
         ensure!(nodes.node_mut(*number)?.is_running()?, "node {number} ended with it");
         puts(&nodes, *number).await?;
@@ -71,7 +73,7 @@ async fn a_node_whose_log_went_back_is_stopped_before_it_follows_and_the_others_
     nodes.client(others[0]).await?.drain_at_least("kept", EVENTS * others.len() * 2).await.map(drop)
 }
 
-/// Starts a stopped node with `--accept-loss` and gives its exit code and what it said.
+/// Starts a stopped node with `--accept-loss` and returns its exit code and standard error.
 fn accept_loss(nodes: &Nodes, number: u64) -> Outcome<(Option<i32>, String)> {
     let config = nodes.node(number)?.home().join("node.toml");
     let said = nodes.basculed(number, &["--accept-loss", "--config", &config.display().to_string()])?;
@@ -81,12 +83,12 @@ fn accept_loss(nodes: &Nodes, number: u64) -> Outcome<(Option<i32>, String)> {
 #[tokio::test(flavor = "multi_thread")]
 async fn no_node_of_several_accepts_a_loss() -> Outcome {
     let mut nodes = Nodes::form(&Plan::zones(3)).await?;
-    // The one that made the cluster, which knows the others from its rows, and one that joined.
+    // Check the initial node, which knows its peers from stored state, and a node that joined.
     for number in [1, 2] {
         ensure!(nodes.node_mut(number)?.terminate()?.success(), "a stop in order");
         let (code, said) = accept_loss(&nodes, number)?;
         ensure!(code == Some(FOR_GOOD), "node {number} ended with {code:?}: {said}");
-        ensure!(said.contains("is for a node that is alone"), "node {number}: {said}");
+        ensure!(said.contains("is only for single-node clusters"), "node {number}: {said}");
         nodes.node_mut(number)?.start_again()?;
         nodes.whole(FORM_LIMIT).await?;
     }

@@ -1,4 +1,4 @@
-//! A node whose disk was wiped never comes back under its id; another takes its place with one command.
+//! Tests that a node with a wiped disk cannot return with its old id, and can be replaced with one command.
 
 use std::fs;
 
@@ -9,7 +9,7 @@ use bascule_tests::command;
 use bascule_tests::nodes::{FORM_LIMIT, Nodes, Plan};
 use bascule_tests::wait::PATIENCE;
 
-/// Events that lie in a queue all the while.
+/// Events that stay in a queue throughout the test.
 const EVENTS: usize = 30;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -37,7 +37,7 @@ async fn a_node_whose_disk_was_wiped_is_replaced() -> Outcome {
     let said = command::run(asked, &["cluster", "replace", "2"])?;
     ensure!(said.code == Some(1) && said.output.contains("NEEDED"), "{said:?}");
     let path = asked.context_path();
-    // It waits until another node has joined, in a terminal of its own.
+    // The command blocks until the new node joins, so run it in the background.
     let waiting = tokio::task::spawn_blocking(move || {
         command::run_by(&path, &["cluster", "replace", "2", "--yes", "--wait", "120"])
     });
@@ -50,7 +50,7 @@ async fn a_node_whose_disk_was_wiped_is_replaced() -> Outcome {
         again["Nodes"].as_array().context("no nodes")?.iter().map(|it| &it["Id"]).collect();
     ensure!(left == [1, 3, 4], "{left:?}");
 
-    // What lay there is there without the first node, and the new one.
+    // The messages are still available through the new node after node 1 is killed.
     nodes.node_mut(1)?.kill9()?;
     let client = nodes.client(4).await?;
     let there = client.drain_at_least("kept", EVENTS).await?;

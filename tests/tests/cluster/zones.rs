@@ -1,4 +1,4 @@
-//! A whole zone is lost, two nodes of six at once: puts go on, and nothing is missing.
+//! Tests that losing a whole zone (two of six nodes) neither stops puts nor loses events.
 
 use std::time::{Duration, Instant};
 
@@ -8,7 +8,7 @@ use bascule_tests::load::Load;
 use bascule_tests::nodes::{FORM_LIMIT, Nodes, Plan};
 use bascule_tests::wait::{self, PATIENCE};
 
-/// How long nothing may be acknowledged: twice the longest election, and what a busy machine adds.
+/// Maximum gap between acknowledgements: two election timeouts, plus a margin for a busy machine.
 const SILENCE_LIMIT: Duration = Duration::from_secs(5);
 
 #[tokio::test(flavor = "multi_thread")]
@@ -19,7 +19,7 @@ async fn a_zone_of_two_nodes_is_lost_and_puts_go_on() -> Outcome {
     let mut nodes = Nodes::form(&plan).await?;
     let load = Load::start(&nodes, nodes.places()?).await?;
     load.spell("by three zones").await?;
-    // The zone of whoever leads the control group.
+    // Choose the zone of the control group's leader.
     let leader = nodes.leader(0, &nodes.numbers()).await?;
     let zone = nodes.zone(leader)?.to_owned();
     let (mut lost, mut left) = (Vec::new(), Vec::new());
@@ -34,7 +34,8 @@ async fn a_zone_of_two_nodes_is_lost_and_puts_go_on() -> Outcome {
     load.spell("without a zone").await?;
     let silence = load.silence(began);
     for number in &left {
-        // All nodes that are left must vote for the same one now, so an election may fail and be repeated. Clients try again then.
+        // Every remaining voter is now needed for a majority, so an election may take several rounds. Retry, as clients
+        // do.
         let client = nodes.client(*number).await?;
         wait::until(&format!("node {number} takes a change"), PATIENCE, async || {
             Ok(client.rule("", &format!("by-{number}"), r#"{"source":["test.nothing"]}"#).await.ok())

@@ -1,4 +1,4 @@
-//! `basculed doctor` and `health` as an operator calls them: before `init`, after it, beside a running node, and on a broken one.
+//! Tests `basculed doctor` and `health` before and after `init`, on a running node, and on a broken one.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -17,7 +17,7 @@ fn run(words: &[&str], config: &Path) -> Outcome<Output> {
     command.output().context("basculed cannot be started")
 }
 
-/// What `doctor --json` says of each check, and its exit code.
+/// Runs `doctor --json` and returns its report and exit code.
 fn doctor(config: &Path, more: &[&str]) -> Outcome<(Value, i32)> {
     let words: Vec<&str> = ["doctor", "--json"].iter().chain(more).copied().collect();
     let output = run(&words, config)?;
@@ -32,7 +32,7 @@ fn status<'a>(report: &'a Value, check: &str) -> &'a str {
     row.and_then(|row| row["status"].as_str()).unwrap_or("missing")
 }
 
-/// A configuration of everything in this folder, with free ports where none are named.
+/// Writes a configuration that keeps all files in `folder` and uses free ports unless specified.
 fn write(folder: &Path, grpc: &str, admin: &str) -> Outcome<std::path::PathBuf> {
     let path = folder.join("b.toml");
     let text = format!(
@@ -72,7 +72,7 @@ fn before_and_after_init() -> Outcome {
     ensure!(secret.split(' ').skip(1).all(|part| !text.contains(part.trim())), "a secret is told");
     fs::set_permissions(&key, fs::Permissions::from_mode(0o600))?;
 
-    // Another cluster's key: of the right form, and of no use.
+    // Another cluster's root key is well-formed, but wrong.
     let other = tempfile::tempdir()?;
     let stranger = write(other.path(), "127.0.0.1:0", "127.0.0.1:0")?;
     ensure!(run(&["init"], &stranger)?.status.success(), "a second cluster");
@@ -112,7 +112,7 @@ fn beside_a_running_node() -> Outcome {
     let text = String::from_utf8_lossy(&output.stderr);
     ensure!(output.status.code() == Some(1) && text.contains("no node is ready at"), "{text}");
 
-    // Somebody else has taken the port meanwhile.
+    // Another process now occupies the port.
     let _held = std::net::TcpListener::bind(&grpc)?;
     let (report, exit) = doctor(&config, &[])?;
     ensure!(exit == 2 && status(&report, "grpc_port") == "fail", "{report:#}");

@@ -1,4 +1,4 @@
-//! Each example that lies in config/ is one that the daemon takes, and what lies in the tree as printed by it is what it prints.
+//! Checks that the daemon accepts each example in config/, and that generated files are up to date.
 
 use std::fs;
 use std::process::Command;
@@ -9,10 +9,10 @@ use bascule_tests::binaries::Program;
 
 use super::units::root;
 
-/// Runs `basculed` and gives its standard output; anything but 0 is an error.
+/// Runs `basculed` and returns its standard output. Fails on a non-zero exit code.
 pub fn basculed(words: &[&str]) -> Outcome<String> {
     let mut command = Command::new(Program::Daemon.find()?);
-    // What a developer's shell configures is not what is tested.
+    // Ignore settings from the developer's environment.
     for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("BASCULE__")) {
         command.env_remove(name);
     }
@@ -32,7 +32,7 @@ fn every_example_is_accepted() -> Outcome {
             continue;
         }
         let path = path.display().to_string();
-        ensure!(basculed(&["check", "--config", &path])? == "the configuration is sound\n", "{path}");
+        ensure!(basculed(&["check", "--config", &path])? == "the configuration is valid\n", "{path}");
         count += 1;
     }
     ensure!(count >= 3, "only {count} examples in {}", folder.display());
@@ -57,7 +57,7 @@ fn the_image_asks_the_daemon_whether_it_is_well() -> Outcome {
     }
     ensure!(text.contains("\"/usr/bin/basculed\", \"health\""), "the Containerfile has no health check");
     ensure!(text.lines().filter(|line| line.starts_with("VOLUME")).count() == 1, "more than one volume");
-    // What is copied must be there to copy.
+    // The files that the container build needs must exist.
     for path in ["config/container.toml", "LICENSE", "x", "deploy/container/Containerfile.dockerignore"] {
         ensure!(root().join(path).is_file(), "{path}");
     }

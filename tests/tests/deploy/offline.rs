@@ -1,4 +1,4 @@
-//! `bascule cluster init` and `join`: the daemon's own program does it, and its exit code is the command's.
+//! Tests that `bascule cluster init` and `join` delegate to `basculed` and return its exit code.
 
 use std::fs;
 use std::path::Path;
@@ -8,7 +8,7 @@ use anyhow::{Context as _, ensure};
 use bascule_tests::Outcome;
 use bascule_tests::binaries::Program;
 
-/// What `basculed` ends with where it refuses.
+/// The exit code when `basculed` refuses to proceed.
 const REFUSED: i32 = 78;
 
 fn cluster(words: &[&str], config: &Path) -> Outcome<Output> {
@@ -19,7 +19,7 @@ fn cluster(words: &[&str], config: &Path) -> Outcome<Output> {
 
 #[test]
 fn the_command_hands_over_to_the_daemon() -> Outcome {
-    // It lies beside the command, as in a package.
+    // The daemon is in the same folder as the CLI, as in the package.
     ensure!(Program::Daemon.find()?.parent() == Program::Command.find()?.parent(), "two folders");
     let folder = tempfile::tempdir()?;
     let config = folder.path().join("b.toml");

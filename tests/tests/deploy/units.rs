@@ -1,4 +1,4 @@
-//! The systemd unit: what `systemd-analyze` says of it, and that what it promises is what the daemon does.
+//! Checks the systemd unit with `systemd-analyze`, and that the daemon behaves as the unit expects.
 
 use std::fs;
 use std::os::unix::net::UnixDatagram;
@@ -11,7 +11,7 @@ use bascule_tests::binaries::Program;
 use bascule_tests::daemon::{Daemon, Options};
 use bascule_tests::{Outcome, skip};
 
-/// The greatest exposure that the unit may have, of 100.
+/// The maximum exposure score of the unit, out of 100.
 const EXPOSURE_MOST: &str = "20";
 
 pub fn root() -> PathBuf {
@@ -23,7 +23,7 @@ fn unit() -> Outcome<String> {
     fs::read_to_string(&path).with_context(|| path.display().to_string())
 }
 
-/// Runs `systemd-analyze`, or says that it is not there.
+/// Runs `systemd-analyze`. Returns `None` if it is not installed.
 fn analyze(words: &[&str], unit: &Path) -> Outcome<Option<Output>> {
     match Command::new("systemd-analyze").args(words).arg(unit).env("SYSTEMD_COLORS", "0").output() {
         Ok(output) => Ok(Some(output)),
@@ -36,11 +36,11 @@ fn said(output: &Output) -> String {
     format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr))
 }
 
-/// The unit in a folder of its own, with the program that was built in the place of the one that a package installs.
+/// Copies the unit to `folder`, pointing it to the built daemon instead of the installed one.
 fn runnable(folder: &Path) -> Outcome<PathBuf> {
     let program = Program::Daemon.find()?.canonicalize()?;
     let text = unit()?.replace("/usr/bin/basculed", &program.display().to_string());
-    // The page that it points to is installed with it, too.
+    // The documentation is not installed either.
     let text: Vec<&str> = text.lines().filter(|line| !line.starts_with("Documentation=")).collect();
     let path = folder.join("basculed.service");
     fs::write(&path, text.join("\n") + "\n")?;
@@ -57,7 +57,7 @@ fn systemd_knows_every_line_of_the_unit() -> Outcome {
     };
     let text = said(&output);
     ensure!(output.status.success() && !text.contains("basculed.service:"), "{}: {text}", output.status);
-    // A line that nobody knows must be found, or the silence above says nothing.
+    // Control: an unknown directive must be reported.
     fs::write(&path, fs::read_to_string(&path)? + "\n[Service]\nProtectEverything=yes\n")?;
     let output = analyze(&["verify"], &path)?.context("systemd-analyze went away")?;
     ensure!(said(&output).contains("ProtectEverything"), "a planted line was not found: {}", said(&output));
@@ -80,7 +80,7 @@ fn the_unit_is_hardened() -> Outcome {
         return Ok(skip(NAME, "this systemd-analyze knows no `--offline`")?);
     }
     ensure!(output.status.success(), "more exposed than {EXPOSURE_MOST} of 100:\n{text}");
-    // Without its hardening the same unit must be refused, or the verdict above says nothing.
+    // Control: a unit without hardening must fail the check.
     fs::write(&path, "[Service]\nExecStart=/bin/true\n")?;
     let output = analyze(&words, &path)?.context("systemd-analyze went away")?;
     ensure!(!output.status.success(), "a bare unit was let through:\n{}", said(&output));
@@ -94,7 +94,7 @@ fn the_unit_promises_what_the_daemon_does() -> Outcome {
     for line in ["Type=notify", "RestartPreventExitStatus=78", "ExecReload=/bin/kill -HUP $MAINPID", "LimitCORE=0"] {
         ensure!(says(line), "the unit lacks `{line}`");
     }
-    // There is no probe that goes through groups and disk, so nothing may claim that there is one.
+    // The daemon has no liveness probe that covers replication and disk, so the unit must not use a watchdog.
     ensure!(!unit.contains("WatchdogSec="), "a watchdog without a probe");
     let value = |key: &str| unit.lines().find_map(|line| line.strip_prefix(key));
     let stop: u64 = value("TimeoutStopSec=").context("no TimeoutStopSec")?.parse()?;
@@ -110,7 +110,7 @@ fn the_unit_promises_what_the_daemon_does() -> Outcome {
     Ok(())
 }
 
-/// The next words that a service manager hears.
+/// Receives the daemon's next notification to the service manager.
 fn heard(socket: &UnixDatagram) -> Outcome<String> {
     let mut buffer = [0; 256];
     let length = socket.recv(&mut buffer).context("the daemon says nothing to its manager")?;

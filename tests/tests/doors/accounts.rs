@@ -1,4 +1,4 @@
-//! One account admits another: by a bus's policy, by organisation, by a place in it; and no longer once that is gone.
+//! Tests granting and revoking cross-account access to a bus by account, organization and organizational unit.
 
 use std::time::{Duration, Instant};
 
@@ -20,10 +20,10 @@ use bascule_tests::wait;
 const A: &str = "000000000000";
 const B: &str = "111111111111";
 const BUS: &str = "arn:aws:events:us-east-1:000000000000:event-bus/shared";
-/// From a change that takes a right away until nobody has it.
+/// The time within which a revocation must take effect.
 const CUT_LIMIT: Duration = Duration::from_secs(1);
 
-/// Account A with a bus that has a queue behind it; account B with a user who may put there, as far as B is asked.
+/// Account A has a bus that delivers to a queue. Account B has a user whose identity policy allows puts to that bus.
 struct World {
     people: People,
     b: Client,
@@ -65,7 +65,7 @@ impl World {
         Ok(())
     }
 
-    /// Code and message of a put from B; empty if it was taken.
+    /// Puts an event as B. Returns the error code and message, which are empty on success.
     async fn put(&self) -> Outcome<(String, String)> {
         let entry = PutEventsRequestEntry { event_bus_name: BUS.to_owned(), ..entry("shop", "sold", "{}") };
         let answer = self.publisher.try_put(vec![entry]).await?.entries.remove(0);
@@ -78,7 +78,7 @@ impl World {
         Ok(())
     }
 
-    /// Cut off within the limit from now on, and told nothing of A's.
+    /// Checks that B loses access in time, and that the error reveals nothing about A.
     async fn is_cut(&self, how: &str) -> Outcome {
         let began = Instant::now();
         loop {
@@ -112,7 +112,7 @@ async fn one_account_admits_another_and_no_longer() -> Outcome {
     world.is_in("by organisation").await?;
     world.policy(&by("o-zzzzzzzzzz"), r#""*""#).await?;
     world.is_cut("by another organisation").await?;
-    // By a place in it.
+    // By organizational unit.
     let unit = CreateOrganizationalUnitRequest {
         parent_id: organization.root_id.clone(),
         name: "shops".to_owned(),
@@ -166,7 +166,7 @@ async fn row_32_what_is_anothers_looks_as_what_is_not_there() -> Outcome {
     world.policy("", r#"{"AWS":"222222222222"}"#).await?;
     let arn = |account: &str, bus: &str| format!("arn:aws:events:us-east-1:{account}:event-bus/{bus}");
     let mut told = Vec::new();
-    // A bus that is there, one that is not, and one of an account that is not.
+    // An existing bus, a missing bus, and a bus in a missing account.
     for bus in [arn(A, "shared"), arn(A, "absent"), arn("333333333333", "shared")] {
         let name = bus.clone();
         let describe = DescribeEventBusRequest { name, ..DescribeEventBusRequest::default() };
@@ -180,7 +180,7 @@ async fn row_32_what_is_anothers_looks_as_what_is_not_there() -> Outcome {
     }
     ensure!(told[0] == told[1] && told[1] == told[2], "{told:#?}");
     ensure!(told[0].0 == "ACCESS_DENIED" && told[0].2 == "ACCESS_DENIED", "{told:#?}");
-    // Nor does a statement that denies tell of itself.
+    // The error must not reveal a deny statement either.
     let deny = format!(
         r#"{{"Version":"2012-10-17","Statement":[{{"Sid":"OfNobodysBusiness","Effect":"Deny","Principal":"*",
             "Action":"events:PutEvents","Resource":"{BUS}"}}]}}"#
@@ -197,7 +197,7 @@ async fn row_32_what_is_anothers_looks_as_what_is_not_there() -> Outcome {
 async fn row_14_a_rule_is_no_way_into_another_account() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let world = World::of(&daemon).await?;
-    // B's administrator may do everything in B, and puts A's queue and bus behind a rule of its own.
+    // B's administrator has full access in B, and makes A's queue and bus the targets of a rule in B.
     world.b.rule("", "deputy", r#"{"source":["shop"]}"#).await?;
     let targets = PutTargetsRequest {
         rule: "deputy".to_owned(),
@@ -227,7 +227,7 @@ async fn row_14_a_rule_is_no_way_into_another_account() -> Outcome {
     put().await?;
     let inbox = async || Ok(world.people.operator().receive("inbox", Some(0)).await?.is_empty());
     wait::stays("A's queue is empty", Duration::from_secs(2), inbox).await?;
-    // A trusts B's rule, by name and account: then it comes, through both.
+    // Once A grants access to B's role, the event arrives through both targets.
     let trusted = format!(
         r#"{{"Version":"2012-10-17","Statement":[{{"Sid":"Deputy","Effect":"Allow","Principal":{{"AWS":"arn:aws:iam::{B}:role/deputy"}},
             "Action":"events:PutEvents","Resource":"{BUS}"}}]}}"#
@@ -244,7 +244,7 @@ async fn row_14_a_rule_is_no_way_into_another_account() -> Outcome {
     Ok(())
 }
 
-/// `pol-only-one-rule`: a bus sees which rule forwards to it, though that is done in a role.
+/// `pol-only-one-rule`: a bus policy can identify the forwarding rule, even though forwarding uses a role.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_bus_admits_one_rule_of_another_account_and_no_other() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
@@ -292,21 +292,24 @@ async fn the_owner_of_a_bus_can_have_a_refused_call_explained() -> Outcome {
     };
     let denied = |decision: PolicyDecision| decision != PolicyDecision::Allowed;
     let found = ask(operator, &publisher, BUS).await?;
-    // Whom its bus does not admit it learns nothing about.
+    // The owner learns nothing about a principal that its bus policy does not allow.
     ensure!(denied(found.decision()) && found.reason == "no resource policy allows it", "{found:?}");
     world.policy("", r#"{"AWS":"222222222222"}"#).await?;
     let found = ask(operator, &publisher, BUS).await?;
-    ensure!(found.statements.len() == 1 && found.statements[0].reason == "it is about other principals", "{found:?}");
+    ensure!(
+        found.statements.len() == 1 && found.statements[0].reason == "the statement applies to other principals",
+        "{found:?}"
+    );
     world.policy("", &format!(r#"{{"AWS":"{B}"}}"#)).await?;
     ensure!(ask(operator, &publisher, BUS).await?.decision() == PolicyDecision::Allowed);
     world.is_in("as it was explained").await?;
-    // Of the other side only the outcome is told: not by which policy, nor whether there is such a principal.
+    // For the other account, only the decision is reported: not the policy, nor whether the principal exists.
     world.b.allow("publisher", &allow("events:PutEvents", &format!("{BUS}x"))).await?;
     let found = ask(operator, &publisher, BUS).await?;
     ensure!(denied(found.decision()) && found.reason.contains(&format!("account `{B}` does not")), "{found:?}");
     ensure!(found.statements.iter().all(|one| one.layer.starts_with("resource")), "{found:?}");
     ensure!(found == ask(operator, &publisher.replace("publisher", "absent"), BUS).await?, "{found:?}");
-    // It is a right of its own, and about one's own resources alone.
+    // The operation needs its own permission and works only on the caller's own resources.
     let ann = world.people.user("ann", "").await?;
     for (by, resource) in [(&ann, BUS), (operator, &*BUS.replace(A, B)), (operator, "*"), (&world.publisher, BUS)] {
         let refused = ask(by, &publisher, resource).await.err().map(|status| reason(&status));
@@ -315,7 +318,7 @@ async fn the_owner_of_a_bus_can_have_a_refused_call_explained() -> Outcome {
     Ok(())
 }
 
-/// AWS's own template for a shared bus: each account has the rules that it created there, and no others.
+/// AWS's template for a shared bus: each account can manage only the rules that it created.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rule_belongs_to_the_account_that_created_it() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
@@ -338,7 +341,7 @@ async fn a_rule_belongs_to_the_account_that_created_it() -> Outcome {
         ..PutRuleRequest::default()
     };
     world.b.session().rules().put_rule(put("mine")).await?;
-    // Changed by the owner of the bus, it still is who created it.
+    // An update by the bus owner does not change the rule's creator.
     operator.session().rules().put_rule(PutRuleRequest { tags: Default::default(), ..put("mine") }).await?;
     let describe = DescribeRuleRequest {
         name: "mine".to_owned(),
@@ -355,7 +358,7 @@ async fn a_rule_belongs_to_the_account_that_created_it() -> Outcome {
     Ok(())
 }
 
-/// `arn:aws:events:*` in an identity policy is everything of the service.
+/// `arn:aws:events:*` in an identity policy matches all resources of the service.
 #[tokio::test(flavor = "multi_thread")]
 async fn short_arns_work_in_identity_policies() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;

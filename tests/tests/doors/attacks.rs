@@ -1,5 +1,5 @@
-//! Attacks on decisions and on input, each named after its row of the security reference's matrix. Those on names, TLS, pace and
-//! sessions have files of their own.
+//! Tests attacks on authorization and input handling, named after their rows in the threat matrix. Attacks on
+//! certificate names, TLS, slow clients and sessions are in other files.
 
 use std::time::{Duration, Instant};
 
@@ -17,7 +17,7 @@ use tonic::Status;
 
 const BUS: &str = "arn:aws:events:us-east-1:000000000000:event-bus/default";
 
-/// The code of one entry; empty if it was taken.
+/// Puts one entry and returns its error code, which is empty on success.
 async fn put(client: &Client, entry: PutEventsRequestEntry) -> Outcome<String> {
     Ok(client.try_put(vec![entry]).await?.entries.remove(0).error_code)
 }
@@ -84,7 +84,7 @@ async fn row_03_a_negated_operator_holds_for_a_key_that_is_not_there() -> Outcom
     Ok(())
 }
 
-/// Fields that name something else than what the call is on.
+/// Request fields that refer to other resources are authorized too.
 #[tokio::test(flavor = "multi_thread")]
 async fn row_05_no_field_reaches_what_its_caller_may_not() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
@@ -130,12 +130,12 @@ async fn row_05_no_field_reaches_what_its_caller_may_not() -> Outcome {
     };
     let created = user.session().api_destinations().create_api_destination(request).await;
     denied("a destination's connection", created.map(drop))?;
-    // An entry's bus, named in either way.
+    // An entry's bus, by name and by ARN.
     for bus in ["other", "arn:aws:events:us-east-1:000000000000:event-bus/other"] {
         let entry = PutEventsRequestEntry { event_bus_name: bus.to_owned(), ..entry("shop", "sold", "{}") };
         ensure!(put(&user, entry).await? == "ACCESS_DENIED", "{bus}");
     }
-    // What is only tried out takes the same right.
+    // A validate-only request needs the same permission.
     let tried = PutRuleRequest { name: "others".to_owned(), validate_only: true, ..PutRuleRequest::default() };
     denied("a rule that is tried out", user.session().rules().put_rule(tried).await.map(drop))
 }
@@ -187,7 +187,7 @@ async fn row_19_json_that_is_made_to_hurt_is_refused_at_once() -> Outcome {
     ] {
         let began = Instant::now();
         let code = put(&operator, entry("shop", "sold", &detail)).await?;
-        // Loosely: nothing here may take what a stack or a square would.
+        // A generous bound that catches deep recursion and quadratic time.
         ensure!(began.elapsed() < Duration::from_secs(2), "{what} took {:?}", began.elapsed());
         if let Some(taken) = taken {
             ensure!(code.is_empty() == taken, "{what}: {code}");
@@ -220,7 +220,7 @@ async fn row_20_no_pattern_makes_a_match_slow() -> Outcome {
         let told = operator.rule("", "slow", &pattern).await.err().map(|error| error.to_string());
         ensure!(told.is_some(), "{what} was taken");
     }
-    // The dearest that are taken end in no time.
+    // The most expensive patterns that are accepted still match quickly.
     let dearest = stars(4);
     operator.rule("", "slow", &dearest).await?;
     operator.targets("", "slow", vec![target("inbox", &queue)]).await?;

@@ -1,4 +1,4 @@
-//! Rows 17 and 22 of the attacks: floods of HTTP/2 frames, and bodies that grow when they are read.
+//! Tests HTTP/2 frame floods and decompression bombs (threat matrix rows 17 and 22).
 
 use std::time::{Duration, Instant};
 
@@ -14,9 +14,9 @@ use tokio::time::timeout;
 
 use super::wire::{self, END_HEADERS, END_STREAM};
 
-/// What an attack may cost in memory, all of them together.
+/// Maximum memory growth for all attacks together.
 const GROWTH_LIMIT_BYTES: u64 = 50 * 1024 * 1024;
-/// How long an attacker goes on by itself, and within which it must have been stopped.
+/// Maximum duration of an attack. The server must stop it sooner.
 const ATTACK: Duration = Duration::from_secs(40);
 /// Bytes that an attacker sends at most.
 const ATTACK_BYTES: usize = 256 * 1024 * 1024;
@@ -26,9 +26,9 @@ const SERVED: Duration = Duration::from_secs(10);
 const LIST: &str = "bascule.v1.EventBuses/ListEventBuses";
 const RECEIVE: &str = "bascule.v1.Queues/ReceiveMessage";
 
-/// What became of an attack.
+/// The outcome of an attack.
 struct Ended {
-    /// The connection ended, or the server said that it is over.
+    /// Whether the server closed the connection or announced its shutdown.
     stopped: bool,
     sent_bytes: usize,
     took: Duration,
@@ -43,7 +43,7 @@ impl std::fmt::Display for Ended {
     }
 }
 
-/// Sends what `next` makes of a round's number until the server ends it, reading what it says.
+/// Sends `next(round)` repeatedly while reading the responses, until the server ends the connection.
 async fn attack(daemon: &Daemon, mut next: impl FnMut(u32) -> Vec<u8>) -> Outcome<Ended> {
     let stream = wire::open(daemon, &daemon.context()?, 1).await?;
     let (mut read, mut write) = tokio::io::split(stream);
@@ -68,7 +68,7 @@ async fn attack(daemon: &Daemon, mut next: impl FnMut(u32) -> Vec<u8>) -> Outcom
             write.write_all(&bytes).await?;
             write.flush().await
         };
-        // A server that reads no more holds the attacker up, which is as good as an end for as long as it lasts.
+        // A server that stops reading blocks the attacker, which is as effective as closing.
         match timeout(ATTACK.saturating_sub(began.elapsed()), written).await {
             Ok(Ok(())) => sent_bytes += bytes.len(),
             _ => break,
@@ -84,7 +84,7 @@ const fn id(round: u32, nth: u32, each: u32) -> u32 {
     (round * each + nth) * 2 + 1
 }
 
-/// A round of an attack, by its number.
+/// Produces the bytes for a given round of an attack.
 type Round = Box<dyn FnMut(u32) -> Vec<u8> + Send>;
 
 fn attacks() -> Vec<(&'static str, Round)> {
@@ -196,7 +196,7 @@ async fn row_17_headers_and_streams_have_their_bounds() -> Outcome {
     let client = Client::operator(&daemon).await?;
     client.queue("inbox").await?;
     let context = daemon.context()?;
-    // What the server says it takes.
+    // Check the limits that the server advertises.
     let mut stream = wire::shake(wire::tcp(&daemon, 1).await?, wire::tls(&context, rustls::ALL_VERSIONS)?).await?;
     stream.write_all(&[wire::PREFACE, &wire::frame(wire::SETTINGS, 0, 0, &[])].concat()).await?;
     stream.flush().await?;
@@ -206,21 +206,21 @@ async fn row_17_headers_and_streams_have_their_bounds() -> Outcome {
         value.filter(|six| six[..2] == head).map(|six| u32::from_be_bytes([six[2], six[3], six[4], six[5]])).next()
     };
     assert_eq!((said(3), said(6)), (Some(128), Some(16 * 1024)), "{settings:?}");
-    // A list over its bound, in two frames, is no call.
+    // An oversized header list, split across two frames, is rejected.
     let mut stream = wire::open(&daemon, &context, 1).await?;
     let long = [wire::call(LIST), wire::field("x-long", &"y".repeat(17_000))].concat();
     let first = wire::frame(wire::HEADERS, END_STREAM, 1, &long[..16_000]);
     stream.write_all(&[first, wire::frame(wire::CONTINUATION, END_HEADERS, 1, &long[16_000..])].concat()).await?;
     stream.flush().await?;
     let (told, ended) = wire::rest(&mut stream, Duration::from_secs(2)).await;
-    // 431 without a body, a reset, or the end of all.
+    // Accept a 431 without a body, a stream reset, or GOAWAY.
     let refused = |frame: &wire::Frame| match frame.kind {
         wire::HEADERS => frame.flags & END_STREAM != 0,
         kind => matches!(kind, wire::RST_STREAM | wire::GOAWAY),
     };
     ensure!(ended || told.iter().any(refused), "{told:?}");
     ensure!(!told.iter().any(|frame| frame.kind == wire::DATA && !frame.body.is_empty()), "it was answered: {told:?}");
-    // Streams beyond so many at once are refused one by one, the others are not.
+    // Only the streams above the concurrency limit are refused.
     let mut stream = wire::open(&daemon, &context, 1).await?;
     let opened: Vec<u8> =
         (0..200).flat_map(|nth| wire::frame(wire::HEADERS, END_HEADERS, id(0, nth, 1), &wire::call(RECEIVE))).collect();
@@ -234,11 +234,12 @@ async fn row_17_headers_and_streams_have_their_bounds() -> Outcome {
     client.put_one(entry("test.flood", "t", "{}")).await.map(drop)
 }
 
-/// A gzip member of zeros, 258 of them for each 13 bits (RFC 1951, section 3.2.6): `bytes` become about 158 times as many.
+/// Builds a gzip member that expands about 158-fold: every 13 bits encode 258 zeros (RFC 1951, section 3.2.6).
 fn bomb(bytes: usize) -> Vec<u8> {
     let mut out = vec![0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 255];
     let (mut bits, mut count) = (0_u32, 0);
-    // From the first bit on: a last block of fixed codes, a zero, then lengths of 258 (code 285) at distance 1 (code 0).
+    // The bit stream: a final block with fixed codes, a literal zero, then matches of length 258 (code 285) at distance
+    // 1 (code 0).
     let mut push = |out: &mut Vec<u8>, value: u32, width: u32, huffman: bool| {
         for nth in 0..width {
             let bit = if huffman { value >> (width - 1 - nth) } else { value >> nth } & 1;
@@ -273,13 +274,13 @@ async fn row_22_a_bomb_is_not_inflated() -> Outcome {
     let (mut send, connection) = hyper::client::conn::http2::handshake(TokioExecutor::new(), io).await?;
     let connection = tokio::spawn(connection);
     let before = daemon.rss_bytes()?;
-    // 3 MB below the limit of a message become about 480 MB.
+    // 3 MB is within the message limit, but expands to about 480 MB.
     let payload = bomb(3_000_000);
     for (encoding, code) in
         [("gzip", "12"), ("deflate", "12"), ("zstd", "12"), ("br", "12"), ("identity", "13"), ("", "13")]
     {
         for round in 0..4 {
-            // Compressed, says the first byte.
+            // The first byte is gRPC's compression flag.
             let body = [&[1][..], &(payload.len() as u32).to_be_bytes(), &payload].concat();
             let mut request = hyper::Request::post("https://localhost/bascule.v1.Events/PutEvents")
                 .header("content-type", "application/grpc")

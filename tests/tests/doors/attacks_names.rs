@@ -1,4 +1,4 @@
-//! Row 9 of the attacks: certificates of the cluster's own authority whose names are tricks. Nobody who has one is answered.
+//! Tests that certificates from the cluster's CA with deceptive names are rejected (threat matrix row 9).
 
 use std::fs;
 
@@ -18,7 +18,7 @@ use super::raw;
 
 const LIST: &str = "bascule.v1.EventBuses/ListEventBuses";
 
-/// Makes certificates of any shape, whose subject says that they are the operator's.
+/// Issues arbitrary certificates whose subject claims to be the operator.
 struct Forge {
     issuer: Issuer<'static, KeyPair>,
     operator: Context,
@@ -37,7 +37,7 @@ impl Forge {
         self.make_for(names, uses, &[])
     }
 
-    /// The same with a key for these purposes.
+    /// Issues a certificate with the given key usages.
     fn make_for(&self, names: Vec<SanType>, uses: &[Use], keys: &[KeyUsagePurpose]) -> Outcome<Context> {
         let mut params = CertificateParams::default();
         let operator = format!("spiffe://{}/operator", self.domain);
@@ -59,7 +59,7 @@ impl Forge {
     }
 }
 
-/// Calls as this context; what became of it, `OK` if it was answered.
+/// Makes a call with `context`. Returns `OK` or a description of the failure.
 async fn told(context: &Context) -> String {
     let Ok(channel) = raw::channel(context, true).await else { return "no connection".to_owned() };
     match raw::call(&channel, LIST, Bytes::new()).await {
@@ -78,11 +78,11 @@ async fn row_09_names_that_are_tricks() -> Outcome {
     let (operator, domain) = (forge.uri("/operator")?, &forge.domain);
     let mail = Rfc822Name(format!("operator@{domain}").try_into()?);
     let rows = [
-        // In the subject alone: nobody reads it.
+        // The identity is only in the subject, which is ignored.
         ("no names", vec![]),
         ("a mail address", vec![mail.clone()]),
         ("an IP address", vec![IpAddress([127, 0, 0, 1].into())]),
-        // More than one URI, or one that is almost it.
+        // Several URIs, or a URI that almost equals the operator's.
         ("the same twice", vec![operator.clone(), operator.clone()]),
         ("two ids", vec![forge.uri("/nobody")?, operator.clone()]),
         ("another URI beside", vec![operator.clone(), uri("https://x.test/".to_owned())?]),
@@ -107,29 +107,29 @@ async fn row_09_names_that_are_tricks() -> Outcome {
     ];
     for (what, names) in rows {
         let got = told(&forge.make(names, &[ClientAuth])?).await;
-        // TLS itself may refuse what is no name.
+        // The TLS layer may already reject a malformed name.
         ensure!(got == "UNAUTHENTICATED" || got == "no connection", "{what}: {got}");
     }
-    // Names that are somebody's, but not the operator's.
+    // Valid identities other than the operator's.
     for names in [vec![forge.uri("/Operator")?], vec![dns("app.test")?, mail], vec![uri("urn:x:operator".to_owned())?]]
     {
         let got = told(&forge.make(names.clone(), &[ClientAuth])?).await;
         ensure!(got == "UNAUTHENTICATED" || got == "ACCESS_DENIED", "{names:?}: {got}");
     }
-    // The right name, for another use.
+    // The right name with the wrong extended key usage.
     for uses in [&[ServerAuth][..], &[CodeSigning], &[Any]] {
         let got = told(&forge.make(vec![operator.clone()], uses)?).await;
         ensure!(got == "no connection", "{uses:?}: {got}");
     }
-    // The right name, with a key that could make any other caller.
+    // The right name with CA key usages, which could issue other identities.
     for keys in [&[DigitalSignature, KeyCertSign][..], &[DigitalSignature, CrlSign], &[KeyCertSign]] {
         let got = told(&forge.make_for(vec![operator.clone()], &[ServerAuth, ClientAuth], keys)?).await;
         ensure!(got == "no connection", "{keys:?}: {got}");
     }
-    // A SPIFFE issuer may leave the uses out.
+    // A SPIFFE issuer may omit the extended key usage.
     let silent = forge.make_for(vec![operator.clone()], &[], &[DigitalSignature])?;
     ensure!(told(&silent).await == "OK", "the operator is refused for a certificate that names no use");
-    // And the right one is taken, with DNS names beside it and another use too, or the test would show nothing.
+    // Control: a correct certificate is accepted, even with extra DNS names and usages.
     let right = forge.make(vec![dns("x.test")?, operator, dns("*.test")?], &[ServerAuth, ClientAuth])?;
     ensure!(told(&right).await == "OK", "the operator is refused");
     Client::operator(&daemon).await?.bus("row-09").await

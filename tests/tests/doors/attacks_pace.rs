@@ -1,4 +1,4 @@
-//! Row 18 of the attacks: clients that are slow on purpose, and floods of handshakes. Whoever else calls is served.
+//! Tests that deliberately slow clients and handshake floods do not block other callers (threat matrix row 18).
 
 use std::time::{Duration, Instant};
 
@@ -15,14 +15,14 @@ use tokio::time::timeout;
 
 use super::wire;
 
-/// Time for a handshake, and for what is begun after it; then looks once a second, on a machine that does other work too.
+/// The server's timeouts for handshakes and unfinished requests, and slack for its one-second checks on a busy machine.
 const HANDSHAKE: Duration = Duration::from_secs(5);
 const UNFINISHED: Duration = Duration::from_secs(10);
 const SLACK: Duration = Duration::from_secs(4);
-/// How long a slow client goes on by itself.
+/// How long a slow client continues unless it is disconnected.
 const ATTACK: Duration = Duration::from_secs(40);
 
-/// Writes `bytes` one by one, one each 200 ms, until it is not taken any more; when that was.
+/// Writes one byte every 200 ms until a write fails, and returns that time.
 async fn dribble(mut to: impl AsyncWrite + Unpin, bytes: Vec<u8>) -> Instant {
     let began = Instant::now();
     for byte in bytes.into_iter().cycle() {
@@ -38,7 +38,7 @@ async fn dribble(mut to: impl AsyncWrite + Unpin, bytes: Vec<u8>) -> Instant {
     Instant::now()
 }
 
-/// Reads until the connection ends; when that was.
+/// Reads until the connection closes, and returns that time.
 async fn ended(mut from: impl tokio::io::AsyncRead + Unpin) -> Instant {
     let mut bytes = vec![0; 4_096];
     let reading = async { while matches!(from.read(&mut bytes).await, Ok(count) if count > 0) {} };
@@ -53,7 +53,8 @@ async fn row_18_slow_clients_are_cut_in_time() -> Outcome {
     let context = daemon.context()?;
     let config = || wire::tls(&context, rustls::ALL_VERSIONS);
     let began = Instant::now();
-    // Nothing at all; a hello byte by byte; then, behind a handshake, nothing; a preface, a header block and a header byte by byte.
+    // Before the handshake: silence, or a slow ClientHello. After it: silence, or a slow preface, header block or
+    // header.
     let silent = tokio::spawn(ended(wire::tcp(&daemon, 1).await?));
     let (read, write) = wire::tcp(&daemon, 1).await?.into_split();
     let slow_hello = tokio::spawn(ended(read));
@@ -61,7 +62,7 @@ async fn row_18_slow_clients_are_cut_in_time() -> Outcome {
     let mute = tokio::spawn(ended(wire::shake(wire::tcp(&daemon, 1).await?, config()?).await?));
     let (read, write) = tokio::io::split(wire::shake(wire::tcp(&daemon, 1).await?, config()?).await?);
     let slow_preface = tokio::spawn(ended(read));
-    // The preface has 24 bytes, a settings frame 9: so slowly that it takes longer than it may.
+    // Send the 24-byte preface and the 9-byte SETTINGS frame too slowly to meet the timeout.
     let _writing = tokio::spawn(async move {
         let mut write = write;
         for byte in [wire::PREFACE, &[0; 9]].concat() {
@@ -91,12 +92,12 @@ async fn row_18_slow_clients_are_cut_in_time() -> Outcome {
         ("a slow header", slow_header, UNFINISHED),
     ];
     for (what, task, limit) in rows {
-        // Whoever else calls is served meanwhile.
+        // Other clients are served in the meantime.
         client.put_one(entry("test.slow", "t", "{}")).await?;
         let took = task.await?.saturating_duration_since(began);
         ensure!(took <= limit + SLACK, "{what} was cut after {took:?}");
     }
-    // One who opened a connection, and says nothing more, is no attacker.
+    // An idle, established connection is not treated as an attack.
     Client::operator(&daemon).await?.put_one(entry("test.slow", "t", "{}")).await.map(drop)
 }
 
@@ -112,7 +113,7 @@ async fn row_18_a_flood_of_handshakes_is_of_its_address_alone() -> Outcome {
     let client = Client::operator(&daemon).await?;
     let before = daemon.rss_bytes()?;
     let began = Instant::now();
-    // The client from above has one place of this address, and no handshake.
+    // The client above uses one connection slot of this address, but no handshake slot.
     let mut held = Vec::new();
     for _ in 0..256 {
         held.push(wire::tcp(&daemon, 1).await?);
@@ -121,16 +122,16 @@ async fn row_18_a_flood_of_handshakes_is_of_its_address_alone() -> Outcome {
     for _ in 0..50 {
         closed += u32::from(closed_at_once(wire::tcp(&daemon, 1).await?).await);
     }
-    // Handshakes may have ended by their own time before all were tried.
+    // Pending handshakes may have timed out during the attempts.
     ensure!(closed == 50 || began.elapsed() > HANDSHAKE, "{closed} of 50 more were closed");
     ensure!(closed > 0, "none was closed");
-    // Another address gets in, and who is in goes on.
+    // Another address can still connect, and existing connections keep working.
     let stream = wire::open(&daemon, &daemon.context()?, 2).await.context("from another address")?;
     client.put_one(entry("test.flood", "t", "{}")).await?;
     drop(stream);
     let grown = daemon.rss_bytes()?.saturating_sub(before);
     ensure!(grown < 50 * 1024 * 1024, "it grew by {grown} bytes");
-    // Handshakes that are over give their places back, whether or not the client closes.
+    // Expired handshakes release their slots, even if the client does not close.
     until("a place of the first address", PATIENCE, async || {
         Ok(wire::open(&daemon, &daemon.context()?, 1).await.is_ok().then_some(()))
     })
@@ -163,11 +164,10 @@ async fn a_connection_that_grows_old_ends_in_peace() -> Outcome {
     let client = Client::operator(&daemon).await?;
     client.queued("inbox", r#"{"source":["test.old"]}"#).await?;
     let mut raw = wire::open(&daemon, &daemon.context()?, 1).await?;
-    // It is told to go, and goes.
+    // The server sends GOAWAY and closes the connection.
     let (frames, ended) = wire::rest(&mut raw, PATIENCE).await;
     ensure!(ended && frames.iter().any(|frame| frame.kind == wire::GOAWAY), "{ended} {frames:?}");
-    // Calls one after the other over many such ends: none fails, by a client that does nothing about it but to try again what was
-    // never sent.
+    // No call fails across many such reconnections, as long as the client retries requests that were never sent.
     let session = client.session();
     let began = Instant::now();
     let mut count = 0;

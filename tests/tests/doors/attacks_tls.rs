@@ -1,5 +1,5 @@
-//! Rows 10 and 11 of the attacks: who is revoked, or cannot be looked up any more, is cut off whatever they hold open, and resumes
-//! nothing.
+//! Tests that revoked or unverifiable clients lose all connections and cannot resume TLS sessions (threat matrix rows
+//! 10 and 11).
 
 use std::fmt;
 use std::fs;
@@ -37,24 +37,24 @@ use tonic::codegen::tokio_stream::wrappers::ReceiverStream;
 
 use super::{raw, wire};
 
-/// Within which a revoked caller is cut, from when the list lies there.
+/// Maximum time from installing a revocation list to disconnecting the client.
 const CUT_LIMIT: Duration = Duration::from_secs(5);
-/// How long a test waits for it, to say how long it took.
+/// A longer timeout, so that a failure can report the actual time.
 const CUT_PATIENCE: Duration = Duration::from_secs(20);
 const HOUR_S: i64 = 3_600;
 
-/// Puts a list of the cluster's own authority in its place as an administrator's tool does, at once.
+/// Atomically replaces the revocation list of the cluster's CA.
 fn put_list(daemon: &Daemon, list: &str) -> Outcome<Instant> {
     replace(&daemon.pki().join("revoked.pem"), list)
 }
 
-/// What a caller holds open, each on a connection of its own; each gives the time at which it ended.
+/// An open connection or stream, with a task that returns the time it closed.
 struct Open {
     what: &'static str,
     ended: JoinHandle<Instant>,
 }
 
-/// A connection that is open and says nothing.
+/// Opens an idle connection.
 async fn idle(daemon: &Daemon, context: &Context) -> Outcome<Open> {
     let mut stream = wire::open(daemon, context, 1).await?;
     let reading = async move {
@@ -90,7 +90,7 @@ async fn tailing(context: &Context) -> Outcome<Open> {
     Ok(Open { what: "a tail", ended: tokio::spawn(reading) })
 }
 
-/// A tail on a connection whose client gives all the room there is, and reads nothing. What it holds open ends unseen by it.
+/// Opens a tail with a huge flow-control window and never reads it, so the client does not notice when it closes.
 async fn unread(daemon: &Daemon, context: &Context) -> Outcome<(impl Sized + use<>, u16)> {
     let mut stream = wire::open(daemon, context, 1).await?;
     let window = wire::frame(wire::SETTINGS, 0, 0, &[0, 4, 0x7f, 0xff, 0xff, 0xff]);
@@ -105,7 +105,7 @@ async fn unread(daemon: &Daemon, context: &Context) -> Outcome<(impl Sized + use
     Ok((stream, port))
 }
 
-/// Bytes that the daemon has written to this client's port and that are not taken.
+/// Returns the unread bytes that the daemon has written to this client port.
 fn waiting_bytes(daemon: &Daemon, port: u16) -> Outcome<u64> {
     let (own, table) = (daemon.grpc()?.port(), fs::read_to_string("/proc/net/tcp")?);
     let row = table.lines().find_map(|line| {
@@ -116,7 +116,7 @@ fn waiting_bytes(daemon: &Daemon, port: u16) -> Outcome<u64> {
     Ok(u64::from_str_radix(&row.context("no such connection")?, 16)?)
 }
 
-/// Puts an event again and again until it is told to stop; how many, and the first that failed.
+/// Puts events until stopped. Returns their number and the first error.
 fn producing(client: Client, stop: watch::Receiver<bool>) -> JoinHandle<(u64, Option<String>)> {
     tokio::spawn(async move {
         let mut count = 0;
@@ -136,14 +136,14 @@ async fn row_10_whoever_is_revoked_is_cut_off_within_five_seconds() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let outsiders = Outsiders::of(&daemon)?;
     Client::operator(&daemon).await?.queued("inbox", r#"{"source":["test.other"]}"#).await?;
-    // The same identity with two certificates: the certificate is revoked, not who it is.
+    // Two certificates with the same identity: revocation applies to the certificate, not the identity.
     let (good, bad) = (outsiders.known("operator")?, outsiders.known("operator")?);
     let good_open = [idle(&daemon, &good).await?, subscribed(&good).await?, tailing(&good).await?];
     let bad_open = [idle(&daemon, &bad).await?, subscribed(&bad).await?, tailing(&bad).await?];
     let (deaf, port) = unread(&daemon, &bad).await?;
     let (stop, stopped) = watch::channel(false);
     let producer = producing(Client::connect(&good).await?, stopped);
-    // Until nothing more can be written to it.
+    // Wait until the socket buffers are full.
     let (mut last, mut alike) = (0, 0);
     until("a client that reads nothing is written to", PATIENCE, async || {
         let now = waiting_bytes(&daemon, port)?;
@@ -163,8 +163,8 @@ async fn row_10_whoever_is_revoked_is_cut_off_within_five_seconds() -> Outcome {
         Ok((wire::figure(&daemon, "bascule_streams", "TailEvents").await? <= 1.0).then_some(()))
     })
     .await?;
-    // What was written before may still be there to be read; the daemon holds nothing of it.
-    // The idle connection and the one that reads nothing are cut; streams end by themselves as soon as the node knows, and their clients go.
+    // Buffered data may still be readable, so check the daemon's metric. It aborts the idle and the non-reading
+    // connection. Streams end as soon as the node sees the revocation, and their clients then disconnect.
     ensure!(wire::figure(&daemon, "bascule_connections_ended_total", "unknown").await? >= 2.0, "{}", daemon.log_end());
     told.push(("a client that reads nothing", placed.elapsed()));
     for (what, took) in &told {
@@ -173,7 +173,7 @@ async fn row_10_whoever_is_revoked_is_cut_off_within_five_seconds() -> Outcome {
     drop(deaf);
     ensure!(Client::connect(&bad).await.is_err() || answered(&bad).await.is_err(), "it connects again");
 
-    // Others have lost nothing: not a call, not a stream.
+    // The calls and streams of other clients were not affected.
     answered(&good).await?;
     stop.send_replace(true);
     let (count, failed) = timeout(PATIENCE, producer).await??;
@@ -193,7 +193,7 @@ async fn row_10_an_end_or_another_authority_cuts_off_too() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let outsiders = Outsiders::of(&daemon)?;
     Client::operator(&daemon).await?.queued("inbox", r#"{"source":["test.other"]}"#).await?;
-    // A certificate that ends: nobody has to do anything.
+    // An expiring certificate is disconnected automatically.
     let began = Instant::now();
     let brief = outsiders.for_seconds("operator", 4)?;
     let ends = began + Duration::from_secs(4);
@@ -205,20 +205,21 @@ async fn row_10_an_end_or_another_authority_cuts_off_too() -> Outcome {
         ensure!(late <= CUT_LIMIT, "{what} ended {late:?} after its certificate");
     }
     ensure!(!good.ended.is_finished(), "another connection ended");
-    // Another authority, and no other any more. Half of its file first: nobody is cut by what is no certificate.
+    // Replace the CA. First write a truncated file, which must not disconnect any client.
     let (path, own) = (daemon.pki().join("authority.pem"), fs::read_to_string(daemon.pki().join("authority.pem"))?);
     fs::write(&path, &own[..own.len() / 2])?;
     until("a refusal in the log", PATIENCE, async || {
-        Ok(fs::read_to_string(daemon.log_path())?.contains("the old ones stay").then_some(()))
+        Ok(fs::read_to_string(daemon.log_path())?.contains("keeping the previous ones").then_some(()))
     })
     .await?;
-    let refusals =
-        || -> Outcome<usize> { Ok(fs::read_to_string(daemon.log_path())?.matches("the old ones stay").count()) };
+    let refusals = || -> Outcome<usize> {
+        Ok(fs::read_to_string(daemon.log_path())?.matches("keeping the previous ones").count())
+    };
     ensure!(!good.ended.is_finished(), "half a file cut a connection");
     let placed = replace(&path, &outsiders.another_authority())?;
     let at = timeout(CUT_PATIENCE, good.ended).await.context("it goes on")??;
     ensure!(at.saturating_duration_since(placed) <= CUT_LIMIT, "cut after {:?}", at - placed);
-    // It was said once, however often it was tried.
+    // The failure is logged once, despite repeated reloads.
     ensure!(refusals()? == 1, "said {} times:\n{}", refusals()?, daemon.log_end());
     ensure!(answered(&outsiders.known("operator")?).await.is_err(), "the old authority's are let in");
     replace(&path, &own)?;
@@ -235,7 +236,7 @@ fn replace(path: &Path, text: &str) -> Outcome<Instant> {
     Ok(Instant::now())
 }
 
-/// Keeps sessions as any client does, and counts what it is given.
+/// A client session cache that counts stored and offered sessions.
 #[derive(Debug)]
 struct Counting {
     kept: ClientSessionMemoryCache,
@@ -273,7 +274,8 @@ impl ClientSessionStore for Counting {
     }
 }
 
-/// A server with the daemon's own certificate that gives out sessions gladly: what the client has from it, it offers to the daemon.
+/// Obtains session tickets from a mock server with the daemon's certificate, so that the client offers them to the
+/// daemon.
 async fn sessions_from_a_double(daemon: &Daemon, config: &rustls::ClientConfig) -> Outcome {
     let chain = vec![CertificateDer::from_pem_slice(&fs::read(daemon.pki().join("server.pem"))?)?];
     let key = PrivateKeyDer::from_pem_slice(&fs::read(daemon.pki().join("server.key"))?)?;
@@ -335,7 +337,8 @@ async fn row_10_no_session_is_resumed() -> Outcome {
     Client::operator(&daemon).await?.bus("row-10").await
 }
 
-/// A connection on which the server has said something: in TLS 1.3 a refusal comes after the client's side is done.
+/// Connects and waits for the server's first frame, because in TLS 1.3 a rejection arrives after the client finishes
+/// its handshake.
 async fn spoken(daemon: &Daemon, config: &rustls::ClientConfig) -> Outcome<Shaken> {
     let mut stream = wire::shake(wire::tcp(daemon, 1).await?, config.clone()).await?;
     stream.write_all(&[wire::PREFACE, &wire::frame(wire::SETTINGS, 0, 0, &[])].concat()).await?;
@@ -367,7 +370,7 @@ async fn row_11_a_list_of_the_clusters_own_authority_that_is_over_locks_out_whom
     until("the revoked is refused", CUT_LIMIT, async || Ok(answered(&bad).await.is_err().then_some(()))).await?;
     answered(&good).await?;
     ensure!(wire::figure(&daemon, "bascule_revocation_list_alarm", "").await? == 0.0, "an alarm");
-    // The node has signed it anew by itself.
+    // The node renews the list automatically.
     until("a list that holds", PATIENCE, async || {
         let facts = inventory::of_list(&fs::read_to_string(daemon.pki().join("revoked.pem"))?)?;
         Ok((facts.until_unix_s > now_s()? + 24 * HOUR_S && facts.revoked.len() == 1).then_some(()))
@@ -384,7 +387,7 @@ async fn row_11_a_configured_list_that_is_over_lets_nobody_in() -> Outcome {
     let home = tempfile::tempdir()?;
     let options = Options::default().home(home.path());
     let lists = home.path().join("lists.pem");
-    // The authority that signs the list is made by the first start.
+    // The first start creates the CA that signs the list.
     let mut first = Daemon::start(&options)?;
     replace(&lists, &Outsiders::of(&first)?.revoking(&[], 0, 48 * HOUR_S)?)?;
     first.terminate()?;
@@ -397,18 +400,19 @@ async fn row_11_a_configured_list_that_is_over_lets_nobody_in() -> Outcome {
         until(&format!("alarm {wanted}"), PATIENCE, async || Ok((alarm().await? == wanted).then_some(()))).await
     };
     stands(0.0).await?;
-    // Two days: no alarm. Less than one: an alarm, and everybody is let in.
+    // A list valid for two more days raises no alarm. With less than a day left there is an alarm, but clients are
+    // still accepted.
     let says = async |words: &str| {
         until(words, PATIENCE, async || Ok(fs::read_to_string(daemon.log_path())?.contains(words).then_some(()))).await
     };
     put_list(&daemon, &outsiders.revoking(&[], 1, 48 * HOUR_S)?)?;
-    says("have changed, and are read anew").await?;
+    says("changed and were reloaded").await?;
     stands(0.0).await?;
     put_list(&daemon, &outsiders.revoking(&[], 2, 23 * HOUR_S)?)?;
     stands(1.0).await?;
-    says("a revocation list ends within a day").await?;
+    says("a revocation list expires within a day").await?;
     answered(&good).await?;
-    // It ends while a connection is open, and nobody replaces it.
+    // The list expires while connections are open.
     let list = outsiders.revoking(&[], 3, 8)?;
     let ends = Instant::now() + Duration::from_secs(8);
     put_list(&daemon, &list)?;
@@ -420,8 +424,8 @@ async fn row_11_a_configured_list_that_is_over_lets_nobody_in() -> Outcome {
     }
     stands(2.0).await?;
     ensure!(answered(&good).await.is_err(), "a new connection is let in");
-    says("a revocation list is over").await?;
-    // One that is over from the start is no better; a new one lets them in again.
+    says("a revocation list has expired").await?;
+    // An already expired list does not restore access, but a fresh one does.
     put_list(&daemon, &outsiders.revoking(&[], 4, -1)?)?;
     ensure!(answered(&good).await.is_err(), "a new connection is let in by a list that is over");
     put_list(&daemon, &outsiders.revoking(&[], 5, 48 * HOUR_S)?)?;

@@ -1,4 +1,4 @@
-//! Who may do what: strangers get no answer, known callers who are not the operator get none but a refusal, for every operation.
+//! Tests for every operation that untrusted callers cannot connect, and that callers without permissions are denied.
 
 use anyhow::{Context as _, ensure};
 use bascule_api::client::Context;
@@ -16,16 +16,16 @@ use tonic::{Code, Status};
 
 use super::{contract, raw};
 
-/// What a call of a stranger ends with: no connection, or one that breaks before an answer.
+/// Checks that every call fails at the connection level.
 async fn refused_at_the_door(who: &str, context: &Context, identity: bool) -> Outcome {
     for method in contract::methods() {
-        // In TLS 1.3 a client's certificate is judged after the client believes to be connected.
+        // In TLS 1.3, the server verifies the client certificate after the client considers the handshake complete.
         let Ok(channel) = raw::channel(context, identity).await else { continue };
         let answer = raw::call(&channel, &method, Bytes::new()).await;
         let status = answer.err().with_context(|| format!("{who}: {method} was answered"))?;
         let from_the_house = bascule_api::status::Refusal::from_status(&status).is_ok();
         ensure!(!from_the_house, "{who}: {method} got past the handshake: {}", reason(&status));
-        // Such a code is the client's own word for a connection that broke.
+        // The client generates these codes itself when the connection breaks.
         let broken = matches!(status.code(), Code::Unavailable | Code::Unknown | Code::Cancelled);
         ensure!(broken, "{who}: {method}: {status:?}");
     }
@@ -40,10 +40,10 @@ async fn strangers_are_refused_in_the_handshake() -> Outcome {
     refused_at_the_door("another authority's", &outsiders.foreign()?, true).await?;
     refused_at_the_door("an expired one", &outsiders.expired()?, true).await?;
     refused_at_the_door("a server's", &outsiders.server()?, true).await?;
-    // The door is not simply shut.
+    // Control: the operator can still connect.
     Client::operator(&daemon).await?.bus("open").await?;
     let log = std::fs::read_to_string(daemon.log_path())?;
-    ensure!(log.contains("a connection was refused"), "refusals are not in the log");
+    ensure!(log.contains("connection rejected: TLS handshake failed"), "refusals are not in the log");
     Ok(())
 }
 
@@ -59,7 +59,7 @@ async fn a_known_caller_who_is_not_the_operator_may_do_nothing() -> Outcome {
         let channel = raw::channel(&known, true).await?;
         for method in contract::methods().into_iter().filter(|method| method != contract::FREE) {
             for message in [Bytes::new(), Bytes::from_static(b"\xff\xff\xff")] {
-                // What cannot be decoded is refused before anybody asks who sends it.
+                // Undecodable messages are rejected before authorization.
                 let garbled = !message.is_empty();
                 let Err(status) = raw::call(&channel, &method, message).await else {
                     anyhow::bail!("{path}: {method} was answered")
@@ -71,23 +71,23 @@ async fn a_known_caller_who_is_not_the_operator_may_do_nothing() -> Outcome {
                 }
             }
         }
-        // Nothing is told of what is there and what is not.
+        // Errors do not reveal whether a resource exists.
         let client = Client::connect(&known).await?;
         let told = |queue: &'static str| {
             let client = client.clone();
             async move { client.receive(queue, None).await.err().map(|error| error.to_string()) }
         };
-        // But for the name, which is the caller's own.
+        // The errors differ only in the name that the caller supplied.
         let told_of_inbox = told("inbox").await.map(|told| told.replace("inbox", "absent"));
         ensure!(told_of_inbox.is_some() && told_of_inbox == told("absent").await, "{path}: {told_of_inbox:?}");
         every_entry_is_refused(&client, path).await?;
         ensure!(client.bus("mine").await.is_err(), "{path} made a bus");
     }
-    // The same calls are let in for the operator: whatever they are told, it is not that they may not.
+    // Control: the operator's calls may fail, but not for lack of permission.
     for method in contract::methods() {
         if let Err(status) = raw::call(&as_operator, &method, Bytes::new()).await {
             let code = status.code();
-            // A role that is not there lets nobody in.
+            // Assuming a missing role is always denied.
             let assumes = method.ends_with("/AssumeRole") && code == Code::PermissionDenied;
             let let_in =
                 assumes || !matches!(code, Code::PermissionDenied | Code::Unauthenticated | Code::Unimplemented);
@@ -98,7 +98,7 @@ async fn a_known_caller_who_is_not_the_operator_may_do_nothing() -> Outcome {
     Ok(())
 }
 
-/// Whoever is refused is told by what action on what resource, and nothing else that is not their own.
+/// Checks that a denial names the action and resource, and reveals nothing else.
 fn names_action_and_resource(method: &str, status: &Status) -> Outcome {
     let refusal = Refusal::from_status(status)?;
     let told =
@@ -114,7 +114,7 @@ fn names_action_and_resource(method: &str, status: &Status) -> Outcome {
     Ok(())
 }
 
-/// A batch is answered entry by entry, and alike whether a bus is there, could be, or could not.
+/// Checks that each entry gets the same denial, whether its bus exists, is missing or has an invalid name.
 async fn every_entry_is_refused(client: &Client, path: &str) -> Outcome {
     let on = |bus: &str, detail: &str| {
         let event_bus_name = bus.to_owned();
@@ -140,7 +140,7 @@ async fn every_entry_is_refused(client: &Client, path: &str) -> Outcome {
         ensure!(entry.error_code == "ACCESS_DENIED" && entry.event_id.is_empty(), "{path}: {entry:?}");
         ensure!(entry.error_message.contains(" may not events:PutEvents on `"), "{path}: {entry:?}");
     }
-    // More than a call may have are refused as a whole, and not for their number.
+    // An oversized batch is denied as a whole before its size is validated.
     let many = client.try_put(vec![on("default", "{}"); 11]).await.err().map(|error| error.to_string());
     ensure!(many.as_ref().is_some_and(|told| told.contains("may not events:PutEvents")), "{path}: {many:?}");
     Ok(())
@@ -155,7 +155,7 @@ async fn a_call_without_an_end_is_refused() -> Outcome {
         anyhow::bail!("it was answered")
     };
     assert_eq!(reason(&status), "DEADLINE_MISSING");
-    // A stream needs none: what is refused is something else.
+    // Streams are exempt from this check, so this one fails for another reason.
     let mut queues = QueuesClient::new(raw::channel(&daemon.context()?, true).await?);
     let mut answers = queues.subscribe(tokio_stream::once(SubscribeRequest::default())).await?.into_inner();
     let Err(status) = answers.message().await else { anyhow::bail!("an empty request was answered") };

@@ -1,4 +1,4 @@
-//! Every operation of the contract: a table, and the proof that it is complete.
+//! Lists every API operation and checks that the list is complete.
 
 use std::collections::BTreeSet;
 
@@ -6,7 +6,7 @@ use bascule_api::FILE_DESCRIPTOR_SET;
 use prost::Message;
 use prost_types::FileDescriptorSet;
 
-/// Packages of the contract; others in the descriptors are imports.
+/// The API's packages. The others in the descriptors are imports.
 const PACKAGES: [&str; 3] = ["bascule.v1", "bascule.admin.v1", "bascule.iam.v1"];
 
 /// Every operation, `package.Service` and its methods.
@@ -164,7 +164,7 @@ const OPERATIONS: [(&str, &[&str]); 20] = [
     ("bascule.iam.v1.Authorization", &["SimulatePrincipalPolicy"]),
 ];
 
-/// The one operation that needs no right: callers may always ask who they are.
+/// The only operation that needs no permission: callers may always ask who they are.
 pub const FREE: &str = "bascule.iam.v1.Sessions/GetCallerIdentity";
 
 /// Every operation as its path on the wire, without the first `/`.
@@ -191,7 +191,7 @@ fn the_table_is_the_contract() {
     let described = described(FILE_DESCRIPTOR_SET);
     assert_eq!(methods(), described);
     assert_eq!(described.len(), OPERATIONS.iter().map(|(_, methods)| methods.len()).sum::<usize>());
-    // No package of the house stays out of the walk.
+    // Every package with services must be listed.
     let set = FileDescriptorSet::decode(FILE_DESCRIPTOR_SET).unwrap();
     for file in set.file.iter().filter(|file| !file.service.is_empty()) {
         assert!(PACKAGES.contains(&file.package()), "{} has services and is not walked", file.package());

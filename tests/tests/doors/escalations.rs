@@ -1,4 +1,4 @@
-//! Ways round a right that somebody once found, each as it was used.
+//! Regression tests for privilege escalations.
 
 use std::time::{Duration, Instant};
 
@@ -17,7 +17,7 @@ use bascule_tests::people::{ACCOUNT, People, allow, document, trust};
 
 const B: &str = "111111111111";
 
-/// Who may put targets on a rule does not get its role by leaving the target's out.
+/// Omitting a target's role must not let a caller use the rule's role without `iam:PassRole`.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rules_role_takes_pass_role_too() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
@@ -45,7 +45,7 @@ async fn a_rules_role_takes_pass_role_too() -> Outcome {
     Ok(())
 }
 
-/// A name that may not be said to a role is not carried into it by a chain.
+/// Role chaining cannot carry a source identity into a role that does not allow setting it.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_chain_carries_no_name_where_it_could_not_be_said() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
@@ -72,7 +72,7 @@ async fn a_chain_carries_no_name_where_it_could_not_be_said() -> Outcome {
         };
         ensure!(status.message().contains("sts:SetSourceIdentity"), "{status:?}");
     }
-    // Without a name the same chain is open.
+    // Without a source identity, the same chain is allowed.
     let hop = operator.with_token(&assume(operator, wish("hop", "")).await?.session_token)?;
     assume(&hop, wish("partner", "")).await?;
     Ok(())
@@ -112,7 +112,7 @@ async fn a_simulation_shows_no_others_policies() -> Outcome {
     Ok(())
 }
 
-/// Simulations are bounded, and whoever runs the dearest of them stops nobody's calls.
+/// Policy simulations are bounded, and even the most expensive ones do not block other calls.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_simulation_holds_up_nobody() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
@@ -142,17 +142,17 @@ async fn a_simulation_holds_up_nobody() -> Outcome {
     let mut worst = Duration::ZERO;
     while running.try_join_next().is_none() {
         let began = Instant::now();
-        // A connection of its own each time: a handshake needs its turn as well.
+        // Reconnect each time, so that blocked handshakes are detected too.
         Client::operator(&daemon).await?.put_one(entry("shop", "sold", "{}")).await?;
         worst = worst.max(began.elapsed());
     }
     running.shutdown().await;
-    // Loosely: before, nobody was served for 20 s.
+    // A generous bound: the original bug blocked all calls for 20 s.
     ensure!(worst < Duration::from_secs(5), "a call took {worst:?} beside simulations");
     Ok(())
 }
 
-/// What one denies oneself teaches nothing about tags and places of others.
+/// A caller cannot use its own deny statements to probe another account's tags or position in the organization.
 #[tokio::test(flavor = "multi_thread")]
 async fn ones_own_denial_is_no_lamp() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
@@ -187,7 +187,7 @@ async fn ones_own_denial_is_no_lamp() -> Outcome {
     Ok(())
 }
 
-/// A call that waits does not outlive its right.
+/// A long poll ends when its permission is revoked.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_receive_that_waits_ends_with_its_right() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
@@ -216,7 +216,7 @@ async fn a_receive_that_waits_ends_with_its_right() -> Outcome {
     Ok(())
 }
 
-/// A put that waits for a change is decided by what holds after it.
+/// A put that waits for a control index is authorized against the state after the wait.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_put_that_waits_is_decided_by_what_it_waits_for() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
@@ -248,7 +248,7 @@ async fn a_put_that_waits_is_decided_by_what_it_waits_for() -> Outcome {
     Ok(())
 }
 
-/// Many sessions are one caller.
+/// All sessions of a caller share one rate limit.
 #[tokio::test(flavor = "multi_thread")]
 async fn sessions_share_their_callers_rate() -> Outcome {
     let daemon = Daemon::start(&Options::default().set("limits.principal_calls_per_second=40"))?;

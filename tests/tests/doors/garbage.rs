@@ -1,4 +1,4 @@
-//! Garbage from a caller who may call: a clear error each time, and a daemon that neither falls nor grows.
+//! Tests that malformed input from an authorized caller gets a clear error, without a crash or memory growth.
 
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpStream};
@@ -20,7 +20,7 @@ use tonic::{Code, Status};
 use super::{contract, raw};
 
 const PUT: &str = "bascule.v1.Events/PutEvents";
-/// Their requests have no text that could be none.
+/// Operations whose requests have no string field that could be invalid.
 const TEXTLESS: [&str; 9] = [
     "bascule.admin.v1.Certificates/ListRevokedCertificates",
     "bascule.admin.v1.Cluster/DescribeCluster",
@@ -58,7 +58,7 @@ fn test(pattern: &str, event: &str) -> Bytes {
     TestEventPatternRequest { event_pattern: pattern.to_owned(), event: event.to_owned() }.encode_to_vec().into()
 }
 
-/// A request whose one text is no UTF-8: field 1, so many bytes.
+/// A request with invalid UTF-8 in field 1.
 fn no_text() -> Bytes {
     Bytes::from_static(b"\x0a\x04\xff\xfe\x80\x80")
 }
@@ -88,7 +88,7 @@ async fn each_kind_of_garbage_has_a_clear_answer() -> Outcome {
         ensure!(clear && told.len() < 2_000, "{what}: {:?} {}", status.code(), &told[..told.len().min(300)]);
         ensure!(!told.contains("panic"), "{what}: {told}");
     }
-    // Deep details are one entry's business.
+    // A detail that is nested too deeply fails only its own entry.
     for levels in [1_001, 100_000] {
         let answer =
             Client::operator(&daemon).await?.try_put(vec![entry("test.garbage", "t", &nested(levels))]).await?;
@@ -104,12 +104,12 @@ async fn alive(daemon: &Daemon) -> Outcome {
     Ok(())
 }
 
-/// The next bad input: a method, and a message that no method takes.
+/// Generates a random method and an invalid message.
 fn bad(chance: &mut Chance, methods: &[String]) -> (String, Bytes) {
     let method = methods[chance.below(methods.len() as u64) as usize].clone();
     let count = chance.below(400) as usize;
     match chance.below(6) {
-        // The first bit of each byte is set: no field ends, so that nothing can be read.
+        // Every byte has the varint continuation bit set, so no field can be decoded.
         0 => (method, chance.bytes(count + 1).iter().map(|byte| byte | 0x80).collect()),
         1 => (method, no_text()),
         2 => (PUT.to_owned(), put(&nested(1_001 + count))),
@@ -119,14 +119,14 @@ fn bad(chance: &mut Chance, methods: &[String]) -> (String, Bytes) {
     }
 }
 
-/// Not one is taken, and each refusal is short.
+/// Checks that the input was rejected with a short error.
 fn judged(method: &str, answer: Result<Bytes, Status>) -> Outcome {
     match answer {
         Ok(answer) if method == PUT => {
             let answer = bascule_api::v1::PutEventsResponse::decode(answer)?;
             ensure!(answer.failed_entry_count == 1, "an entry of garbage was taken");
         }
-        // What a request does not know it passes over, as protobuf says.
+        // Protobuf ignores unknown fields.
         Ok(_) if TEXTLESS.contains(&method) => {}
         Ok(_) => anyhow::bail!("{method} took garbage"),
         Err(status) => {
@@ -158,11 +158,11 @@ async fn send(daemon: &Daemon, channel: &Channel, chance: &mut Chance, count: us
     Ok(())
 }
 
-/// Bytes at the door that are no TLS.
+/// Sends non-TLS bytes to the gRPC port.
 fn scribble(daemon: &Daemon, bytes: &[u8]) -> Outcome {
     let mut tcp = TcpStream::connect(daemon.grpc()?)?;
     tcp.set_read_timeout(Some(Duration::from_secs(10)))?;
-    // It may close at the first byte.
+    // The server may close the connection after the first byte.
     let _ = tcp.write_all(bytes);
     let _ = tcp.shutdown(Shutdown::Write);
     let _ = tcp.read(&mut [0; 64]);

@@ -1,4 +1,4 @@
-//! What is spoken at the door: TLS 1.2 and 1.3, nothing older, nothing in the clear.
+//! Tests that the server accepts only TLS 1.2 and 1.3, and no plain text.
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::TcpStream;
@@ -28,7 +28,7 @@ fn extension(kind: u16, body: &[u8]) -> Vec<u8> {
     [&kind.to_be_bytes()[..], &counted(2, body)].concat()
 }
 
-/// A ClientHello of this version and no newer, with suites that an ECDSA server of it would take (RFC 5246, section 7.4.1.2).
+/// Builds a ClientHello with this maximum version and suitable ECDSA cipher suites (RFC 5246, section 7.4.1.2).
 fn client_hello(version: u16) -> Vec<u8> {
     let suites: Vec<u8> =
         [0xc02b_u16, 0xc02c, 0xcca9, 0xc009, 0xc00a].iter().flat_map(|suite| suite.to_be_bytes()).collect();
@@ -52,7 +52,7 @@ fn client_hello(version: u16) -> Vec<u8> {
     [&[HANDSHAKE, 3, 1][..], &counted(2, &message)].concat()
 }
 
-/// What the server says to these bytes before it closes, at most a little.
+/// Sends `bytes` and returns the start of the server's response.
 fn said_to(daemon: &Daemon, bytes: &[u8]) -> Outcome<Vec<u8>> {
     let mut tcp = TcpStream::connect(daemon.grpc()?)?;
     tcp.set_read_timeout(Some(Duration::from_secs(30)))?;
@@ -60,7 +60,7 @@ fn said_to(daemon: &Daemon, bytes: &[u8]) -> Outcome<Vec<u8>> {
     let mut said = vec![0; 64];
     match tcp.read(&mut said) {
         Ok(count) => said.truncate(count),
-        // Bytes that were not read yet make a reset of the close.
+        // Closing a socket with unread data causes a reset.
         Err(error) if matches!(error.kind(), ErrorKind::ConnectionReset | ErrorKind::BrokenPipe) => said.clear(),
         Err(error) => return Err(error).context("the server neither answered nor closed"),
     }
@@ -75,7 +75,7 @@ async fn old_versions_are_not_offered() -> Outcome {
         ensure!(said.len() >= 7 && said[0] == ALERT, "{version:#x}: {said:?}");
         assert_eq!(said[6], PROTOCOL_VERSION, "{version:#x}: {said:?}");
     }
-    // The same words in a version that is spoken are understood, or the test would show nothing.
+    // Control: the same ClientHello succeeds with a supported version.
     let said = said_to(&daemon, &client_hello(TLS_1_2))?;
     ensure!(said.len() >= 6 && said[0] == HANDSHAKE && said[5] == SERVER_HELLO, "{said:?}");
     Ok(())
@@ -92,7 +92,7 @@ async fn nothing_is_spoken_in_the_clear() -> Outcome {
         &[0xff; 300],
     ] {
         let said = said_to(&daemon, plain)?;
-        // An alert of TLS, or nothing; never a word of HTTP.
+        // Expect a TLS alert or nothing, but never an HTTP response.
         ensure!(said.is_empty() || said[0] == ALERT, "{plain:?}: {said:?}");
     }
     Client::operator(&daemon).await?.put_one(entry("test.clear", "t", "{}")).await?;

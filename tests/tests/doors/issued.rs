@@ -1,4 +1,4 @@
-//! `basculed issue` and `basculed revoke` beside a running daemon: who has the certificate is known, and then no more.
+//! Tests that a running daemon accepts a certificate from `basculed issue` and rejects it after `basculed revoke`.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -18,7 +18,7 @@ use super::raw;
 
 const LIST: &str = "bascule.v1.EventBuses/ListEventBuses";
 
-/// A configuration of this daemon, as it would be in a file.
+/// Writes a configuration file for this daemon.
 fn configuration(daemon: &Daemon) -> Outcome<PathBuf> {
     let path = daemon.home().join("basculed.toml");
     let text = format!(
@@ -37,14 +37,14 @@ fn basculed(config: &Path, words: &[&str]) -> Outcome<Output> {
     command.output().context("basculed cannot be started")
 }
 
-/// What `basculed` says when it succeeds.
+/// Runs `basculed`, expects success, and returns its standard output.
 fn done(config: &Path, words: &[&str]) -> Outcome<String> {
     let output = basculed(config, words)?;
     ensure!(output.status.success(), "{words:?}: {}", String::from_utf8_lossy(&output.stderr));
     Ok(String::from_utf8(output.stdout)?)
 }
 
-/// What it says when it does not, and its exit code.
+/// Runs `basculed`, expects failure, and returns its standard error and exit code.
 fn refused(config: &Path, words: &[&str]) -> Outcome<(String, Option<i32>)> {
     let output = basculed(config, words)?;
     ensure!(!output.status.success(), "{words:?} succeeds");
@@ -57,7 +57,7 @@ fn context(daemon: &Daemon, folder: &Path) -> Outcome<Context> {
     Ok(Context { endpoint, ca: read("authority.pem")?, cert: read("client.pem")?, key: read("client.key")? })
 }
 
-/// The reason of a refusal; none without a connection, or one that breaks.
+/// Makes a call that must fail. Returns the error reason, or `None` for a connection failure.
 async fn told(context: &Context) -> Outcome<Option<String>> {
     let Ok(channel) = raw::channel(context, true).await else { return Ok(None) };
     let answer = raw::call(&channel, LIST, Bytes::new()).await;
@@ -74,7 +74,7 @@ async fn a_certificate_that_was_issued_is_known_until_it_is_revoked() -> Outcome
     let said = done(&config, &["issue", "--name", "app", "--valid", "1h", "--out", &at])?;
     ensure!(said.contains("bascule user create app --identity spiffe://") && said.contains("/app\n"), "{said}");
     let app = context(&daemon, &out)?;
-    // Who it is is known; that it may nothing is another matter.
+    // The caller is authenticated, but has no permissions.
     ensure!(told(&app).await?.as_deref() == Some("ACCESS_DENIED"), "{:?}", told(&app).await?);
 
     let more = daemon.home().join("more").display().to_string();
@@ -87,7 +87,7 @@ async fn a_certificate_that_was_issued_is_known_until_it_is_revoked() -> Outcome
         (&["issue", "--out", &more], "required", 2),
         (&["issue", "--name", "app"], "required", 2),
         (&["revoke"], "required", 2),
-        (&["revoke", "--serial", "zz"], "is no serial number", 78),
+        (&["revoke", "--serial", "zz"], "is not a hexadecimal serial number", 78),
         (&["revoke", "--certificate", &more], "could not be read", 1),
     ] {
         let (said, code) = refused(&config, words)?;
@@ -98,10 +98,10 @@ async fn a_certificate_that_was_issued_is_known_until_it_is_revoked() -> Outcome
     let began = Instant::now();
     let certificate = out.join("client.pem").display().to_string();
     let said = done(&config, &["revoke", "--certificate", &certificate])?;
-    ensure!(said.contains("is revoked\nEvery node refuses it"), "{said}");
+    ensure!(said.contains("is revoked\nEvery node will reject the certificate"), "{said}");
     until("the revoked is refused", PATIENCE, async || Ok(told(&app).await?.is_none().then_some(()))).await?;
     ensure!(began.elapsed() < Duration::from_secs(5), "after {:?}", began.elapsed());
-    // Nobody else is, neither now nor once the list is signed anew; and nobody has told the daemon of any of it.
+    // Other certificates keep working, also after renewal. The daemon picks up all changes without a signal.
     Client::operator(&daemon).await?.bus("before").await?;
     done(&config, &["renew"])?;
     until("the operator's new certificate", PATIENCE, async || {

@@ -1,5 +1,4 @@
-//! How often one principal may call, and how fast events may come to one bus: who asks for more is told when to come again, and
-//! nobody else waits for it.
+//! Tests the rate limits per principal and per bus: throttled callers get a retry delay, and others are not affected.
 
 use anyhow::ensure;
 use bascule_api::status::Refusal;
@@ -9,7 +8,7 @@ use bascule_tests::client::{Client, entry};
 use bascule_tests::daemon::{Daemon, Options};
 use bascule_tests::people::{People, document};
 
-/// Lists buses so often; gives how many calls were refused as too many.
+/// Lists buses `calls` times and returns how many calls were throttled.
 async fn throttled(client: &Client, calls: usize) -> Outcome<usize> {
     let mut refused = 0;
     for _ in 0..calls {

@@ -1,4 +1,4 @@
-//! Calls of any method with any bytes, over the connection that a context makes.
+//! Calls any gRPC method with raw bytes.
 
 use std::time::Duration;
 
@@ -49,7 +49,7 @@ impl Decoder for AsTheyAre {
     }
 }
 
-/// A connection as this context, or without any certificate.
+/// Connects using `context`. Presents the client certificate only if `identity` is true.
 pub async fn channel(context: &Context, identity: bool) -> Outcome<Channel> {
     let mut tls = ClientTlsConfig::new().ca_certificate(Certificate::from_pem(&context.ca));
     if identity {
@@ -59,8 +59,8 @@ pub async fn channel(context: &Context, identity: bool) -> Outcome<Channel> {
     Ok(endpoint.connect_timeout(Duration::from_secs(10)).connect().await?)
 }
 
-/// Calls a method, `package.Service/Method`, with these bytes as its message. On the wire a call is a stream of one message, so that a
-/// method that takes streams is called too: with this message and no other, for its first answer.
+/// Calls `package.Service/Method` with a raw message. Also works for streaming methods, by sending one message and
+/// returning the first response.
 pub async fn call(channel: &Channel, method: &str, message: Bytes) -> Result<Bytes, Status> {
     let mut grpc = tonic::client::Grpc::new(channel.clone())
         .max_encoding_message_size(64 * 1024 * 1024)

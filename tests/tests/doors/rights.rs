@@ -1,12 +1,12 @@
-//! Every right by itself: each operation succeeds by one statement for each thing it asks for, and by nothing less.
+//! Tests that each operation needs exactly its documented permissions.
 //!
-//! In: a daemon, an operator who puts everything in its place, and a user `probe` who has the policy of the moment and no other.
-//! Out: for each row that the same bytes are refused without a policy, with any statement on a sibling instead, and against one
-//! that denies; and that they succeed by exactly their statements. Each refusal names action and resource.
-//! Never: an operation without a row, which `the_table_has_a_row_for_every_operation` holds against the contract.
+//! In: a daemon, an operator who creates the fixtures, and a user `probe` whose only policy changes for each check.
+//! Out: proof that each request is denied with no policy, with a statement for a sibling resource, or with an explicit
+//! deny, and succeeds with exactly its permissions. Each denial names the action and resource.
+//! Never: an operation without a row; `the_table_has_a_row_for_every_operation` checks this against the API.
 //!
-//! Rows stand in an order in which each succeeds. A refused call that changed something fails the test: around each the control
-//! index is that of one change, and messages that were taken or deleted would be missing later.
+//! Rows are ordered so that each can succeed. A denied call must have no effect: the control index must not advance,
+//! and later rows would notice received or deleted messages.
 
 mod access_keys;
 mod accounts;
@@ -43,51 +43,52 @@ use tonic::{Code, Request, Status};
 
 use super::{contract, raw};
 
-/// Who calls. No row changes this user.
+/// The calling user. No row modifies it.
 const PROBE: &str = "probe";
 /// The one policy of that user.
 const POLICY: &str = "of-the-moment";
-/// How often a refused call is made at most until nothing else happens beside it.
+/// Maximum attempts to run a denied call without a concurrent background change.
 const MARKED_LIMIT_TIMES: u32 = 50;
-/// What somebody of the account has who may do nothing.
+/// The denial reason for a user without permissions.
 const NOTHING: &str = "no identity policy allows it";
 
 /// Effect, action and resource.
 type Statement = (&'static str, &'static str, String);
 
-/// One operation's bytes, and what they need.
+/// A request and the permissions that it needs.
 struct Row {
     /// `package.Service/Method`.
     method: &'static str,
     message: Bytes,
-    /// Action and whole ARN of each access, the first first.
+    /// The action and full ARN of each required permission, in order.
     asks: Vec<(&'static str, String)>,
     shape: Shape,
-    /// Whether an answer is the one of somebody who may.
+    /// Checks the response that an authorized caller gets.
     good: fn(&Bytes) -> Outcome,
-    /// For what it is refused by whoever may, where a daemon alone cannot do it.
+    /// The error that even an authorized caller gets, if a single daemon cannot perform the operation.
     refused_for: Option<&'static str>,
 }
 
-/// How a refusal comes.
+/// How a denial is reported.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Shape {
     /// As the call's status.
     Call,
-    /// As the first status or answer of a stream that the client keeps open.
+    /// As the first status or response of a stream that the client keeps open.
     Open,
-    /// In the one entry of an answer.
+    /// In the response's only entry.
     Entry,
 }
 
-/// What a refused caller is told.
+/// The details of a denial.
 struct Told {
-    /// Metadata of the status; of an entry there is none.
+    /// The action and resource from the status metadata. Entries have none.
     named: Option<(String, String)>,
     message: String,
 }
 
-/// A row for a call that is refused as a whole, and good if it is answered. Resources are from their service on, or `*`.
+/// Builds a row whose denial is the call's status and for which any response is a success. Resources are
+/// `service:resource` or `*`.
 fn row(method: &'static str, request: &impl Message, asks: &[(&'static str, &str)]) -> Row {
     let asks = asks.iter().map(|(action, resource)| (*action, full(resource))).collect();
     Row {
@@ -101,13 +102,13 @@ fn row(method: &'static str, request: &impl Message, asks: &[(&'static str, &str
 }
 
 impl Row {
-    /// Good only if the answer says so.
+    /// Adds a check of the successful response.
     fn good(mut self, good: fn(&Bytes) -> Outcome) -> Self {
         self.good = good;
         self
     }
 
-    /// Refused for this reason by whoever may.
+    /// Expects this error reason even for an authorized caller.
     const fn then_refused(mut self, reason: &'static str) -> Self {
         self.refused_for = Some(reason);
         self
@@ -132,17 +133,17 @@ fn text(text: &str) -> String {
     text.to_owned()
 }
 
-/// An ARN as a policy writes it that means this one and no other: a `*` in it is a letter.
+/// Escapes `*` in an ARN so that a policy matches it literally.
 fn literally(arn: &str) -> String {
     if arn == "*" { text(arn) } else { arn.replace('*', "${*}") }
 }
 
-/// A resource beside that of an access. Beside `*` there is none, so that it is one below.
+/// Returns a similar but different resource. For `*`, returns one specific resource.
 fn sibling(arn: &str) -> String {
     if arn == "*" { full("events:event-bus/default") } else { format!("{}x", literally(arn)) }
 }
 
-/// The policy that allows what a row asks for, but for one access something else.
+/// Returns statements that allow all of a row's permissions. `instead` replaces the resource of one of them.
 fn statements(row: &Row, instead: Option<(usize, &str)>) -> Vec<Statement> {
     let each = row.asks.iter().enumerate().map(|(at, (action, arn))| match instead {
         Some((other, resource)) if other == at => ("Allow", *action, text(resource)),
@@ -151,7 +152,8 @@ fn statements(row: &Row, instead: Option<(usize, &str)>) -> Vec<Statement> {
     each.collect()
 }
 
-/// Opens a stream with these bytes and keeps it open, for its first answer: a client that has said its last word may get none.
+/// Opens a stream and returns its first response. Keeps the request side open, because a half-closed stream may get no
+/// response.
 async fn open(channel: &Channel, method: &str, message: Bytes) -> Result<Bytes, Status> {
     let mut grpc = Grpc::new(channel.clone());
     grpc.ready().await.map_err(|error| Status::unavailable(error.to_string()))?;
@@ -164,7 +166,7 @@ async fn open(channel: &Channel, method: &str, message: Bytes) -> Result<Bytes, 
         .ok_or_else(|| Status::internal("an end without an answer"))
 }
 
-/// The one who calls, and the one who says what they may.
+/// The calling user, and the operator who sets its policy.
 struct Probe<'a> {
     people: &'a People,
     channel: Channel,
@@ -177,8 +179,8 @@ impl<'a> Probe<'a> {
         Ok(Self { people, channel: raw::channel(&context, true).await?, arn: full("iam:user/probe") })
     }
 
-    /// First nobody may anything, then each row is taken for itself. So each is refused twice without a policy, once before the
-    /// rows in front of it and once behind them: whether there is what it is about is not told.
+    /// Runs all rows without a policy, then tests each in turn. Each is thus denied both before and after its resources
+    /// are created, which shows that denials do not reveal existence.
     async fn walk(&self, rows: &[Row]) -> Outcome {
         for row in rows {
             self.without(row).await.with_context(|| format!("{} first", row.method))?;
@@ -194,7 +196,7 @@ impl<'a> Probe<'a> {
         self.names(&told, &row.asks[0], NOTHING).context("without a policy")
     }
 
-    /// Takes one row through everything that is said of it.
+    /// Runs all checks on one row.
     async fn pass(&self, row: &Row) -> Outcome {
         self.without(row).await?;
         for (at, ask) in row.asks.iter().enumerate() {
@@ -244,15 +246,15 @@ impl<'a> Probe<'a> {
         Ok(())
     }
 
-    /// A change that is of no weight; gives its control index.
+    /// Makes a harmless change and returns its control index.
     async fn mark(&self) -> Outcome<u64> {
         let tags = [(text("marked"), text("again"))].into();
         let request = TagUserRequest { user_name: text(PROBE), tags, ..TagUserRequest::default() };
         Ok(self.people.operator().session().users().tag_user(request).await?.into_inner().control_index)
     }
 
-    /// What is said where the row is refused, and that nothing was changed then: two marks around it are next to each other.
-    /// Between them may be a change of the daemon's own, which clears away what was deleted before; but not each time.
+    /// Returns the row's denial, and checks that it changed nothing: marker changes before and after it must have
+    /// consecutive indexes. Retries, because the daemon's background cleanup may come in between.
     async fn refused(&self, row: &Row) -> Outcome<Told> {
         for _ in 0..MARKED_LIMIT_TIMES {
             let before = self.mark().await?;
@@ -271,7 +273,7 @@ impl<'a> Probe<'a> {
         }
     }
 
-    /// What is said where the row is refused.
+    /// Sends the row's request and returns its denial.
     async fn told(&self, row: &Row) -> Outcome<Told> {
         match (self.call(row).await, row.shape) {
             (Ok(answer), Shape::Entry) => {
@@ -295,7 +297,7 @@ impl<'a> Probe<'a> {
         }
     }
 
-    /// Whether a refusal names the caller, this access, and why.
+    /// Checks that a denial names the caller, action, resource and reason.
     fn names(&self, told: &Told, (action, arn): &(&'static str, String), why: &str) -> Outcome {
         if let Some((named, on)) = &told.named {
             ensure!((named.as_str(), on) == (*action, arn), "it names {named} on `{on}`");
@@ -372,7 +374,7 @@ async fn nodes_and_join_tokens_take_their_right_and_no_other() -> Outcome {
     Probe::of(&people).await?.walk(&nodes::rows(&cluster)).await
 }
 
-/// The whole table, of a daemon in which nothing has a name yet.
+/// Returns all rows, with placeholders for generated ids.
 fn table() -> Vec<Row> {
     let families = [
         buses_and_rules(""),
@@ -403,7 +405,7 @@ fn rows_are_of_single_resources() {
         for (action, arn) in &row.asks {
             assert!(!action.contains(['*', '?']), "{}: {action}", row.method);
             assert!(arn == "*" || arn.starts_with("arn:aws:") && !arn.contains(['?', '$']), "{}: {arn}", row.method);
-            // All rules of a bus are listed on a name whose last letter is `*`, and nothing else has one.
+            // Only the operations that list a bus's rules use an ARN that ends in `*`.
             let lists = ["events:ListRules", "events:ListRuleNamesByTarget"].contains(action);
             assert!(arn == "*" || !arn.contains('*') || lists && arn.ends_with("/*"), "{}: {arn}", row.method);
         }

@@ -1,4 +1,4 @@
-//! Separation of duties: three services with three certificates, each with the shipped policy of its work and nothing else.
+//! Tests separation of duties: three services, each with its own certificate and only the built-in policy for its job.
 
 use anyhow::{Context as _, ensure};
 use bascule_api::iam::v1::{
@@ -25,7 +25,7 @@ async fn attach(people: &People, user: &str, policy: &str) -> Outcome {
     Ok(())
 }
 
-/// The three, each able to do its work.
+/// The clients of the three services.
 struct Services {
     publisher: Client,
     manager: Client,
@@ -40,7 +40,7 @@ impl Services {
         attach(people, "publisher", "BasculePublisher").await?;
         attach(people, "manager", "BasculeRuleManager").await?;
         attach(people, "consumer", "BasculeConsumer").await?;
-        // Whoever sets up rules passes one role to them, and no other.
+        // The rule manager may pass exactly one role.
         let request = PutUserPolicyRequest {
             user_name: "manager".to_owned(),
             policy_name: "pass".to_owned(),
@@ -93,7 +93,7 @@ async fn each_is_refused_the_others_work(services: &Services) -> Outcome {
         bascule_api::v1::Target { role_arn: format!("arn:aws:iam::{ACCOUNT}:role/OfOthers"), ..target("other", QUEUE) };
     let told = services.manager.targets("", "orders", vec![other]).await.err().map(|error| error.to_string());
     ensure!(told.as_ref().is_some_and(|told| told.contains("iam:PassRole")), "{told:?}");
-    // Nor may they use the queue in their own name.
+    // The manager may not target the queue without a role either.
     let told = services.manager.targets("", "orders", vec![target("own", QUEUE)]).await.err();
     ensure!(told.as_ref().is_some_and(|told| told.to_string().contains("sqs:SendMessage")), "{told:?}");
     Ok(())
@@ -117,7 +117,7 @@ async fn three_services_do_their_work_and_no_others() -> Outcome {
     let services = Services::hired(&people).await?;
     work(&people, &services).await?;
     each_is_refused_the_others_work(&services).await?;
-    // Whoever may ask is told which statement it is.
+    // An authorized caller can see which statement allows each action.
     for (user, action, resource, sid) in [
         ("publisher", "events:PutEvents", BUS, "Publish"),
         ("manager", "events:PutTargets", RULES, "Rules"),

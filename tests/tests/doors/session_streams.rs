@@ -1,4 +1,4 @@
-//! Subscriptions and tails of a role's session: what they reach is the role's, and they end with it.
+//! Tests that subscriptions and tails of a role session use the role's permissions and end with the session.
 
 use std::fs::OpenOptions;
 use std::io::Write;
@@ -20,7 +20,7 @@ use bascule_tests::{Outcome, command};
 use tokio::time::timeout;
 
 const OTHER: &str = "111122223333";
-/// Longest wait for what comes at once, on a busy machine.
+/// Timeout for an immediate response on a busy machine.
 const SOON: Duration = Duration::from_secs(30);
 
 async fn subscribe(client: &Client, queue: &str) -> Result<Subscription, Error> {
@@ -28,7 +28,7 @@ async fn subscribe(client: &Client, queue: &str) -> Result<Subscription, Error> 
     client.session().subscribe(following).await
 }
 
-/// Why the stream is refused; an error if it is not.
+/// Subscribes and returns the rejection. Fails if the subscription is accepted.
 async fn refused(client: &Client, queue: &str) -> Outcome<(Reason, String)> {
     let next = async { subscribe(client, queue).await?.message().await };
     told(timeout(SOON, next).await.context("nothing is said")?)
@@ -87,7 +87,7 @@ async fn the_command_follows_and_deletes_as_the_session() -> Outcome {
     let words = ["queue", "subscribe", "inbox", "--delete", "--count", "1", "--session-token-file", &file];
     let said = command::run(&daemon, &words)?;
     ensure!(said.code == Some(0) && said.output.contains("theirs"), "{said:?}");
-    // What the certificate's own user has is still there, and the other's is not.
+    // The message in the user's own account is untouched, and the other account's was consumed.
     ensure!(people.operator().drain_at_least("inbox", 1).await?.len() == 1);
     ensure!(other.drain("inbox").await?.is_empty());
     Ok(())
@@ -110,7 +110,7 @@ async fn a_stream_may_what_the_role_may_and_ends_with_its_sessions() -> Outcome 
     );
     let open = trust(r#"{"AWS":"000000000000"}"#);
     let arn = operator.role("idle", &open, &document(&[("Allow", "sqs:ListQueues", "*")])).await?;
-    // The operator may both, and the role neither.
+    // The operator may subscribe and tail, but the role may do neither.
     let idle = operator.assume(&arn, "night").await?;
     let (reason, message) = refused(&idle, "inbox").await?;
     ensure!(reason == Reason::AccessDenied && message.contains("assumed-role/idle/night"), "{reason:?} {message}");

@@ -1,4 +1,4 @@
-//! Sessions of roles: who gets one, what it may do, to whom it belongs, and how it ends.
+//! Tests role sessions: who can assume a role, the session's permissions and owner, and how it ends.
 
 use std::collections::BTreeMap;
 
@@ -34,7 +34,7 @@ async fn assume(session: &Session, request: AssumeRoleRequest) -> Result<AssumeR
     Ok(session.sessions().assume_role(request).await?.into_inner())
 }
 
-/// What a put on a bus is answered: nothing, or the code of its entry.
+/// Puts an event and returns its error code, which is empty on success.
 async fn put(client: &Client, bus: &str) -> Outcome<String> {
     let entry =
         bascule_api::v1::PutEventsRequestEntry { event_bus_name: bus.to_owned(), ..entry("shop", "sold", "{}") };
@@ -70,7 +70,8 @@ async fn a_session_is_its_role_and_not_its_caller() -> Outcome {
     Ok(())
 }
 
-/// Whoever may do nothing needs it most: without a policy, in spite of one that denies it, and without a user.
+/// GetCallerIdentity helps to debug denials, so it works without a policy, despite an explicit deny, and without a
+/// user.
 #[tokio::test(flavor = "multi_thread")]
 async fn get_caller_identity_always_answers() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
@@ -92,7 +93,7 @@ async fn get_caller_identity_always_answers() -> Outcome {
     let session = operator.with_token(&token)?;
     let shown = who(&session).await?;
     ensure!(shown.arn == format!("arn:aws:sts::{ACCOUNT}:assumed-role/mute/night"), "{shown:?}");
-    // Whose session is over, or whom nobody knows, is told that, and nothing of anybody else.
+    // A revoked session or unknown identity learns its own status, and nothing about other principals.
     let revoke = RevokeRoleSessionsRequest { role_name: "mute".to_owned(), ..RevokeRoleSessionsRequest::default() };
     operator.session().roles().revoke_role_sessions(revoke).await?;
     let stranger = Client::connect(&people.outsiders().known("stranger")?).await?;
@@ -148,7 +149,7 @@ async fn who_may_not_is_told_the_same_as_of_no_role() -> Outcome {
     let shut = told(&ann, "shut").await;
     ensure!(shut.as_ref().is_some_and(|(reason, _)| reason == "ACCESS_DENIED"), "{shut:?}");
     ensure!(shut == told(&ann, "absent").await, "{shut:?} {:?}", told(&ann, "absent").await);
-    // Without the caller's own right it makes no difference either.
+    // For a caller without permission, too, existing and missing roles look the same.
     let bobs = [told(&bob, "shut").await, told(&bob, "absent").await];
     ensure!(bobs[0].is_some() && bobs[0] == bobs[1], "{bobs:?}");
     ensure!(told(&bob, "open").await.is_some());
@@ -183,7 +184,7 @@ async fn what_a_session_is_asked_with_is_checked() -> Outcome {
         let Err(status) = assume(session, request.clone()).await else { anyhow::bail!("{request:?} was answered") };
         ensure!(reason(&status) == expected, "{request:?}: {status:?}");
     }
-    // A chain is short, whatever the role allows, and says for good who began it.
+    // A chained session is short regardless of the role's maximum, and keeps its original source identity.
     let itself = trust(r#"{"AWS":"000000000000"}"#);
     people.operator().role("chain", &itself, &allow("sts:*", &role_arn("chain"))).await?;
     let first = AssumeRoleRequest { source_identity: "ann".to_owned(), ..wish("chain") };
@@ -209,7 +210,7 @@ async fn sessions_end_with_what_they_stand_on() -> Outcome {
     let arn = operator.role("putter", &open, &allow("events:PutEvents", BUS)).await?;
     let old = operator.assume(&arn, "old").await?;
     ensure!(put(&old, "default").await?.is_empty());
-    // Another trust lets nobody new in, and throws nobody out.
+    // A changed trust policy blocks new sessions, but does not end existing ones.
     let shut = UpdateAssumeRolePolicyRequest {
         role_name: "putter".to_owned(),
         assume_role_policy_document: trust(&format!(r#"{{"AWS":"arn:aws:iam::{ACCOUNT}:user/other"}}"#)),
@@ -218,7 +219,7 @@ async fn sessions_end_with_what_they_stand_on() -> Outcome {
     operator.session().roles().update_assume_role_policy(shut).await?;
     ensure!(put(&old, "default").await?.is_empty());
     ensure!(operator.assume(&arn, "next").await.is_err(), "a trust that is gone lets in");
-    // Revoked ones are over, later ones are not.
+    // Revocation ends existing sessions, but not later ones.
     let again = UpdateAssumeRolePolicyRequest {
         role_name: "putter".to_owned(),
         assume_role_policy_document: open.clone(),
@@ -230,7 +231,7 @@ async fn sessions_end_with_what_they_stand_on() -> Outcome {
     ensure!(put(&old, "default").await? == "ACCESS_DENIED", "a revoked session goes on");
     let new = operator.assume(&arn, "new").await?;
     ensure!(put(&new, "default").await?.is_empty(), "a session after the revocation is over");
-    // A role of the same name is another.
+    // A recreated role with the same name is a different role.
     let delete = DeleteRoleRequest { role_name: "putter".to_owned(), ..DeleteRoleRequest::default() };
     operator.session().roles().delete_role(delete).await?;
     ensure!(put(&new, "default").await? == "ACCESS_DENIED", "a session outlives its role");
@@ -260,7 +261,7 @@ async fn row_06_a_token_is_nobody_elses() -> Outcome {
         ("nothing", operator, &String::new()),
         ("text", operator, &"hunter2".to_owned()),
     ] {
-        // Never as who they would be without it, and never with a warning alone.
+        // An invalid token must fail the call, not fall back to the certificate's identity.
         let session = client.with_token(token)?;
         let listed = session.session().event_buses().list_event_buses(ListEventBusesRequest::default()).await;
         let Err(status) = listed else { anyhow::bail!("{who}: let in") };
@@ -269,7 +270,7 @@ async fn row_06_a_token_is_nobody_elses() -> Outcome {
     }
     let session = operator.with_token(&token)?;
     session.session().event_buses().list_event_buses(ListEventBusesRequest::default()).await?;
-    // Nor does a log show it.
+    // The token must not appear in the log.
     let log = std::fs::read_to_string(daemon.log_path())?;
     ensure!(!log.contains(&token) && !log.contains(&token[8..40]), "the log shows a token");
     Ok(())

@@ -1,4 +1,4 @@
-//! Policies that say something in vain: they are stored, and whoever stores them is told.
+//! Tests that policies with ineffective statements are stored, with a warning to the caller.
 
 use anyhow::ensure;
 use bascule_api::iam::v1::{
@@ -13,12 +13,12 @@ use bascule_tests::command;
 use bascule_tests::daemon::{Daemon, Options};
 use bascule_tests::people::{ACCOUNT, document};
 
-/// Codes and places of warnings.
+/// Returns the code and location of each warning.
 fn told(warnings: &[PolicyWarning]) -> Vec<(&str, &str)> {
     warnings.iter().map(|one| (one.code.as_str(), one.place.as_str())).collect()
 }
 
-/// A policy of one principal, whose condition is in vain.
+/// Builds a policy for one principal with an ineffective condition.
 fn of_principal(principal: &str, action: &str, resource: &str) -> String {
     let resource = if resource.is_empty() { String::new() } else { format!(r#""Resource":"{resource}","#) };
     format!(
@@ -73,7 +73,7 @@ async fn control_and_resource_policies(client: &Client, typo: &str) -> Outcome {
     let answer = session.organizations().create_control_policy(create).await?.into_inner();
     ensure!(told(&answer.warnings) == unknown, "{answer:?}");
     let policy_arn = answer.policy.map(|policy| policy.arn).unwrap_or_default();
-    // Also once there are as many versions as there may be.
+    // Warnings are still returned after the version limit is reached.
     for _ in 0..6 {
         let (policy_arn, content) = (policy_arn.clone(), text(typo));
         let update = UpdateControlPolicyRequest { policy_arn, content, ..Default::default() };
@@ -83,7 +83,7 @@ async fn control_and_resource_policies(client: &Client, typo: &str) -> Outcome {
     let bus = format!("arn:aws:events:us-east-1:{ACCOUNT}:event-bus/default");
     let put = PutPermissionRequest { policy: of_principal(r#""*""#, "events:PutEvents", &bus), ..Default::default() };
     ensure!(told(&session.event_buses().put_permission(put).await?.get_ref().warnings) == [KEY]);
-    // The statement that is added is sound, and the one that was there is not.
+    // The new statement is fine; the warning is about the existing one.
     let (action, principal, statement_id) = (text("events:PutEvents"), text(ACCOUNT), text("s"));
     let put = PutPermissionRequest { action, principal, statement_id, ..Default::default() };
     ensure!(told(&session.event_buses().put_permission(put).await?.get_ref().warnings) == [KEY]);

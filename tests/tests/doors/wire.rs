@@ -1,4 +1,4 @@
-//! TLS and HTTP/2 by hand: what an attacker writes, which no client library does. And figures, read while it does.
+//! A low-level TLS and HTTP/2 client for sending malicious traffic, and a metrics reader.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -34,7 +34,7 @@ pub const END_HEADERS: u8 = 0x4;
 /// How long one read or write may take, unless a test says otherwise.
 pub const STEP: Duration = Duration::from_secs(20);
 
-/// TLS as this context, speaking h2 in these versions.
+/// Builds a TLS client configuration for `context`, with h2 and the given versions.
 pub fn tls(context: &Context, versions: &[&'static SupportedProtocolVersion]) -> Outcome<ClientConfig> {
     let mut roots = RootCertStore::empty();
     roots.add(CertificateDer::from_pem_slice(&context.ca)?)?;
@@ -54,7 +54,7 @@ pub async fn tcp(daemon: &Daemon, host: u8) -> Outcome<TcpStream> {
     Ok(timeout(STEP, socket.connect(daemon.grpc()?)).await??)
 }
 
-/// A handshake on it.
+/// Performs the TLS handshake.
 pub async fn shake(tcp: TcpStream, config: ClientConfig) -> Outcome<TlsStream<TcpStream>> {
     let shaking = TlsConnector::from(Arc::new(config)).connect(ServerName::try_from("localhost")?, tcp);
     Ok(timeout(STEP, shaking).await.context("the handshake takes too long")??)
@@ -66,7 +66,7 @@ pub fn frame(kind: u8, flags: u8, stream: u32, body: &[u8]) -> Vec<u8> {
     [&length[1..], &[kind, flags], &stream.to_be_bytes(), body].concat()
 }
 
-/// A header field, literal, in no table (RFC 7541, section 6.2.2); name and value below 127 bytes but for the last.
+/// Encodes a literal header field without indexing (RFC 7541, section 6.2.2).
 pub fn field(name: &str, value: &str) -> Vec<u8> {
     [&[0], &integer(name.len())[..], name.as_bytes(), &integer(value.len()), value.as_bytes()].concat()
 }
@@ -109,7 +109,7 @@ pub struct Frame {
     pub body: Vec<u8>,
 }
 
-/// Reads a frame; none at the connection's end, however it comes.
+/// Reads a frame. Returns `None` if the connection closes or fails.
 pub async fn read(stream: &mut (impl tokio::io::AsyncRead + Unpin)) -> Option<Frame> {
     let mut head = [0; 9];
     stream.read_exact(&mut head).await.ok()?;
@@ -120,7 +120,7 @@ pub async fn read(stream: &mut (impl tokio::io::AsyncRead + Unpin)) -> Option<Fr
     Some(Frame { kind: head[3], flags: head[4], stream: id, body })
 }
 
-/// A connection of HTTP/2 as this context whose preface is sent and whose settings are exchanged.
+/// Opens an HTTP/2 connection, sending the preface and exchanging settings.
 pub async fn open(daemon: &Daemon, context: &Context, host: u8) -> Outcome<TlsStream<TcpStream>> {
     let mut stream = shake(tcp(daemon, host).await?, tls(context, rustls::ALL_VERSIONS)?).await?;
     let hello = [PREFACE, &frame(SETTINGS, 0, 0, &[]), &frame(SETTINGS, 1, 0, &[])].concat();
@@ -131,13 +131,14 @@ pub async fn open(daemon: &Daemon, context: &Context, host: u8) -> Outcome<TlsSt
     Ok(stream)
 }
 
-/// Reads, and answers pings as a client that is alive, until the connection ends or `limit` is over; the frames, and whether it ended.
+/// Reads frames and answers pings until the connection closes or `limit` passes. Returns the frames and whether it
+/// closed.
 pub async fn rest(stream: &mut TlsStream<TcpStream>, limit: Duration) -> (Vec<Frame>, bool) {
     let mut frames = Vec::new();
     let reading = async {
         while let Some(next) = read(stream).await {
             if next.kind == PING && next.flags == 0 {
-                // Whether it is taken shows at the next read.
+                // A failed write shows up at the next read.
                 let _ = stream.write_all(&frame(PING, 1, 0, &next.body)).await;
                 let _ = stream.flush().await;
             }
@@ -148,7 +149,7 @@ pub async fn rest(stream: &mut TlsStream<TcpStream>, limit: Duration) -> (Vec<Fr
     (frames, ended)
 }
 
-/// The sum of a figure over its labels that hold `label`.
+/// Sums all series of a metric whose labels contain `label`.
 pub async fn figure(daemon: &Daemon, name: &str, label: &str) -> Outcome<f64> {
     let mut tcp = TcpStream::connect(daemon.admin()?).await?;
     tcp.write_all(b"GET /metrics HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n").await?;

@@ -1,4 +1,4 @@
-//! Access keys of principals: made, listed, taken out of force and deleted, with secrets that show once.
+//! Tests creating, listing, deactivating and deleting access keys, whose secrets are shown only once.
 
 use std::fs;
 use std::path::Path;
@@ -58,7 +58,7 @@ async fn delete_user(client: &Client, name: &str) -> Result<(), String> {
     client.session().users().delete_user(request).await.map(drop).map_err(|status| reason(&status))
 }
 
-/// Id and secret of an answer.
+/// Extracts the key id and secret from a response.
 fn opened(answer: Result<CreateAccessKeyResponse, String>) -> Outcome<(String, String)> {
     let answer = answer.map_err(anyhow::Error::msg)?;
     let shown = format!("{answer:?}");
@@ -68,13 +68,13 @@ fn opened(answer: Result<CreateAccessKeyResponse, String>) -> Outcome<(String, S
     Ok((id, secret))
 }
 
-/// Whether some file below has these bytes.
+/// Whether any file below `folder` contains `bytes`.
 fn holds(folder: &Path, bytes: &[u8]) -> Outcome<bool> {
     for entry in fs::read_dir(folder)? {
         let path = entry?.path();
         let found = match path.is_dir() {
             true => holds(&path, bytes)?,
-            // A socket, or a file that went meanwhile, holds nothing.
+            // Treat sockets and files that have just been deleted as empty.
             false => fs::read(&path).unwrap_or_default().windows(bytes.len()).any(|window| window == bytes),
         };
         if found {
@@ -141,7 +141,7 @@ async fn principals_get_no_second_access_key_for_a_request_that_is_repeated() ->
     let first = opened(create(operator, "ci", "r").await)?;
     assert_eq!(opened(create(operator, "ci", "r").await)?, first, "the same key, with its secret");
     assert_eq!(list(operator, "ci").await.map(|keys| keys.len()), Ok(1));
-    // Whoever else comes with the id learns nothing.
+    // Another caller that reuses the request id does not get the secret.
     assert_eq!(create(&peer, "ci", "r").await, Err(text("REQUEST_ID_REUSED")));
     assert_eq!(create(operator, "peer", "r").await, Err(text("REQUEST_ID_REUSED")));
     assert_eq!(delete(operator, "ci", &first.0).await, Ok(()));
@@ -168,13 +168,13 @@ async fn principals_have_access_keys_of_their_own_by_no_name() -> Outcome {
     new_user(operator, "other").await?;
     assert_eq!(create(&ci, "other", "").await, Err(text("ACCESS_DENIED")));
 
-    // A session is no user.
+    // A role session cannot have access keys of its own.
     let role = operator.role("all", &trust(&format!(r#"{{"AWS":"{ACCOUNT}"}}"#)), &allow("*", "*")).await?;
     let session = operator.assume(&role, "night").await?;
     assert_eq!(create(&session, "", "").await, Err(text("VALIDATION_FAILED")));
     assert_eq!(list(&session, "ci").await.map(|keys| keys.len()), Ok(1));
 
-    // Who looks at everything sees keys and makes none.
+    // An auditor can list keys, but not create them.
     let auditor = people.user("auditor", "").await?;
     let attach = AttachUserPolicyRequest {
         user_name: text("auditor"),

@@ -1,4 +1,4 @@
-//! What operators see beside gRPC: health, readiness, figures, and a stop that is announced.
+//! Tests the admin endpoints: health, readiness, metrics and the announcement of a shutdown.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -23,7 +23,7 @@ fn get(daemon: &Daemon, path: &str) -> Outcome<(u16, String)> {
     Ok((status.parse()?, body.to_owned()))
 }
 
-/// The value of a figure, over all its labels.
+/// Sums a metric over all its labels.
 fn figure(text: &str, name: &str) -> f64 {
     let lines = text.lines().filter(|line| line.split(['{', ' ']).next() == Some(name));
     lines.filter_map(|line| line.rsplit(' ').next()?.parse::<f64>().ok()).sum()
@@ -44,7 +44,7 @@ async fn health_readiness_and_figures_are_told() -> Outcome {
     assert_eq!(status, 200);
     ensure!(figure(&text, "bascule_calls_total") >= 5.0, "calls are not counted:\n{text}");
     ensure!(figure(&text, "bascule_raft_groups_led") >= 2.0, "groups are not counted:\n{text}");
-    // Figures are for everybody who can reach them.
+    // Metrics are unauthenticated, so they must not contain event data.
     ensure!(!text.contains("secret-word") && !text.contains("test.admin"), "figures tell of events");
     Ok(())
 }

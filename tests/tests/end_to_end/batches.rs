@@ -1,4 +1,4 @@
-//! What a put takes: entries decided one by one, limits, a dry run; and control calls that are made twice.
+//! Tests per-entry results, limits and dry runs of PutEvents, and the idempotency of control calls.
 
 use anyhow::ensure;
 use bascule_api::v1::{PutEventsRequest, PutEventsRequestEntry, PutRuleRequest};
@@ -50,9 +50,9 @@ async fn row_04_a_batch_with_a_forbidden_entry() -> Outcome {
         time: Some(prost_types::Timestamp { seconds, nanos: 0 }),
         ..entry("test.mixed", "t", &format!(r#"{{"mark":"{mark}"}}"#))
     };
-    // Another account's bus, whose account has not said that it may be used; there is none of that name.
+    // A bus in another account, which does not exist and has granted no access.
     let foreign = "arn:aws:events:us-east-1:999999999999:event-bus/default";
-    // What cannot be of an entry that is not looked at fails nothing else.
+    // An invalid field in a denied entry does not fail the other entries.
     let entries = vec![on("", "first", 1), on(foreign, "stray", -1), on("absent", "lost", 1), on("default", "last", 1)];
     let answer = client.try_put(entries).await?;
     let codes: Vec<&str> = answer.entries.iter().map(|entry| entry.error_code.as_str()).collect();
@@ -119,7 +119,7 @@ async fn a_dry_run_changes_nothing() -> Outcome {
     let bad = PutRuleRequest { event_pattern: "{}".to_owned(), ..rule(true) };
     let Err(status) = client.session().rules().put_rule(bad).await else { anyhow::bail!("an empty pattern was taken") };
     assert_eq!(reason(&status), "EVENT_PATTERN_INVALID");
-    // Whatever a real put brings is all there is.
+    // Only the event from the real put arrives.
     let id = client.put_one(entry("test.dry", "t", "{}")).await?;
     let drained = client.drain_at_least("inbox", 1).await?;
     let ids: Vec<String> = drained.iter().map(|m| read_event(&m.body).unwrap_or_default().id).collect();
@@ -141,7 +141,7 @@ async fn a_control_call_made_twice_is_made_once() -> Outcome {
     let again = buses.create_event_bus(create("one")).await?.into_inner();
     assert_eq!(first.control_index, again.control_index);
     assert_eq!(first.event_bus.map(|bus| bus.arn), again.event_bus.map(|bus| bus.arn));
-    // The memory of it is replicated, so a restart changes nothing.
+    // Request ids are part of the replicated state, so they survive a restart.
     daemon.restart()?;
     let mut buses = Client::operator(&daemon).await?.session().event_buses();
     assert_eq!(buses.create_event_bus(create("one")).await?.into_inner().control_index, first.control_index);

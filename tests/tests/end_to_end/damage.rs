@@ -1,4 +1,4 @@
-//! Stored data that is not as the node wrote it: refused for good and named with its file, by the node and by `doctor`; or harmless.
+//! Tests that corrupt data is either harmless, or rejected by both the node and `doctor` with the file's name.
 
 use std::fs::{self, OpenOptions};
 use std::io::Write;
@@ -13,7 +13,7 @@ use bascule_tests::daemon::{Daemon, Options};
 use serde_json::Value;
 
 const EVENTS: usize = 40;
-/// A second start would see the same.
+/// The exit status for an error that a restart cannot fix.
 const FOR_GOOD: &str = "exit status: 78";
 
 fn copy(from: &Path, to: &Path) -> Outcome {
@@ -26,14 +26,14 @@ fn copy(from: &Path, to: &Path) -> Outcome {
     Ok(())
 }
 
-/// The longest file of a folder whose name has this in it.
+/// Returns the largest file in `folder` whose name contains `part`.
 fn longest(folder: &Path, part: &str) -> Outcome<PathBuf> {
     let files = fs::read_dir(folder)?.flatten().filter(|entry| entry.file_name().to_string_lossy().contains(part));
     let longest = files.max_by_key(|entry| entry.metadata().map(|facts| facts.len()).unwrap_or_default());
     Ok(longest.with_context(|| format!("no `{part}` in `{}`", folder.display()))?.path())
 }
 
-/// What `doctor` says of the stored data: its verdict and what it saw.
+/// Returns the status and details of the stored-data check of `doctor`.
 fn doctor(daemon: &Daemon) -> Outcome<(String, String)> {
     let config = daemon.home().join("doctor.toml");
     let text = "[node]\ndata = \"data\"\nregion = \"us-east-1\"\naccount = \"000000000000\"\n[listen]\ngrpc = \"127.0.0.1:0\"\n\
@@ -65,18 +65,18 @@ async fn puts(daemon: &Daemon) -> Outcome {
     Ok(())
 }
 
-/// What is done to a data folder.
+/// A way to corrupt a data folder.
 enum Harm<'a> {
-    /// A page in the middle of the longest file whose name has this in it is zeros.
+    /// Zeroes a page in the middle of the largest matching file.
     Zeros(&'a str, &'a str),
-    /// That file is half as long.
+    /// Truncates the largest matching file to half its size.
     Short(&'a str, &'a str),
-    /// This part comes from another folder, and the refusal says these words.
+    /// Replaces a part with that of another data folder, and expects the given error text.
     Replaced(&'a Path, &'a str, &'a str),
 }
 
 impl Harm<'_> {
-    /// Does it; the words that name it.
+    /// Applies the corruption and returns the text that the error must contain.
     fn apply(&self, data: &Path) -> Outcome<String> {
         let path = match self {
             Self::Zeros(folder, part) | Self::Short(folder, part) => longest(&data.join(folder), part)?,
@@ -148,7 +148,7 @@ async fn a_damaged_row_ends_the_node_with_78_once_it_is_needed() -> Outcome {
     let mut daemon = filled().await?;
     let path = longest(&daemon.data().join("tables"), ".sst")?;
     let mut bytes = fs::read(&path)?;
-    // The first block holds rows; what a start reads of every file lies at its end.
+    // Corrupt the first data block. Startup reads only the end of each file.
     bytes[20] ^= 1;
     fs::write(&path, bytes)?;
     let ended = match daemon.start_again() {
@@ -169,9 +169,12 @@ async fn a_torn_end_that_was_never_synced_is_cut_off_and_said() -> Outcome {
         let path = longest(&daemon.data().join("log"), ".log")?;
         OpenOptions::new().append(true).open(&path)?.write_all(&rubbish)?;
         let (status, seen) = doctor(&daemon)?;
-        ensure!(status == "ok" && seen.contains("never synced"), "{status}: {seen}");
+        ensure!(status == "ok" && seen.contains("unsynced data"), "{status}: {seen}");
         daemon.start_again()?;
-        ensure!(fs::read_to_string(daemon.log_path())?.contains("the end of a file is damaged"), "nothing is said");
+        ensure!(
+            fs::read_to_string(daemon.log_path())?.contains("truncating the damaged end of a file"),
+            "nothing is said"
+        );
         puts(&daemon).await?;
         ensure!(daemon.terminate()?.success(), "a stop in order");
     }

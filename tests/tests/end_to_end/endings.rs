@@ -1,4 +1,4 @@
-//! The last line that a daemon writes names what ended it, and what to do.
+//! Tests that a daemon's last log line says why it exited and what to do.
 
 use std::fs;
 use std::net::TcpListener;
@@ -10,7 +10,7 @@ use bascule_tests::binaries::Program;
 use bascule_tests::daemon::{Daemon, Options};
 use tempfile::TempDir;
 
-/// A cluster of one node as `init` makes it.
+/// A single-node cluster created by `init`.
 struct Made {
     home: TempDir,
     config: PathBuf,
@@ -36,7 +36,7 @@ impl Made {
         Options::default().home(self.home.path()).config(&self.config)
     }
 
-    /// Starts it, which must fail, and gives the last line.
+    /// Starts the daemon, expects it to fail, and returns its last log line.
     fn refused(&self, options: &Options) -> Outcome<String> {
         ensure!(Daemon::start(options).is_err(), "it started");
         last_line(self.home.path())
@@ -59,14 +59,14 @@ fn names(line: &str, parts: &[&str]) -> Outcome {
 #[test]
 fn the_last_line_of_a_node_that_does_not_start_says_why_and_what_to_do() -> Outcome {
     let made = Made::new()?;
-    // Somebody else has the port.
+    // The port is in use.
     let held = TcpListener::bind("127.0.0.1:0")?;
     let address = held.local_addr()?.to_string();
     let line = made.refused(&made.options().set(&format!("listen.grpc={address}")))?;
     names(&line, &["`listen.grpc`", &address, "in use", "ss -ltnp"])?;
     let line = made.refused(&made.options().set(&format!("listen.admin={address}")))?;
     names(&line, &["`listen.admin`", &address, "in use", "ss -ltnp"])?;
-    // A certificate that is none, and one that is not there.
+    // An invalid certificate, then a missing one.
     let certificate = made.home.path().join("pki/server.pem");
     let sound = fs::read(&certificate)?;
     fs::write(&certificate, "nothing")?;
@@ -80,7 +80,7 @@ fn the_last_line_of_a_node_that_does_not_start_says_why_and_what_to_do() -> Outc
     fs::copy(Made::new()?.home.path().join("keys/root.key"), &key)?;
     names(&made.refused(&made.options())?, &["keys", "`keys.root`"])?;
     fs::write(&key, sound)?;
-    // A setting that cannot be.
+    // An invalid setting.
     names(&made.refused(&made.options().set("storage.refuse_free=much"))?, &["storage.refuse_free", "`much`", "10%"])?;
     Daemon::start(&made.options())?.end()
 }
@@ -91,7 +91,7 @@ fn the_last_line_of_a_node_whose_data_are_damaged_says_which_and_what_to_do() ->
     Daemon::start(&made.options())?.end()?;
     fs::write(made.home.path().join("data/log/CURRENT"), "MANIFEST-999999\n")?;
     let line = made.refused(&made.options())?;
-    names(&line, &["the data is damaged", "MANIFEST-999999", "docs/runbooks/data-damaged.md"])
+    names(&line, &["the data is damaged", "MANIFEST-999999", "docs/troubleshooting.md#data-damaged"])
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! An event by its id: shown as long as somebody is owed it, with how each delivery stands.
+//! Tests GetEvent, which returns an event and its delivery states while any delivery is pending.
 
 use anyhow::{Context as _, ensure};
 use bascule_api::v1::{
@@ -28,12 +28,12 @@ async fn missing(client: &Client, bus: &str, id: &str) -> Outcome {
     Ok(())
 }
 
-/// Once it is no longer there.
+/// Waits until the event is no longer found.
 async fn gone(client: &Client, bus: &str, id: &str) -> Outcome {
     until("the event is gone", PATIENCE, async || Ok(missing(client, bus, id).await.ok())).await
 }
 
-/// The event once a delivery to `hook` was tried.
+/// Waits for a delivery attempt to `hook` and returns the event.
 async fn tried(client: &Client, bus: &str, id: &str) -> Outcome<(GetEventResponse, EventDelivery)> {
     until("an attempt that is written down", PATIENCE, async || {
         let answer = get(client, bus, id).await?;
@@ -66,11 +66,11 @@ async fn an_event_is_shown_until_its_last_delivery_has_ended() -> Outcome {
         Ok((deliveries[0].state() == EventDeliveryState::Ended).then_some(()))
     })
     .await?;
-    // Not on another bus, and not on one that there is not.
+    // The event is not found on another bus or on a missing bus.
     missing(&client, "other", &id).await?;
     missing(&client, "absent", &id).await?;
 
-    // Rows outlive their leader.
+    // The event survives a crash.
     daemon.kill9()?;
     daemon.start_again()?;
     let client = Client::operator(&daemon).await?;
@@ -95,7 +95,7 @@ async fn what_nobody_is_owed_is_not_found() -> Outcome {
     for source in ["test.unwanted", "test.kept", "test.owed"] {
         let id = client.put_one(entry(source, "t", "{}")).await?;
         missing(&client, "", &id).await.with_context(|| source.to_owned())?;
-        // The form of the id is free as that of any UUID; that it is one is not.
+        // The id must be a UUID, in upper or lower case.
         missing(&client, "", &id.to_uppercase()).await?;
         for bad in ["", "1", &id[1..], &id.replace('-', "")] {
             let status = get(&client, "", bad).await.err().context("it was taken")?;
@@ -128,7 +128,7 @@ async fn an_event_keeps_its_id_on_the_next_bus_and_goes_with_its_last_target() -
     assert_eq!((answer.hops, answer.deliveries.len()), (1, 2));
     assert_eq!((answer.event_bus_arn.as_str(), hook.rule_name.as_str()), (bus, "late"));
     gone(&client, "", &id).await?;
-    // A target that was made later is not owed it, one that is removed no longer.
+    // The event is not pending for targets that were added later or removed.
     client.targets("second", "late", vec![target("later", &destination)]).await?;
     let targets = ["hook", "hook2"];
     for (left, id_of_target) in [(1, targets[0]), (0, targets[1])] {

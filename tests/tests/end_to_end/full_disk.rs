@@ -1,4 +1,5 @@
-//! A disk that fills up: events are refused in time, and one that is filled to its end and freed again loses nothing and needs no restart.
+//! Tests that a filling disk causes early rejection of events, and that a completely full disk causes no data loss and
+//! needs no restart.
 
 use std::fs;
 use std::time::Duration;
@@ -16,7 +17,7 @@ use bascule_tests::{Outcome, skip, small_disk};
 const MIB: u64 = 1 << 20;
 const DISK_MIB: u32 = 512;
 
-/// The error code of one event that is put; empty if it is taken.
+/// Puts one event and returns its error code, which is empty on success.
 async fn put(client: &Client) -> Outcome<String> {
     match client.try_put(vec![entry("test.disk", "t", "{}")]).await {
         Ok(answer) => Ok(answer.entries.first().context("no answer to the entry")?.error_code.clone()),
@@ -44,20 +45,20 @@ async fn a_disk_that_fills_up_takes_no_events_until_it_has_room_again() -> Outco
     let status = ask(&daemon, &["cluster", "status"])?;
     ensure!(status["Disks"][0]["Stage"] == "AMPLE", "{status}");
 
-    // The daemon gives back what it can, so that the disk is filled again until nothing more comes.
+    // The daemon frees what it can, so refill the disk several times.
     for _ in 0..12 {
         small_disk::fill(&daemon, 40 * MIB)?;
         tokio::time::sleep(Duration::from_millis(500)).await;
     }
     becomes(&client, "STORAGE_FULL").await?;
     let refused = client.try_put(vec![entry("test.disk", "t", "{}")]).await?.entries.remove(0).error_message;
-    ensure!(refused.contains("free space") && refused.contains("put it again later"), "{refused}");
+    ensure!(refused.contains("free space") && refused.contains("try again later"), "{refused}");
     let status = ask(&daemon, &["cluster", "status"])?;
     ensure!(status["Disks"][0]["Stage"] == "REFUSING", "{status}");
-    ensure!(status["Wrong"].to_string().contains("takes no new events"), "{status}");
+    ensure!(status["Wrong"].to_string().contains("rejects new events"), "{status}");
     let log = fs::read_to_string(daemon.log_path())?;
     ensure!(log.contains("new events are refused") && log.contains("disk-full.md"), "the log does not say so");
-    // Deliveries, reads and deletes go on.
+    // Deliveries, reads and deletes keep working.
     receiver.behave("/status/503/hook", "/ok")?;
     client.settled("", "hook", PATIENCE).await?;
     let messages = client.receive("inbox", None).await?;
@@ -71,7 +72,8 @@ async fn a_disk_that_fills_up_takes_no_events_until_it_has_room_again() -> Outco
     daemon.end()
 }
 
-/// Whatever the limits are: with all at zero the databases themselves run out of room in the middle of a write.
+/// Fills the disk completely under the given limits. With all limits at zero, the databases run out of space during a
+/// write.
 async fn fill_to_the_end(limits: &[&str]) -> Outcome {
     let home = tempfile::tempdir()?;
     let mut options = small_disk::options(home.path(), DISK_MIB)?;
@@ -93,7 +95,7 @@ async fn fill_to_the_end(limits: &[&str]) -> Outcome {
         acknowledged(300).await?;
         small_disk::fill(&daemon, 0)?;
         tokio::time::sleep(Duration::from_secs(3)).await;
-        // What the daemon gave back meanwhile is taken as well.
+        // Also fill the space that the daemon has freed since.
         small_disk::fill(&daemon, 0)?;
         tokio::time::sleep(Duration::from_secs(1)).await;
         ensure!(daemon.is_running()?, "the daemon ended:\n{}", daemon.log_end());

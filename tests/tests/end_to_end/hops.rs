@@ -1,4 +1,4 @@
-//! From bus to bus: once, with id and time as they were; further never.
+//! Tests that an event is forwarded between buses for one hop only, keeping its id and time.
 
 use std::collections::BTreeSet;
 
@@ -22,7 +22,7 @@ fn hop(name: &str) -> Target {
     Target { role_arn: ROLE.to_owned(), ..target("hop", &bus_arn(name)) }
 }
 
-/// The role of hops.
+/// Creates the role used for forwarding.
 async fn role(client: &Client) -> Outcome {
     let trust = trust(r#"{"Service":"events.amazonaws.com"}"#);
     let role = client.role("hops", &trust, &allow("events:PutEvents", "*")).await?;
@@ -30,7 +30,7 @@ async fn role(client: &Client) -> Outcome {
     Ok(())
 }
 
-/// A bus with a rule that lays everything of the test into a queue of its name.
+/// Creates a bus with a rule that sends all test events to a queue of the same name.
 async fn bus(client: &Client, name: &str) -> Outcome {
     client.bus(name).await?;
     let arn = client.queue(name).await?;
@@ -59,13 +59,13 @@ async fn an_event_goes_to_another_bus_as_it_is_and_no_further() -> Outcome {
     let client = Client::operator(&daemon).await?;
     let first = client.drain_at_least("first", 1).await?;
     let second = client.drain_at_least("second", 1).await?;
-    // A hop that the kill left without its word was made again: the same delivery, by its id.
+    // A hop that was not recorded before the kill is repeated with the same delivery id.
     let ids: BTreeSet<&str> = second.iter().map(|message| message.message_id.as_str()).collect();
     assert_eq!((first.len(), ids.len()), (1, 1));
     ensure!(first[0].body == second[0].body, "{} {}", first[0].body, second[0].body);
     ensure!(first[0].message_id != second[0].message_id, "two deliveries have one id");
     assert_eq!(second[0].attributes.get("AWSTraceHeader").map(String::as_str), Some("Root=1-hop"));
-    // The next hop is one too many: the event lies in the dead letters of the bus where it stopped.
+    // A second hop is not allowed, so the event becomes a dead letter on the second bus.
     let letter = until("the dead letter", PATIENCE, async || Ok(client.dead_letters("second").await?.pop())).await?;
     assert_eq!((letter.error_code.as_str(), letter.event_id.as_str()), ("THIRD_ACCOUNT_HOP_DETECTED", id.as_str()));
     ensure!(client.receive("third", None).await?.is_empty(), "it went further");
@@ -88,7 +88,7 @@ async fn what_the_other_bus_does_not_want_is_delivered_all_the_same() -> Outcome
     client.settled("", "hop", PATIENCE).await?;
     let counts = client.counts("", "hop", "hop").await?;
     assert_eq!((counts.delivered, counts.dead_lettered), (1, 0));
-    // A bus that is gone is a dead letter at once.
+    // An event for a deleted bus is dead-lettered immediately.
     client
         .session()
         .event_buses()

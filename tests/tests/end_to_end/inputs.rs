@@ -1,4 +1,4 @@
-//! What a target gets instead of the event: a constant, a part, a template; and what happens to what cannot be made.
+//! Tests target input constants, paths and templates, including failed transformations.
 
 use anyhow::{Context as _, ensure};
 use bascule_api::v1::{HttpParameters, InputTransformer, ListTargetsByRuleRequest, PutTargetsRequest, Target};
@@ -86,7 +86,7 @@ async fn http_targets_get_bodies_and_parameters_of_the_event() -> Outcome {
     let record = until("the call", PATIENCE, async || Ok(receiver.at("/hook/i-1")?.pop())).await?;
     let header = record.headers.get("x-state").map(String::as_str);
     ensure!(record.body == r#"{"state":"on"}"# && header == Some("on"), "{record:?}");
-    // What an event does not have makes no call, and is not tried again.
+    // If the event lacks a required field, the target is not called and there is no retry.
     client.put_one(entry("test.input", "t", r#"{"state":"on"}"#)).await?;
     let letter = until("the dead letter", PATIENCE, async || Ok(client.dead_letters("").await?.pop())).await?;
     assert_eq!((letter.error_code.as_str(), letter.retry_attempts), ("INVALID_PARAMETER", 0));
@@ -121,8 +121,8 @@ async fn inputs_that_can_never_be_are_refused() -> Outcome {
             Target { input_path: Some("$".to_owned()), ..constant("1") },
             "Only one of Input, InputPath, or InputTransformer must be provided for target t.",
         ),
-        (constant("{"), "no JSON text"),
-        (path("detail"), "begins with `$`"),
+        (constant("{"), "not valid JSON"),
+        (path("detail"), "must begin with `$`"),
         (template(&[], "<who>"), "InputTemplate for target t contains invalid placeholder who."),
         (template(&[], ""), "InputTemplate"),
         (template(&[("a", "$.b")], r#"{"<a>":1}"#), "object key"),

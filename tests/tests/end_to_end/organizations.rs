@@ -1,4 +1,4 @@
-//! The organisation: its tree of units and accounts, and the control policies of their nodes.
+//! Tests the organization's tree of units and accounts, and its control policies.
 
 use anyhow::{Context as _, ensure};
 use bascule_api::iam::v1::{
@@ -26,7 +26,7 @@ fn text(text: &str) -> String {
     text.to_owned()
 }
 
-/// Reason and field of what was refused.
+/// Returns the error reason and the rejected field.
 fn refused<T>(answer: Result<Response<T>, Status>) -> (String, String) {
     let Err(status) = answer else { return (text("taken"), String::new()) };
     let field = Refusal::from_status(&status).ok().and_then(|refusal| refusal.fields.into_iter().next());
@@ -159,7 +159,7 @@ async fn control_policies_are_attached_and_the_last_stays() -> Outcome {
         let answer = client.session().organizations().describe_control_policy(request).await?;
         answer.into_inner().policy.context("an answer without the policy")
     };
-    // More updates than a policy has versions.
+    // Update more often than the version limit.
     for nth in 0..7 {
         let content = ALLOW.replace("events:*", &format!("events:Put{nth}*"));
         let update = |validate_only| UpdateControlPolicyRequest {
@@ -226,7 +226,7 @@ async fn a_tree_that_cannot_be_is_refused_by_its_field() -> Outcome {
     assert_eq!(account(&client, NEW).await, Err(text("RESOURCE_NOT_FOUND")));
     let close = CloseAccountRequest { account_id: text("000000000000"), ..CloseAccountRequest::default() };
     assert_eq!(refused(organizations.clone().close_account(close).await).0, "INVALID_STATE");
-    // Five below each other, and no sixth.
+    // Units can be nested five deep, but not six.
     let mut parent = first.id;
     for nth in 2..=5 {
         parent = unit(&client, &parent, &nth.to_string()).await?.id;

@@ -1,4 +1,4 @@
-//! Policies that buses and queues have of their own.
+//! Tests the resource policies of buses and queues.
 
 use anyhow::{Context as _, ensure};
 use bascule_api::status::Refusal;
@@ -19,7 +19,7 @@ fn text(text: &str) -> String {
     text.to_owned()
 }
 
-/// Reason, field and place of what was refused.
+/// Returns the error reason, the rejected field and the location in the policy.
 fn refused<T>(answer: Result<Response<T>, Status>) -> (String, String, String) {
     let Err(status) = answer else { return (text("taken"), String::new(), String::new()) };
     let refusal = Refusal::from_status(&status).ok();
@@ -84,7 +84,7 @@ async fn statements_of_a_bus_come_and_go() -> Outcome {
     };
     buses.clone().put_permission(PutPermissionRequest { condition: Some(condition), ..short("b", "*") }).await?;
     buses.clone().put_permission(short("a", "444455556666")).await?;
-    // The first request's repeat is answered and does not undo what came since.
+    // Repeating the first request succeeds and does not undo later changes.
     let again = buses.clone().put_permission(first).await?.into_inner();
     assert_eq!(again.control_index, put.control_index);
     daemon.restart()?;

@@ -1,4 +1,4 @@
-//! Users, roles and managed policies, as their administrator makes, looks at and deletes them.
+//! Tests creating, reading and deleting users, roles and managed policies.
 
 use std::collections::BTreeMap;
 
@@ -175,7 +175,7 @@ async fn a_user_goes(client: &Client, name: String) -> Outcome {
     let gone = DeleteUserRequest { user_name: name.clone(), ..DeleteUserRequest::default() };
     users.clone().delete_user(gone.clone()).await?;
     assert_eq!(refused(users.clone().delete_user(gone).await).0, "RESOURCE_NOT_FOUND");
-    // What it held is held by nobody, and its identities are free.
+    // The deleted user's policies are detached, and its identities can be reused.
     client.session().policies().delete_policy(own).await?;
     let again = CreateUserRequest { identities: vec![text("uri:urn:orders")], ..new_user("second") };
     users.clone().create_user(again).await?;
@@ -226,7 +226,7 @@ async fn a_role_is_made_changed_and_goes() -> Outcome {
     let revoked = roles.clone().revoke_role_sessions(revoke.clone()).await?.into_inner();
     let before = revoked.role.and_then(|role| role.sessions_revoked_before_time);
     ensure!(before.is_some(), "no session was revoked");
-    // A repeat at a later time is the same request.
+    // A later retry still counts as the same request.
     tokio::time::sleep(std::time::Duration::from_millis(5)).await;
     let repeated = roles.clone().revoke_role_sessions(revoke).await?.into_inner();
     assert_eq!(repeated.control_index, revoked.control_index);
@@ -294,7 +294,7 @@ async fn a_policy_has_versions() -> Outcome {
     let now = policy(&client, OWN).await.map_err(anyhow::Error::msg)?;
     let ids: Vec<&str> = now.versions.iter().map(|version| version.version_id.as_str()).collect();
     assert_eq!((ids, now.default_version_id.as_str()), (vec!["v2", "v3", "v4", "v5", "v6"], "v6"));
-    // Another path is another ARN, and leads to nothing.
+    // An ARN with a different path does not refer to the policy.
     let wrong = "arn:aws:iam::000000000000:policy/Own";
     assert_eq!(policy(&client, wrong).await, Err(text("RESOURCE_NOT_FOUND")));
     let gone = |arn: &str| DeletePolicyRequest { policy_arn: text(arn), ..DeletePolicyRequest::default() };
@@ -393,7 +393,7 @@ async fn roles_and_policies_that_cannot_be_are_refused_by_their_field() -> Outco
     ] {
         assert_eq!(refused(client.session().policies().create_policy(request.clone()).await), outcome, "{request:?}");
     }
-    // A document that is refused says where.
+    // The error for an invalid document includes the location.
     let place = ALLOW.replace("Allow", "Perhaps");
     let Err(status) = client.session().policies().create_policy(of(&place)).await else { anyhow::bail!("taken") };
     let refusal = Refusal::from_status(&status)?;
@@ -416,7 +416,7 @@ async fn what_is_tried_out_changes_nothing_and_what_is_repeated_happens_once() -
     assert_eq!(made, again);
     let other = CreateUserRequest { description: text("x"), ..request };
     assert_eq!(refused(users.clone().create_user(other).await), is("REQUEST_ID_REUSED", "request_id"));
-    // What would be refused is refused when it is only tried out.
+    // A validate-only request fails like the real one.
     assert_eq!(refused(users.clone().create_user(tried).await).0, "RESOURCE_ALREADY_EXISTS");
     let before = user(&client, "a").await;
     let update = UpdateUserRequest {

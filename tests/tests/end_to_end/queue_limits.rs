@@ -1,4 +1,4 @@
-//! Queues with a limit: a full one takes nothing more, what is sent to it is tried again, and nothing is lost without a word.
+//! Tests that a full queue accepts no messages, that deliveries to it are retried, and that nothing is silently lost.
 
 use anyhow::ensure;
 use bascule_api::v1::{CreateQueueRequest, DescribeQueueRequest, DescribeQueueResponse, UpdateQueueRequest};
@@ -35,7 +35,7 @@ async fn a_full_queue_takes_messages_again_once_some_are_deleted() -> Outcome {
     until("five messages", PATIENCE, async || Ok((count().await? == Some(5)).then_some(()))).await?;
     let second = std::time::Duration::from_secs(1);
     stays("five messages are all that it takes", second, async || Ok(count().await? == Some(5))).await?;
-    // The four others wait, and come as soon as there is room.
+    // The other four arrive as soon as the queue has space.
     let mut seen = client.drain("small").await?.len();
     while seen < 9 {
         seen += client.drain_at_least("small", 1).await?.len();
@@ -92,7 +92,7 @@ async fn the_limits_of_a_queue_with_messages_can_be_set_and_taken_away() -> Outc
     ensure!(shown["MaxMessages"] == 4 && shown["MessageCount"] == 4, "{shown}");
     ask(&daemon, &["queue", "update", "inbox", "--max-messages", "0"])?;
     is(6).await?;
-    // What cannot be is refused, with the field and its limit.
+    // An out-of-range value is rejected, with the field and its limit.
     let too_much = UpdateQueueRequest {
         queue_name: "inbox".to_owned(),
         max_messages: Some(u64::MAX),

@@ -1,4 +1,4 @@
-//! Queues: receive, hide, give back, delete; a receipt is good until the message is received again.
+//! Tests receiving, hiding, releasing and deleting queue messages, and that a receipt is valid until the next receive.
 
 use std::time::{Duration, Instant};
 
@@ -54,7 +54,7 @@ async fn messages_are_hidden_given_back_and_deleted() -> Outcome {
     assert_eq!((event.id.as_str(), event.mark.as_str(), first.receive_count), (id.as_str(), "m", 1));
     ensure!(first.body.contains("1.10") && first.attributes.is_empty(), "{first:?}");
     ensure!(client.receive("inbox", None).await?.is_empty(), "a hidden message was received");
-    // Given back, it comes again under another receipt; the first is stale from then on.
+    // A released message is received again with a new receipt, which makes the first one stale.
     change(&client, "inbox", &first.receipt_handle, 0).await.map_err(anyhow::Error::msg)?;
     let second = receive_one(&client, "inbox", Some(600)).await?;
     assert_eq!((second.message_id.as_str(), second.receive_count), (first.message_id.as_str(), 2));
@@ -64,11 +64,11 @@ async fn messages_are_hidden_given_back_and_deleted() -> Outcome {
     let forged = format!("{}{last}", &second.receipt_handle[..second.receipt_handle.len() - 1]);
     let told = delete(&client, "inbox", &[&second.receipt_handle, &forged, "junk"]).await?;
     assert_eq!(told, ["", "RECEIPT_HANDLE_INVALID", "RECEIPT_HANDLE_INVALID"]);
-    // The same handle twice in one call is a mistake, and nothing of it is done.
+    // A duplicate handle fails the whole call.
     let twice = delete(&client, "inbox", &["junk", &second.receipt_handle, &second.receipt_handle]).await;
     let told = twice.err().context("a handle was taken twice")?;
     ensure!(format!("{told:#}").contains("ReceiptHandles[2]"), "{told:#}");
-    // Deleted twice is deleted.
+    // Deleting a message twice succeeds.
     assert_eq!(delete(&client, "inbox", &[&second.receipt_handle]).await?, [""]);
     ensure!(client.drain("inbox").await?.is_empty(), "a deleted message came back");
     let counts = client.counts("", "inbox", "inbox").await?;
@@ -121,7 +121,7 @@ async fn a_receive_that_waits_hears_of_a_new_message() -> Outcome {
             client.session().queues().receive_message(request).await
         })
     };
-    // Whichever is first, the message must come well before the wait is over.
+    // Whether the put or the receive starts first, the message must arrive well before the long poll times out.
     client.put_one(entry("test.queue", "t", "{}")).await?;
     let answer = tokio::time::timeout(Duration::from_secs(15), waiting).await???.into_inner();
     assert_eq!(answer.messages.len(), 1);
@@ -159,14 +159,14 @@ async fn many_messages_are_each_received_once() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_queue_that_holds_more_than_is_counted_says_so() -> Outcome {
-    /// What one group counts.
+    /// The maximum number of messages that one group counts.
     const COUNTED: u64 = 10_000;
     let daemon = Daemon::start(&Options::default().set("node.groups=1"))?;
     let client = Client::operator(&daemon).await?;
     client.queued("inbox", r#"{"source":["test.queue"]}"#).await?;
     let began = Instant::now();
     client.put_one(entry("test.queue", "t", "{}")).await?;
-    // The oldest is hidden, and stands behind all that are visible.
+    // Hide the oldest message, so it sorts after all visible ones.
     receive_one(&client, "inbox", Some(600)).await?;
     tokio::time::sleep(Duration::from_secs(3)).await;
     let describe = async || {

@@ -1,4 +1,4 @@
-//! Messages that nobody can handle go to another queue; a queue can be emptied.
+//! Tests queue redrive policies and purging.
 
 use anyhow::{Context as _, ensure};
 use bascule_api::v1::{CreateQueueRequest, DeleteQueueRequest, DescribeQueueRequest, PurgeQueueRequest, RedrivePolicy};
@@ -13,7 +13,7 @@ const PATTERN: &str = r#"{"source":["test.queue"]}"#;
 async fn create(client: &Client, name: &str, to: &str, max_receive_count: u32) -> Result<String, Status> {
     let request = CreateQueueRequest {
         name: name.to_owned(),
-        // Whatever is received is visible again at once.
+        // Received messages become visible again immediately.
         visibility_timeout_seconds: Some(0),
         redrive_policy: Some(RedrivePolicy { dead_letter_target_arn: to.to_owned(), max_receive_count }),
         ..CreateQueueRequest::default()
@@ -39,7 +39,7 @@ async fn what_was_received_too_often_goes_to_the_other_queue() -> Outcome {
         id = message.message_id;
     }
     assert_eq!(counts, [1, 2]);
-    // The next receive hands it on instead; from then on it is not here.
+    // The next receive moves the message to the dead-letter queue instead of returning it.
     ensure!(client.receive("inbox", None).await?.is_empty(), "it was received a third time");
     daemon.kill9()?;
     daemon.start_again()?;
@@ -84,8 +84,8 @@ async fn policies_that_cannot_be_are_refused() -> Outcome {
         (dead.as_str(), 0, "RedrivePolicy.maxReceiveCount"),
         (dead.as_str(), 1_001, "1 to 1000"),
         (own.as_str(), 5, "another standard queue"),
-        ("arn:aws:sqs:us-east-1:000000000000:absent", 5, "that is there"),
-        ("arn:aws:sqs:eu-west-1:000000000000:dead", 5, "of the same account"),
+        ("arn:aws:sqs:us-east-1:000000000000:absent", 5, "an existing queue"),
+        ("arn:aws:sqs:eu-west-1:000000000000:dead", 5, "in the same account"),
         ("dead", 5, "deadLetterTargetArn"),
     ] {
         let Err(status) = create(&client, "inbox", to, count).await else { anyhow::bail!("{to} {count}: taken") };
@@ -105,7 +105,7 @@ async fn a_purge_deletes_what_lies_there_and_nothing_else() -> Outcome {
     for _ in 0..MESSAGES / 10 {
         client.put((0..10).map(|_| entry("test.queue", "t", "{}")).collect()).await?;
     }
-    // Some of them are in flight.
+    // Put some messages in flight.
     ensure!(!client.receive("inbox", Some(600)).await?.is_empty(), "nothing arrived");
     let purge = |validate_only| PurgeQueueRequest {
         queue_name: "inbox".to_owned(),

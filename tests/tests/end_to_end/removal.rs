@@ -1,4 +1,5 @@
-//! What is pending when its rule, target, queue or bus goes away is cancelled, and nothing of it comes back under the same name.
+//! Tests that deleting a rule, target, queue or bus cancels its pending deliveries, and that reusing the name does not
+//! revive them.
 
 use std::time::Duration;
 
@@ -12,7 +13,7 @@ use bascule_tests::daemon::{Daemon, Options};
 use bascule_tests::receiver::Receiver;
 use bascule_tests::wait::{PATIENCE, stays, until};
 
-/// Longer than the longest wait before a second retry, so that a delivery that still lived would show.
+/// Longer than the maximum delay of a second retry, so any remaining delivery would show up.
 const QUIET: Duration = Duration::from_millis(2_500);
 
 async fn remove_target(client: &Client, bus: &str, rule: &str, id: &str) -> Outcome {
@@ -47,7 +48,7 @@ async fn a_removed_target_is_called_no_more() -> Outcome {
     assert_eq!(delete_rule(&client, "", "gone").await, Err("RULE_HAS_TARGETS".to_owned()));
     remove_target(&client, "", "gone", "gone").await?;
     delete_rule(&client, "", "gone").await.map_err(anyhow::Error::msg)?;
-    // Attempts that were open may end; then there is silence, even though the receiver would take them now.
+    // In-flight attempts may finish. No more may follow, even though the receiver now accepts them.
     receiver.behave(path, "/ok")?;
     let before = until("the last open attempt", PATIENCE, async || {
         let seen = receiver.at(path)?.len();
@@ -56,7 +57,7 @@ async fn a_removed_target_is_called_no_more() -> Outcome {
     })
     .await?;
     stays("silence after the removal", QUIET, async || Ok(receiver.at(path)?.len() == before)).await?;
-    // The same names again are another rule and another target.
+    // A recreated rule and target with the same names start fresh.
     let arn = client.destination_over("again", &receiver.url(path), &connection_arn(&client, "gone").await?).await?;
     client.rule("", "gone", pattern).await?;
     client.targets("", "gone", vec![target("gone", &arn)]).await?;
@@ -86,11 +87,11 @@ async fn a_deleted_queue_takes_its_messages_along() -> Outcome {
     client.session().queues().delete_queue(request).await?;
     let Err(gone) = client.receive("inbox", None).await else { anyhow::bail!("a deleted queue was received from") };
     ensure!(gone.to_string().contains("inbox"), "{gone}");
-    // Events that still match find no queue: they are accounted for, and the rule's other work goes on.
+    // New events for the deleted queue are still counted, and do not block the rule.
     client.put_one(entry("test.queue", "t", "{}")).await?;
     let told = client.settled("", "inbox", PATIENCE).await?;
     ensure!(told[0].delivered + told[0].dead_lettered + told[0].cancelled == 11, "{told:?}");
-    // A new queue of that name is empty, and old receipts are of no use on it.
+    // A recreated queue is empty and rejects old receipts.
     client.queue("inbox").await?;
     let describe = DescribeQueueRequest { queue_name: "inbox".to_owned(), allow_stale: false };
     let fresh = client.session().queues().describe_queue(describe).await?.into_inner();
@@ -126,7 +127,7 @@ async fn a_bus_goes_when_its_rules_are_gone() -> Outcome {
     delete_rule(&client, "short", "rule").await.map_err(anyhow::Error::msg)?;
     client.session().event_buses().delete_event_bus(delete()).await?;
     let answer = client.try_put(vec![on_short(), entry("test.bus", "t", "{}")]).await;
-    // EventBridge acknowledges events for a bus that is not there; whatever is said, it is said of that entry alone.
+    // EventBridge acknowledges events for a missing bus. Whatever that entry's result, it must not affect the other.
     if let Ok(answer) = &answer {
         ensure!(!answer.entries[1].event_id.is_empty(), "the other entry suffers: {answer:?}");
     }

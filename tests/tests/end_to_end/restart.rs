@@ -1,4 +1,4 @@
-//! An orderly stop repeats nothing and loses nothing; certificates are read anew on SIGHUP.
+//! Tests that a graceful restart neither loses nor duplicates events, and that SIGHUP reloads certificates.
 
 use std::fs;
 use std::sync::Arc;
@@ -29,7 +29,7 @@ async fn a_restart_repeats_nothing_and_loses_nothing() -> Outcome {
     client.queued("inbox", pattern).await?;
     let plan = Plan { producers: 4, batch: 5, ..Plan::default() };
     let producers = Producers::start(daemon.context()?, plan);
-    // Stopped in the middle of the work, twice.
+    // Restart twice under load.
     for round in 1..=2 {
         until("acknowledged events", PATIENCE, async || Ok((producers.acknowledged() >= round * 200).then_some(())))
             .await?;
@@ -84,11 +84,11 @@ async fn certificates_are_read_anew_on_a_signal() -> Outcome {
     let before = shown_certificate(&daemon).await?;
     let (certificate, key) = Outsiders::of(&daemon)?.new_server()?;
     let paths = [daemon.pki().join("server.pem"), daemon.pki().join("server.key")];
-    // Half of a pair is refused, and the old pair stays in use.
+    // A new certificate without its key is rejected, and the old pair stays in use.
     fs::write(&paths[0], &certificate)?;
     daemon.reload()?;
     until("a refusal in the log", PATIENCE, async || {
-        Ok(fs::read_to_string(daemon.log_path())?.contains("the certificates are refused").then_some(()))
+        Ok(fs::read_to_string(daemon.log_path())?.contains("cannot reload the certificates").then_some(()))
     })
     .await?;
     ensure!(shown_certificate(&daemon).await? == before, "half a pair was taken");
@@ -99,7 +99,7 @@ async fn certificates_are_read_anew_on_a_signal() -> Outcome {
         Ok((shown_certificate(&daemon).await?.as_ref() == wanted.as_ref()).then_some(()))
     })
     .await?;
-    // Connections that were open go on, and new ones are made.
+    // Existing and new connections both work.
     old.put_one(entry("test.tls", "t", "{}")).await?;
     Client::operator(&daemon).await?.put_one(entry("test.tls", "t", "{}")).await?;
     Ok(())

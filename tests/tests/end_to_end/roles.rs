@@ -1,4 +1,4 @@
-//! Roles of targets: what they may do is delivered, and nothing else; what they lose stops, and goes on when it is back.
+//! Tests that deliveries need the target role's permission, pause when it is revoked, and resume when it is restored.
 
 use std::time::Duration;
 
@@ -18,9 +18,9 @@ use bascule_tests::wait::{PATIENCE, stays, until};
 
 const EVENTS: &str = r#"{"Service":"events.amazonaws.com"}"#;
 const FAR: &str = "111122223333";
-/// In which a change of rights is felt.
+/// The time within which a permission change takes effect.
 const FELT: Duration = Duration::from_secs(1);
-/// Longer than the longest wait before a second retry, so that a delivery that still lived would show.
+/// Longer than the maximum delay of a second retry, so any remaining delivery would show up.
 const QUIET: Duration = Duration::from_millis(2_500);
 
 fn pattern(source: &str) -> String {
@@ -35,7 +35,7 @@ async fn told(client: &Client, rule: &str) -> Outcome<TargetDelivery> {
     client.deliveries("", rule).await?.pop().context("no target")
 }
 
-/// Waits until the rule's one target is, or is not, forbidden, with everything accounted for.
+/// Waits until the rule's only target is in `state`.
 async fn stands(client: &Client, rule: &str, state: DeliveryState) -> Outcome<TargetDelivery> {
     until(&format!("`{rule}` is {state:?}"), PATIENCE, async || {
         let told = told(client, rule).await?;
@@ -109,7 +109,7 @@ async fn a_role_reaches_its_own_queue_and_no_other() -> Outcome {
     may(&client, "carry", &allow("sqs:SendMessage", "*")).await?;
     assert_eq!(client.drain_at_least("other", 10).await?.len(), 10);
     stands(&client, "other", DeliveryState::Flowing).await?;
-    // What comes from now on is a message at once again.
+    // New events reach the queue immediately again.
     client.put_one(entry("test.own", "t", "{}")).await?;
     client.drain_at_least("other", 1).await?;
     Ok(())
@@ -141,7 +141,7 @@ async fn a_role_that_is_deleted_stops_a_thousand_deliveries_and_brings_them_back
     stays("silence without the role", QUIET, silence).await?;
     let found = stands(&client, "hook", DeliveryState::Forbidden).await?;
     assert_eq!((found.pending, found.delivered, found.dead_lettered), (1_010, 0, 0));
-    ensure!(found.reason.contains("is not there"), "{found:?}");
+    ensure!(found.reason.contains("does not exist"), "{found:?}");
     // The next leader makes no attempt either.
     daemon.kill9()?;
     daemon.start_again()?;
@@ -288,7 +288,7 @@ async fn without_a_role_the_service_goes_where_it_is_let() -> Outcome {
     ensure!(found.pending == 1 && found.reason.contains("no resource policy allows it"), "{found:?}");
     queue_says(&far, "inbox", "Allow", &foreign).await?;
     far.drain_at_least("inbox", 1).await?;
-    // In its own account a denial cuts it.
+    // Within the same account, an explicit deny stops the delivery.
     queue_says(client, "inbox", "Deny", &own).await?;
     tokio::time::sleep(FELT).await;
     client.put_one(entry("test.alone", "t", "{}")).await?;
@@ -347,9 +347,9 @@ async fn a_role_that_the_service_cannot_take_is_refused() -> Outcome {
         let request = PutTargetsRequest { rule: "ship".to_owned(), targets, ..PutTargetsRequest::default() };
         client.session().targets().put_targets(request).await
     };
-    // Nobody passes what is another account's.
+    // A role of another account cannot be passed.
     assert_eq!(put(&foreign).await.map(drop).map_err(|status| reason(&status)), Err("ACCESS_DENIED".to_owned()));
-    for (role, why) in [(&absent, "is not there"), (&other_service, "allows it")] {
+    for (role, why) in [(&absent, "does not exist"), (&other_service, "allows it")] {
         let failed = put(role).await?.into_inner().failed_entries;
         let words = format!("Provided role '{role}' cannot be assumed by principal 'events.amazonaws.com'");
         ensure!(failed.len() == 1 && failed[0].error_message.contains(&words), "{failed:?}");

@@ -1,4 +1,4 @@
-//! Which rule gets which event: none, one, several; enabled and disabled; each target of a rule by itself.
+//! Tests routing to zero, one or several rules, disabled rules, and independent targets.
 
 use anyhow::ensure;
 use bascule_api::v1::{DeleteRuleRequest, DisableRuleRequest, EnableRuleRequest, PutEventsRequest};
@@ -50,12 +50,12 @@ async fn events_that_nothing_wants_are_acknowledged_and_gone() -> Outcome {
     let client = Client::operator(&daemon).await?;
     let before = client.put_one(entry("test.nobody", "t", "{}")).await?;
     ensure!(before.len() == 36, "no id: {before}");
-    // A rule sees what is put after it, and nothing that was before.
+    // A rule matches only events that are put after its creation.
     client.queued("late", r#"{"source":["test.nobody"]}"#).await?;
     let after = client.put_one(entry("test.nobody", "t", "{}")).await?;
     let ids: Vec<String> = client.drain_at_least("late", 1).await?.iter().map(|message| id(&message.body)).collect();
     assert_eq!(ids, [after]);
-    // A rule without targets wants nothing either.
+    // A rule without targets causes no deliveries.
     client.rule("", "bare", r#"{"source":["test.bare"]}"#).await?;
     client.put_one(entry("test.bare", "t", "{}")).await?;
     ensure!(client.deliveries("", "bare").await?.is_empty(), "a rule without targets counts deliveries");

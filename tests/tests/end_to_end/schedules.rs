@@ -1,4 +1,4 @@
-//! Scheduled rules over a real daemon: the event of a due time, to the rule's own targets alone.
+//! Tests that a scheduled rule sends its event only to its own targets.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use bascule_tests::client::{Client, reason, target};
 use bascule_tests::daemon::{Daemon, Options};
 use bascule_tests::wait::until;
 
-/// A due time comes each minute; a machine that is busy takes a little longer.
+/// The schedule fires every minute; the rest is a margin for a busy machine.
 const LIMIT: Duration = Duration::from_secs(100);
 
 fn rule(name: &str, schedule: &str) -> PutRuleRequest {
@@ -23,7 +23,7 @@ async fn a_due_time_fires_once_over_a_kill() -> Outcome {
     let arn = client.queue("minutes").await?;
     client.session().rules().put_rule(rule("minutes", "cron(* * * * ? *)")).await?;
     client.targets("", "minutes", vec![target("t", &arn)]).await?;
-    // A rule that wants everything is not asked about scheduled events.
+    // Even a catch-all rule does not match another rule's scheduled events.
     client.queued("everything", r#"{"source":[{"prefix":""}]}"#).await?;
     let first = until("a due time", LIMIT, async || Ok(client.receive("minutes", Some(600)).await?.pop())).await?;
     let event: serde_json::Value = serde_json::from_str(&first.body)?;
@@ -44,7 +44,7 @@ async fn a_due_time_fires_once_over_a_kill() -> Outcome {
     daemon.start_again()?;
     let client = Client::operator(&daemon).await?;
     let counts = client.counts("", "minutes", "t").await?;
-    // The leader that comes back looks twice a second.
+    // The restarted leader checks schedules twice a second.
     tokio::time::sleep(Duration::from_secs(2)).await;
     let again = client.receive("minutes", Some(600)).await?;
     let same = again.iter().filter(|message| message.body == first.body).count();

@@ -1,4 +1,4 @@
-//! Subscriptions: each message against one credit, receipts settled on the stream, and an end that says why.
+//! Tests subscriptions: one credit per message, settling receipts on the stream, and the status that ends a stream.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -22,15 +22,15 @@ use tokio::time::timeout;
 use tonic::codegen::tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Request, Status, Streaming};
 
-/// Longer than any test.
+/// A visibility timeout that outlasts any test.
 const LONG_S: u32 = 600;
-/// Time in which something would have come that must not come.
+/// How long to wait to confirm that nothing arrives.
 const SILENCE: Duration = Duration::from_millis(1_500);
 
-/// Linux counts a process's time so.
+/// The clock ticks per second in which Linux reports CPU time.
 const TICKS_A_SECOND: u64 = 100;
 
-/// A stream as it is on the wire, without the client's own credit and reconnection.
+/// A raw subscription stream, without the client library's credit handling and reconnection.
 struct Wire {
     requests: mpsc::Sender<SubscribeRequest>,
     responses: Streaming<SubscribeResponse>,
@@ -68,7 +68,7 @@ impl Wire {
         }
     }
 
-    /// So many messages and no more; states in between are passed over.
+    /// Collects exactly `count` messages, skipping state updates.
     async fn collect(&mut self, count: usize) -> Outcome<Vec<QueueMessage>> {
         let mut all = Vec::new();
         while all.len() < count {
@@ -112,7 +112,7 @@ impl Wire {
         }
     }
 
-    /// What the stream ends with, past whatever it says before.
+    /// Skips all remaining responses and returns the stream's final status.
     async fn end(&mut self) -> Outcome<Option<Status>> {
         loop {
             match timeout(PATIENCE, self.responses.message()).await.context("no end")? {
@@ -180,7 +180,7 @@ async fn credits_are_respected_and_acks_delete() -> Outcome {
         assert_eq!(wire.state().await?, State::WaitingForCredit);
     }
     wire.silent().await?;
-    // Credit beyond what there is stays outstanding.
+    // Unused credit stays available.
     wire.ask(credit(5)).await?;
     assert_eq!(wire.state().await?, State::WaitingForMessages);
     assert_eq!(ids(&got), put_ids);
@@ -192,7 +192,7 @@ async fn credits_are_respected_and_acks_delete() -> Outcome {
     let later = put(&client, 2).await?;
     assert_eq!(ids(&wire.collect(2).await?), later);
     ensure!(client.drain("inbox").await?.is_empty(), "something is visible");
-    // A client that closes its side is answered first.
+    // A client that half-closes the stream still gets its pending responses.
     wire.ask(ack(handles(&got[..1]))).await?;
     let Wire { requests, responses } = wire;
     drop(requests);
@@ -215,15 +215,15 @@ async fn messages_are_given_back_and_kept() -> Outcome {
     assert_eq!(codes(&wire.settled().await?), [""]);
     let second = wire.collect(1).await?.remove(0);
     assert_eq!((second.message_id.as_str(), second.receive_count), (first.message_id.as_str(), 2));
-    // The receipt of before is of no use any more.
+    // The earlier receipt is now stale.
     wire.ask(ack(vec![first.receipt_handle, "junk".to_owned()])).await?;
     assert_eq!(codes(&wire.settled().await?), ["RECEIPT_HANDLE_STALE", "RECEIPT_HANDLE_INVALID"]);
     wire.ask(nack(&second.receipt_handle, 1)).await?;
     assert_eq!(codes(&wire.settled().await?), [""]);
     let third = wire.collect(1).await?.remove(0);
     assert_eq!(third.receive_count, 3);
-    // The other stream hides for a second only; extended, the message stays hidden.
-    // Given back for later, so that the stream is gone before the message comes again.
+    // The next stream has a one-second visibility timeout, to test extending it. Release with a delay, so that this
+    // stream closes before the message reappears.
     wire.ask(nack(&third.receipt_handle, 2)).await?;
     assert_eq!(codes(&wire.settled().await?), [""]);
     drop(wire);
@@ -232,18 +232,18 @@ async fn messages_are_given_back_and_kept() -> Outcome {
     let extend = SubscribeExtend { receipt_handles: vec![fourth.receipt_handle.clone()], visibility_timeout: LONG_S };
     brief.ask(Action::Extend(extend)).await?;
     assert_eq!(codes(&brief.settled().await?), [""]);
-    // How the stream stands was said after the message; whether it was heard before the answer is chance.
+    // A state update follows the message, and may or may not have been read already.
     let _ = timeout(SILENCE, brief.state()).await;
     brief.silent().await?;
     brief.ask(ack(vec![fourth.receipt_handle.clone()])).await?;
     assert_eq!(codes(&brief.settled().await?), [""]);
-    // What is deleted cannot be kept.
+    // A deleted message cannot be released.
     brief.ask(nack(&fourth.receipt_handle, 0)).await?;
     assert_eq!(codes(&brief.settled().await?), ["RECEIPT_HANDLE_STALE"]);
     Ok(())
 }
 
-/// The refusal of a stream that begins with the first action and, if that is taken, goes on with the others.
+/// Opens a stream with the first action, sends the others, and returns the resulting error.
 async fn refusal(client: &Client, actions: Vec<Option<Action>>) -> Outcome<Refusal> {
     let mut actions = actions.into_iter();
     let status = match Wire::open(client, actions.next().flatten(), PATIENCE).await {
@@ -264,7 +264,7 @@ async fn what_cannot_be_is_refused_with_field_limit_and_value() -> Outcome {
     client.queue("other").await?;
     let begun = || Some(start("inbox", 600, None));
     let many: Vec<String> = (0..101).map(|nth| nth.to_string()).collect();
-    /// What it is, what is asked, the reason and words of its refusal.
+    /// The case name, the actions, and the expected error reason and message parts.
     type Row<'a> = (&'a str, Vec<Option<Action>>, &'a str, &'a [&'a str]);
     let rows: Vec<Row<'_>> = vec![
         ("no action", vec![None], "VALIDATION_FAILED", &["Start", "nothing"]),
@@ -287,18 +287,18 @@ async fn what_cannot_be_is_refused_with_field_limit_and_value() -> Outcome {
             ensure!(told.message.contains(word), "{what}: `{}` lacks `{word}`", told.message);
         }
     }
-    // A handle of another queue is refused alone, and the stream goes on.
+    // A handle from another queue is rejected without ending the stream.
     put(&client, 1).await?;
     let mine = client.receive("inbox", Some(LONG_S)).await?.remove(0);
     let mut other = Wire::start(&client, "other", 1, LONG_S).await?;
     other.ask(ack(vec![mine.receipt_handle.clone()])).await?;
     let told = other.settled().await?;
     assert_eq!(codes(&told), ["RECEIPT_HANDLE_INVALID"]);
-    ensure!(told[0].error_message.contains("none of this queue"), "{told:?}");
+    ensure!(told[0].error_message.contains("not valid for this queue"), "{told:?}");
     let mut inbox = Wire::start(&client, "inbox", 1, LONG_S).await?;
     inbox.ask(ack(vec![mine.receipt_handle])).await?;
     assert_eq!(codes(&inbox.settled().await?), [""], "a receipt of ReceiveMessage is good here");
-    // A deadline is not demanded, and kept if there is one.
+    // A deadline is optional, but is honoured if set.
     let mut brief = Wire::open(&client, begun(), Duration::from_secs(1)).await?;
     let status = brief.end().await?.context("it ended well")?;
     ensure!(matches!(status.code(), Code::DeadlineExceeded | Code::Cancelled), "{status:?}");
@@ -315,12 +315,12 @@ async fn streams_of_one_connection_are_bounded() -> Outcome {
     let told = refusal(&client, vec![Some(start("inbox", 1, None))]).await?;
     assert_eq!(told.reason.name(), "LIMIT_EXCEEDED");
     ensure!(told.message.contains("65 of at most 64"), "{told}");
-    // Streams that wait cost next to nothing: a loop without a pause would use the whole of a processor.
+    // Idle streams use almost no CPU, whereas a busy loop would use a whole core.
     let (before, span) = (processor_ticks(&daemon)?, Duration::from_secs(2));
     tokio::time::sleep(span).await;
     let used = processor_ticks(&daemon)? - before;
     ensure!(used < 100, "idle streams used {used} of {} ticks", span.as_secs() * TICKS_A_SECOND);
-    // Others are not held up, calls go on, and a place comes back with its stream.
+    // Other connections and unary calls still work, and closing a stream frees its slot.
     let another = Client::operator(&daemon).await?;
     drop(Wire::start(&another, "inbox", 1, LONG_S).await?);
     client.put_one(entry("test.other", "t", "{}")).await?;
@@ -331,7 +331,7 @@ async fn streams_of_one_connection_are_bounded() -> Outcome {
     .await
 }
 
-/// Time that the daemon has used, in the system's ticks: proc_pid_stat(5), fields 14 and 15.
+/// Returns the daemon's CPU time in clock ticks: proc_pid_stat(5), fields 14 and 15.
 fn processor_ticks(daemon: &Daemon) -> Outcome<u64> {
     let text = std::fs::read_to_string(format!("/proc/{}/stat", daemon.pid()?))?;
     let (_, fields) = text.rsplit_once(')').context("no stat")?;
@@ -351,9 +351,9 @@ async fn a_client_that_does_not_read_is_sent_no_more() -> Outcome {
     tokio::time::sleep(SILENCE).await;
     let request = DescribeQueueRequest { queue_name: "inbox".to_owned(), allow_stale: false };
     let depth = client.session().queues().describe_queue(request).await?.into_inner();
-    // Windows of HTTP/2 and an answer or two are on the way: some 6 MB of 20.
+    // Only the HTTP/2 windows and one or two responses are in flight: about 6 of 20 MB.
     ensure!((1..=50).contains(&depth.in_flight_message_count), "{depth:?}");
-    // It may go on when it likes.
+    // The client can resume reading at any time.
     let got = wire.collect(100).await?;
     assert_eq!(ids(&got).len(), 100);
     Ok(())
@@ -367,7 +367,7 @@ async fn a_deleted_queue_ends_its_streams() -> Outcome {
     assert_eq!(wire.state().await?, State::WaitingForMessages);
     let request = DeleteQueueRequest { queue_name: "doomed".to_owned(), ..DeleteQueueRequest::default() };
     client.session().queues().delete_queue(request).await?;
-    // A queue of the same name is another one.
+    // A recreated queue with the same name is a different queue.
     client.queue("doomed").await?;
     assert_eq!(wire.state().await?, State::QueueGone);
     let status = wire.end().await?.context("it ended well")?;
@@ -387,7 +387,7 @@ async fn a_stop_is_said_and_a_kill_loses_nothing() -> Outcome {
     assert_eq!(codes(&wire.settled().await?), ["", "", ""]);
     let mut idle = Wire::start(&client, "inbox", 1, 1).await?;
     idle.collect(1).await?;
-    // Stopped in order: both streams hear of it, and the stop waits for nobody.
+    // A graceful stop notifies both streams and does not wait for their clients.
     let stopping = tokio::task::spawn_blocking(move || daemon.terminate().map(|status| (daemon, status)));
     for wire in [&mut wire, &mut idle] {
         let mut last = None;
@@ -405,7 +405,7 @@ async fn a_stop_is_said_and_a_kill_loses_nothing() -> Outcome {
     let (mut daemon, status) = stopping.await??;
     ensure!(status.success(), "{status}");
     daemon.start_again()?;
-    // Killed while messages are out: whatever was not deleted comes again.
+    // After a crash, in-flight messages that were not deleted are delivered again.
     let client = Client::operator(&daemon).await?;
     let mut wire = Wire::start(&client, "inbox", 5, 1).await?;
     wire.collect(5).await?;
@@ -436,7 +436,7 @@ async fn follow(client: &Client, credits: u32, hidden_s: u32) -> Outcome<Subscri
     Ok(client.session().subscribe(Following { queue_name, credits, visibility_timeout: Some(hidden_s) }).await?)
 }
 
-/// Takes and acknowledges until nothing comes for a while; gives the ids, each as often as it came.
+/// Receives and acknowledges messages until the stream is idle. Returns their ids, including duplicates.
 async fn consume(mut subscription: Subscription) -> Outcome<Vec<String>> {
     let mut got = Vec::new();
     while let Ok(message) = timeout(SILENCE * 2, subscription.message()).await {

@@ -127,7 +127,7 @@ async fn tags_that_cannot_be_are_refused() -> Outcome {
         let Err(status) = client.session().tags().tag_resource(request).await else { anyhow::bail!("{told}: taken") };
         ensure!(reason(&status) == code && status.message().contains(told), "{told}: {}", status.message());
     }
-    // One more than a resource may have is refused, and nothing of the call is kept.
+    // Exceeding the tag limit fails the whole call.
     client.session().tags().tag_resource(set(BUS, &many[..50])).await?;
     let Err(status) = client.session().tags().tag_resource(set(BUS, &[("new", "")])).await else {
         anyhow::bail!("a tag too many was taken")

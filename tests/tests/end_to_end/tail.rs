@@ -1,4 +1,4 @@
-//! Tails: what is accepted is shown while it is, beside its way; what is not shown is told.
+//! Tests that a tail shows accepted events live without affecting delivery, and reports skipped events.
 
 use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
@@ -51,7 +51,7 @@ async fn skipped(tail: &mut Tail) -> Outcome<TailSkipped> {
     }
 }
 
-/// The reason of a tail's end.
+/// Waits for the tail to end and returns the reason.
 async fn end(tail: &mut Tail) -> Outcome<String> {
     loop {
         match timeout(PATIENCE, tail.next()).await.context("no end")? {
@@ -73,7 +73,7 @@ async fn what_is_accepted_and_matches_is_shown() -> Outcome {
     let mut all = tail(&client, asked("", "", 0)).await?;
     let mut some = tail(&client, asked("default", r#"{"detail":{"n":[{"numeric":[">",1]}]}}"#, 1_000)).await?;
     let wanted = client.put_one(entry("wanted", "t", r#"{"n":1}"#)).await?;
-    // What is only tried, what is refused, and what is accepted elsewhere is not shown here.
+    // Validate-only puts, rejected entries and events of other buses are not shown.
     let tried = PutEventsRequest {
         entries: vec![entry("tried", "t", r#"{"n":8}"#)],
         validate_only: true,
@@ -90,7 +90,7 @@ async fn what_is_accepted_and_matches_is_shown() -> Outcome {
     let text: Value = serde_json::from_str(&shown[0].event)?;
     assert_eq!((text["id"].as_str(), text["detail"]["n"].as_i64()), (Some(&*wanted), Some(1)));
     assert_eq!(&event(&mut some).await?.event_id, unwanted);
-    // It takes nothing from anybody.
+    // Tailing does not consume events.
     assert_eq!(client.drain_at_least("inbox", 2).await?.len(), 2);
     Ok(())
 }
@@ -118,7 +118,7 @@ async fn what_is_not_shown_is_told() -> Outcome {
     let mut slow = tail(&client, asked("", "", 1)).await?;
     client.put((0..5).map(|_| entry("test", "t", "{}")).collect()).await?;
     event(&mut slow).await?;
-    // The first word may come before all were looked at.
+    // The first report may not cover all skipped events yet.
     let mut beyond = 0;
     while beyond < 4 {
         let skipped = skipped(&mut slow).await?;
@@ -127,7 +127,7 @@ async fn what_is_not_shown_is_told() -> Outcome {
     }
     assert_eq!(beyond, 4);
     drop(slow);
-    // Whoever does not read holds up nobody, and hears afterwards how much it missed.
+    // A client that does not read blocks no one, and later learns how many events it missed.
     let mut deaf = tail(&client, asked("", "", 1_000)).await?;
     let detail = format!("{{\"pad\":\"{}\"}}", "x".repeat(20_000));
     for _ in 0..100 {
@@ -175,7 +175,7 @@ async fn tails_are_refused_and_end_for_reasons() -> Outcome {
     }
     assert_eq!(refused(asked("", "", 0)).await?.0, "OVERLOADED");
     open.clear();
-    // The server hears of it a moment later.
+    // The server notices the closed stream a moment later.
     until("a free place", PATIENCE, async || Ok(tail(&client, asked("", "", 0)).await.ok())).await?;
     let mut timed = Request::new(asked("", "", 0));
     timed.set_timeout(Duration::from_millis(300));
@@ -205,7 +205,7 @@ async fn a_client_that_does_not_read_holds_up_no_stop() -> Outcome {
     let mut daemon = Daemon::start(&Options::default())?;
     let client = Client::operator(&daemon).await?;
     let mut deaf = tail(&Client::operator(&daemon).await?, asked("", "", 1_000)).await?;
-    // More than any window between the two holds.
+    // Send more than the flow-control windows can hold.
     let detail = format!("{{\"pad\":\"{}\"}}", "x".repeat(60_000));
     for _ in 0..10 {
         client.put((0..10).map(|_| entry("test", "t", &detail)).collect()).await?;
@@ -213,8 +213,8 @@ async fn a_client_that_does_not_read_holds_up_no_stop() -> Outcome {
     let ended = tokio::task::block_in_place(|| daemon.terminate())?;
     ensure!(ended.success(), "{ended}: {}", daemon.log_end());
     let log = std::fs::read_to_string(daemon.log_path())?;
-    ensure!(log.contains("a client does not read its stream"), "{}", daemon.log_end());
-    // What was on its way is there, and then the connection is gone.
+    ensure!(log.contains("has stopped reading a stream"), "{}", daemon.log_end());
+    // The buffered events arrive, and then the connection closes.
     let mut shown = 0;
     while let Ok(Some(says)) = deaf.next().await {
         shown += usize::from(matches!(says, Says::Event(_)));
@@ -234,10 +234,10 @@ async fn the_command_shows_them_line_by_line() -> Outcome {
     let mut errors = BufReader::new(child.stderr.take().context("no standard error")?);
     let mut first = String::new();
     errors.read_line(&mut first)?;
-    ensure!(first.contains("event-bus/default from now on"), "{first}");
+    ensure!(first.contains("event-bus/default; press Ctrl-C to stop"), "{first}");
     client.put(vec![entry("other", "t", "{}"), entry("test", "t", r#"{ "n": 1 }"#)]).await?;
     let mut lines = BufReader::new(child.stdout.take().context("no standard output")?).lines();
-    // It is there before the second one is.
+    // The first event is printed before the second is put.
     let line = lines.next().context("no line")??;
     let shown: Value = serde_json::from_str(&line)?;
     assert_eq!(shown["detail"]["n"].as_i64(), Some(1));

@@ -1,4 +1,5 @@
-//! Targets, queues for dead letters and roles that can never be reached are refused; what cannot be reached yet is warned of.
+//! Tests that permanently unreachable targets, dead-letter queues and roles are rejected, and temporarily unreachable
+//! ones cause a warning.
 
 use anyhow::{Context as _, ensure};
 use bascule_api::iam::v1::DeleteRoleRequest;
@@ -17,7 +18,7 @@ const PATTERN: &str = r#"{"source":["test"]}"#;
 const QUEUE: &str = "arn:aws:sqs:us-east-1:000000000000:inbox";
 const ROLE: &str = "arn:aws:iam::000000000000:role/carrier";
 
-/// The same ARN in another region, and in another partition; and what the refusal says of each.
+/// Returns the ARN with another region and with another partition, each with the expected error text.
 fn elsewhere(arn: &str) -> [(String, &'static str); 2] {
     [
         (
@@ -66,10 +67,10 @@ async fn targets_of_another_region_or_partition_are_refused() -> Outcome {
             ensure!(failed.error_code == "VALIDATION_FAILED" && failed.error_message.ends_with(told), "{failed:?}");
         }
     }
-    // A log group is known by its name alone.
+    // A log group is identified only by its name.
     let log = target("t", "arn:aws:logs:eu-central-1:000000000000:log-group:/shop");
     ensure!(put(&client, log).await?.failed_entry_count == 0);
-    // Dead letters of a target, and its role.
+    // The same applies to a target's dead-letter queue and role.
     for (arn, told) in elsewhere(QUEUE) {
         let answer = put(&client, Target { dead_letter_config: dead_letters_to(&arn), ..target("t", QUEUE) }).await?;
         let failed = answer.failed_entries.first().with_context(|| format!("{arn} is accepted"))?;
@@ -176,12 +177,16 @@ async fn a_target_that_is_not_there_yet_is_written_with_a_warning() -> Outcome {
 
     let letters = dead_letters_to("arn:aws:sqs:us-east-1:000000000000:dead");
     let with_letters = Target { dead_letter_config: letters.clone(), ..target("t", QUEUE) };
-    only(&put(&client, with_letters).await?.warnings, "RESOURCE_NOT_FOUND", &["Queue `dead`", "its bus's own table"]);
+    only(
+        &put(&client, with_letters).await?.warnings,
+        "RESOURCE_NOT_FOUND",
+        &["Queue `dead`", "the bus's dead-letter table"],
+    );
     let update = UpdateEventBusRequest { dead_letter_config: letters, ..UpdateEventBusRequest::default() };
     let updated = client.session().event_buses().update_event_bus(update).await?.into_inner();
     only(&updated.warnings, "RESOURCE_NOT_FOUND", &["Queue `dead` does not exist"]);
 
-    // Whether another account has it, or does not let it be used, is the same.
+    // For another account, a missing queue and a denied one give the same warning.
     let far = put(&client, target("f", "arn:aws:sqs:us-east-1:111111111111:inbox")).await?;
     only(&far.warnings, "ACCESS_DENIED", &["no resource policy allows it"]);
     Ok(())
@@ -231,7 +236,10 @@ async fn deleting_what_rules_still_use_is_warned_of() -> Outcome {
     let rehearsed = DeleteQueueRequest { validate_only: true, ..queue("inbox") };
     for request in [rehearsed, queue("inbox")] {
         let answer = session.queues().delete_queue(request).await?.into_inner();
-        let parts = ["target `queue` of rule `default/all`", "the dead letters of target `hook` of rule `default/all`"];
+        let parts = [
+            "target `queue` of rule `default/all`",
+            "the dead-letter configuration of target `hook` of rule `default/all`",
+        ];
         only(&answer.warnings, "RESOURCE_IN_USE", &parts);
     }
     let request = DeleteEventBusRequest { name: "other".to_owned(), ..DeleteEventBusRequest::default() };

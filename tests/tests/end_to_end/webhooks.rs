@@ -1,4 +1,5 @@
-//! Webhooks and log lines: the exact event, signed, under an id that retries keep; put over gRPC and by the command.
+//! Tests that webhook and log targets get the exact event, and that webhooks are signed and keep their id across
+//! retries.
 
 use anyhow::{Context as _, ensure};
 use bascule_tests::chance::now_s;
@@ -8,7 +9,7 @@ use bascule_tests::receiver::{Receiver, Record, SECRET, Signed};
 use bascule_tests::wait::{PATIENCE, until};
 use bascule_tests::{Outcome, command, signature};
 
-/// A detail as strangers write it: what is inside must arrive byte for byte.
+/// A detail with unusual formatting, which must arrive byte for byte.
 const DETAIL: &str =
     r#"{ "n": 1.10, "big": 12345678901234567890123, "text": "ß\u00fc \ud83d\ude00", "a": [ {}, null ] }"#;
 
@@ -36,7 +37,7 @@ async fn the_exact_event_arrives_signed() -> Outcome {
     signed(&record)
 }
 
-/// Checked here once more, beside the receiver's own word.
+/// Verifies the signature again, in addition to the receiver's check.
 fn signed(record: &Record) -> Outcome {
     assert_eq!(record.signature, Signed::Valid);
     let header = record.headers.get("webhook-signature").context("no signature")?;
@@ -92,7 +93,7 @@ async fn the_command_puts_and_sets_up_as_well() -> Outcome {
         record.event_id
     );
     signed(&record)?;
-    // What the command lists is what the client made.
+    // The CLI lists the rule that the gRPC client created.
     let rules = command::ask(&daemon, &["rule", "list"])?;
     ensure!(rules.to_string().contains("hook"), "{rules}");
     let refused = command::run(&daemon, &["rule", "describe", "absent"])?;
@@ -115,7 +116,7 @@ async fn a_log_target_writes_a_line_for_each_event() -> Outcome {
         Ok((text.lines().count() >= 3).then_some(text))
     })
     .await?;
-    // Lines stand in no promised order.
+    // The order of the lines is not guaranteed.
     for id in &ids {
         let line = text.lines().find(|line| line.contains(&format!(r#""id":"{id}""#)));
         let line = line.with_context(|| format!("no line for event {id}: {text}"))?;

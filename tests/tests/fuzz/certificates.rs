@@ -1,4 +1,4 @@
-//! Certificates, keys and names: PEM that an operator hands over, and identities that a peer shows.
+//! Fuzzes the parsing of PEM certificates and keys, and of peer identities.
 
 use std::sync::Arc;
 

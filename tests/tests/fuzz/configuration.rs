@@ -1,4 +1,4 @@
-//! Configuration files: an operator's text. The daemon is a program, so each input is a file and a run of `basculed check`.
+//! Fuzzes configuration files by running `basculed check` on each input.
 
 use std::fs;
 use std::os::unix::process::ExitStatusExt;
@@ -10,11 +10,11 @@ use bascule_tests::chance::Chance;
 
 use super::{mutate, run};
 
-/// A run of a program costs as much as some hundred readings, so there are fewer.
+/// Divides the number of inputs, because starting a process costs as much as hundreds of parser calls.
 const SHARE: u64 = 20;
-/// What `check` may end with: sound, or refused (`EX_CONFIG`).
+/// The allowed exit codes: valid, or invalid (`EX_CONFIG`).
 const ENDS: [i32; 2] = [0, 78];
-/// Bytes of complaints for each byte of a file: a line may be wrong by four bytes, and no complaint repeats the whole file.
+/// Maximum error output per input byte. A four-byte line can cause an error, but no error may quote the whole file.
 const COMPLAINTS_FACTOR: usize = 64;
 
 #[test]

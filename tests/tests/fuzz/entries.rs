@@ -1,4 +1,4 @@
-//! Entries of a put: what the envelope is made of. What it accepts, the matcher must be able to read.
+//! Fuzzes PutEvents entries and checks that the matcher can read every accepted event.
 
 use bascule_model::arn::Scope;
 use bascule_model::event::Entry;
@@ -47,7 +47,7 @@ fn entries_become_events_or_are_refused() {
                 assert!(refusal.message.len() < 4_096, "a refusal repeats no whole input");
             }
         }
-        // A refusal of one field says nothing of the others, so both may refuse.
+        // Either check may reject the entry, since an error in one field implies nothing about the others.
         drop(checked);
     });
     assert!(taken > 0 && refused > 0, "{taken} taken, {refused} refused");

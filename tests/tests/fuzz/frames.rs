@@ -1,4 +1,4 @@
-//! Sealed frames: nothing that was changed opens, and nothing that is no frame harms.
+//! Fuzzes encrypted frames: tampered frames must not decrypt, and malformed ones must not cause a panic.
 
 use std::sync::Arc;
 
@@ -33,7 +33,7 @@ fn changed_frames_do_not_open() {
     let lookup = |id| keys.iter().find(|key| key.id() == id).cloned();
     let mut same = 0;
     run::each("frames", &corpus, |input| {
-        // A change may be none; and a slot that is not needed may be of any bytes, so that frames are compared by what opens.
+        // A mutation may change nothing, or only an unused key slot, so compare frames by their decrypted content.
         let known = corpus.iter().any(|frame| frame == input);
         let opened = frame::open(input, &context, lookup);
         same += u64::from(known);
@@ -47,7 +47,7 @@ fn changed_frames_do_not_open() {
         assert!(frame::open(input, &elsewhere, lookup).is_err(), "no frame opens in another place");
         if let Ok(ids) = frame::key_ids(input) {
             for id in ids {
-                // Nothing is authenticated here: that it answers is all.
+                // This function authenticates nothing, so only check that it does not panic.
                 drop(frame::keep_slot(input, id));
             }
         }

@@ -1,4 +1,4 @@
-//! What owners of rules write beside patterns: schedules, input paths and templates.
+//! Fuzzes schedules, input paths and input templates.
 
 use bascule_model::schedule::Schedule;
 use bascule_model::target::Input;

@@ -1,15 +1,15 @@
-//! Inputs that nobody wrote: a corpus entry with a few changes, all of them drawn from one chance.
+//! Generates fuzz inputs by applying a few seeded random mutations to a corpus entry.
 
 use bascule_tests::chance::Chance;
 
 /// Bytes of the longest input.
 pub const INPUT_LIMIT_BYTES: usize = 65_536;
-/// Changes to one input.
+/// Maximum mutations per input.
 const CHANGES_LIMIT_COUNT: u64 = 8;
-/// How deep an input may be wrapped at once.
+/// Maximum nesting that one mutation adds.
 const WRAPS_LIMIT_COUNT: u64 = 1_200;
 
-/// What readers take for something special.
+/// Tokens with a special meaning to parsers.
 const WORDS: &[&[u8]] = &[
     b"{",
     b"}",
@@ -111,7 +111,7 @@ fn change(input: &mut Vec<u8>, corpus: &[Vec<u8>], chance: &mut Chance) {
     }
 }
 
-/// Deep instead of long.
+/// Wraps the input in deeply nested objects or arrays.
 fn wrap(input: &mut Vec<u8>, chance: &mut Chance) {
     let (open, close): (&[u8], &[u8]) = [(b"{\"a\":".as_slice(), b"}".as_slice()), (b"[", b"]")][place(2, chance)];
     let times = place(usize::try_from(WRAPS_LIMIT_COUNT).unwrap_or(1), chance);
@@ -132,7 +132,7 @@ fn pick<'a, T>(from: &'a [T], chance: &mut Chance) -> &'a T {
     &from[place(from.len(), chance)]
 }
 
-/// A place below `limit`, or zero.
+/// Returns a random index below `limit`, or zero if `limit` is zero.
 fn place(limit: usize, chance: &mut Chance) -> usize {
     usize::try_from(chance.below(limit.max(1) as u64)).unwrap_or(0)
 }

@@ -1,4 +1,4 @@
-//! Patterns and events: both are strangers' text.
+//! Fuzzes event patterns and events.
 
 use bascule_pattern::limits::OR_LIMIT_COMBINATIONS;
 use bascule_pattern::{Event, Pattern};
@@ -9,7 +9,7 @@ use super::run;
 /// The demo's events and rules are the corpus.
 const EVENTS: &str = include_str!("../../demo/events.jsonl");
 const RULES: &str = include_str!("../../demo/rules.json");
-/// What the demo's rules do not use.
+/// Patterns with features that the demo's rules do not use.
 const MORE: [&str; 7] = [
     r#"{"a":[{"anything-but":{"prefix":["x","y"]}},{"anything-but":{"wildcard":["*.a","b*"]}}]}"#,
     r#"{"a":[{"prefix":{"equals-ignore-case":"x"}},{"suffix":{"equals-ignore-case":"Y"}}]}"#,
@@ -27,7 +27,7 @@ fn patterns() -> Vec<Vec<u8>> {
     run::corpus(texts.iter().map(String::as_str).chain(MORE))
 }
 
-/// Some events as patterns see them.
+/// Returns sample events with full envelopes.
 pub fn events() -> Vec<Vec<u8>> {
     let entries = EVENTS.lines().step_by(9).map(|line| serde_json::from_str::<Value>(line).expect("a line of JSON"));
     let texts: Vec<String> = entries.map(|entry| envelope(&entry)).collect();

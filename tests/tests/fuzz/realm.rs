@@ -1,4 +1,4 @@
-//! Commands and rows of the organisation, its principals and their policies, one of each, to begin from.
+//! Fuzz corpus with one of each command and row for organizations, principals and policies.
 
 use bytes::Bytes;
 
@@ -145,7 +145,7 @@ pub fn of_policies() -> Vec<Kind> {
     ]
 }
 
-/// Rows of all of them.
+/// Encoded rows of organizations, principals and policies.
 pub fn rows() -> Vec<Vec<u8>> {
     let inline = rows::InlinePolicy { name: text("own"), document: text(DOCUMENT) };
     let grants = || rows::Grants {

@@ -1,4 +1,4 @@
-//! Records of the replicated truth: entries of both machines and their rows. What is read is written again to the same length.
+//! Fuzzes the log entries and rows of both state machines; decoded records must re-encode to the same length.
 
 use bytes::Bytes;
 use prost::Message;

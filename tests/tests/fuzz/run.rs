@@ -1,4 +1,4 @@
-//! One reader's run: so many inputs, each from its own seed; what fails names its input.
+//! Runs a parser on individually seeded inputs and reports the input that fails.
 
 use std::env;
 use std::io::{self, Write};
@@ -12,21 +12,21 @@ use super::mutate;
 
 /// The variable that asks for long runs.
 const LONG_ENV: &str = "BASCULE_LONG";
-/// Inputs of each reader in a run of all tests.
+/// Inputs per parser in a normal run.
 const SHORT_INPUTS_COUNT: u64 = 2_000;
-/// Inputs of each reader in a long run.
+/// Inputs per parser in a long run.
 const LONG_INPUTS_COUNT: u64 = 100_000;
-/// Processor time that one input may take. Work is what is bounded; the processor's time stands for it, which other processes
-/// do not stretch. The worst input takes some milliseconds in a debug build; work that grows with the square of 64 KiB takes minutes.
+/// CPU time limit per input; unlike wall time, it is unaffected by other processes. The slowest input takes
+/// milliseconds in a debug build, while quadratic work on 64 KiB takes minutes.
 const INPUT_LIMIT: Duration = Duration::from_secs(1);
 
-/// How many inputs this run gives to a reader that takes `1 / share` of the usual.
+/// Returns this run's number of inputs, divided by `share`.
 pub fn inputs(share: u64) -> u64 {
     let whole = if env::var_os(LONG_ENV).is_some() { LONG_INPUTS_COUNT } else { SHORT_INPUTS_COUNT };
     whole / share
 }
 
-/// Gives mutated inputs to `reader`, which panics at what must not be.
+/// Passes mutated inputs to `reader`, which panics if an invariant is violated.
 pub fn each(name: &str, corpus: &[Vec<u8>], mut reader: impl FnMut(&[u8])) {
     let seed = Chance::printed(name).draw();
     let mut worst = Duration::ZERO;
@@ -45,7 +45,7 @@ pub fn each(name: &str, corpus: &[Vec<u8>], mut reader: impl FnMut(&[u8])) {
     say(&format!("{name}: {} inputs, the worst took {worst:?} of processor time", inputs(1)));
 }
 
-/// Says something to whoever reads a test's output.
+/// Prints a line to standard error.
 fn say(text: &str) {
     let _ = writeln!(io::stderr(), "{text}");
 }

@@ -1,5 +1,5 @@
-//! What only a whole daemon reads: receipts, page tokens, entries of a put and names, over its real listener. No answer may be an
-//! accident, no tampered receipt or token may be taken, and the daemon must live on.
+//! Fuzzes receipts, page tokens, entries and names through a real daemon. It must not crash, return internal errors, or
+//! accept tampered values.
 
 use std::collections::BTreeSet;
 
@@ -19,10 +19,10 @@ use super::{mutate, patterns, run};
 
 /// Handles of one call.
 const HANDLES_COUNT: u64 = 10;
-/// A call costs as much as some readings, so there are fewer.
+/// Divides the number of inputs, because an RPC costs more than a parser call.
 const SHARE: u64 = 10;
 
-/// A refusal with a reason, or what the transport says of a call that it cannot carry; never a fault of the house.
+/// Checks that the error has a reason and is not an internal or transport failure.
 fn refused(status: &Status) -> Outcome {
     let reasoned = Refusal::from_status(status).is_ok();
     let carried = !matches!(status.code(), Code::Internal | Code::Unknown | Code::DataLoss | Code::Unavailable);
@@ -94,7 +94,7 @@ async fn puts(client: &Client, seed: u64) -> Outcome {
         "default",
         "arn:aws:events:us-east-1:000000000000:event-bus/default",
     ]);
-    // With a rule that wants everything, what was accepted is matched, sealed, and laid too.
+    // With a catch-all rule, accepted events are also matched, encrypted and enqueued.
     client.queued("everything", r#"{"source":[{"exists":true}]}"#).await?;
     for nth in 0..run::inputs(SHARE) {
         let mut chance = Chance::seeded(seed.wrapping_add(nth));
@@ -166,7 +166,7 @@ async fn settings(client: &Client, seed: u64) -> Outcome {
     Ok(())
 }
 
-/// Fuzzes one kind of input of a daemon of its own, which must be alive and well at the end.
+/// Runs `fuzz` against a fresh daemon, which must still be healthy afterwards.
 async fn over_a_daemon(name: &str, fuzz: impl AsyncFnOnce(&Client, u64) -> Outcome) -> Outcome {
     let seed = Chance::printed(name).draw();
     let mut daemon = Daemon::start(&Options::default())?;
@@ -178,7 +178,7 @@ async fn over_a_daemon(name: &str, fuzz: impl AsyncFnOnce(&Client, u64) -> Outco
     Ok(())
 }
 
-// A client that is not polled does not answer the end of its connection, and the daemon would wait for it.
+// The client must keep being polled, or the daemon would wait for it to close its connection.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_receipt_is_taken_that_was_not_given() -> Outcome {
     over_a_daemon("receipts", receipts).await

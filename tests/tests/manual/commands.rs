@@ -87,7 +87,8 @@ fn every_command_exists_and_the_reference_is_current() -> Outcome {
 
     let (pages, code) = (pages::pages()?, pages::product_code()?);
     // Messages recommend commands too.
-    let mut lines: Vec<(&str, &str)> = code.split('`').filter(|it| it.starts_with("bascule")).map(|it| ("code", it)).collect();
+    let mut lines: Vec<(&str, &str)> =
+        code.split('`').filter(|it| it.starts_with("bascule")).map(|it| ("code", it)).collect();
     for (name, page) in &pages {
         let shell = pages::blocks(page, "sh").into_iter().flat_map(str::lines);
         lines.extend(shell.chain(pages::inline_code(page)).map(|line| (name.as_str(), line)));

@@ -82,7 +82,8 @@ fn every_metric_exists_and_is_documented() -> Outcome {
     let not_metrics = ["bascule_", "bascule_bin", "bascule_internal"];
     let defined: BTreeSet<_> = names.filter(|it| !not_metrics.contains(&&**it)).map(|it| metric_stem(&it)).collect();
     let documented = metrics_in(&pages["docs/metrics.md"]);
-    let mut problems: Vec<_> = defined.difference(&documented).map(|it| format!("docs/metrics.md lacks {it}")).collect();
+    let mut problems: Vec<_> =
+        defined.difference(&documented).map(|it| format!("docs/metrics.md lacks {it}")).collect();
     for (name, page) in &pages {
         problems.extend(metrics_in(page).difference(&defined).map(|it| format!("{name}: there is no metric {it}")));
     }

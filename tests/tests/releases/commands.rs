@@ -1,6 +1,6 @@
-//! The command line of an earlier release against today's daemon: each verb answers what it answered when the release's own daemon was asked.
+//! Tests that the released CLI gets the same results from the current daemon as from the released one.
 //!
-//! What the daemon of that release wrote meanwhile is then applied by today's machines, and both daemons open what the other one wrote.
+//! The current state machines then replay the released daemon's log, and each daemon opens the other's data.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -25,19 +25,19 @@ use super::replay::{self, Folder};
 const SCRIPT: &str = include_str!("../../fixtures/commands/script.txt");
 /// How long a `wait` of the script may last.
 const WAIT_LIMIT: Duration = Duration::from_secs(30);
-/// Answers to commands that differ on purpose: the command's first words, and why today's answer is right.
+/// Commands whose output differs on purpose, with the reason.
 const CORRECTED: [(&str, &str); 1] = [(
     "delivery describe --rule all --bus orders --target broken",
     "a target whose every attempt fails is FAILING, not FLOWING",
 )];
 
-/// Numbers of control commands that the script does not lead to: 36 comes a minute after a schedule at the earliest, 39 and 83 only where
-/// data of a still older build is opened, and 86 where another node is up when groups are placed.
+/// Control commands that the script does not trigger: 36 needs a schedule to run for a minute, 39 and 83 need data from
+/// an even older build, and 86 needs another node to be up during group placement.
 const ELSEWHERE: [u64; 4] = [36, 39, 83, 86];
-/// All kinds of shard commands that the release writes, but for those that need a target that is slow for long or messages that are old.
+/// The shard commands that the release writes, except those that need a persistently slow target or old messages.
 const OF_SHARDS: [&str; 7] = ["Append", "Checkpoint", "DeadLetter", "Enqueue", "Receive", "Settle", "Tombstone"];
 
-/// One command of the script, and what it answered.
+/// A script command and its result.
 #[derive(Debug)]
 struct Answered {
     line: String,
@@ -45,7 +45,8 @@ struct Answered {
     output: Value,
 }
 
-/// Runs the script with this program as the daemon's operator, in a folder of its own. What cannot be deleted is named after `round`.
+/// Runs the script with `program` as the operator, in its own folder. Resources that cannot be deleted get names based
+/// on `round`.
 fn play(program: &Path, daemon: &Daemon, round: &str) -> Outcome<Vec<Answered>> {
     let folder = daemon.home().join(round);
     fs::create_dir_all(&folder)?;
@@ -59,7 +60,7 @@ fn play(program: &Path, daemon: &Daemon, round: &str) -> Outcome<Vec<Answered>> 
     for line in SCRIPT.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
         if let Some((name, text)) = line.strip_prefix("file ").and_then(|file| file.split_once(' ')) {
             fs::write(folder.join(name), filled(text, &kept))?;
-            // Secrets are read from no file that others may read.
+            // The CLI refuses secret files that other users can read.
             fs::set_permissions(folder.join(name), fs::Permissions::from_mode(0o600))?;
             continue;
         }
@@ -95,14 +96,14 @@ fn ask(program: &Path, context: &Path, folder: &Path, line: &str) -> Outcome<Ans
     let mut command = Command::new(program);
     command.args(words(line)).args(["--output", "json"]).current_dir(folder).env("BASCULE_CONTEXT", context);
     let done = command.stdin(Stdio::null()).output().context("the command line cannot be run")?;
-    // An error is a document too, on the other stream.
+    // Errors are JSON too, on standard error.
     let text = if done.stdout.is_empty() { &done.stderr } else { &done.stdout };
     let output =
         if text.is_empty() { Value::Null } else { serde_json::from_slice(text).with_context(|| line.to_owned())? };
     Ok(Answered { line: line.to_owned(), code: done.status.code(), output })
 }
 
-/// Words between blanks; single quotes keep one together.
+/// Splits a line at spaces, honouring single quotes.
 fn words(line: &str) -> Vec<String> {
     let (mut words, mut word, mut is_quoted) = (Vec::new(), String::new(), false);
     for letter in line.chars().chain([' ']) {
@@ -121,7 +122,7 @@ fn text_at(value: &Value, pointer: &str) -> Option<String> {
     Some(found.as_str().map_or_else(|| found.to_string(), str::to_owned))
 }
 
-/// An answer without what is another one in each cluster: times, ids, secrets, addresses, builds.
+/// Removes values that differ between clusters: times, ids, secrets, addresses and build versions.
 fn lasting(name: &str, value: &Value) -> Value {
     const PASSING: [&str; 13] = [
         "Address",
@@ -167,7 +168,7 @@ fn without_ids(text: &str) -> String {
     kept + rest
 }
 
-/// Adds what was said and is not said any more. More may be said than was.
+/// Records the values of `was` that are missing or changed in `is`. New fields are allowed.
 fn missing(was: &Value, is: &Value, at: &str, found: &mut Vec<String>) {
     match (was, is) {
         (Value::Object(was), Value::Object(is)) => {
@@ -185,7 +186,8 @@ fn missing(was: &Value, is: &Value, at: &str, found: &mut Vec<String>) {
     }
 }
 
-/// Of an error its code counts: its words are for people, and may be better ones.
+/// Returns the part of a result that must stay compatible. For errors this is only the codes, since messages may
+/// change.
 fn promised(answered: &Answered) -> Value {
     let output = match answered.output.get("Error") {
         Some(error) => json!({"Error": {"Code": error["Code"], "ExitCode": error["ExitCode"]}}),
@@ -194,7 +196,7 @@ fn promised(answered: &Answered) -> Value {
     json!({"exit code": answered.code, "output": output})
 }
 
-/// A cluster of this build whose second node has come and gone, so that the first one's log has commands about nodes too.
+/// Creates a cluster with `program`, then adds and removes a second node so that the log has membership commands.
 async fn founded(program: &Path) -> Outcome<Nodes> {
     let plan = Plan { groups: 2, binary: Some(program.to_owned()), ways: Ways::Straight, ..Plan::zones(2) };
     let mut nodes = Nodes::first(&plan)?;
@@ -213,7 +215,8 @@ async fn founded(program: &Path) -> Outcome<Nodes> {
     Ok(nodes)
 }
 
-/// Lets the released daemon apply the log of a stopped node from its first entry on, and compares its rows with those of today's machines.
+/// Replays a stopped node's whole log with the released daemon and with the current state machines, and compares the
+/// rows.
 async fn replayed(node: &mut Daemon, released: &Released) -> Outcome<replay::Applied> {
     let (data, root, recorded) = (node.data(), node.home().join("root.key"), node.home().join("recorded"));
     let status = Command::new("cp").arg("--recursive").arg(&data).arg(&recorded).status()?;
@@ -221,7 +224,7 @@ async fn replayed(node: &mut Daemon, released: &Released) -> Outcome<replay::App
     let folder = Folder::open(&data, &root)?;
     let ends = folder.lengthen()?;
     folder.close()?;
-    // An empty database, since a daemon does not start where there is none.
+    // Create an empty database, because the daemon does not start without one.
     fs::remove_dir_all(data.join("tables"))?;
     fs::create_dir(data.join("tables"))?;
     Folder::open(&data, &root)?.close()?;
@@ -260,7 +263,7 @@ async fn the_released_command_line_and_log_mean_to_todays_build_what_they_meant(
     }
     ensure!(found.is_empty(), "{} answers to the released command line differ:\n{}", found.len(), found.join("\n"));
 
-    // Before the upgrade is finished, today's build writes what the released one reads.
+    // Until the upgrade is finished, the current build writes only data that the release can read.
     let node = old.node_mut(1)?;
     ensure!(node.terminate()?.success(), "the released daemon did not end well");
     node.run_program(&today);

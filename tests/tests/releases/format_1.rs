@@ -1,10 +1,11 @@
-//! A data folder of format 1, as commit 0de5cab wrote it, opens whole: everything that it holds is compared, on the day it was written.
+//! Tests that the current build reads all content of a format 1 data folder written by commit 0de5cab.
 //!
-//! In: `tests/fixtures/format-1`: the folder in two forms, the contract of that day, and everything that it holds as JSON.
-//! Out: what today's daemon says of it, delivers from it and matches by it.
-//! Never: a difference that is passed over because the data grew old: the wall clock is set back.
+//! In: `tests/fixtures/format-1`: two variants of the folder, the API descriptors of that commit, and the expected
+//! content as JSON.
+//! Out: what the current daemon reports, delivers and matches with that data.
+//! Never: ignoring a difference because data has expired; the wall clock is set back instead.
 //!
-//! In the form `dev` what control calls stored lies in the log as commands, in the form `rows` as rows of the tables.
+//! In the `dev` variant the control state is in the log as commands. In the `rows` variant it is in the tables.
 
 mod deliveries;
 mod holdings;
@@ -24,28 +25,28 @@ use serde_json::Value;
 use tempfile::TempDir;
 use tokio::net::TcpSocket;
 
-/// Where the stored targets are.
+/// The address that the stored targets point to.
 const TARGETS: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(std::net::Ipv4Addr::LOCALHOST), 61_987);
-/// Between the end of the release's daemon and the start of today's, so that no clock goes back.
+/// Seconds between the fixture's creation and the test's start, so that the clock never goes backwards.
 const LATER_S: i64 = 180;
-/// What the folder was made with.
+/// The settings that the fixture was created with.
 const SETTINGS: [&str; 3] = ["node.groups=2", "limits.stop_ms=8000", "listen.peer=127.0.0.1:0"];
 /// How long another run of this test may keep the port.
 const PORT_LIMIT: Duration = Duration::from_secs(120);
 
-/// `fixture.json`: what the folder holds, as the release said it.
+/// The content of `fixture.json`: the folder's data as reported by the release.
 #[derive(Debug, Deserialize)]
 struct Fixture {
     made: Made,
     /// Every list and description.
     holds: Value,
-    /// By queue and id.
+    /// The messages, by queue and id.
     messages: Value,
     /// By queue, the receipts of messages that were in flight.
     in_flight: Value,
     pending: Vec<deliveries::Pending>,
     secrets: deliveries::Secrets,
-    /// By rule of the bus `orders`, the entry that it matches.
+    /// A matching entry for each rule of the bus `orders`.
     matching: Value,
 }
 
@@ -58,7 +59,7 @@ fn fixture() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures/format-1")
 }
 
-/// A fresh copy of the folder in one form, with a daemon on it.
+/// A daemon running on a fresh copy of one fixture variant.
 struct Opened {
     daemon: Daemon,
     caller: Caller,
@@ -66,7 +67,7 @@ struct Opened {
 }
 
 impl Opened {
-    /// `prepare` sees the copy before the daemon does.
+    /// Unpacks a variant, calls `prepare` on it, and starts the daemon.
     async fn form(form: &str, prepare: impl FnOnce(&Path) -> Outcome) -> Outcome<Self> {
         let folder = tempfile::Builder::new().prefix("bascule-format-1-").tempdir()?;
         let packed = fixture().join("fixture.tar.xz");
@@ -84,7 +85,7 @@ impl Opened {
     }
 }
 
-/// Keeps other runs of this test away from the port, which is the same for all.
+/// Takes a file lock, because concurrent runs of this test need the same port.
 async fn only_one() -> Outcome<File> {
     let path = std::env::temp_dir().join(format!("bascule-port-{}.lock", TARGETS.port()));
     let file = File::options().create(true).append(true).open(&path)?;
@@ -97,7 +98,8 @@ async fn only_one() -> Outcome<File> {
     Ok(file)
 }
 
-/// Takes the port and does not listen: whoever calls the stored targets is refused, and reaches nobody else.
+/// Binds the port without listening, so that connections to the stored targets are refused and cannot reach another
+/// process.
 fn nobody() -> Outcome<TcpSocket> {
     let socket = TcpSocket::new_v4()?;
     socket.set_reuseaddr(true)?;

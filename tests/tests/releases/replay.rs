@@ -1,4 +1,4 @@
-//! The commands of a stored log, applied by today's machines from the first one on, against the rows that the log's own build made of them.
+//! Replays a stored log with the current state machines and compares the rows with those of the build that wrote it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -34,11 +34,11 @@ use bascule_tests::chance::Air;
 use bytes::Bytes;
 use serde::Deserialize;
 
-/// Entries that a daemon of the release leaves to its log when it starts, and one more.
+/// One more than the number of entries that the released daemon replays at startup without flushing.
 const BLANKS: u64 = 10_001;
-/// How long the log may still be held once nobody uses it.
+/// How long the log database may take to close.
 const CLOSE_LIMIT: Duration = Duration::from_secs(10);
-/// One read of the log.
+/// Maximum bytes per log read.
 const READ_BYTES: usize = 1 << 20;
 
 /// `data/identity`.
@@ -48,7 +48,7 @@ struct Identity {
     groups: u32,
 }
 
-/// What was applied, for whoever wants to know that it was enough.
+/// The kinds of commands that were applied, for checking coverage.
 #[derive(Debug, Default)]
 pub(super) struct Applied {
     /// Numbers of the kinds of control commands.
@@ -69,7 +69,7 @@ impl Spawn for Threads {
     }
 }
 
-/// The data folder of a node that does not run.
+/// The data folder of a stopped node.
 pub(super) struct Folder {
     log: Logs,
     tables: Database,
@@ -103,8 +103,8 @@ impl Folder {
         Ok(Self { log: Logs::open(options, &Threads)?, tables, groups, disk: held })
     }
 
-    /// Adds entries that change nothing to every log, so many that a daemon writes its rows to disk when it starts: in order it keeps them in
-    /// memory and recovers them from the log. Gives the last entry of each group before them.
+    /// Appends enough blank entries to each log to make the daemon flush its rows at startup; normally it keeps them in
+    /// memory and recovers them from the log. Returns each group's previous last index.
     pub(super) fn lengthen(&self) -> Outcome<BTreeMap<GroupId, u64>> {
         let mut ends = BTreeMap::new();
         for group in &self.groups {
@@ -125,7 +125,7 @@ impl Folder {
         Ok(ends)
     }
 
-    /// Lets go of the folder. The thread that synced the log holds it a moment longer than the log itself.
+    /// Closes the folder and waits for the sync thread, which holds the database briefly after the log is dropped.
     pub(super) fn close(self) -> Outcome {
         let disk = Weak::clone(&self.disk);
         drop(self);
@@ -137,7 +137,7 @@ impl Folder {
         Ok(())
     }
 
-    /// Entries of a group from this one on.
+    /// Returns a group's entries starting at index `from`.
     fn entries(&self, group: GroupId, from: u64) -> Outcome<Vec<Record>> {
         let mut entries: Vec<Record> = Vec::new();
         loop {
@@ -159,8 +159,8 @@ impl Folder {
     }
 }
 
-/// Applies the log of `recorded` by today's machines, and compares every row of every group with those in `flushed`: a copy of that folder
-/// whose log was lengthened at `ends`, and on which another build then ran.
+/// Replays the log of `recorded` with the current state machines and compares all rows with `flushed`. That is a copy
+/// of the folder whose logs were padded after `ends` and then applied by another build.
 pub(super) fn compare(recorded: &Folder, flushed: &Folder, ends: &BTreeMap<GroupId, u64>) -> Outcome<Applied> {
     let mut applied = Applied::default();
     for (group, end) in ends {

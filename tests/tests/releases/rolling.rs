@@ -1,4 +1,5 @@
-//! Three nodes of an earlier release become today's, one at a time and under load. One goes back meanwhile, and what is new waits for the last.
+//! Tests a rolling upgrade of three nodes under load, including one rollback, and that new features wait for the last
+//! node.
 
 use std::path::Path;
 use std::time::Duration;
@@ -14,14 +15,14 @@ use bascule_tests::{Outcome, command, wait};
 use serde_json::Value;
 
 const SOURCE: &str = "test.upgrade";
-/// Between two puts of one producer: the test is long, and every event is accounted for.
+/// Pause between two puts of one producer. Limits the number of events to verify in this long test.
 const PAUSE: Duration = Duration::from_millis(200);
-/// What the command line ends with where the cluster refuses.
+/// The CLI's exit code when the cluster rejects a request.
 const REFUSED: i32 = 3;
-/// How long a build that is too old may take to find that out.
+/// How long an outdated build may take to detect that it is too old.
 const END_LIMIT: Duration = Duration::from_secs(30);
 
-/// Stops a node in order and starts it again as this program. Everybody is there again on return.
+/// Gracefully restarts a node with `program` and waits until the cluster is healthy.
 async fn replace(nodes: &mut Nodes, number: u64, program: &Path) -> Outcome {
     let node = nodes.node_mut(number)?;
     ensure!(node.terminate()?.success(), "node {number} did not end well:\n{}", node.log_end());
@@ -30,7 +31,7 @@ async fn replace(nodes: &mut Nodes, number: u64, program: &Path) -> Outcome {
     nodes.whole(FORM_LIMIT).await
 }
 
-/// Asks every node for what others lead: control calls, puts, and messages. `when` is a part of names.
+/// Sends control calls, puts and receives to every node to exercise forwarding. `when` makes resource names unique.
 async fn everybody_works(nodes: &Nodes, when: &str) -> Outcome {
     let mut control_index = 0;
     for number in nodes.numbers() {
@@ -61,7 +62,7 @@ async fn take_one(client: &Client, queue: &str) -> Outcome {
     client.delete(queue, receipts).await
 }
 
-/// Runs `bascule cluster WORDS` at a node: its exit code, and its answer or error.
+/// Runs a `bascule cluster` subcommand against a node. Returns the exit code and the JSON result or error.
 fn cluster(nodes: &Nodes, number: u64, program: &Path, words: &[&str]) -> Outcome<(Option<i32>, Value)> {
     run(nodes, number, program, &[&["cluster"][..], words].concat())
 }
@@ -77,7 +78,8 @@ fn run(nodes: &Nodes, number: u64, program: &Path, words: &[&str]) -> Outcome<(O
     Ok((said.code, serde_json::from_str(text).with_context(|| text.clone())?))
 }
 
-/// The released build is put back too late: it does not serve, harms nothing, and today's goes on where it was.
+/// Rolls back after the upgrade is finished. The released build must refuse to serve and leave the data usable by the
+/// current build.
 async fn too_late(nodes: &mut Nodes, number: u64, released: &Path, today: &Path) -> Outcome {
     let node = nodes.node_mut(number)?;
     ensure!(node.terminate()?.success(), "node {number} did not end well:\n{}", node.log_end());
@@ -108,7 +110,7 @@ async fn three_nodes_are_upgraded_under_load_and_one_goes_back_meanwhile() -> Ou
     everybody_works(&nodes, "gone-back").await?;
     replace(&mut nodes, first, &today).await?;
     replace(&mut nodes, control, &today).await?;
-    // So that today's build leads every group, and the released one follows.
+    // Drain the old node, so that the current build leads every group.
     let (code, said) = cluster(&nodes, first, &released.bascule, &["drain", &second.to_string()])?;
     ensure!(code == Some(0), "node {second} is not drained: {said}");
     everybody_works(&nodes, "one-old").await?;

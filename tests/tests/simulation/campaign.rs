@@ -1,4 +1,4 @@
-//! Seeds on several threads, each of which runs one at a time; a campaign of as many as fit, and what it says meanwhile.
+//! Runs seeds on a thread pool, and runs time-limited campaigns with progress reports.
 
 use std::collections::BTreeMap;
 use std::io::Write;
@@ -14,13 +14,13 @@ use super::plants::{PLANTS, Plant};
 use super::run::{Report, simulate};
 use super::seeds::told;
 
-/// Seeds that each planted fault gets in a campaign.
+/// Seeds per injected fault in a campaign.
 const PLANT_SEEDS: u64 = 25;
-/// Of so many seeds one is run twice, and must be the same history.
+/// Every nth seed is run twice to check determinism.
 const TWICE_EVERY: u64 = 50;
-/// How often a campaign says how far it is.
+/// Interval between progress reports.
 const PROGRESS: Duration = Duration::from_secs(30);
-/// A seed that takes longer than this does not end.
+/// A seed that takes longer than this counts as hung.
 const SEED_LIMIT: Duration = Duration::from_secs(900);
 
 type Work = Box<dyn Iterator<Item = (u64, Plant)> + Send>;
@@ -28,7 +28,7 @@ type Work = Box<dyn Iterator<Item = (u64, Plant)> + Send>;
 /// What the threads share.
 struct Shared {
     work: Mutex<Work>,
-    /// What each of them runs, and since when.
+    /// Each thread's current seed and its start time.
     running: Mutex<BTreeMap<usize, (u64, Instant)>>,
 }
 
@@ -49,8 +49,8 @@ impl Shared {
     }
 }
 
-/// Runs everything on so many threads, and hands over what came of it, in the order in which it ends. An error names a seed that does not
-/// end; its thread is left behind.
+/// Runs the work on `jobs` threads and passes on reports as they complete. Returns a hung seed as the error, and leaks
+/// its thread.
 pub(crate) fn run_all(jobs: usize, work: Work, mut heard: impl FnMut(Option<Report>)) -> Result<(), u64> {
     let shared = Arc::new(Shared { work: Mutex::new(work), running: Mutex::default() });
     let (done, reports) = mpsc::sync_channel(2 * jobs);
@@ -91,7 +91,7 @@ fn once_or_twice(seed: u64, plant: Plant) -> Report {
     report
 }
 
-/// How a campaign goes on while it does.
+/// Timing of a campaign's progress reports.
 struct Progress {
     began: Instant,
     said: Instant,
@@ -112,9 +112,9 @@ impl Progress {
     }
 }
 
-/// Every planted fault, and then as many seeds from `first` on as fit; writes the page of evidence.
+/// Runs every injected fault, then seeds starting at `first` until the time is up, and writes the report.
 pub(crate) fn campaign(first: u64, minutes: u64, jobs: usize) {
-    // What was built, whatever is committed while it runs.
+    // Read the commit now, since it may change during the run.
     let commit = commit();
     let mut sums = Sums::default();
     let mut progress = Progress::begin();

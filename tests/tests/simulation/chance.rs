@@ -1,11 +1,11 @@
-//! Everything that is left to chance follows from one seed.
+//! The seeded source of all randomness in a simulation.
 
 use parking_lot::Mutex;
 use std::sync::Arc;
 
 use bascule_model::ambient::{Entropy, NoEntropy};
 
-/// A stream of numbers. Clones share it.
+/// A random number generator. Clones share its state.
 #[derive(Clone)]
 pub(crate) struct Chance(Arc<Mutex<u64>>);
 
@@ -23,22 +23,22 @@ impl Chance {
         mixed ^ (mixed >> 31)
     }
 
-    /// From `least` up to and without `end`.
+    /// Returns a number in `least..end`.
     pub(crate) fn within(&self, least: u64, end: u64) -> u64 {
         least + self.number() % (end - least).max(1)
     }
 
-    /// True so many times in a thousand.
+    /// Returns true with a probability of `of` / 1,000.
     pub(crate) fn per_mille(&self, of: u64) -> bool {
         self.within(0, 1_000) < of
     }
 
-    /// One of them.
+    /// Picks a random element.
     pub(crate) fn pick<T: Copy>(&self, of: &[T]) -> T {
         of[usize::try_from(self.within(0, of.len() as u64)).unwrap()]
     }
 
-    /// A stream of its own.
+    /// Derives an independent generator.
     pub(crate) fn fork(&self) -> Self {
         Self::new(self.number())
     }

@@ -1,4 +1,4 @@
-//! Clients: they change and read queues by name, put events, and take messages out of a queue, over whichever node they reach.
+//! Simulated clients that manage queues, put events and consume messages through any running node.
 
 use std::collections::BTreeSet;
 use std::future::Future;
@@ -27,14 +27,14 @@ use super::node::Node;
 use super::plants::Plant;
 use super::rows::NodeRows;
 
-/// The queue that direct targets lead to.
+/// The uid of the queue used by direct targets.
 pub(crate) const QUEUE: u64 = 50;
 const NAMES: u64 = 4;
 
-/// The nodes of a simulation, as clients and the nemesis find them.
+/// The simulated nodes, shared by the clients and the nemesis.
 pub(crate) type Nodes = Arc<Mutex<Vec<Node>>>;
 
-/// What every client has.
+/// The state of a simulated client.
 #[derive(Clone)]
 pub(crate) struct Client {
     pub(crate) number: u64,
@@ -46,7 +46,7 @@ pub(crate) struct Client {
     pub(crate) over: Arc<AtomicBool>,
 }
 
-/// A node that answers, and what tells that it went down.
+/// A handle to a running node, with a notification of its crash.
 pub(crate) struct Reached {
     pub(crate) node: NodeId,
     pub(crate) groups: Arc<Groups>,
@@ -55,7 +55,7 @@ pub(crate) struct Reached {
 }
 
 impl Reached {
-    /// The answer, or `None` if the node goes down before.
+    /// Awaits `work`. Returns `None` if the node crashes first.
     pub(crate) async fn ask<T>(&self, work: impl Future<Output = T>) -> Option<T> {
         let gone = self.gone.notified();
         tokio::select! {
@@ -71,7 +71,7 @@ fn unknown(group: GroupId) -> ProposeError {
 }
 
 impl Client {
-    /// Some node that runs.
+    /// Picks a random running node.
     pub(crate) fn reach(&self) -> Option<Reached> {
         let nodes = self.nodes.lock();
         let up: Vec<&Node> = nodes.iter().filter(|node| node.running.is_some()).collect();
@@ -110,7 +110,7 @@ impl Client {
         }
     }
 
-    /// One change; whoever does not know how it went asks again by the same request id, now and then.
+    /// Makes one change. If the outcome is unknown, sometimes retries with the same request id.
     async fn change(&self, name: u64, wish: Wish, request: &str) -> (NodeId, Told) {
         let name = format!("q{name}");
         let kind = match wish {
@@ -181,7 +181,7 @@ impl Client {
         }
     }
 
-    /// Without a token: tried again only if it is certain that nothing was written.
+    /// Puts without an idempotency token, retrying only if nothing was written.
     async fn put_once(&self, command: shard::Command) -> Acked {
         for _ in 0..8 {
             let Some(reached) = self.reach() else { break };
@@ -201,7 +201,7 @@ impl Client {
         Acked::No
     }
 
-    /// With a token: tried again whatever became of it, always in the same group.
+    /// Puts with an idempotency token, retrying after any failure and always in the same group.
     async fn put_keyed(&self, event: [u8; 16], command: shard::Command) -> Acked {
         let group = self.shards[usize::from(event[0]) % self.shards.len()];
         let mut worst = Acked::No;

@@ -1,4 +1,4 @@
-//! Time: one paused clock for all, and what each node's own clocks make of it.
+//! Simulated time: one global paused clock, and per-node clocks derived from it.
 
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use bascule_model::time::{BootMillis, Millis};
 /// Milliseconds since the Unix epoch at which every simulation begins.
 const EPOCH_MS: u64 = 1_700_000_000_000;
 
-/// The time that tokio moves.
+/// Tokio's virtual time.
 #[derive(Clone, Copy)]
 pub(crate) struct Time(tokio::time::Instant);
 
@@ -24,11 +24,11 @@ impl Time {
     }
 }
 
-/// One node's clocks. The wall's may jump and run fast or slow; the boot clock is true. Clones share it.
+/// One node's clocks, shared by clones. The wall clock may jump and drift; the boot clock is exact.
 #[derive(Clone)]
 pub(crate) struct NodeClock {
     time: Time,
-    /// How far the wall's clock is off, milliseconds, and by how many millionths it runs fast.
+    /// The wall clock's offset in milliseconds and its drift in parts per million.
     wall: Arc<Mutex<(i64, i64)>>,
 }
 
@@ -55,7 +55,7 @@ impl Clock for NodeClock {
     }
 }
 
-/// The clock of the thread that syncs logs: it stands, so that nothing depends on when that thread has its turn.
+/// A frozen clock for the log sync thread, so that results do not depend on thread scheduling.
 pub(crate) struct Standing;
 
 impl Clock for Standing {

@@ -1,4 +1,4 @@
-//! A node's disk: the log database and the marker in one order of writes, of which a crash keeps what was synced and some more.
+//! A simulated disk for the log database and marker file; a crash keeps all synced writes and some unsynced ones.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -20,7 +20,7 @@ type Rows = BTreeMap<Vec<u8>, Vec<u8>>;
 enum Write {
     Log(Vec<Change>),
     Marker(usize, Vec<u8>),
-    /// Everything before it was asked to be on disk.
+    /// A request to sync all earlier writes.
     Sync(u64),
 }
 
@@ -28,7 +28,7 @@ enum Write {
 struct State {
     rows: Rows,
     marker: Option<Vec<u8>>,
-    /// What is surely on disk.
+    /// The rows that are durable.
     safe_rows: Rows,
     safe_marker: Option<Vec<u8>>,
     tail: VecDeque<Write>,
@@ -64,7 +64,7 @@ fn apply(rows: &mut Rows, batch: &[Change]) {
     }
 }
 
-/// How many writes of the tail are left: all before the first of the log's that a start does not read any more.
+/// Returns how many unsynced writes survive: those before the first log write that recovery cannot read.
 fn kept(tail: &VecDeque<Write>, chance: &Chance) -> u64 {
     let logs = tail.iter().enumerate().filter_map(|(at, write)| match write {
         Write::Log(changes) => Some((at, length(changes))),
@@ -86,12 +86,12 @@ fn patch(file: &mut Option<Vec<u8>>, offset: usize, bytes: &[u8]) {
 pub(crate) struct NodeDisk(Arc<Mutex<State>>);
 
 impl NodeDisk {
-    /// The number of the last sync that was asked for.
+    /// Returns the number of the latest requested sync.
     pub(crate) fn asked(&self) -> u64 {
         self.0.lock().syncs
     }
 
-    /// That sync has come to its end.
+    /// Completes the sync `number`.
     pub(crate) fn synced(&self, number: u64) {
         let mut state = self.0.lock();
         while state.tail.iter().any(|write| matches!(write, Write::Sync(other) if *other <= number)) {
@@ -99,15 +99,15 @@ impl NodeDisk {
         }
     }
 
-    /// What is left after a crash: what was synced, and of the rest what a start still reads once pages of it are zeros, records torn
-    /// and files short. The old run's writes go nowhere from now on.
+    /// Returns the disk after a crash: synced data, plus the unsynced writes that survive zeroed pages, torn records
+    /// and truncation. Later writes through the old handle have no effect.
     pub(crate) fn crash(&self, chance: &Chance) -> Self {
         let mut state = self.0.lock();
         state.dead = true;
         let mut rows = state.safe_rows.clone();
         let mut marker = state.safe_marker.clone();
         let kept = kept(&state.tail, chance);
-        // The marker is not synced with the log: it may stay behind.
+        // The marker is not synced with the log, so it may lag.
         let marked = if chance.per_mille(500) { kept } else { chance.within(0, kept + 1) };
         for (at, write) in state.tail.iter().enumerate().take(usize::try_from(kept).unwrap()) {
             match write {
@@ -117,7 +117,7 @@ impl NodeDisk {
                     let half = usize::try_from(chance.within(0, bytes.len() as u64)).unwrap();
                     let mut torn = bytes.clone();
                     torn[half..].fill(0);
-                    // The rest had not reached the disk, and is as it was or zeros.
+                    // The rest of a torn write is either zeros or the old content.
                     patch(&mut marker, *offset, if chance.per_mille(500) { &torn } else { &torn[..half] });
                 }
                 Write::Marker(..) | Write::Sync(_) => {}
@@ -216,7 +216,7 @@ impl SlotFile for MarkerOf {
         Ok(())
     }
 
-    /// What the marker says is in the log by then, so that the log's writes before it are on disk as well.
+    /// The marker only describes durable log entries, so earlier log writes become durable too.
     fn sync(&mut self) -> io::Result<()> {
         let mut state = self.0.0.lock();
         if state.dead {
@@ -229,7 +229,7 @@ impl SlotFile for MarkerOf {
     }
 }
 
-/// Seals nothing: what is on these disks is looked at by nobody.
+/// No-op encryption for simulated disks.
 pub(crate) struct Clear;
 
 impl Seal for Clear {

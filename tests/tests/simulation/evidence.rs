@@ -1,4 +1,4 @@
-//! The page that a campaign of seeds writes: what was run, and what was found.
+//! Writes the report of a simulation campaign.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -8,12 +8,12 @@ use std::thread::available_parallelism;
 use super::plants::Plant;
 use super::run::Report;
 
-/// Failures that were found by earlier runs, by hand.
+/// Notes on the failures that earlier runs found.
 const NOT_COVERED: &str = include_str!("not_covered.md");
-/// Failed seeds that the page tells of.
+/// Maximum failed seeds listed in the report.
 const TOLD_LIMIT_SEEDS: usize = 50;
 
-/// How a planted fault was found.
+/// Detection statistics for an injected fault.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Found {
     pub(crate) plant: Plant,
@@ -43,7 +43,7 @@ impl Found {
     }
 }
 
-/// What found it, in a word.
+/// Returns the name of the check that reported a violation.
 fn finder(wrong: &str) -> &'static str {
     let names = ["I1", "I2", "I3", "I4", "I5", "I6", "I10", "fencing", "one leader", "queue"];
     let named = names.into_iter().find(|name| wrong.starts_with(&format!("{name}: ")));
@@ -82,7 +82,7 @@ impl Sums {
         }
     }
 
-    /// A seed that was given up.
+    /// Records a hung seed.
     pub(crate) fn does_not_end(&mut self, seed: Option<u64>) {
         self.failed.extend(seed.map(|seed| (seed, format!("seed {seed} does not end"))));
     }
@@ -91,13 +91,13 @@ impl Sums {
         self.failed.values().map(String::as_str).collect()
     }
 
-    /// In one line.
+    /// Returns a one-line progress summary.
     pub(crate) fn so_far(&self, took_s: u64) -> String {
         let (seeds, failed) = (self.seeds, self.failed.len());
         format!("{seeds} seeds, {} a minute, {failed} failed", seeds as u64 * 60 / took_s.max(1))
     }
 
-    /// Writes `docs/evidence/simulation.md`; `asked` is the first seed, the minutes and the jobs.
+    /// Writes the report. `asked` holds the first seed, the minutes and the number of jobs.
     pub(crate) fn write(&self, commit: &str, asked: (u64, u64, usize), took_s: u64, found: &[Found]) {
         let (first, minutes, jobs) = asked;
         let mut page = String::from(HEAD);
@@ -154,7 +154,7 @@ fn least(sum: usize, least: Option<usize>) -> String {
     format!("{sum}, no seed fewer than {}", least.unwrap_or_default())
 }
 
-/// What is checked out, and how much beside it.
+/// Describes the current commit and any uncommitted changes.
 pub(crate) fn commit() -> String {
     let git = |words: &[&str]| {
         let out = Command::new("git").args(words).output().ok()?;

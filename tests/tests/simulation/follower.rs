@@ -1,4 +1,4 @@
-//! A leader's deliveries, by production's book and readings, to a receiver that writes down what came.
+//! Runs a leader's deliveries with the production delivery state and loader, against a recording receiver.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -29,7 +29,7 @@ use super::chance::Chance;
 use super::clock::NodeClock;
 use super::rows::NodeRows;
 
-/// Open attempts and outcomes that are not committed, a group.
+/// Maximum in-flight attempts and uncommitted outcomes per group.
 pub(crate) const UNCONFIRMED_LIMIT: usize = 8;
 /// Rule → its targets.
 pub(crate) const RULES: [(u64, &[u64]); 2] = [(10, &[11, 12]), (20, &[21])];
@@ -64,7 +64,7 @@ impl Lookup for Rules {
     }
 }
 
-/// One thing that a target was sent.
+/// One delivery to a target.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Came {
     pub(crate) event: [u8; 16],
@@ -75,7 +75,7 @@ pub(crate) struct Came {
     pub(crate) at_ms: u64,
 }
 
-/// Writes down what targets were sent. Clones share it.
+/// Records deliveries. Clones share the records.
 #[derive(Clone, Default)]
 pub(crate) struct Receiver(Arc<Mutex<Vec<Came>>>);
 
@@ -85,7 +85,7 @@ impl Receiver {
     }
 }
 
-/// The leads of one node, and what its follower has not looked at yet.
+/// The groups that a node leads, and the changes that its delivery workers have not processed yet.
 #[derive(Default)]
 pub(crate) struct Leading {
     terms: Mutex<BTreeMap<GroupId, u64>>,
@@ -124,7 +124,7 @@ impl Leading {
     }
 }
 
-/// What a follower is begun with.
+/// The dependencies of a delivery worker.
 #[derive(Clone)]
 pub(crate) struct Begin {
     pub(crate) node: NodeId,
@@ -148,7 +148,7 @@ struct Follower {
     next_commands: Millis,
 }
 
-/// Follows one group in one term.
+/// Runs the deliveries of one group for one term.
 pub(crate) async fn run(begin: Begin, group: GroupId, term: u64) {
     while begin.now.still(group, term) {
         let now = begin.groups.time(group, term);
@@ -170,7 +170,7 @@ impl Follower {
         self.begin.groups.time(self.group, self.term)
     }
 
-    /// `None` if the book is to be begun anew.
+    /// Returns `None` if the delivery state must be rebuilt.
     async fn follow(mut self) -> Option<()> {
         while self.begin.now.still(self.group, self.term) {
             self.step()?;
@@ -220,7 +220,7 @@ impl Follower {
         Some(())
     }
 
-    /// Most are taken soon, some late, some not, and a few are refused for good.
+    /// Simulates an attempt. Most succeed quickly, some slowly, some fail, and a few fail permanently.
     fn attempt(&self, start: Start) -> Pending<'static, (Start, Attempted)> {
         let (begin, group, term) = (self.begin.clone(), self.group, self.term);
         let takes_ms = match begin.chance.within(0, 100) {

@@ -1,4 +1,4 @@
-//! What clients asked and were answered, in one order.
+//! The ordered history of client requests and responses.
 
 use std::collections::BTreeSet;
 use std::io::Write;
@@ -11,38 +11,38 @@ use bascule_model::uid::{GroupId, NodeId};
 
 use super::clock::Time;
 
-/// What a client wants of a queue by name.
+/// An operation on a named queue.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Wish {
-    /// It is to be there with this setting.
+    /// Creates the queue with this setting.
     Create(u64),
-    /// It is to go.
+    /// Deletes the queue.
     Delete,
-    /// What is there.
+    /// Reads the queue.
     Read,
 }
 
-/// What it was told.
+/// The result of an operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Told {
-    /// It is there, or was, under this uid.
+    /// The queue with this uid was created or deleted.
     Done(u64),
-    /// It is there with another setting.
+    /// The queue exists with a different setting.
     Exists,
-    /// It is not there.
+    /// The queue does not exist.
     Missing,
-    /// A read: uid and setting.
+    /// The uid and setting that a read returned.
     Found(u64, u64),
-    /// Nothing was done.
+    /// The operation was not executed.
     Nothing,
-    /// It may have been done or not, or is done later.
+    /// The operation may have taken effect, or may still do so.
     Unknown,
 }
 
-/// A call to the control group, with the places of its beginning and end in the order of all that happened.
+/// A call to the control group, with logical start and end times.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Call {
-    /// Over which node, for people.
+    /// The node that was called. Only for debug output.
     #[expect(dead_code, reason = "read where the call is printed")]
     pub(crate) node: NodeId,
     pub(crate) name: u64,
@@ -55,11 +55,11 @@ pub(crate) struct Call {
 /// How a put ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Acked {
-    /// In this group, under this sequence; zero for one that was told of its first try.
+    /// Acknowledged with this group and sequence number. The sequence is zero for a deduplicated retry.
     Yes(GroupId, u64),
     /// Certainly not written.
     No,
-    /// Nobody knows.
+    /// The event may or may not be stored.
     Unknown,
 }
 
@@ -79,9 +79,9 @@ pub(crate) struct Put {
 /// What a consumer saw of a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Seen {
-    /// Handed out by a call that began there.
+    /// Received by a call that started at this logical time.
     Received(u64),
-    /// Its deletion was confirmed there.
+    /// Deletion was confirmed at this logical time.
     Deleted(u64),
 }
 
@@ -98,7 +98,7 @@ struct State {
 #[derive(Clone)]
 pub(crate) struct History {
     time: Time,
-    /// Whether each line is shown when it comes.
+    /// Whether lines are printed as they are recorded.
     traced: bool,
     state: Arc<Mutex<State>>,
 }
@@ -109,7 +109,7 @@ impl History {
         Self { time, traced, state: Arc::default() }
     }
 
-    /// The next place in the order of all that happens.
+    /// Advances the logical clock and returns its value.
     pub(crate) fn place(&self) -> u64 {
         let mut state = self.state.lock();
         state.next += 1;
@@ -131,7 +131,7 @@ impl History {
         self.state.lock().seen.push((event, seen));
     }
 
-    /// Something else that happened.
+    /// Records a free-form line.
     pub(crate) fn line(&self, text: &str) {
         let line = format!("{} {text}", self.time.ms());
         if self.traced {

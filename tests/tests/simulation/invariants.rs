@@ -1,8 +1,8 @@
-//! What must hold of every history, whatever happened in it: one file for each.
+//! The invariants that every history must satisfy, one per file.
 //!
 //! In: the history, what arrived, and the rows of all nodes after everything was healed.
-//! Out: what is wrong, in words.
-//! Never: a look at how it came to that.
+//! Out: a description of each violation.
+//! Never: inspecting intermediate node state.
 
 mod delivered;
 mod fenced;
@@ -23,10 +23,10 @@ use super::run::Scene;
 
 pub(crate) use replicas::behind;
 
-/// Looks at a scene, and says what is wrong.
+/// Checks a finished simulation and returns the violations.
 type Check = fn(&Scene) -> Vec<String>;
 
-/// Everything that is wrong.
+/// Runs all checks and returns the violations.
 pub(crate) fn all(scene: &Scene) -> Vec<String> {
     let checks: [(&str, Check); 9] = [
         ("I1", delivered::check),
@@ -45,7 +45,7 @@ pub(crate) fn all(scene: &Scene) -> Vec<String> {
     checks.iter().flat_map(named).collect()
 }
 
-/// The rows of a group as its leader has them; of the node that has applied most, if nobody leads.
+/// Returns the group leader's rows, or those of the most advanced replica if there is no leader.
 pub(crate) fn leaders_rows(scene: &Scene, group: GroupId) -> Option<Arc<InMemory>> {
     let nodes = scene.client.nodes.lock();
     let running = nodes.iter().filter_map(|node| node.running.as_ref());

@@ -1,10 +1,10 @@
-//! What a queue's name holds between calls of the control group, for the search of an order that fits them.
+//! The sequential model of a named queue, for the linearizability checker.
 
 use bascule_tests::linear;
 
 use super::history::{Call, Told, Wish};
 
-/// What is there under a name. A uid that nobody was told is unknown until somebody is.
+/// The state of a queue name. The uid is unknown until a response reveals it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
 pub(crate) enum There {
     #[default]
@@ -12,7 +12,7 @@ pub(crate) enum There {
     Queue(Option<u64>, u64),
 }
 
-/// What is there after the call, if what it was told fits.
+/// Returns the state after the call, or `None` if its result is impossible.
 fn after(call: &Call, there: There) -> Option<There> {
     let is = |known: Option<u64>, uid: u64| known.is_none_or(|known| known == uid);
     match (call.wish, call.told, there) {
@@ -50,7 +50,7 @@ impl linear::Call for Call {
     }
 }
 
-/// The calls about one name that fit no order, if they do not.
+/// Checks that the calls on one name are linearizable.
 pub(crate) fn check(calls: &[Call]) -> Result<(), String> {
     let calls: Vec<Call> = calls.iter().copied().filter(|call| call.told != Told::Nothing).collect();
     linear::check(&calls)
@@ -78,11 +78,11 @@ mod tests {
             ),
             // Read after a deletion that was confirmed.
             (&[(Create(1), 1, 2, Done(7)), (Delete, 3, 4, Done(7)), (Read, 5, 6, Found(7, 1))], false),
-            // The same at the same time.
+            // The same read, concurrent with the deletion.
             (&[(Create(1), 1, 2, Done(7)), (Delete, 3, 6, Done(7)), (Read, 4, 5, Found(7, 1))], true),
-            // Two that read at once and see it come and go again.
+            // Two reads during a create see the queue appear and disappear.
             (&[(Create(1), 1, 9, Done(7)), (Read, 2, 3, Found(7, 1)), (Read, 4, 5, Missing)], false),
-            // Unknown may come late, or never.
+            // A call with an unknown outcome may take effect late, or never.
             (&[(Create(1), 1, 2, Unknown), (Read, 3, 4, Missing), (Read, 5, 6, Found(3, 1))], true),
             (&[(Create(1), 1, 2, Unknown), (Read, 3, 4, Missing)], true),
             (&[(Create(1), 1, 2, Unknown), (Read, 3, 4, Found(3, 1)), (Read, 5, 6, Found(4, 1))], false),

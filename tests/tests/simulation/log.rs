@@ -1,4 +1,4 @@
-//! The port `Log` over storage's own logs: each sync takes as long as the disk of its node takes, and its end may never come.
+//! Implements the `Log` port with the real storage logs, and syncs that are delayed or never complete.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -19,15 +19,15 @@ use super::clock::Time;
 use super::disk::NodeDisk;
 use super::plants::Plant;
 
-/// Syncs on their way at once.
+/// Maximum syncs in flight.
 const OPEN_LIMIT_SYNCS: usize = 4_096;
 
 /// How slow a node's disk is, which the nemesis changes.
 #[derive(Default)]
 pub(crate) struct Slowness {
-    /// A sync takes up to this, milliseconds.
+    /// Maximum sync latency in milliseconds.
     pub(crate) most_ms: AtomicU64,
-    /// No sync ends before that time of the simulation: the node stands still.
+    /// No sync completes before this simulated time, which stalls the node.
     pub(crate) still_until_ms: AtomicU64,
 }
 
@@ -47,7 +47,7 @@ pub(crate) struct SlowLogs {
     slowness: Arc<Slowness>,
     up: Arc<AtomicBool>,
     plant: Plant,
-    /// For the planted loss: the groups that voted since the start. Of the others no vote is known.
+    /// For the lost-vote fault: the groups that have voted since startup. The others report no vote.
     voted: Mutex<BTreeSet<GroupId>>,
     queue: mpsc::Sender<Sync>,
 }
@@ -73,7 +73,7 @@ impl SlowLogs {
         Err(LogError::Poisoned { why: "the node is down".to_owned() })
     }
 
-    /// Storage syncs in the call; when the disk of this node is done with it is said later.
+    /// Syncs immediately in storage, but reports completion only after the simulated latency.
     fn in_step(
         &self,
         synced: Synced,

@@ -1,4 +1,4 @@
-//! What goes wrong: faults by chance, each for a while, several at once; and how everything is made whole again.
+//! Injects random, possibly overlapping faults, and heals the cluster afterwards.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
@@ -24,7 +24,7 @@ use super::node::{Ground, Node};
 
 pub(crate) const CALM: Weather = Weather { delay_us: (200, 3_000), lost_per_mille: 0 };
 
-/// After this an admission of which nobody heard has come to something, or to nothing.
+/// After this time, a node admission with an unknown outcome has either committed or failed.
 const ADMITTED_BY: Duration = Duration::from_secs(3);
 
 /// A fault.
@@ -81,12 +81,12 @@ impl Nemesis {
         self.client.nodes.lock().iter_mut().find(|node| node.id == id).map(work)
     }
 
-    /// Waits some time.
+    /// Sleeps for a random time in the given range.
     async fn wait(&self, from_ms: u64, to_ms: u64) {
         tokio::time::sleep(Duration::from_millis(self.chance.within(from_ms, to_ms))).await;
     }
 
-    /// Hurts until the count is full; with `overlap`, some faults last while the next ones begin.
+    /// Injects `count` faults. With `overlap`, some are still active when the next ones start.
     pub(crate) async fn run(&mut self, count: usize, membership: bool, overlap: bool) -> Result<(), JoinError> {
         let mut lasting = Vec::new();
         for number in 0..count {
@@ -177,7 +177,7 @@ impl Nemesis {
         }
     }
 
-    /// Who leads some group.
+    /// Returns the leader of a random group.
     fn leader(&self) -> Option<NodeId> {
         let nodes = self.client.nodes.lock();
         let group = self.chance.within(0, self.ground.shards.len() as u64 + 1);
@@ -199,7 +199,7 @@ impl Nemesis {
         }
     }
 
-    /// Starts a node, out of the list while it starts so that others may look at the list.
+    /// Starts a node. Removes it from the list meanwhile, so that the list is not locked during startup.
     pub(crate) async fn start(&self, id: NodeId) {
         let mut node = {
             let mut nodes = self.client.nodes.lock();
@@ -220,13 +220,13 @@ impl Nemesis {
     async fn stop_and_start(&self, id: NodeId) {
         let groups = self.with(id, |node| node.running.as_ref().map(|running| running.groups.clone())).flatten();
         if let Some(groups) = groups {
-            // Whatever hangs is cut short, as a supervisor does.
+            // Abort a hanging shutdown, as a supervisor would.
             let _ = tokio::time::timeout(Duration::from_secs(5), groups.stop()).await;
         }
         self.crash(&[id], 50, 1_000).await;
     }
 
-    /// Cuts what a node says, and what it hears.
+    /// Cuts a node's outgoing traffic, incoming traffic, or both.
     fn cut(&self, ids: &[NodeId], victim: NodeId, (out, into): (bool, bool)) {
         for other in ids.iter().filter(|other| **other != victim) {
             self.ground.network.cut(victim, *other, out);
@@ -243,7 +243,7 @@ impl Nemesis {
         answer.map_err(|error| format!("by node {}: {error}", reached.node.0))
     }
 
-    /// Another node joins, with no log.
+    /// Joins a new node with an empty log.
     pub(crate) async fn join(&self) -> Result<NodeId, String> {
         let token = format!("t{}", self.chance.within(0, 1_000_000_000));
         let secret_hash = Bytes::from(vec![7; 32]);
@@ -269,14 +269,14 @@ impl Nemesis {
         Ok(id)
     }
 
-    /// A node is to give up what it has, if the others are enough.
+    /// Asks a node to leave, which it does if enough others remain.
     async fn leave(&self, id: NodeId) {
         let change = ChangeNode { node: id.0, state: NodeState::Leaving.into() };
         let answer = self.propose(Kind::ChangeNode(change)).await;
         self.client.history.line(&format!("node {} leaves: {:?}", id.0, answer.map(|reply| reply.outcome)));
     }
 
-    /// Everything is whole again.
+    /// Undoes all faults.
     pub(crate) async fn heal(&self) {
         self.ground.network.set_weather(CALM);
         let ids = self.ids();
@@ -290,7 +290,7 @@ impl Nemesis {
         for id in ids {
             self.start(id).await;
         }
-        // What was on its way to a log is written by then, or never.
+        // Wait until in-flight proposals have committed or failed.
         tokio::time::sleep(ADMITTED_BY).await;
         for id in self.unheard() {
             let clock = NodeClock::new(self.time, 0, 0);
@@ -299,7 +299,7 @@ impl Nemesis {
         }
     }
 
-    /// Nodes that were admitted while whoever asked for it heard nothing: somebody sees them in the list and starts them.
+    /// Returns nodes that were admitted although the requester got no response. They still need to be started.
     fn unheard(&self) -> BTreeSet<NodeId> {
         let nodes = self.client.nodes.lock();
         let running = nodes.iter().filter_map(|node| node.running.as_ref());
@@ -310,7 +310,7 @@ impl Nemesis {
     }
 }
 
-/// What a node says of itself.
+/// Builds the details that a node advertises.
 pub(crate) fn facts(name: &str) -> NodeFacts {
     NodeFacts {
         address: format!("{name}:6473"),

@@ -1,6 +1,6 @@
-//! The network between nodes: ordered streams that are slow, stall and break, and calls whose answer may never come.
+//! The simulated network, with delays, stalls, broken streams and lost responses.
 //!
-//! As TCP under TLS has it: nothing comes twice, nothing overtakes within a stream, and a stream that broke never goes on.
+//! As with TLS over TCP, a stream never duplicates or reorders messages, and never resumes after it breaks.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -27,18 +27,18 @@ use bascule_statemachine::ports::propose::Change;
 use super::chance::Chance;
 use super::plants::Plant;
 
-/// Messages of one stream on their way.
+/// Maximum messages in flight per stream.
 const STREAM_LIMIT_MESSAGES: usize = 32;
-/// How long somebody waits for a packet that was lost before the connection counts as broken.
+/// How long a connection may stall before it counts as broken.
 const STALL_LIMIT: Duration = Duration::from_secs(8);
-/// How many snapshots of a thousand that arrive do so in part.
+/// The share of snapshot transfers that are interrupted, per thousand.
 const SNAPSHOT_BREAKS_PER_MILLE: u64 = 400;
 
 /// One direction between two nodes.
 #[derive(Default)]
 struct Link {
     cut: Mutex<bool>,
-    /// Connections over it break when this moves.
+    /// The link's generation. Incrementing it breaks all open connections.
     age: Mutex<u64>,
     changed: Notify,
 }
@@ -53,7 +53,7 @@ impl Link {
         self.changed.notify_waiters();
     }
 
-    /// Returns once packets pass; `false` if the connection broke before.
+    /// Waits until the link is up. Returns false if the connection breaks first.
     async fn passes(&self, age: u64) -> bool {
         loop {
             let changed = self.changed.notified();
@@ -78,16 +78,16 @@ impl Link {
     }
 }
 
-/// How slow packets are now.
+/// The current latency and loss rate.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Weather {
-    /// From and to how many microseconds.
+    /// Minimum and maximum delay in microseconds.
     pub(crate) delay_us: (u64, u64),
-    /// Calls in a thousand whose packets are lost for good.
+    /// The share of calls that are lost, per thousand.
     pub(crate) lost_per_mille: u64,
 }
 
-/// What a voter said in a term: at most one name.
+/// Maps (group, term, voter) to the candidate that got the vote.
 pub(crate) type Votes = BTreeMap<(u32, u64, NodeId), u64>;
 
 struct State {
@@ -113,7 +113,7 @@ impl Network {
         Self { state: Arc::new(Mutex::new(state)), chance, plant }
     }
 
-    /// One node's end of it.
+    /// Returns a node's network endpoint.
     pub(crate) fn end(&self, node: NodeId) -> Arc<dyn Peers> {
         Arc::new(End { node, network: self.clone() })
     }
@@ -122,7 +122,7 @@ impl Network {
         self.state.lock().up.insert(node, groups);
     }
 
-    /// The node is gone: everything that it has open breaks.
+    /// Disconnects a node and breaks all its connections.
     pub(crate) fn unplug(&self, node: NodeId) {
         let links: Vec<Arc<Link>> = {
             let mut state = self.state.lock();
@@ -133,7 +133,7 @@ impl Network {
         links.iter().for_each(|link| link.breaks());
     }
 
-    /// Lets packets of one direction through, or not.
+    /// Blocks or unblocks one direction of a link.
     pub(crate) fn cut(&self, from: NodeId, to: NodeId, cut: bool) {
         let link = self.link(from, to);
         *link.cut.lock() = cut;
@@ -150,7 +150,7 @@ impl Network {
         self.state.lock().weather = weather;
     }
 
-    /// Voters that gave two votes in one term, in words.
+    /// Describes each voter that voted twice in a term.
     pub(crate) fn voted_twice(&self) -> Vec<String> {
         self.state.lock().twice.clone()
     }
@@ -199,7 +199,7 @@ fn broken(peer: NodeId, why: &str) -> PeerError {
 }
 
 impl End {
-    /// One call: there, done there whether anybody waits or not, and back.
+    /// Simulates an RPC. The peer executes it even if the caller stops waiting.
     async fn call<T: Send + 'static>(
         &self,
         peer: NodeId,
@@ -207,7 +207,7 @@ impl End {
     ) -> Result<T, PeerError> {
         let network = &self.network;
         if !network.state.lock().up.contains_key(&self.node) {
-            // A node without power asks for nothing; what is left of it here must not spin.
+            // Sleep, so that leftover tasks of a crashed node do not spin.
             sleep(STALL_LIMIT).await;
             return Err(PeerError::Unreachable { peer, why: "this node is down".to_owned() });
         }
@@ -230,7 +230,7 @@ impl End {
         let (done, result) = oneshot::channel();
         let work = work(groups);
         tokio::spawn(async move {
-            // Who asked may have gone away.
+            // The caller may have gone away.
             let _ = done.send(work.await);
         });
         let result = tokio::select! {
@@ -246,7 +246,7 @@ impl End {
         result
     }
 
-    /// What comes in on one side goes out on the other, later and in order, until the connection breaks.
+    /// Forwards messages in order and with a delay, until the connection breaks.
     fn carry<T: Send + 'static>(&self, from: NodeId, to: NodeId, mut messages: Flow<T>) -> Flow<T> {
         let (network, link) = (self.network.clone(), self.network.link(from, to));
         let age = link.age();
@@ -282,7 +282,7 @@ impl End {
         }))
     }
 
-    /// A liar in the follower's name.
+    /// Injected fault: fabricates the follower's acknowledgements.
     fn lies(&self, peer: NodeId, requests: Flow<AppendRequest>) -> Flow<Result<AppendAnswer, PeerError>> {
         let there = self.carry(self.node, peer, requests);
         Box::pin(there.map(|request| {
@@ -300,7 +300,7 @@ impl Peers for End {
     ) -> Pending<'_, Result<Flow<Result<AppendAnswer, PeerError>>, PeerError>> {
         Box::pin(async move {
             let network = &self.network;
-            // A connection takes its time, also where nobody listens.
+            // Connecting takes time, even if the peer is down.
             sleep(network.delay()).await;
             let groups = network.find(peer)?;
             if network.find(self.node).is_err() {
@@ -356,7 +356,8 @@ impl Peers for End {
         let node = self.node;
         Box::pin(async move {
             let mut parts: Vec<_> = parts.collect().await;
-            // Behind the head and before the last: what has come stays there, and the sender goes on behind it.
+            // Break between the header and the last part. The receiver keeps what arrived, and the sender resumes from
+            // there.
             let breaks = parts.len() > 1 && self.network.chance.per_mille(SNAPSHOT_BREAKS_PER_MILLE);
             if breaks {
                 let last = parts.len() as u64;

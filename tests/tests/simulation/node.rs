@@ -37,7 +37,7 @@ use super::rows::{Copies, NodeRows};
 
 pub(crate) const CLUSTER: ClusterId = ClusterId([9; 16]);
 
-/// What every node of a simulation stands on.
+/// The environment shared by all simulated nodes.
 #[derive(Clone)]
 pub(crate) struct Ground {
     pub(crate) time: Time,
@@ -50,7 +50,7 @@ pub(crate) struct Ground {
     pub(crate) leads: Arc<Leads>,
 }
 
-/// Who said to lead what in which term.
+/// Records which node claimed leadership of each group and term.
 #[derive(Default)]
 pub(crate) struct Leads {
     of: Mutex<BTreeMap<(GroupId, u64), NodeId>>,
@@ -65,18 +65,18 @@ impl Leads {
         }
     }
 
-    /// Terms with two leaders, in words.
+    /// Describes each term that had two leaders.
     pub(crate) fn twice(&self) -> Vec<String> {
         self.twice.lock().clone()
     }
 }
 
-/// A node that runs.
+/// A running node.
 pub(crate) struct Running {
     pub(crate) groups: Arc<Groups>,
     pub(crate) rows: NodeRows,
     pub(crate) up: Arc<AtomicBool>,
-    /// Told when it crashes.
+    /// Notified when the node crashes.
     pub(crate) gone: Arc<Notify>,
     disk: NodeDisk,
     tasks: Arc<Tasks>,
@@ -93,7 +93,7 @@ impl Spawn for Tasks {
         tasks.push(tokio::spawn(work).abort_handle());
     }
 
-    /// Ends at once, and is waited for: the logs sync in step.
+    /// Waits for the work to finish, so that log syncs stay deterministic.
     fn block(&self, _: TaskKind, work: Box<dyn FnOnce() + Send>) {
         std::thread::spawn(work).join().unwrap();
     }
@@ -106,7 +106,7 @@ impl Views for NoView {
     fn applied(&self, _: ControlIndex, _: Vec<state::Effect>) {}
 }
 
-/// Starts a follower for each lead of a group.
+/// Starts a delivery worker whenever the node becomes a group's leader.
 struct Following {
     node: NodeId,
     ground: Ground,
@@ -137,7 +137,7 @@ impl Follow for Following {
     }
 }
 
-/// A place where a node runs or does not.
+/// A simulated node, running or stopped.
 pub(crate) struct Node {
     pub(crate) id: NodeId,
     pub(crate) clock: NodeClock,
@@ -150,7 +150,7 @@ pub(crate) struct Node {
 }
 
 pub(crate) const TIMING: Timing = Timing { heartbeat_ms: 150, election_min_ms: 500, election_max_ms: 900 };
-/// So little log is kept that whoever was away for some seconds is sent all rows.
+/// Retains so little log that a node needs a snapshot after a few seconds of absence.
 const RETENTION: Retention =
     Retention { unflushed_bytes: 4_096, absent_bytes: 8_192, present_bytes: 65_536, near_entries: 8 };
 
@@ -169,7 +169,7 @@ impl Node {
         }
     }
 
-    /// Starts it over what its disk holds.
+    /// Starts the node from the content of its disk.
     pub(crate) async fn start(&mut self, formation: Formation) -> Result<(), String> {
         let up = Arc::new(AtomicBool::new(true));
         let rows = self.left.crash(Arc::clone(&up));
@@ -243,7 +243,7 @@ impl Node {
         }
     }
 
-    /// The power goes.
+    /// Simulates a power loss.
     pub(crate) fn crash(&mut self) {
         let Some(running) = self.running.take() else { return };
         running.up.store(false, Ordering::Release);
@@ -255,7 +255,7 @@ impl Node {
         }
         running.gone.notify_waiters();
         let groups = running.groups;
-        // What is left of it has neither disk nor network, and ends by itself.
+        // The leftover groups have no disk or network. Stop them in the background.
         tokio::spawn(async move { groups.stop().await });
     }
 }

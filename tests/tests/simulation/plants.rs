@@ -1,26 +1,26 @@
-//! Faults planted to see that the simulation finds them. Each lives in a wrapper of the simulation, none in what is shipped.
+//! Deliberate bugs that the simulation must detect, implemented in its wrappers and never in production code.
 
-/// A planted fault.
+/// An injected fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) enum Plant {
-    /// None: what is shipped.
+    /// No fault: production behaviour.
     #[default]
     Nothing,
-    /// The log says that records are on disk before they are.
+    /// The log reports records as durable before they are synced.
     AckBeforeSync,
-    /// The network says in followers' names that entries are on their disks.
+    /// The network fabricates followers' acknowledgements.
     AckBeforeQuorum,
-    /// A restart forgets who was voted for.
+    /// A restart loses the node's vote.
     LostVote,
-    /// A restart keeps rows, but not what is applied in them.
+    /// A restart keeps the rows, but not their applied position.
     DoubleApply,
-    /// A linearizable read is answered from what is there.
+    /// A linearizable read is served from local state.
     StaleRead,
     /// Checkpoints forget which deliveries above the watermark are done.
     DroppedException,
 }
 
-/// Every planted fault.
+/// All injected faults.
 pub(crate) const PLANTS: [Plant; 6] = [
     Plant::AckBeforeSync,
     Plant::AckBeforeQuorum,
@@ -31,7 +31,7 @@ pub(crate) const PLANTS: [Plant; 6] = [
 ];
 
 impl Plant {
-    /// What is wrong, for people.
+    /// Returns a description of the fault.
     pub(crate) const fn words(self) -> &'static str {
         match self {
             Self::Nothing => "nothing",

@@ -1,4 +1,4 @@
-//! A node's rows in memory: a crash leaves those of the last flush.
+//! A node's in-memory tables, which a crash resets to the last flush.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -33,7 +33,7 @@ struct Group {
     flushed: Rows,
 }
 
-/// What snapshots on their way hold; all nodes share it.
+/// The content of snapshots in transit, shared by all nodes.
 pub(crate) type Copies = Arc<Mutex<Vec<Arc<InMemory>>>>;
 
 /// The rows of one run of a node. Clones share them.
@@ -56,7 +56,7 @@ impl NodeRows {
         for (id, group) in &*self.groups.lock() {
             let mut kept = group.flushed.clone();
             if self.plant == Plant::DoubleApply {
-                // Rows without the word of what is applied in them.
+                // Injected fault: keep the newer rows with the older applied position.
                 kept.rows = Arc::clone(&group.now.rows);
             }
             left.insert(*id, Group { now: kept.clone(), flushed: kept });
@@ -64,7 +64,7 @@ impl NodeRows {
         Self { groups: Arc::new(Mutex::new(left)), copies: Arc::clone(&self.copies), up, plant: self.plant }
     }
 
-    /// One hash of all rows of a group, and what is applied in them.
+    /// Returns a hash of a group's rows, and their applied position.
     pub(crate) fn hash(&self, group: GroupId) -> (String, Applied) {
         let now = self.groups.lock().get(&group).map(|group| group.now.clone()).unwrap_or_default();
         let mut hash = Sha256::new();
@@ -192,7 +192,7 @@ impl Snapshots for NodeRows {
         Ok(group.now.applied.clone())
     }
 
-    /// Each chunk has the number of a copy that all nodes share.
+    /// Each chunk contains only an index into the shared snapshot copies.
     fn pin(self: Arc<Self>, group: GroupId, _: &dyn Spawn) -> Result<Box<dyn Pinned>, TableError> {
         self.healthy(group)?;
         let now = self.groups.lock().entry(group).or_default().now.clone();

@@ -1,4 +1,4 @@
-//! One simulation from one seed: formed, hurt under load, healed, and looked at.
+//! Runs one seed: forms a cluster, injects faults under load, heals it, and checks the invariants.
 
 use std::cell::RefCell;
 use std::io::Write;
@@ -30,7 +30,7 @@ use super::network::Network;
 use super::node::{CLUSTER, Ground, Leads, Node};
 use super::plants::Plant;
 
-/// Everything that a seed decides, for people.
+/// The parameters derived from a seed.
 #[derive(Debug, Clone)]
 pub(crate) struct Shape {
     pub(crate) seed: u64,
@@ -39,7 +39,7 @@ pub(crate) struct Shape {
     pub(crate) shards: u32,
     pub(crate) faults: usize,
     pub(crate) membership: bool,
-    /// Whether faults begin while others last.
+    /// Whether faults may overlap.
     pub(crate) overlap: bool,
     pub(crate) calls: usize,
     pub(crate) puts: usize,
@@ -62,7 +62,7 @@ impl Shape {
     }
 }
 
-/// How it went.
+/// The result of a simulation.
 #[derive(Debug)]
 pub(crate) struct Report {
     pub(crate) shape: Shape,
@@ -76,7 +76,7 @@ pub(crate) struct Report {
 }
 
 impl Report {
-    /// Of a seed that ended before it could say anything.
+    /// Creates an empty report for a seed that panicked.
     fn nothing(shape: Shape) -> Self {
         Self {
             shape,
@@ -91,7 +91,7 @@ impl Report {
     }
 }
 
-/// What the invariants are asked of.
+/// The simulation state that the invariants check.
 pub(crate) struct Scene {
     pub(crate) history: History,
     pub(crate) ground: Ground,
@@ -99,21 +99,21 @@ pub(crate) struct Scene {
     pub(crate) receiver: Receiver,
 }
 
-/// How long everything may take to be whole after it was healed.
+/// How long the cluster may take to recover after healing.
 const HEALING_LIMIT_MS: u64 = 60_000;
 
-/// What every seed without a planted fault has at least.
+/// Minimum operations for a seed without an injected bug.
 const LEAST_OPERATIONS: usize = 200;
 const LEAST_FAULTS: usize = 5;
 
 thread_local! {
-    /// What panicked on this thread while a seed runs on it, in words: a task that panics ends without a word to anybody else.
+    /// Messages of the panics during this thread's current seed. A panic in a task would otherwise go unnoticed.
     static PANICS: RefCell<Option<Vec<String>>> = const { RefCell::new(None) };
 }
 
 static HOOK: Once = Once::new();
 
-/// Keeps panics of a thread that runs a seed for its report.
+/// Installs a hook that collects panics for the seed's report.
 fn keep_panics() {
     HOOK.call_once(|| {
         let before = std::panic::take_hook();
@@ -129,14 +129,14 @@ fn keep_panics() {
     PANICS.set(Some(Vec::new()));
 }
 
-/// Runs a seed on this thread, which knows nothing of seeds that run beside it. A panic of what is tested is what is wrong with it, too.
+/// Runs a seed on this thread, independently of other threads. Panics count as violations.
 pub(crate) fn simulate(seed: u64, plant: Plant) -> Report {
     let shape = Shape::of(seed, plant);
     keep_panics();
     runtime::seed_thread(seed);
     let tokio = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
     let played = std::panic::catch_unwind(AssertUnwindSafe(|| tokio.block_on(play(shape.clone()))));
-    // What ends now may panic as well.
+    // Dropping the remaining tasks may panic too.
     drop(tokio);
     let panics = PANICS.take().unwrap_or_default();
     let mut report = played.unwrap_or_else(|_| Report::nothing(shape));
@@ -147,7 +147,7 @@ pub(crate) fn simulate(seed: u64, plant: Plant) -> Report {
     report
 }
 
-/// A seed that asks too little of a cluster counts for nothing.
+/// Reports a seed that exercised too few operations or faults to be meaningful.
 fn too_little(report: &Report) -> Option<String> {
     let (operations, faults) = (report.operations, report.faults.len());
     (operations < LEAST_OPERATIONS || faults < LEAST_FAULTS).then(|| {
@@ -206,7 +206,7 @@ async fn play(shape: Shape) -> Report {
     }
 }
 
-/// A cluster of so many nodes, all of whose groups have their voters.
+/// Forms a cluster and waits until every group has all its voters.
 async fn form(scene: &Scene, nemesis: Nemesis, nodes: u64) -> Result<Nemesis, String> {
     let mut first = Node::new(NodeId(1), &scene.ground, NodeClock::new(scene.ground.time, 0, 0));
     first.start(Formation::Founded).await?;
@@ -245,7 +245,7 @@ async fn form(scene: &Scene, nemesis: Nemesis, nodes: u64) -> Result<Nemesis, St
     Ok(nemesis)
 }
 
-/// Load and faults, then rest, then the reckoning.
+/// Runs load and faults, lets the cluster recover, and checks the invariants.
 async fn storm(scene: &Scene, nemesis: &mut Nemesis, shape: &Shape) -> Vec<String> {
     let mut clients = Vec::new();
     for number in 0..5 {
@@ -273,7 +273,7 @@ async fn storm(scene: &Scene, nemesis: &mut Nemesis, shape: &Shape) -> Vec<Strin
     scene.client.over.store(true, Ordering::Release);
     let _ = consumer.await;
     if wrong.is_empty() {
-        // What was on its way to the last replicas arrives, and a lead that is handed over meanwhile.
+        // Let in-flight replication and leadership transfers finish.
         tokio::time::sleep(Duration::from_secs(3)).await;
         let whole = || unformed(scene).or_else(|| invariants::behind(scene));
         let formed = until(scene, HEALING_LIMIT_MS, whole).await;
@@ -286,7 +286,7 @@ async fn storm(scene: &Scene, nemesis: &mut Nemesis, shape: &Shape) -> Vec<Strin
     wrong
 }
 
-/// Waits until nothing is left to wait for.
+/// Polls until `left` returns `None`.
 async fn until(scene: &Scene, limit_ms: u64, mut left: impl FnMut() -> Option<String>) -> Result<(), String> {
     let began = scene.ground.time.ms();
     loop {
@@ -301,7 +301,7 @@ async fn until(scene: &Scene, limit_ms: u64, mut left: impl FnMut() -> Option<St
     }
 }
 
-/// Why the groups are not yet as the control group wants them.
+/// Returns how the groups differ from the control group's desired placement, if they do.
 fn unformed(scene: &Scene) -> Option<String> {
     let nodes = scene.client.nodes.lock();
     let running: Vec<_> =
@@ -335,7 +335,7 @@ fn unformed(scene: &Scene) -> Option<String> {
     None
 }
 
-/// What is still owed: deliveries and messages.
+/// Describes pending deliveries and messages, if there are any.
 fn unsettled(scene: &Scene) -> Option<String> {
     for group in &scene.ground.shards {
         let rows = invariants::leaders_rows(scene, *group)?;

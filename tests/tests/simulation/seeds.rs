@@ -1,4 +1,4 @@
-//! Which seeds are run, and what is asked of each.
+//! The simulation tests and their choice of seeds.
 
 use std::io::Write;
 use std::thread::available_parallelism;
@@ -7,7 +7,7 @@ use super::campaign::{campaign, run_all};
 use super::plants::{PLANTS, Plant};
 use super::run::{Report, simulate};
 
-/// Seeds that did not hold once; the page says why.
+/// Regression seeds that failed in the past.
 const ONCE_FAILED: [u64; 5] = [1_010, 1_028, 1_228, 1_541, 1_917];
 
 pub(crate) fn told(report: &Report) -> String {
@@ -28,7 +28,7 @@ fn number(name: &str) -> Option<u64> {
     Some(value.parse().unwrap_or_else(|_| panic!("`{name}` is `{value}`, which is no number")))
 }
 
-/// A fixed range of seeds, all of which must hold; with `BASCULE_SIMULATION_MINUTES`, as many as fit.
+/// Runs a fixed range of seeds, or as many as fit in `BASCULE_SIMULATION_MINUTES`. All must pass.
 #[test]
 fn seeds_hold() {
     let cores = available_parallelism().map_or(1, usize::from);
@@ -40,7 +40,7 @@ fn seeds_hold() {
     }
 }
 
-/// Of what nobody asked for the first few, and behind them those that once failed.
+/// Runs the given seeds. By default, runs the first few and the regression seeds.
 fn fixed(first: Option<u64>, count: Option<u64>, jobs: usize) {
     let once_failed = ONCE_FAILED.into_iter().filter(move |_| first.is_none());
     let first = first.unwrap_or(1);
@@ -66,7 +66,7 @@ fn fixed(first: Option<u64>, count: Option<u64>, jobs: usize) {
     assert_eq!(stuck, Ok(()), "a seed does not end");
 }
 
-/// The same seed gives the same history, whatever runs beside it.
+/// A seed always produces the same history, regardless of concurrent runs.
 #[test]
 fn one_seed_is_one_history() {
     let seed = 3;

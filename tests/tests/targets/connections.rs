@@ -1,4 +1,4 @@
-//! Connections: each kind of credential where a receiver expects it, and nowhere else.
+//! Tests that each kind of connection credential is sent where the receiver expects it, and nowhere else.
 
 use anyhow::{Context as _, ensure};
 use bascule_api::v1::connection_authorization::Method;
@@ -97,7 +97,7 @@ async fn oauth_tokens_are_asked_for_kept_and_asked_for_again_when_refused() -> O
     );
     assert_eq!(asked[0].body, "grant_type=client_credentials");
     assert_eq!(asked[0].headers["content-type"], "application/x-www-form-urlencoded");
-    // A receiver that knows the token no more gets another.
+    // A 401 response causes a token refresh.
     receiver.behave("/ok", "/status/401")?;
     let id = client.put_one(entry("test.connection", "t", "{}")).await?;
     until("the refusal", PATIENCE, async || Ok((receiver.at("/ok")?.len() >= 3).then_some(()))).await?;

@@ -1,4 +1,4 @@
-//! Dead letters: each way to fail with its code, its retries, and the attributes that EventBridge gives them.
+//! Tests the error code, retry count and EventBridge dead-letter attributes for each kind of failure.
 
 use std::collections::BTreeMap;
 use std::net::TcpListener;
@@ -17,13 +17,13 @@ use bascule_tests::wait::{PATIENCE, until};
 /// Time for attempts that take five seconds each, and their retries.
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// One way to fail, and what is said of it.
+/// A kind of failure and its expected dead letter.
 struct Row {
     name: &'static str,
     path: &'static str,
     policy: Option<RetryPolicy>,
     code: &'static str,
-    /// Condition and retries; none where the failure was final at once.
+    /// The exhausted retry condition and the retry count. `None` if the failure is not retried.
     exhausted: Option<(&'static str, u32)>,
 }
 
@@ -58,7 +58,7 @@ impl Row {
         self.exhausted.map_or(1, |(_, retries)| retries as usize + 1)
     }
 
-    /// The attributes of its dead letter but for the message.
+    /// Returns the expected dead-letter attributes, except the error message.
     fn attributes(&self, rule_arn: &str, target_arn: &str) -> BTreeMap<String, String> {
         let mut all = vec![
             ("RULE_ARN", rule_arn.to_owned()),
@@ -73,7 +73,7 @@ impl Row {
     }
 }
 
-/// A rule of its own for each row; gives rule and target ARN by name.
+/// Creates one rule per row. Returns the rule and target ARNs by row name.
 async fn set_up(
     client: &Client,
     receiver: &Receiver,
@@ -81,7 +81,7 @@ async fn set_up(
 ) -> Outcome<BTreeMap<&'static str, (String, String)>> {
     let mut arns = BTreeMap::new();
     for row in &ROWS {
-        // Bound and let go: nobody listens there.
+        // Bind and release a port to get an address without a listener.
         let nobody =
             || -> Outcome<String> { Ok(format!("https://{}", TcpListener::bind("127.0.0.1:0")?.local_addr()?)) };
         let url = if row.path.is_empty() { nobody()? } else { receiver.url(&labelled(row)) };
@@ -111,14 +111,14 @@ fn attempts(receiver: &Receiver, row: &Row) -> Outcome<Vec<u64>> {
     Ok(records.iter().filter(|record| record.path.ends_with(&end)).map(|record| record.time_ms).collect())
 }
 
-/// As many attempts as the policy says, each after the wait that it owes.
+/// Checks the number of attempts and the minimum delay between them.
 fn attempts_are_paced(receiver: &Receiver) -> Outcome {
     for row in ROWS.iter().filter(|row| !row.path.is_empty()) {
         let times = attempts(receiver, row)?;
         assert_eq!(times.len(), row.attempts(), "{}", row.name);
         let least_ms = if row.path.contains("retry-after=2") { [2_000, 2_000] } else { [500, 1_000] };
         for (wait, least_ms) in times.windows(2).map(|pair| pair[1].saturating_sub(pair[0])).zip(least_ms) {
-            // Clocks of two processes, rounded each.
+            // Allow for rounding in the two processes' clocks.
             ensure!(wait + 5 >= least_ms, "{}: a retry after {wait} ms", row.name);
         }
     }
@@ -167,7 +167,7 @@ async fn the_bus_keeps_those_of_targets_without_a_queue() -> Outcome {
     until("every dead letter", LIMIT, async || Ok((client.dead_letters("").await?.len() >= ROWS.len()).then_some(())))
         .await?;
     attempts_are_paced(&receiver)?;
-    // They are kept: after a restart the table says the same.
+    // Dead letters survive a restart.
     daemon.restart()?;
     let client = Client::operator(&daemon).await?;
     let letters = client.dead_letters("").await?;

@@ -1,4 +1,4 @@
-//! A target that fails holds up no other, and gets what it is owed once it is well again.
+//! Tests that a failing target blocks no other target, and gets its pending events after it recovers.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use bascule_tests::producers::{Plan, Producers};
 use bascule_tests::receiver::Receiver;
 use bascule_tests::wait::{PATIENCE, until};
 
-/// How long a lane may take to come back: the breaker's probes double their distance while it is sick.
+/// How long a lane may take to recover. The circuit breaker doubles its probe interval while the target fails.
 const RECOVERY: Duration = Duration::from_secs(60);
 
 #[tokio::test(flavor = "multi_thread")]
@@ -39,12 +39,12 @@ async fn sick_targets_hold_up_nobody_and_heal() -> Outcome {
     let plan = Plan { producers: 2, batch: 5, calls: Some(3), ..Plan::default() };
     let puts = Producers::start(daemon.context()?, plan).finish().await?;
     let put_ms = now_ms();
-    // The well one has everything while no other has anything.
+    // The healthy target gets all events while the others get none.
     until("everything at the well one", PATIENCE, async || {
         Ok((client.counts("", "all", "well").await?.delivered == 30).then_some(()))
     })
     .await?;
-    // An attempt that hangs lasts five seconds: whoever waited for one would show it.
+    // A hanging attempt takes five seconds, so waiting for one would be visible.
     let well_ms = receiver.at("/ok/well")?.iter().map(|record| record.time_ms).max().unwrap_or(u64::MAX);
     ensure!(well_ms < put_ms + 5_000, "the well one had to wait for {} ms", well_ms.saturating_sub(put_ms));
     for told in client.deliveries("", "all").await?.iter().filter(|told| told.target_id != "well") {
@@ -110,7 +110,7 @@ async fn a_destination_is_called_no_faster_than_it_says() -> Outcome {
     client.settled("", "slow", PATIENCE).await?;
     let last_ms = receiver.at("/ok")?.iter().map(|record| record.time_ms).max().unwrap_or(0);
     assert_eq!(receiver.at("/ok")?.len(), 40);
-    // A second's worth may start at once, and the last of the other thirty not before three more.
+    // Ten calls may start immediately. The other thirty need at least three seconds.
     let took_ms = last_ms - began_ms;
     ensure!(took_ms >= 2_950, "40 calls at 10 a second took {took_ms} ms");
     Ok(())

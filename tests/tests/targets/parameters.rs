@@ -1,4 +1,4 @@
-//! What targets and connections add to a request: path values, headers, query, body; the connection wins.
+//! Tests path, header, query and body parameters of targets and connections; the connection's take precedence.
 
 use anyhow::Context as _;
 use bascule_api::v1::connection_parameter::Value;
@@ -53,7 +53,7 @@ async fn parameters_are_put_where_they_belong_and_the_connection_wins() -> Outco
     assert_eq!(record.path, "/ok/a%2Fb/x/%C3%BC");
     assert_eq!(record.query, "own=1&q=a%26b%3Dc&both=c%20n");
     assert_eq!((record.headers["x-both"].as_str(), record.headers["x-own"].as_str()), ("connection", "target"));
-    // What is signed is what is sent.
+    // The signature covers the final body.
     assert_eq!((record.signature, record.event_id), (Signed::Valid, id));
     assert!(record.body.ends_with(r#","detail":{"n":1},"added":"\"quoted\""}"#), "{}", record.body);
     Ok(())

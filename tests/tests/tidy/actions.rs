@@ -1,4 +1,5 @@
-//! The catalogue of actions and condition keys, by which policies are warned about, is what requests are decided by.
+//! Checks that the catalogue of actions and condition keys used for policy warnings matches those used in
+//! authorization.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,7 +8,7 @@ use bascule_policy::catalog;
 use super::house::{self, Finding, Source};
 use super::paths::TestOnly;
 
-/// Where requests say what they ask for.
+/// The paths where requests declare their required permissions.
 const ASKED: [&str; 5] = [
     "crates/ingress/src/operation.rs",
     "crates/ingress/src/stack/access/",
@@ -17,7 +18,7 @@ const ASKED: [&str; 5] = [
 ];
 const CATALOG: &str = "crates/policy/src/catalog.rs";
 
-/// Every text such as `"events:PutRule"` outside tests, and where it first stands.
+/// Returns each string such as `"events:PutRule"` outside tests, with its first location.
 fn asked(sources: &[Source]) -> BTreeMap<String, (String, usize)> {
     let tests = TestOnly::of(sources);
     let mut found = BTreeMap::new();

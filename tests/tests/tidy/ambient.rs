@@ -1,12 +1,12 @@
-//! Time, chance and tasks come as arguments: nobody takes them from the air but the one file that fills the ports.
+//! Checks that time, randomness and task spawning are passed in, and that only one file accesses them directly.
 
 use super::house::{self, Finding, Source};
 use super::paths::{self, Reach, TestOnly};
 
-/// The file that fills the ports of `bascule_model::ambient`.
+/// The file that implements the ports of `bascule_model::ambient`.
 const FILLS_THE_PORTS: &str = "crates/daemon/src/ambient.rs";
 
-/// openraft takes chance from its runtime's type, which is handed nothing; a simulation seeds it there.
+/// openraft gets randomness from its runtime type, which takes no arguments. Simulations seed it in this file.
 const OPENRAFTS_RUNTIME: &str = "crates/replication/src/runtime.rs";
 
 /// What is banned, and what to do instead.
@@ -30,15 +30,15 @@ const CLOCK: &str = "take a time as an argument, or a clock of `bascule_model::a
 const SPAWN: &str = "take `bascule_model::ambient::Spawn`, with a task kind";
 const CHANCE: &str = "take entropy as an argument, or from `bascule_model::ambient`";
 
-/// Rooms whose work is replicated, and what has no agreed order there.
+/// Replicated code, which must not use collections with an unspecified iteration order.
 const REPLICATED: &str = "crates/statemachine/";
 const UNORDERED: &[&str] = &["HashMap", "HashSet"];
 
-/// What the simulation runs, and where it is not: real connections have an order that no seed gives.
+/// Code that the simulation runs. The real transport is exempt, since it is never deterministic.
 const SIMULATED: &str = "crates/replication/src/";
 const NOT_SIMULATED: &str = "crates/replication/src/transport/";
 
-/// Choices whose first branch is drawn from tokio's own chance.
+/// Finds `select!` calls that let tokio pick the first branch at random.
 fn drawn(source: &Source) -> Vec<Finding> {
     if !source.path.starts_with(SIMULATED) || source.path.starts_with(NOT_SIMULATED) {
         return Vec::new();
@@ -46,7 +46,7 @@ fn drawn(source: &Source) -> Vec<Finding> {
     let finding = |(at, opened): (usize, &str)| {
         let line = source.text[..at].matches('\n').count() + 1;
         let text =
-            "`select!` begins where tokio's chance says, which no seed reaches: write `biased;` first".to_owned();
+            "`select!` picks its first branch at random, which breaks seeded runs: write `biased;` first".to_owned();
         let rest = source.text[at + opened.len()..].trim_start();
         (!rest.starts_with("biased;")).then(|| Finding::new(&source.path, line, text))
     };
@@ -69,7 +69,7 @@ fn findings(sources: &[Source]) -> Vec<Finding> {
         found.extend(drawn(source));
         for name in &names {
             let path = name.path.join("::");
-            // `rand` alone may be a variable; as a step of a longer path it is the library or a module of one.
+            // A bare `rand` may be a variable, so only longer paths count.
             let whole = |parts: &[&str]| name.holds(parts) && name.path.len() > 1;
             if let Some((_, advice)) = BANNED.iter().find(|(parts, _)| whole(parts)) {
                 found.push(Finding::new(&source.path, name.line, format!("`{path}`: {advice}")));

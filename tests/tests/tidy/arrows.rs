@@ -1,8 +1,8 @@
-//! Which room may lean on which: the arrows of the map, and no others.
+//! Checks that crates depend on each other only as the architecture allows.
 
 use super::house::{self, Finding, Kind, Package};
 
-/// Room → the rooms that it may name. A room that is not here may not be built yet.
+/// The allowed dependencies of each crate. Every crate must be listed before it is added.
 const ARROWS: &[(&str, &[&str])] = &[
     ("model", &[]),
     ("pattern", &[]),
@@ -38,23 +38,20 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("cli", &["api", "audit", "pattern", "policy", "pki", "model"]),
 ];
 
-/// The room that introduces all others to each other.
+/// The crate that wires all others together and may depend on any of them.
 const INTRODUCES_ALL: &str = "daemon";
 
-/// The two packages that look at the house from outside.
+/// The test and benchmark packages, which are exempt.
 const OUTSIDE: &[&str] = &["tests", "benches"];
 
-/// Arrows between workspace packages that the table does not have.
+/// Finds dependencies between workspace packages that the table does not allow.
 fn findings(packages: &[Package]) -> Vec<Finding> {
     let rooms: Vec<&str> = packages.iter().map(|package| package.room.as_str()).collect();
     let mut found = Vec::new();
     for package in packages.iter().filter(|package| !OUTSIDE.contains(&package.room.as_str())) {
         let row = ARROWS.iter().find(|(room, _)| *room == package.room);
         if row.is_none() && package.room != INTRODUCES_ALL {
-            let text = format!(
-                "`{}` is no room of the map: add it to the table in tests/tests/tidy/arrows.rs with an ADR",
-                package.room
-            );
+            let text = format!("unknown crate `{}`: add it to the table in tests/tests/tidy/arrows.rs", package.room);
             found.push(Finding::new(&package.manifest.path, 1, text));
         }
         for want in &package.wants {
@@ -81,9 +78,10 @@ fn findings(packages: &[Package]) -> Vec<Finding> {
 fn advice(package: &Package, to: &str, kind: Kind) -> String {
     let room = &package.room;
     match kind {
-        Kind::Dev => format!("`{room}` tests itself with `{to}`: a test that needs two rooms lives in tests/"),
+        Kind::Dev => format!("`{room}` has a dev-dependency on `{to}`: tests that need two crates belong in tests/"),
         Kind::Normal | Kind::Build => format!(
-            "`{room}` → `{to}` is no arrow of the map: take what you need as an argument or a port of `statemachine`"
+            "`{room}` may not depend on `{to}`: take what you need as an argument or through a port of \
+             `statemachine`"
         ),
     }
 }
@@ -115,17 +113,17 @@ fn planted_arrows_are_found() {
 
 #[test]
 fn the_table_has_no_circle_and_no_stranger() {
-    // A room stands below all that lean on it, so rooms can be taken away from the bottom until none is left.
+    // The graph is acyclic if repeatedly removing crates without dependencies leaves none.
     let mut left: Vec<_> = ARROWS.to_vec();
     while !left.is_empty() {
         let names: Vec<&str> = left.iter().map(|(room, _)| *room).collect();
         let before = left.len();
         left.retain(|(_, to)| to.iter().any(|room| names.contains(room)));
-        assert!(left.len() < before, "a circle among {names:?}");
+        assert!(left.len() < before, "dependency cycle among {names:?}");
     }
     for (room, to) in ARROWS {
         for name in *to {
-            assert!(ARROWS.iter().any(|(known, _)| known == name), "`{room}` leans on `{name}`, which is no room");
+            assert!(ARROWS.iter().any(|(known, _)| known == name), "`{room}` depends on unknown crate `{name}`");
         }
     }
 }

@@ -1,4 +1,5 @@
-//! Every file says what it is in its first line; every lib.rs and folder module says what goes in, out, and never.
+//! Checks that every file starts with a module header, and that crate roots and folder modules have `In`, `Out` and
+//! `Never` lines.
 
 use super::house::{self, Finding, Source};
 use super::paths::TestOnly;
@@ -11,7 +12,7 @@ fn findings(sources: &[Source]) -> Vec<Finding> {
     for source in sources {
         let first = source.text.lines().next().unwrap_or_default();
         if first.strip_prefix("//! ").is_none_or(|sentence| sentence.trim().len() < 10) {
-            let text = "no doorplate: begin with `//!` and one sentence that says what the file is";
+            let text = "no module header: begin with `//!` and one sentence that says what the file is for";
             found.push(Finding::new(&source.path, 1, text));
             continue;
         }
@@ -21,7 +22,7 @@ fn findings(sources: &[Source]) -> Vec<Finding> {
         let plate: Vec<&str> = source.text.lines().take_while(|line| line.starts_with("//!")).collect();
         for wanted in LINES {
             if !plate.iter().any(|line| line.starts_with(wanted)) {
-                let text = format!("the doorplate of a folder lacks a line `{wanted}…`");
+                let text = format!("the header of a folder module needs a line `{wanted}…`");
                 found.push(Finding::new(&source.path, plate.len(), text));
             }
         }
@@ -33,7 +34,7 @@ fn findings(sources: &[Source]) -> Vec<Finding> {
 fn is_folder(source: &Source, sources: &[Source], tests: &TestOnly) -> bool {
     let (_, name) = source.path.rsplit_once('/').unwrap_or(("", &source.path));
     let inside = format!("{}/", source.path.trim_end_matches(".rs"));
-    // The test packages' own files are all test-only, so only the rooms' folders can be excused.
+    // All files in the test packages are test-only, so the exemption applies only under crates/.
     let own_tests = |path: &str| path.starts_with("crates/") && tests.has(path);
     let beside = sources.iter().any(|other| other.path.starts_with(&inside) && !own_tests(&other.path));
     matches!(name, "lib.rs" | "mod.rs") && !own_tests(&source.path) || beside

@@ -1,4 +1,4 @@
-//! The house as the rules see it: its files read once, its manifests, and what a finding looks like.
+//! Loads the project's files and manifests for the rules, and defines findings.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -16,13 +16,13 @@ pub struct Source {
 }
 
 impl Source {
-    /// A planted file, for the tests of the rules.
+    /// Creates a fake file for testing a rule.
     pub fn new(path: &str, text: &str) -> Self {
         Self { path: path.to_owned(), text: text.to_owned() }
     }
 }
 
-/// One breach: where it is, what it is, and what to do instead.
+/// A rule violation: its location, description and fix.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Finding {
     pub path: String,
@@ -42,7 +42,7 @@ impl fmt::Display for Finding {
     }
 }
 
-/// One workspace package: name without the house's prefix, its manifest, and what it asks for.
+/// A workspace package: its name without `bascule-`, its manifest and its dependencies.
 #[derive(Debug, Clone)]
 pub struct Package {
     pub room: String,
@@ -50,7 +50,7 @@ pub struct Package {
     pub wants: Vec<Want>,
 }
 
-/// One line of a manifest's dependencies.
+/// One dependency in a manifest.
 #[derive(Debug, Clone)]
 pub struct Want {
     pub name: String,
@@ -65,7 +65,7 @@ pub enum Kind {
 }
 
 impl Package {
-    /// The line of the manifest that names `library`; 1 where the manifest says it another way.
+    /// Returns the manifest line that names `library`, or 1 if none is found.
     pub fn line_of(&self, library: &str) -> usize {
         let names = |line: &str| {
             line.trim_start()
@@ -88,12 +88,12 @@ pub fn root() -> PathBuf {
     tests.parent().expect("the tests package lies in the root of the tree").to_owned()
 }
 
-/// Every Rust file of the rooms, the tests and the benches.
+/// Returns every Rust file in the crates, tests and benchmarks.
 pub fn rust() -> Vec<Source> {
     read(&["crates", "tests", "benches"], |name| name.ends_with(".rs"))
 }
 
-/// Every file that people write in: code, manifests, contract, pages, scripts.
+/// Returns all source files: code, manifests, protobuf, docs and scripts.
 pub fn written() -> Vec<Source> {
     let ends = [".rs", ".toml", ".proto", ".md", ".sh", ".yml", ".yaml"];
     let mut all = read(&["crates", "tests", "benches", "proto", "config", "deploy", "docs"], |name| {
@@ -116,7 +116,7 @@ fn read(folders: &[&str], wanted: impl Fn(&str) -> bool) -> Vec<Source> {
             let path = entry.path();
             let name = entry.file_name().to_string_lossy().into_owned();
             if path.is_dir() {
-                // A build folder is not ours; it appears where somebody ran cargo without `./x`.
+                // Skip build folders, which appear if cargo is run without `./x`.
                 if name != "target" {
                     open.push(path);
                 }
@@ -125,7 +125,7 @@ fn read(folders: &[&str], wanted: impl Fn(&str) -> bool) -> Vec<Source> {
             }
         }
     }
-    // A file that vanishes between listing and reading was an editor's; it is not part of the house.
+    // Ignore files that vanish after listing, such as an editor's temporary files.
     found
         .iter()
         .filter_map(|path| Some(Source { path: short(&root, path), text: fs::read_to_string(path).ok()? }))
@@ -149,7 +149,7 @@ pub fn packages() -> Vec<Package> {
     packages_in(&all)
 }
 
-/// The packages in one answer of `cargo metadata`.
+/// Extracts the packages from the output of `cargo metadata`.
 pub fn packages_in(metadata: &Value) -> Vec<Package> {
     let list = |value: &Value| value.as_array().cloned().unwrap_or_default();
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
@@ -179,12 +179,12 @@ fn kind(want: &Value) -> Kind {
     }
 }
 
-/// A package's name without the house's prefix.
+/// Strips the `bascule-` prefix from a package name.
 pub fn room_of(package: &str) -> &str {
     package.strip_prefix("bascule-").unwrap_or(package)
 }
 
-/// A planted package for the tests of the rules; each want is a name and a kind.
+/// Creates a fake package with the given dependencies, for testing a rule.
 #[cfg(test)]
 pub fn planted(room: &str, wants: &[(&str, Kind)]) -> Package {
     let lines: Vec<String> = wants.iter().map(|(name, _)| format!("{name}.workspace = true")).collect();

@@ -1,4 +1,4 @@
-//! How long a file and a function may be.
+//! Enforces the length limits for files and functions.
 
 use proc_macro2::Span;
 use syn::spanned::Spanned;
@@ -31,7 +31,7 @@ fn findings(sources: &[Source]) -> Vec<Finding> {
     found
 }
 
-/// Lines up to the file's own tests, where they stand in the file itself.
+/// Counts the lines before the file's inline test module.
 fn lines_before_tests(text: &str) -> usize {
     let lines: Vec<&str> = text.lines().collect();
     let opens = |at: usize| lines[at] == "#[cfg(test)]" && lines.get(at + 1).is_some_and(|next| next.ends_with('{'));
@@ -43,7 +43,8 @@ struct Functions<'a> {
     found: Vec<Finding>,
 }
 
-/// Lines of a register: a function that ends with a `match` may have a line for each case, since splitting it would hide what is missing.
+/// Counts the lines of simple arms in a function's final `match`. They are exempt, because splitting the `match` would
+/// hide missing cases.
 fn register_lines(block: &syn::Block) -> usize {
     let Some(syn::Stmt::Expr(syn::Expr::Match(cases), None)) = block.stmts.last() else { return 0 };
     let plain = cases.arms.iter().filter(|arm| !matches!(*arm.body, syn::Expr::Block(_)));

@@ -1,38 +1,38 @@
-//! Which foreign library is known to which rooms, each with its reason.
+//! Checks which crates may use each third-party library, and records why.
 
 use super::house::{self, Finding, Kind, Package};
 
-/// Who may name a library.
+/// The crates that may use a library.
 #[derive(Debug, Clone, Copy)]
 enum Rooms {
     Every,
-    /// Every room that may wait: all but the pure ones.
+    /// Every crate except the pure ones.
     Running,
     Only(&'static [&'static str]),
-    /// Any room, in its tests.
+    /// Any crate, but only in tests.
     InTests,
 }
 
 use Rooms::{Every, InTests, Only, Running};
 
-/// Rooms that compute and never wait.
+/// Crates that only compute and never block or await.
 const PURE: &[&str] = &["model", "pattern", "policy", "schema", "statemachine"];
 
-/// The packages that look at the house from outside may name what they measure.
+/// The test and benchmark packages, which may use any library.
 const OUTSIDE: &[&str] = &["tests", "benches"];
 
 const LIBRARIES: &[(&str, Rooms, &str)] = &[
     ("bytes", Every, "payloads are shared, not copied"),
     ("serde", Every, "edges read and write documents"),
-    ("thiserror", Every, "each room has one error enum"),
+    ("thiserror", Every, "each crate has one error enum"),
     ("tracing", Every, "what happened, for operators"),
-    ("tokio", Running, "the one runtime; pure rooms never wait"),
+    ("tokio", Running, "the only runtime; pure crates never wait"),
     ("futures-util", Running, "streams and joins on that runtime"),
-    ("parking_lot", Running, "locks that do not poison; pure rooms share nothing"),
-    ("arc-swap", Running, "readers never wait; pure rooms swap nothing"),
+    ("parking_lot", Running, "locks that do not poison; pure crates share no state"),
+    ("arc-swap", Running, "lock-free reads; pure crates share no state"),
     ("immutable-chunkmap", Only(&["routing"]), "a view is copied for each change, and shares the rest"),
     ("opentelemetry", Running, "instruments; the daemon alone decides where they go"),
-    ("aws-lc-rs", Only(&["keyring"]), "one crypto library, known to one room"),
+    ("aws-lc-rs", Only(&["keyring"]), "one crypto library, used by one crate"),
     ("zeroize", Only(&["keyring", "pki"]), "keys are wiped where keys are held"),
     ("rustls", Only(&["pki"]), "pki hands out ready TLS configurations"),
     ("rustls-native-certs", Only(&["pki"]), "the machine's own trust, for targets outside"),
@@ -42,10 +42,10 @@ const LIBRARIES: &[(&str, Rooms, &str)] = &[
     ("time", Only(&["pki"]), "rcgen's dates; everybody else speaks model's times"),
     ("rocksdb", Only(&["storage"]), "disks are behind ports"),
     ("crc32c", Only(&["storage"]), "checksums of records at rest"),
-    ("openraft", Only(&["replication"]), "an alpha; behind one room it can be exchanged"),
-    ("rand", Only(&["replication"]), "openraft's runtime names its trait; chance of ours comes by a port"),
-    ("prost", Only(&["statemachine", "api", "replication", "targets"]), "canonical bytes and the contract"),
-    ("prost-types", Only(&["api"]), "well-known types of the contract"),
+    ("openraft", Only(&["replication"]), "an alpha release; confined to one crate so that it can be replaced"),
+    ("rand", Only(&["replication"]), "openraft's runtime needs its trait; our own randomness comes from a port"),
+    ("prost", Only(&["statemachine", "api", "replication", "targets"]), "canonical encoding and the API"),
+    ("prost-types", Only(&["api"]), "well-known protobuf types of the API"),
     ("tonic", Only(&["api", "ingress", "replication", "targets", "cli"]), "where gRPC is spoken"),
     ("tonic-prost", Only(&["api"]), "generated code names it"),
     ("tonic-prost-build", Only(&["api"]), "generates that code"),
@@ -75,12 +75,12 @@ const LIBRARIES: &[(&str, Rooms, &str)] = &[
     ("sha2", Only(&["model", "statemachine", "audit"]), "ids and state hashes need a pure hash"),
     ("jiff", Only(&["model"]), "calendars; everybody else speaks model's times"),
     ("tracing-subscriber", Only(&["daemon"]), "where logs go is decided once"),
-    ("opentelemetry_sdk", Only(&["daemon"]), "where figures go is decided once"),
-    ("opentelemetry-prometheus", Only(&["daemon"]), "where figures go is decided once"),
-    ("prometheus", Only(&["daemon"]), "where figures go is decided once"),
+    ("opentelemetry_sdk", Only(&["daemon"]), "metrics export is configured in one place"),
+    ("opentelemetry-prometheus", Only(&["daemon"]), "metrics export is configured in one place"),
+    ("prometheus", Only(&["daemon"]), "metrics export is configured in one place"),
     ("rustix", Only(&["daemon"]), "the system's clocks, random bytes and limits of the process, without `unsafe`"),
     ("tikv-jemallocator", Only(&["daemon"]), "a program has one allocator, and its main chooses it"),
-    ("anyhow", Only(&["daemon", "cli"]), "the mains of binaries; rooms have enums"),
+    ("anyhow", Only(&["daemon", "cli"]), "for main functions; library crates use error enums"),
     ("clap", Only(&["daemon", "cli"]), "command lines"),
     ("clap_complete", Only(&["daemon", "cli"]), "completion in shells"),
     ("clap_mangen", Only(&["daemon", "cli"]), "man pages"),
@@ -93,7 +93,7 @@ const LIBRARIES: &[(&str, Rooms, &str)] = &[
     ("tempfile", InTests, "folders that tests leave no trace of"),
 ];
 
-/// Libraries that a manifest names without leave.
+/// Finds dependencies on libraries that are not allowed for the crate.
 fn findings(packages: &[Package]) -> Vec<Finding> {
     let mut found = Vec::new();
     for package in packages.iter().filter(|package| !OUTSIDE.contains(&package.room.as_str())) {
@@ -101,7 +101,8 @@ fn findings(packages: &[Package]) -> Vec<Finding> {
             let row = LIBRARIES.iter().find(|(name, ..)| *name == want.name);
             let text = match row {
                 None => format!(
-                    "`{}` is in no row: use a library the house has, or add it with its reason to tests/tests/tidy/libraries.rs",
+                    "`{}` is not an approved library: use an existing one, or add it with a reason to \
+                     tests/tests/tidy/libraries.rs",
                     want.name
                 ),
                 Some((_, rooms, _)) if allows(*rooms, &package.room, want.kind) => continue,
@@ -113,7 +114,7 @@ fn findings(packages: &[Package]) -> Vec<Finding> {
     found
 }
 
-const ASK: &str = "let that room do it and hand you the result";
+const ASK: &str = "use it through a crate that may depend on it";
 
 fn allows(rooms: Rooms, room: &str, kind: Kind) -> bool {
     match rooms {
@@ -126,10 +127,10 @@ fn allows(rooms: Rooms, room: &str, kind: Kind) -> bool {
 
 fn who(rooms: Rooms) -> String {
     match rooms {
-        Every => "is known to every room".to_owned(),
-        Running => format!("is not known to the pure rooms {}", PURE.join(", ")),
-        Only(list) => format!("is known to {} alone", list.join(", ")),
-        InTests => "is for tests alone".to_owned(),
+        Every => "is allowed in every crate".to_owned(),
+        Running => format!("is not allowed in the pure crates {}", PURE.join(", ")),
+        Only(list) => format!("is allowed only in {}", list.join(", ")),
+        InTests => "is allowed only in tests".to_owned(),
     }
 }
 
@@ -164,7 +165,7 @@ fn each_row_is_one_library_with_a_reason() {
         assert!(!reason.is_empty(), "`{name}` has no reason");
         assert!(LIBRARIES[at + 1..].iter().all(|(other, ..)| other != name), "`{name}` has two rows");
         if let Only(list) = rooms {
-            assert!(!list.is_empty(), "`{name}` is known to nobody");
+            assert!(!list.is_empty(), "`{name}` is allowed in no crate");
         }
     }
 }

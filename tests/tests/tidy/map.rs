@@ -1,4 +1,4 @@
-//! The map matches the tree: each crate is named on it, and each room it lists stands.
+//! Checks that the architecture page lists every crate, and that every listed crate exists.
 
 use std::fs;
 
@@ -7,8 +7,8 @@ use super::house::{self, Finding};
 const MAP: &str = "docs/architecture.md";
 const HEADING: &str = "## Crates";
 
-/// `crates` are the folders under crates/. A room is listed in the table's first column; a crate that is only a
-/// doorplate yet may be named in the text under the same heading instead.
+/// `crates` are the folders under crates/. Each must be in the table's first column. A placeholder crate may instead be
+/// named in that section's text.
 fn findings(map: &str, crates: &[String]) -> Vec<Finding> {
     let mut found = Vec::new();
     let mut named = Vec::new();

@@ -1,15 +1,15 @@
-//! No leftovers: unfinished places, debug prints, tests that are switched off, and notes to oneself.
+//! Checks for leftovers: unfinished code, debug prints, disabled tests and reminder comments.
 
 use super::house::{self, Finding, Source};
 use super::paths::{self, Reach};
 
-/// Words that may stand nowhere. Written in pieces, or this file would find itself.
+/// Banned words, split so that this file does not match itself.
 const WORDS: [&str; 3] = [concat!("TO", "DO"), concat!("FIX", "ME"), concat!("XX", "X")];
 
-/// What Rust code may not name, and what to do instead.
+/// Banned macros and attributes, each with the advice to give.
 const CODE: [(&str, &str); 4] = [
     ("todo!", "finish it, or leave the function out"),
-    ("unimplemented!", "finish it, or return the room's error"),
+    ("unimplemented!", "finish it, or return the crate's error"),
     ("dbg!", "take it out, or use `tracing`"),
     ("#ignore", "let it run, or skip with a reason: `bascule_tests::skip`"),
 ];

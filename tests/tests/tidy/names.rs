@@ -1,4 +1,4 @@
-//! No drawer for everything: names that say nothing are not given to crates, folders or files.
+//! Bans vague catch-all names for crates, folders and files.
 
 use std::collections::BTreeSet;
 
@@ -7,7 +7,7 @@ use super::house::{self, Finding};
 const BANNED: &[&str] =
     &["common", "util", "utils", "helper", "helpers", "misc", "shared", "core", "types", "manager", "impl", "v2"];
 
-/// Each folder and file name of the paths, once; a name's words are what stands between `_`, `-` and `.`.
+/// Checks each folder and file name once, split into words at `_`, `-` and `.`.
 fn findings(paths: &[String]) -> Vec<Finding> {
     let mut found = BTreeSet::new();
     for path in paths {
@@ -15,7 +15,7 @@ fn findings(paths: &[String]) -> Vec<Finding> {
         for name in path.split('/') {
             upto = if upto.is_empty() { name.to_owned() } else { format!("{upto}/{name}") };
             if let Some(word) = name.split(['_', '-', '.']).find(|word| BANNED.contains(word)) {
-                let text = format!("`{word}` says nothing: name it after the step of the path it does");
+                let text = format!("`{word}` is too vague: name it after what it does");
                 found.insert(Finding::new(&upto, 1, text));
             }
         }

@@ -1,4 +1,4 @@
-//! What a file of Rust names outside its tests: every `a::b::c`, every macro and attribute, each with its line.
+//! Extracts the paths (`a::b::c`), macros and attributes that a Rust file uses outside tests, with their lines.
 //!
 //! Works on tokens, so comments and strings never count and the insides of macros do.
 
@@ -16,13 +16,13 @@ pub struct Named {
 }
 
 impl Named {
-    /// Whether the parts stand next to each other somewhere in the path.
+    /// Whether the path contains `parts` as consecutive segments.
     pub fn holds(&self, parts: &[&str]) -> bool {
         self.path.windows(parts.len()).any(|window| window == parts)
     }
 }
 
-/// What the walk looks at.
+/// The part of a file to scan.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Reach {
     /// All of the file.
@@ -31,7 +31,7 @@ pub enum Reach {
     OutsideTests,
 }
 
-/// Every name in the file; the error is what the file's text fails on.
+/// Returns every name in the file. Fails if the file cannot be tokenized.
 pub fn named(source: &Source, reach: Reach) -> Result<Vec<Named>, String> {
     let tokens: TokenStream = source.text.parse().map_err(|error| format!("does not read as Rust: {error}"))?;
     let mut found = Vec::new();
@@ -66,7 +66,8 @@ fn walk(tokens: TokenStream, prefix: &[String], reach: Reach, found: &mut Vec<Na
                 path.push(ident.to_string());
                 if is_joint(&trees, at + 1) {
                     match trees.get(at + 3) {
-                        // `use a::*` and `a::<T>()`: the path ends here, and was a path.
+                        // `use a::*` and `a::<T>()`: keep the punctuation as a segment, so that this still counts as a
+                        // path.
                         Some(TokenTree::Punct(punct)) => path.push(punct.to_string()),
                         _ => {
                             at += 3;
@@ -83,7 +84,7 @@ fn walk(tokens: TokenStream, prefix: &[String], reach: Reach, found: &mut Vec<Na
                 at += 1;
             }
             TokenTree::Group(group) => {
-                // `use a::{b, c}`: the braces go on with what stands before them.
+                // `use a::{b, c}`: names inside the braces inherit the prefix.
                 let goes_on = group.delimiter() == Delimiter::Brace && at >= 2 && is_joint(&trees, at - 2);
                 let inner = if goes_on { std::mem::replace(&mut path, prefix.to_vec()) } else { Vec::new() };
                 walk(group.stream(), &inner, reach, found);
@@ -105,7 +106,7 @@ fn is_joint(trees: &[TokenTree], at: usize) -> bool {
     is_char(trees, at, ':') && is_char(trees, at + 1, ':')
 }
 
-/// The brackets of an attribute that starts at `at`, and the place after them.
+/// Returns the brackets of the attribute that starts at `at`, and the position after them.
 fn attribute(trees: &[TokenTree], at: usize) -> Option<(&Group, usize)> {
     let open = if is_char(trees, at + 1, '!') { at + 2 } else { at + 1 };
     match trees.get(open) {
@@ -121,7 +122,7 @@ fn is_test(attribute: &Group) -> bool {
     text == "test" || starts.iter().any(|start| text.starts_with(start))
 }
 
-/// The place after the item that begins at `at`: its `;` or its braces.
+/// Returns the position after the item that starts at `at` and ends with `;` or braces.
 fn item_end(trees: &[TokenTree], mut at: usize) -> usize {
     while at < trees.len() {
         let ends = match &trees[at] {
@@ -137,7 +138,7 @@ fn item_end(trees: &[TokenTree], mut at: usize) -> usize {
     at
 }
 
-/// The files that only tests see: integration tests, benches, and what `#[cfg(test)] mod name;` declares.
+/// Test-only files: integration tests, benchmarks, and modules declared with `#[cfg(test)] mod name;`.
 #[derive(Debug, Default)]
 pub struct TestOnly {
     files: BTreeSet<String>,
@@ -158,7 +159,7 @@ impl TestOnly {
         only
     }
 
-    /// Whether only tests see the file.
+    /// Whether the file is test-only.
     pub fn has(&self, path: &str) -> bool {
         let outside = path.starts_with("tests/") || path.starts_with("benches/");
         let in_package = path.split('/').nth(2) == Some("tests");
@@ -166,7 +167,7 @@ impl TestOnly {
     }
 }
 
-/// Where the modules that a file declares live.
+/// Returns the folder that contains a file's submodules.
 fn folder_of_modules(path: &str) -> String {
     let (folder, name) = path.rsplit_once('/').unwrap_or(("", path));
     match name {

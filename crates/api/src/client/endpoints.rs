@@ -1,8 +1,9 @@
-//! Several nodes of one cluster, each of which takes any call: one that fails is passed over at once, and left alone for a while.
+//! Load balancing and failover across a cluster's nodes, with backoff for nodes that fail.
 //!
-//! In: the nodes' contexts, a clock, a source of chance.
-//! Out: [`Endpoints::call`] and [`Endpoints::put_events`], answered by the first node that has an answer.
-//! Never: a put that may have happened sent again, one call at two nodes at once, a round over all nodes without a wait before the next.
+//! In: the nodes' contexts, a clock and a source of randomness.
+//! Out: [`Endpoints::call`] and [`Endpoints::put_events`], served by the first node that can respond.
+//! Never: retries a publish that may have succeeded, sends one call to two nodes at once, or starts another round
+//! without a backoff.
 
 use std::fmt;
 use std::future::Future;
@@ -25,7 +26,7 @@ use crate::reasons::{Again, Reason};
 use crate::status::Refusal;
 use crate::v1::{PutEventsRequest, PutEventsResponse, PutEventsResultEntry};
 
-/// Nodes to call. Cheap to clone; clones share the connections, and what is known of each node.
+/// A pool of nodes. Cheap to clone; clones share the connections and node health.
 #[derive(Clone)]
 pub struct Endpoints {
     places: Arc<[Place]>,
@@ -34,7 +35,7 @@ pub struct Endpoints {
     entropy: Arc<dyn Entropy>,
     deadlines: Deadlines,
     schedule: Schedule,
-    /// As whom it calls, if not as the certificates' own user.
+    /// The session token, if calls act as a role.
     token: Option<SessionToken>,
 }
 
@@ -42,30 +43,30 @@ pub struct Endpoints {
 struct Place {
     endpoint: Endpoint,
     state: Mutex<State>,
-    /// Calls that were sent and are not answered.
+    /// The number of calls in flight.
     open: AtomicUsize,
-    /// Callers that connect to it.
+    /// The number of connection attempts in progress.
     dialing: AtomicUsize,
 }
 
 #[derive(Default)]
 struct State {
     session: Option<Session>,
-    /// In a row.
+    /// Consecutive failures.
     failures: u32,
-    /// It is asked earlier only if all others were asked.
+    /// Until this time, the node is used only after the others have been tried.
     not_before: BootMillis,
 }
 
-/// Counted until it is dropped.
+/// Increments a counter, and decrements it on drop.
 struct Counted<'a>(&'a AtomicUsize);
 
-/// What a call has been through.
+/// A call's progress through the nodes.
 struct Round {
-    /// From 1.
+    /// The round number, starting at 1.
     number: u32,
     tried: Vec<bool>,
-    /// By its place in the list.
+    /// The index of the node tried last.
     last_tried: Option<usize>,
     last: Option<Error>,
 }
@@ -74,17 +75,17 @@ struct Round {
 enum Failed {
     /// Nothing was sent.
     Unsent(Error),
-    /// An answer, or the end of the connection.
+    /// The server returned an error, or the connection broke.
     Told(Status),
-    /// No answer in time.
+    /// The attempt timed out.
     Late,
 }
 
 impl Endpoints {
-    /// The nodes with these contexts. Nothing is connected yet: each is when it is wanted.
+    /// Creates a pool with one node per context. Connections are opened on first use.
     ///
     /// # Errors
-    /// [`Error::Endpoint`], [`Error::Credentials`] of the first context that cannot be used.
+    /// Fails with [`Error::Endpoint`] or [`Error::Credentials`] if a context is invalid or the list is empty.
     pub fn new(contexts: &[Context], clock: Arc<dyn Clock>, entropy: Arc<dyn Entropy>) -> Result<Self, Error> {
         let endpoints = contexts.iter().map(Context::endpoint).collect::<Result<Vec<_>, _>>()?;
         if endpoints.is_empty() {
@@ -111,39 +112,39 @@ impl Endpoints {
         }
     }
 
-    /// The same nodes, called as the role of an AssumeRole's token. Clones from before go on as who they were.
+    /// Sends a token from AssumeRole with every call, to act as that role. Existing clones are not affected.
     ///
     /// # Errors
-    /// [`Error::Token`] for what cannot be one.
+    /// Fails with [`Error::Token`] if the token is malformed.
     pub fn with_session_token(self, token: &str) -> Result<Self, Error> {
         Ok(Self { token: Some(SessionToken::read(token)?), ..self })
     }
 
-    /// The same nodes with other deadlines: one attempt is at one node.
+    /// Sets the deadlines. The attempt deadline applies to each node separately.
     #[must_use]
     pub const fn with_deadlines(mut self, deadlines: Deadlines) -> Self {
         self.deadlines = deadlines;
         self
     }
 
-    /// The same nodes with another retry: an attempt of the schedule is a round over all nodes.
+    /// Sets the retry schedule. Each attempt in the schedule is one round over all nodes.
     #[must_use]
     pub const fn with_schedule(mut self, schedule: Schedule) -> Self {
         self.schedule = schedule;
         self
     }
 
-    /// Calls that were sent to the node with this place in the list and have no answer yet.
+    /// Returns the number of calls in flight to the node at index `at`.
     #[must_use]
     pub fn open_calls(&self, at: usize) -> usize {
         self.places.get(at).map_or(0, |place| place.open.load(Ordering::Acquire))
     }
 
-    /// Sends a request until some node answers it, one refuses it for good, or time is out. `send` is called once for each attempt,
-    /// with the node's session and a request that has its deadline.
+    /// Tries the nodes in turn until the call succeeds, fails permanently or times out. `send` is called for each
+    /// attempt with the node's session and a request whose deadline is set.
     ///
     /// # Errors
-    /// As [`Session::call`]; [`Error::Unreachable`] if no node could be connected to.
+    /// Fails like [`Session::call`], or with [`Error::Unreachable`] if no node accepts a connection.
     pub async fn call<Q, A, F, W>(&self, repeat: Repeat, request: Q, send: F) -> Result<A, Error>
     where
         Q: Clone,
@@ -170,11 +171,11 @@ impl Endpoints {
         timeout(Duration::from_millis(deadline_ms), attempts).await.unwrap_or(Err(Error::Deadline { deadline_ms }))
     }
 
-    /// Puts entries; those that a node certainly did not write are put again at another. What became of each stands in the answer, in
-    /// order: one of which it is not known has `OUTCOME_UNKNOWN` or `DEADLINE_EXCEEDED`.
+    /// Publishes entries, retrying on another node those that were definitely not written. The response has one result
+    /// per entry, in order. An entry with an unknown outcome has the code `OUTCOME_UNKNOWN` or `DEADLINE_EXCEEDED`.
     ///
     /// # Errors
-    /// As [`Endpoints::call`], if it is the same for all entries.
+    /// Fails like [`Endpoints::call`] if the error applies to all entries.
     pub async fn put_events(&self, request: &PutEventsRequest) -> Result<PutEventsResponse, Error> {
         let mut told = Told::new(request.entries.len());
         let deadline_ms = self.deadlines.call_ms;
@@ -191,7 +192,7 @@ impl Endpoints {
                 if self.goes_on(&mut round).await? {
                     continue;
                 }
-                // Without an error each entry has its own.
+                // With no call-level error, each remaining entry carries its own error.
                 return round.last.map_or(Ok(()), Err);
             };
             match self.attempt(at, told.rest_of(request), &send).await {
@@ -208,8 +209,8 @@ impl Endpoints {
         }
     }
 
-    /// The next node of this round: one that has not failed of late, else the one that has rested longest; of those, whoever owes the fewest
-    /// answers, so that one that stopped answering does not gather all callers before the first of them gives up.
+    /// Picks the next untried node, preferring the least remaining backoff and then the fewest calls in flight. This
+    /// keeps a stalled node from attracting all callers before the first one times out.
     fn pick(&self, round: &mut Round) -> Option<usize> {
         let now = self.clock.boot();
         let rest = |at: &usize| {
@@ -226,7 +227,7 @@ impl Endpoints {
             None => {
                 let rests: Vec<_> = (0..count).map(|at| rest(&at)).collect();
                 let least = *rests.iter().min()?;
-                // Turns go round among those who are as good: the neighbour of one that failed does not get its share as well.
+                // Round-robin among equally good nodes, so that a failed node's load does not all go to its neighbour.
                 let ready: Vec<usize> = (0..count).filter(|at| rests[*at] == least).collect();
                 ready[self.turn.fetch_add(1, Ordering::Relaxed) % ready.len()]
             }
@@ -265,7 +266,7 @@ impl Endpoints {
                 Err(Failed::Told(status))
             }
             Err(_) => {
-                // A connection on which nobody answers is not waited on again.
+                // Do not reuse a connection that timed out.
                 place.state().session = None;
                 self.failed(at);
                 Err(Failed::Late)
@@ -303,7 +304,7 @@ impl Endpoints {
         Ok(session)
     }
 
-    /// It is left alone for a while, for longer each time.
+    /// Puts a node into exponential backoff.
     fn failed(&self, at: usize) {
         let now = self.clock.boot();
         let mut state = self.places[at].state();
@@ -312,7 +313,8 @@ impl Endpoints {
         state.not_before = BootMillis(now.0.saturating_add(rest_ms));
     }
 
-    /// Whether the call goes on after a failure, which it does at the next node: at once, unless it was told to wait.
+    /// Returns the error if the call must stop. Otherwise returns `Ok` to try the next node, after any wait that the
+    /// server requested.
     async fn judge(&self, round: &mut Round, repeat: Repeat, failed: Failed) -> Result<(), Error> {
         let deadline_ms = self.deadlines.attempt_ms();
         match failed {
@@ -336,7 +338,7 @@ impl Endpoints {
         Ok(())
     }
 
-    /// After a round in which every node failed: waits for the next, if there is to be one.
+    /// Backs off after a round in which every node failed. Returns `false` if no rounds are left.
     async fn goes_on(&self, round: &mut Round) -> Result<bool, Error> {
         let Some(wait) = self.schedule.pause(round.number, chance(&*self.entropy)?) else { return Ok(false) };
         tokio::time::sleep(wait).await;
@@ -378,10 +380,10 @@ impl Round {
     }
 }
 
-/// What the entries of a put were told so far.
+/// The per-entry results of a publish so far.
 struct Told {
     entries: Vec<PutEventsResultEntry>,
-    /// Places of those that certainly were not written.
+    /// Indices of the entries that were definitely not written and can be retried.
     open: Vec<usize>,
     control_index: u64,
 }
@@ -391,7 +393,7 @@ impl Told {
         Self { entries: vec![PutEventsResultEntry::default(); count], open: (0..count).collect(), control_index: 0 }
     }
 
-    /// What is still to be put.
+    /// Builds a request with the entries that remain to be sent.
     fn rest_of(&self, request: &PutEventsRequest) -> PutEventsRequest {
         let entries = self.open.iter().filter_map(|at| request.entries.get(*at).cloned()).collect();
         let PutEventsRequest { min_control_index, request_id, validate_only, .. } = request;
@@ -407,9 +409,9 @@ impl Told {
         self.control_index = answer.control_index;
         let mut answers = answer.entries.into_iter();
         for at in std::mem::take(&mut self.open) {
-            // An answer that is too short says nothing of the rest.
+            // Entries missing from the response have an unknown outcome.
             let told =
-                answers.next().unwrap_or_else(|| of_error(Reason::OutcomeUnknown, "the answer has too few entries"));
+                answers.next().unwrap_or_else(|| of_error(Reason::OutcomeUnknown, "the response has too few entries"));
             let again = Reason::from_name(&told.error_code).is_some_and(|reason| reason.again() == Again::Later);
             if again {
                 self.open.push(at);
@@ -442,7 +444,8 @@ impl Told {
     }
 }
 
-/// Whether another node may well answer otherwise. One that refuses at once would else owe the fewest answers, and draw all callers.
+/// Whether the error may be specific to this node. Such nodes need a backoff: one that fails fast has the fewest calls
+/// in flight and would attract all callers.
 const fn is_of_node(code: Code) -> bool {
     use Code::{DataLoss, Internal, ResourceExhausted, Unauthenticated, Unavailable, Unknown};
     matches!(code, DataLoss | Internal | ResourceExhausted | Unauthenticated | Unavailable | Unknown)

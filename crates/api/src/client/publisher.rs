@@ -1,8 +1,8 @@
-//! Single events of many tasks, put together in calls: what waits leaves together, and what comes alone leaves at once.
+//! Batches events from concurrent tasks into shared calls, without adding delay.
 //!
-//! In: entries, each from somebody who waits for its own answer.
-//! Out: calls of [`Endpoints::put_events`] with as many entries as one may have.
-//! Never: an entry held back so that others may join it, or more of them waiting than [`PUBLISHER_WAITING_MAX_ENTRIES`].
+//! In: single entries, each from a task that waits for its own result.
+//! Out: [`Endpoints::put_events`] calls, filled up to the request limits.
+//! Never: delays an entry to fill a batch, or queues more than [`PUBLISHER_WAITING_MAX_ENTRIES`] entries.
 
 use std::sync::Arc;
 
@@ -19,31 +19,31 @@ use crate::limits::{PUBLISHER_OPEN_MAX_CALLS, PUBLISHER_WAITING_MAX_ENTRIES};
 use crate::reasons::Again;
 use crate::v1::{PutEventsRequest, PutEventsRequestEntry, PutEventsResultEntry};
 
-/// Why there is no answer for one event.
+/// Why publishing an event returned no result.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum PublishError {
-    /// The call that it went with failed as a whole.
+    /// The whole call that contained the event failed.
     #[error("the call failed")]
     Call(#[source] Arc<Error>),
-    /// The courier has ended.
-    #[error("nobody carries what this publisher hands in; what was on its way may have been put")]
+    /// The [`Courier`] has stopped.
+    #[error("the publisher's `Courier` task has stopped; events in flight may have been published")]
     Closed,
 }
 
 type Answer = Result<PutEventsResultEntry, PublishError>;
 
-/// Where tasks hand in events. Cheap to clone; clones share the calls.
+/// A handle for publishing events. Cheap to clone; clones share batches.
 #[derive(Debug, Clone)]
 pub struct Publisher {
     entries: mpsc::Sender<Waiting>,
 }
 
-/// Carries what publishers hand in. Whoever makes it runs it, as a task of its own.
+/// The background worker that sends a publisher's batches. The caller must run it as a separate task.
 #[derive(Debug)]
 pub struct Courier {
     endpoints: Endpoints,
     entries: mpsc::Receiver<Waiting>,
-    /// An entry that was too large for the call before.
+    /// An entry that did not fit into the previous batch.
     held: Option<Waiting>,
 }
 
@@ -54,18 +54,18 @@ struct Waiting {
 }
 
 impl Publisher {
-    /// A publisher to these nodes, and the courier without which nothing leaves.
+    /// Creates a publisher and its [`Courier`]. Nothing is sent until the courier runs.
     #[must_use]
     pub fn new(endpoints: Endpoints) -> (Self, Courier) {
         let (send, entries) = mpsc::channel(PUBLISHER_WAITING_MAX_ENTRIES);
         (Self { entries: send }, Courier { endpoints, entries, held: None })
     }
 
-    /// Puts one event and gives its own answer: an id, or why it was not taken. Events of one task that waits for each answer keep
-    /// their order. Dropped before that, it may have put the event or not.
+    /// Publishes one event and returns its id or error. Order is preserved if each call is awaited before the next. If
+    /// the future is dropped, the event may or may not be published.
     ///
     /// # Errors
-    /// [`PublishError::Call`] with the error of [`Endpoints::put_events`]; [`PublishError::Closed`].
+    /// Fails with [`PublishError::Call`] with the error of [`Endpoints::put_events`]; [`PublishError::Closed`].
     pub async fn publish(&self, entry: PutEventsRequestEntry) -> Answer {
         let (told, answer) = oneshot::channel();
         self.entries.send(Waiting { entry, told }).await.map_err(|_| PublishError::Closed)?;
@@ -74,7 +74,7 @@ impl Publisher {
 }
 
 impl Courier {
-    /// Carries until the last publisher is gone and everything is answered.
+    /// Sends batches until all publishers are dropped and all calls have finished.
     pub async fn run(mut self) {
         let mut open = FuturesUnordered::new();
         loop {
@@ -98,7 +98,7 @@ impl Courier {
         }
     }
 
-    /// What is there already goes into the same call.
+    /// Builds a batch from the entries that are already queued.
     fn gather(&mut self, first: Waiting) -> Vec<Waiting> {
         let mut bytes = size_bytes(&first.entry);
         let mut batch = vec![first];
@@ -116,7 +116,8 @@ impl Courier {
     }
 }
 
-/// At least what the entry counts for in a call: tags and lengths on the wire come to more than a time's 14 bytes do, less its own.
+/// An upper bound on the entry's size under the PutEvents limit: its encoded length plus the 14 bytes that a timestamp
+/// counts for.
 fn size_bytes(entry: &PutEventsRequestEntry) -> usize {
     entry.encoded_len() + 14
 }
@@ -125,9 +126,9 @@ async fn deliver(endpoints: Endpoints, batch: Vec<Waiting>) {
     let (entries, waiting): (Vec<_>, Vec<_>) = batch.into_iter().map(|waiting| (waiting.entry, waiting.told)).unzip();
     let mut request = PutEventsRequest { entries, ..PutEventsRequest::default() };
     match endpoints.put_events(&request).await {
-        // It has one for each: what a node left out was said for it.
+        // `put_events` always returns one result per entry.
         Ok(answer) => waiting.into_iter().zip(answer.entries).for_each(|(told, entry)| tell(told, Ok(entry))),
-        // Nothing was put, perhaps for one of them alone: each shows by itself.
+        // One bad entry may have failed the whole batch, so resend each entry separately.
         Err(Error::Refused(refusal)) if waiting.len() > 1 && refusal.reason.again() == Again::Never => {
             for (entry, told) in std::mem::take(&mut request.entries).into_iter().zip(waiting) {
                 request.entries = vec![entry];
@@ -142,7 +143,7 @@ async fn deliver(endpoints: Endpoints, batch: Vec<Waiting>) {
     }
 }
 
-/// Who has gone away does not wait for an answer.
+/// Sends a result, ignoring a caller that is no longer waiting.
 fn tell(told: oneshot::Sender<Answer>, answer: Answer) {
     let _ = told.send(answer);
 }
@@ -160,7 +161,7 @@ mod tests {
         PutEventsRequestEntry { source: source.to_string(), detail, ..PutEventsRequestEntry::default() }
     }
 
-    /// What so many tasks at once are told, in their order, and how many entries each call had.
+    /// Publishes from `count` concurrent tasks. Returns their results in order, and the size of each batch.
     async fn told(ways: &[Way], count: usize, bytes: usize) -> (Vec<Answer>, Vec<usize>) {
         let world = world(ways).await;
         let (publisher, courier) = Publisher::new(world.endpoints.clone());
@@ -193,7 +194,7 @@ mod tests {
     async fn one_that_is_refused_takes_no_other_with_it() {
         let (answers, calls) = told(&[Way::Partly(Reason::AccessDenied)], 3, 1).await;
         let refused = answers.iter().filter(|answer| !answer.as_ref().unwrap().error_code.is_empty()).count();
-        // The script takes the first entry of each call.
+        // The scripted server accepts the first entry of each call.
         assert_eq!(refused, 3 - calls.len());
     }
 

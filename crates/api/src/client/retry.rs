@@ -1,4 +1,4 @@
-//! When a failed call is tried again, and after how long: pure, chance is an argument.
+//! Decides whether and when to retry a failed call, without I/O.
 
 use std::error::Error as _;
 use std::time::Duration;
@@ -9,22 +9,22 @@ use crate::limits::{ATTEMPTS_MAX_COUNT, BACKOFF_FIRST_MS, BACKOFF_MAX_MS, RETRY_
 use crate::reasons::{Again, Reason};
 use crate::status::Refusal;
 
-/// Header by which a server or proxy sets the wait, or forbids another attempt with a negative number (gRFC A6).
+/// The header with which a server or proxy sets the retry delay. A negative value forbids retrying (gRFC A6).
 const PUSHBACK: &str = "grpc-retry-pushback-ms";
 
-/// Whether a call may happen twice.
+/// When a call is safe to retry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Repeat {
-    /// Reads, writes with a `request_id`, deletions: repeated also when the outcome is unknown.
+    /// Retry even if the outcome is unknown. For reads, deletions and writes with a `request_id`.
     Freely,
-    /// PutEvents and writes without a `request_id`: repeated only when the answer proves that nothing was done.
+    /// Retry only if the call definitely had no effect. For PutEvents and writes without a `request_id`.
     IfRefused,
 }
 
-/// How often and how long: attempts are counted from 1, waits double up to a cap.
+/// The retry limits and the capped exponential backoff. Attempts are numbered from 1.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Schedule {
-    /// Attempts of one call, the first included.
+    /// The maximum number of attempts, including the first.
     pub attempts_max_count: u32,
     /// Longest wait after the first attempt, in milliseconds.
     pub backoff_first_ms: u64,
@@ -46,11 +46,11 @@ impl Default for Schedule {
 }
 
 impl Schedule {
-    /// How long to wait after `attempt` (from 1) failed with `status`; none when the call is over.
+    /// Returns the delay before retrying after `attempt` (from 1) failed with `status`, or `None` to give up.
     ///
-    /// The server's wait (RetryInfo, else the pushback header) is honoured in full, with up to half a backoff on top so
-    /// that callers refused together do not come back together. Without one the wait is between half a backoff and
-    /// a whole one. `chance` is any number, evenly spread.
+    /// A delay requested by the server (RetryInfo or the pushback header) is honoured in full, plus up to half a
+    /// backoff of jitter. Otherwise the delay is between half and all of the backoff. `chance` is a uniformly random
+    /// number.
     pub fn wait(&self, attempt: u32, repeat: Repeat, status: &Status, chance: u64) -> Option<Duration> {
         if attempt >= self.attempts_max_count || !may_repeat(repeat, status) {
             return None;
@@ -65,7 +65,7 @@ impl Schedule {
         Some(Duration::from_millis(wait))
     }
 
-    /// How long to wait after a round over several nodes, from 1, in which each failed; none when the call is over.
+    /// Returns the delay after `round` (from 1) failed on all nodes, or `None` to give up.
     pub(super) fn pause(&self, round: u32, chance: u64) -> Option<Duration> {
         if round >= self.attempts_max_count {
             return None;
@@ -81,7 +81,7 @@ impl Schedule {
     }
 }
 
-/// What the server says about the wait.
+/// The server's retry hint.
 enum Asked {
     Nothing,
     Wait(u64),
@@ -90,31 +90,32 @@ enum Asked {
 
 fn asked_ms(status: &Status) -> Asked {
     let pushback = status.metadata().get(PUSHBACK).map(|value| value.to_str().ok().and_then(|text| text.parse().ok()));
-    // By gRFC A6 a value that is negative or no number forbids another attempt.
+    // Under gRFC A6, a negative or non-numeric value forbids retrying.
     let pushback = pushback.map(|ms: Option<u64>| ms.map_or(Asked::Never, Asked::Wait));
     if let Some(Asked::Never) = pushback {
         return Asked::Never;
     }
     let told = Refusal::from_status(status).ok().and_then(|refusal| refusal.retry_after);
     match told {
-        // Rounded up: a millisecond too early is refused again.
+        // Round up, because a retry that is slightly early would be refused again.
         Some(wait) => Asked::Wait(u64::try_from(wait.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX)),
         None => pushback.unwrap_or(Asked::Nothing),
     }
 }
 
-/// Whether the caller was told to come later, or comes too often wherever it goes.
+/// Whether the server gave a retry hint or throttled the caller, which switching nodes would not avoid.
 pub(super) fn asks_to_wait(status: &Status) -> bool {
     let throttled = Refusal::from_status(status).is_ok_and(|refusal| refusal.reason == Reason::Throttled);
     throttled || !matches!(asked_ms(status), Asked::Nothing)
 }
 
-/// Whether the channel gave up waiting for the answer.
+/// Whether the channel timed out waiting for the response.
 pub(super) fn is_late(status: &Status) -> bool {
     sources(status).any(|error| error.is::<tonic::TimeoutExpired>())
 }
 
-/// What lies below a status that the channel made; what a server says has no source, so that it cannot pretend to one.
+/// Iterates over the causes of a locally generated status. A status from the server has none, so they cannot be
+/// spoofed.
 fn sources(status: &Status) -> impl Iterator<Item = &(dyn std::error::Error + 'static)> {
     let mut next = status.source();
     std::iter::from_fn(move || {
@@ -131,17 +132,17 @@ pub(super) fn may_repeat(repeat: Repeat, status: &Status) -> bool {
             Again::Unknown => repeat == Repeat::Freely,
             Again::Never => false,
         },
-        // A broken connection has no reason, nor has one without an answer: the request may have arrived, unless nobody began with it.
+        // After a transport error or timeout the request may have arrived, unless it is known to be unsent.
         Err(_) => {
             never_sent(status) || repeat == Repeat::Freely && (status.code() == Code::Unavailable || is_late(status))
         }
     }
 }
 
-/// Whether there was no connection, or it gave the request back before it began with it, as one does that its server has retired.
+/// Whether the request was definitely not processed: connecting failed, or a draining connection returned it unstarted.
 fn never_sent(status: &Status) -> bool {
-    /// What the libraries below say, whose types are not to be had through tonic: hyper of a pending item that was dropped before
-    /// ever being processed; h2 of a stream beyond the last one that a server in peace went into, or that it refused.
+    /// Matched by text, because tonic does not expose the error types. In order: hyper dropped a queued request; h2 saw
+    /// a graceful GOAWAY that excludes the stream; the server refused the stream.
     const GIVEN_BACK: [&str; 3] = [
         "operation was canceled",
         "connection error received: not a result of an error",
@@ -225,7 +226,7 @@ mod tests {
             (refused(Reason::LimitExceeded), false, false),
             (refused(Reason::Unauthenticated), false, false),
             (Status::unavailable("connection reset"), true, false),
-            // A server may say so, and mean something else.
+            // The same text from a server does not prove that the request was unsent.
             (Status::cancelled("operation was canceled"), false, false),
             (Status::resource_exhausted("message too large"), false, false),
             (Status::internal("proxy"), false, false),

@@ -1,19 +1,20 @@
-//! A queue followed over one stream: messages, receipts, credit that is topped up, and a new stream when one ends.
+//! A queue subscription with credit-based flow control and automatic reconnection.
 //!
-//! In: a session, a queue's name, how many messages may be on their way; acks, nacks and extends.
-//! Out: messages, what became of receipts, how the stream stands and why one ended.
-//! Never: more messages than there is credit for, or an ack that is forgotten when a stream ends.
+//! In: a session, a queue name and a credit limit; acks, nacks and extends.
+//! Out: messages, receipt results, state changes and disconnect reasons.
+//! Never: buffers more messages than the credit allows, or loses an ack when a stream ends.
 //!
-//! What it holds is bounded: messages by the credit, receipts without an answer by a limit, of states and ends the last one each.
-//! Only answers to acks, nacks and extends wait until they are heard, one for each. A subscription that is dropped leaves its messages
-//! to their visibility timeout; one that is [closed](Subscription::close) first hears of all its receipts and of what is on its way.
+//! Buffered messages are limited by the credit, and unconfirmed receipts by a fixed limit. Only the latest state change
+//! and disconnect are kept. The result of each ack, nack and extend stays queued until read. Dropping a subscription
+//! leaves its messages hidden until their visibility timeout; [closing](Subscription::close) it first waits for pending
+//! results and messages.
 
 use std::fmt;
 use std::pin::Pin;
 
 use tokio::sync::mpsc;
 use tokio::time::Sleep;
-// The streams that tonic's own generated code speaks of.
+// Use the same stream types as tonic's generated code.
 use tonic::codegen::tokio_stream::StreamExt;
 use tonic::codegen::tokio_stream::{self, wrappers::ReceiverStream};
 use tonic::{Code, Status, Streaming};
@@ -36,56 +37,56 @@ mod held;
 
 use held::{By, Held};
 
-/// Requests that are on their way to the connection.
+/// The capacity of the outgoing request buffer.
 const REQUESTS_ON_THE_WAY_COUNT: usize = 16;
 
-/// What to follow.
+/// The options of a subscription.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Following {
     /// Name or ARN of the queue.
     pub queue_name: String,
-    /// Messages that may be here or on their way without having been taken, 1 to 1,000.
+    /// The maximum number of messages buffered or in transit, 1 to 1,000.
     pub credits: u32,
-    /// How long each message is hidden, in seconds; none: as long as the queue says.
+    /// How long each message is hidden, in seconds; `None` uses the queue's setting.
     pub visibility_timeout: Option<u32>,
 }
 
-/// What a subscription hears.
+/// An item received from a subscription.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Heard {
-    /// A message, hidden from others until its time is over.
+    /// A message, hidden from other consumers until its visibility timeout expires.
     Message(Box<QueueMessage>),
-    /// What became of the receipts of one ack, nack or extend, in the order in which those were sent.
+    /// The results of one ack, nack or extend. Results arrive in the order of the requests.
     Settled(Vec<SettledReceipt>),
-    /// How the stream stands from now on.
+    /// The stream's state changed.
     State {
-        /// How it stands; unspecified for a state of a newer server.
+        /// The new state; unspecified if this client does not know it.
         state: SubscriptionState,
-        /// Why, for people.
+        /// A human-readable explanation.
         reason: String,
     },
-    /// A stream ended for a reason that passes; another is opened, with every ack, nack and extend that has no answer yet. Messages that
-    /// were heard of before keep their receipts.
+    /// The stream ended with a transient error. The subscription reconnects and resends unconfirmed acks, nacks and
+    /// extends. Earlier receipt handles stay valid.
     Ended {
-        /// The server's reason by its name, such as `DRAINING`; [`CONNECTION_LOST`] where it gave none.
+        /// The server's error reason, such as `DRAINING`, or [`CONNECTION_LOST`] if it gave none.
         code: String,
-        /// What is known of it, for people.
+        /// A human-readable explanation.
         reason: String,
     },
 }
 
-/// What a stream ends with when its connection breaks, or its server goes without a word.
+/// The code for a stream that ended without a reason from the server.
 pub const CONNECTION_LOST: &str = "CONNECTION_LOST";
 
-/// One queue that is followed. Made by [`Session::subscribe`].
+/// A subscription to one queue, created by [`Session::subscribe`].
 pub struct Subscription {
     session: Session,
     following: Following,
-    /// Things to tell, and acks, nacks and extends to be sent again on the next stream: a handle is good on any.
+    /// Unread items, and requests to resend after reconnecting. Receipt handles are valid on any stream.
     held: Held,
-    /// Streams that failed since the last word of the server.
+    /// The number of stream failures since the last response.
     failures: u32,
-    /// No stream is opened before it is over; it goes on where somebody gives up waiting for it.
+    /// The backoff before reconnecting, stored here so that it survives a cancelled wait.
     pause: Option<Pin<Box<Sleep>>>,
     stream: Option<Stream>,
 }
@@ -96,10 +97,10 @@ struct Stream {
 }
 
 impl Session {
-    /// Follows a queue.
+    /// Subscribes to a queue.
     ///
     /// # Errors
-    /// As [`Session::call`]. What is wrong with the queue or the credits is said by [`Subscription::next`].
+    /// Fails like [`Session::call`]. An invalid queue or credit limit is reported by [`Subscription::next`].
     pub async fn subscribe(&self, following: Following) -> Result<Subscription, Error> {
         let limit = following.credits.min(SUBSCRIBE_CREDITS_MAX_COUNT);
         let mut subscription = Subscription {
@@ -116,17 +117,18 @@ impl Session {
 }
 
 impl Subscription {
-    /// From now on no credit is given beyond so many messages: once they were taken, [`Subscription::next`] waits for other things alone.
-    /// Called before the first message is taken it counts them all; the credits to begin with should be no more than that.
+    /// Limits the subscription to `count` more messages; after that, [`Subscription::next`] returns only other items.
+    /// To limit the total, call this before taking the first message, and start with at most `count` credits.
     pub const fn at_most(&mut self, count: u64) {
         self.held.credit.at_most(count);
     }
 
-    /// Waits for the next thing to hear. When a stream ends for a reason that passes, another is opened, after the server's wait or a
-    /// backoff, as often as it takes: put a timeout around it if you will not wait so long. Nothing is lost if the wait is given up.
+    /// Waits for the next item. After a transient error, reconnects with backoff indefinitely; add a timeout to bound
+    /// the wait. This method is cancel-safe.
     ///
     /// # Errors
-    /// [`Error::Refused`] for what does not pass: the queue is gone, the caller may not, a request was wrong.
+    /// Fails with [`Error::Refused`] on a permanent error, such as a deleted queue, denied access or an invalid
+    /// request.
     pub async fn next(&mut self) -> Result<Heard, Error> {
         loop {
             if let Some(heard) = self.held.next() {
@@ -140,10 +142,10 @@ impl Subscription {
         }
     }
 
-    /// The next message, past everything else there is to hear.
+    /// Waits for the next message, discarding all other items.
     ///
     /// # Errors
-    /// As [`Subscription::next`].
+    /// Fails like [`Subscription::next`].
     pub async fn message(&mut self) -> Result<QueueMessage, Error> {
         loop {
             if let Heard::Message(message) = self.next().await? {
@@ -152,35 +154,35 @@ impl Subscription {
         }
     }
 
-    /// Deletes messages; [`Heard::Settled`] says what became of each.
+    /// Deletes messages. [`Heard::Settled`] reports the result for each.
     ///
     /// # Errors
-    /// As [`Subscription::next`].
+    /// Fails like [`Subscription::next`].
     pub async fn ack(&mut self, receipt_handles: Vec<String>) -> Result<(), Error> {
         self.send(Action::Ack(SubscribeAck { receipt_handles })).await
     }
 
-    /// Gives messages back, to come again after so many seconds.
+    /// Returns messages to the queue, to be redelivered after `delay_seconds`.
     ///
     /// # Errors
-    /// As [`Subscription::next`].
+    /// Fails like [`Subscription::next`].
     pub async fn nack(&mut self, receipt_handles: Vec<String>, delay_seconds: u32) -> Result<(), Error> {
         self.send(Action::Nack(SubscribeNack { receipt_handles, delay_seconds })).await
     }
 
-    /// Keeps messages hidden for so many seconds from now.
+    /// Keeps messages hidden for `seconds` from now.
     ///
     /// # Errors
-    /// As [`Subscription::next`].
+    /// Fails like [`Subscription::next`].
     pub async fn extend(&mut self, receipt_handles: Vec<String>, seconds: u32) -> Result<(), Error> {
         self.send(Action::Extend(SubscribeExtend { receipt_handles, visibility_timeout: seconds })).await
     }
 
-    /// Ends the stream in order: every ack, nack and extend is answered, and what was on its way comes. Gives what was not heard yet;
-    /// messages among it come again after their time, or earlier where the caller gives them back.
+    /// Closes the stream gracefully, waiting for pending results and messages in transit. Returns all unread items.
+    /// Messages among them are redelivered after their visibility timeout, unless the caller releases them sooner.
     ///
     /// # Errors
-    /// As [`Subscription::next`].
+    /// Fails like [`Subscription::next`].
     pub async fn close(mut self) -> Result<Vec<Heard>, Error> {
         loop {
             let Some(stream) = &mut self.stream else {
@@ -190,7 +192,7 @@ impl Subscription {
                 self.reconnect(self.patient()).await?;
                 continue;
             };
-            // Nothing more is asked: the server hands out no more, answers what it was asked before, and ends.
+            // Half-close the stream. The server stops sending messages, completes pending requests and then closes.
             stream.requests = mpsc::channel(1).0;
             let response = stream.responses.message().await;
             if !matches!(response, Ok(Some(_))) && self.held.unanswered_count() == 0 {
@@ -200,7 +202,7 @@ impl Subscription {
         }
     }
 
-    /// Sends a request, on another stream if need be, and hears what comes meanwhile.
+    /// Sends a request, reconnecting if necessary and buffering the responses that arrive meanwhile.
     async fn send(&mut self, action: Action) -> Result<(), Error> {
         let answered = !matches!(action, Action::Credit(_) | Action::Start(_));
         loop {
@@ -208,7 +210,7 @@ impl Subscription {
             let Some(stream) = &mut self.stream else {
                 self.reconnect(self.patient()).await?;
                 if !answered {
-                    // A new stream begins with all the credit there may be.
+                    // A new stream already starts with all available credit.
                     return Ok(());
                 }
                 continue;
@@ -224,7 +226,7 @@ impl Subscription {
                         }
                         return Ok(());
                     }
-                    // The connection takes no more; its answer says why.
+                    // The request side is closed; the response side reports why.
                     Err(_) => stream.responses.message().await,
                 },
                 response = stream.responses.message() => response,
@@ -254,7 +256,7 @@ impl Subscription {
                     Some(Event::State(told)) => {
                         self.held.news(Heard::State { state: told.state(), reason: told.reason });
                     }
-                    // A newer server's word.
+                    // Ignore event types from newer servers.
                     None => {}
                 }
                 return Ok(());
@@ -268,7 +270,8 @@ impl Subscription {
         Ok(())
     }
 
-    /// Gives back messages for which there is no room. Where no request can be sent now, they come again when their time is over.
+    /// Releases messages that exceed the buffer. If the request cannot be sent now, they return after their visibility
+    /// timeout.
     fn refuse(&mut self, receipt_handles: Vec<String>) {
         let Some(stream) = self.stream.as_ref().filter(|_| !receipt_handles.is_empty()) else { return };
         if self.held.unanswered_count() >= SUBSCRIBE_UNANSWERED_MAX_COUNT {
@@ -280,15 +283,15 @@ impl Subscription {
         }
     }
 
-    /// The schedule of a stream that was there once: it is opened again as often as it takes.
+    /// The retry schedule for reconnecting, which has no attempt limit.
     fn patient(&self) -> Schedule {
         Schedule { attempts_max_count: u32::MAX, ..self.session.schedule }
     }
 
-    /// Draws the wait after a stream that failed.
+    /// Starts the backoff after a stream failure.
     ///
     /// # Errors
-    /// What it failed with, if that does not pass.
+    /// Fails with the stream's error if it cannot be retried.
     fn failed(&mut self, status: &Status, schedule: Schedule) -> Result<(), Error> {
         self.failures = self.failures.saturating_add(1);
         let wait = schedule.wait(self.failures, Repeat::Freely, &passing(status), chance(&*self.session.entropy)?);
@@ -317,7 +320,7 @@ impl Subscription {
         let limit = self.held.credit.limit();
         let start = SubscribeStart {
             queue_name: self.following.queue_name.clone(),
-            // More than the limit is for the server to refuse.
+            // Pass an out-of-range value through, so that the server rejects it.
             credits: if self.following.credits > limit || limit == 0 {
                 self.following.credits
             } else {
@@ -330,7 +333,7 @@ impl Subscription {
         let first: Vec<_> = again.map(|action| SubscribeRequest { action: Some(action) }).collect();
         let (requests, later) = mpsc::channel(REQUESTS_ON_THE_WAY_COUNT);
         let sent = tokio_stream::iter(first).chain(ReceiverStream::new(later));
-        // Without the deadline of calls: a stream lives as long as its client.
+        // Streams are long-lived and have no deadline.
         let mut stub = QueuesClient::new(self.session.connection.for_streams())
             .max_decoding_message_size(MESSAGE_MAX_BYTES)
             .max_encoding_message_size(MESSAGE_MAX_BYTES);
@@ -339,7 +342,7 @@ impl Subscription {
     }
 }
 
-/// The end of a stream as it is heard.
+/// Converts a stream's final status to [`Heard::Ended`].
 fn ended(status: &Status) -> Heard {
     let (code, reason) = match Refusal::from_status(status) {
         Ok(refusal) => (refusal.reason.name().to_owned(), refusal.message),
@@ -348,10 +351,10 @@ fn ended(status: &Status) -> Heard {
     Heard::Ended { code, reason }
 }
 
-/// The same status; that of a connection that broke is one of a server that is away.
+/// Maps transport errors to `Unavailable`, so that they are retried.
 fn passing(status: &Status) -> Status {
     let broke = matches!(status.code(), Code::Unknown | Code::Internal | Code::Cancelled | Code::Unavailable);
-    // A refusal has its own word on whether it passes.
+    // A refusal's reason already says whether it is retryable.
     if broke && Refusal::from_status(status).is_err() { Status::unavailable(status.message()) } else { status.clone() }
 }
 

@@ -1,4 +1,4 @@
-//! Tails: events as a node accepts them.
+//! Streams events as a node accepts them.
 
 use std::fmt;
 
@@ -10,16 +10,16 @@ use crate::v1::events_client::EventsClient;
 use crate::v1::tail_events_response::Says;
 use crate::v1::{TailEventsRequest, TailEventsResponse};
 
-/// A tail that is open. Made by [`Session::tail`]; dropping it ends it.
+/// An open event stream from [`Session::tail`]. Drop it to close the stream.
 pub struct Tail(Streaming<TailEventsResponse>);
 
 impl Session {
-    /// Opens a tail. Nothing is opened anew: what is accepted while no tail is open is not shown by any.
+    /// Opens a tail. It does not reconnect, and events accepted while no tail is open are never shown.
     ///
     /// # Errors
-    /// [`Error::Refused`] with the server's reason, [`Error::Foreign`] with a code of something else.
+    /// Fails with [`Error::Refused`] for a server error, or [`Error::Foreign`] for a transport or proxy error.
     pub async fn tail(&self, request: TailEventsRequest) -> Result<Tail, Error> {
-        // Without the deadline of calls: a tail lives as long as its client.
+        // Streams are long-lived and have no deadline.
         let mut stub = EventsClient::new(self.connection.for_streams())
             .max_decoding_message_size(MESSAGE_MAX_BYTES)
             .max_encoding_message_size(MESSAGE_MAX_BYTES);
@@ -29,12 +29,12 @@ impl Session {
 }
 
 impl Tail {
-    /// The next thing that the server says; `None` when it has ended without a reason. Things of a newer server are passed over.
-    /// Nothing is lost if the wait is given up.
+    /// Returns the next item, or `None` if the stream ended without an error. Skips item types from newer servers. This
+    /// method is cancel-safe.
     ///
     /// # Errors
-    /// [`Error::Refused`]: the bus is gone, the caller may not any more, the node is about to stop. [`Error::Foreign`] when the
-    /// connection broke.
+    /// Fails with [`Error::Refused`] if the bus was deleted, access was revoked or the node is stopping, or with
+    /// [`Error::Foreign`] if the connection broke.
     pub async fn next(&mut self) -> Result<Option<Says>, Error> {
         loop {
             match self.0.message().await.map_err(|status: Status| Error::from(status))? {

@@ -1,4 +1,4 @@
-//! The session against a server in this process that fails by script.
+//! Tests of the session against an in-process server with scripted failures.
 
 use std::sync::Mutex;
 
@@ -25,7 +25,7 @@ impl Entropy for Zeroes {
     }
 }
 
-/// Answers with each status in turn, then with success; keeps the deadline header of every call.
+/// Returns each status in turn and then succeeds. Records the deadline header of every call.
 struct Script {
     answers: Mutex<Vec<Status>>,
     deadlines: Arc<Mutex<Vec<String>>>,

@@ -1,6 +1,6 @@
-//! The one way to the server: every call and every stream that goes over it carries the session's token.
+//! Wraps the channel so that every call and stream carries the session token.
 //!
-//! The connection is private to this file, so that no method of the client, however new, can send a request without passing here.
+//! The channel is private to this module, so no client method can bypass the wrapper.
 
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
@@ -18,11 +18,10 @@ pub(super) const TIMEOUT: &str = "grpc-timeout";
 /// Header that carries the token of a role's session.
 pub(super) const AUTHORIZATION: &str = "authorization";
 
-/// What every stub speaks through.
+/// The transport used by every stub.
 pub type Wire = InterceptedService<Channel, Envelope>;
 
-/// Puts the token of a role's session on every request, and a deadline on every call that has none. A stream has none of its own: it
-/// lives as long as its client.
+/// An interceptor that adds the session token to every request, and a default deadline to every call except streams.
 #[derive(Clone)]
 pub struct Envelope {
     deadline: Option<Duration>,
@@ -48,10 +47,10 @@ impl Interceptor for Envelope {
 pub(super) struct SessionToken(MetadataValue<Ascii>);
 
 impl SessionToken {
-    /// Takes the token of an AssumeRole.
+    /// Wraps a token returned by AssumeRole.
     ///
     /// # Errors
-    /// [`Error::Token`] for what cannot be one.
+    /// Fails with [`Error::Token`] if the token is malformed.
     pub(super) fn read(token: &str) -> Result<Self, Error> {
         let mut header = MetadataValue::try_from(format!("Bearer {token}")).map_err(|_| Error::Token)?;
         header.set_sensitive(true);
@@ -59,7 +58,7 @@ impl SessionToken {
     }
 }
 
-/// A connection, and as whom it is used. Clones share the connection, each has a caller of its own.
+/// A channel and an optional session token. Clones share the channel but not the token.
 #[derive(Clone)]
 pub(super) struct Connection {
     channel: Arc<RwLock<Channel>>,
@@ -72,22 +71,22 @@ impl Connection {
         Self { channel: Arc::new(RwLock::new(channel)), token: None }
     }
 
-    /// The same connection, used as the role of a session; without a token as the certificate's own user.
+    /// Sets the session token. Without one, calls act as the certificate's user.
     pub(super) fn with_token(self, token: Option<SessionToken>) -> Self {
         Self { token, ..self }
     }
 
-    /// Takes another channel for whatever begins from now on, clones' calls included.
+    /// Replaces the channel for all new calls, including those of clones.
     pub(super) fn replace(&self, channel: Channel) {
         *self.channel.write().unwrap_or_else(PoisonError::into_inner) = channel;
     }
 
-    /// For calls: each ends after `attempt_ms` at the latest, unless it has a deadline of its own.
+    /// Returns a transport for unary calls, with `attempt_ms` as the default deadline.
     pub(super) fn for_calls(&self, attempt_ms: u64) -> Wire {
         self.wire(Some(Duration::from_millis(attempt_ms)))
     }
 
-    /// For streams, which have no deadline.
+    /// Returns a transport for streams, with no deadline.
     pub(super) fn for_streams(&self) -> Wire {
         self.wire(None)
     }

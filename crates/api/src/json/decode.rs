@@ -1,4 +1,4 @@
-//! Documents to messages, directly from any format that serde reads, so that errors can name its lines.
+//! Decodes messages directly from any serde format, so that errors keep their line numbers.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -12,38 +12,38 @@ use super::{ContractMessage, scalar};
 use crate::limits::{JSON_ERROR_MAX_CHARS, JSON_VALUES_MAX_COUNT};
 use crate::time::timestamp;
 
-/// How texts are read, for formats that have something else in the place of some.
+/// Customizes how strings and secrets are read, for formats that allow other representations.
 pub trait ReadText {
     /// Reads the text of the member `name`.
     ///
     /// # Errors
-    /// What the document has instead.
+    /// Fails if the value is not an acceptable string.
     fn text<'de, D: Deserializer<'de>>(&mut self, _name: &str, from: D) -> Result<String, D::Error> {
         let text = scalar::read(&Kind::String, from)?;
         Ok(text.as_str().unwrap_or_default().to_owned())
     }
 
-    /// Reads the secret of the member `name`, or finds it by what the document says.
+    /// Reads the secret in the member `name`, or resolves a reference to it.
     ///
     /// # Errors
-    /// What is wrong, without the secret.
+    /// Fails if the secret cannot be read. Errors never contain the secret.
     fn secret<'de, D: Deserializer<'de>>(&mut self, _name: &str, from: D) -> Result<String, D::Error> {
-        String::deserialize(from).map_err(|_| D::Error::custom("a secret must be text"))
+        String::deserialize(from).map_err(|_| D::Error::custom("a secret must be a string"))
     }
 }
 
-/// Texts and secrets stand in the document as they are.
+/// Reads strings and secrets as literal values.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct PlainTexts;
 
 impl ReadText for PlainTexts {}
 
-/// Why a document is not the message, and where.
+/// A decoding error and its location in the document.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Error<E> {
     /// The member, for example `Targets[0].RetryPolicy.MaximumRetryAttempts`; empty for the whole document.
     pub path: String,
-    /// What the format says, with its line where it knows it.
+    /// The parser's error, with a line number if available.
     pub source: E,
 }
 
@@ -68,16 +68,15 @@ impl<E: std::error::Error + 'static> std::error::Error for Error<E> {
 /// Reads a message.
 ///
 /// # Errors
-/// [`Error`] for members that the message does not have or that are there twice, for values that their fields do not take, and for
-/// more than [`JSON_VALUES_MAX_COUNT`] values.
+/// Fails on unknown or duplicate members, invalid values, or more than [`JSON_VALUES_MAX_COUNT`] values.
 pub fn decode<'de, M: ContractMessage, D: Deserializer<'de>>(from: D) -> Result<M, Error<D::Error>> {
     decode_with(from, &mut PlainTexts)
 }
 
-/// The same, with texts read by `texts`.
+/// Like [`decode`], but reads strings through `texts`.
 ///
 /// # Errors
-/// Those of [`decode`], and of `texts`.
+/// Fails like [`decode`], or if `texts` fails.
 pub fn decode_with<'de, M, D, T>(from: D, texts: &mut T) -> Result<M, Error<D::Error>>
 where
     M: ContractMessage,
@@ -92,10 +91,10 @@ where
     message.transcode_to().map_err(|error| whole(D::Error::custom(error)))
 }
 
-/// The same of a message whose type is not known when the program is compiled.
+/// Like [`decode_with`], for a message type known only at run time.
 ///
 /// # Errors
-/// Those of [`decode_with`].
+/// Fails like [`decode_with`].
 pub fn decode_dynamic<'de, D: Deserializer<'de>, T: ReadText>(
     descriptor: MessageDescriptor,
     from: D,
@@ -106,16 +105,16 @@ pub fn decode_dynamic<'de, D: Deserializer<'de>, T: ReadText>(
     read.map_err(|source| Error { path: reader.place(), source })
 }
 
-/// A step of the path from the document to a value.
+/// A segment of the path to a value.
 pub(super) enum Step {
     Member(Cow<'static, str>),
     Item(usize),
 }
 
-/// Where the reader is, and how much it still takes.
+/// The decoder's current path and remaining value budget.
 pub(super) struct Reader<'t, T> {
     texts: &'t mut T,
-    /// A step is taken back when its value is read, so that the path is that of the first error.
+    /// Segments are popped only on success, so after an error this is the error's path.
     path: Vec<Step>,
     values_left: usize,
 }
@@ -142,7 +141,7 @@ impl<T: ReadText> Reader<'_, T> {
         names.take(1).next().unwrap_or_default()
     }
 
-    /// Reads what stands below a step.
+    /// Runs `read` with `step` appended to the path.
     pub fn below<V, E: serde::de::Error>(
         &mut self,
         step: Step,
@@ -182,7 +181,7 @@ impl<T: ReadText> Reader<'_, T> {
         let others = first.containing_oneof().into_iter().flat_map(|oneof| oneof.fields().collect::<Vec<_>>());
         if let Some(other) = others.filter(|other| other != first).find(|other| into.has_field(other)) {
             let other = members.name_of(&other).unwrap_or_default();
-            return Err(D::Error::custom(format_args!("`{other}` is there too, and only one of them is allowed")));
+            return Err(D::Error::custom(format_args!("cannot be combined with `{other}`")));
         }
         if !rest.is_empty() {
             let inner = into.get_field_mut(first).as_message_mut();
@@ -202,7 +201,7 @@ impl<T: ReadText> Reader<'_, T> {
         match field.kind() {
             Kind::Message(entry) if field.is_map() => {
                 let seed = MapSeed { reader: self, kind: &entry.map_entry_value_field().kind() };
-                // Documents that people write may have an object here too.
+                // Also accept an object, which is more natural in hand-written documents.
                 if as_pairs { from.deserialize_any(seed) } else { from.deserialize_map(seed) }
             }
             kind if field.is_list() => from.deserialize_seq(ListSeed { reader: self, kind: &kind }),

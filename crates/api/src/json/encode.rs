@@ -1,4 +1,4 @@
-//! Messages to values.
+//! Converts API messages to JSON values.
 
 use bascule_model::time::Millis;
 use prost_reflect::{DynamicMessage, EnumDescriptor, FieldDescriptor, Kind, MapKey, ReflectMessage, Value as Field};
@@ -15,35 +15,35 @@ pub enum Times {
     EpochSeconds,
 }
 
-/// What callers choose. Text without content, unset messages and unspecified enum values are left out in any case, and so are
-/// secrets: an answer that hands one out adds it itself.
+/// Encoding options. Unset strings and messages, unspecified enum values and secrets are always omitted. A caller that
+/// must output a secret adds it explicitly.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Style {
     /// How times are written.
     pub times: Times,
-    /// Whether 0 and `false` are written where the contract does not tell them from an unset field.
+    /// Whether to write 0 and `false` for fields that do not distinguish them from unset.
     pub zeros: bool,
-    /// Whether lists, maps and set messages without content are written, and optional texts that are set to be empty.
+    /// Whether to write empty lists and maps, and messages and optional strings that are set but empty.
     pub empty: bool,
 }
 
 impl Style {
-    /// For people and programs that read answers: with every number, without what is empty.
+    /// For displaying responses: keeps zeros and omits empty values.
     pub const ANSWER: Self = Self { times: Times::Text, zeros: true, empty: false };
-    /// As short as it can be to be read back as the same message; secrets excepted.
+    /// The shortest form that decodes to the same message, apart from secrets.
     pub const EXACT: Self = Self { times: Times::Text, zeros: false, empty: true };
 }
 
-/// The message as an object. `null` never occurs in it.
+/// Encodes a message as an object, which never contains `null`.
 #[must_use]
 pub fn encode<M: ContractMessage>(message: &M, style: Style) -> Object {
     let Some(descriptor) = names::message(&M::full_name()) else { return Object::default() };
-    // What was just encoded can be decoded.
+    // Decoding freshly encoded bytes cannot fail.
     let message = DynamicMessage::decode(descriptor, message.encode_to_vec().as_slice());
     message.map(|message| encode_dynamic(&message, style)).unwrap_or_default()
 }
 
-/// The same of a message whose type is not known when the program is compiled.
+/// Like [`encode`], for a message type known only at run time.
 #[must_use]
 pub fn encode_dynamic(message: &DynamicMessage, style: Style) -> Object {
     names::members(&message.descriptor()).map(|members| object(members, message, style)).unwrap_or_default()
@@ -133,17 +133,17 @@ fn single(value: &Field, kind: &Kind, style: Style) -> Option<Value> {
             "google.protobuf.Timestamp" => time(message, style.times)?,
             _ => Value::Object(encode_dynamic(message, style)),
         },
-        // No field of the contract is one of these, which a test checks.
+        // The API has no fields of other types; a test checks this.
         _ => return None,
     })
 }
 
-/// `None` for the unspecified value, and for one that a later build knows.
+/// Returns an enum value's name, or `None` if it is unspecified or unknown to this build.
 fn name_of(number: i32, of: &EnumDescriptor) -> Option<String> {
     names::values(of).iter().find(|(known, _)| *known == number).map(|(_, name)| name.clone())
 }
 
-/// `None` for times before 1970, which have no text either.
+/// Formats a timestamp. Returns `None` for times before 1970.
 fn time(timestamp: &DynamicMessage, times: Times) -> Option<Value> {
     let seconds = timestamp.get_field_by_name("seconds")?.as_i64().and_then(|seconds| u64::try_from(seconds).ok())?;
     Some(match times {

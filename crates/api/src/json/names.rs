@@ -1,4 +1,4 @@
-//! Names of members and enum values: the one rule, and the exceptions that `proto/bascule/v1/json.proto` allows.
+//! Derives the JSON names of fields and enum values, applying the options in `proto/bascule/v1/json.proto`.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -11,10 +11,10 @@ use prost_reflect::{
 use crate::FILE_DESCRIPTOR_SET;
 use crate::limits::JSON_FLATTEN_MAX_DEPTH;
 
-/// What the descriptors say, read once.
+/// The names derived from the descriptors, computed once.
 static CONTRACT: LazyLock<Contract> = LazyLock::new(Contract::read);
 
-/// A message of the contract by its full name, for example `bascule.v1.PutRuleRequest`.
+/// Looks up an API message by its full name, such as `bascule.v1.PutRuleRequest`.
 #[must_use]
 pub fn message(name: &str) -> Option<MessageDescriptor> {
     CONTRACT.pool.get_message_by_name(name)
@@ -46,18 +46,18 @@ pub(super) struct Members(pub Vec<(String, Member)>);
 pub(super) enum Member {
     /// In one field.
     Field(Place),
-    /// In several fields, which stand together in an object.
+    /// In several fields, grouped into one object.
     Object(Members),
 }
 
-/// A field and what its options say.
+/// A field and its JSON options.
 #[derive(Debug)]
 pub(super) struct Place {
-    /// The field at the end; those before it are messages that have no members of their own.
+    /// The path to the field, through any flattened messages.
     pub path: Vec<FieldDescriptor>,
-    /// Whether 0 means that there is none.
+    /// Whether 0 means unset.
     pub omits_zero: bool,
-    /// Whether it is a credential.
+    /// Whether the field is a secret.
     pub is_secret: bool,
     /// Whether a map is written as a list of objects with `Key` and `Value`.
     pub as_pairs: bool,
@@ -94,7 +94,7 @@ struct Contract {
 }
 
 impl Contract {
-    /// The descriptors are part of the program, and a test reads them: they are never refused here.
+    /// The descriptors are compiled in and checked by a test, so decoding them cannot fail.
     fn read() -> Self {
         let pool = DescriptorPool::decode(FILE_DESCRIPTOR_SET).unwrap_or_default();
         let options = Options::of(&pool);
@@ -186,7 +186,7 @@ fn text(options: &DynamicMessage, option: Option<&ExtensionDescriptor>) -> Optio
     options.get_extension(option).as_str().map(str::to_owned)
 }
 
-/// `event_bus_name` as `EventBusName`.
+/// Converts `event_bus_name` to `EventBusName`.
 fn pascal(name: &str) -> String {
     let mut out = String::with_capacity(name.len());
     for word in name.split('_') {
@@ -197,7 +197,7 @@ fn pascal(name: &str) -> String {
     out
 }
 
-/// `RuleState` as `RULE_STATE`, which is what the names of its values begin with.
+/// Converts `RuleState` to `RULE_STATE`, the prefix of the enum's values.
 fn words(name: &str) -> String {
     let mut out = String::with_capacity(name.len() + 4);
     for c in name.chars() {
@@ -231,7 +231,7 @@ mod tests {
                 assert!(members.0[at + 1..].iter().all(|(other, _)| other != name), "{place} is there twice");
                 match member {
                     Member::Object(inner) => check(message, inner),
-                    // A flattened field is one message, and is flattened to its end.
+                    // Flattening must never reach the depth limit.
                     Member::Field(place) => {
                         assert!(place.path.len() < JSON_FLATTEN_MAX_DEPTH, "{message}.{name} is too deep")
                     }

@@ -1,4 +1,4 @@
-//! Single values of documents: what was found, and whether a field takes it.
+//! Reads scalar values and checks them against a field's type.
 
 use std::fmt;
 
@@ -9,7 +9,7 @@ use serde::de::{Deserializer, Error, Visitor};
 use super::names;
 use crate::limits::JSON_FOUND_MAX_CHARS;
 
-/// What a document has in the place of a single value.
+/// A scalar value from a document.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum Found {
     Bool(bool),
@@ -41,14 +41,14 @@ pub(super) fn read<'de, D: Deserializer<'de>>(kind: &Kind, from: D) -> Result<Fi
     let single = Single(&allowed);
     let found = match kind {
         Kind::Bool => from.deserialize_bool(single),
-        // A plain `OFF` or `007` of YAML is text where text is wanted.
+        // Read YAML's unquoted `OFF` or `007` as a string where a string is expected.
         Kind::Enum(_) | Kind::String => from.deserialize_string(single),
         _ => from.deserialize_any(single),
     }?;
     taken(kind, &found).ok_or_else(|| refused(&found, &allowed))
 }
 
-/// The value of a field of this kind, if it can have it.
+/// Converts a scalar to the field's type, if it fits.
 fn taken(kind: &Kind, found: &Found) -> Option<Field> {
     let signed = || match found {
         Found::Unsigned(number) => i64::try_from(*number).ok(),
@@ -76,7 +76,7 @@ pub(super) fn read_time<'de, D: Deserializer<'de>>(from: D) -> Result<Millis, D:
     let time = match &found {
         Found::Text(text) => Millis::parse(text).ok(),
         Found::Unsigned(seconds) => seconds.checked_mul(1_000).map(Millis),
-        // The range holds every year with four digits, so that the cast loses nothing.
+        // The range covers all four-digit years and keeps the cast lossless.
         Found::Float(seconds) if (0.0..1e12).contains(seconds) => Some(Millis((seconds * 1_000.0).round() as u64)),
         _ => None,
     };
@@ -84,10 +84,10 @@ pub(super) fn read_time<'de, D: Deserializer<'de>>(from: D) -> Result<Millis, D:
 }
 
 fn refused<E: Error>(found: &Found, allowed: &dyn fmt::Display) -> E {
-    E::custom(format_args!("{found} is not allowed, give {allowed}"))
+    E::custom(format_args!("{found} is not allowed, expected {allowed}"))
 }
 
-/// What a field of the kind takes.
+/// Describes the values that a field type accepts.
 struct Allowed<'a>(&'a Kind);
 
 impl fmt::Display for Allowed<'_> {
@@ -110,7 +110,7 @@ impl fmt::Display for Allowed<'_> {
     }
 }
 
-/// Takes whatever single value comes, and says what is allowed where none comes.
+/// A visitor that accepts any scalar, and otherwise reports the allowed values.
 struct Single<'a>(&'a dyn fmt::Display);
 
 impl Visitor<'_> for Single<'_> {

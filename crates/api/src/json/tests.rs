@@ -1,4 +1,4 @@
-//! Messages there and back, and documents that are refused.
+//! Tests of JSON round trips and invalid documents.
 
 use std::fmt::Debug;
 
@@ -59,7 +59,7 @@ fn answers_have_eventbridges_names_in_the_order_of_declaration() {
             text(&ListTagsForResourceResponse { tags: [("a".into(), "b".into())].into() }, Style::ANSWER),
             r#"{"Tags":[{"Key":"a","Value":"b"}]}"#,
         ),
-        // A value of a later build has no name here.
+        // An enum value from a newer build is omitted.
         (text(&Rule { state: 99, ..Default::default() }, Style::ANSWER), "{}"),
     ] {
         assert_eq!(found, expected);
@@ -80,14 +80,14 @@ fn secrets_are_read_and_never_written() {
     let key = ApiKeyAuthorization { api_key_name: "x-key".into(), api_key_value: secret() };
     assert_eq!(request.authorization.unwrap().method, Some(Method::ApiKey(key)));
     let wrong = read::<CreateConnectionRequest>(&json.replace(r#""hunter2""#, "12345")).unwrap_err();
-    assert!(wrong.contains("ApiKeyAuthParameters.ApiKeyValue`: a secret must be text"), "{wrong}");
+    assert!(wrong.contains("ApiKeyAuthParameters.ApiKeyValue`: a secret must be a string"), "{wrong}");
     assert!(!wrong.contains("12345"), "{wrong}");
 }
 
 fn there_and_back<M: ContractMessage + Debug + PartialEq>(message: &M) {
     let json = text(message, Style::EXACT);
     assert_eq!(&read::<M>(&json).unwrap(), message, "{json}");
-    // The same by way of a tree.
+    // Also decode from a parsed `serde_json::Value`.
     let tree: serde_json::Value = serde_json::from_str(&json).unwrap();
     assert_eq!(&decode::<M, _>(tree).unwrap(), message, "{json}");
 }
@@ -107,7 +107,7 @@ fn what_is_written_reads_back() {
         ..Default::default()
     };
     there_and_back(&PutTargetsRequest { targets: vec![target, Target::default()], ..Default::default() });
-    // An optional text that is set to be empty is not the same as none, and so is a message.
+    // An optional string or message that is set but empty differs from an unset one.
     let cleared = UpdateEventBusRequest {
         description: Some(String::new()),
         dead_letter_config: Some(DeadLetterConfig::default()),
@@ -128,10 +128,11 @@ fn wrong_documents_are_refused_with_the_place_and_what_is_allowed() {
         }
     }
     check::<PutTargetsRequest>(&[
-        (r#"{"Targets":[{"Id":"a"},{"Arm":"b"}]}"#, "`Targets[1].Arm`: there is no such member, did you mean `Arn`?"),
+        (r#"{"Targets":[{"Id":"a"},{"Arm":"b"}]}"#, "`Targets[1].Arm`: unknown field, did you mean `Arn`?"),
         (
             r#"{"Targets":[{"RetryPolicy":{"MaximumRetryAttempts":"many"}}]}"#,
-            "`Targets[0].RetryPolicy.MaximumRetryAttempts`: \"many\" is not allowed, give a whole number from 0 to 4294967295 at line 1",
+            "`Targets[0].RetryPolicy.MaximumRetryAttempts`: \"many\" is not allowed, expected a whole number \
+             from 0 to 4294967295 at line 1",
         ),
         (
             r#"{"Targets":[{"RetryPolicy":{"MaximumRetryAttempts":4294967296}}]}"#,
@@ -140,27 +141,27 @@ fn wrong_documents_are_refused_with_the_place_and_what_is_allowed() {
         (r#"{"Targets":{}}"#, "`Targets`: invalid type: map, expected a list"),
         (r#"{"Targets":[null]}"#, "`Targets[0]`: invalid type: null, expected an object"),
         (r#"{"Rule":5}"#, "`Rule`: invalid type: integer `5`, expected text"),
-        (r#"{"Rule":"a","Rule":"b"}"#, "`Rule`: this member is there twice"),
+        (r#"{"Rule":"a","Rule":"b"}"#, "`Rule`: duplicate field"),
         (
             r#"{"Targets":[{"HttpParameters":{"HeaderParameters":{"a":"","a":""}}}]}"#,
-            "`Targets[0].HttpParameters.HeaderParameters.a`: this member is there twice",
+            "`Targets[0].HttpParameters.HeaderParameters.a`: duplicate key",
         ),
         ("[]", "invalid type: sequence, expected an object"),
         ("{", "EOF while parsing an object"),
     ]);
     check::<PutRuleRequest>(&[
-        (r#"{"State":"ON"}"#, "`State`: \"ON\" is not allowed, give ENABLED or DISABLED or "),
+        (r#"{"State":"ON"}"#, "`State`: \"ON\" is not allowed, expected ENABLED or DISABLED or "),
         (r#"{"State":"UNSPECIFIED"}"#, "`State`: \"UNSPECIFIED\" is not allowed"),
         (r#"{"Tags":{"a":1}}"#, "`Tags.a`: "),
-        (r#"{"Colour":1}"#, "`Colour`: there is no such member, known are Name, EventBusName, "),
+        (r#"{"Colour":1}"#, "`Colour`: unknown field, expected one of Name, EventBusName, "),
     ]);
     check::<CreateConnectionRequest>(&[(
         r#"{"AuthParameters":{"BasicAuthParameters":{},"SigningSecrets":["a"]}}"#,
-        "`AuthParameters.SigningSecrets`: `BasicAuthParameters` is there too, and only one of them is allowed",
+        "`AuthParameters.SigningSecrets`: cannot be combined with `BasicAuthParameters`",
     )]);
     check::<DeadLetter>(&[(
         r#"{"DeadLetteredTime":"today"}"#,
-        "`DeadLetteredTime`: \"today\" is not allowed, give a time such as",
+        "`DeadLetteredTime`: \"today\" is not allowed, expected a time such as",
     )]);
     let long = read::<PutRuleRequest>(&format!(r#"{{"State":"{}"}}"#, "x".repeat(100_000))).unwrap_err();
     assert!(long.len() < 1_000, "{long}");
@@ -175,7 +176,7 @@ fn tags_are_read_as_a_list_and_as_an_object() {
     }
     there_and_back(&expected);
     for (json, problem) in [
-        (r#"{"Tags":[{"Key":"a","Value":"b"},{"Key":"a","Value":"c"}]}"#, "`Tags[1]`: the key `a` is there twice"),
+        (r#"{"Tags":[{"Key":"a","Value":"b"},{"Key":"a","Value":"c"}]}"#, "`Tags[1]`: duplicate key `a`"),
         (r#"{"Tags":[{"Key":"a"}]}"#, "`Tags[0]`: missing field `Value`"),
     ] {
         let error = read::<PutRuleRequest>(json).unwrap_err();

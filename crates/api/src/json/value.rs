@@ -13,13 +13,13 @@ pub enum Value {
     Signed(i64),
     /// Text.
     Text(String),
-    /// Several values.
+    /// An array.
     List(Vec<Value>),
-    /// Values with names.
+    /// An object.
     Object(Object),
 }
 
-/// Values with names, in order. A name occurs once.
+/// An ordered list of members with unique names.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Object(Vec<(String, Value)>);
 
@@ -35,7 +35,7 @@ impl Object {
         self.0.is_empty()
     }
 
-    /// The value of that name.
+    /// Looks up a member by name.
     #[must_use]
     pub fn get(&self, name: &str) -> Option<&Value> {
         self.0.iter().find(|(known, _)| known == name).map(|(_, value)| value)

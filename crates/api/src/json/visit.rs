@@ -1,4 +1,4 @@
-//! Objects, lists and maps of documents, as serde hands them over.
+//! Serde visitors for objects, lists and maps.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -36,7 +36,7 @@ impl<'de, T: ReadText> Visitor<'de> for ObjectSeed<'_, '_, T> {
             let (name, member) = &self.members.0[at];
             let twice = std::mem::replace(&mut seen[at], true);
             self.reader.below(Step::Member(name.as_str().into()), |reader| match twice {
-                true => Err(A::Error::custom("this member is there twice")),
+                true => Err(A::Error::custom("duplicate field")),
                 false => map.next_value_seed(MemberSeed { reader, members: self.members, member, into: self.into }),
             })?;
         }
@@ -48,12 +48,12 @@ fn unknown(name: &str, members: &Members) -> String {
     let known = || members.0.iter().map(|(known, _)| known.as_str());
     let near = known().map(|known| (strsim::damerau_levenshtein(&known.to_lowercase(), &name.to_lowercase()), known));
     match near.min().filter(|(edits, known)| *edits <= JSON_SUGGESTION_MAX_EDITS.min(known.len() / 2)) {
-        Some((_, nearest)) => format!("there is no such member, did you mean `{nearest}`?"),
-        None => format!("there is no such member, known are {}", known().collect::<Vec<_>>().join(", ")),
+        Some((_, nearest)) => format!("unknown field, did you mean `{nearest}`?"),
+        None => format!("unknown field, expected one of {}", known().collect::<Vec<_>>().join(", ")),
     }
 }
 
-/// Reads the value of one member; `null` is the same as no member.
+/// Reads the value of one member, treating `null` as absent.
 struct MemberSeed<'r, 't, T> {
     pub reader: &'r mut Reader<'t, T>,
     pub members: &'static Members,
@@ -138,7 +138,7 @@ impl<'de, T: ReadText> Visitor<'de> for MapSeed<'_, '_, T> {
         while let Some(name) = map.next_key::<String>()? {
             let value = reader.below(Step::Member(name.clone().into()), |reader| {
                 match values.contains_key(&MapKey::String(name.clone())) {
-                    true => Err(A::Error::custom("this member is there twice")),
+                    true => Err(A::Error::custom("duplicate key")),
                     false => map.next_value_seed(SingleSeed { reader, kind }),
                 }
             })?;
@@ -153,7 +153,7 @@ impl<'de, T: ReadText> Visitor<'de> for MapSeed<'_, '_, T> {
             let at = values.len();
             let next = self.reader.below(Step::Item(at), |_| match seq.next_element::<Pair>()? {
                 Some(pair) if values.contains_key(&MapKey::String(pair.key.clone())) => {
-                    Err(A::Error::custom(format_args!("the key `{}` is there twice", pair.key)))
+                    Err(A::Error::custom(format_args!("duplicate key `{}`", pair.key)))
                 }
                 pair => Ok(pair),
             })?;

@@ -1,4 +1,4 @@
-//! Command lines that are right, and the mistakes that are likely.
+//! Tests of valid command lines and common mistakes.
 
 use super::*;
 
@@ -104,7 +104,7 @@ fn right_lines_about_who_may_do_what_are_understood() {
         ("user update shop --boundary=", "boundary: Some(\"\")"),
         ("key create --user shop", "user: \"shop\""),
         ("key list", "user: \"\""),
-        ("key disable AKIA1", "Key(Disable(One { id: \"AKIA1\", user: \"\""),
+        ("key disable AKIA1", "Key(Disable(AccessKeyArgs { id: \"AKIA1\", user: \"\""),
         ("role create r --for-rules --source-account 000000000001", "source_account: Some(\"000000000001\")"),
         ("role trust r --trust -", "trust: Some(\"-\")"),
         ("policy lint p.json --kind trust", "kind: Trust"),
@@ -206,7 +206,8 @@ fn mistakes_about_who_may_do_what_are_named() {
         ),
         (
             "role assume r --duration 1d",
-            "error: invalid value '1d' for '--duration <TIME>': the form is `45m`, `1h30m` or `900s`",
+            "error: invalid value '1d' for '--duration <TIME>': expected a duration such as `45m`, `1h30m` or \
+             `900s`",
         ),
         ("authz explain user/a", "error: the following required arguments were not provided: | <ACTION>"),
         ("authz simulate user/a", "error: the following required arguments were not provided: | --action <ACTION>"),

@@ -1,8 +1,8 @@
-//! The book of named contexts: a file in the folder of settings, written by `bascule context`.
+//! The file of named contexts that `bascule context` maintains in the configuration folder.
 //!
 //! In: the file's text, names.
 //! Out: a context by its name, the file's text after a change.
-//! Never: a key or certificate in the file: it holds their paths.
+//! Never: stores a key or certificate in the file, only their paths.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -18,46 +18,46 @@ use crate::error::Error;
 use crate::inputs;
 use crate::limits::{CONTEXT_FILE_MAX_BYTES, CONTEXT_NAME_MAX_CHARS};
 
-/// The file's name within the folder of settings.
+/// The file's name in the configuration folder.
 pub const FILE: &str = "contexts.toml";
-/// What stands at the file's head.
-const HEAD: &str = "# Written by `bascule context`; notes of your own would be lost.\n";
-/// What an entry may say.
+/// The first line of the file.
+const HEAD: &str = "# Written by `bascule context`. Comments that you add will be lost.\n";
+/// The keys allowed in an entry.
 const ENTRY_KEYS: [&str; 6] = ["file", KEYS[0], KEYS[1], KEYS[2], KEYS[3], KEYS[4]];
 
 /// A named context.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Entry {
-    /// What its own file says, whenever it is used.
+    /// A reference to a context file, which is read on each use.
     File(PathBuf),
-    /// These settings.
+    /// Settings stored inline.
     Settings(Settings),
 }
 
-/// The contexts by name.
+/// The saved contexts, by name.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Book {
-    /// The one that is used unless another is named.
+    /// The name of the default context.
     pub current: Option<String>,
     entries: BTreeMap<String, Entry>,
 }
 
-/// Whether a word can name a context: paths have a `.` or `/`, names have neither.
+/// Whether `word` is a valid context name. Unlike paths, names contain no `.` or `/`.
 pub fn is_name(word: &str) -> bool {
     (1..=CONTEXT_NAME_MAX_CHARS).contains(&word.len())
         && word.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_'))
 }
 
 impl Book {
-    /// Reads the book of this folder; one that is not there is empty.
+    /// Reads the saved contexts in `folder`. A missing file counts as empty.
     ///
     /// # Errors
-    /// What is wrong with the file, with the line.
+    /// Fails if the file is unreadable or invalid.
     pub fn read(folder: Option<&Path>) -> Result<Self, Error> {
         let Some(path) = folder.map(|folder| folder.join(FILE)) else {
             return Ok(Self::default());
         };
-        match inputs::text("file of contexts", &path, CONTEXT_FILE_MAX_BYTES) {
+        match inputs::text("contexts file", &path, CONTEXT_FILE_MAX_BYTES) {
             Ok(text) => Self::parse(&path, &text),
             Err(Error::Unreadable { source, .. }) if source.kind() == io::ErrorKind::NotFound => Ok(Self::default()),
             Err(error) => Err(error),
@@ -101,7 +101,7 @@ impl Book {
         Ok(book)
     }
 
-    /// The context of that name.
+    /// Looks up a context by name.
     pub fn get(&self, name: &str) -> Option<&Entry> {
         self.entries.get(name)
     }
@@ -111,13 +111,13 @@ impl Book {
         self.entries.iter().map(|(name, entry)| (name.as_str(), entry))
     }
 
-    /// Writes a context down; the first one becomes the current one.
+    /// Adds or replaces a context. It becomes the current context if none is set.
     pub fn put(&mut self, name: &str, entry: Entry) {
         self.entries.insert(name.to_owned(), entry);
         self.current.get_or_insert_with(|| name.to_owned());
     }
 
-    /// Strikes a context out; answers whether it was there.
+    /// Removes a context and returns whether it existed.
     pub fn remove(&mut self, name: &str) -> bool {
         if self.current.as_deref() == Some(name) {
             self.current = None;
@@ -125,7 +125,7 @@ impl Book {
         self.entries.remove(name).is_some()
     }
 
-    /// There is no context of that name.
+    /// Builds the error for an unknown context name.
     pub fn unknown(&self, name: &str) -> Error {
         Error::ContextUnknown {
             name: name.to_owned(),
@@ -134,12 +134,12 @@ impl Book {
         }
     }
 
-    /// The file's text.
+    /// Renders the file as TOML.
     fn text(&self) -> String {
         let mut text = HEAD.to_owned();
         let quoted = |value: &str| toml::Value::String(value.to_owned()).to_string();
         let path = |path: &Path| quoted(&path.to_string_lossy());
-        // Writing to a text cannot fail.
+        // Writing to a `String` cannot fail.
         if let Some(current) = &self.current {
             let _ = writeln!(text, "current = {}", quoted(current));
         }
@@ -166,13 +166,13 @@ impl Book {
         text
     }
 
-    /// Writes the book into its folder, whole or not at all.
+    /// Atomically writes the contexts file in `folder`.
     ///
     /// # Errors
-    /// [`Error::Unwritable`].
+    /// Fails with [`Error::Unwritable`].
     pub fn write(&self, folder: &Path) -> Result<(), Error> {
         let path = folder.join(FILE);
-        let unwritable = |source| Error::Unwritable { what: "file of contexts", path: path.clone(), source };
+        let unwritable = |source| Error::Unwritable { what: "contexts file", path: path.clone(), source };
         fs::DirBuilder::new().recursive(true).mode(0o700).create(folder).map_err(unwritable)?;
         let next = folder.join(format!("{FILE}.{}.next", std::process::id()));
         let mut options = fs::OpenOptions::new();
@@ -215,11 +215,11 @@ mod tests {
     #[test]
     fn mistakes_are_named_with_their_line() {
         let rows = [
-            ("curent = \"a\"", "`/x` line 1: there is no key `curent`"),
-            ("current = 1", "`/x` line 1: `current` is no text"),
-            ("\n[context.a]\nfiel = \"x\"", "`/x` line 3: there is no key `fiel`"),
-            ("[context]\na = 1", "`/x` line 2: `a` is no text"),
-            ("[context.a]\nendpoint = \"x\"", "`/x` lacks `ca`"),
+            ("curent = \"a\"", "`/x` line 1: unknown key `curent`"),
+            ("current = 1", "`/x` line 1: `current` must be a string"),
+            ("\n[context.a]\nfiel = \"x\"", "`/x` line 3: unknown key `fiel`"),
+            ("[context]\na = 1", "`/x` line 2: `a` must be a string"),
+            ("[context.a]\nendpoint = \"x\"", "`/x` is missing the key `ca`"),
         ];
         for (text, expected) in rows {
             assert_eq!(Book::parse(Path::new("/x"), text).unwrap_err().to_string(), expected);

@@ -1,4 +1,4 @@
-//! Files that are right and wrong, and the order in which contexts are looked for.
+//! Tests of context file parsing and the lookup order.
 
 use super::*;
 
@@ -18,25 +18,28 @@ fn files_are_read_or_refused_with_their_line() {
     let rest = "ca = \"ca.pem\"\ncertificate = \"c.pem\"\nkey = \"k.pem\"\n";
     let rows = [
         (format!("endpoints = ['a', 'b']\n{rest}"), "a b /etc/b/ca.pem"),
-        (format!("endpoint = []\n{rest}"), "`/etc/b/context.toml` lacks `endpoint`"),
+        (format!("endpoint = []\n{rest}"), "`/etc/b/context.toml` is missing the key `endpoint`"),
         (format!("endpoint = \"https://a:1\"\n{rest}"), "https://a:1 /etc/b/ca.pem"),
         (
             format!("# mine\n\nendpont = \"https://a:1\"\n{rest}"),
-            "`/etc/b/context.toml` line 3: there is no key `endpont` | did you mean `endpoint`",
+            "`/etc/b/context.toml` line 3: unknown key `endpont` | did you mean `endpoint`",
         ),
-        ("cert = \"c.pem\"".to_owned(), "`/etc/b/context.toml` line 1: there is no key `cert` | "),
+        ("cert = \"c.pem\"".to_owned(), "`/etc/b/context.toml` line 1: unknown key `cert` | "),
         (
             "certificat = \"c.pem\"".to_owned(),
-            "`/etc/b/context.toml` line 1: there is no key `certificat` | did you mean `certificate`",
+            "`/etc/b/context.toml` line 1: unknown key `certificat` | did you mean `certificate`",
         ),
-        ("Key = \"c.pem\"".to_owned(), "`/etc/b/context.toml` line 1: there is no key `Key` | did you mean `key`"),
-        ("password = \"x\"".to_owned(), "`/etc/b/context.toml` line 1: there is no key `password` | "),
-        ("[cluster]\nendpoint = \"x\"".to_owned(), "`/etc/b/context.toml` line 1: there is no key `cluster` | "),
-        ("\nendpoint = 6470".to_owned(), "`/etc/b/context.toml` line 2: `endpoint` is no text"),
-        (rest.to_owned(), "`/etc/b/context.toml` lacks `endpoint`"),
-        (format!("endpoint = \"\"\n{rest}"), "`/etc/b/context.toml` lacks `endpoint`"),
+        ("Key = \"c.pem\"".to_owned(), "`/etc/b/context.toml` line 1: unknown key `Key` | did you mean `key`"),
+        ("password = \"x\"".to_owned(), "`/etc/b/context.toml` line 1: unknown key `password` | "),
+        ("[cluster]\nendpoint = \"x\"".to_owned(), "`/etc/b/context.toml` line 1: unknown key `cluster` | "),
+        ("\nendpoint = 6470".to_owned(), "`/etc/b/context.toml` line 2: `endpoint` must be a string"),
+        (rest.to_owned(), "`/etc/b/context.toml` is missing the key `endpoint`"),
+        (format!("endpoint = \"\"\n{rest}"), "`/etc/b/context.toml` is missing the key `endpoint`"),
         ("endpoint = \"a\"\nca = \"/x/ca.pem\"\ncertificate = \"c\"\nkey = \"k\"".to_owned(), "a /x/ca.pem"),
-        ("endpoint = \"a\"\nca = \"b\"\ncertificate = \"c\"".to_owned(), "`/etc/b/context.toml` lacks `key`"),
+        (
+            "endpoint = \"a\"\nca = \"b\"\ncertificate = \"c\"".to_owned(),
+            "`/etc/b/context.toml` is missing the key `key`",
+        ),
     ];
     for (text, expected) in rows {
         assert_eq!(told(&text), expected, "{text}");

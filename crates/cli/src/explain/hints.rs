@@ -1,4 +1,4 @@
-//! What to do next: about each reason of the catalogue, about something that is not there, and about a connection that fails.
+//! Hints that tell the user what to do about each kind of error.
 
 use std::collections::BTreeMap;
 
@@ -7,101 +7,105 @@ use bascule_api::reasons::Reason;
 use crate::quote;
 use crate::session::{FLAG, Place, VARIABLE};
 
-/// Without chance there are neither request ids nor waits.
+/// The hint for missing randomness, which request ids and retry jitter need.
 pub(super) const ENTROPY: &str = "check that /dev/urandom can be read";
 
-/// What to do about a reason.
+/// Returns the default hint for an error reason.
 pub(super) fn reason(reason: Reason) -> &'static str {
     match reason {
         Reason::ValidationFailed | Reason::EntryInvalid | Reason::ScheduleInvalid => {
-            "mend what is named and try again; `--help` has the form of each argument"
+            "fix the invalid value and try again; `--help` describes each argument"
         }
-        Reason::PolicyInvalid => {
-            "mend the document; `bascule policy lint FILE --kind KIND` tells what is wrong with one without asking the cluster"
-        }
+        Reason::PolicyInvalid => "fix the document; `bascule policy lint FILE --kind KIND` checks it offline",
         Reason::PolicyTooLong => {
-            "make the document shorter; `bascule policy lint FILE --kind KIND` measures one without asking the cluster; inline policies of a user or \
-             role share one limit"
+            "shorten the document; `bascule policy lint FILE --kind KIND` measures it offline; the inline \
+             policies of a user or role share one limit"
         }
-        Reason::EventPatternInvalid => "mend the pattern; `bascule pattern test` tries one without changing anything",
-        Reason::EntryDetailMalformed => "give a JSON object as detail",
+        Reason::EventPatternInvalid => "fix the pattern; you can try it out with `bascule pattern test`",
+        Reason::EntryDetailMalformed => "the detail must be a JSON object, such as `{\"id\":1}`",
         Reason::EntrySchemaViolated => "send a detail that the schema of the bus allows",
         Reason::EntryAccountInvalid => "check the account in the bus's ARN",
         Reason::EntrySourceReserved => "use a source of your own, such as `com.example.orders`",
         Reason::EntryDetailTypeReserved => "use a detail type of your own",
-        Reason::PageTokenInvalid => "start the list anew",
-        Reason::RequestIdReused => "leave `--request-id` out, or give a new one",
-        Reason::SecretInText => "take the secret out of the text; secrets are given in files",
-        Reason::TargetAddressRefused => "use an address that the cluster's rules for outgoing requests allow",
-        Reason::DeadlineMissing | Reason::OperationUnknown => "check that `bascule version` fits the cluster",
-        Reason::RequestTooLarge => "send less at once",
-        Reason::Unauthenticated => "check that the certificate of the context is one of this cluster",
-        Reason::CredentialsExpired => "get a new certificate and name it in the context file",
+        Reason::PageTokenInvalid => "list again from the first page",
+        Reason::RequestIdReused => "omit `--request-id`, or use a new id",
+        Reason::SecretInText => "remove the secret from the text; pass secrets in files",
+        Reason::TargetAddressRefused => {
+            "use a public address, or ask an operator to allow a private one in `delivery.allow_private`"
+        }
+        Reason::DeadlineMissing | Reason::OperationUnknown => {
+            "check that `bascule version` matches the cluster's version"
+        }
+        Reason::RequestTooLarge => "split the request into smaller ones",
+        Reason::Unauthenticated => "check that the context's certificate was issued for this cluster",
+        Reason::CredentialsExpired => "get a new certificate and update the context file",
         Reason::AccessDenied => {
-            "ask who administers the account for a policy that allows it; `bascule authz explain` says which statement decides"
+            "ask the account's administrator for a policy that allows this action; `bascule authz explain` \
+             shows the deciding statement"
         }
         Reason::ResourceNotFound => {
-            "check the name and the bus with the noun's `list`; you may also lack the right to see it"
+            "check the name and the bus with the resource's `list` command; you may also lack permission to \
+             see it"
         }
-        Reason::ResourceAlreadyExists => "choose another name, or change the one that is there",
-        Reason::ResourceInUse => "delete first what uses it",
+        Reason::ResourceAlreadyExists => "choose another name, or update the existing resource",
+        Reason::ResourceInUse => "first delete the resources that use it",
         Reason::BusHasRules => "delete the rules of the bus first: `bascule rule list --bus NAME`",
         Reason::RuleHasTargets => {
             "remove its targets first: `bascule target list --rule NAME`, then `bascule target remove`"
         }
-        Reason::ManagedRule => "change it through the service that owns it; `--force` removes it all the same",
+        Reason::ManagedRule => "change the rule through the service that manages it, or remove it with `--force`",
         Reason::InvalidState | Reason::IllegalStatus => {
-            "look at it with the noun's `describe` or `show`: it may still be in use, or not be ready yet"
+            "check the resource with its `describe` or `show` command; it may still be in use or not ready yet"
         }
-        Reason::FeatureNotReady => {
-            "`bascule cluster upgrade status` says which nodes keep the upgrade from being finished"
-        }
-        Reason::OperationDisabled => "ask the cluster's operators to switch it on",
+        Reason::FeatureNotReady => "`bascule cluster upgrade status` shows which nodes are blocking the upgrade",
+        Reason::OperationDisabled => "ask the cluster's operators to enable this operation",
         Reason::ConcurrentModification => "try again",
-        Reason::ReceiptHandleInvalid => "use a handle that `bascule queue receive` of this queue printed",
-        Reason::ReceiptHandleStale => {
-            "receive the message again; the handle was good until its visibility timeout ended"
-        }
-        Reason::LimitExceeded => "delete what is not needed any more, or ask the operators for a higher quota",
-        Reason::InFlightLimitExceeded => "delete messages that were received and dealt with",
+        Reason::ReceiptHandleInvalid => "use a receipt handle that `bascule queue receive` printed for this queue",
+        Reason::ReceiptHandleStale => "receive the message again; a receipt handle expires with the visibility timeout",
+        Reason::LimitExceeded => "delete unused resources, or ask the operators for a higher quota",
+        Reason::InFlightLimitExceeded => "delete the messages that you have already processed",
         Reason::Throttled | Reason::Overloaded => "send more slowly, and try again",
         Reason::StorageFull => {
-            "try again later; `bascule cluster status` shows whose disk is full, and consuming or deleting messages makes room"
+            "try again later; `bascule cluster status` shows which node's disk is full; consume or delete \
+             messages to free space"
         }
         Reason::NoLeader | Reason::StaleView => {
             "try again, or run `bascule cluster status` to see which nodes are down"
         }
-        Reason::Draining => "try again; another node takes over",
+        Reason::Draining => "try again; if the error persists, check `bascule cluster status`",
         Reason::KeyUnavailable => "ask the operators whether the key service can be reached",
         Reason::AuditUnavailable => "ask the operators whether the audit log can be written",
         Reason::OutcomeUnknown | Reason::DeadlineExceeded | Reason::Cancelled => {
             "try again, with more time: `--timeout SECONDS`"
         }
-        Reason::Internal => "give the request id to the operators; it leads to the cause",
+        Reason::Internal => "give the request id to the operators so that they can find the cause",
     }
 }
 
-/// What to do when something is denied, by what the refusal says of the call.
+/// Builds the hint for an access denial from the error's metadata.
 pub(super) fn denied(operation: &str, metadata: &BTreeMap<String, String>) -> String {
     let said = |key: &str| metadata.get(key).map(String::as_str).filter(|text| !text.is_empty());
     let principal = said("principal");
     match (operation, principal, said("action"), said("resource")) {
         ("GetCallerIdentity", Some(principal), ..) => {
-            format!("you call as `{principal}`, and may not sts:GetCallerIdentity")
+            format!("you are `{principal}`, which lacks the sts:GetCallerIdentity permission")
         }
-        // It would be the way to ask why, and leads back here.
+        // Do not suggest `authz explain`: that is the call that was just denied.
         ("SimulatePrincipalPolicy", ..) => {
-            "ask who administers the account: it takes a policy that allows you iam:SimulatePrincipalPolicy".to_owned()
+            "ask the account's administrator for a policy that allows iam:SimulatePrincipalPolicy".to_owned()
         }
-        ("AssumeRole", ..) => "check the ARN of the role, with its path; its trust policy must admit you (`bascule role show NAME` shows it), \
-             and for a role of another account a policy of yours must allow sts:AssumeRole too"
-            .to_owned(),
-        // Whoever is no user or role, with a certificate that nobody has for instance, has no policies to explain.
+        ("AssumeRole", ..) => {
+            "check the role's ARN, including its path; the role's trust policy must allow you (see `bascule role \
+             show NAME`); for a role in another account, your own policies must also allow sts:AssumeRole"
+                .to_owned()
+        }
+        // Only users and roles have policies to explain. A certificate that maps to no user has none.
         (_, Some(principal), Some(action), on) if principal.starts_with("arn:") => {
             let words = [Some(principal), Some(action), on.filter(|arn| *arn != "*")];
             let words: Vec<String> = words.into_iter().flatten().map(quote::word).collect();
             format!(
-                "ask who administers the account for a policy that allows it; `bascule authz explain {}` says which statement decides",
+                "ask the account's administrator for a policy that allows this action; `bascule authz explain \
+                 {}` shows the deciding statement",
                 words.join(" ")
             )
         }
@@ -109,87 +113,88 @@ pub(super) fn denied(operation: &str, metadata: &BTreeMap<String, String>) -> St
     }
 }
 
-/// What to do when the caller of a session is not known.
+/// Returns the hint for a rejected session token.
 pub(super) fn session(place: &Place) -> String {
     let leave = match place {
         Place::Variable => format!("`unset {VARIABLE}`"),
-        Place::File(path) => format!("leave `{FLAG} {}` out", quote::word(&path.to_string_lossy())),
+        Place::File(path) => format!("omit `{FLAG} {}`", quote::word(&path.to_string_lossy())),
     };
     format!(
-        "the session has ended or was revoked, or was given to another certificate: {leave} to call as yourself, then `bascule role assume ROLE` \
-         begins a new one"
+        "the session has expired, was revoked, or belongs to another certificate; {leave} to act as yourself, \
+         then start a new session with `bascule role assume ROLE`"
     )
 }
 
-/// What to do when something of this kind is not in the state for it.
+/// Returns the hint for an invalid-state error on this resource type.
 pub(super) fn invalid_state(kind: &str) -> &'static str {
     match kind {
         "policy" => {
-            "look what it is attached to: `bascule org tree` shows it of control policies, `bascule user list` and `bascule role list` of \
-             others, `-o wide` with boundaries"
+            "check where the policy is attached: use `bascule org tree` for control policies, otherwise \
+             `bascule user list` and `bascule role list` (add `-o wide` to see boundaries)"
         }
         "user" => "delete its access keys first: `bascule key list --user NAME` shows them",
-        "policy version" => "put another version in force first: `bascule policy version set-default ARN VERSION`",
-        "organizational unit" => "move or delete what is below it first: `bascule org tree` shows it",
+        "policy version" => "make another version the default first: `bascule policy version set-default ARN VERSION`",
+        "organizational unit" => "move or delete the unit's children first: `bascule org tree` shows them",
         _ => reason(Reason::InvalidState),
     }
 }
 
-/// What to do when something of this kind is not there.
+/// Returns the hint for a not-found error on this resource type.
 pub(super) fn not_found(kind: &str) -> &'static str {
     match kind {
-        "event bus" => "`bascule bus list` shows what is there; you may also lack the right to see it",
-        "rule" => "`bascule rule list --bus NAME` shows what is there; you may also lack the right to see it",
-        "target" => "`bascule target list --rule NAME` shows what is there; you may also lack the right to see it",
-        "connection" => "`bascule connection list` shows what is there; you may also lack the right to see it",
-        "api destination" => "`bascule destination list` shows what is there; you may also lack the right to see it",
-        "queue" => "`bascule queue list` shows what is there; you may also lack the right to see it",
-        "user" => "`bascule user list` shows what is there; you may also lack the right to see it",
-        "access key" => {
-            "`bascule key list --user NAME` shows the keys of a user; you may also lack the right to see them"
-        }
-        "role" => "`bascule role list` shows what is there; you may also lack the right to see it",
+        "event bus" => "check the name with `bascule bus list`; you may also lack permission to see it",
+        "rule" => "check the name with `bascule rule list --bus NAME`; you may also lack permission to see it",
+        "target" => "check the id with `bascule target list --rule NAME`; you may also lack permission to see it",
+        "connection" => "check the name with `bascule connection list`; you may also lack permission to see it",
+        "api destination" => "check the name with `bascule destination list`; you may also lack permission to see it",
+        "queue" => "check the name with `bascule queue list`; you may also lack permission to see it",
+        "user" => "check the name with `bascule user list`; you may also lack permission to see it",
+        "access key" => "check the id with `bascule key list --user NAME`; you may also lack permission to see it",
+        "role" => "check the name with `bascule role list`; you may also lack permission to see it",
         "policy" => {
-            "`bascule policy list` shows managed policies, `bascule org policy list` control policies, the `show` of users and roles \
-             their inline ones; you may also lack the right to see it"
+            "check the name with `bascule policy list` (managed policies), `bascule org policy list` (control \
+             policies), or `user show` and `role show` (inline policies); you may also lack permission to see \
+             it"
         }
         "policy version" => "`bascule policy show ARN` shows its versions",
-        "account" => "`bascule account list` shows what is there; you may also lack the right to see it",
+        "account" => "check the id with `bascule account list`; you may also lack permission to see it",
         "organization" | "organizational unit" => {
-            "`bascule org tree` shows what is there; you may also lack the right to see it"
+            "check the id with `bascule org tree`; you may also lack permission to see it"
         }
         "event" => {
-            "an event stands on the bus of `--bus` until its deliveries have ended; `bascule dead-letter list --bus NAME` shows \
-             those that failed, `bascule delivery describe --rule NAME` counts all; what only queues wanted is their message"
+            "check `--bus`; an event is kept only until its deliveries finish, and an event sent only to \
+             queues exists only as queue messages; see `bascule dead-letter list --bus NAME` for failed \
+             deliveries and `bascule delivery describe --rule NAME` for totals"
         }
         _ => reason(Reason::ResourceNotFound),
     }
 }
 
-/// What to do about a certificate that the cluster refuses with this TLS alert.
+/// Returns the hint for a client certificate rejected with this TLS alert.
 pub(super) fn alert(alert: &str) -> &'static str {
     match alert {
-        "CertificateExpired" => "get a new certificate and name it in the context file; check this machine's clock too",
-        "CertificateRevoked" => "it was withdrawn: get a new certificate and name it in the context file",
+        "CertificateExpired" => "get a new certificate and update the context file; also check this machine's clock",
+        "CertificateRevoked" => "the certificate was revoked: get a new one and update the context file",
         "CertificateUnknown" => {
-            "it must be for clients and may sign no others, which `basculed issue` sees to; the node's log says what is wrong with it"
+            "use a client certificate that is not a CA, such as one from `basculed issue`; the node's log has \
+             the exact reason"
         }
-        _ => "check that `certificate` of the context was issued by the authority of this very cluster",
+        _ => "check that the context's `certificate` was issued by this cluster's CA",
     }
 }
 
-/// What to do when there is no connection, by what the transport says.
+/// Chooses the hint for a connection failure from the transport's error message.
 pub(super) fn unreachable(why: &str) -> &'static str {
     let says = |word: &str| why.contains(word);
     if says("not valid for name") {
-        "name the cluster in `endpoint` by a name that its certificate has"
+        "set `endpoint` to a host name that is listed in the node's certificate"
     } else if says("invalid peer certificate") {
-        "check that `ca` of the context is the authority of this very cluster, and this machine's clock"
+        "check that the context's `ca` is this cluster's CA, and that this machine's clock is correct"
     } else if says("corrupt message") {
-        "what listens at `endpoint` does not speak TLS: check its port"
+        "the server at `endpoint` does not use TLS: check the port"
     } else if says("dns error") {
-        "check the host of `endpoint` in the context"
+        "check the host name in the context's `endpoint`"
     } else {
-        "check that the cluster runs, and that `endpoint` of the context is its own"
+        "check that the cluster is running and that the context's `endpoint` is correct"
     }
 }

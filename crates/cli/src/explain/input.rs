@@ -32,7 +32,7 @@ pub(super) fn explain(error: &Error) -> Explanation {
         Error::Input { hint, .. } => here("FILE_INVALID", "", hint),
         _ => {
             let why = std::error::Error::source(error).map(super::chain).unwrap_or_default();
-            here("FILE_UNUSABLE", &why, "check that it is the file you mean")
+            here("FILE_UNUSABLE", &why, "check that this is the right file")
         }
     }
 }

@@ -1,4 +1,4 @@
-//! What is wrong with contexts, and with folders of settings.
+//! Explains errors in contexts and resource folders.
 
 use std::path::Path;
 
@@ -19,19 +19,21 @@ pub(super) fn context(error: &Error) -> Explanation {
                 true => "neither `--context`, `BASCULE_CONTEXT`, `XDG_CONFIG_HOME` nor `HOME` is set".to_owned(),
                 false => format!("looked for {}", places.join(", ")),
             };
-            let hint = "name one with `--context` or `BASCULE_CONTEXT`, or keep it with `bascule context add NAME --file PATH`; `basculed dev` \
-                writes one";
+            let hint = "select a context with `--context` or `BASCULE_CONTEXT`, or save one with `bascule context add \
+                 NAME --file PATH`; `basculed dev` writes a context file";
             Explanation::here("CONTEXT_NOT_FOUND", error.to_string(), why, hint)
         }
         Error::ContextUnknown { nearest, known, .. } => {
             let known: Vec<&str> = known.iter().map(String::as_str).collect();
             let why = match known.is_empty() {
-                true => "no context has a name yet".to_owned(),
-                false => format!("the names are {}", all(&known)),
+                true => "there are no saved contexts".to_owned(),
+                false => format!("saved contexts: {}", all(&known)),
             };
             let hint = match nearest {
                 Some(nearest) => format!("did you mean `{nearest}`?"),
-                None => "`bascule context add NAME --file PATH` adds one; a path has a `.` or `/` in it".to_owned(),
+                None => "add it with `bascule context add NAME --file PATH`; if you meant a file, use a path that \
+                     contains `.` or `/`"
+                    .to_owned(),
             };
             Explanation::here("CONTEXT_NOT_FOUND", error.to_string(), why, hint)
         }
@@ -41,7 +43,7 @@ pub(super) fn context(error: &Error) -> Explanation {
                 Some(nearest) => format!("did you mean `{nearest}`? {keys}"),
                 None => format!("remove it; {keys}"),
             };
-            invalid("a key that means nothing is mostly a mistyped one", hint)
+            invalid("an unknown key is usually a typo", hint)
         }
         Error::ContextValue { .. } => invalid("", "put the value between double quotes".to_owned()),
         Error::ContextLacks { key, .. } => invalid(
@@ -52,65 +54,67 @@ pub(super) fn context(error: &Error) -> Explanation {
     }
 }
 
-/// Explains that a file with a key or token can be read by others, `what` being the one or the other.
+/// Explains that other users can read a key or token file; `what` says which kind it is.
 pub(super) fn open(error: &Error, what: &str, path: &Path) -> Explanation {
-    let close = format!("`chmod 600 {}`; if others could read it,", path.display());
+    let close = format!("run `chmod 600 {}`; if someone else may have read the file,", path.display());
     let (code, why, hint) = match what {
         "key file" => (
             "KEY_FILE_OPEN",
-            "whoever can read the key can do all that its owner may",
+            "anyone who can read the key has all of its owner's permissions",
             format!("{close} get a new certificate"),
         ),
         _ => (
             "TOKEN_FILE_OPEN",
-            "whoever can read the token, and calls with the same certificate, is the role",
-            format!("{close} `bascule role revoke-sessions NAME` ends the role's sessions"),
+            "anyone with the token and the same certificate can act as the role",
+            format!("{close} revoke the role's sessions with `bascule role revoke-sessions NAME`"),
         ),
     };
     Explanation::here(code, error.to_string(), why, hint)
 }
 
-/// Explains what is wrong with a folder of settings, or with what it is to bring about.
+/// Explains an error in reading or applying a resource folder.
 pub(super) fn folder(error: &Error) -> Explanation {
     let here = |code, why: String, hint: &str| Explanation::here(code, error.to_string(), why, hint);
     match error {
         Error::SecretsMissing { missing } => {
             let needs = |(connection, name): &(String, String)| format!("connection `{connection}` needs `{name}`");
             let each: Vec<String> = missing.iter().map(needs).collect();
-            let hint = "set these variables, or name a file with `{File: PATH}`; nothing was done";
+            let hint = "set these variables, or refer to a file with `{File: PATH}`; nothing was changed";
             here("SECRET_MISSING", each.join(", "), hint)
         }
         Error::EntryFailed { message, .. } => {
-            here("ENTRY_FAILED", message.clone(), "mend what is named and try again").ending(Exit::Refused)
+            here("ENTRY_FAILED", message.clone(), "fix the problem and try again").ending(Exit::Refused)
         }
         Error::PartDenied { source, .. } => {
-            let hint =
-                "ask for the right, or take this part out of the folder: then it is left alone; nothing was done";
+            let hint = "ask for the permission, or remove this section from the folder to leave it unmanaged; \
+                 nothing was changed";
             here("PART_DENIED", explain(source).why, hint).ending(Exit::Refused)
         }
         Error::OwnAccess { .. } => here(
             "OWN_ACCESS",
-            "what comes after it would be refused".to_owned(),
-            "keep it in the folder as it is, or apply the folder as somebody else; nothing was done",
+            "the remaining steps would be denied".to_owned(),
+            "keep it unchanged in the folder, or apply the folder as another user; nothing was changed",
         ),
         Error::IdUnknown { .. } => here(
             "ID_UNKNOWN",
-            "the cluster does not have it, or you may not read it".to_owned(),
-            "write the id itself, or create the unit in the same folder",
+            "the resource does not exist in the cluster, or you lack permission to read it".to_owned(),
+            "use the literal id, or define the unit in the same folder",
         )
         .ending(Exit::Refused),
         Error::SecretEmpty { .. } => here(
             "SECRET_EMPTY",
-            "a secret has at least one byte; one line break at the end does not count".to_owned(),
-            "write the secret into the file, or pipe it in and give `-`",
+            "a secret must have at least one byte, not counting a trailing newline".to_owned(),
+            "write the secret to the file, or pipe it in and pass `-`",
         ),
-        Error::SecretVariable { .. } => here("SECRET_UNUSABLE", String::new(), "put the secret alone into it"),
+        Error::SecretVariable { .. } => {
+            here("SECRET_UNUSABLE", String::new(), "set the variable to the secret and nothing else")
+        }
         Error::Unchangeable { .. } => here(
             "UNCHANGEABLE",
-            "it can only be deleted and created anew".to_owned(),
-            "delete it first, or leave those settings as they are; nothing was done",
+            "these settings are fixed when the resource is created".to_owned(),
+            "delete the resource first, or keep its current settings; nothing was changed",
         ),
         Error::Folder { hint, .. } => here("FOLDER_INVALID", String::new(), hint),
-        _ => here("FOLDER_INVALID", String::new(), "`bascule export DIR` shows how such files look"),
+        _ => here("FOLDER_INVALID", String::new(), "run `bascule export DIR` to see examples of the file format"),
     }
 }

@@ -1,4 +1,4 @@
-//! Errors in the words of people and programs, with their exit codes.
+//! Tests of error explanations and exit codes.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -39,25 +39,17 @@ fn errors_say_what_why_and_what_next() {
     let rows = [
         (
             refusal(pattern),
-            "error: PutRule was refused (EVENT_PATTERN_INVALID, request 9f0c)\n\
-             \x20 why: the pattern does not compile\n\
-             \x20   `event_pattern`: `source` is a text, and must be a list\n\
-             \x20 hint: mend the pattern; `bascule pattern test` tries one without changing anything\n",
+            "error: PutRule was refused (EVENT_PATTERN_INVALID, request 9f0c)\n\x20 why: the pattern does not compile\n\x20   `event_pattern`: `source` is a text, and must be a list\n\x20 hint: fix the pattern; you can try it out with `bascule pattern test`\n",
         ),
         (
             refusal(denied),
-            "error: PutRule was refused (ACCESS_DENIED, request 9f0d)\n\
-             \x20 why: no statement allows events:PutRule\n\
-             \x20 hint: ask who administers the account for a policy that allows it; `bascule authz explain` says which statement \
-             decides\n",
+            "error: PutRule was refused (ACCESS_DENIED, request 9f0d)\n\x20 why: no statement allows \
+             events:PutRule\n\x20 hint: ask the account's administrator for a policy that allows this action; \
+             `bascule authz explain` shows the deciding statement\n",
         ),
         (
             refusal(document),
-            "error: PutRule was refused (POLICY_INVALID, request r1)\n\
-             \x20 why: Statement[0]: `Effect` is missing\n\
-             \x20   `policy_document`: Statement[0]: `Effect` is missing\n\
-             \x20 hint: mend the document; `bascule policy lint FILE --kind KIND` tells what is wrong with one without \
-             asking the cluster\n",
+            "error: PutRule was refused (POLICY_INVALID, request r1)\n\x20 why: Statement[0]: `Effect` is missing\n\x20   `policy_document`: Statement[0]: `Effect` is missing\n\x20 hint: fix the document; `bascule policy lint FILE --kind KIND` checks it offline\n",
         ),
         (
             refusal(targets),
@@ -74,15 +66,14 @@ fn errors_say_what_why_and_what_next() {
         ),
         (
             refusal(Refusal::new(Reason::OutcomeUnknown, "the leader changed")),
-            "error: PutRule was refused; whether it was done is unknown (OUTCOME_UNKNOWN, request r1)\n\
-             \x20 why: the leader changed\n\
-             \x20 hint: repeat it with `--request-id r1` within 10 minutes: it is then done once at most\n",
+            "error: PutRule was refused; the outcome is unknown (OUTCOME_UNKNOWN, request r1)\n\x20 why: the \
+             leader changed\n\x20 hint: retry with `--request-id r1` within 10 minutes, so that the change is \
+             applied at most once\n",
         ),
         (
             call(Intent::Read, Failure::Deadline { deadline_ms: 30_000 }),
-            "error: PutRule was not answered in time (DEADLINE_EXCEEDED, request r1)\n\
-             \x20 why: there was no answer within 30 s\n\
-             \x20 hint: give it longer with `--timeout SECONDS`, or look whether the cluster is well\n",
+            "error: PutRule timed out (DEADLINE_EXCEEDED, request r1)\n\x20 why: no response within 30 \
+             s\n\x20 hint: allow more time with `--timeout SECONDS`, or check `bascule cluster status`\n",
         ),
     ];
     for (error, expected) in rows {
@@ -99,25 +90,23 @@ fn contexts_and_folders_are_told_of_alike() {
                 nearest: Some("prod".into()),
                 known: vec!["dev".into(), "prod".into()],
             },
-            "error: there is no context `prd` (CONTEXT_NOT_FOUND)\n\
-             \x20 why: the names are `dev` and `prod`\n\
-             \x20 hint: did you mean `prod`?\n",
+            "error: context `prd` does not exist (CONTEXT_NOT_FOUND)\n\x20 why: saved contexts: `dev` and \
+             `prod`\n\x20 hint: did you mean `prod`?\n",
         ),
         (
             Error::Folder {
                 path: "a.yaml".into(),
                 line: 3,
-                problem: "there is no key `Rulez` here".into(),
+                problem: "unknown key `Rulez`".into(),
                 hint: "did you mean `Rules`?".into(),
             },
-            "error: `a.yaml` line 3: there is no key `Rulez` here (FOLDER_INVALID)\n\
-             \x20 hint: did you mean `Rules`?\n",
+            "error: `a.yaml` line 3: unknown key `Rulez` (FOLDER_INVALID)\n\x20 hint: did you mean `Rules`?\n",
         ),
         (
             Error::SecretsMissing { missing: vec![("c".into(), "C_KEY".into())] },
-            "error: secrets that are needed are not there (SECRET_MISSING)\n\
-             \x20 why: connection `c` needs `C_KEY`\n\
-             \x20 hint: set these variables, or name a file with `{File: PATH}`; nothing was done\n",
+            "error: required secrets are missing (SECRET_MISSING)\n\x20 why: connection `c` needs \
+             `C_KEY`\n\x20 hint: set these variables, or refer to a file with `{File: PATH}`; nothing was \
+             changed\n",
         ),
         (
             Error::Pattern { reason: "Empty objects are not allowed".into(), excess: String::new() },
@@ -141,9 +130,10 @@ fn what_is_wrong_here_is_told_alike() {
     let rows = [
         (
             Error::NoContext { looked: vec!["/home/me/.config/bascule/context.toml".into()] },
-            "error: there is no context file, so it is not known where the cluster is (CONTEXT_NOT_FOUND)\n\
-             \x20 why: looked for `/home/me/.config/bascule/context.toml`\n\
-             \x20 hint: name one with `--context` or `BASCULE_CONTEXT`, or keep it with `bascule context add NAME --file PATH`; `basculed dev` writes one\n",
+            "error: no context file found, so the cluster's address is unknown (CONTEXT_NOT_FOUND)\n\x20 why: \
+             looked for `/home/me/.config/bascule/context.toml`\n\x20 hint: select a context with `--context` \
+             or `BASCULE_CONTEXT`, or save one with `bascule context add NAME --file PATH`; `basculed dev` \
+             writes a context file\n",
         ),
         (
             Error::ContextKey {
@@ -153,44 +143,42 @@ fn what_is_wrong_here_is_told_alike() {
                 nearest: Some("endpoint"),
                 keys: vec!["endpoint", "ca", "certificate", "key"],
             },
-            "error: `c.toml` line 3: there is no key `endpont` (CONTEXT_INVALID)\n\
-             \x20 why: a key that means nothing is mostly a mistyped one\n\
-             \x20 hint: did you mean `endpoint`? the keys are `endpoint`, `ca`, `certificate` and `key`\n",
+            "error: `c.toml` line 3: unknown key `endpont` (CONTEXT_INVALID)\n\x20 why: an unknown key is \
+             usually a typo\n\x20 hint: did you mean `endpoint`? the keys are `endpoint`, `ca`, `certificate` \
+             and `key`\n",
         ),
         (
             Error::Unreadable { what: "CA file", path: "ca.pem".into(), source: io::ErrorKind::NotFound.into() },
-            "error: the CA file `ca.pem` cannot be read (FILE_UNREADABLE)\n\
-             \x20 why: entity not found\n\
-             \x20 hint: check the path and your rights to the file\n",
+            "error: cannot read the CA file `ca.pem` (FILE_UNREADABLE)\n\x20 why: entity not found\n\x20 \
+             hint: check the path and the file's permissions\n",
         ),
         (
             Error::KeyOpen { what: "key file", path: "op.key".into(), mode: 0o644 },
-            "error: the key file `op.key` is open to others than its owner, by its mode `0644` (KEY_FILE_OPEN)\n\
-             \x20 why: whoever can read the key can do all that its owner may\n\
-             \x20 hint: `chmod 600 op.key`; if others could read it, get a new certificate\n",
+            "error: the key file `op.key` must be readable only by its owner (its mode is 0644) \
+             (KEY_FILE_OPEN)\n\x20 why: anyone who can read the key has all of its owner's permissions\n\x20 \
+             hint: run `chmod 600 op.key`; if someone else may have read the file, get a new certificate\n",
         ),
         (
             Error::NotAdmitted { operation: "PutRule".into(), alert: "CertificateRevoked".into() },
-            "error: PutRule was not sent: the cluster refuses the certificate (CERTIFICATE_REFUSED)\n\
-             \x20 why: it ended the connection with the alert `CertificateRevoked`\n\
-             \x20 hint: it was withdrawn: get a new certificate and name it in the context file\n",
+            "error: PutRule was not sent: the cluster rejected your certificate (CERTIFICATE_REFUSED)\n\x20 \
+             why: the cluster closed the connection with TLS alert `CertificateRevoked`\n\x20 hint: the \
+             certificate was revoked: get a new one and update the context file\n",
         ),
         (
             Error::Connect { source: Failure::Deadline { deadline_ms: 3_000 } },
-            "error: there is no session with the cluster (UNREACHABLE)\n\
-             \x20 why: nothing that speaks TLS answered within 3 s\n\
-             \x20 hint: check that the cluster runs, and that `endpoint` of the context is its own\n",
+            "error: cannot connect to the cluster (UNREACHABLE)\n\x20 why: the TLS handshake did not complete \
+             within 3 s\n\x20 hint: check that the cluster is running and that the context's `endpoint` is \
+             correct\n",
         ),
         (
             Error::Connect { source: Failure::Endpoint { endpoint: "http://a".into() } },
-            "error: `http://a` is no address of the form `https://host:port` (ENDPOINT_INVALID)\n\
-             \x20 hint: mend `endpoint` in the context file\n",
+            "error: invalid endpoint `http://a`: expected `https://host:port` (ENDPOINT_INVALID)\n\x20 hint: \
+             fix `endpoint` in the context file\n",
         ),
         (
             Error::ContextLacks { path: "c.toml".into(), key: "ca" },
-            "error: `c.toml` lacks `ca` (CONTEXT_INVALID)\n\
-             \x20 why: all four keys are needed\n\
-             \x20 hint: add `ca`; the keys are `endpoint`, `ca`, `certificate` and `key`\n",
+            "error: `c.toml` is missing the key `ca` (CONTEXT_INVALID)\n\x20 why: all four keys are \
+             needed\n\x20 hint: add `ca`; the keys are `endpoint`, `ca`, `certificate` and `key`\n",
         ),
     ];
     for (error, expected) in rows {
@@ -232,8 +220,8 @@ fn an_unknown_put_is_not_said_to_be_repeatable() {
     let source = Failure::Deadline { deadline_ms: 1 };
     let error = failed("PutEvents", Intent::Write, Repeat::IfRefused, None, source);
     let told = explain(&error);
-    assert_eq!(told.what, "PutEvents was not answered in time; whether it was done is unknown");
-    assert_eq!(told.hint, "look whether it was done before you repeat it");
+    assert_eq!(told.what, "PutEvents timed out; the outcome is unknown");
+    assert_eq!(told.hint, "check whether the command took effect before you retry");
 }
 
 #[test]
@@ -257,7 +245,7 @@ fn errors_are_json_for_programs() {
         "Code": "VALIDATION_FAILED",
         "Message": "PutRule was refused",
         "Reason": "the name is too long",
-        "Hint": "mend what is named and try again; `--help` has the form of each argument",
+        "Hint": "fix the invalid value and try again; `--help` describes each argument",
         "Violations": [{"Field": "name", "Description": "70 characters, at most 64"}],
         "RequestId": "9f0c",
         "ExitCode": 3,
@@ -281,8 +269,8 @@ fn denials_name_the_command_that_explains_them() {
     };
     let user = ("principal", "arn:aws:iam::000000000001:user/shop");
     let rule = "arn:aws:events:eu-central-1:000000000001:rule/*";
-    let explained = |words: &str| format!("`bascule authz explain {words}` says which statement decides");
-    let plain = "`bascule authz explain` says which statement decides".to_owned();
+    let explained = |words: &str| format!("`bascule authz explain {words}` shows the deciding statement");
+    let plain = "`bascule authz explain` shows the deciding statement".to_owned();
     let rows = [
         (
             map(&[user, ("action", "events:PutRule"), ("resource", rule)]),
@@ -303,7 +291,7 @@ fn denials_name_the_command_that_explains_them() {
         assert!(told.hint.ends_with(&expected), "{}", told.hint);
     }
     for operation in ["AssumeRole", "SimulatePrincipalPolicy"] {
-        // There the explanation leads nowhere.
+        // `authz explain` would not help with these operations.
         let denied = Refusal::new(Reason::AccessDenied, "no").with_metadata("principal", user.1);
         let denied = denied.with_metadata("action", "a:b").with_metadata("resource", "*");
         let source = Failure::Refused(Box::new(denied));

@@ -1,4 +1,4 @@
-//! As whom a folder is applied: nobody may lose the rights in the middle of it by which they apply it.
+//! Prevents `apply` from removing the caller's own access.
 
 use bascule_api::admin::v1::DescribeClusterRequest;
 
@@ -6,20 +6,20 @@ use crate::error::Error;
 use crate::folder::differ::{Action, Plan, Thing};
 use crate::link::{Link, ask};
 
-/// What the trust domain of a SPIFFE id begins with.
+/// The scheme prefix of a SPIFFE id.
 const SPIFFE: &str = "spiffe://";
 
-/// Who calls.
+/// The identity that applies the folder.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Caller {
     /// ARN of the user or session.
     pub arn: String,
-    /// What the certificate says, as a folder writes it.
+    /// The certificate's identity, in the form used in folders.
     pub identity: String,
 }
 
-/// The cluster's id, which is the trust domain of its own certificates. Most callers have one of those, with this identity; others ask the
-/// cluster, if they may.
+/// Returns the cluster id. Takes it from the trust domain of `identity` if the cluster issued that certificate, and
+/// otherwise asks the cluster.
 pub async fn cluster_id(identity: &str, link: &Link) -> Option<String> {
     let domain = identity.strip_prefix(SPIFFE).and_then(|rest| rest.split('/').next()).unwrap_or_default();
     let groups: Vec<usize> = domain.split('-').map(str::len).collect();
@@ -31,10 +31,10 @@ pub async fn cluster_id(identity: &str, link: &Link) -> Option<String> {
 }
 
 impl Caller {
-    /// Refuses a plan that takes the caller's user, role or identity away.
+    /// Rejects a plan that removes the caller's user, role or identity.
     ///
     /// # Errors
-    /// [`Error::OwnAccess`].
+    /// Fails with [`Error::OwnAccess`].
     pub fn check(&self, plan: &Plan) -> Result<(), Error> {
         for step in &plan.steps {
             let is_lost = match &step.thing {

@@ -1,4 +1,4 @@
-//! The cluster that a folder is compared with: the way to it, whose account it is about, and the ids that it drew.
+//! The cluster that a folder is compared with: its client, the account and the generated ids.
 
 use std::collections::BTreeSet;
 
@@ -13,15 +13,15 @@ use crate::folder::resource::Resource;
 use crate::link::{Link, ask};
 use crate::verbs::held;
 
-/// What steps need beside what they are about.
+/// The state shared by all steps of a plan.
 pub struct Cluster {
-    /// The way to it.
+    /// The client for the cluster.
     pub link: Link,
     /// Partition, region and account.
     pub home: Option<Scope>,
-    /// Its ids, to which those of new units are added.
+    /// The cluster's generated ids, extended as units are created.
     pub ids: Ids,
-    /// ARNs of the policies that steps before this one create.
+    /// ARNs of the policies that earlier steps create.
     pub planned: BTreeSet<String>,
 }
 
@@ -30,10 +30,10 @@ impl Cluster {
         held(self.home.as_ref(), "ListEventBuses", "arn")
     }
 
-    /// Notes the policies that steps of a plan create, since later ones may attach them.
+    /// Records the policies that a plan creates, because later steps may attach them.
     ///
     /// # Errors
-    /// As [`Cluster::policy_arn`].
+    /// Fails like [`Cluster::policy_arn`].
     pub fn expect(&mut self, steps: &[Step]) -> Result<(), Error> {
         for step in steps.iter().filter(|step| step.action == Action::Create) {
             let arn = match &step.thing {
@@ -49,17 +49,17 @@ impl Cluster {
     /// The ARN of a managed policy of the account.
     ///
     /// # Errors
-    /// [`Error::AnswerLacks`] if it is not known which account this is.
+    /// Fails with [`Error::AnswerLacks`] if the account is unknown.
     pub fn policy_arn(&self, path: &str, name: &str) -> Result<String, Error> {
         let home = self.home()?;
         let path = if path.is_empty() { "/" } else { path };
         Ok(format!("arn:{}:iam::{}:policy{path}{name}", home.partition(), home.account()))
     }
 
-    /// The ARN of a control policy of the organisation.
+    /// The ARN of a control policy of the organization.
     ///
     /// # Errors
-    /// As [`Cluster::policy_arn`], and [`Error::IdUnknown`].
+    /// Fails like [`Cluster::policy_arn`], or with [`Error::IdUnknown`].
     pub fn control_policy_arn(&self, policy: &impl Resource) -> Result<String, Error> {
         let home = self.home()?;
         let arn = format!(
@@ -71,18 +71,19 @@ impl Cluster {
         self.ids.resolved(&arn)
     }
 
-    /// The ARN of a shipped control policy by its end.
+    /// Builds the ARN of a built-in control policy from its suffix.
     ///
     /// # Errors
-    /// As [`Cluster::policy_arn`].
+    /// Fails like [`Cluster::policy_arn`].
     pub fn shipped(&self, end: &str) -> Result<String, Error> {
         Ok(format!("arn:{}:organizations{end}", self.home()?.partition()))
     }
 
-    /// Refuses a policy that neither is there nor will be. A caller who may not look at it learns that when it is attached.
+    /// Checks that a policy exists or will be created by the plan. If the caller cannot read the policy, the check
+    /// passes and attaching may fail later.
     ///
     /// # Errors
-    /// [`Error::EntryFailed`]; why the cluster could not be asked.
+    /// Fails with [`Error::EntryFailed`] if the policy is missing, or with the error of the lookup.
     pub async fn demand_policy(&self, arn: &str) -> Result<(), Error> {
         if self.planned.contains(arn) {
             return Ok(());

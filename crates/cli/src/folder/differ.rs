@@ -1,4 +1,4 @@
-//! From one setup to another: the steps, in an order in which each finds what it needs.
+//! Plans the steps from the current setup to the desired one, in dependency order.
 
 use std::collections::BTreeMap;
 
@@ -17,49 +17,49 @@ use crate::folder::words::PatternText;
 use crate::verbs::RESOURCE_TYPES;
 use crate::verbs::target::file::One as Target;
 
-/// The bus that is always there.
+/// The bus that always exists.
 const DEFAULT_BUS: &str = "default";
 /// The field whose change needs a connection's secrets.
 pub const AUTH: &str = "AuthParameters";
-/// The field that has calls of its own.
+/// The tags field, which is updated through separate calls.
 pub const TAGS: &str = "Tags";
-/// The field of a connection whose secrets were destroyed.
+/// The field that marks a connection as deauthorized.
 pub const STATE: &str = "State";
-/// The field of buses and queues that has calls of its own.
+/// The policy field of buses and queues, which is updated through separate calls.
 pub const POLICY: &str = "Policy";
 
 /// What a step does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Action {
-    /// It is not there yet.
+    /// Creates a missing resource.
     Create,
-    /// It is there and differs.
+    /// Updates a resource that differs.
     Update,
-    /// It is there and should not be.
+    /// Deletes a resource that is not in the folder.
     Delete,
 }
 
-/// A document as it should be, and as it is. For a deletion both are as it is.
+/// The current and desired state of a resource. For a deletion, both hold the current state.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Change<M> {
-    /// As it is; none if it is not there yet.
+    /// The current state, if the resource exists.
     pub before: Option<M>,
-    /// As it should be.
+    /// The desired state.
     pub wanted: M,
 }
 
-/// What a step is about.
+/// The resource that a step changes.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Thing {
     /// Quotas.
     Quotas(Box<Change<QuotaValues>>),
     /// A control policy.
     ControlPolicy(Box<Change<ControlPolicy>>),
-    /// A unit of the organisation.
+    /// A unit of the organization.
     Unit(Box<Change<OrganizationalUnit>>),
     /// An account.
     Account(Box<Change<Account>>),
-    /// What is attached to the organisation's root.
+    /// The policies attached to the organization's root.
     Organization(Box<Change<Organization>>),
     /// A managed policy.
     Policy(Box<Change<Policy>>),
@@ -82,7 +82,7 @@ pub enum Thing {
 }
 
 impl Thing {
-    /// What it is, for people.
+    /// The resource type, for display.
     pub fn kind(&self) -> &'static str {
         match self {
             Self::Quotas(_) => QuotaValues::KIND,
@@ -102,7 +102,7 @@ impl Thing {
         }
     }
 
-    /// Its name, with those of what it is in before it.
+    /// The resource's name, prefixed with the names of its parents.
     pub fn name(&self) -> String {
         match self {
             Self::Quotas(it) => it.wanted.name(),
@@ -128,14 +128,14 @@ impl Thing {
 pub struct Step {
     /// What to do.
     pub action: Action,
-    /// With what: as it should be, or for a deletion as it is.
+    /// The desired resource, or the current one for a deletion.
     pub thing: Thing,
-    /// The fields of an update.
+    /// The fields that an update changes.
     pub changes: Vec<String>,
 }
 
 impl Step {
-    /// Whether it needs the connection's secrets.
+    /// Returns the connection if this step needs its secrets.
     pub fn needs_secrets(&self) -> Option<&Connection> {
         match (&self.thing, self.action) {
             (Thing::Connection(it), _) if it.is_deauthorized() => None,
@@ -146,34 +146,34 @@ impl Step {
     }
 }
 
-/// What to do.
+/// The changes needed to make the cluster match a folder.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Plan {
-    /// The steps in their order.
+    /// The steps, in execution order.
     pub steps: Vec<Step>,
-    /// Things that are there, not in the folder, and left alone.
+    /// The number of resources that are kept although they are not in the folder.
     pub left_alone_count: usize,
 }
 
-/// What to make of things that are not in the folder, and of secrets, which cannot be compared.
+/// Options that control pruning and the rewriting of secrets, which cannot be compared.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Manner {
-    /// Delete what is not in the folder.
+    /// Delete resources that are not in the folder.
     pub prune: bool,
-    /// Write the secrets of every connection anew.
+    /// Rewrite the secrets of every connection.
     pub renew_secrets: bool,
 }
 
-/// What can be changed of a queue that is there.
+/// The fields that can be updated on an existing queue.
 const QUEUE_SETTINGS: [&str; 5] = ["VisibilityTimeout", "MessageRetentionPeriod", "MaxMessages", "MaxBytes", POLICY];
 
 /// The steps from `live` to `wanted`.
 ///
 /// # Errors
-/// [`Error::Unchangeable`].
+/// Fails with [`Error::Unchangeable`].
 pub fn plan(wanted: &Setup, live: &Setup, manner: Manner) -> Result<Plan, Error> {
     let mut steps = Vec::new();
-    // Before what they make room for; those that take room away come last.
+    // Raise quotas before creating the resources that need them; lower quotas afterwards.
     quota::raise(wanted.quotas.as_ref(), live.quotas.as_ref(), &mut steps);
     messages(&mut steps, (&wanted.control_policies, &live.control_policies), Thing::ControlPolicy)?;
     messages(&mut steps, (&wanted.units, &live.units), Thing::Unit)?;
@@ -192,7 +192,7 @@ pub fn plan(wanted: &Setup, live: &Setup, manner: Manner) -> Result<Plan, Error>
     Ok(Plan { steps, left_alone_count: 0 })
 }
 
-/// Steps about documents of one kind, in order of name.
+/// Adds the steps for all resources of one type, in name order.
 fn messages<M: Resource>(
     steps: &mut Vec<Step>,
     (wanted, live): (&Part<M>, &Part<M>),
@@ -207,7 +207,7 @@ fn messages<M: Resource>(
     Ok(())
 }
 
-/// A document whose policies are without white space.
+/// Strips whitespace from a resource's policies, for comparison.
 fn comparable<M: Resource>(it: &M) -> Written<M> {
     let mut it = it.clone();
     for (_, text) in it.texts().into_iter().filter(|(kind, _)| *kind != Text::Plain) {
@@ -216,13 +216,14 @@ fn comparable<M: Resource>(it: &M) -> Written<M> {
     Written(it)
 }
 
-/// The policy that a bus or queue has, as it compares with the one that the folder wants: not at all if the folder does not say.
+/// Normalizes the current policy of a bus or queue for comparison. Returns `None` if the folder does not specify a
+/// policy.
 fn comparable_policy(there: Option<PatternText>, wanted: Option<&PatternText>) -> Option<PatternText> {
     let (there, wanted) = (there.unwrap_or_default(), wanted?);
     Some(if compact(&there.0) == compact(&wanted.0) { wanted.clone() } else { there })
 }
 
-/// Refuses changes of what cannot be changed.
+/// Rejects changes to immutable fields.
 fn unless_fixed(
     kind: &'static str,
     name: &str,
@@ -236,7 +237,7 @@ fn unless_fixed(
     }
 }
 
-/// Steps about what every folder can have.
+/// Adds the steps for queues, buses, connections, API destinations, rules and targets.
 fn resources(steps: &mut Vec<Step>, wanted: &Setup, live: &Setup, manner: Manner) -> Result<(), Error> {
     for queue in after_their_dead_letters(&wanted.queues) {
         let before = live.queues.get(&queue.name).cloned();
@@ -279,7 +280,7 @@ fn resources(steps: &mut Vec<Step>, wanted: &Setup, live: &Setup, manner: Manner
     Ok(())
 }
 
-/// Queues, each after the one that its dead letters go to; those of a circle come last, and the cluster refuses them.
+/// Orders queues so that each follows its dead-letter queue. Queues in a cycle come last, and the cluster rejects them.
 fn after_their_dead_letters(queues: &BTreeMap<String, Queue>) -> Vec<&Queue> {
     let (mut ordered, mut left): (Vec<&Queue>, Vec<&Queue>) = (Vec::new(), queues.values().collect());
     loop {
@@ -297,7 +298,7 @@ fn after_their_dead_letters(queues: &BTreeMap<String, Queue>) -> Vec<&Queue> {
     }
 }
 
-/// Adds a step, unless nothing differs. No changes at all mean that it is not there.
+/// Adds a step unless `changes` is empty. `None` means that the resource must be created.
 fn put(steps: &mut Vec<Step>, changes: Option<Vec<String>>, thing: Thing) {
     match changes {
         None => steps.push(Step { action: Action::Create, thing, changes: Vec::new() }),
@@ -306,7 +307,7 @@ fn put(steps: &mut Vec<Step>, changes: Option<Vec<String>>, thing: Thing) {
     }
 }
 
-/// The fields that differ; none if there is nothing to compare with.
+/// Returns the names of the fields that differ, or `None` if `before` is `None`.
 pub fn differing<T: Serialize + PartialEq>(before: Option<&T>, wanted: &T) -> Option<Vec<String>> {
     let before = before?;
     if before == wanted {
@@ -324,7 +325,7 @@ pub fn differing<T: Serialize + PartialEq>(before: Option<&T>, wanted: &T) -> Op
     Some(names)
 }
 
-/// What is there and not wanted, each after what depends on it.
+/// Returns the resources that are not in the folder, with dependents first.
 fn surplus(wanted: &Setup, live: &Setup) -> Vec<Thing> {
     let (mut targets, mut rules, mut buses) = (Vec::new(), Vec::new(), Vec::new());
     for bus in live.buses.values() {
@@ -363,7 +364,8 @@ fn surplus(wanted: &Setup, live: &Setup) -> Vec<Thing> {
     all
 }
 
-/// Adds what a part of the folder does not have, the last first, so that units come after those below them.
+/// Adds the resources missing from a section of the folder. Uses reverse order, so that child units precede their
+/// parents.
 fn unwanted_messages<M: Resource>(
     all: &mut Vec<Thing>,
     (wanted, live): (&Part<M>, &Part<M>),

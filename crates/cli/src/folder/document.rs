@@ -1,8 +1,7 @@
-//! What a file of the folder says, with EventBridge's names: the same that `-o yaml` prints.
+//! The schema of resource files, which use the same EventBridge field names as `-o yaml`.
 //!
-//! What is left out has the service's default, so that a default that is written and one that is not are the same. Policies of buses and
-//! queues are the exception, and so are the parts that are options here: folders of earlier releases have none of them, and what a folder
-//! does not have of these is left alone.
+//! An omitted field has the service's default value. The exceptions are bus and queue policies and the optional
+//! sections: omitting them leaves the cluster unchanged, because folders from earlier releases do not have them.
 
 use std::collections::BTreeMap;
 
@@ -21,7 +20,7 @@ use crate::verbs::target::file::One as Target;
 pub const VISIBILITY_TIMEOUT_SECONDS: u32 = 30;
 pub const MESSAGE_RETENTION_SECONDS: u32 = 345_600;
 
-/// A file.
+/// One YAML document of a resource file.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default, rename_all = "PascalCase")]
 pub struct Document {
@@ -37,19 +36,19 @@ pub struct Document {
     /// Resources of the generic types, which read and write their own sections.
     #[serde(skip)]
     pub generic: Vec<Definition>,
-    /// What an account may have; what is not said stays.
+    /// Per-account quotas; omitted ones stay unchanged.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub quotas: Option<Written<QuotaValues>>,
-    /// What is attached to the organisation's root.
+    /// The policies attached to the organization's root.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub organization: Option<Written<Organization>>,
-    /// The organisation's control policies.
+    /// The organization's control policies.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub control_policies: Option<Vec<Written<ControlPolicy>>>,
-    /// Units of the organisation.
+    /// Units of the organization.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub organizational_units: Option<Vec<Written<OrganizationalUnit>>>,
-    /// Accounts of the organisation.
+    /// Accounts of the organization.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub accounts: Option<Vec<Written<Account>>>,
     /// Managed policies.
@@ -78,10 +77,10 @@ pub struct Bus {
     /// Queue for events whose encryption failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dead_letter_config: Option<DeadLetter>,
-    /// What is logged.
+    /// Logging settings.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub log_config: Option<Log>,
-    /// Who may do what with it, empty for no policy; none leaves it as it is.
+    /// The resource policy. Empty removes the policy; `None` leaves it unchanged.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub policy: Option<PatternText>,
     /// Tags.
@@ -100,13 +99,13 @@ pub struct DeadLetter {
     pub arn: String,
 }
 
-/// What is logged of a bus.
+/// The logging settings of a bus.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "PascalCase")]
 pub struct Log {
-    /// Steps.
+    /// The log level.
     pub level: Word<LogLevel>,
-    /// Content.
+    /// Whether logs include event content.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub include_detail: Option<Word<LogDetail>>,
 }
@@ -120,7 +119,7 @@ pub struct Rule {
     /// Description.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub description: String,
-    /// Whether it matches.
+    /// Whether the rule is enabled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub state: Option<Word<RuleState>>,
     /// Pattern, as text or as YAML.
@@ -152,30 +151,30 @@ pub struct Queue {
     /// How long a message is kept, in seconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message_retention_period: Option<u32>,
-    /// Where messages go that were received too often.
+    /// Moves messages to a dead-letter queue after too many receives.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub redrive_policy: Option<Redrive>,
-    /// How many messages it takes; absent for as many as come.
+    /// Maximum number of messages; unlimited if absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_messages: Option<u64>,
-    /// How many bytes of messages it takes; absent for as many as come.
+    /// Maximum total size of messages, in bytes; unlimited if absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_bytes: Option<u64>,
     /// Key that wraps the data key.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub kms_key_identifier: String,
-    /// Who may do what with it, empty for no policy; none leaves it as it is.
+    /// The resource policy. Empty removes the policy; `None` leaves it unchanged.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub policy: Option<PatternText>,
 }
 
-/// Where messages go that were received too often.
+/// Moves messages to a dead-letter queue after too many receives.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "PascalCase")]
 pub struct Redrive {
-    /// The other queue.
+    /// The dead-letter queue.
     pub dead_letter_target_arn: String,
-    /// Receives after which a message goes there.
+    /// Number of receives after which a message is moved.
     pub max_receive_count: u32,
 }
 
@@ -188,22 +187,22 @@ pub struct Connection {
     /// Description.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub description: String,
-    /// Key that seals the secrets.
+    /// Key that encrypts the secrets.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub kms_key_identifier: String,
     /// `DEAUTHORIZED` if its secrets were destroyed; then it has no parameters.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub state: Option<Word<ConnectionState>>,
-    /// How its requests are authorised.
+    /// How its requests are authorized.
     #[serde(default, skip_serializing_if = "Auth::is_empty")]
     pub auth_parameters: Auth,
 }
 
-/// How requests are authorised: in one of the four ways.
+/// The credentials of a connection. Exactly one of the four methods must be set.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default, rename_all = "PascalCase")]
 pub struct Auth {
-    /// A header with a key.
+    /// An API key sent in a header.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub api_key_auth_parameters: Option<ApiKey>,
     /// User and password.
@@ -215,7 +214,7 @@ pub struct Auth {
     /// Secrets that sign requests.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub signing_secrets: Vec<Reference>,
-    /// What is added to each request.
+    /// Parameters added to each request.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub invocation_http_parameters: Vec<Parameter>,
 }
@@ -225,7 +224,8 @@ impl Auth {
         *self == Self::default()
     }
 
-    /// Whether it names nobody, which the cluster takes from no one: earlier releases exported deauthorised connections so.
+    /// Whether the header name, user name or client id is empty. The cluster never accepts this, but earlier releases
+    /// exported deauthorized connections that way.
     fn is_nameless(&self) -> bool {
         self.api_key_auth_parameters.as_ref().is_some_and(|it| it.api_key_name.is_empty())
             || self.basic_auth_parameters.as_ref().is_some_and(|it| it.username.is_empty())
@@ -233,7 +233,7 @@ impl Auth {
     }
 }
 
-/// A header with a key.
+/// An API key sent in a header.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "PascalCase")]
 pub struct ApiKey {
@@ -263,7 +263,7 @@ pub struct OAuth {
     pub http_method: Word<HttpMethod>,
     /// The client.
     pub client_parameters: Client,
-    /// What is added to the token request.
+    /// Parameters added to the token request.
     #[serde(rename = "OAuthHttpParameters", default, skip_serializing_if = "Vec::is_empty")]
     pub oauth_http_parameters: Vec<Parameter>,
 }
@@ -272,32 +272,32 @@ pub struct OAuth {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Client {
-    /// Its id.
+    /// The client id.
     #[serde(rename = "ClientID")]
     pub client_id: String,
-    /// Its secret.
+    /// The client secret.
     #[serde(rename = "ClientSecret")]
     pub client_secret: Reference,
 }
 
-/// What is added to a request: a value, or a secret.
+/// A request parameter with a plain or secret value.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "PascalCase")]
 pub struct Parameter {
-    /// Where.
+    /// The part of the request that carries the parameter.
     pub place: Word<ParameterPlace>,
-    /// Under which name.
+    /// The parameter's name.
     pub key: String,
-    /// What, if it is no secret.
+    /// The value, for a plain parameter.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value: Option<String>,
-    /// What, if it is one.
+    /// The reference to the value, for a secret parameter.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret: Option<Reference>,
 }
 
 impl Bus {
-    /// The same in the one form that is compared and written: in order, and without what is the default anyhow.
+    /// Returns the canonical form used for comparison and export: sorted, with default values removed.
     #[must_use]
     pub fn normal(mut self) -> Self {
         self.dead_letter_config.take_if(|it| it.arn.is_empty());
@@ -311,21 +311,21 @@ impl Bus {
         self
     }
 
-    /// The same without its rules.
+    /// Returns a copy without the rules.
     pub fn alone(&self) -> Self {
         Self { rules: Vec::new(), ..self.clone() }
     }
 }
 
 impl Rule {
-    /// The same without its targets.
+    /// Returns a copy without the targets.
     pub fn alone(&self) -> Self {
         Self { targets: Vec::new(), ..self.clone() }
     }
 }
 
 impl Queue {
-    /// The same without what is the default anyhow.
+    /// Removes values that equal the defaults.
     #[must_use]
     pub fn normal(mut self) -> Self {
         self.visibility_timeout.take_if(|seconds| *seconds == VISIBILITY_TIMEOUT_SECONDS);
@@ -337,7 +337,7 @@ impl Queue {
 }
 
 impl Connection {
-    /// The same without what is the default anyhow. Its parameters stay in their order, which is that of the requests.
+    /// Removes values that equal the defaults. Parameters keep their order, because requests use it.
     #[must_use]
     pub fn normal(mut self) -> Self {
         self.state.take_if(|state| state.0 == ConnectionState::Authorized);
@@ -350,15 +350,15 @@ impl Connection {
         self
     }
 
-    /// Whether it has no secrets any more.
+    /// Whether the connection's secrets were destroyed.
     pub fn is_deauthorized(&self) -> bool {
         self.state.is_some_and(|state| state.0 == ConnectionState::Deauthorized)
     }
 
-    /// What is wrong with it that its form alone allows.
+    /// Checks the constraints that deserialization cannot enforce.
     ///
     /// # Errors
-    /// The words for it.
+    /// Fails with a message that describes the violation.
     pub fn check(&self) -> Result<(), String> {
         match self.state {
             Some(Word(ConnectionState::Deauthorized)) => return Ok(()),
@@ -374,7 +374,10 @@ impl Connection {
         ];
         if ways.iter().filter(|is_there| **is_there).count() != 1 {
             let ways = "`ApiKeyAuthParameters`, `BasicAuthParameters`, `OAuthParameters` and `SigningSecrets`";
-            return Err(format!("connection `{}`: there must be one of {ways}, or `State: DEAUTHORIZED`", self.name));
+            return Err(format!(
+                "connection `{}`: specify exactly one of {ways}, or set `State: DEAUTHORIZED`",
+                self.name
+            ));
         }
         let token = auth.oauth_parameters.iter().flat_map(|it| &it.oauth_http_parameters);
         match token.chain(&auth.invocation_http_parameters).find(|it| it.value.is_some() == it.secret.is_some()) {
@@ -387,7 +390,7 @@ impl Connection {
         }
     }
 
-    /// Its references to secrets, each with what the secret is.
+    /// Returns the connection's secret references, each with a label such as `PASSWORD`.
     pub fn secrets_mut(&mut self) -> Vec<(String, &mut Reference)> {
         let mut all: Vec<(String, &mut Reference)> = Vec::new();
         let Auth {
@@ -418,7 +421,7 @@ impl Connection {
         all
     }
 
-    /// The same with nothing in the place of its references: what can be compared.
+    /// Returns a copy with blank secret references, for comparison.
     #[must_use]
     pub fn bare(&self) -> Self {
         let mut bare = self.clone();

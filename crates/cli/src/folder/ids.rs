@@ -1,37 +1,39 @@
-//! Ids that each cluster draws for itself: a folder has words in their place, so that it fits another cluster too.
+//! Placeholders for cluster-generated ids, which make a folder portable between clusters.
 //!
-//! `<cluster>` stands for the trust domain of the cluster's own certificates, `<organization>` and `<root>` for the organisation and the root
-//! of its tree, `<unit:/Shops/Europe>` for an organisational unit by its path.
+//! `<cluster>` stands for the trust domain of the cluster's own certificates, `<organization>` and `<root>` for the
+//! organization and the root of its tree, `<unit:/Shops/Europe>` for an organizational unit by its path.
 
 use crate::error::Error;
 
-/// The word for the root of the organisation's tree.
+/// The placeholder for the organization's root.
 pub const ROOT: &str = "<root>";
-/// The word for the organisation.
+/// The placeholder for the organization.
 pub const ORGANIZATION: &str = "<organization>";
-/// The word for the trust domain of the cluster's own certificates.
+/// The placeholder for the trust domain of the cluster's own certificates.
 pub const CLUSTER: &str = "<cluster>";
-/// What the word for a unit begins with; its path and `>` follow.
+/// The prefix of a unit placeholder, followed by the unit's path and `>`.
 const UNIT: &str = "<unit:";
 
-/// Shorter ids, such as that of the root, can be part of a name: they are told by what stands before them, or if nothing else is there.
+/// Shorter ids, such as the root's, can occur inside unrelated names. They are replaced only after a known prefix or
+/// when they are the whole string.
 const ID_MIN_CHARS: usize = 12;
 
-/// Which word stands for which id.
+/// Maps placeholders to ids.
 #[derive(Debug, Clone, Default)]
 pub struct Ids(Vec<(String, String)>);
 
-/// The word for the unit of this path.
+/// Returns the placeholder for the unit at `path`.
 pub fn unit(path: &str) -> String {
     format!("{UNIT}{path}>")
 }
 
-/// The path of the unit that a word stands for.
+/// Returns the path in a unit placeholder.
 pub fn unit_path(word: &str) -> Option<&str> {
     word.strip_prefix(UNIT)?.strip_suffix('>')
 }
 
-/// A unit's name as one step of a path. The word stands in JSON texts too, so that quotes and backslashes are written otherwise.
+/// Escapes a unit's name as a path segment. Quotes and backslashes are escaped too, because placeholders appear in
+/// JSON.
 pub fn step(name: &str) -> String {
     let one = |c: char| match c {
         '/' | '%' | '<' | '>' | '"' | '\\' => format!("%{:02X}", u32::from(c)),
@@ -41,17 +43,17 @@ pub fn step(name: &str) -> String {
 }
 
 impl Ids {
-    /// Adds the id that a word stands for from now on.
+    /// Records the id for a placeholder.
     pub fn learn(&mut self, word: String, id: String) {
         self.0.push((word, id));
     }
 
-    /// The id that a word stands for.
+    /// Looks up the id for a placeholder.
     fn id_of(&self, word: &str) -> Option<&str> {
         self.0.iter().rev().find(|(known, _)| known == word).map(|(_, id)| id.as_str())
     }
 
-    /// The text with words in the place of ids.
+    /// Replaces ids with placeholders.
     pub fn written(&self, text: &str) -> String {
         if let Some((word, _)) = self.0.iter().find(|(_, id)| id == text) {
             return word.clone();
@@ -66,10 +68,10 @@ impl Ids {
         }
     }
 
-    /// The text with ids in the place of words.
+    /// Replaces placeholders with ids.
     ///
     /// # Errors
-    /// [`Error::IdUnknown`] with the first word whose id is not known.
+    /// Fails with [`Error::IdUnknown`] at the first placeholder that cannot be resolved.
     pub fn resolved(&self, text: &str) -> Result<String, Error> {
         let (mut done, mut rest) = (String::new(), text);
         while let Some(at) = rest.find('<') {
@@ -112,7 +114,7 @@ mod tests {
             ("r-team", "<root>"),
             ("ou-team-11111111", "<unit:/Shops>"),
             ("spiffe://0b9c2f6e-0000-4000-8000-000000000001/operator", "spiffe://<cluster>/operator"),
-            // The root's id alone is short enough to be part of a name.
+            // Only the root's id is short enough to occur inside a name.
             ("spiffe://shop/r-team", "spiffe://shop/r-team"),
             (
                 r#"{"aws:PrincipalOrgPaths":"o-a1b2c3d4e5/r-team/ou-team-22222222/*"}"#,

@@ -45,7 +45,7 @@ impl Listing {
                 self.skipped.push(path);
             }
             if self.files.len() + self.skipped.len() + self.hidden.len() > FOLDER_FILES_MAX_COUNT {
-                let problem = format!("there are more than {FOLDER_FILES_MAX_COUNT} files in it");
+                let problem = format!("the folder has more than {FOLDER_FILES_MAX_COUNT} files");
                 return Err(Error::Argument { flag: "DIR", problem });
             }
         }

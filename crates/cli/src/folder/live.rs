@@ -1,8 +1,8 @@
-//! What a cluster holds, read by its lists.
+//! Reads the current resources of a cluster.
 //!
-//! In: the lists and descriptions of a cluster, and what a folder has if they are read to be compared with it.
-//! Out: the setup in its one form, with words in the place of the cluster's ids; what was left out, and why.
-//! Never: a part that is left out without a word, or some of the users, roles or policies in the place of all.
+//! In: the cluster's list and describe responses, and optionally the folder to compare with.
+//! Out: the normalized setup with placeholders for ids, and the omitted sections with their reasons.
+//! Never: omits a section silently, or returns only some of the users, roles or policies.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -32,7 +32,7 @@ mod iam;
 mod organization;
 pub mod parts;
 
-/// A list of a cluster, whole: `listed!(link, queues.list_queues, ListQueuesRequest, queues)`.
+/// Fetches all pages of a list call.
 macro_rules! listed {
     ($link:expr, $stub:ident.$function:ident, $request:ident { $($field:ident: $value:expr),* }, $items:ident) => {
         every(|page_token| {
@@ -49,22 +49,22 @@ macro_rules! listed {
     };
 }
 
-/// A cluster as it is.
+/// The current state of a cluster.
 pub struct Live {
-    /// What it holds, but for what services own. References of secrets have the names of an export.
+    /// The resources, except service-managed ones. Secret references are named as in an export.
     pub setup: Setup,
-    /// The way to it, and its ids.
+    /// The client and the cluster's ids.
     pub cluster: Cluster,
-    /// As whom it is read; none if nothing depends on that.
+    /// The caller's identity, if it was needed.
     pub caller: Option<Caller>,
-    /// What an export lacks.
+    /// The items omitted from an export.
     pub left_out: Vec<LeftOut>,
 }
 
-/// Reads a cluster: to compare it with a folder just what the folder has parts of, else all that the caller may read.
+/// Reads the sections that `folder` defines or, without a folder, everything that the caller may read.
 ///
 /// # Errors
-/// Why a list could not be read; [`Error::PartDenied`] for a part of the folder that the caller may not read.
+/// Fails if a call fails, or with [`Error::PartDenied`] if the caller may not read a section that the folder defines.
 pub async fn read(link: Link, folder: Option<&Setup>) -> Result<Live, Error> {
     let (setup, home) = account(&link).await?;
     let cluster = Cluster { link, home, ids: Ids::default(), planned: BTreeSet::new() };
@@ -72,7 +72,8 @@ pub async fn read(link: Link, folder: Option<&Setup>) -> Result<Live, Error> {
     parts::read(live, folder).await
 }
 
-/// Queues, connections, API destinations and buses, and where they are: partition, region and account.
+/// Reads the account's queues, connections, API destinations and buses, and their scope (partition, region and
+/// account).
 async fn account(link: &Link) -> Result<(Setup, Option<Scope>), Error> {
     let (mut setup, mut home) = (Setup::default(), None);
     for queue in listed!(link, queues.list_queues, ListQueuesRequest {}, queues)? {
@@ -99,7 +100,7 @@ async fn account(link: &Link) -> Result<(Setup, Option<Scope>), Error> {
 /// The tags of a bus or rule.
 ///
 /// # Errors
-/// Why they could not be read.
+/// Fails if the API call fails.
 pub async fn tags(link: &Link, resource_arn: String) -> Result<BTreeMap<String, String>, Error> {
     let request = ListTagsForResourceRequest { resource_arn, allow_stale: false };
     Ok(ask!(link, tags.list_tags_for_resource, request).await?.tags)
@@ -177,7 +178,7 @@ fn connection(it: v1::Connection) -> Connection {
     connection.normal()
 }
 
-/// A secret that the cluster keeps to itself.
+/// A blank reference for a secret, since the cluster never returns secrets.
 fn kept() -> Reference {
     Reference::Env(String::new())
 }

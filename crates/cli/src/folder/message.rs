@@ -1,4 +1,4 @@
-//! Messages of the contract as parts of a file: the same members that `-o yaml` prints.
+//! Reads and writes API messages in resource files, with the same fields as `-o yaml`.
 
 use bascule_api::json::{self, ContractMessage, Object, ReadText, Style, Times, Value};
 use serde::de::{Deserialize, Deserializer, Error};
@@ -8,10 +8,10 @@ use crate::folder::resource::Resource;
 use crate::folder::words::PatternText;
 use crate::output::yaml::Verbatim;
 
-/// Without what is empty or the default.
+/// Omits empty and default values.
 const STYLE: Style = Style { times: Times::Text, zeros: false, empty: false };
 
-/// Members that hold a policy. A file may have it as text or as YAML.
+/// The fields that hold a policy, written either as a string or as YAML.
 const POLICIES: [&str; 3] = ["AssumeRolePolicyDocument", "Content", "PolicyDocument"];
 
 /// A message as it is written into a file.
@@ -26,7 +26,7 @@ impl<M: ContractMessage> Serialize for Written<M> {
 
 impl<'de, M: Resource> Deserialize<'de> for Written<M> {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        // The format's own error has the line, which is better than the path.
+        // Prefer the parser's error: its line number is more useful than the field path.
         let message: M = json::decode_with(from, &mut Texts).map_err(|error| error.source)?;
         if message.name().is_empty() { Err(D::Error::missing_field(M::NAMED_BY)) } else { Ok(Self(message)) }
     }
@@ -41,7 +41,7 @@ fn members<S: Serializer>(object: Object, to: S) -> Result<S::Ok, S::Error> {
     map.end()
 }
 
-/// The value of a member, with policies as blocks of text.
+/// A field value that serializes policies as block strings.
 #[derive(Clone)]
 struct Readable {
     value: Value,
@@ -61,7 +61,7 @@ impl Serialize for Readable {
     }
 }
 
-/// Reads policies in both spellings.
+/// Reads policies written as a string or as YAML.
 struct Texts;
 
 impl ReadText for Texts {

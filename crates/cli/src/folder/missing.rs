@@ -1,6 +1,6 @@
-//! What will name something that is not there, once every step of a plan is taken. Pure.
+//! Finds the references that will be dangling once a plan has been applied.
 //!
-//! The cluster cannot say that before the steps are taken: a queue may be created, or a target removed, by a step of the same plan.
+//! The cluster cannot check this in advance, because the same plan may create the queue or remove the target.
 
 use std::collections::BTreeSet;
 
@@ -11,26 +11,26 @@ use crate::folder::differ::{Action, Step, Thing};
 use crate::folder::document::Bus;
 use crate::verbs::RESOURCE_TYPES;
 
-/// Something that can be named by an ARN: what it is, and its name.
+/// The type and name of a resource that an ARN refers to.
 type Named = (&'static str, String);
 
-/// What becomes of events for something that is gone.
-const UNDELIVERABLE: &str = "nothing can be delivered there any more";
+/// The consequence of deleting a resource that is still in use.
+const UNDELIVERABLE: &str = "deliveries that depend on it will fail";
 
-/// What there will be, and what will name it.
+/// The resources and references that will exist after a plan is applied.
 #[derive(Debug)]
 pub struct After {
     home: Option<Scope>,
     there: BTreeSet<Named>,
-    /// Whether it is known which roles there are.
+    /// Whether the set of roles is known.
     knows_roles: bool,
-    /// What names something, and what that is.
+    /// Each reference, as a description of the referrer and the resource it refers to.
     uses: Vec<(String, Named)>,
 }
 
 impl After {
-    /// Once `wanted` is applied to `live`; with `prune` nothing else is left. `home` is where the cluster and the account are; without
-    /// it nothing is found missing.
+    /// Predicts the result of applying `wanted` to `live`. `home` is the account's scope; without it, no reference is
+    /// checked.
     pub fn of(wanted: &Setup, live: &Setup, prune: bool, home: Option<Scope>) -> Self {
         let mut after = Self { home, there: BTreeSet::new(), knows_roles: wanted.roles.is_some(), uses: Vec::new() };
         after.add(wanted, &Setup::default());
@@ -42,7 +42,7 @@ impl After {
         after
     }
 
-    /// Adds what is in one setup and not hidden by the same in another.
+    /// Adds the resources of `setup` that `hidden` does not override.
     fn add(&mut self, setup: &Setup, hidden: &Setup) {
         for queue in setup.queues.values().filter(|queue| !hidden.queues.contains_key(&queue.name)) {
             self.there.insert(("queue", queue.name.clone()));
@@ -63,7 +63,7 @@ impl After {
             self.there.insert(("event bus", bus.name.clone()));
             let other = hidden.buses.get(&bus.name);
             if let Some(dead_letters) = bus.dead_letter_config.as_ref().filter(|_| other.is_none()) {
-                self.note(&dead_letters.arn, || format!("the dead letters of bus `{}`", bus.name));
+                self.note(&dead_letters.arn, || format!("the dead-letter configuration of bus `{}`", bus.name));
             }
             self.add_targets(bus, other);
         }
@@ -77,7 +77,7 @@ impl After {
                 let name = format!("target `{}/{}/{}`", bus.name, rule.name, target.id);
                 self.note(target.arn(), || name.clone());
                 self.note(target.role_arn(), || name.clone());
-                self.note(target.dead_letters(), || format!("the dead letters of {name}"));
+                self.note(target.dead_letters(), || format!("the dead-letter configuration of {name}"));
             }
         }
     }
@@ -88,7 +88,7 @@ impl After {
         }
     }
 
-    /// What an ARN names, if that is something of this account here.
+    /// Returns the resource that an ARN refers to, if it is in this account and region.
     fn named(&self, arn: &str) -> Option<Named> {
         let home = self.home.as_ref()?;
         if let Some(role) = arn.strip_prefix(&format!("arn:{}:iam::{}:role/", home.partition(), home.account())) {
@@ -97,7 +97,7 @@ impl After {
         let arn = Arn::parse("Arn", arn).ok()?;
         Some(home).filter(|home| arn.scope().as_ref() == Some(*home))?;
         if let Some(name) = arn.resource().strip_prefix("connection/").filter(|_| arn.service() == "events") {
-            // A real one has a uuid behind its name.
+            // A full connection ARN has a UUID after the name.
             return Some(("connection", name.split('/').next().unwrap_or_default().to_owned()));
         }
         let queue = arn.queue_name().ok()?.map(|name| ("queue", name.to_string()));
@@ -109,23 +109,25 @@ impl After {
         })
     }
 
-    /// What is wrong with a step, for people.
+    /// Returns warnings about the dangling references that a step causes.
     pub fn warnings(&self, step: &Step) -> Vec<String> {
         match (&step.thing, step.action) {
             (Thing::Target(_, _, target), Action::Create | Action::Update) => self
                 .missing(target.arn(), "events for it become dead letters")
                 .into_iter()
-                .chain(self.missing(target.dead_letters(), "its dead letters go to its bus's own table"))
+                .chain(self.missing(target.dead_letters(), "the target's dead letters are stored on the bus"))
                 .chain(self.missing(target.role_arn(), "events for the target wait"))
                 .collect(),
             (Thing::Bus(bus), Action::Create | Action::Update) => {
                 let arn = bus.dead_letter_config.as_ref().map_or("", |it| it.arn.as_str());
-                self.missing(arn, "dead letters go to the bus's own table").into_iter().collect()
+                self.missing(arn, "dead letters are stored on the bus").into_iter().collect()
             }
             (Thing::Generic(it), Action::Create | Action::Update) => {
-                it.references().filter_map(|arn| self.missing(arn, "the cluster refuses it")).collect()
+                it.references().filter_map(|arn| self.missing(arn, "the cluster rejects the API destination")).collect()
             }
-            (Thing::Connection(it), Action::Delete) => self.used("connection", &it.name, "the cluster keeps it"),
+            (Thing::Connection(it), Action::Delete) => {
+                self.used("connection", &it.name, "the cluster will refuse to delete it")
+            }
             (Thing::Role(it), Action::Delete) => self.used("role", &it.wanted.role_name, UNDELIVERABLE),
             (Thing::Queue(it), Action::Delete) => self.used("queue", &it.name, UNDELIVERABLE),
             (Thing::Bus(it), Action::Delete) => self.used("event bus", &it.name, UNDELIVERABLE),
@@ -198,7 +200,7 @@ mod tests {
         let letters =
             rule(&format!("arn:aws:events:{AT}:event-bus/b"), &format!(", DeadLetterConfig: {{Arn: '{queue}'}}"));
         let found = told(&setup(&letters), &none, false);
-        assert!(found.len() == 1 && found[0].contains("its dead letters go to its bus's own table"), "{found:?}");
+        assert!(found.len() == 1 && found[0].contains("the target's dead letters are stored on the bus"), "{found:?}");
     }
 
     #[test]
@@ -207,7 +209,7 @@ mod tests {
         let live = setup(&format!("Queues: [{{Name: q}}]\n{bare}"));
         assert!(told(&Setup::default(), &live, true).is_empty(), "the target goes first");
         let found = told(&setup(&bare), &live, true);
-        assert_eq!(found, ["q: target `b/r/t` still uses it: nothing can be delivered there any more"]);
+        assert_eq!(found, ["q: target `b/r/t` still uses it: deliveries that depend on it will fail"]);
         assert!(told(&Setup::default(), &live, false).is_empty(), "nothing is deleted");
     }
 }

@@ -1,4 +1,4 @@
-//! A file's text to documents; what is wrong is told with its line, and with the key that may have been meant.
+//! Parses resource files, reporting errors with a line number and a suggested key.
 
 use std::path::Path;
 
@@ -32,10 +32,11 @@ pub fn sections() -> Vec<&'static str> {
     keys
 }
 
-/// Reads the text of the file at `path`: one document, or several between lines of `---`. References to files are resolved against its folder.
+/// Parses the text of the file at `path` into one or more documents separated by `---`. File references are relative to
+/// the file's folder.
 ///
 /// # Errors
-/// [`Error::Folder`]; no value that can be a secret is repeated.
+/// Fails with [`Error::Folder`], which never quotes a value that could be a secret.
 pub fn documents(path: &Path, text: &str) -> Result<Vec<(Document, Node)>, Error> {
     let read = |node: Node| Ok((document(&node, path.parent().unwrap_or(Path::new("")))?, node));
     yaml::documents(text).and_then(|nodes| nodes.into_iter().map(read).collect()).map_err(|problem: Problem| {
@@ -102,7 +103,7 @@ pub fn line_of(document: &Node, name: &str) -> u64 {
     name.split('/').fold((document, document.line), |found, part| find(found.0, part).unwrap_or(found)).1
 }
 
-/// A policy, and what has it.
+/// A policy and the resource that it belongs to.
 struct Found {
     of: &'static str,
     name: String,
@@ -110,7 +111,7 @@ struct Found {
     text: String,
 }
 
-/// Every policy of a document. What is wrong with them is found here, since the cluster can only look at those of things that exist.
+/// Collects a document's policies for local validation. The cluster can only validate policies of existing resources.
 fn policies(document: &mut Document) -> Vec<Found> {
     let mut found = Vec::new();
     let mut of_resource = |of, name: &str, policy: &Option<PatternText>| {

@@ -1,11 +1,11 @@
-//! Steps about quotas: what is raised comes before what needs it, what is lowered after all else.
+//! Plans quota changes: increases before other resources are created, decreases afterwards.
 
 use bascule_api::admin::v1::QuotaValues;
 
 use crate::folder::differ::{Action, Change, Step, Thing, differing};
 use crate::folder::message::Written;
 
-/// Each quota.
+/// Returns a mutable reference to each quota.
 fn each(it: &mut QuotaValues) -> [&mut u32; 7] {
     let QuotaValues {
         event_buses_per_account,
@@ -27,7 +27,8 @@ fn each(it: &mut QuotaValues) -> [&mut u32; 7] {
     ]
 }
 
-/// `live` with those of `wanted` that `is_taken` takes, given what each is and should be. What a folder does not say is 0 and stays.
+/// Copies into `live` each desired quota for which `is_taken(current, desired)` holds. A desired value of 0 means
+/// unspecified and is skipped.
 fn merged(wanted: &QuotaValues, live: &QuotaValues, is_taken: impl Fn(u32, u32) -> bool) -> QuotaValues {
     let (mut merged, mut wanted) = (*live, *wanted);
     for (value, wanted) in each(&mut merged).into_iter().zip(each(&mut wanted)) {
@@ -45,7 +46,7 @@ pub fn raise(wanted: Option<&QuotaValues>, live: Option<&QuotaValues>, steps: &m
     }
 }
 
-/// Adds the step that lowers quotas once others are raised, if there is one.
+/// Adds the step that lowers quotas, if needed. Assumes that the increases were already applied.
 pub fn lower(wanted: Option<&QuotaValues>, live: Option<&QuotaValues>, steps: &mut Vec<Step>) {
     if let (Some(wanted), Some(live)) = (wanted, live) {
         let raised = merged(wanted, live, |is, should| should > is);

@@ -1,4 +1,4 @@
-//! What an export tells beside the files: how much of each part there is, and what it lacks.
+//! The summary of an export: resource counts and omissions.
 
 use crate::folder::Setup;
 use crate::folder::live::parts::LeftOut;
@@ -6,7 +6,7 @@ use crate::folder::resource::{Part, Resource};
 use crate::output::record::{Item, Record};
 use crate::output::{Part as Line, View, visible, warning};
 
-/// Adds it to the view of an export.
+/// Adds the counts and omissions to an export's output.
 pub fn added(mut view: View, setup: &Setup, left_out: &[LeftOut]) -> View {
     fn count<M: Resource>(words: &str, part: &Part<M>) -> Option<String> {
         part.as_ref().map(|things| format!("{words}: {}", things.len()))

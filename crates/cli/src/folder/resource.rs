@@ -1,6 +1,6 @@
-//! What users, roles, policies and the parts of the organisation have in common as documents.
+//! The common interface of users, roles, policies and organization resources in files.
 //!
-//! A document is the message by which the contract describes the thing, without what the cluster says of it by itself.
+//! A file holds the resource's API message, without the fields that the cluster generates.
 
 use std::collections::BTreeMap;
 
@@ -13,44 +13,45 @@ use bascule_policy::Kind;
 
 use crate::folder::ids::{self, Ids};
 
-/// The longest session of a role, in seconds, where the folder does not say it.
+/// The default maximum session duration of a role, in seconds.
 pub const MAX_SESSION_SECONDS: u32 = 3_600;
-/// How the ARNs of the shipped control policies end that allow everything. A root, unit or account begins with both; the second stays.
+/// ARN suffixes of the built-in control policies that allow everything. Every root, unit and account starts with both;
+/// the second cannot be detached.
 pub const FULL_ACCESS: &str = "::aws:policy/service_control_policy/p-FullAWSAccess";
 const FULL_ACCESS_TO_RESOURCES: &str = "::aws:policy/resource_control_policy/p-RCPFullAWSAccess";
 
-/// Things of one kind by name; none if the folder has no such part, which is then left alone.
+/// Resources of one type, by name. `None` if the folder omits the section, which leaves those resources unchanged.
 pub type Part<M> = Option<BTreeMap<String, M>>;
 
-/// What a text of a document is.
+/// The kind of a string field in a resource.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Text {
     /// A policy of this kind.
     Policy(Kind),
-    /// Something that can name ids of the cluster.
+    /// Any other string that can contain cluster-generated ids.
     Plain,
 }
 
-/// Something that a folder has as a message of the contract.
+/// A resource that files store as an API message.
 pub trait Resource: ContractMessage + Clone + PartialEq {
-    /// What it is, for people.
+    /// The resource type, for display.
     const KIND: &'static str;
-    /// The member that names it.
+    /// The field that holds the resource's name.
     const NAMED_BY: &'static str;
-    /// The members that stay as they were created.
+    /// The fields that cannot change after creation.
     const FIXED: &'static [&'static str];
 
-    /// Its name among those of its kind; empty if it has none.
+    /// The resource's name, unique within its type; empty if missing.
     fn name(&self) -> String;
 
-    /// Takes out what the cluster says by itself, and what is the default anyhow; puts lists in order.
+    /// Removes generated fields and default values, and sorts lists.
     fn normalise(&mut self);
 
-    /// Its policies, and what else can name ids of the cluster.
+    /// Returns the policies and other strings that can contain cluster-generated ids.
     fn texts(&mut self) -> Vec<(Text, &mut String)>;
 }
 
-/// The same things with words in the place of the cluster's ids.
+/// Normalizes resources, replaces ids with placeholders, and indexes the resources by name.
 pub fn written<M: Resource>(things: Vec<M>, ids: &Ids) -> BTreeMap<String, M> {
     let one = |mut it: M| {
         for (_, text) in it.texts() {
@@ -62,7 +63,7 @@ pub fn written<M: Resource>(things: Vec<M>, ids: &Ids) -> BTreeMap<String, M> {
     things.into_iter().map(one).collect()
 }
 
-/// A document's JSON without white space, for comparison; a text that is no JSON stays as it is.
+/// Strips whitespace from JSON, for comparison. Invalid JSON is returned unchanged.
 pub fn compact(document: &str) -> String {
     serde_json::from_str::<serde_json::Value>(document).map_or_else(|_| document.to_owned(), |value| value.to_string())
 }
@@ -72,14 +73,14 @@ fn sort(texts: &mut Vec<String>) {
     texts.dedup();
 }
 
-/// Takes out the path that things have without one.
+/// Clears the path if it is the default, `/`.
 fn shorten(path: &mut String) {
     if path == "/" {
         path.clear();
     }
 }
 
-/// The control policies of a root, unit or account: none if they are those that it begins with.
+/// Normalizes the control policies of a root, unit or account. The default set becomes an empty list.
 fn normalise_control(attached: &mut Vec<String>) {
     sort(attached);
     attached.retain(|arn| !arn.ends_with(FULL_ACCESS_TO_RESOURCES));
@@ -169,7 +170,7 @@ impl Resource for ControlPolicy {
     const NAMED_BY: &'static str = "Name";
     const FIXED: &'static [&'static str] = &["Name", "Type", "Description"];
 
-    /// As in its ARN.
+    /// The type and name, as they appear in the policy's ARN.
     fn name(&self) -> String {
         match (self.name.as_str(), self.r#type()) {
             ("", _) => String::new(),
@@ -197,7 +198,7 @@ impl Resource for OrganizationalUnit {
     const NAMED_BY: &'static str = "Name";
     const FIXED: &'static [&'static str] = &["Name", "ParentId"];
 
-    /// Its path.
+    /// The unit's path.
     fn name(&self) -> String {
         let above = match self.parent_id.as_str() {
             "" | ids::ROOT => "",
@@ -218,7 +219,7 @@ impl Resource for OrganizationalUnit {
     }
 }
 
-/// Takes out the parent that units and accounts have without one.
+/// Clears the parent if it is the default, the root.
 fn below_root(parent: &mut String) {
     if parent == ids::ROOT {
         parent.clear();
@@ -249,7 +250,7 @@ impl Resource for Account {
     }
 }
 
-/// Of the organisation itself a folder has what is attached to its root.
+/// For the organization itself, a folder holds only the policies attached to the root.
 impl Resource for Organization {
     const KIND: &'static str = "organization";
     const NAMED_BY: &'static str = "";

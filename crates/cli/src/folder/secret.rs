@@ -1,4 +1,4 @@
-//! References to secrets: where one is found when it is needed, and the names that an export makes up for them.
+//! Resolves references to secrets, and generates their variable names during an export.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
@@ -12,21 +12,21 @@ use crate::folder::document::Connection;
 use crate::inputs::{self, Inputs};
 use crate::limits::SECRET_MAX_BYTES;
 
-/// What the names of variables begin with that an export makes up.
+/// The prefix of the variable names that an export generates.
 const PREFIX: &str = "BASCULE_SECRET_";
 
 /// Where a secret is found.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub enum Reference {
-    /// In that variable of the environment.
+    /// An environment variable.
     Env(String),
-    /// In that file.
+    /// A file.
     File(PathBuf),
 }
 
 impl Reference {
-    /// The variable, if it is one.
+    /// Returns the variable's name, if the reference is to an environment variable.
     pub fn variable(&self) -> Option<String> {
         match self {
             Self::Env(name) => Some(name.clone()),
@@ -34,7 +34,7 @@ impl Reference {
         }
     }
 
-    /// Resolves a file against the folder of the file that names it.
+    /// Resolves a file reference relative to `folder`.
     pub fn settle(&mut self, folder: &Path) {
         if let Self::File(path) = self {
             *path = folder.join(inputs::expand_home(&*path));
@@ -50,7 +50,8 @@ impl Secrets {
     /// Finds the secrets of these connections.
     ///
     /// # Errors
-    /// [`Error::SecretsMissing`] with all that are not there; what is wrong with a file, never what it holds.
+    /// Fails with [`Error::SecretsMissing`], listing all unset variables, or if a secret is unusable. Errors never
+    /// contain a secret.
     pub fn find(
         connections: &[Connection],
         variable: impl Fn(&str) -> Option<OsString>,
@@ -96,7 +97,7 @@ impl Secrets {
     }
 }
 
-/// Gives the references of an export their names: variables that tell connection and secret, each name once.
+/// Gives each secret reference a unique variable name, built from the connection's name and the secret's label.
 pub fn name(connections: &mut BTreeMap<String, Connection>) {
     let mut taken = BTreeSet::new();
     for (connection, it) in connections {

@@ -1,8 +1,8 @@
-//! A step as calls of the contract.
+//! Executes the steps of a plan as API calls.
 //!
-//! In: a step, secrets, the cluster with the ids that it drew.
-//! Out: what the cluster warned of; the ids of new units.
-//! Never: a change where a step is only tried out.
+//! In: a step, secrets, and the cluster with its generated ids.
+//! Out: the cluster's warnings and the ids of new units.
+//! Never: changes anything in validation mode.
 
 use std::collections::BTreeMap;
 
@@ -31,19 +31,19 @@ mod iam;
 mod organization;
 mod policy;
 
-/// Whether a step is taken or only tried out.
+/// Whether a step is applied or only validated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Mode {
-    /// Decide and check everything, change nothing.
+    /// Run all checks without changing anything.
     Validate,
-    /// Do it.
+    /// Apply the change.
     Apply,
 }
 
-/// Takes a step; gives what the cluster warned of.
+/// Executes a step and returns the cluster's warnings.
 ///
 /// # Errors
-/// Why it could not.
+/// Fails if a placeholder cannot be resolved or an API call fails.
 pub async fn take(step: &Step, mode: Mode, secrets: &Secrets, cluster: &mut Cluster) -> Result<Vec<Warning>, Error> {
     let writing = Writing { validate_only: mode == Mode::Validate, request_id: None };
     match &step.thing {
@@ -63,7 +63,7 @@ pub async fn take(step: &Step, mode: Mode, secrets: &Secrets, cluster: &mut Clus
     }
 }
 
-/// The change with ids in the place of words.
+/// Replaces the placeholders in a change with ids.
 fn resolved<M: Resource>(it: &Change<M>, cluster: &Cluster) -> Result<Change<M>, Error> {
     let one = |it: &M| -> Result<M, Error> {
         let mut it = it.clone();
@@ -108,7 +108,7 @@ async fn take_organization(step: &Step, writing: &Writing, cluster: &mut Cluster
     Ok(Vec::new())
 }
 
-/// What a stored policy says without effect, without mere notes.
+/// Converts policy warnings to step warnings, dropping informational notes.
 fn warned(warnings: Vec<PolicyWarning>) -> Vec<Warning> {
     let warning = |it: PolicyWarning| Warning {
         warning_message: format!("{}: {}", it.place, it.message),
@@ -164,7 +164,8 @@ async fn take_resource(step: &Step, mode: Mode, link: &Link) -> Result<Vec<Warni
     Ok(warnings)
 }
 
-/// Makes the tags of a bus or rule these. What is written with it keeps its tags, so they have calls of their own.
+/// Sets the tags of a bus or rule to `wanted`. This takes separate calls, because updating the resource leaves its tags
+/// unchanged.
 async fn retag(arn: String, wanted: &BTreeMap<String, String>, mode: Mode, link: &Link) -> Result<(), Error> {
     let before = live::tags(link, arn.clone()).await?;
     let validate_only = mode == Mode::Validate;
@@ -184,7 +185,7 @@ async fn retag(arn: String, wanted: &BTreeMap<String, String>, mode: Mode, link:
     Ok(())
 }
 
-/// An entry that failed is an error, since each call has one.
+/// Turns a failed entry into an error. Each call has only one entry.
 fn settled(failed: Vec<TargetFailure>) -> Result<(), Error> {
     match failed.into_iter().next() {
         None => Ok(()),
@@ -220,7 +221,7 @@ impl Call<'_> {
     async fn update_queue(self, it: &Queue) -> Result<(), Error> {
         let request = UpdateQueueRequest {
             queue_name: it.name.clone(),
-            // What the folder does not say is the default.
+            // Omitted settings are reset to their defaults.
             visibility_timeout_seconds: Some(it.visibility_timeout.unwrap_or(VISIBILITY_TIMEOUT_SECONDS)),
             message_retention_seconds: Some(it.message_retention_period.unwrap_or(MESSAGE_RETENTION_SECONDS)),
             max_messages: Some(it.max_messages.unwrap_or_default()),
@@ -256,7 +257,7 @@ impl Call<'_> {
     }
 
     async fn update_bus(self, it: &Bus) -> Result<Vec<Warning>, Error> {
-        // An empty ARN takes the queue away.
+        // An empty ARN removes the dead-letter queue.
         let dead_letters = it.dead_letter_config.as_ref().map(|it| it.arn.clone()).unwrap_or_default();
         let request = UpdateEventBusRequest {
             name: it.name.clone(),

@@ -1,4 +1,4 @@
-//! Folders that read back, that are wrong, and the steps from one to another.
+//! Tests of folder round trips, invalid files and planning.
 
 use super::*;
 use crate::explain::explain;
@@ -56,15 +56,15 @@ fn a_folder_reads_back_as_the_same_bytes() {
     let orders = fs::read_to_string(folder.path().join("buses/orders.yaml")).unwrap();
     let at = |part: &str| orders.find(part).unwrap_or_else(|| panic!("`{part}` is not in {orders}"));
     assert!(orders.contains("EventPattern: |-\n      {\"source\":[\"no\"]}\n"), "{orders}");
-    // In the order of names, without what is the default anyhow.
+    // Sorted by name, with default values omitted.
     assert!(at("early") < at("paid") && at("Id: a") < at("Id: b") && !orders.contains("185"), "{orders}");
     let queues = fs::read_to_string(folder.path().join("queues.yaml")).unwrap();
     assert_eq!(queues, "# Written by `bascule export`.\nQueues:\n- Name: dead\n  MessageRetentionPeriod: 60\n");
-    // What is gone leaves the folder, and what is not ours stays.
+    // Obsolete exported files are removed; the user's own files are kept.
     fs::write(folder.path().join("mine.yaml"), "Queues: []\n").unwrap();
     let empty = Setup { buses: first.buses.clone(), ..Setup::default() };
     empty.write(folder.path(), Over::OwnFiles).unwrap();
-    // A file in the way that no export wrote is not replaced unasked.
+    // A user's own file is replaced only with `--overwrite`.
     let own = folder.path().join("buses/orders.yaml");
     fs::write(&own, "Queues: []\n").unwrap();
     assert!(empty.write(folder.path(), Over::OwnFiles).unwrap_err().to_string().contains("`--overwrite`"));
@@ -105,7 +105,7 @@ fn mistakes_are_named_with_line_and_suggestion() {
     }
     let both = "{Place: BODY, Key: k, Value: v, Secret: {Env: E}}";
     let odd = format!("Connections:\n  - {{Name: a, AuthParameters: {{InvocationHttpParameters: [{both}]}}}}\n");
-    assert!(told(&odd).starts_with("line 2: connection `a`: there must be one of "), "{}", told(&odd));
+    assert!(told(&odd).starts_with("line 2: connection `a`: specify exactly one of "), "{}", told(&odd));
     let signing = format!("{{SigningSecrets: [{{Env: A}}], InvocationHttpParameters: [{both}]}}");
     let odd = format!("Connections:\n  - Name: a\n    AuthParameters: {signing}\n");
     assert!(told(&odd).starts_with("line 2: connection `a`: the parameter `k` has"), "{}", told(&odd));
@@ -165,7 +165,7 @@ fn steps_come_in_the_order_of_what_needs_what() {
     assert_eq!(refused.to_string(), "the queue `dead` cannot be changed: KmsKeyIdentifier");
 }
 
-/// A folder with every part, in the order in which people think of it.
+/// A folder with every section, not in dependency order.
 const PARTS: &str = r#"
 Users:
 - {UserName: ci, Identities: [spiffe://shop/ci], AttachedPolicyArns: ['arn:aws:iam::000000000001:policy/p']}
@@ -192,7 +192,7 @@ fn parts_come_before_what_needs_them_and_go_after_it() {
     let manner = Manner::default();
     let all = format!("{WHOLE}{PARTS}");
     let mut empty = setup("Quotas: {QueuesPerAccount: 9}\n").unwrap();
-    // A cluster has at least what is attached to its root.
+    // A cluster always has an organization root.
     empty.organization = setup("Organization: {}\n").unwrap().organization;
     let plan = plan(&setup(&all).unwrap(), &empty, manner).unwrap();
     let names: Vec<String> =
@@ -201,7 +201,7 @@ fn parts_come_before_what_needs_them_and_go_after_it() {
     assert!(names.join(", ").starts_with(expected), "{names:?}");
     assert_eq!(names.last().unwrap(), "quotas cluster");
     assert!(steps(&all, &all, manner).is_empty());
-    // Of a part that the folder lacks nothing is deleted, of one that it has all that is not in it.
+    // Pruning affects only the sections that the folder defines.
     let prune = Manner { prune: true, ..manner };
     assert!(steps("Queues: []\n", PARTS, prune).is_empty());
     let none = "Users: []\nRoles: []\nPolicies: []\nOrganizationalUnits: []\nControlPolicies: []\nAccounts: []\n";
@@ -214,7 +214,7 @@ fn parts_come_before_what_needs_them_and_go_after_it() {
         "Delete control policy service_control_policy/c ",
     ];
     assert_eq!(steps(none, PARTS, prune), deleted);
-    // A policy that is laid out otherwise is the same.
+    // Reformatting a policy is not a change.
     let other = PARTS.replace(r#""Effect":"Deny","Action":"*","#, r#""Action": "*", "Effect": "Deny", "#);
     assert!(steps(&other, PARTS, manner).is_empty());
     let moved = PARTS.replace("ParentId: '<unit:/a/b>'", "State: CLOSED").replace("shop/ci", "shop/cd");
@@ -236,7 +236,7 @@ fn parts_read_back_as_the_same_bytes_and_empty_ones_stay() {
     let users = fs::read_to_string(folder.path().join("users.yaml")).unwrap();
     let expected = "Users:\n- UserName: ci\n  Identities:\n  - spiffe://shop/ci\n  AttachedPolicyArns:\n  - arn:aws:iam::000000000001:policy/p\n";
     assert_eq!(users.strip_prefix(HEAD), Some(expected));
-    // An account number without quotes is text.
+    // An unquoted account id is read as a string.
     let roles = fs::read_to_string(folder.path().join("roles.yaml")).unwrap();
     assert!(roles.contains(r#""Principal":{"AWS":"000000000001"}"#), "{roles}");
     let none = Setup { users: Some(BTreeMap::new()), ..Setup::default() };
@@ -259,7 +259,7 @@ fn mistakes_in_parts_are_named_with_line_and_value() {
             "Accounts:\n- Id: 000000000002\n  State: SHUT\n",
             "line 3: `State`: \"SHUT\" is not allowed, give ACTIVE or CLOSED",
         ),
-        ("Users: [{UserName: a}, {UserName: a}]\n", "line 1: the user `a` is there twice"),
+        ("Users: [{UserName: a}, {UserName: a}]\n", "line 1: the user `a` is defined twice"),
         (
             "Policies:\n- PolicyName: p\n  PolicyDocument: {Version: 2012-10-17, Statement: {Effect: Alow}}\n",
             "line 2: policy `p`: Statement",
@@ -276,7 +276,7 @@ fn mistakes_in_parts_are_named_with_line_and_value() {
 fn connections_without_secrets_can_be_applied() {
     let signing = "Connections:\n- {Name: c, AuthParameters: {SigningSecrets: [{Env: KEY}]}}\n";
     let without = "Connections:\n- {Name: c, State: DEAUTHORIZED}\n";
-    // As earlier releases wrote one with an API key.
+    // A deauthorized API key connection, as earlier releases exported it.
     let earlier = "Connections:\n- {Name: c, AuthParameters: {ApiKeyAuthParameters: {ApiKeyName: '', ApiKeyValue: {Env: KEY}}}}\n";
     let manner = Manner { renew_secrets: true, ..Manner::default() };
     assert!(steps(without, earlier, manner).is_empty() && steps(earlier, without, manner).is_empty());
@@ -284,7 +284,7 @@ fn connections_without_secrets_can_be_applied() {
     assert_eq!(steps(signing, without, manner), ["Update connection c AuthParameters,State"]);
     let plan = plan(&setup(without).unwrap(), &Setup::default(), manner).unwrap();
     assert!(plan.steps[0].needs_secrets().is_none());
-    assert!(told("Connections:\n- {Name: c}\n").contains("or `State: DEAUTHORIZED`"));
+    assert!(told("Connections:\n- {Name: c}\n").contains("or set `State: DEAUTHORIZED`"));
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Values of files that are more than text: the contract's choices by their names, and patterns in two spellings.
+//! Value types in resource files: API enums by name, and patterns as a string or a mapping.
 
 use std::fmt;
 
@@ -8,11 +8,11 @@ use serde::ser::{Serialize, Serializer};
 
 use crate::output::yaml::Verbatim;
 
-/// A choice of the contract.
+/// An enum of the API.
 pub trait Choice: Copy + TryFrom<i32> {
-    /// What its names begin with on the wire.
+    /// The prefix of the enum's protobuf value names.
     const PREFIX: &'static str;
-    /// Its name on the wire.
+    /// Returns the value's protobuf name.
     fn wire_name(self) -> &'static str;
 }
 
@@ -36,7 +36,7 @@ choices! {
     RuleState: "RULE_STATE_"
 }
 
-/// A choice by its name without the prefix.
+/// An enum value, serialized by name without the prefix.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Word<C>(pub C);
 
@@ -60,7 +60,7 @@ impl<'de, C: Choice> Deserialize<'de> for Word<C> {
     }
 }
 
-/// A pattern's text; in a file also its JSON as YAML.
+/// The JSON text of a pattern. A file may also give it as a YAML mapping.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct PatternText(pub String);
 

@@ -1,4 +1,4 @@
-//! Lists to their end, and what stands between a command and its cluster: nobody there, or a certificate refused.
+//! Tests of pagination and connection failures.
 
 use std::fs;
 use std::io::Cursor;
@@ -67,7 +67,7 @@ fn alerts_about_certificates_are_told_from_others() {
     for (said, expected) in rows {
         assert_eq!(certificate_alert(said), expected, "{said}");
     }
-    // After an attempt that ended otherwise it is not sure that nothing was done.
+    // If any attempt failed for another reason, the call may have taken effect.
     let broken = |said: &[Option<&str>]| Broken(Mutex::new(said.iter().map(|said| said.map(str::to_owned)).collect()));
     let alert = Some("received fatal alert: UnknownCA");
     assert_eq!(broken(&[alert, alert]).alert().as_deref(), Some("UnknownCA"));
@@ -93,7 +93,7 @@ fn authority(serial: u8) -> Authority {
     Authority::create("test", lasting(-3_600, 3_600), [serial; 16]).unwrap()
 }
 
-/// From so many seconds after now to so many.
+/// A validity period, in seconds relative to now.
 fn lasting(from_s: i64, to_s: i64) -> Validity {
     let now_s = i64::try_from(SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs()).unwrap();
     Validity { not_before_unix_s: now_s + from_s, not_after_unix_s: now_s + to_s }
@@ -104,7 +104,7 @@ fn leaf(authority: &Authority, validity: Validity, serial: u8) -> Issued {
     authority.issue(&Leaf::Client(me), validity, [serial; 16]).unwrap()
 }
 
-/// A folder with a context file and what it names.
+/// Creates a folder with a context file and its certificates and key.
 fn context(endpoint: &str, ca: &Authority, leaf: &Issued, key: &Issued) -> TempDir {
     let folder = TempDir::new().unwrap();
     let write = |name: &str, text: &str, mode| {
@@ -120,7 +120,7 @@ fn context(endpoint: &str, ca: &Authority, leaf: &Issued, key: &Issued) -> TempD
     folder
 }
 
-/// Runs a command line by the context file of a folder.
+/// Runs a command with the context file in `folder`.
 async fn run(folder: &TempDir, line: &str) -> (String, u8) {
     let arguments = Arguments::try_parse_from(std::iter::once("bascule").chain(line.split(' '))).unwrap();
     let dial = Dial::Context {
@@ -135,7 +135,7 @@ async fn run(folder: &TempDir, line: &str) -> (String, u8) {
     told(verbs::run(arguments.noun, &mut desk).await, arguments.output)
 }
 
-/// The code of the error that is told, and its hint.
+/// Extracts the error code and the hint from the output.
 fn gist(out: &str) -> (&str, &str) {
     let code = out.lines().next().and_then(|line| line.rsplit_once('(')).map_or("", |(_, code)| code);
     let code = code.trim_end_matches(')').split(", request").next().unwrap_or_default();
@@ -152,7 +152,7 @@ async fn what_stands_between_is_told() {
     let identity = Identity::from_pem(&server.certificate_pem, server.key.expose_pem());
     let roots = Certificate::from_pem(ours.certificate_pem());
     let tls = ServerTlsConfig::new().identity(identity).client_ca_root(roots);
-    // Addresses, since not every machine knows the name `localhost`; the second has none in the certificate.
+    // Use IP addresses, since `localhost` may not resolve. The second address is not in the certificate.
     let [secure, unnamed, plain, mute] =
         ["127.0.0.1:0", "127.0.0.2:0", "127.0.0.1:0", "127.0.0.1:0"].map(TcpListener::bind);
     let (secure, unnamed) = (secure.await.unwrap(), unnamed.await.unwrap());
@@ -165,13 +165,13 @@ async fn what_stands_between_is_told() {
             .serve_with_incoming(TcpIncoming::from(listener))
     });
     let plain = cluster::served(Server::builder(), &Fake::default()).serve_with_incoming(TcpIncoming::from(plain));
-    let runs = "check that the cluster runs, and that `endpoint` of the context is its own";
-    let renew = "get a new certificate and name it in the context file; check this machine's clock too";
-    let issued = "check that `certificate` of the context was issued by the authority of this very cluster";
-    let ca = "check that `ca` of the context is the authority of this very cluster, and this machine's clock";
-    let name = "name the cluster in `endpoint` by a name that its certificate has";
-    let tls = "what listens at `endpoint` does not speak TLS: check its port";
-    let host = "check the host of `endpoint` in the context";
+    let runs = "check that the cluster is running and that the context's `endpoint` is correct";
+    let renew = "get a new certificate and update the context file; also check this machine's clock";
+    let issued = "check that the context's `certificate` was issued by this cluster's CA";
+    let ca = "check that the context's `ca` is this cluster's CA, and that this machine's clock is correct";
+    let name = "set `endpoint` to a host name that is listed in the node's certificate";
+    let tls = "the server at `endpoint` does not use TLS: check the port";
+    let host = "check the host name in the context's `endpoint`";
     let rows = [
         (&*at_secure, &ours, &late, 4, "CERTIFICATE_REFUSED", renew),
         (&at_secure, &ours, &foreign, 4, "CERTIFICATE_REFUSED", issued),
@@ -181,7 +181,7 @@ async fn what_stands_between_is_told() {
         (&at_mute, &ours, &good, 4, "UNREACHABLE", runs),
         ("https://127.0.0.1:1", &ours, &good, 4, "UNREACHABLE", runs),
         ("https://nowhere.invalid:1", &ours, &good, 4, "UNREACHABLE", host),
-        ("http://127.0.0.1:1", &ours, &good, 2, "ENDPOINT_INVALID", "mend `endpoint` in the context file"),
+        ("http://127.0.0.1:1", &ours, &good, 2, "ENDPOINT_INVALID", "fix `endpoint` in the context file"),
     ];
     let client = async {
         let folder = context(&at_secure, &ours, &good, &good);

@@ -1,17 +1,17 @@
-//! Decisions, and why they are what they are, as records and for people who have to find out tonight.
+//! Output for authorization decisions and their reasons.
 
 use bascule_api::iam::v1::{ConsideredStatement, ContextEntry, EvaluationResult, PolicyDecision};
 
 use crate::output::record::{Item, Record};
 use crate::output::{Part, View, whole_rows};
 
-/// Everything about a decision, also that no statement is about the action.
+/// Converts a decision to a record, keeping `Statements` even when empty.
 fn record(it: &EvaluationResult) -> Record {
     let statements = Record::all(&it.statements).into_iter().map(Item::Record).collect();
     Record::of(it).without(&["Statements"]).items("Statements", statements)
 }
 
-/// One decision, the answer first; `given` are the keys that the caller gave.
+/// Shows one decision, with the verdict first. `given` holds the context keys from `--key`.
 pub fn one(it: &EvaluationResult, given: &[ContextEntry], control_index: u64) -> View {
     let parts = vec![
         Part::Line(verdict(it)),
@@ -25,7 +25,7 @@ pub fn one(it: &EvaluationResult, given: &[ContextEntry], control_index: u64) ->
     view
 }
 
-/// `ALLOWED` or `DENIED`, and why. Most reasons begin with that word themselves.
+/// Formats `ALLOWED` or `DENIED` with the reason, without repeating the word if the reason starts with it.
 fn verdict(it: &EvaluationResult) -> String {
     let word = if it.decision() == PolicyDecision::Allowed { "ALLOWED" } else { "DENIED" };
     match it.reason.split_at_checked(word.len()) {
@@ -34,8 +34,8 @@ fn verdict(it: &EvaluationResult) -> String {
     }
 }
 
-/// The statements that are about the action, in the order in which they were looked at; none of their texts is cut, since the end of
-/// a policy's ARN is its name.
+/// Lists the statements that cover the action, in evaluation order. Nothing is truncated, because a policy's name is at
+/// the end of its ARN.
 fn statements(all: &[ConsideredStatement]) -> Part {
     let columns = [
         ("LAYER", "Layer"),
@@ -48,41 +48,45 @@ fn statements(all: &[ConsideredStatement]) -> Part {
     ];
     let named = |it: &ConsideredStatement| Record::of(it).text("Name", &name(it));
     match all.is_empty() {
-        true => Part::Line("no statement of any policy is about the action".to_owned()),
+        true => Part::Line("no policy statement covers this action".to_owned()),
         false => whole_rows(&all.iter().map(named).collect::<Vec<_>>(), &columns),
     }
 }
 
-/// What a statement is called: by its Sid, or its place, counted from 0 as in its policy's `Statement[0]`.
+/// Returns a statement's Sid, or its 0-based index if it has no Sid.
 fn name(it: &ConsideredStatement) -> String {
     if it.sid.is_empty() { format!("#{}", it.place) } else { it.sid.clone() }
 }
 
-/// Keys without a value, each with the statements that ask for it.
+/// Lists the missing context keys and the statements that use each.
 fn missing(it: &EvaluationResult, given: &[ContextEntry]) -> Vec<String> {
-    let mut lines = vec!["these keys have no value here; a call may have one, and `--key` gives one:".to_owned()];
+    let mut lines = vec![
+        "these condition keys have no value in this simulation, but may have one in a real call; set them with \
+         `--key`:"
+            .to_owned(),
+    ];
     for key in &it.missing_context_keys {
-        // To say it again would send people round in circles.
+        // Do not suggest `--key` for a key that the user already passed.
         if given.iter().any(|entry| entry.key.eq_ignore_ascii_case(key)) {
-            lines.push(format!("  `{key}` was given, and the cluster does not take it from `--key`"));
+            lines.push(format!("  `{key}` was ignored: this key cannot be set with `--key`"));
             continue;
         }
         let quoted = format!("`{key}`");
         let asks = it.statements.iter().filter(|it| !it.applies && it.reason.contains(&quoted));
         let asks: Vec<String> = asks.map(|it| format!("{} `{}` of `{}`", it.effect, name(it), it.policy)).collect();
-        let of = if asks.is_empty() { String::new() } else { format!("  asked for by {}", asks.join(", ")) };
+        let of = if asks.is_empty() { String::new() } else { format!("  used by {}", asks.join(", ")) };
         lines.push(format!("  --key {key}=VALUE{of}"));
     }
     lines
 }
 
-/// Many decisions.
+/// A list of decisions.
 pub fn many(results: &[EvaluationResult], control_index: u64) -> View {
     let columns =
         [("ACTION", "ActionName"), ("RESOURCE", "ResourceArn"), ("DECISION", "Decision"), ("REASON", "Reason")];
     let more = [("MISSING KEYS", "MissingContextKeys")];
-    let view = View::list("Results", results.iter().map(record).collect(), &columns, &more, "nothing was asked");
-    // The reason says which statement, at its end: a table cuts nothing of it either.
+    let view = View::list("Results", results.iter().map(record).collect(), &columns, &more, "no results");
+    // Do not truncate: the end of the reason names the deciding statement.
     let parts = vec![whole_rows(&results.iter().map(record).collect::<Vec<_>>(), &columns)];
     View { parts, json: view.json.clone().number("ControlIndex", control_index), ..view }
 }

@@ -1,4 +1,4 @@
-//! The columns of buses.
+//! Table output for buses.
 
 use bascule_api::v1::EventBus;
 

@@ -1,4 +1,4 @@
-//! The columns of revoked certificates.
+//! Table output for revoked certificates.
 
 use bascule_api::admin::v1::RevokedCertificate;
 
@@ -9,5 +9,5 @@ use crate::output::record::Record;
 pub fn revoked(all: &[RevokedCertificate]) -> View {
     let columns =
         [("SERIAL", "SerialNumber"), ("IDENTITY", "Identity"), ("REVOKED", "RevocationTime"), ("REASON", "Reason")];
-    View::list("RevokedCertificates", Record::all(all), &columns, &[], "no certificate is revoked")
+    View::list("RevokedCertificates", Record::all(all), &columns, &[], "no revoked certificates")
 }

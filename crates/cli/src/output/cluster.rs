@@ -1,4 +1,4 @@
-//! The cluster as it stands: nodes, groups, plans, what is wrong and what to do about it.
+//! Output for cluster status: nodes, groups, rebalancing plans, and problems with their remedies.
 
 use bascule_api::admin::v1::{
     CertificateOwner, DescribeClusterResponse, DiskStage, EndingCertificate, Group, GroupAssignment, JoinToken, Node,
@@ -11,10 +11,10 @@ use bascule_model::time::Millis;
 use crate::output::record::{Item, Record};
 use crate::output::{Part, View, availability, rows};
 
-/// A clock that is off by more gives up the lead of its groups.
+/// A node whose clock is off by more than this gives up leadership of its groups.
 const CLOCK_LIMIT_MS: u64 = 2_000;
 
-/// Everything about a node but the control index of its last change.
+/// Converts a node to a record, omitting `ModifiedIndex`.
 pub fn node(node: &Node) -> Record {
     Record::of(node).without(&["ModifiedIndex"])
 }
@@ -23,7 +23,7 @@ pub fn node(node: &Node) -> Record {
 pub fn nodes(nodes: &[Node]) -> View {
     let columns = [("NODE", "Id"), ("ZONE", "Zone"), ("STATE", "State"), ("ADDRESS", "Address"), ("BUILD", "Build")];
     let more = [("API", "ApiAddress"), ("NAMES", "Names"), ("JOINED", "JoinedTime"), ("CHANGED", "LastModifiedTime")];
-    View::list("Nodes", nodes.iter().map(node).collect(), &columns, &more, "no nodes are written down")
+    View::list("Nodes", nodes.iter().map(node).collect(), &columns, &more, "no nodes are registered")
 }
 
 /// A list of join tokens.
@@ -43,7 +43,7 @@ fn listed(nodes: &[u64]) -> String {
     nodes.iter().map(u64::to_string).collect::<Vec<String>>().join(", ")
 }
 
-/// A plan for people, a line for each group that changes.
+/// Formats a plan, with one line for each group that changes.
 pub fn plan_lines(plan: &Plan) -> Vec<String> {
     let line = |it: &GroupAssignment| {
         let steps = plan.steps.iter().filter(|step| step.group_id == it.group_id).map(step_words);
@@ -57,11 +57,11 @@ pub fn plan_lines(plan: &Plan) -> Vec<String> {
 fn step_words(step: &PlanStep) -> String {
     let nodes = listed(&step.node_ids);
     match step.action() {
-        PlanAction::AddLearner => format!("{nodes} follows"),
-        PlanAction::ChangeVoters => format!("{nodes} vote"),
-        PlanAction::RemoveLearner => format!("{nodes} goes"),
-        PlanAction::TransferLeader => format!("{nodes} leads"),
-        PlanAction::Unspecified => "a step of a later build".to_owned(),
+        PlanAction::AddLearner => format!("add learner {nodes}"),
+        PlanAction::ChangeVoters => format!("set voters to {nodes}"),
+        PlanAction::RemoveLearner => format!("remove learner {nodes}"),
+        PlanAction::TransferLeader => format!("transfer leadership to {nodes}"),
+        PlanAction::Unspecified => "a step unknown to this version".to_owned(),
     }
 }
 
@@ -69,7 +69,7 @@ fn date(seconds: i64) -> String {
     Millis(u64::try_from(seconds).unwrap_or_default().saturating_mul(1_000)).rfc3339_seconds()
 }
 
-/// The upgrade for people: the level, and what is left to do.
+/// Formats the feature level and the remaining upgrade steps.
 pub fn upgrade_lines(it: &Upgrade) -> Vec<String> {
     let mut lines = vec![format!("feature level {}", it.level)];
     if it.level >= it.highest_level {
@@ -77,27 +77,30 @@ pub fn upgrade_lines(it: &Upgrade) -> Vec<String> {
     }
     if !it.older_node_ids.is_empty() {
         lines.push(format!(
-            "an upgrade to level {} has begun: these nodes still run an older build, upgrade them next: {}",
+            "an upgrade to level {} is in progress; upgrade the nodes that still run an older build: {}",
             it.highest_level,
             listed(&it.older_node_ids)
         ));
     }
     if !it.silent_node_ids.is_empty() {
-        lines.push(format!("these nodes do not answer, so their build is not known: {}", listed(&it.silent_node_ids)));
+        lines.push(format!(
+            "these nodes are not responding, so their build is unknown: {}",
+            listed(&it.silent_node_ids)
+        ));
     }
     if it.older_node_ids.is_empty() && it.next_level > it.level {
         let next = it.next_level;
         let when = it.raise_time.as_ref().map(|time| date(time.seconds));
         lines.push(match when {
             Some(when) => format!(
-                "every node supports level {next}, which begins {when}; until then the older build can be put back. \
-                 `bascule cluster upgrade finish` begins it now"
+                "every node supports level {next}, which takes effect at {when}; until then you can roll \
+                 back. To activate it now, run `bascule cluster upgrade finish`"
             ),
             None if it.held => format!(
-                "every node supports level {next}, and the upgrade is held: `bascule cluster upgrade resume` lets it go on, `finish` \
-                 finishes it now"
+                "every node supports level {next}, but the upgrade is on hold: run `bascule cluster upgrade \
+                 resume` to continue, or `bascule cluster upgrade finish` to finish now"
             ),
-            None => format!("level {next} begins a day after every node is known to support it"),
+            None => format!("level {next} takes effect one day after every node is known to support it"),
         });
     }
     lines
@@ -107,7 +110,7 @@ fn sight(it: &NodeSight) -> Record {
     Record::of(it).without(&["ModifiedIndex"])
 }
 
-/// A node's disk for people, who get sizes with a unit.
+/// Converts a node's disk status to a record with human-readable sizes.
 fn disk(it: &NodeDisk) -> Record {
     let sizes =
         [("FreeBytes", it.free_bytes), ("TotalBytes", it.total_bytes), ("RefuseBelowBytes", it.refuse_below_bytes)];
@@ -141,7 +144,7 @@ fn group(it: &Group) -> Record {
     }
 }
 
-/// The whole cluster: what is wrong first.
+/// Shows the cluster's status, with problems first.
 pub fn status(answer: &DescribeClusterResponse) -> View {
     let nodes: Vec<Record> = answer.nodes.iter().map(sight).collect();
     let groups: Vec<Record> = answer.groups.iter().map(group).collect();
@@ -149,7 +152,7 @@ pub fn status(answer: &DescribeClusterResponse) -> View {
     let head = format!("cluster {} as node {} sees it", answer.cluster_id, answer.seen_from_node_id);
     let mut parts = vec![Part::Line(head)];
     parts.push(match wrong.is_empty() {
-        true => Part::Line("nothing is wrong".to_owned()),
+        true => Part::Line("no problems found".to_owned()),
         false => Part::Block(wrong.clone()),
     });
     if !nodes.is_empty() {
@@ -161,7 +164,7 @@ pub fn status(answer: &DescribeClusterResponse) -> View {
     parts.push(rows(&groups, &GROUP_COLUMNS));
     let moves = answer.plan.as_ref().map(plan_lines).unwrap_or_default();
     if !moves.is_empty() {
-        let lines = std::iter::once("still to move:".to_owned()).chain(moves);
+        let lines = std::iter::once("pending moves:".to_owned()).chain(moves);
         parts.push(Part::Block(lines.collect()));
     }
     if let Some(it) = &answer.upgrade {
@@ -177,7 +180,7 @@ pub fn status(answer: &DescribeClusterResponse) -> View {
         .record("Plan", answer.plan.as_ref().map(Record::with_empty_lists).unwrap_or_default());
     let json = match &answer.upgrade {
         Some(it) => json.record("Upgrade", Record::with_empty_lists(it)),
-        // Of a node with an older build.
+        // Nodes with an older build do not report upgrades.
         None => json,
     };
     let json = json.list("Disks", Record::all(&answer.disks).into_iter().map(Item::Record).collect());
@@ -213,7 +216,7 @@ const GROUP_COLUMNS: [(&str, &str); 7] = [
     ("TERM", "Term"),
 ];
 
-/// What is wrong, each with what to do next; the worst first.
+/// Lists the cluster's problems and their remedies, most severe first.
 pub fn wrong(answer: &DescribeClusterResponse) -> Vec<String> {
     let mut lines = Vec::from_iter(availability::outage(answer));
     lines.extend(answer.disks.iter().filter_map(full));
@@ -225,19 +228,20 @@ pub fn wrong(answer: &DescribeClusterResponse) -> Vec<String> {
         if it.clock_ahead_ms.is_some_and(|ahead| ahead.unsigned_abs() > CLOCK_LIMIT_MS) {
             let ahead = it.clock_ahead_ms.unwrap_or_default();
             lines.push(format!(
-                "the clock of node {} is off by {ahead} ms and it gives up its groups: mend its time service",
+                "the clock of node {} is off by {ahead} ms, so it gives up leadership: fix its time \
+                 synchronization",
                 node.id
             ));
         }
         if node.state() == NodeState::Joining {
             lines.push(format!(
-                "node {} has been admitted and is not up yet: start it, or `bascule cluster remove {}`",
+                "node {} has been admitted but is not up yet: start it, or run `bascule cluster remove {}`",
                 node.id, node.id
             ));
         }
         if node.state() == NodeState::Draining {
             lines.push(format!(
-                "node {} leads nothing: `bascule cluster resume {}` when its work is done",
+                "node {} is drained: run `bascule cluster resume {}` when its maintenance is done",
                 node.id, node.id
             ));
         }
@@ -247,39 +251,40 @@ pub fn wrong(answer: &DescribeClusterResponse) -> Vec<String> {
     lines
 }
 
-/// A certificate that ends soon, and what to do about it.
+/// Describes a certificate that expires soon, and the remedy.
 fn ending(it: &EndingCertificate) -> String {
     let seconds = it.expiration_time.as_ref().map_or(0, |time| time.seconds);
     let until = Millis(seconds.unsigned_abs().saturating_mul(1_000)).rfc3339_seconds();
     let identity = &it.identity;
     match it.owner() {
         CertificateOwner::Authority => format!(
-            "the cluster's certificate authority `{identity}` ends at {until}, and everything that it issued with it: make another \
-             cluster beside this one before then, or use an authority of your own for the API (tls.authorities)"
+            "the cluster's certificate authority `{identity}` expires at {until}, and so do all certificates \
+             it issued: move to a new cluster before then, or use your own CA for the API (tls.authorities)"
         ),
         CertificateOwner::Node => format!(
-            "the certificate `{identity}` of the node that answers ends at {until} and could not be renewed: {}",
+            "the responding node's certificate `{identity}` expires at {until} and could not be renewed: {}",
             it.reason
         ),
         _ => format!(
-            "the certificate of caller `{identity}` ends at {until}, then it is refused: issue another by `basculed issue`; the \
-             operator's by `basculed renew`, and copy operator.pem and operator.key from there"
+            "the client certificate of `{identity}` expires at {until}: issue a new one with `basculed \
+             issue`; for the operator's certificate, run `basculed renew` and copy the new operator.pem and \
+             operator.key"
         ),
     }
 }
 
-/// What is said of a disk that is short of room.
+/// Describes a disk that is low on space.
 fn full(it: &NodeDisk) -> Option<String> {
     let (free, refuse) = (size::show(it.free_bytes), size::show(it.refuse_below_bytes));
     let what = match it.stage() {
         DiskStage::Unspecified | DiskStage::Ample => return None,
-        DiskStage::Low => format!("fills up: {free} are free, and below {refuse} it takes no new events"),
+        DiskStage::Low => format!("is filling up: {free} free; below {refuse} the node rejects new events"),
         DiskStage::Refusing => {
-            format!("is nearly full, and it takes no new events: {free} are free, less than {refuse}")
+            format!("is nearly full, so the node rejects new events: {free} free, {refuse} needed")
         }
-        DiskStage::Paused => format!("is full, and it writes nothing more: {free} are free"),
+        DiskStage::Paused => format!("is full, so the node has stopped writing: {free} free"),
     };
-    Some(format!("the disk of node {} {what}. Free some space there or grow it", it.node_id))
+    Some(format!("the disk of node {} {what}. Free some space or enlarge the disk", it.node_id))
 }
 
 #[cfg(test)]
@@ -333,7 +338,7 @@ mod tests {
             ),
             (vec![node(3, NodeState::Active, true, -2_001)], vec![], vec!["the clock of node 3 is off by -2001 ms"]),
             (vec![node(3, NodeState::Joining, false, 0)], vec![], vec!["node 3 has been admitted"]),
-            (vec![node(3, NodeState::Draining, true, 0)], vec![], vec!["node 3 leads nothing"]),
+            (vec![node(3, NodeState::Draining, true, 0)], vec![], vec!["node 3 is drained"]),
         ] {
             let answer = DescribeClusterResponse { nodes, groups, ..Default::default() };
             let lines = wrong(&answer);
@@ -351,13 +356,19 @@ mod tests {
         let at = bascule_api::time::timestamp(bascule_model::time::Millis(86_400_000));
         for (upgrade, says) in [
             (Upgrade { level: 1, ..begun.clone() }, &["feature level 1"][..]),
-            (Upgrade { older_node_ids: vec![2, 3], ..begun.clone() }, &["feature level 0", "upgrade them next: 2, 3"]),
+            (
+                Upgrade { older_node_ids: vec![2, 3], ..begun.clone() },
+                &["feature level 0", "still run an older build: 2, 3"],
+            ),
             (
                 Upgrade { silent_node_ids: vec![4], ..begun },
-                &["feature level 0", "do not answer, so their build is not known: 4"],
+                &["feature level 0", "are not responding, so their build is unknown: 4"],
             ),
-            (Upgrade { raise_time: Some(at), ..ready.clone() }, &["feature level 0", "begins 1970-01-02T00:00:00Z"]),
-            (Upgrade { held: true, ..ready }, &["feature level 0", "the upgrade is held"]),
+            (
+                Upgrade { raise_time: Some(at), ..ready.clone() },
+                &["feature level 0", "takes effect at 1970-01-02T00:00:00Z"],
+            ),
+            (Upgrade { held: true, ..ready }, &["feature level 0", "the upgrade is on hold"]),
         ] {
             let lines = upgrade_lines(&upgrade);
             assert_eq!(lines.len(), says.len(), "{lines:?}");
@@ -368,9 +379,17 @@ mod tests {
     #[test]
     fn certificates_that_end_are_said_with_what_to_do() {
         for (owner, start, part) in [
-            (CertificateOwner::Caller, "the certificate of caller `x` ends at 2026-11-23T09:30:00Z", "basculed renew"),
-            (CertificateOwner::Node, "the certificate `x` of the node that answers ends at 2026-", "no key"),
-            (CertificateOwner::Authority, "the cluster's certificate authority `x` ends at 2026-", "tls.authorities"),
+            (
+                CertificateOwner::Caller,
+                "the client certificate of `x` expires at 2026-11-23T09:30:00Z",
+                "basculed renew",
+            ),
+            (CertificateOwner::Node, "the responding node's certificate `x` expires at 2026-", "no key"),
+            (
+                CertificateOwner::Authority,
+                "the cluster's certificate authority `x` expires at 2026-",
+                "tls.authorities",
+            ),
         ] {
             let expiration_time = Some(bascule_api::time::timestamp(Millis(1_795_426_200_000)));
             let (identity, reason) = ("x".to_owned(), "no key".to_owned());
@@ -386,9 +405,9 @@ mod tests {
         let mib = 1 << 20;
         for (stage, expected) in [
             (DiskStage::Ample, None),
-            (DiskStage::Low, Some("the disk of node 2 fills up: 90.0 MiB are free, and below 50.0 MiB")),
-            (DiskStage::Refusing, Some("the disk of node 2 is nearly full, and it takes no new events: 90.0 MiB")),
-            (DiskStage::Paused, Some("the disk of node 2 is full, and it writes nothing more")),
+            (DiskStage::Low, Some("the disk of node 2 is filling up: 90.0 MiB free; below 50.0 MiB")),
+            (DiskStage::Refusing, Some("the disk of node 2 is nearly full, so the node rejects new events: 90.0 MiB")),
+            (DiskStage::Paused, Some("the disk of node 2 is full, so the node has stopped writing")),
         ] {
             let disk = NodeDisk {
                 node_id: 2,

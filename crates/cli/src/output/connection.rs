@@ -1,4 +1,4 @@
-//! The columns of connections.
+//! Table output for connections.
 
 use bascule_api::v1::Connection;
 

@@ -1,4 +1,4 @@
-//! The columns of dead letters.
+//! Table output for dead letters.
 
 use bascule_api::admin::v1::DeadLetter;
 
@@ -6,7 +6,7 @@ use crate::link::Rest;
 use crate::output::record::Record;
 use crate::output::{Part, View};
 
-/// A list of dead letters, and whether there are others; their events stand in the JSON alone.
+/// Lists dead letters and notes whether there are more. Tables omit the event bodies.
 pub fn list(letters: &[DeadLetter], rest: Rest) -> View {
     let columns = [
         ("SINCE", "DeadLetteredTime"),
@@ -20,7 +20,7 @@ pub fn list(letters: &[DeadLetter], rest: Rest) -> View {
     let more = [("TARGET ARN", "TARGET_ARN"), ("EXHAUSTED", "EXHAUSTED_RETRY_CONDITION")];
     let mut view = View::list("DeadLetters", Record::all(letters), &columns, &more, "no dead letters");
     if rest == Rest::More {
-        view.add(Part::Line("there are more; `--limit` says how many are listed".to_owned()));
+        view.add(Part::Line("there are more dead letters; raise `--limit` to list them".to_owned()));
         view.json = view.json.flag("Truncated", true);
     }
     view

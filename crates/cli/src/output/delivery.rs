@@ -1,11 +1,11 @@
-//! The columns of delivery, and targets that nothing may be delivered to.
+//! Table output for delivery status, with warnings about blocked targets.
 
 use bascule_api::admin::v1::{DeliveryState, TargetDelivery};
 
 use crate::output::record::Record;
 use crate::output::{Part, View};
 
-/// The accounts of a rule's targets.
+/// Lists the delivery counts of a rule's targets.
 pub fn list(targets: &[TargetDelivery]) -> View {
     let columns = [
         ("TARGET", "TargetId"),
@@ -27,17 +27,17 @@ pub fn list(targets: &[TargetDelivery]) -> View {
     View { parts: above(view.parts), wide: view.wide.map(above), ..view }
 }
 
-/// What is said first of a target that nothing may be delivered to: waiting does not mend it. Policies may refuse it before an event
-/// was held up by that, so that the reason counts as much as the state.
+/// Returns a warning if policies deny delivery to the target. Checks the reason as well as the state, because a target
+/// can be denied before any event is blocked.
 fn forbidden(target: &TargetDelivery) -> Option<String> {
     let state = target.state() == DeliveryState::Forbidden;
     let why = match target.reason.as_str() {
         "" if !state => return None,
-        // The events were held up when they were last tried, and would be let through now.
-        "" => "until a moment ago; they are tried again",
+        // The last attempt was denied, but the policies now allow delivery.
+        "" => "the permission was just restored and delivery will be retried",
         reason => reason,
     };
-    Some(format!("target `{}` is forbidden, its events wait: {why}", target.target_id))
+    Some(format!("target `{}` is forbidden, so its events are waiting: {why}", target.target_id))
 }
 
 /// The last error of a failing target.

@@ -1,4 +1,4 @@
-//! The columns of API destinations.
+//! Table output for API destinations.
 
 use bascule_api::v1::ApiDestination;
 

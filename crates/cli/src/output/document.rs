@@ -1,22 +1,22 @@
-//! Policy documents for people: indented, with every value as it stands.
+//! Pretty-prints policy documents without changing their values.
 
 use serde::de::IgnoredAny;
 
 use crate::output::Part;
 
-/// A head and below it the document.
+/// Shows a document under a heading.
 pub fn below(head: &str, document: &str) -> Part {
     let mut lines = vec![head.to_owned()];
     lines.extend(indented(document).lines().map(str::to_owned));
     Part::Block(lines)
 }
 
-/// The document alone.
+/// Shows a document without a heading.
 pub fn alone(document: &str) -> Part {
     Part::Block(indented(document).lines().map(str::to_owned).collect())
 }
 
-/// JSON with one element on a line. Neither the order of names nor the spelling of a value changes; what is no JSON stays as it is.
+/// Indents JSON, preserving key order and the spelling of values. Invalid JSON is returned unchanged.
 fn indented(text: &str) -> String {
     if serde_json::from_str::<IgnoredAny>(text).is_err() {
         return text.to_owned();

@@ -1,4 +1,4 @@
-//! What became of published entries: counts, ids, failures, and what is unknown; and events as they are looked at.
+//! Output for publish results and tailed events.
 
 use std::io::{self, Write};
 
@@ -10,48 +10,48 @@ use crate::limits::FAILURES_SHOWN_MAX_COUNT;
 use crate::output::record::{Item, Record};
 use crate::output::{Format, Part, View, cut, program, safe, visible, whole_rows};
 
-/// What became of one entry.
+/// The result of publishing one entry.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Fate {
     /// Accepted; the id is empty when it was only validated.
     Accepted {
-        /// Its event's id.
+        /// The event id.
         id: String,
     },
     /// Refused.
     Failed {
-        /// A reason of the error catalogue.
+        /// The error code.
         code: String,
-        /// What is wrong, for people.
+        /// The error message.
         message: String,
     },
-    /// It may have been published or not.
+    /// It is unknown whether the entry was published.
     Unknown,
 }
 
-/// What became of all entries.
+/// The results of publishing all entries.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Report {
     /// Entries that were accepted.
     pub accepted_count: u64,
-    /// Entries that were refused, and lines that are none.
+    /// Entries that were refused, plus lines that could not be parsed.
     pub failed_count: u64,
     /// Entries whose outcome is unknown.
     pub unknown_count: u64,
-    /// Lines and fates: those of failed and unknown entries, and of accepted ones where ids are kept.
+    /// Line numbers with their results. Accepted entries are included only if `keeps_ids` is set.
     pub fates: Vec<(Origin, Fate)>,
-    /// From this line on nothing was sent.
+    /// The first line that was not sent, if publishing stopped early.
     pub not_sent_from: Option<Origin>,
-    /// Highest control index of the views that decided.
+    /// The highest control index in the responses.
     pub control_index: u64,
     /// Whether the ids of accepted entries are kept.
     pub keeps_ids: bool,
-    /// Whether nothing was to be published.
+    /// Whether the entries were only validated.
     pub is_validated_only: bool,
 }
 
 impl Report {
-    /// Writes down what became of the entry of a line.
+    /// Records the result of the entry on `line`.
     pub fn add(&mut self, origin: Origin, fate: Fate) {
         match &fate {
             Fate::Accepted { .. } => self.accepted_count += 1,
@@ -63,7 +63,7 @@ impl Report {
         }
     }
 
-    /// The counts, for people.
+    /// Formats the counts as one line.
     pub fn summary(&self) -> String {
         let word = if self.is_validated_only { "would be accepted" } else { "accepted" };
         let mut summary = format!("{} {word}, {} failed", self.accepted_count, self.failed_count);
@@ -73,11 +73,11 @@ impl Report {
         summary
     }
 
-    /// The report in both forms; lines are put in order.
+    /// Renders the report, sorted by line number.
     pub fn view(mut self) -> View {
         self.fates.sort();
         let mut parts = vec![Part::Line(self.summary())];
-        // Only a single entry's id is of use to people.
+        // Table output shows the event id only for a single entry.
         if let [(_, Fate::Accepted { id })] = self.fates.as_slice()
             && !id.is_empty()
         {
@@ -89,7 +89,7 @@ impl Report {
                 Some(entries) => ranges(entries.into_iter(), ("entry", "entries")),
                 None => ranges(unknown.map(|origin| origin.line), ("line", "lines")),
             };
-            parts.push(Part::Line(format!("unknown, maybe published: {lines}; not repeated")));
+            parts.push(Part::Line(format!("outcome unknown for {lines}: possibly published, so not retried")));
         }
         if let Some(Origin { entry: Some(entry), .. }) = self.not_sent_from {
             parts.push(Part::Line(format!("not sent: from entry {entry} on")));
@@ -140,7 +140,7 @@ fn record((origin, fate): &(Origin, Fate)) -> Record {
     }
 }
 
-/// Line numbers in order, neighbours joined: `lines 3, 11 to 20`.
+/// Formats sorted line numbers as ranges: `lines 3, 11 to 20`.
 fn ranges(lines: impl Iterator<Item = u64>, (one, many): (&str, &str)) -> String {
     let mut joined: Vec<(u64, u64)> = Vec::new();
     for line in lines {
@@ -157,11 +157,11 @@ fn ranges(lines: impl Iterator<Item = u64>, (one, many): (&str, &str)) -> String
     format!("{word} {}", joined.iter().map(text).collect::<Vec<_>>().join(", "))
 }
 
-/// An event that came through a tail: for people its time, source, type, id and detail on a line; for programs the event itself, JSON
-/// on a line. YAML has a document for each.
+/// Writes a tailed event. Tables show time, source, type, id and detail on one line. JSON prints the whole event on one
+/// line, and YAML one document per event.
 ///
 /// # Errors
-/// What the system says about `to`.
+/// Fails if writing to `to` fails.
 pub fn tailed(event: &TailedEvent, format: Format, to: &mut dyn Write) -> io::Result<()> {
     let whole = match format {
         Format::Json | Format::Jsonl => return writeln!(to, "{}", safe(&packed(&event.event))),
@@ -182,7 +182,7 @@ pub fn tailed(event: &TailedEvent, format: Format, to: &mut dyn Write) -> io::Re
     writeln!(to, "{time}  {source}  {kind}  {}  {detail}", visible(&event.event_id))
 }
 
-/// JSON without the white space between its parts, and nothing else changed: numbers and repeated keys stay what they are.
+/// Removes whitespace between JSON tokens, preserving number formats and duplicate keys.
 fn packed(text: &str) -> String {
     let mut packed = String::with_capacity(text.len());
     let (mut inside, mut escaped) = (false, false);

@@ -1,4 +1,4 @@
-//! Steps from one setup to another, and exports, as records.
+//! Output for `plan`, `apply` and `export`.
 
 use std::path::PathBuf;
 
@@ -7,22 +7,22 @@ use crate::folder::differ::{Action, Plan, Step};
 use crate::output::record::{Item, Record};
 use crate::output::{Part, View, warning};
 
-/// What became of a step.
+/// The result of a step.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Fate {
-    /// It would be taken.
+    /// The step is planned.
     Planned,
-    /// It would be taken, but could not be checked yet.
+    /// The step is planned, but cannot be validated yet.
     Unchecked(String),
-    /// It was taken.
+    /// The step was applied.
     Done,
-    /// It is or was refused.
+    /// The cluster refused the step, during validation or when applying it.
     Refused(String),
-    /// It was not come to.
+    /// The command stopped before this step.
     NotDone,
 }
 
-/// The steps of a plan, what became of each, and what each is warned of.
+/// Shows the steps of a plan with their results and warnings.
 pub fn steps(plan: &Plan, fates: &[Fate], warnings: &[Vec<String>]) -> View {
     let none = Vec::new();
     let warnings_of = |at: usize| warnings.get(at).unwrap_or(&none);
@@ -58,7 +58,7 @@ pub fn steps(plan: &Plan, fates: &[Fate], warnings: &[Vec<String>]) -> View {
         ("NOTE", "Note"),
     ];
     let mut view = View::list("Steps", records, &columns, &[], "nothing to do");
-    // Whole, and not in a column: a table cuts long texts short.
+    // Print warnings as separate lines, because a table would truncate them.
     for (at, step) in plan.steps.iter().enumerate() {
         for text in warnings_of(at) {
             view.add(Part::Line(warning::line(&format!("{} `{}`: {text}", step.thing.kind(), step.thing.name()))));
@@ -76,7 +76,10 @@ pub fn steps(plan: &Plan, fates: &[Fate], warnings: &[Vec<String>]) -> View {
         }));
     }
     if plan.left_alone_count > 0 {
-        view.add(Part::Line(format!("{} not in the folder and left alone; `--prune` deletes", plan.left_alone_count)));
+        view.add(Part::Line(format!(
+            "resources kept that are not in the folder: {}; use `--prune` to delete them",
+            plan.left_alone_count
+        )));
     }
     view.json = view
         .json
@@ -87,7 +90,7 @@ pub fn steps(plan: &Plan, fates: &[Fate], warnings: &[Vec<String>]) -> View {
     view
 }
 
-/// What was exported, and where to.
+/// Shows the resource counts and files of an export.
 pub fn exported(setup: &Setup, paths: &[PathBuf]) -> View {
     let rules = setup.buses.values().map(|bus| bus.rules.len()).sum::<usize>();
     let mut text = format!(

@@ -1,4 +1,4 @@
-//! The columns of organisational units and accounts.
+//! Table output for organizational units and accounts.
 
 use bascule_api::iam::v1::{Account, OrganizationalUnit};
 

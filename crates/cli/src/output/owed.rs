@@ -1,4 +1,4 @@
-//! An event that is still owed, with its deliveries.
+//! Output for an event with pending deliveries.
 
 use bascule_api::v1::GetEventResponse;
 
@@ -10,7 +10,9 @@ pub fn event(answer: &GetEventResponse) -> View {
     let record = Record::of(answer).without(&["Deliveries"]);
     let mut parts = vec![Part::Fields(record.flat())];
     if answer.event.is_empty() {
-        parts.push(Part::Line("what the event says does not open with the key of its bus, and never will".to_owned()));
+        parts.push(Part::Line(
+            "the event's content cannot be decrypted with the bus's key and cannot be recovered".to_owned(),
+        ));
     }
     let deliveries = Record::all(&answer.deliveries);
     let columns = [

@@ -1,4 +1,4 @@
-//! Verdicts on patterns and events, and findings in patterns, as records.
+//! Output for pattern tests and lint findings.
 
 use bascule_api::v1::Rule;
 use bascule_pattern::Invalid;
@@ -8,16 +8,16 @@ use bascule_pattern::lint::Finding;
 use crate::output::record::{Item, Record};
 use crate::output::{Column, Part, View, whole_rows};
 
-/// What became of one pattern and one event.
+/// The result of matching one event against one pattern.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Verdict {
     /// The event matches.
     Match,
-    /// It does not, and why.
+    /// The event does not match, for this reason.
     No(Explanation),
     /// The rule has no pattern.
     NoPattern,
-    /// It cannot be decided.
+    /// The match could not be evaluated.
     Wrong(String),
 }
 
@@ -39,7 +39,7 @@ impl Verdict {
             Self::No(why) => {
                 let note = match why.alternatives_count {
                     0 | 1 => String::new(),
-                    count => format!("none of the {count} alternatives held"),
+                    count => format!("none of the {count} alternatives matched"),
                 };
                 let first = why.mismatches.first().map(mismatch).unwrap_or_default();
                 let others = why.mismatches.iter().skip(1).map(|it| Item::Record(mismatch(it))).collect();
@@ -62,13 +62,13 @@ const WHY: [Column; 5] = [
 ];
 const MORE: [Column; 1] = [("OTHERS", "OtherMismatches")];
 
-/// One verdict: a word, and why.
+/// Shows one match result and its explanation.
 pub fn one(verdict: &Verdict) -> View {
     let mut parts = vec![Part::Line(verdict.word().to_owned())];
     match verdict {
         Verdict::No(why) => {
             if why.alternatives_count > 1 {
-                parts.push(Part::Line(format!("none of the {} alternatives held:", why.alternatives_count)));
+                parts.push(Part::Line(format!("none of the {} alternatives matched:", why.alternatives_count)));
             }
             parts.extend(why.mismatches.iter().map(|it| Part::Line(it.to_string())));
         }
@@ -82,7 +82,7 @@ pub fn one(verdict: &Verdict) -> View {
     View::new(parts, json)
 }
 
-/// A verdict on each event, by the event's name.
+/// Shows the match result for each named event.
 pub fn events(verdicts: &[(String, Verdict)]) -> View {
     let records = verdicts.iter().map(|(name, verdict)| verdict.add(Record::new().text("Event", name))).collect();
     let columns = [[("EVENT", "Event")].as_slice(), &WHY].concat();
@@ -92,7 +92,7 @@ pub fn events(verdicts: &[(String, Verdict)]) -> View {
     view
 }
 
-/// A verdict on each rule.
+/// Shows the match result for each rule.
 pub fn rules(rules: &[Rule], verdicts: &[Verdict]) -> View {
     let of = |rule: &Rule, verdict: &Verdict| {
         let record = Record::new().text("Rule", &rule.name);
@@ -113,26 +113,26 @@ fn finding(record: Record, it: &Finding) -> Record {
     record.text("Path", &it.path).text("Message", &it.message)
 }
 
-/// What was found in a pattern.
+/// Shows the lint findings for a pattern.
 pub fn findings(findings: &[Finding]) -> View {
     found(findings.iter().map(|it| finding(Record::new(), it)).collect(), &FOUND)
 }
 
-/// What was found in the patterns of rules, and why some would be refused now.
+/// Shows the lint findings for rules, including stored patterns that are no longer accepted.
 pub fn findings_of_rules(findings: &[(&str, Finding)], refused: &[(&str, Invalid)]) -> View {
     let invalid = refused.iter().map(|(rule, why)| {
         let excess = why.excess().map(|excess| format!(": {excess}")).unwrap_or_default();
         let record = Record::new().text("Rule", rule).text("Severity", "error").text("Code", "EVENT_PATTERN_INVALID");
-        record.text("Message", &format!("it would be refused now: {why}{excess}"))
+        record.text("Message", &format!("this pattern is no longer accepted: {why}{excess}"))
     });
     let others = findings.iter().map(|(rule, it)| finding(Record::new().text("Rule", rule), it));
     found(invalid.chain(others).collect(), &[[("RULE", "Rule")].as_slice(), &FOUND].concat())
 }
 
-/// Sentences are to be read to their end, so that none is cut.
+/// Renders findings without truncating their messages.
 fn found(records: Vec<Record>, columns: &[Column]) -> View {
     let part = match records.is_empty() {
-        true => Part::Line("nothing found".to_owned()),
+        true => Part::Line("no problems found".to_owned()),
         false => whole_rows(&records, columns),
     };
     let items = records.into_iter().map(Item::Record).collect();

@@ -1,4 +1,4 @@
-//! Managed policies, control policies and verdicts on documents.
+//! Output for managed policies, control policies and policy lint results.
 
 use bascule_api::iam::v1::{ControlPolicy, Policy};
 use bascule_api::v1::PolicyWarning;
@@ -7,9 +7,9 @@ use bascule_policy::{Invalid, Kind};
 use crate::output::record::Record;
 use crate::output::{Part, View, document, policy_warning};
 
-/// Everything about a policy.
+/// Converts a managed policy to a record.
 pub fn record(policy: &Policy) -> Record {
-    // Shipped policies are not counted, and 0 would be taken for a count.
+    // Attachments of built-in policies are not counted, so showing 0 would mislead.
     let uncounted: &[&str] = if policy.shipped { &["AttachmentCount", "PermissionsBoundaryUsageCount"] } else { &[] };
     Record::of(policy).without(uncounted)
 }
@@ -18,10 +18,10 @@ pub fn record(policy: &Policy) -> Record {
 pub fn one(policy: &Policy) -> View {
     let mut parts = vec![Part::Fields(record(policy).without(&["PolicyDocument", "Versions"]).flat())];
     if policy.versions.is_empty() && !policy.policy_document.is_empty() {
-        parts.push(document::below("in force:", &policy.policy_document));
+        parts.push(document::below("default version:", &policy.policy_document));
     }
     for version in &policy.versions {
-        let in_force = if version.is_default_version { ", in force" } else { "" };
+        let in_force = if version.is_default_version { ", default" } else { "" };
         parts.push(document::below(&format!("version `{}`{in_force}:", version.version_id), &version.document));
     }
     View::new(parts, record(policy))
@@ -45,7 +45,7 @@ pub fn list(policies: &[Policy]) -> View {
     View::list("Policies", policies.iter().map(record).collect(), &columns, &more, "no policies")
 }
 
-/// Everything about a control policy.
+/// Converts a control policy to a record.
 pub fn control(policy: &ControlPolicy) -> Record {
     let uncounted: &[&str] = if policy.shipped { &["AttachmentCount"] } else { &[] };
     Record::of(policy).without(uncounted)
@@ -55,7 +55,7 @@ pub fn control(policy: &ControlPolicy) -> Record {
 pub fn one_control(policy: &ControlPolicy) -> View {
     let mut parts = vec![Part::Fields(control(policy).without(&["Content"]).flat())];
     if !policy.content.is_empty() {
-        parts.push(document::below("it says:", &policy.content));
+        parts.push(document::below("document:", &policy.content));
     }
     View::new(parts, control(policy))
 }
@@ -68,7 +68,7 @@ pub fn controls(policies: &[ControlPolicy]) -> View {
     View::list("Policies", policies.iter().map(control).collect(), &columns, &more, "no control policies")
 }
 
-/// The resource policy of something, `thing` being for instance "bus `orders`".
+/// Shows a resource policy. `thing` names the resource, such as "bus `orders`".
 pub fn of_resource(thing: &str, policy: &str) -> View {
     match policy.is_empty() {
         true => View::line(format!("{thing} has no policy"), Record::new()),
@@ -76,7 +76,7 @@ pub fn of_resource(thing: &str, policy: &str) -> View {
     }
 }
 
-/// The verdict on a document that is a policy of its kind, whatever it says in vain.
+/// Shows the lint result for a valid policy, with any warnings.
 pub fn sound(name: &str, kind: Kind, statements: usize, warnings: &[PolicyWarning]) -> View {
     let count = if statements == 1 { "1 statement".to_owned() } else { format!("{statements} statements") };
     let json = Record::new()
@@ -84,14 +84,14 @@ pub fn sound(name: &str, kind: Kind, statements: usize, warnings: &[PolicyWarnin
         .text("Kind", kind.word())
         .number("StatementCount", u64::try_from(statements).unwrap_or(u64::MAX));
     if warnings.is_empty() {
-        return View::line(format!("`{name}` is sound: {} policy, {count}", kind.word()), json);
+        return View::line(format!("`{name}` is valid: {} policy, {count}", kind.word()), json);
     }
-    let head = format!("`{name}` would be taken as {} policy, {count}, but not all of it has an effect:", kind.word());
+    let head = format!("`{name}` is a valid {} policy with {count}, but parts of it have no effect:", kind.word());
     let lines = std::iter::once(head).chain(warnings.iter().map(policy_warning::line)).map(Part::Line);
     View::new(lines.collect(), policy_warning::added(json, warnings))
 }
 
-/// The verdict on a document that is refused.
+/// Shows the lint result for an invalid policy.
 pub fn refused(name: &str, kind: Kind, text: &str, why: &Invalid) -> View {
     let (place, value, limit) = match why {
         Invalid::Json { at, reason } => {
@@ -105,22 +105,22 @@ pub fn refused(name: &str, kind: Kind, text: &str, why: &Invalid) -> View {
         }
         Invalid::Repeated { path, element } => (path.clone(), element.clone(), "once".to_owned()),
         Invalid::Unknown { path, element, known } => (path.clone(), element.clone(), format!("one of {known}")),
-        Invalid::Missing { path, element } => (path.clone(), String::new(), format!("`{element}` must be there")),
+        Invalid::Missing { path, element } => (path.clone(), String::new(), format!("`{element}` is required")),
         Invalid::Misplaced { path, element, place } => {
-            (path.clone(), (*element).to_owned(), format!("it may not stand in {place}"))
+            (path.clone(), (*element).to_owned(), format!("not allowed in {place}"))
         }
         Invalid::Value { path, found, reason } => (path.clone(), found.clone(), reason.clone()),
     };
     let place = if place.is_empty() { "the document".to_owned() } else { place };
     let fields = Record::new().text("Place", &place).text("Value", &value).text("Limit", &limit);
     let message = why.to_string();
-    let head = format!("`{name}` would be refused as {} policy: {message}", kind.word());
+    let head = format!("`{name}` is not a valid {} policy: {message}", kind.word());
     let json = Record::new().flag("Result", false).text("Kind", kind.word()).text("Message", &message);
     let json = json.text("Place", &place).text("Value", &value).text("Limit", &limit);
     View::new(vec![Part::Line(head), Part::Fields(fields.flat())], json)
 }
 
-/// Where a byte stands, as editors count.
+/// Converts a byte offset to a 1-based line and column.
 fn spot(text: &str, at: usize) -> String {
     let before = &text.as_bytes()[..at.min(text.len())];
     let line = before.iter().filter(|byte| **byte == b'\n').count() + 1;

@@ -1,4 +1,4 @@
-//! Users and roles.
+//! Output for users and roles.
 
 use bascule_api::iam::v1::{InlinePolicy, Role, User};
 
@@ -40,7 +40,7 @@ pub fn one_role(it: &Role) -> View {
     let json = Record::of(it);
     let mut parts = vec![Part::Fields(json.clone().without(&["AssumeRolePolicyDocument", "InlinePolicies"]).flat())];
     if !it.assume_role_policy_document.is_empty() {
-        parts.push(document::below("it may be assumed by:", &it.assume_role_policy_document));
+        parts.push(document::below("trust policy:", &it.assume_role_policy_document));
     }
     parts.extend(below(&it.inline_policies));
     View::new(parts, json)

@@ -1,11 +1,11 @@
-//! Queues and their messages.
+//! Output for queues and their messages.
 
 use bascule_api::v1::{DeleteMessageResult, DescribeQueueResponse, Queue, QueueMessage};
 
 use crate::output::record::{Item, Record};
 use crate::output::{Part, View, rows};
 
-/// What a queue is and how full.
+/// Shows a queue's settings and message counts.
 pub fn description(answer: &DescribeQueueResponse) -> View {
     let json = Record::of(answer);
     let more = if answer.counts_are_lower_bounds { "+" } else { "" };
@@ -39,12 +39,12 @@ pub fn list(queues: &[Queue]) -> View {
     )
 }
 
-/// One message as received, whole.
+/// Shows one received message in full.
 pub fn message(message: &QueueMessage) -> View {
     View::one(Record::of(message))
 }
 
-/// Messages as received, each whole.
+/// Shows received messages in full.
 pub fn messages(messages: &[QueueMessage]) -> View {
     let records = Record::all(messages);
     let mut parts: Vec<Part> = records.iter().map(|record| Part::Fields(record.flat())).collect();
@@ -55,12 +55,13 @@ pub fn messages(messages: &[QueueMessage]) -> View {
     View::new(parts, Record::new().items("Messages", items)).of_items("Messages")
 }
 
-/// What became of messages that were to be `done`; of `untold_count` others nothing was heard.
+/// Shows the results of a batch operation on messages. `done` is its past-tense verb; `untold_count` entries got no
+/// response.
 pub fn deletions(results: &[DeleteMessageResult], untold_count: usize, done: &str) -> View {
     let (failed, deleted): (Vec<_>, Vec<_>) = results.iter().partition(|result| !result.error_code.is_empty());
     let mut summary = format!("{} {done}, {} failed", deleted.len(), failed.len());
     if untold_count > 0 {
-        summary.push_str(&format!(", {untold_count} without an answer"));
+        summary.push_str(&format!(", {untold_count} without a response"));
     }
     let mut parts = vec![Part::Line(summary)];
     let failures = Record::all(failed);

@@ -1,4 +1,4 @@
-//! An answer's fields in their order, from which both the table and the JSON are made.
+//! Ordered fields from which both table and JSON output are built.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -13,17 +13,17 @@ pub enum Item {
     Text(String),
     /// A count or measure.
     Number(u64),
-    /// Yes or no.
+    /// A boolean.
     Flag(bool),
-    /// A secret that is handed out: in what programs read, and nowhere else.
+    /// A secret, included only in machine-readable output.
     Secret(Hidden),
-    /// Several values.
+    /// A list.
     List(Vec<Item>),
-    /// Values with names.
+    /// A nested record.
     Record(Record),
 }
 
-/// A text that neither people nor logs get to see.
+/// A string that is redacted in tables and debug output.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Hidden(pub String);
 
@@ -33,39 +33,39 @@ impl fmt::Debug for Hidden {
     }
 }
 
-/// Values with names, in order.
+/// An ordered list of named values.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Record(Vec<(Cow<'static, str>, Item)>);
 
 impl Record {
-    /// Nothing yet.
+    /// Creates an empty record.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// What a message of the contract says, but for what is empty.
+    /// Converts an API message, omitting empty fields.
     pub fn of(message: &impl ContractMessage) -> Self {
         json::encode(message, Style::ANSWER).into()
     }
 
-    /// The same with lists that are empty.
+    /// Converts an API message, keeping empty lists.
     pub fn with_empty_lists(message: &impl ContractMessage) -> Self {
         json::encode(message, Style { empty: true, ..Style::ANSWER }).into()
     }
 
-    /// The same of each message.
+    /// Converts each API message, omitting empty fields.
     pub fn all<'a>(messages: impl IntoIterator<Item = &'a (impl ContractMessage + 'a)>) -> Vec<Self> {
         messages.into_iter().map(Self::of).collect()
     }
 
-    /// Everything but the values with these names.
+    /// Removes the given fields.
     #[must_use]
     pub fn without(mut self, keys: &[&str]) -> Self {
         self.0.retain(|(key, _)| !keys.contains(&key.as_ref()));
         self
     }
 
-    /// The same with other texts in the place of the values with these names.
+    /// Replaces the values of the given fields with strings.
     #[must_use]
     pub fn reworded<const N: usize>(mut self, texts: [(&str, String); N]) -> Self {
         for (name, text) in texts {
@@ -79,7 +79,7 @@ impl Record {
         self
     }
 
-    /// Adds a text, unless it is empty.
+    /// Adds a string, unless it is empty.
     #[must_use]
     pub fn text(self, key: &'static str, text: &str) -> Self {
         match text.is_empty() {
@@ -106,7 +106,7 @@ impl Record {
         self.with(key, Item::Flag(flag))
     }
 
-    /// Adds a choice of the contract by its name without the prefix, unless it is the unspecified one.
+    /// Adds an API enum value by name, without its prefix. Skips `UNSPECIFIED`.
     #[must_use]
     pub fn choice(self, key: &'static str, name: &str, prefix: &str) -> Self {
         match name.strip_prefix(prefix).unwrap_or(name) {
@@ -115,7 +115,7 @@ impl Record {
         }
     }
 
-    /// Adds several values, unless there are none.
+    /// Adds a list, unless it is empty.
     #[must_use]
     pub fn list(self, key: &'static str, items: Vec<Item>) -> Self {
         match items.is_empty() {
@@ -124,13 +124,13 @@ impl Record {
         }
     }
 
-    /// Adds several values, none too.
+    /// Adds a list, even if it is empty.
     #[must_use]
     pub fn items(self, key: &'static str, items: Vec<Item>) -> Self {
         self.with(key, Item::List(items))
     }
 
-    /// Adds several texts, unless there are none.
+    /// Adds a list of strings, unless it is empty.
     #[must_use]
     pub fn texts<T: AsRef<str>>(self, key: &'static str, texts: &[T]) -> Self {
         self.list(key, texts.iter().map(|text| Item::Text(text.as_ref().to_owned())).collect())
@@ -145,7 +145,7 @@ impl Record {
         }
     }
 
-    /// The value at a path of names with `.` between them.
+    /// Returns the value at a dot-separated path.
     pub fn get(&self, path: &str) -> Option<&Item> {
         let (first, rest) = path.split_once('.').map_or((path, None), |(first, rest)| (first, Some(rest)));
         let (_, item) = self.0.iter().find(|(key, _)| key == first)?;
@@ -156,7 +156,7 @@ impl Record {
         }
     }
 
-    /// Every value with its path, records taken apart.
+    /// Flattens the record into pairs of path and value.
     pub fn flat(&self) -> Vec<(String, String)> {
         let mut out = Vec::new();
         for (key, item) in &self.0 {
@@ -188,7 +188,7 @@ impl From<Value> for Item {
         match value {
             Value::Bool(flag) => Self::Flag(flag),
             Value::Unsigned(number) => Self::Number(number),
-            // Programs have always read what can be negative as text.
+            // Signed numbers are printed as strings, for compatibility with earlier releases.
             Value::Signed(number) => Self::Text(number.to_string()),
             Value::Text(text) => Self::Text(text),
             Value::List(values) => Self::List(values.into_iter().map(Self::from).collect()),

@@ -1,4 +1,4 @@
-//! The columns of rules.
+//! Table output for rules.
 
 use bascule_api::v1::Rule;
 

@@ -1,16 +1,16 @@
-//! Sessions of roles, and who calls, as records.
+//! Output for role sessions and the caller's identity.
 
 use bascule_api::iam::v1::{AssumeRoleResponse, GetCallerIdentityResponse};
 
 use crate::output::record::Record;
 use crate::output::{Part, View};
 
-/// Who calls.
+/// Shows the caller's identity.
 pub fn caller(it: &GetCallerIdentityResponse) -> View {
     View::one(Record::of(it))
 }
 
-/// A session: its token is for programs, people are told how to use it by `how`.
+/// Shows a new session. Only machine-readable output has the token; tables show the instructions in `how`.
 pub fn begun(it: AssumeRoleResponse, how: Vec<String>) -> View {
     let about = Record::of(&it);
     let parts = vec![Part::Fields(about.flat()), Part::Block(how)];

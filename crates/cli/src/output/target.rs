@@ -1,4 +1,4 @@
-//! The columns of targets, and what became of those that were to be changed.
+//! Output for targets and the results of changing them.
 
 use bascule_api::v1::{Target, TargetFailure};
 
@@ -35,7 +35,7 @@ pub fn rule_names(names: &[String]) -> View {
     View::new(parts, Record::new().items("RuleNames", items)).of_items("RuleNames")
 }
 
-/// What became of the targets with these ids, of which all but those that failed are `done`.
+/// Shows the results of changing the targets `ids`. `done` is the past-tense verb for those that succeeded.
 pub fn outcome(ids: &[String], failed: &[TargetFailure], done: &str, control_index: u64) -> View {
     let records = Record::all(failed);
     let columns = [("TARGET", "TargetId"), ("CODE", "ErrorCode"), ("MESSAGE", "ErrorMessage")];
@@ -46,7 +46,7 @@ pub fn outcome(ids: &[String], failed: &[TargetFailure], done: &str, control_ind
     };
     let mut parts = vec![Part::Line(summary)];
     if !records.is_empty() {
-        // What to correct stands at the end of a message.
+        // Do not truncate: the end of a message says what to correct.
         parts.push(whole_rows(&records, &columns));
     }
     let json = Record::new()

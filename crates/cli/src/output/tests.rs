@@ -1,4 +1,4 @@
-//! Snapshots: each noun's list and description in both forms, from answers made up here.
+//! Snapshot tests of table and JSON output, using hand-built responses.
 
 use bascule_api::admin::v1::{DeadLetter, ExhaustedRetryCondition, TargetDelivery};
 use bascule_api::v1::{
@@ -18,12 +18,12 @@ fn text(view: &View, format: Format) -> String {
     String::from_utf8(out).unwrap()
 }
 
-/// The table as it is, and the JSON without the spaces that only make it pretty.
+/// Compares the table exactly, and the JSON ignoring whitespace.
 fn check(view: &View, table: &str, json: &str) {
     assert_eq!(text(view, Format::Table).trim_end(), table.trim_matches('\n'));
     let written: serde_json::Value = serde_json::from_str(&text(view, Format::Json)).unwrap();
     assert_eq!(written, serde_json::from_str::<serde_json::Value>(json).unwrap(), "{written}");
-    // The other forms say the same.
+    // The other formats hold the same data.
     let yaml: serde_json::Value = serde_saphyr::from_str(&text(view, Format::Yaml)).unwrap();
     assert_eq!(yaml, written);
     let lines = text(view, Format::Jsonl);
@@ -32,7 +32,7 @@ fn check(view: &View, table: &str, json: &str) {
         Some(key) => assert_eq!(serde_json::Value::Array(lines), written[key]),
         None => assert_eq!(lines, [written]),
     }
-    // A wide table has each row, and its columns begin with those of the narrow one.
+    // A wide table has the same rows, and starts with the same columns.
     let (narrow, wide) = (text(view, Format::Table), text(view, Format::Wide));
     assert_eq!(narrow.lines().count(), wide.lines().count());
     for (narrow, wide) in narrow.lines().zip(wide.lines()).take(1) {
@@ -178,7 +178,7 @@ paid  log     ENDED    0         -                     -"#,
 EventId:  e7
 Hops:     0
 
-what the event says does not open with the key of its bus, and never will
+the event's content cannot be decrypted with the bus's key and cannot be recovered
 
 RULE  TARGET  STATE  ATTEMPTS  DUE  LAST ERROR",
         r#"{"EventId": "e7", "Hops": 0, "Deliveries": []}"#,
@@ -437,7 +437,7 @@ SINCE                 EVENT  TARGET  CODE     RETRIES  RULE   MESSAGE
     );
     check(
         &dead_letter::list(&[], Rest::More),
-        "no dead letters\nthere are more; `--limit` says how many are listed",
+        "no dead letters\nthere are more dead letters; raise `--limit` to list them",
         r#"{"DeadLetters": [], "Truncated": true}"#,
     );
     let target = TargetDelivery {
@@ -491,7 +491,7 @@ fn reports() {
         &many.view(),
         r"
 20 accepted, 2 failed, 4 unknown
-unknown, maybe published: lines 11 to 13, 15; not repeated
+outcome unknown for lines 11 to 13, 15: possibly published, so not retried
 not sent: from line 41 on
 
 LINE  CODE                    MESSAGE

@@ -1,4 +1,4 @@
-//! The organisation as a tree: units and accounts below each other, each with the control policies that are attached to it.
+//! Renders the organization as a tree of units and accounts, with their control policies.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,8 @@ use crate::limits::TREE_MAX_DEPTH;
 use crate::output::record::{Item, Record};
 use crate::output::{Part, View};
 
-/// The tree. Its parts are read one after the other, so what was moved meanwhile may hang on nothing: it is told of below.
+/// Renders the tree. It is read in several calls, so a concurrent move can leave orphans, which are listed after the
+/// tree.
 pub fn tree(organization: &Organization, units: &[OrganizationalUnit], accounts: &[Account]) -> View {
     let mut growing = Growing { units: BTreeMap::new(), accounts: BTreeMap::new() };
     for unit in units {
@@ -30,21 +31,22 @@ pub fn tree(organization: &Organization, units: &[OrganizationalUnit], accounts:
     let mut view = View::new(vec![Part::Block(lines)], json);
     let adrift = growing.adrift();
     if !adrift.is_empty() {
-        view.add(Part::Line("the tree was changed while it was read; this hangs on nothing:".to_owned()));
+        view.add(Part::Line("the tree changed while it was being read; no parent was found for:".to_owned()));
         adrift.iter().for_each(|id| view.add(Part::Line(format!("  {id}"))));
         view.json = view.json.texts("Adrift", &adrift);
     }
     view
 }
 
-/// What has not found its place yet, by its parent.
+/// The units and accounts not yet rendered, by parent id.
 struct Growing<'a> {
     units: BTreeMap<&'a str, Vec<&'a OrganizationalUnit>>,
     accounts: BTreeMap<&'a str, Vec<&'a Account>>,
 }
 
 impl Growing<'_> {
-    /// What stands below `parent`, as lines and as a record. Each is taken once, so that no answer can make it go round in circles.
+    /// Renders the descendants of `parent` as lines and as a record. Each is consumed once, so a cyclic response cannot
+    /// cause a loop.
     fn grow(&mut self, parent: &str, before: &str, depth: usize, lines: &mut Vec<String>) -> Record {
         if depth == TREE_MAX_DEPTH {
             return Record::new();
@@ -74,7 +76,7 @@ impl Growing<'_> {
         Record::new().list("Accounts", account_items).list("OrganizationalUnits", unit_items)
     }
 
-    /// Ids of what found no place.
+    /// Returns the ids of the units and accounts that were not reached from the root.
     fn adrift(&self) -> Vec<String> {
         let units = self.units.values().flatten().map(|unit| unit.id.clone());
         units.chain(self.accounts.values().flatten().map(|account| account.id.clone())).collect()
@@ -143,7 +145,7 @@ mod tests {
     fn what_hangs_on_nothing_is_told_and_circles_end() {
         let units = [unit("a", "b"), unit("b", "a"), unit("self", "self")];
         let text = shown(&units, &[account("9", "gone")]);
-        assert!(text.ends_with("this hangs on nothing:\n  b\n  a\n  self\n  9\n"), "{text}");
+        assert!(text.ends_with("no parent was found for:\n  b\n  a\n  self\n  9\n"), "{text}");
         let deep: Vec<OrganizationalUnit> = (0..5_000).map(|at| unit(&(at + 1).to_string(), &at.to_string())).collect();
         let deep = [vec![unit("0", "r-1")], deep].concat();
         assert_eq!(shown(&deep, &[]).lines().filter(|line| line.contains("unit ")).count(), TREE_MAX_DEPTH);

@@ -1,11 +1,11 @@
-//! Warnings of the cluster, beside the answer that they came with.
+//! Adds the cluster's warnings to a command's output.
 
 use bascule_api::v1::Warning;
 
 use crate::output::record::{Item, Record};
 use crate::output::{Part, View};
 
-/// Adds warnings, a line each for people, and a list for programs that is absent when there are none.
+/// Adds one line per warning, and a `Warnings` list in JSON if there are any.
 pub fn add(view: &mut View, warnings: &[Warning]) {
     for it in warnings {
         view.add(Part::Line(line(&it.warning_message)));
@@ -14,7 +14,7 @@ pub fn add(view: &mut View, warnings: &[Warning]) {
     view.json = std::mem::take(&mut view.json).list("Warnings", records);
 }
 
-/// A warning as people read it.
+/// Formats a warning as one line.
 pub fn line(message: &str) -> String {
     format!("warning: {message}")
 }

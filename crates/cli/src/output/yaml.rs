@@ -1,4 +1,4 @@
-//! YAML: a value as text that reads back as the same value, whichever characters it holds.
+//! Serializes YAML so that every string survives a round trip.
 
 use std::io;
 
@@ -6,14 +6,15 @@ use serde::{Serialize, Serializer};
 
 use crate::output::obeyed;
 
-/// One document, with a line break at its end. Texts of several lines stand quoted on one, unless they are [`Verbatim`].
+/// Serializes one document, ending with a newline. Multi-line strings are quoted on one line unless they are
+/// [`Verbatim`].
 ///
 /// # Errors
-/// A value that YAML cannot say.
+/// Fails if the value cannot be serialized as YAML.
 pub fn text(value: &impl Serialize) -> io::Result<String> {
     let options = serde_saphyr::ser_options! { prefer_block_scalars: false, min_fold_chars: 0 };
     let text = serde_saphyr::to_string_with_options(value, options).map_err(io::Error::other)?;
-    // JSON is YAML too, and all of its texts can be spelled in plain characters.
+    // Fall back to JSON, which is valid YAML and can escape every control character.
     match text.contains(|c: char| c != '\n' && obeyed(c)) {
         true => Ok(crate::output::safe(&serde_json::to_string_pretty(value)?) + "\n"),
         false if text.ends_with('\n') => Ok(text),
@@ -21,12 +22,12 @@ pub fn text(value: &impl Serialize) -> io::Result<String> {
     }
 }
 
-/// A text that stands as it is below its key, so that people need not read through quotes.
+/// A string serialized as a literal block, which is easier to read than a quoted one.
 pub struct Verbatim<'a>(pub &'a str);
 
 impl Serialize for Verbatim<'_> {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        // A block keeps neither spaces before its first line nor what is not printed; there quotes are right.
+        // A block cannot preserve surrounding whitespace or control characters, so quote such strings.
         let plain = |c: char| c == '\n' || !obeyed(c);
         match self.0.chars().all(plain) && self.0.trim() == self.0 && !self.0.is_empty() {
             true => serde_saphyr::LitStr(self.0).serialize(to),

@@ -1,4 +1,4 @@
-//! Where tokens come from, what cannot be one, and that none is shown.
+//! Tests of token sources, malformed tokens and redaction.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;

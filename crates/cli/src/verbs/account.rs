@@ -12,35 +12,35 @@ use crate::output::record::Record;
 use crate::output::{View, organization};
 use crate::verbs::{Desk, Outcome, Reading, Writing, held, said, shown};
 
-/// What to do with accounts.
+/// The subcommands for accounts.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
     /// Create an account with its default bus, and a role that administers it
     Create(Create),
-    /// List accounts, closed ones too
+    /// List accounts, including closed ones
     List(List),
-    /// Show what an account is
+    /// Show an account's details
     Show(Show),
-    /// Move an account below the root or a unit
+    /// Move an account to the root or to a unit
     Move(Move),
-    /// Close an account: its principals may do nothing, and it keeps what it has
+    /// Close an account: its users and roles lose all access, but its resources are kept
     Close(Change),
-    /// Open a closed account again
+    /// Reopen a closed account
     Reopen(Change),
 }
 
 /// The account to create.
 #[derive(Debug, Args)]
 pub struct Create {
-    /// Number: twelve digits
+    /// Account id: 12 digits
     id: String,
     /// Name, 1 to 50 characters
     #[arg(long)]
     name: String,
-    /// Id of the root or unit under which it stands [default: the root]
+    /// Id of the parent root or unit [default: the root]
     #[arg(long, value_name = "ID", default_value = "", hide_default_value = true)]
     parent: String,
-    /// Name of the role that comes with the account and administers it, which the management account may assume [default:
+    /// Name of the administrator role to create in the account; the management account can assume it [default:
     /// OrganizationAccountAccessRole]
     #[arg(long, value_name = "NAME", default_value = "", hide_default_value = true)]
     role_name: String,
@@ -51,28 +51,28 @@ pub struct Create {
 /// Which accounts to list.
 #[derive(Debug, Args)]
 pub struct List {
-    /// Only those right below the root or unit of this id
+    /// List only the direct children of this root or unit
     #[arg(long, value_name = "ID", default_value = "", hide_default_value = true)]
     parent: String,
     #[command(flatten)]
     reading: Reading,
 }
 
-/// The account to look at.
+/// The account to show.
 #[derive(Debug, Args)]
 pub struct Show {
-    /// Number: twelve digits
+    /// Account id: 12 digits
     id: String,
     #[command(flatten)]
     reading: Reading,
 }
 
-/// Where an account is to stand.
+/// The account to move and its new parent.
 #[derive(Debug, Args)]
 pub struct Move {
-    /// Number: twelve digits
+    /// Account id: 12 digits
     id: String,
-    /// Id of the root or unit under which it stands from now on
+    /// Id of the new parent root or unit
     #[arg(long, value_name = "ID")]
     parent: String,
     #[command(flatten)]
@@ -82,16 +82,16 @@ pub struct Move {
 /// The account to close or open.
 #[derive(Debug, Args)]
 pub struct Change {
-    /// Number: twelve digits
+    /// Account id: 12 digits
     id: String,
     #[command(flatten)]
     writing: Writing,
 }
 
-/// Does it.
+/// Runs the subcommand.
 ///
 /// # Errors
-/// Why it could not.
+/// Fails if the input is invalid or an API call fails.
 pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
     let link = desk.dial.link().await?;
     match verb {
@@ -142,7 +142,7 @@ async fn relocate(it: Move, link: &Link) -> Result<Outcome, Error> {
     );
     let json = answer.account.as_ref().map(Record::of);
     let json = shown(&it.writing, json, "MoveAccount", "account")?;
-    let text = said(&it.writing, "account", &it.id, &format!("moved below `{}`", it.parent));
+    let text = said(&it.writing, "account", &it.id, &format!("moved to `{}`", it.parent));
     Ok(Outcome::changed(text, json, answer.control_index))
 }
 
@@ -162,6 +162,6 @@ async fn reopen(it: Change, link: &Link) -> Result<Outcome, Error> {
     let json = answer.account.as_ref().map(Record::of);
     let json = shown(&it.writing, json, "ReopenAccount", "account")?;
     let undo = format!("bascule account close {}", it.id);
-    let text = said(&it.writing, "account", &it.id, "opened again");
+    let text = said(&it.writing, "account", &it.id, "reopened");
     Ok(Outcome::changed(text, json, answer.control_index).undone_by(&it.writing, undo))
 }

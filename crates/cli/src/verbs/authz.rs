@@ -1,8 +1,8 @@
 //! `bascule authz`: explain, simulate.
 //!
-//! In: a user or role, actions, resources, condition keys, policies that are not there yet.
-//! Out: the cluster's decisions, with every statement that was looked at; the exit code says whether all is allowed.
-//! Never: a decision made here, or anything done.
+//! In: a user or role, actions, resources, condition keys and draft policies.
+//! Out: the cluster's decisions with every statement evaluated; the exit code says whether all actions are allowed.
+//! Never: evaluates policies locally or changes anything.
 
 use std::path::PathBuf;
 
@@ -17,18 +17,19 @@ use crate::link::{Link, ask};
 use crate::output::{Part, View, authorization};
 use crate::verbs::{Desk, Outcome, Reading, whoami};
 
-/// What exit codes mean.
-const AFTER: &str = "Exit codes: 0 all is allowed; 1 something is denied; the others as everywhere. Keys of principal, resource and time \
-are known to the cluster; other keys have no value unless `--key` gives them one. Of a principal of another account you can ask at your own \
-resources: you see their statements, and whether the other account allows the action.";
+/// The text shown after the help.
+const AFTER: &str = "Exit codes: 0 all actions are allowed; 1 an action is denied; see `bascule --help` for the others. The \
+     cluster supplies the condition keys for principal, resource and time; set other keys with `--key`. You can \
+     also check another account's principal against your own resources: the result shows your resources' \
+     statements and whether the other account allows the action.";
 
-/// What to ask about decisions.
+/// The `bascule authz` subcommands.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
-    /// Explain one decision: allowed or denied, by which statement, and what became of the others
+    /// Explain whether an action is allowed, which statement decides, and why the others do not apply
     #[command(after_help = AFTER)]
     Explain(Explain),
-    /// Decide many at once: each action on each resource, with policies that are not there yet if need be
+    /// Check several actions against several resources, optionally with draft policies
     #[command(after_help = AFTER)]
     Simulate(Simulate),
 }
@@ -36,13 +37,14 @@ pub enum Verb {
 /// The decision to explain.
 #[derive(Debug, Args)]
 pub struct Explain {
-    /// ARN of a user, a role or a role's session; or `user/NAME` or `role/NAME`, with the path, of your own account
+    /// ARN of a user, role or role session; in your own account, `user/NAME` or `role/NAME` (including any path) also
+    /// works
     principal: String,
     /// Action, such as `events:PutEvents`
     action: String,
-    /// ARN of what it is on [default: *]
+    /// ARN of the resource [default: *]
     resource: Option<String>,
-    /// Condition key with its value, or values with commas between them (`\,` is a comma within one); may be repeated
+    /// Condition key with comma-separated values (write `\,` for a literal comma); may be repeated
     #[arg(long = "key", value_name = "KEY=VALUE")]
     keys: Vec<String>,
     #[command(flatten)]
@@ -52,28 +54,29 @@ pub struct Explain {
 /// The decisions to make.
 #[derive(Debug, Args)]
 pub struct Simulate {
-    /// ARN of a user, a role or a role's session; or `user/NAME` or `role/NAME`, with the path, of your own account
+    /// ARN of a user, role or role session; in your own account, `user/NAME` or `role/NAME` (including any path) also
+    /// works
     principal: String,
     /// Action, such as `events:PutEvents`; may be repeated
     #[arg(long = "action", value_name = "ACTION", required = true)]
     actions: Vec<String>,
-    /// ARN that each action is on; may be repeated [default: *]
+    /// ARN of a resource to check each action against; may be repeated [default: *]
     #[arg(long = "resource", value_name = "ARN")]
     resources: Vec<String>,
-    /// Condition key with its value, or values with commas between them (`\,` is a comma within one); may be repeated
+    /// Condition key with comma-separated values (write `\,` for a literal comma); may be repeated
     #[arg(long = "key", value_name = "KEY=VALUE[,VALUE]")]
     keys: Vec<String>,
-    /// File with an identity policy, `-` for the standard input: decided as if the principal had it, too; may be repeated
+    /// File with an extra identity policy to treat as attached to the principal, or `-` for stdin; may be repeated
     #[arg(long = "policy", value_name = "FILE")]
     policies: Vec<PathBuf>,
     #[command(flatten)]
     reading: Reading,
 }
 
-/// Asks for decisions.
+/// Runs a `bascule authz` subcommand.
 ///
 /// # Errors
-/// Why it could not.
+/// Fails if the input is invalid or an API call fails.
 pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
     match verb {
         Verb::Explain(it) => explain(it, desk).await,
@@ -121,7 +124,7 @@ async fn simulate(it: Simulate, desk: &mut Desk) -> Result<Outcome, Error> {
     Ok(Outcome { exit, ..Outcome::done(principal.noted(authorization::many(&answer.results, answer.control_index))) })
 }
 
-/// Asks for decisions, and takes the answer only if all are in it: one that is missing would be taken for allowed.
+/// Runs the simulation and rejects an incomplete response, since a missing decision would count as allowed.
 async fn decided(
     link: &Link,
     request: SimulatePrincipalPolicyRequest,
@@ -145,19 +148,19 @@ fn verdict(results: &[EvaluationResult]) -> Exit {
     }
 }
 
-/// Whose access is decided about.
+/// The principal whose access is checked.
 #[derive(Debug, PartialEq, Eq)]
 enum Principal {
-    /// One with this ARN.
+    /// A principal given by ARN.
     Arn(String),
     /// The role of a session.
     RoleOf {
-        /// Its ARN.
+        /// The role's ARN.
         role: String,
-        /// The session's.
+        /// The session's ARN.
         session: String,
     },
-    /// One of the caller's account, `user/NAME` or `role/NAME`.
+    /// A principal in the caller's account: `user/NAME` or `role/NAME`.
     Own(String),
 }
 
@@ -184,18 +187,19 @@ impl Principal {
         }
     }
 
-    /// What people must know of a decision about it: that of a role may be another than that of its session.
+    /// For a session, adds a note that the decision is for its role and may differ for the session.
     fn noted(&self, mut view: View) -> View {
         if let Self::RoleOf { session, .. } = self {
-            let text = format!("this is the role's; a policy or tags that only `{session}` has are not looked at");
+            let text =
+                format!("this result is for the role; the session policy and tags of `{session}` were not evaluated");
             view.add(Part::Line(text));
         }
         view
     }
 }
 
-/// The ARN of a session's role: refusals name sessions, decisions are asked for roles. A session's ARN does not tell the role's
-/// path, so that this is right for roles without one.
+/// Derives a role's ARN from a session's ARN, since denials name sessions but simulations take roles. Correct only for
+/// roles without a path, which session ARNs omit.
 fn role_of(session: &str) -> Option<String> {
     let parts: Vec<&str> = session.splitn(6, ':').collect();
     let ["arn", partition, "sts", "", account, resource] = parts[..] else { return None };
@@ -203,15 +207,15 @@ fn role_of(session: &str) -> Option<String> {
     Some(format!("arn:{partition}:iam::{account}:role/{role}"))
 }
 
-/// Condition keys in the order in which they are first given; the values of one that is given again are added.
+/// Parses condition keys in order, merging the values of repeated keys.
 fn entries(pairs: &[String]) -> Result<Vec<ContextEntry>, Error> {
     let mut entries: Vec<ContextEntry> = Vec::new();
     for pair in pairs {
         let Some((key, values)) = pair.split_once('=').filter(|(key, _)| !key.is_empty()) else {
-            return Err(Error::Argument { flag: "--key", problem: "the form is `KEY=VALUE[,VALUE]`".to_owned() });
+            return Err(Error::Argument { flag: "--key", problem: "expected `KEY=VALUE[,VALUE]`".to_owned() });
         };
         let values = apart(values);
-        // Names of keys differ by more than case.
+        // Key names are case-insensitive.
         match entries.iter_mut().find(|entry| entry.key.eq_ignore_ascii_case(key)) {
             Some(entry) => entry.values.extend(values),
             None => entries.push(ContextEntry { key: key.to_owned(), values }),
@@ -220,7 +224,7 @@ fn entries(pairs: &[String]) -> Result<Vec<ContextEntry>, Error> {
     Ok(entries)
 }
 
-/// Values that stand with commas between them.
+/// Splits on unescaped commas.
 fn apart(text: &str) -> Vec<String> {
     let mut values = vec![String::new()];
     let mut chars = text.chars().peekable();

@@ -1,8 +1,8 @@
 //! `bascule bus`: create, list, describe, update, delete, policy, permission.
 //!
 //! In: names and settings, the document of a resource policy.
-//! Out: buses, and who may do what with them.
-//! Never: a policy that is changed on its way to the cluster.
+//! Out: buses and their resource policies.
+//! Never: modifies a policy before sending it.
 
 use bascule_api::v1::{
     CreateEventBusRequest, DeadLetterConfig, DeleteEventBusRequest, DescribeEventBusRequest, ListEventBusesRequest,
@@ -21,7 +21,7 @@ use crate::verbs::{Desk, Outcome, Reading, Writing, held, said, shown};
 pub mod permission;
 pub mod policy;
 
-/// What to do with buses.
+/// The subcommands for buses.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
     /// Create a bus
@@ -30,14 +30,14 @@ pub enum Verb {
     List(List),
     /// Show everything about a bus
     Describe(Describe),
-    /// Change a bus; what is not named stays as it is
+    /// Update a bus; omitted settings stay unchanged
     Update(Update),
     /// Delete a bus that has no rules
     Delete(Delete),
-    /// The resource policy of a bus: who may do what with it, beside what their own policies allow
+    /// Manage a bus's resource policy, which applies in addition to callers' own policies
     #[command(subcommand)]
     Policy(policy::Verb),
-    /// Single statements of that policy, by a shorthand
+    /// Add or remove single statements in a bus's resource policy
     #[command(subcommand)]
     Permission(permission::Verb),
 }
@@ -70,10 +70,10 @@ pub struct Settings {
     /// Description, at most 512 characters; empty for none
     #[arg(long)]
     description: Option<String>,
-    /// Key that wraps the bus's data key; empty for the cluster's own
+    /// Key that wraps the bus's data key; empty for the cluster's key
     #[arg(long, value_name = "KEY")]
     kms_key_identifier: Option<String>,
-    /// Queue for events whose encryption failed for good
+    /// Queue for events whose encryption failed permanently
     #[arg(long, value_name = "ARN")]
     dead_letter_arn: Option<String>,
     /// Delivery steps to log
@@ -108,7 +108,7 @@ impl Settings {
 /// The bus to create.
 #[derive(Debug, Args)]
 pub struct Create {
-    /// Name, 1 to 256 of `.-_A-Za-z0-9`
+    /// Name, 1 to 256 characters from `.-_A-Za-z0-9`
     name: String,
     /// Partner event source to attach
     #[arg(long, value_name = "SOURCE")]
@@ -125,14 +125,14 @@ pub struct Create {
 /// Which buses to list.
 #[derive(Debug, Args)]
 pub struct List {
-    /// Only names that begin so
+    /// List only names that start with this prefix
     #[arg(long, default_value = "", hide_default_value = true)]
     prefix: String,
     #[command(flatten)]
     reading: Reading,
 }
 
-/// The bus to look at.
+/// The bus to show.
 #[derive(Debug, Args)]
 pub struct Describe {
     /// Name or ARN
@@ -142,7 +142,7 @@ pub struct Describe {
     reading: Reading,
 }
 
-/// What to change in a bus.
+/// The bus settings to update.
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("change").required(true).multiple(true)
     .args(["description", "kms_key_identifier", "dead_letter_arn", "log_level"]))]
@@ -164,10 +164,10 @@ pub struct Delete {
     writing: Writing,
 }
 
-/// Does it.
+/// Runs the subcommand.
 ///
 /// # Errors
-/// Why it could not.
+/// Fails if the input is invalid or an API call fails.
 pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
     match verb {
         Verb::Create(create) => self::create(create, desk).await,

@@ -11,11 +11,12 @@ use crate::output::record::Record;
 use crate::output::{Part, certificate};
 use crate::verbs::{Desk, Outcome, Reading, Writing, shown};
 
-/// What is said at the end of the help.
-pub const AFTER: &str = "These are certificates of the cluster's own authority: those of nodes, and those that `basculed issue` \
-issues. Certificates of an authority of yours (tls.authorities) are revoked by its own revocation lists (tls.crls).";
+/// The text shown after the help.
+pub const AFTER: &str = "These commands cover certificates issued by the cluster's own CA: node certificates and those from `basculed \
+     issue`. To revoke a certificate issued by your own CA (tls.authorities), use that CA's revocation list \
+     (tls.crls).";
 
-/// What to do with certificates.
+/// The subcommands for certificates.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
     /// Revoke a certificate on all nodes, within seconds. This cannot be undone
@@ -27,7 +28,8 @@ pub enum Verb {
 /// The certificate to revoke.
 #[derive(Debug, Args)]
 pub struct Revoke {
-    /// Its serial number in hexadecimal, or a PEM file with it; `-` reads the standard input. A text with `.` or `/` is a file
+    /// Hexadecimal serial number, PEM certificate file, or `-` for stdin. A value containing `.` or `/` is treated as a
+    /// file
     #[arg(value_name = "SERIAL|FILE")]
     certificate: String,
     /// The reason, shown in the list of revoked certificates
@@ -37,10 +39,10 @@ pub struct Revoke {
     writing: Writing,
 }
 
-/// Does it.
+/// Runs the subcommand.
 ///
 /// # Errors
-/// Why it could not.
+/// Fails if the input is invalid or an API call fails.
 pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
     match verb {
         Verb::Revoke(it) => revoke(it, desk).await,
@@ -57,12 +59,12 @@ pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
     }
 }
 
-/// Whether it is a file's name and no serial number, whatever files there are.
+/// Whether `text` is a file name rather than a serial number. Does not check the file system.
 fn is_file(text: &str) -> bool {
     text == "-" || text.contains(['.', '/'])
 }
 
-/// The first certificate of a PEM text. The private key may stand beside it, and leaves this machine never.
+/// Extracts the first certificate from PEM text, so that a private key in the same file is never sent.
 fn certificate_alone(text: &str) -> Option<&str> {
     const END: &str = "-----END CERTIFICATE-----";
     let rest = text.get(text.find("-----BEGIN CERTIFICATE-----")?..)?;
@@ -99,8 +101,8 @@ async fn revoke(it: Revoke, desk: &mut Desk) -> Result<Outcome, Error> {
     let json = json.flag("CoversCallers", answer.covers_callers);
     let mut outcome = Outcome::changed(text, json, answer.control_index);
     if !answer.covers_callers {
-        let warning = "warning: callers of this cluster have certificates of another authority (tls.authorities), and are not \
-                       refused by this: revoke theirs by that authority's list (tls.crls)";
+        let warning = "warning: this does not affect clients, whose certificates come from another CA (tls.authorities); \
+             revoke those with that CA's revocation list (tls.crls)";
         outcome.view.add(Part::Line(warning.to_owned()));
     }
     Ok(outcome)

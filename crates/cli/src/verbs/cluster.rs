@@ -1,8 +1,8 @@
 //! `bascule cluster`: init, join, status, members, token, drain, resume, restart, upgrade, remove, replace.
 //!
 //! In: ids of nodes and tokens.
-//! Out: how the cluster stands, and what a change moves.
-//! Never: a node that is removed without its plan having been shown, or a token that is shown twice.
+//! Out: the cluster's status, and the replica moves that a change causes.
+//! Never: removes a node without showing the plan, or shows a token twice.
 
 use bascule_api::admin::v1::{
     DescribeClusterRequest, ListNodesRequest, Node, Plan, RemoveNodeRequest, ResumeNodeRequest,
@@ -22,52 +22,52 @@ pub mod restart;
 pub mod token;
 pub mod upgrade;
 
-/// What is said when a node was removed or replaced: it does not forget by itself.
+/// Cleanup instructions shown after removing or replacing a node, which does not erase its own keys.
 const KEPT: [&str; 4] = [
-    "once it is gone the others refuse its certificate, and cut what it has open within seconds",
-    "its machine still holds the cluster's root key and the key of its authority, and they are not changed by this:",
-    "  1. stop basculed there, and destroy its data folder, its `keys.root` and its `tls.folder`",
-    "  2. if somebody may have copied them: docs/runbooks/node-removed.md",
+    "once the node is removed, the other nodes reject its certificate and close its connections within seconds",
+    "its machine still holds the cluster's root key and CA key, and removing a node does not rotate them:",
+    "  1. stop basculed on that machine, and destroy its data folder, its `keys.root` and its `tls.folder`",
+    "  2. if the keys may have been copied, see docs/troubleshooting.md#node-removed",
 ];
 
-/// What a node keeps that was let go.
+/// Returns the cleanup instructions for a removed node.
 fn kept() -> Part {
     Part::Block(KEPT.map(str::to_owned).to_vec())
 }
 
-/// What to do with the cluster.
+/// The subcommands for the cluster.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
-    /// Make a new cluster on this machine, by `basculed init`
+    /// Initialize a new cluster on this machine (runs `basculed init`)
     Init(offline::Init),
-    /// Make this machine a node of a cluster that is there, by `basculed join`
+    /// Join this machine to an existing cluster (runs `basculed join`)
     Join(offline::Join),
-    /// Show how nodes and groups stand, what is wrong, and what to do next
+    /// Show the status of nodes and groups, any problems, and how to fix them
     Status,
     /// List nodes
     Members(Members),
-    /// Tokens by which nodes join
+    /// Manage the tokens that let new nodes join
     #[command(subcommand)]
     Token(token::Verb),
     /// Move all leadership off a node, and wait until it can be stopped; it keeps its replicas
     Drain(drain::Drain),
     /// Let a drained node lead again
     Resume(Turn),
-    /// Restart one node after the other, each drained before and waited for
+    /// Restart nodes one at a time, draining each and waiting for it to recover
     Restart(restart::Restart),
-    /// Let a node give up its replicas and go for good; without `--yes` only shows what would move
+    /// Move a node's replicas away and remove it permanently; without `--yes`, only show the plan
     Remove(Remove),
     /// Finish an upgrade once every node runs the new build, or hold it
     #[command(subcommand)]
     Upgrade(upgrade::Verb),
-    /// Put another node in a node's place, and wait until it has everything; without `--yes` only shows what would move
+    /// Replace a node with another and wait until its replicas have moved; without `--yes`, only show the plan
     Replace(replace::Replace),
 }
 
 /// Which nodes to list.
 #[derive(Debug, Default, Args)]
 pub struct Members {
-    /// Those that are gone, too
+    /// Include removed nodes
     #[arg(long)]
     all: bool,
     #[command(flatten)]
@@ -77,7 +77,7 @@ pub struct Members {
 /// The node to resume.
 #[derive(Debug, Args)]
 pub struct Turn {
-    /// Its id
+    /// Node id
     node: u64,
     #[command(flatten)]
     writing: Writing,
@@ -86,22 +86,22 @@ pub struct Turn {
 /// The node to remove.
 #[derive(Debug, Args)]
 pub struct Remove {
-    /// Its id
+    /// Node id
     node: u64,
-    /// Do it, and not only show what would move
+    /// Remove the node instead of only showing the plan
     #[arg(long)]
     yes: bool,
     #[command(flatten)]
     writing: Writing,
 }
 
-/// Does it.
+/// Runs the subcommand.
 ///
 /// # Errors
-/// Why it could not.
+/// Fails if the input is invalid or an API call fails.
 pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
     match verb {
-        // Done on this machine: no cluster is asked.
+        // These run locally and need no context.
         Verb::Init(it) => Err(offline::init(&it, &desk.variable)),
         Verb::Join(it) => Err(offline::join(&it, &desk.variable)),
         Verb::Status => {
@@ -144,18 +144,18 @@ async fn remove(it: Remove, link: &Link) -> Result<Outcome, Error> {
         outcome.view.add(kept());
     }
     if !it.yes {
-        outcome.view.add(Part::Line("nothing was changed: add `--yes` to do it, it cannot be taken back".to_owned()));
+        outcome.view.add(Part::Line("nothing was changed: add `--yes` to proceed; this cannot be undone".to_owned()));
     }
     Ok(outcome)
 }
 
-/// A node in another state, and what moves for it.
+/// Shows a node's state change and the resulting plan.
 fn moved(text: String, node: Option<&Node>, plan: Option<&Plan>, control_index: u64) -> Outcome {
     let plan = plan.cloned().unwrap_or_default();
     let json = node.map(cluster::node).unwrap_or_default().record("Plan", Record::with_empty_lists(&plan));
     let mut outcome = Outcome::changed(text, json, control_index);
     let lines = cluster::plan_lines(&plan);
-    let part = if lines.is_empty() { Part::Line("nothing moves".to_owned()) } else { Part::Block(lines) };
+    let part = if lines.is_empty() { Part::Line("nothing to move".to_owned()) } else { Part::Block(lines) };
     outcome.view.add(part);
     outcome
 }

@@ -1,6 +1,6 @@
 //! `bascule connection`: create, list, describe, update, deauthorize, delete.
 //!
-//! In: names and settings as arguments; secrets from files or the standard input.
+//! In: names and settings as arguments; secrets from files or stdin.
 //! Out: connections without their secrets.
 //! Never: a secret from an argument, or in any output.
 
@@ -20,31 +20,31 @@ use crate::verbs::{Desk, Outcome, Reading, Writing, held, said, shown};
 
 pub mod authorization;
 
-/// What to do with connections.
+/// The subcommands for connections.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
-    /// Create a connection and seal its secrets
+    /// Create a connection; its secrets are stored encrypted
     Create(Box<Create>),
     /// List the account's connections
     List(List),
-    /// Show everything about a connection but its secrets
+    /// Show a connection's details, without its secrets
     Describe(Describe),
-    /// Change a connection; a new authorisation replaces the old one whole, what is not named stays as it is
+    /// Update a connection; new credentials fully replace the old ones, and other omitted settings stay unchanged
     Update(Box<Update>),
-    /// Destroy the secrets and keep the connection; an update authorises it anew
+    /// Destroy a connection's secrets but keep the connection; use `update` to set new ones
     Deauthorize(Named),
     /// Delete a connection that no destination uses
     Delete(Named),
 }
 
-/// Where connections stand.
+/// The state of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum State {
     /// Ready for use.
     Authorized,
-    /// Without credentials, or the authorisation server refused them.
+    /// Without credentials, or the authorization server refused them.
     Deauthorized,
-    /// Asking the authorisation server.
+    /// Asking the authorization server.
     Authorizing,
     /// Its secrets are being destroyed.
     Deauthorizing,
@@ -74,14 +74,14 @@ impl From<State> for ConnectionState {
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("given").required(true).multiple(true).args(authorization::WAYS))]
 pub struct Create {
-    /// Name, 1 to 64 of `.-_A-Za-z0-9`
+    /// Name, 1 to 64 characters from `.-_A-Za-z0-9`
     name: String,
     #[command(flatten)]
     authorization: Authorization,
     /// Description, at most 512 characters
     #[arg(long, default_value = "", hide_default_value = true)]
     description: String,
-    /// Key that seals the secrets [default: the cluster's own]
+    /// Key that encrypts the secrets [default: the cluster's key]
     #[arg(long, value_name = "KEY", default_value = "", hide_default_value = true)]
     kms_key_identifier: String,
     #[command(flatten)]
@@ -91,7 +91,7 @@ pub struct Create {
 /// Which connections to list.
 #[derive(Debug, Args)]
 pub struct List {
-    /// Only names that begin so
+    /// List only names that start with this prefix
     #[arg(long, default_value = "", hide_default_value = true)]
     prefix: String,
     /// Only those in this state
@@ -101,7 +101,7 @@ pub struct List {
     reading: Reading,
 }
 
-/// The connection to look at.
+/// The connection to show.
 #[derive(Debug, Args)]
 pub struct Describe {
     /// Name
@@ -110,7 +110,7 @@ pub struct Describe {
     reading: Reading,
 }
 
-/// What to change in a connection.
+/// The connection settings to update.
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("change").required(true).multiple(true)
     .args(["description", "kms_key_identifier"]).args(authorization::WAYS))]
@@ -122,14 +122,14 @@ pub struct Update {
     /// Description, at most 512 characters; empty for none
     #[arg(long)]
     description: Option<String>,
-    /// Key that seals the secrets; empty for the cluster's own
+    /// Key that encrypts the secrets; empty for the cluster's key
     #[arg(long, value_name = "KEY")]
     kms_key_identifier: Option<String>,
     #[command(flatten)]
     writing: Writing,
 }
 
-/// The connection to deauthorise or delete.
+/// The connection to deauthorize or delete.
 #[derive(Debug, Args)]
 pub struct Named {
     /// Name
@@ -138,10 +138,10 @@ pub struct Named {
     writing: Writing,
 }
 
-/// Does it.
+/// Runs the subcommand.
 ///
 /// # Errors
-/// Why it could not.
+/// Fails if the input is invalid or an API call fails.
 pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
     match verb {
         Verb::Create(create) => self::create(*create, desk).await,

@@ -1,8 +1,8 @@
-//! `bascule context`: list, show, use, add, remove; asks no cluster.
+//! `bascule context`: list, show, use, add, remove. These commands work offline.
 //!
-//! In: the book of named contexts, the files that its entries name.
+//! In: the saved contexts and the files they refer to.
 //! Out: names, addresses and paths.
-//! Never: what a key or certificate holds, or a copy of one.
+//! Never: prints or copies a key or certificate.
 
 use std::path::{Path, PathBuf};
 
@@ -15,25 +15,25 @@ use crate::output::View;
 use crate::output::record::Record;
 use crate::verbs::{Desk, Outcome};
 
-/// What to do with contexts.
+/// The subcommands for contexts.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
     /// List the named contexts
     List,
-    /// Show where a context leads to and as whom
+    /// Show a context's endpoint and credential files
     Show(Named),
-    /// Make a context the one that is used unless another is named
+    /// Set the current context
     Use(Use),
-    /// Write a context down under a name; keys stay where they are
+    /// Save a context under a name; key files are referenced, not copied
     Add(Add),
-    /// Strike a context out; its files stay
+    /// Remove a saved context; its files are not deleted
     Remove(Use),
 }
 
 /// The context to show.
 #[derive(Debug, Args)]
 pub struct Named {
-    /// Name or file [default: the one in use]
+    /// Context name or file [default: the current context]
     name: Option<PathBuf>,
 }
 
@@ -44,12 +44,12 @@ pub struct Use {
     name: String,
 }
 
-/// The context to write down.
+/// The context to save.
 #[derive(Debug, Args)]
 pub struct Add {
-    /// Name, 1 to 64 of `-_A-Za-z0-9`
+    /// Name, 1 to 64 characters from `-_A-Za-z0-9`
     name: String,
-    /// Context file, such as `basculed dev` and `basculed init` write; it is read whenever the context is used
+    /// Context file, such as one written by `basculed dev` or `basculed init`; it is read each time the context is used
     #[arg(long, value_name = "PATH", required_unless_present = "endpoint",
         conflicts_with_all = ["endpoint", "ca", "certificate", "key", "role"])]
     file: Option<PathBuf>,
@@ -59,27 +59,27 @@ pub struct Add {
     /// Name or ARN of a role to assume for every command, unless a session token is given
     #[arg(long, requires = "endpoint")]
     role: Option<String>,
-    /// PEM file of the authorities that may vouch for the cluster
+    /// PEM file of the CAs trusted to sign the cluster's certificates
     #[arg(long, value_name = "PATH", requires = "endpoint")]
     ca: Option<PathBuf>,
     /// PEM file of your certificate chain
     #[arg(long, value_name = "PATH", requires = "endpoint")]
     certificate: Option<PathBuf>,
-    /// PEM file of its key, readable by you alone
+    /// PEM file of your private key; must be readable only by you
     #[arg(long, value_name = "PATH", requires = "endpoint")]
     key: Option<PathBuf>,
-    /// Replace a context of this name
+    /// Replace an existing context with the same name
     #[arg(long)]
     replace: bool,
-    /// Make it the one in use
+    /// Also make this the current context
     #[arg(long = "use")]
     in_use: bool,
 }
 
-/// Does it.
+/// Runs the subcommand.
 ///
 /// # Errors
-/// Why it could not.
+/// Fails if the context is unknown or invalid, or cannot be saved.
 pub fn run(verb: Verb, desk: &Desk) -> Result<Outcome, Error> {
     let folder = context::folder(&*desk.variable);
     let mut book = Book::read(folder.as_deref())?;
@@ -94,18 +94,18 @@ pub fn run(verb: Verb, desk: &Desk) -> Result<Outcome, Error> {
             book.get(&name).ok_or_else(|| book.unknown(&name))?;
             let undo = book.current.replace(name.clone()).filter(|before| *before != name);
             book.write(&written(folder)?)?;
-            let mut outcome = Outcome::done(said(desk, &name, "is the one in use"));
+            let mut outcome = Outcome::done(said(desk, &name, "is now the current context"));
             outcome.undo = undo.map(|before| format!("bascule context use {before}"));
             Ok(outcome)
         }
         Verb::Add(add) => {
             let name = add.name.clone();
             if !is_name(&name) {
-                let problem = format!("`{name}` is no name: it has 1 to 64 of `-_A-Za-z0-9`");
+                let problem = format!("`{name}` is not a valid name: use 1 to 64 characters from `-_A-Za-z0-9`");
                 return Err(Error::Argument { flag: "NAME", problem });
             }
             if book.get(&name).is_some() && !add.replace {
-                let problem = format!("there is a context `{name}`; `--replace` replaces it");
+                let problem = format!("context `{name}` already exists; use `--replace` to overwrite it");
                 return Err(Error::Argument { flag: "NAME", problem });
             }
             let is_new = book.get(&name).is_none();
@@ -114,10 +114,10 @@ pub fn run(verb: Verb, desk: &Desk) -> Result<Outcome, Error> {
             if in_use {
                 book.current = Some(name.clone());
             }
-            // What cannot be used is better told now than at the first call.
+            // Report an unusable context now rather than on first use.
             context::load(&context::settings(&Spot::Named(name.clone()), &book)?)?;
             book.write(&written(folder)?)?;
-            let mut outcome = Outcome::done(said(desk, &name, "written down"));
+            let mut outcome = Outcome::done(said(desk, &name, "saved"));
             outcome.undo = is_new.then(|| format!("bascule context remove {name}"));
             Ok(outcome)
         }
@@ -126,7 +126,7 @@ pub fn run(verb: Verb, desk: &Desk) -> Result<Outcome, Error> {
                 return Err(book.unknown(&name));
             }
             book.write(&written(folder)?)?;
-            Ok(Outcome::done(said(desk, &name, "struck out")))
+            Ok(Outcome::done(said(desk, &name, "removed")))
         }
     }
 }
@@ -149,8 +149,8 @@ impl Add {
                 certificate: absolute(certificate)?,
                 key: absolute(key)?,
             })),
-            // The parser demands one or the other.
-            _ => Err(Error::Argument { flag: "--file", problem: "it is missing".to_owned() }),
+            // Unreachable: clap requires either `--file` or all four settings.
+            _ => Err(Error::Argument { flag: "--file", problem: "this option is required".to_owned() }),
         }
     }
 }
@@ -164,11 +164,11 @@ fn written(folder: Option<PathBuf>) -> Result<PathBuf, Error> {
     folder.ok_or(Error::NoSettingsFolder)
 }
 
-/// The words for a change, with a warning where the environment goes before the book.
+/// Formats the message for a change, with a warning if the environment overrides the current context.
 fn said(desk: &Desk, name: &str, done: &str) -> View {
     let mut view = View::line(format!("context `{name}` {done}"), Record::new().text("Name", name));
     if context::set(&*desk.variable, context::VARIABLE).is_some() {
-        let text = format!("`{}` is set in this shell and goes before the context in use", context::VARIABLE);
+        let text = format!("`{}` is set in this shell and overrides the current context", context::VARIABLE);
         view.add(crate::output::Part::Line(text));
     }
     view
@@ -180,7 +180,7 @@ fn list(book: &Book, chosen: Option<Spot>) -> View {
         let in_use = chosen.as_ref() == Some(&spot);
         match context::settings(&spot, book) {
             Ok(settings) => record(&spot, book, &settings).flag("InUse", in_use),
-            // One that is broken must not hide the others.
+            // A broken context must not prevent listing the others.
             Err(error) => Record::new().text("Name", name).text("Error", &error.to_string()).flag("InUse", in_use),
         }
     };

@@ -9,38 +9,38 @@ use crate::link::{ask, first};
 use crate::output::dead_letter;
 use crate::verbs::{Desk, Outcome};
 
-/// What to do with dead letters.
+/// The subcommands for dead letters.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
-    /// List the dead letters of a bus, oldest first; the events themselves stand in `-o json`
+    /// List the dead letters of a bus, oldest first; use `-o json` to see the event bodies
     List(List),
 }
 
-/// Whose dead letters to list.
+/// Which dead letters to list.
 #[derive(Debug, Args)]
 pub struct List {
     /// Name or ARN of the bus
     #[arg(long, default_value = "default")]
     bus: String,
-    /// Only those of this rule
+    /// List only the dead letters of this rule
     #[arg(long, value_name = "ARN", default_value = "", hide_default_value = true)]
     rule_arn: String,
-    /// Leave the events themselves out
+    /// Omit the event bodies
     #[arg(long)]
     omit_event: bool,
-    /// Most letters to list [default: all]
+    /// Maximum number of dead letters to list [default: all]
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(1..))]
     limit: Option<u32>,
 }
 
-/// Does it.
+/// Runs the subcommand.
 ///
 /// # Errors
-/// Why it could not.
+/// Fails if the input is invalid or an API call fails.
 pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
     let Verb::List(list) = verb;
     let link = desk.dial.link().await?;
-    // A table does not show the events, so they need not travel.
+    // Tables do not show event bodies, so do not fetch them.
     let omit_event = list.omit_event || desk.format.is_for_people();
     let max_count = list.limit.map_or(usize::MAX, |limit| usize::try_from(limit).unwrap_or(usize::MAX));
     // The API lists one shard group after another, so the oldest dead letter can be on any page.

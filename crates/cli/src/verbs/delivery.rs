@@ -1,4 +1,4 @@
-//! `bascule delivery describe`: what became of the events that a rule matched.
+//! `bascule delivery describe`: shows the delivery status of a rule's targets.
 
 use bascule_api::admin::v1::DescribeDeliveryRequest;
 use clap::{Args, Subcommand};
@@ -8,14 +8,14 @@ use crate::link::ask;
 use crate::output::delivery;
 use crate::verbs::{Desk, Outcome};
 
-/// What to do with deliveries.
+/// The subcommands for deliveries.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
     /// Count the outcomes for each target of a rule
     Describe(Describe),
 }
 
-/// Whose deliveries to count.
+/// The rule whose deliveries are shown.
 #[derive(Debug, Args)]
 pub struct Describe {
     /// Name of the rule
@@ -29,10 +29,10 @@ pub struct Describe {
     target: String,
 }
 
-/// Does it.
+/// Runs the subcommand.
 ///
 /// # Errors
-/// Why it could not.
+/// Fails if the input is invalid or an API call fails.
 pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
     let Verb::Describe(describe) = verb;
     let link = desk.dial.link().await?;

@@ -25,29 +25,29 @@ commands! {
     },
     answers: api_destination api_destinations,
     required: {
-        /// Connection that authorises its requests
+        /// Connection that provides the credentials for requests
         #[arg(long, value_name = "ARN")]
         connection_arn: String => connection_arn,
-        /// HTTPS address; each `*` of its path is filled by a target
+        /// HTTPS URL; each `*` in the path is replaced by one of the target's path parameters
         #[arg(long, value_name = "URL")]
         endpoint: String => invocation_endpoint,
-        /// Method of its requests: POST, GET, HEAD, OPTIONS, PUT, PATCH or DELETE
+        /// HTTP method: POST, GET, HEAD, OPTIONS, PUT, PATCH or DELETE
         #[arg(long, ignore_case = true, hide_possible_values = true)]
         method: Method => http_method,
     },
     optional: {
-        /// Most requests a second, from each node; a new destination has 300 unless you say another number
+        /// Maximum requests per second from each node; defaults to 300 for a new destination
         #[arg(long, value_name = "COUNT")]
         rate_limit_per_second: u32 => invocation_rate_limit_per_second = 300,
     },
     filters: {
-        /// Only those of this connection
+        /// List only destinations that use this connection
         #[arg(long, value_name = "ARN")]
         connection_arn => connection_arn,
     }
 }
 
-/// The method of requests.
+/// The HTTP method.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 #[value(rename_all = "UPPER")]
 pub enum Method {

@@ -1,8 +1,8 @@
-//! `bascule event put`: publishes one event, or a file of them; the other verbs of events have files of their own.
+//! `bascule event`: the subcommands, and `put`, which publishes one event or a file of events.
 //!
 //! In: flags, or lines of JSON with EventBridge's names.
-//! Out: counts, ids, failures with their lines, and what is unknown.
-//! Never: a put repeated that may have been accepted.
+//! Out: counts, event ids, and the lines that failed or have an unknown outcome.
+//! Never: retries a request that may have been accepted.
 
 use std::future::pending;
 use std::path::PathBuf;
@@ -24,40 +24,40 @@ pub mod progress;
 pub mod publish;
 pub mod tail;
 
-/// What to do with events.
+/// The subcommands for events.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
-    /// Publish one event, or with `--file` many
+    /// Publish one event, or many with `--file`
     Put(Box<Put>),
-    /// Show an event that is still owed to some target, and how each of its deliveries stands
+    /// Show an event that has pending deliveries, and the status of each delivery
     Get(get::Arguments),
-    /// Show events as they are accepted, until stopped; takes nothing from anybody
+    /// Stream events as they are accepted, without consuming them
     ///
-    /// It shows what the asked node accepts, the one that `endpoint` of the context leads to: what other nodes of the cluster accept
-    /// meanwhile is not shown. When that node stops or cannot be reached any more, it ends with an error; unlike `queue subscribe` it
-    /// does not connect anew, as what is accepted meanwhile could not be shown.
+    /// Shows only the events accepted by the node that you are connected to. If that node stops or becomes unreachable,
+    /// the command exits with an error. Unlike `queue subscribe`, it does not reconnect, because it would miss the
+    /// events accepted in between.
     Tail(tail::Arguments),
 }
 
-/// What to publish.
+/// The events to publish.
 #[derive(Debug, Args)]
 pub struct Put {
-    /// Who reports the event, such as `com.example.orders`
+    /// Source of the event, such as `com.example.orders`
     #[arg(long, required_unless_present = "file")]
     source: Option<String>,
-    /// What happened
+    /// Type of the event, such as `OrderPlaced`
     #[arg(long, value_name = "TYPE", required_unless_present = "file")]
     detail_type: Option<String>,
-    /// Detail: a JSON object, `@FILE`, or `-` for the standard input
+    /// Detail: a JSON object, `@FILE`, or `-` for stdin
     #[arg(long, value_name = "JSON", required_unless_present = "file")]
     detail: Option<String>,
     /// Name or ARN of the bus [default: default]
     #[arg(long)]
     bus: Option<String>,
-    /// What the event is about; may be repeated
+    /// Resource that the event concerns; may be repeated
     #[arg(long = "resource", value_name = "ARN")]
     resources: Vec<String>,
-    /// When it happened, RFC 3339 [default: when it is accepted]
+    /// Time of the event, in RFC 3339 format [default: the time it is accepted]
     #[arg(long, value_parser = entries::seconds)]
     time: Option<u64>,
     /// File of entries (Source, DetailType, Detail, Resources, Time, EventBusName, TraceHeader) as JSON Lines, a JSON array or
@@ -65,14 +65,15 @@ pub struct Put {
     #[arg(long, alias = "entries", value_name = "FILE",
         conflicts_with_all = ["source", "detail_type", "detail", "bus", "resources", "time"])]
     file: Option<PathBuf>,
-    /// Puts on their way at the same time; with 1, lines are published in order
+    /// Number of concurrent requests; use 1 to publish entries in order
     #[arg(long, value_name = "COUNT", default_value_t = IN_FLIGHT_COUNT, requires = "file",
         value_parser = clap::value_parser!(u8).range(1..=i64::from(IN_FLIGHT_MAX_COUNT)))]
     in_flight: u8,
-    /// Publish with a view that has reached this index, such as the `ControlIndex` of a change that must take part
+    /// Route the events with configuration at least as new as this index; pass a change's `ControlIndex` to make sure
+    /// that the change applies
     #[arg(long, value_name = "INDEX", default_value_t = 0, hide_default_value = true)]
     min_control_index: u64,
-    /// Check everything, publish nothing
+    /// Run all checks without publishing
     #[arg(long)]
     validate_only: bool,
 }
@@ -98,10 +99,10 @@ impl Put {
     }
 }
 
-/// Does it.
+/// Runs the subcommand.
 ///
 /// # Errors
-/// Why it could not.
+/// Fails if the input is invalid or an API call fails.
 pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
     match verb {
         Verb::Put(put) => publish(*put, desk).await,
@@ -132,7 +133,7 @@ async fn publish(put: Put, desk: &mut Desk) -> Result<Outcome, Error> {
                 true => Progress::on_stderr(lines.size_bytes),
                 false => Progress::hidden(),
             };
-            // Who waits for a line would not hear of it before the next one: there the signal ends the process, as always.
+            // A blocking read from a pipe would delay handling Ctrl-C, so keep the default signal handler in that case.
             let waits = lines.size_bytes.is_none();
             let stop = async { if waits { pending().await } else { interrupted().await } };
             Ok(publish::all(&link, Feed::new(path, lines.from), plan, &progress, stop).await)
@@ -140,7 +141,7 @@ async fn publish(put: Put, desk: &mut Desk) -> Result<Outcome, Error> {
     }
 }
 
-/// Ends when somebody wants the command to end.
+/// Completes on Ctrl-C.
 async fn interrupted() {
     if tokio::signal::ctrl_c().await.is_err() {
         pending().await

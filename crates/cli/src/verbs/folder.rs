@@ -1,8 +1,8 @@
-//! `bascule plan`, `apply` and `export`: a folder of YAML, and what a cluster holds.
+//! `bascule plan`, `apply` and `export`: synchronize a cluster with a folder of YAML files.
 //!
-//! In: the folder, the cluster's lists, secrets from where the folder says.
-//! Out: the steps, what became of each, files.
-//! Never: a step before all is read and every secret found, or a deletion without `--prune`.
+//! In: the folder, the cluster's resources, and the secrets that the folder refers to.
+//! Out: the steps and their results, or exported files.
+//! Never: makes a change before all files and secrets are read, or deletes without `--prune`.
 
 use std::path::PathBuf;
 
@@ -27,51 +27,51 @@ use crate::output::folder::{Fate, exported, steps};
 use crate::output::visible;
 use crate::verbs::{Desk, Outcome, follow};
 
-/// The exit code of a plan with something to do, as other tools have it.
+/// The `--detailed-exitcode` result for a plan with changes, following the convention of similar tools.
 const SOMETHING_TO_DO: Exit = Exit::Usage;
 
-/// What to compare.
+/// The options of `bascule plan`.
 #[derive(Debug, Args)]
 pub struct Plan {
     #[command(flatten)]
     given: Given,
-    /// Exit with 0 if there is nothing to do, with 2 if there is, and with 1 on any error
+    /// Exit with 0 if there are no changes, 2 if there are changes, and 1 on any error
     #[arg(long)]
     detailed_exitcode: bool,
 }
 
-/// What to bring about.
+/// The options of `bascule apply`.
 #[derive(Debug, Args)]
 pub struct Apply {
     #[command(flatten)]
     given: Given,
 }
 
-/// A folder, and what to make of the rest.
+/// The options shared by `plan` and `apply`.
 #[derive(Debug, Args)]
 pub struct Given {
     /// Folder with `.yaml` files, as `bascule export` writes them
     dir: PathBuf,
-    /// Delete what the cluster has and the folder has not
+    /// Delete resources that exist in the cluster but not in the folder
     #[arg(long)]
     prune: bool,
-    /// Write the secrets of all connections anew; whether a secret differs cannot be seen
+    /// Rewrite the secrets of all connections; needed after a secret changes, because stored secrets cannot be compared
     #[arg(long)]
     renew_secrets: bool,
 }
 
-/// Where to write.
+/// The options of `bascule export`.
 #[derive(Debug, Args)]
 pub struct Export {
-    /// Folder; it is created, and files of an earlier export in it are replaced
+    /// Output folder, created if missing; files from an earlier export are replaced
     dir: PathBuf,
-    /// Replace also files that no export wrote
+    /// Also replace files that were not written by an export
     #[arg(long)]
     overwrite: bool,
 }
 
 impl Given {
-    /// The steps, what there will be when all are taken, and the cluster.
+    /// Reads the cluster and returns the plan, the predicted result and the cluster handle.
     async fn steps(&self, wanted: Setup, listing: &Listing, link: Link) -> Result<(Steps, After, Cluster), Error> {
         let manner = Manner { prune: self.prune, renew_secrets: self.renew_secrets };
         let Live { setup, cluster, caller, .. } = live::read(link, Some(&wanted)).await?;
@@ -89,7 +89,7 @@ impl Given {
 /// Shows what `apply` would do.
 ///
 /// # Errors
-/// Why it could not.
+/// Fails if the input is invalid or an API call fails.
 pub async fn show(given: Plan, desk: &mut Desk) -> Result<Outcome, Error> {
     match (dry_run(&given, desk).await, given.detailed_exitcode) {
         (Ok(outcome), true) => {
@@ -106,7 +106,7 @@ pub async fn show(given: Plan, desk: &mut Desk) -> Result<Outcome, Error> {
 }
 
 async fn dry_run(given: &Plan, desk: &mut Desk) -> Result<Outcome, Error> {
-    // A mistake in the folder is told even where there is no cluster.
+    // Read the folder first, so that its errors are reported even without a cluster.
     let (wanted, listing) = Setup::read(&inputs::expand_home(&given.given.dir))?;
     let link = desk.dial.link().await?;
     let (plan, after, mut cluster) = given.given.steps(wanted, &listing, link).await?;
@@ -114,7 +114,7 @@ async fn dry_run(given: &Plan, desk: &mut Desk) -> Result<Outcome, Error> {
     let (mut fates, mut warnings, mut exit) = (Vec::new(), Vec::new(), Exit::Done);
     for step in &plan.steps {
         let (fate, told) = rehearse(step, &plan.steps, desk, &mut cluster).await?;
-        // What is missing or used now may not be when the steps before are taken.
+        // Earlier steps may resolve "not found" and "in use" warnings, so drop those.
         let lasting = told.into_iter().filter(|it| {
             let code = Reason::from_name(&it.warning_code);
             !matches!(code, Some(Reason::ResourceNotFound | Reason::ResourceInUse))
@@ -128,7 +128,8 @@ async fn dry_run(given: &Plan, desk: &mut Desk) -> Result<Outcome, Error> {
     Ok(Outcome { exit, ..report_steps(&plan, &fates, warnings, &listing) })
 }
 
-/// Lets the cluster check a step. What is refused only since an earlier step is not taken yet is told as such.
+/// Asks the cluster to validate a step. A step that fails only because it depends on an earlier one is reported as
+/// unchecked.
 async fn rehearse(
     step: &Step,
     steps: &[Step],
@@ -148,7 +149,7 @@ async fn rehearse(
             let waits = match step.action {
                 Action::Delete => matches!(
                     reason,
-                    // A policy that is attached, and a unit that is not empty.
+                    // `InvalidState` covers attached policies and non-empty units.
                     Some(Reason::BusHasRules | Reason::RuleHasTargets | Reason::ResourceInUse | Reason::InvalidState)
                 ),
                 _ if needs_unit(&error, steps) => true,
@@ -156,7 +157,9 @@ async fn rehearse(
                 _ => reason == Some(Reason::ResourceNotFound) && steps.iter().any(|it| it.action == Action::Create),
             };
             match told.exit {
-                _ if waits => Ok((Fate::Unchecked("checked when the steps before it are done".to_owned()), Vec::new())),
+                _ if waits => {
+                    Ok((Fate::Unchecked("not validated yet: depends on earlier steps".to_owned()), Vec::new()))
+                }
                 Exit::Refused => Ok((Fate::Refused(why(&error)), Vec::new())),
                 _ => Err(error),
             }
@@ -164,8 +167,8 @@ async fn rehearse(
     }
 }
 
-/// Whether it cannot be checked before an earlier step is taken: a queue whose dead letters go to one that is still to be created, or a target
-/// in a role that is created or changed.
+/// Whether validation depends on an earlier step: a queue whose dead-letter queue is new, or a target whose role is new
+/// or changed.
 fn needs_earlier(step: &Step, steps: &[Step]) -> bool {
     match &step.thing {
         Thing::Queue(Queue { redrive_policy: Some(redrive), .. }) => {
@@ -181,7 +184,7 @@ fn needs_earlier(step: &Step, steps: &[Step]) -> bool {
     }
 }
 
-/// Whether what is missing is the id of a unit that is still to be created.
+/// Whether the error is an unresolved placeholder for a unit that the plan creates.
 fn needs_unit(error: &Error, steps: &[Step]) -> bool {
     let Error::IdUnknown { word } = error else { return false };
     let path = ids::unit_path(word);
@@ -199,10 +202,11 @@ fn why(error: &Error) -> String {
     }
 }
 
-/// Does what the folder says.
+/// Applies the folder to the cluster.
 ///
 /// # Errors
-/// Why it could not begin. What stops it later stands in the outcome, with what was done before.
+/// Fails if planning fails or a secret is missing. An error in a step is returned in the outcome, with the completed
+/// steps.
 pub async fn apply(apply: Apply, desk: &mut Desk) -> Result<Outcome, Error> {
     let (wanted, listing) = Setup::read(&inputs::expand_home(&apply.given.dir))?;
     let link = desk.dial.link().await?;
@@ -258,10 +262,10 @@ fn done(step: &Step) -> &'static str {
     }
 }
 
-/// Writes what the cluster holds.
+/// Exports the cluster's resources to a folder.
 ///
 /// # Errors
-/// Why it could not.
+/// Fails if the input is invalid or an API call fails.
 pub async fn export(export: Export, desk: &mut Desk) -> Result<Outcome, Error> {
     let link = desk.dial.link().await?;
     let Live { setup, left_out, .. } = live::read(link, None).await?;

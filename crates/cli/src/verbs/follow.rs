@@ -1,8 +1,8 @@
-//! Following: things that come one after the other, until somebody has enough of them.
+//! Output and signal handling for streaming commands.
 //!
-//! In: things as they come, and signals.
-//! Out: each on the standard output at once, and whether anybody still reads.
-//! Never: something held back until there is more, a failure because the reader went away, or a signal that waits for a reader.
+//! In: streamed items and signals.
+//! Out: each item written immediately, and whether the reader is still there.
+//! Never: buffers output, fails because the reader closed the pipe, or lets a blocked write delay a signal.
 
 use std::future::pending;
 use std::io;
@@ -13,32 +13,32 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use crate::error::Error;
 
-/// Where something is written that may have to wait: whoever waits for it can hear of other things meanwhile.
+/// An asynchronous output, so that signals can be handled while a write is blocked.
 pub type Outlet = Box<dyn AsyncWrite + Send + Unpin>;
 
-/// An outlet to an open file, such as the standard output. It writes in a thread that is let go of when the process ends, so that
-/// nobody waits for a reader who does not read.
+/// Wraps an open file, such as stdout. Writes run on a thread that is abandoned at exit, so a stalled reader cannot
+/// block shutdown.
 ///
 /// # Errors
-/// There are too many open files.
+/// Fails if there are too many open files.
 pub fn outlet(to: BorrowedFd<'_>) -> io::Result<Outlet> {
     let file = std::fs::File::from(to.try_clone_to_owned()?);
     Ok(Box::new(tokio::fs::File::from_std(file)))
 }
 
-/// Whether whoever reads still does.
+/// Whether the reader of an output is still there.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Reader {
-    /// It does.
+    /// The output is open.
     Reads,
-    /// It has had enough, `| head` for instance: that is no failure.
+    /// The reader closed the pipe, as `| head` does. This is not an error.
     Left,
 }
 
-/// Writes one thing and waits until it is gone. If the wait is given up, it may be written all the same, in part or later.
+/// Writes and flushes `bytes`. If the future is dropped, some or all of them may still be written.
 ///
 /// # Errors
-/// [`Error::Output`], but for a reader that went away.
+/// Fails with [`Error::Output`] on any error except a broken pipe.
 pub async fn show(to: &mut Outlet, bytes: &[u8]) -> Result<Reader, Error> {
     let written = async {
         to.write_all(bytes).await?;
@@ -51,23 +51,23 @@ pub async fn show(to: &mut Outlet, bytes: &[u8]) -> Result<Reader, Error> {
     }
 }
 
-/// Whether somebody wants the command to end: Ctrl-C, or SIGTERM. From its making on they no longer end the process by themselves, so
-/// that each must be heard: the first ends the command in order, a second one what it still waits for.
+/// Listens for Ctrl-C and SIGTERM. Once it exists, these signals no longer kill the process, so the caller must handle
+/// them: the first starts a graceful shutdown, and the second cuts it short.
 #[derive(Debug)]
 pub struct Stop {
-    /// None where the signal cannot be caught: there it ends the process as always.
+    /// `None` if the handler could not be installed, in which case the signal kills the process as usual.
     interrupt: Option<Signal>,
     terminate: Option<Signal>,
 }
 
 impl Stop {
-    /// Hears signals from now on.
+    /// Installs the signal handlers.
     pub fn heed() -> Self {
         let caught = |kind| signal(kind).ok();
         Self { interrupt: caught(SignalKind::interrupt()), terminate: caught(SignalKind::terminate()) }
     }
 
-    /// Returns at the next signal, also if it came since the last one.
+    /// Waits for a signal, including one that arrived since the last call.
     pub async fn asked(&mut self) {
         tokio::select! {
             () = next(&mut self.interrupt) => {}
@@ -115,7 +115,7 @@ mod tests {
         let much = vec![b'x'; 1024 * 1024];
         let written = tokio::time::timeout(Duration::from_millis(20), show(&mut to, &much)).await;
         assert!(written.is_err(), "{written:?}");
-        // The runtime of this test waits for the thread.
+        // Unblock the writer thread, which the test's runtime waits for.
         drop(reader);
     }
 }

@@ -13,61 +13,62 @@ use crate::output::record::Record;
 use crate::quote;
 use crate::verbs::{Desk, Outcome, Reading, Writing, held, said, shown};
 
-/// What is said at the end of the help.
-pub const AFTER: &str = "A key is for programs that sign requests in place of a certificate. No listener of this build takes signed \
-requests yet. A user has at most two keys, so that a new one can be given out before the old one is disabled and deleted.";
+/// The text shown after the help.
+pub const AFTER: &str = "Access keys are for programs that sign requests instead of using a client certificate. This version does not \
+     accept signed requests yet. A user can have two keys, so that you can roll out a new key before disabling \
+     and deleting the old one.";
 
-/// What to do with access keys.
+/// The subcommands for access keys.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
-    /// Create an access key; its secret is shown now and never again
+    /// Create an access key; its secret is shown only once
     Create(Create),
     /// List the access keys of a user
     List(List),
-    /// Put an access key into force
+    /// Enable an access key
     Enable(One),
-    /// Take an access key out of force
+    /// Disable an access key
     Disable(One),
     /// Delete an access key
     Delete(One),
 }
 
-/// Whose access key to create.
+/// The user to create an access key for.
 #[derive(Debug, Args)]
 pub struct Create {
-    /// Name of the user [default: the one who calls]
+    /// User name [default: your own user]
     #[arg(long, value_name = "NAME", default_value = "", hide_default_value = true)]
     user: String,
     #[command(flatten)]
     writing: Writing,
 }
 
-/// Whose access keys to list.
+/// The user whose access keys are listed.
 #[derive(Debug, Args)]
 pub struct List {
-    /// Name of the user [default: the one who calls]
+    /// User name [default: your own user]
     #[arg(long, value_name = "NAME", default_value = "", hide_default_value = true)]
     user: String,
     #[command(flatten)]
     reading: Reading,
 }
 
-/// The access key that changes or goes.
+/// The access key to update or delete.
 #[derive(Debug, Args)]
 pub struct One {
     /// Id of the key
     id: String,
-    /// Name of its user [default: the one who calls]
+    /// User that owns the key [default: your own user]
     #[arg(long, value_name = "NAME", default_value = "", hide_default_value = true)]
     user: String,
     #[command(flatten)]
     writing: Writing,
 }
 
-/// Does it.
+/// Runs the subcommand.
 ///
 /// # Errors
-/// Why it could not.
+/// Fails if the input is invalid or an API call fails.
 pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
     let link = desk.dial.link().await?;
     match verb {
@@ -117,9 +118,9 @@ async fn create(it: Create, link: &Link) -> Result<Outcome, Error> {
     let undo = format!("bascule key delete {} --user {}", key.access_key_id, quote::word(&key.user_name));
     let outcome = match secret_access_key {
         Some(secret) => Outcome::done(access_key::made(named, &key, secret.value, control_index)),
-        // Its name was given before, and too long ago.
+        // The request id was used before, too long ago for the secret to be returned again.
         None => {
-            let text = format!("{named} before; its secret was shown then, and is not shown again");
+            let text = format!("{named} by an earlier request; its secret was shown then and is not shown again");
             Outcome::changed(text, Record::of(&key), control_index)
         }
     };

@@ -10,24 +10,24 @@ use crate::output::record::Record;
 use crate::output::{Part, View};
 use crate::verbs::{Desk, Outcome};
 
-/// What to do with one node.
+/// The subcommands for one node.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
-    /// Say whether a node can be stopped now without a group losing its leader or its quorum; exits with 1 if not
+    /// Check whether a node can be stopped without any group losing its leader or majority; exits with 1 if not
     CanStop(CanStop),
 }
 
 /// The node that is to be stopped.
 #[derive(Debug, Args)]
 pub struct CanStop {
-    /// Its id
+    /// Node id
     node: u64,
 }
 
-/// Does it.
+/// Runs the subcommand.
 ///
 /// # Errors
-/// Why it could not.
+/// Fails if the input is invalid or an API call fails.
 pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
     let Verb::CanStop(it) = verb;
     let link = desk.dial.link().await?;

@@ -1,8 +1,8 @@
 //! `bascule org`: show, tree, unit, policy, attach, detach.
 //!
 //! In: ids of the root, of units and accounts; ARNs and documents of control policies.
-//! Out: the organisation, and what its control policies are attached to.
-//! Never: a unit or policy that takes others with it when it is deleted.
+//! Out: the organization and its control policy attachments.
+//! Never: cascades the deletion of a unit or policy.
 
 use bascule_api::iam::v1::{
     AttachControlPolicyRequest, DescribeOrganizationRequest, DetachControlPolicyRequest, ListAccountsRequest,
@@ -19,17 +19,17 @@ use crate::verbs::{Desk, Outcome, Reading, Writing, held, said};
 pub mod control;
 pub mod unit;
 
-/// What to do with the organisation.
+/// The subcommands for the organization.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
-    /// Show what the organisation is
+    /// Show the organization's details
     Show(Reading),
-    /// Show units and accounts below each other, with the control policies that are attached
+    /// Show units and accounts as a tree, with their control policies
     Tree(Reading),
-    /// Units
+    /// Manage organizational units
     #[command(subcommand)]
     Unit(unit::Verb),
-    /// Control policies: what may be done at most below what they are attached to
+    /// Manage control policies, which set the maximum permissions of units and accounts
     #[command(subcommand)]
     Policy(control::Verb),
     /// Attach a control policy to the root, a unit or an account
@@ -38,7 +38,7 @@ pub enum Verb {
     Detach(Attachment),
 }
 
-/// A control policy and what it is attached to.
+/// A control policy and its target.
 #[derive(Debug, Args)]
 pub struct Attachment {
     /// Id of the root, a unit or an account
@@ -49,10 +49,10 @@ pub struct Attachment {
     writing: Writing,
 }
 
-/// Does it.
+/// Runs the subcommand.
 ///
 /// # Errors
-/// Why it could not.
+/// Fails if the input is invalid or an API call fails.
 pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
     match verb {
         Verb::Show(reading) => {

@@ -1,5 +1,4 @@
-//! Arguments of the form `NAME=VALUE`, taken apart here and not by the parser, whose errors would repeat the value: it may be a
-//! secret that somebody put in the wrong place.
+//! Parses `NAME=VALUE` arguments outside clap, whose errors would echo a value that may be a secret.
 
 use std::collections::BTreeMap;
 
@@ -7,10 +6,10 @@ use bascule_api::v1::ParameterPlace;
 
 use crate::error::Error;
 
-/// Parameters by name, each name once. A value may hold `=` and may be empty.
+/// Parses pairs into a map, rejecting duplicate names. A value may be empty or contain `=`.
 ///
 /// # Errors
-/// [`Error::Argument`], without the value.
+/// Fails with [`Error::Argument`], which never includes the value.
 pub fn named(flag: &'static str, pairs: &[String]) -> Result<BTreeMap<String, String>, Error> {
     let mut map = BTreeMap::new();
     for pair in pairs {
@@ -22,10 +21,10 @@ pub fn named(flag: &'static str, pairs: &[String]) -> Result<BTreeMap<String, St
     Ok(map)
 }
 
-/// A parameter's place, name and value; `form` says what is expected, such as `PLACE:NAME=VALUE`.
+/// Parses a parameter's location, name and value. `form` is the syntax shown in errors, such as `PLACE:NAME=VALUE`.
 ///
 /// # Errors
-/// [`Error::Argument`], without the value.
+/// Fails with [`Error::Argument`], which never includes the value.
 pub fn placed<'a>(
     flag: &'static str,
     text: &'a str,
@@ -35,7 +34,7 @@ pub fn placed<'a>(
         [("header:", ParameterPlace::Header), ("query:", ParameterPlace::QueryString), ("body:", ParameterPlace::Body)];
     let found = places.iter().find_map(|(prefix, place)| Some((*place, text.strip_prefix(prefix)?)));
     let Some((place, pair)) = found else {
-        let problem = format!("the form is `{form}`, where PLACE is `header`, `query` or `body`");
+        let problem = format!("expected `{form}`, where PLACE is `header`, `query` or `body`");
         return Err(Error::Argument { flag, problem });
     };
     let (name, value) = split(flag, pair, form)?;
@@ -44,7 +43,7 @@ pub fn placed<'a>(
 
 fn split<'a>(flag: &'static str, pair: &'a str, form: &'static str) -> Result<(&'a str, &'a str), Error> {
     let parts = pair.split_once('=').filter(|(name, _)| !name.is_empty());
-    parts.ok_or_else(|| Error::Argument { flag, problem: format!("the form is `{form}`") })
+    parts.ok_or_else(|| Error::Argument { flag, problem: format!("expected `{form}`") })
 }
 
 #[cfg(test)]
@@ -59,8 +58,8 @@ mod tests {
             (&["a=b", "c=d=e"], Ok(&[("a", "b"), ("c", "d=e")])),
             (&["a="], Ok(&[("a", "")])),
             (&["a=b", "A=b"], Ok(&[("A", "b"), ("a", "b")])),
-            (&["=hunter2"], Err("`--header`: the form is `NAME=VALUE`")),
-            (&["hunter2"], Err("`--header`: the form is `NAME=VALUE`")),
+            (&["=hunter2"], Err("`--header`: expected `NAME=VALUE`")),
+            (&["hunter2"], Err("`--header`: expected `NAME=VALUE`")),
             (&["a=hunter2", "a=hunter3"], Err("`--header`: `a` is given twice")),
         ];
         for (pairs, expected) in rows {
@@ -86,14 +85,14 @@ mod tests {
             ("body:a.b=c:d", Ok((ParameterPlace::Body, "a.b", "c:d"))),
             (
                 "a=hunter2",
-                Err("`--parameter`: the form is `PLACE:NAME=VALUE`, where PLACE is `header`, `query` or `body`"),
+                Err("`--parameter`: expected `PLACE:NAME=VALUE`, where PLACE is `header`, `query` or `body`"),
             ),
             (
                 "cookie:a=hunter2",
-                Err("`--parameter`: the form is `PLACE:NAME=VALUE`, where PLACE is `header`, `query` or `body`"),
+                Err("`--parameter`: expected `PLACE:NAME=VALUE`, where PLACE is `header`, `query` or `body`"),
             ),
-            ("header:hunter2", Err("`--parameter`: the form is `PLACE:NAME=VALUE`")),
-            ("header:=hunter2", Err("`--parameter`: the form is `PLACE:NAME=VALUE`")),
+            ("header:hunter2", Err("`--parameter`: expected `PLACE:NAME=VALUE`")),
+            ("header:=hunter2", Err("`--parameter`: expected `PLACE:NAME=VALUE`")),
         ];
         for (text, expected) in rows {
             let read = placed("--parameter", text, form).map_err(|error| error.to_string());

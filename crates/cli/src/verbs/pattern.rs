@@ -1,8 +1,8 @@
-//! `bascule pattern test`: whether a pattern matches events, or which rules of a bus match one, and if not, why; and `lint`.
+//! `bascule pattern`: tests patterns against events, explains mismatches, and lints patterns.
 //!
 //! In: a pattern and events, or an event and a bus's rules.
-//! Out: a verdict on each, with the first field that fails, what was expected and what is there; findings in patterns.
-//! Never: a change anywhere; without `--bus` and `--remote` the cluster is not even asked.
+//! Out: match results with the first failing field and its expected and actual values; lint findings.
+//! Never: changes anything, or contacts the cluster without `--bus` or `--remote`.
 
 use std::path::{Path, PathBuf};
 
@@ -25,17 +25,18 @@ use crate::verbs::{Desk, Outcome};
 
 pub mod lint;
 
-/// What exit codes mean, as for `grep`.
-const AFTER: &str = "Exit codes, as grep's: 0 something matched (with --all: everything did); 1 nothing did; 2 a pattern, an event or a \
-file is wrong, whatever else matched. With --bus or --remote also those of every command.";
+/// The exit codes, which follow `grep`.
+const AFTER: &str = "Exit codes, as for grep: 0 at least one match (with --all: everything matched); 1 no match; 2 a pattern, \
+     event or file is invalid, even if others matched. With --bus or --remote, the general exit codes also apply.";
 
-/// What to do with patterns.
+/// The subcommands for patterns.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
-    /// Test a pattern against events, or an event against the rules of a bus; exits with 0 on a match and with 1 on none
+    /// Test a pattern against events, or an event against a bus's rules; exits with 0 on a match and 1 otherwise
     #[command(after_help = AFTER)]
     Test(Test),
-    /// Find what a pattern, or any rule of a bus, says that is hardly meant: never or always true, of no effect, or costly
+    /// Find likely mistakes in a pattern or a bus's rules: conditions that never match, always match, have no effect or
+    /// are expensive
     #[command(after_help = lint::AFTER)]
     Lint(lint::Lint),
 }
@@ -43,7 +44,7 @@ pub enum Verb {
 /// A pattern and events, or an event and a bus.
 #[derive(Debug, Args)]
 pub struct Test {
-    /// Pattern: JSON, `@FILE`, or `-` for the standard input
+    /// Pattern: JSON, `@FILE`, or `-` for stdin
     #[arg(long, value_name = "JSON", required_unless_present = "bus", conflicts_with = "bus")]
     pattern: Option<String>,
     /// Whole event: JSON, `@FILE`, or `-`; may be repeated
@@ -55,19 +56,19 @@ pub struct Test {
     /// Name or ARN of a bus: test the event against all of its rules
     #[arg(long, conflicts_with = "remote")]
     bus: Option<String>,
-    /// Let the cluster decide (TestEventPattern), which wants `id`, `account`, `source`, `time`, `region` and `detail-type` in
-    /// the event, and says only yes or no
+    /// Evaluate on the cluster with TestEventPattern, which does not explain mismatches; the event must have `id`,
+    /// `account`, `source`, `time`, `region` and `detail-type`
     #[arg(long)]
     remote: bool,
-    /// End with 0 only if everything matched
+    /// Exit with 0 only if everything matched
     #[arg(long)]
     all: bool,
 }
 
-/// Does it.
+/// Runs the subcommand.
 ///
 /// # Errors
-/// Why it could not.
+/// Fails if the input is invalid or an API call fails.
 pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
     let test = match verb {
         Verb::Lint(it) => return lint::lint(&it, desk).await,
@@ -80,7 +81,7 @@ pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
     }
 }
 
-/// One pattern, many events.
+/// Tests one pattern against events locally.
 fn here(test: &Test, inputs: &mut Inputs) -> Result<Outcome, Error> {
     let text = inputs.document("--pattern", test.pattern.as_deref().unwrap_or_default())?;
     let pattern = Pattern::parse(&text).map_err(|why| refused(&why, test.pattern.as_deref(), &text))?;
@@ -135,7 +136,7 @@ fn judge(pattern: &Pattern, event: &str) -> Verdict {
     }
 }
 
-/// Why a pattern is refused: the service's words, and what there is too much of if they say no more than that.
+/// Builds the error for an invalid pattern, with EventBridge's message and any limit that was exceeded.
 fn refused(why: &Invalid, argument: Option<&str>, text: &str) -> Error {
     let error =
         Error::Pattern { reason: why.to_string(), excess: why.excess().map(ToString::to_string).unwrap_or_default() };
@@ -158,10 +159,10 @@ async fn rules_of(bus: &str, desk: &Desk) -> Result<Vec<Rule>, Error> {
     .await
 }
 
-/// One event, all rules of a bus.
+/// Tests one event against all rules of a bus.
 async fn rules(bus: &str, test: &Test, desk: &mut Desk) -> Result<Outcome, Error> {
     let [event] = test.events.as_slice() else {
-        let problem = "the rules of a bus are tested against one event".to_owned();
+        let problem = "pass exactly one event with `--bus`".to_owned();
         return Err(Error::Argument { flag: "--event", problem });
     };
     let text = desk.inputs.document("--event", event)?;
@@ -185,7 +186,7 @@ async fn rules(bus: &str, test: &Test, desk: &mut Desk) -> Result<Outcome, Error
 
 async fn remote(test: &Test, desk: &mut Desk) -> Result<Outcome, Error> {
     let [event] = test.events.as_slice() else {
-        let problem = "the cluster tests one event at a time".to_owned();
+        let problem = "pass exactly one event with `--remote`".to_owned();
         return Err(Error::Argument { flag: "--event", problem });
     };
     let request = TestEventPatternRequest {

@@ -1,8 +1,8 @@
 //! `bascule policy`: create, list, show, delete, version, lint.
 //!
 //! In: ARNs, and documents from files.
-//! Out: managed policies with their versions, and what is wrong with a document.
-//! Never: a document changed on its way, or the cluster asked by `lint`.
+//! Out: managed policies with their versions, and lint results.
+//! Never: modifies a document before sending it, or contacts the cluster for `lint`.
 
 use std::path::PathBuf;
 
@@ -21,21 +21,21 @@ use crate::verbs::{Desk, Outcome, Reading, Writing, held, said, shown};
 pub mod lint;
 pub mod version;
 
-/// What to do with managed policies.
+/// The subcommands for managed policies.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
-    /// Create a policy, whose first version is in force
+    /// Create a policy; the document becomes its default version
     Create(Create),
-    /// List the shipped policies and the account's own
+    /// List built-in policies and the account's own
     List(List),
-    /// Show what a policy says, with all its versions
+    /// Show a policy and all its versions
     Show(Show),
     /// Delete a policy that is not attached, with its versions
     Delete(Delete),
-    /// Versions of a policy
+    /// Manage a policy's versions
     #[command(subcommand)]
     Version(version::Verb),
-    /// Check a policy document of any kind without asking the cluster
+    /// Check any kind of policy document offline
     #[command(after_help = lint::AFTER)]
     Lint(lint::Lint),
 }
@@ -43,46 +43,46 @@ pub enum Verb {
 /// The policy to create.
 #[derive(Debug, Args)]
 pub struct Create {
-    /// Name, 1 to 128 of `A-Za-z0-9_+=,.@-`
+    /// Name, 1 to 128 characters from `A-Za-z0-9_+=,.@-`
     name: String,
-    /// File with an identity policy, `-` for the standard input
+    /// File with an identity policy, or `-` for stdin
     #[arg(long, value_name = "FILE")]
     document: PathBuf,
-    /// Path, between two `/`; it never changes [default: /]
+    /// Path, starting and ending with `/`; cannot be changed later [default: /]
     #[arg(long, default_value = "", hide_default_value = true)]
     path: String,
-    /// Description, at most 1,000 characters; it never changes
+    /// Description, at most 1,000 characters; cannot be changed later
     #[arg(long, default_value = "", hide_default_value = true)]
     description: String,
     #[command(flatten)]
     writing: Writing,
 }
 
-/// Whose policies to list.
+/// The set of policies to list.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Scope {
-    /// The shipped ones and the account's own.
+    /// Built-in policies and the account's own.
     All,
-    /// The account's own.
+    /// Only the account's own policies.
     Own,
-    /// The shipped ones.
+    /// Only built-in policies.
     Shipped,
 }
 
 /// Which policies to list.
 #[derive(Debug, Args)]
 pub struct List {
-    /// Whose
+    /// Which policies to list
     #[arg(long, default_value = "all")]
     scope: Scope,
     #[command(flatten)]
     reading: Reading,
 }
 
-/// The policy to look at.
+/// The policy to show.
 #[derive(Debug, Args)]
 pub struct Show {
-    /// ARN; `BasculePublisher` is short for the shipped policy of that name
+    /// Policy ARN, or the name of a built-in policy such as `BasculePublisher`
     arn: String,
     #[command(flatten)]
     reading: Reading,
@@ -97,10 +97,10 @@ pub struct Delete {
     writing: Writing,
 }
 
-/// Does it.
+/// Runs the subcommand.
 ///
 /// # Errors
-/// Why it could not.
+/// Fails if the input is invalid or an API call fails.
 pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
     match verb {
         Verb::Create(it) => create(it, desk).await,

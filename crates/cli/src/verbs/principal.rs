@@ -1,8 +1,8 @@
-//! What users and roles have in common on the command line: their names, what is attached to them, their inline policies and tags.
+//! The subcommands shared by users and roles: attached policies, inline policies and tags.
 //!
 //! In: arguments, and whether they are about a user or a role.
-//! Out: the change, told in the same words for both.
-//! Never: a call that only one of them has.
+//! Out: the same messages for users and roles.
+//! Never: makes a call that exists only for users or only for roles.
 
 use std::path::PathBuf;
 
@@ -17,20 +17,20 @@ use crate::verbs::{Desk, Outcome, Reading, Writing, said};
 
 pub mod calls;
 
-/// How the names of shipped identity policies begin.
+/// The name prefix of built-in identity policies.
 const SHIPPED: &str = "Bascule";
 
-/// Which to list.
+/// Which users or roles to list.
 #[derive(Debug, Args)]
 pub struct List {
-    /// Only those whose path begins so
+    /// List only entries whose path starts with this prefix
     #[arg(long, value_name = "PATH", default_value = "", hide_default_value = true)]
     pub path_prefix: String,
     #[command(flatten)]
     pub reading: Reading,
 }
 
-/// The one to look at.
+/// The user or role to show.
 #[derive(Debug, Args)]
 pub struct Show {
     /// Name
@@ -39,7 +39,7 @@ pub struct Show {
     pub reading: Reading,
 }
 
-/// The one to delete, or whose sessions end.
+/// The user or role to delete, or the role whose sessions to revoke.
 #[derive(Debug, Args)]
 pub struct Named {
     /// Name
@@ -53,7 +53,7 @@ pub struct Named {
 pub struct Attachment {
     /// Name
     pub name: String,
-    /// ARN of the policy; `BasculePublisher` is short for the shipped policy of that name
+    /// Policy ARN, or the name of a built-in policy such as `BasculePublisher`
     pub policy: String,
     #[command(flatten)]
     pub writing: Writing,
@@ -64,10 +64,10 @@ pub struct Attachment {
 pub struct PutPolicy {
     /// Name
     pub name: String,
-    /// Name of the inline policy, 1 to 128 of `A-Za-z0-9_+=,.@-`
+    /// Name of the inline policy, 1 to 128 characters from `A-Za-z0-9_+=,.@-`
     #[arg(long, value_name = "NAME")]
     pub policy_name: String,
-    /// File with an identity policy, `-` for the standard input
+    /// File with an identity policy, or `-` for stdin
     #[arg(long, value_name = "FILE")]
     pub document: PathBuf,
     #[command(flatten)]
@@ -110,10 +110,10 @@ pub struct Untag {
     pub writing: Writing,
 }
 
-/// The ARN of a managed policy that is given by it, or by the name of a shipped one, which begins with `Bascule`.
+/// Returns the ARN of a managed policy, given its ARN or the name of a built-in policy.
 ///
 /// # Errors
-/// [`Error::Argument`].
+/// Fails with [`Error::Argument`].
 pub fn policy_arn(flag: &'static str, text: &str) -> Result<String, Error> {
     if text.starts_with("arn:") {
         return Ok(text.to_owned());
@@ -122,15 +122,16 @@ pub fn policy_arn(flag: &'static str, text: &str) -> Result<String, Error> {
         return Ok(format!("arn:aws:iam::aws:policy/{text}"));
     }
     let problem = format!(
-        "`{text}` is neither an ARN nor the name of a shipped policy, which begins with `{SHIPPED}`; `bascule policy list` shows both"
+        "`{text}` is neither an ARN nor a built-in policy name (those start with `{SHIPPED}`); see `bascule \
+         policy list`"
     );
     Err(Error::Argument { flag, problem })
 }
 
-/// The boundary that is given, as [`policy_arn`] has it; empty for none.
+/// Resolves `--boundary` with [`policy_arn`]. Empty means no boundary.
 ///
 /// # Errors
-/// [`Error::Argument`].
+/// Fails with [`Error::Argument`].
 pub fn boundary(text: &str) -> Result<String, Error> {
     if text.is_empty() { Ok(String::new()) } else { policy_arn("--boundary", text) }
 }
@@ -139,7 +140,7 @@ impl Principal {
     /// Attaches a managed policy, and says how to detach it.
     ///
     /// # Errors
-    /// Why it could not.
+    /// Fails if the input is invalid or an API call fails.
     pub async fn run_attach(self, it: Attachment, desk: &mut Desk) -> Result<Outcome, Error> {
         let policy = policy_arn("POLICY", &it.policy)?;
         let control_index = self.attach(&desk.dial.link().await?, &it.writing, &it.name, &policy).await?;
@@ -149,7 +150,7 @@ impl Principal {
     /// Detaches a managed policy, and says how to attach it.
     ///
     /// # Errors
-    /// Why it could not.
+    /// Fails if the input is invalid or an API call fails.
     pub async fn run_detach(self, it: Attachment, desk: &mut Desk) -> Result<Outcome, Error> {
         let policy = policy_arn("POLICY", &it.policy)?;
         let control_index = self.detach(&desk.dial.link().await?, &it.writing, &it.name, &policy).await?;
@@ -165,7 +166,7 @@ impl Principal {
     /// Sets an inline policy.
     ///
     /// # Errors
-    /// Why it could not.
+    /// Fails if the input is invalid or an API call fails.
     pub async fn run_put_policy(self, it: PutPolicy, desk: &mut Desk) -> Result<Outcome, Error> {
         let document = desk.inputs.policy("--document", &it.document)?;
         let link = desk.dial.link().await?;
@@ -179,7 +180,7 @@ impl Principal {
     /// Deletes an inline policy.
     ///
     /// # Errors
-    /// Why it could not.
+    /// Fails if the input is invalid or an API call fails.
     pub async fn run_delete_policy(self, it: DeletePolicy, desk: &mut Desk) -> Result<Outcome, Error> {
         let link = desk.dial.link().await?;
         let control_index = self.delete_policy(&link, &it.writing, &it.name, &it.policy_name).await?;
@@ -190,7 +191,7 @@ impl Principal {
     /// Sets tags.
     ///
     /// # Errors
-    /// Why it could not.
+    /// Fails if the input is invalid or an API call fails.
     pub async fn run_tag(self, it: Tag, desk: &mut Desk) -> Result<Outcome, Error> {
         let tags = named("--tag", &it.tags)?;
         let control_index = self.tag(&desk.dial.link().await?, &it.writing, &it.name, tags).await?;
@@ -200,7 +201,7 @@ impl Principal {
     /// Removes tags.
     ///
     /// # Errors
-    /// Why it could not.
+    /// Fails if the input is invalid or an API call fails.
     pub async fn run_untag(self, it: Untag, desk: &mut Desk) -> Result<Outcome, Error> {
         let control_index = self.untag(&desk.dial.link().await?, &it.writing, &it.name, it.keys.clone()).await?;
         let json = Record::new().items("TagKeys", it.keys.into_iter().map(Item::Text).collect());

@@ -2,8 +2,8 @@
 //! policy.
 //!
 //! In: names, settings, receipt handles.
-//! Out: queues and how full they are, messages, what became of each handle.
-//! Never: a message deleted that was neither named by its handle nor, under `--delete`, written out before.
+//! Out: queues with message counts, messages, and the result for each receipt handle.
+//! Never: deletes an individual message unless its handle was given or `--delete` has already printed it.
 
 use bascule_api::v1::{
     CreateQueueRequest, DeleteQueueRequest, DescribeQueueRequest, ListQueuesRequest, RedrivePolicy, UpdateQueueRequest,
@@ -22,44 +22,44 @@ pub mod policy;
 pub mod subscribe;
 pub mod written;
 
-/// What to do with queues.
+/// The subcommands for queues.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
     /// Create a queue
     Create(Create),
-    /// Change how long a queue hides and keeps messages, and how much it takes
+    /// Update a queue's visibility timeout, retention period or size limits
     Update(Update),
     /// List the account's queues
     List(List),
-    /// Show what a queue is and how full
+    /// Show a queue's settings and message counts
     Describe(Describe),
     /// Delete a queue with its messages
     Delete(Delete),
-    /// Delete every message of a queue, received or not
+    /// Delete all messages in a queue, including in-flight ones
     Purge(messages::Purge),
-    /// Receive messages and hide them until their visibility timeout ends
+    /// Receive messages and hide them until their visibility timeout expires
     Receive(messages::Receive),
-    /// Follow a queue and write messages as they come, until Ctrl-C
+    /// Print a queue's messages as they arrive, until Ctrl-C
     ///
-    /// As with `receive`, what is written is hidden until its visibility timeout ends. With `--delete` it is deleted once it is
-    /// written and flushed.
+    /// As with `receive`, a printed message is hidden until its visibility timeout expires. With `--delete`, each
+    /// message is deleted after it has been written and flushed.
     ///
-    /// Without `--delete` it only looks. What was looked at comes again when its timeout ends, here or to another consumer, and each
-    /// look counts as a receive: a queue with a redrive policy moves a message away after so many, which is said on the standard error
-    /// first. So each message is shown once: it ends when one comes again, after `--count` messages, or after 100,000.
+    /// Without `--delete`, messages return to the queue when their timeout expires. Viewing a message counts as a
+    /// receive, so a redrive policy may move it to the dead-letter queue; the command warns about this on stderr. Each
+    /// message is shown once: the command exits when a message repeats, after `--count` messages, or after 100,000.
     ///
-    /// Up to 20 messages are received ahead, and with `--count` never more in all than that. What was received and not written when the
-    /// command ends, for whatever reason, is given back at once; that receive counts all the same. Where giving back fails, it comes
-    /// again when its timeout ends. Ctrl-C or SIGTERM ends the command in order, a second one at once.
+    /// Up to 20 messages are prefetched, but never more than `--count` in total. On exit, messages that were not
+    /// printed are released immediately, though they still count as received. If releasing fails, they return when
+    /// their timeout expires. Ctrl-C or SIGTERM exits gracefully; a second signal exits immediately.
     ///
-    /// A connection that breaks is opened again, as often as it takes. `-o json` and `-o jsonl` write one object on a line, `-o yaml`
-    /// documents that `---` sets apart.
+    /// The command reconnects whenever the connection breaks. `-o json` and `-o jsonl` print one object per line;
+    /// `-o yaml` prints documents separated by `---`.
     Subscribe(subscribe::Subscribe),
-    /// Delete received messages for good
+    /// Permanently delete received messages
     DeleteMessage(messages::Delete),
-    /// Move the end of a message's visibility timeout
+    /// Change a received message's visibility timeout
     ChangeVisibility(messages::Change),
-    /// The resource policy of a queue: who may do what with it, beside what their own policies allow
+    /// Manage a queue's resource policy, which applies in addition to callers' own policies
     #[command(subcommand)]
     Policy(policy::Verb),
 }
@@ -67,7 +67,7 @@ pub enum Verb {
 /// The queue to create.
 #[derive(Debug, Args)]
 pub struct Create {
-    /// Name, 1 to 80 of `-_A-Za-z0-9`
+    /// Name, 1 to 80 characters from `-_A-Za-z0-9`
     name: String,
     /// How long a received message is hidden, 0 to 43,200 seconds [default: 30]
     #[arg(long, value_name = "SECONDS")]
@@ -75,27 +75,27 @@ pub struct Create {
     /// How long a message is kept, 60 to 1,209,600 seconds [default: 345,600]
     #[arg(long, value_name = "SECONDS")]
     message_retention: Option<u32>,
-    /// Queue for messages that were received too often
+    /// Dead-letter queue for messages that were received too often
     #[arg(long, value_name = "ARN", requires = "max_receive_count")]
     redrive_arn: Option<String>,
-    /// Receives after which a message goes there, 1 to 1,000
+    /// Number of receives after which a message moves to the dead-letter queue, 1 to 1,000
     #[arg(long, value_name = "COUNT", requires = "redrive_arn")]
     max_receive_count: Option<u32>,
-    /// How many messages it takes; what is sent to a full queue is tried again, and becomes a dead letter in the end [default: as many as
-    /// come]
+    /// Maximum number of messages; deliveries to a full queue are retried and eventually become dead letters [default:
+    /// unlimited]
     #[arg(long, value_name = "COUNT", default_value_t = 0, hide_default_value = true)]
     max_messages: u64,
-    /// How many bytes of messages it takes, such as `500MiB` [default: as many as come]
+    /// Maximum total size of messages, such as `500MiB` [default: unlimited]
     #[arg(long, value_name = "SIZE", value_parser = bytes, default_value = "0", hide_default_value = true)]
     max_bytes: u64,
-    /// Key that wraps the queue's data key [default: the cluster's own]
+    /// Key that wraps the queue's data key [default: the cluster's key]
     #[arg(long, value_name = "KEY", default_value = "", hide_default_value = true)]
     kms_key_identifier: String,
     #[command(flatten)]
     writing: Writing,
 }
 
-/// What to change of a queue.
+/// The queue settings to update.
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("change").required(true).multiple(true)
     .args(["visibility_timeout", "message_retention", "max_messages", "max_bytes"]))]
@@ -108,33 +108,33 @@ pub struct Update {
     /// How long a message is kept, 60 to 1,209,600 seconds
     #[arg(long, value_name = "SECONDS")]
     message_retention: Option<u32>,
-    /// How many messages it takes, 0 for as many as come; messages that are there stay
+    /// Maximum number of messages, or 0 for unlimited; existing messages are kept
     #[arg(long, value_name = "COUNT")]
     max_messages: Option<u64>,
-    /// How many bytes of messages it takes, such as `500MiB`, 0 for as many as come; messages that are there stay
+    /// Maximum total size of messages, such as `500MiB`, or 0 for unlimited; existing messages are kept
     #[arg(long, value_name = "SIZE", value_parser = bytes)]
     max_bytes: Option<u64>,
     #[command(flatten)]
     writing: Writing,
 }
 
-/// A size with or without a unit.
+/// Parses a size with an optional unit.
 fn bytes(text: &str) -> Result<u64, String> {
     bascule_model::size::read(text)
-        .ok_or_else(|| "it must be a whole number, with or without KiB, MiB, GiB or TiB".to_owned())
+        .ok_or_else(|| "expected a whole number, optionally followed by KiB, MiB, GiB or TiB".to_owned())
 }
 
 /// Which queues to list.
 #[derive(Debug, Args)]
 pub struct List {
-    /// Only names that begin so
+    /// List only names that start with this prefix
     #[arg(long, default_value = "", hide_default_value = true)]
     prefix: String,
     #[command(flatten)]
     reading: Reading,
 }
 
-/// The queue to look at.
+/// The queue to show.
 #[derive(Debug, Args)]
 pub struct Describe {
     /// Name or ARN
@@ -152,10 +152,10 @@ pub struct Delete {
     writing: Writing,
 }
 
-/// Does it.
+/// Runs the subcommand.
 ///
 /// # Errors
-/// Why it could not.
+/// Fails if the input is invalid or an API call fails.
 pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
     match verb {
         Verb::Create(create) => self::create(create, desk).await,

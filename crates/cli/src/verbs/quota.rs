@@ -1,4 +1,4 @@
-//! `bascule quota`: describe and update what an account may have.
+//! `bascule quota`: shows and updates per-account quotas.
 
 use bascule_api::admin::v1::{DescribeQuotasRequest, UpdateQuotasRequest};
 use clap::{ArgGroup, Args, Subcommand};
@@ -9,12 +9,12 @@ use crate::output::View;
 use crate::output::record::Record;
 use crate::verbs::{Desk, Outcome, Reading, Writing, shown};
 
-/// What to do with quotas.
+/// The subcommands for quotas.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
     /// Show the quotas and their defaults
     Describe(Reading),
-    /// Change quotas; what is not named stays as it is
+    /// Update quotas; omitted quotas stay unchanged
     Update(Update),
 }
 
@@ -24,35 +24,35 @@ pub enum Verb {
     "rules_per_event_bus", "targets_per_rule", "connections_per_account", "api_destinations_per_account",
     "queues_per_account", "event_pattern_characters"]))]
 pub struct Update {
-    /// Buses of the account
+    /// Maximum buses per account
     #[arg(long, value_name = "COUNT")]
     event_buses_per_account: Option<u32>,
-    /// Rules of each bus
+    /// Maximum rules per bus
     #[arg(long, value_name = "COUNT")]
     rules_per_event_bus: Option<u32>,
-    /// Targets of each rule
+    /// Maximum targets per rule
     #[arg(long, value_name = "COUNT")]
     targets_per_rule: Option<u32>,
-    /// Connections of the account
+    /// Maximum connections per account
     #[arg(long, value_name = "COUNT")]
     connections_per_account: Option<u32>,
-    /// API destinations of the account
+    /// Maximum API destinations per account
     #[arg(long, value_name = "COUNT")]
     api_destinations_per_account: Option<u32>,
-    /// Queues of the account
+    /// Maximum queues per account
     #[arg(long, value_name = "COUNT")]
     queues_per_account: Option<u32>,
-    /// Characters of a pattern
+    /// Maximum characters in an event pattern
     #[arg(long, value_name = "COUNT")]
     event_pattern_characters: Option<u32>,
     #[command(flatten)]
     writing: Writing,
 }
 
-/// Does it.
+/// Runs the subcommand.
 ///
 /// # Errors
-/// Why it could not.
+/// Fails if the input is invalid or an API call fails.
 pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
     let link = desk.dial.link().await?;
     match verb {

@@ -1,10 +1,10 @@
-//! The commands of the kinds of resources that have one description: create, list, describe, update and delete, the same for all.
+//! A macro that generates the create, list, describe, update and delete commands of a resource type.
 //!
-//! In: for each kind its words, its calls and its flags.
-//! Out: its part of the command line, and the calls of the contract.
-//! Never: anything that is particular to one kind.
+//! In: the resource type's names, API calls and flags.
+//! Out: its subcommands and their implementation.
+//! Never: contains code specific to one resource type.
 
-/// A flag's value as a field of a request has it.
+/// Converts a flag's value to a request field.
 pub(super) trait Field<T> {
     /// The value of the field.
     fn field(self) -> T;
@@ -16,7 +16,7 @@ impl<T> Field<T> for T {
     }
 }
 
-/// A flag that is left out is a field that is not set.
+/// An omitted flag becomes an unset field.
 impl<T: Default> Field<T> for Option<T> {
     fn field(self) -> T {
         self.unwrap_or_default()
@@ -33,16 +33,16 @@ pub(super) fn with_default<T: Default + PartialEq>(value: T, default: T) -> T {
     if value == T::default() { default } else { value }
 }
 
-/// The operation of a request of this name.
+/// Derives the operation name from a request type's name.
 pub(super) fn operation(request: &'static str) -> &'static str {
     request.trim_end_matches("Request")
 }
 
-/// The commands of one kind, as `Verb` and `run`.
+/// Generates `Verb` and `run` for one resource type.
 ///
-/// `one` and `many` are what people call it, `calls` are the functions of its service with their requests, and `answers` the fields of
-/// their answers that hold it. `required` and `optional` are flags for what its owner says beside name and description, and `filters`
-/// what `list` chooses by, each with the field of the requests that it sets.
+/// `one` and `many` are the singular and plural names. `calls` lists the service methods with their request types, and
+/// `answers` the response fields that hold the resource. `required` and `optional` are the flags besides name and
+/// description, and `filters` the flags of `list`; each maps to a request field.
 ///
 /// It also defines `TYPE` for `plan`, `apply` and `export`; see `ResourceType` for `title`, `section` and `arn_type`. An optional field
 /// ends with `= VALUE` if the server's default is not zero or empty.
@@ -147,30 +147,30 @@ macro_rules! commands {
             }
         }
 
-        #[doc = concat!("What to do with ", $many, ".")]
+        #[doc = concat!("The subcommands for ", $many, ".")]
         #[derive(Debug, Subcommand)]
         pub enum Verb {
-            #[doc = "Creates one."]
+            #[doc = "Creates a resource."]
             #[command(about = concat!("Create ", $article, " ", $one))]
             Create(Create),
-            #[doc = "Lists them."]
+            #[doc = "Lists resources."]
             #[command(about = concat!("List the account's ", $many))]
             List(List),
-            #[doc = "Shows one."]
+            #[doc = "Shows a resource."]
             #[command(about = concat!("Show everything about ", $article, " ", $one))]
             Describe(Describe),
-            #[doc = "Changes one."]
-            #[command(about = concat!("Change ", $article, " ", $one, "; what is not named stays as it is"))]
+            #[doc = "Updates a resource."]
+            #[command(about = concat!("Update ", $article, " ", $one, "; omitted settings stay unchanged"))]
             Update(Update),
-            #[doc = "Deletes one."]
+            #[doc = "Deletes a resource."]
             #[command(about = concat!("Delete ", $article, " ", $one))]
             Delete(Delete),
         }
 
-        /// The one to create.
+        /// The resource to create.
         #[derive(Debug, Args)]
         pub struct Create {
-            /// Name, 1 to 64 of `.-_A-Za-z0-9`
+            /// Name, 1 to 64 characters from `.-_A-Za-z0-9`
             name: String,
             $($(#[$must_meta])+ $must: $must_type,)*
             $($(#[$may_meta])+ $may: Option<$may_type>,)*
@@ -181,10 +181,10 @@ macro_rules! commands {
             writing: Writing,
         }
 
-        /// Which to list.
+        /// Which resources to list.
         #[derive(Debug, Args)]
         pub struct List {
-            /// Only names that begin so
+            /// List only names that start with this prefix
             #[arg(long, default_value = "", hide_default_value = true)]
             prefix: String,
             $($(#[$filter_meta])+ #[arg(default_value = "", hide_default_value = true)] $filter: String,)*
@@ -192,7 +192,7 @@ macro_rules! commands {
             reading: Reading,
         }
 
-        /// The one to look at.
+        /// The resource to show.
         #[derive(Debug, Args)]
         pub struct Describe {
             /// Name
@@ -201,7 +201,7 @@ macro_rules! commands {
             reading: Reading,
         }
 
-        /// What to change.
+        /// The settings to update.
         #[derive(Debug, Args)]
         #[command(group = ArgGroup::new("change").required(true).multiple(true)
             .args([$(stringify!($must),)* $(stringify!($may),)* "description"]))]
@@ -217,7 +217,7 @@ macro_rules! commands {
             writing: Writing,
         }
 
-        /// The one to delete.
+        /// The resource to delete.
         #[derive(Debug, Args)]
         pub struct Delete {
             /// Name
@@ -226,10 +226,10 @@ macro_rules! commands {
             writing: Writing,
         }
 
-        /// Does it.
+        /// Runs the subcommand.
         ///
         /// # Errors
-        /// Why it could not.
+        /// Fails if the input is invalid or an API call fails.
         pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
             match verb {
                 Verb::Create(create) => self::create(create, desk).await,

@@ -1,9 +1,9 @@
 //! `bascule role`: create, list, show, update, delete, trust, attach, detach, put-policy, delete-policy, tag, untag, revoke-sessions,
 //! assume.
 //!
-//! In: names, documents, or the wish that rules may assume the role.
-//! Out: roles, and what became of them.
-//! Never: a trust policy that names a service without saying for whom, where that is known.
+//! In: names, policy documents, or `--for-rules`.
+//! Out: roles and the results of changing them.
+//! Never: generates a trust policy without source conditions when the source is known.
 
 use bascule_api::iam::v1::{
     CreateRoleRequest, DeleteRoleRequest, GetRoleRequest, ListRolesRequest, RevokeRoleSessionsRequest,
@@ -24,36 +24,36 @@ use crate::verbs::{Desk, Outcome, Writing, held, said, shown};
 pub mod assume;
 pub mod trust;
 
-/// What to do with roles.
+/// The subcommands for roles.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
-    /// Create a role: what users and rules act as for a while
+    /// Create a role, an identity that users and rules can assume temporarily
     Create(Create),
     /// List the account's roles
     List(List),
-    /// Show what a role is and what it holds
+    /// Show a role and its policies
     Show(Show),
-    /// Change a role; what is not named stays as it is
+    /// Update a role; omitted settings stay unchanged
     Update(Update),
     /// Delete a role with its inline policies
     Delete(Named),
-    /// Replace the policy that says who may assume a role; sessions that were given before go on
+    /// Replace a role's trust policy, which says who may assume it; existing sessions stay valid
     Trust(SetTrust),
     /// Attach a managed policy to a role
     Attach(Attachment),
     /// Detach a managed policy from a role
     Detach(Attachment),
-    /// Set an inline policy of a role, new or not
+    /// Create or replace an inline policy of a role
     PutPolicy(PutPolicy),
     /// Delete an inline policy of a role
     DeletePolicy(DeletePolicy),
-    /// Set tags of a role; those with other keys stay
+    /// Add or update tags on a role; other tags are kept
     Tag(Tag),
     /// Remove tags of a role
     Untag(Untag),
-    /// End every session of a role that was given until now
+    /// Revoke all existing sessions of a role
     RevokeSessions(Named),
-    /// Begin a session of a role, to act as it for a while
+    /// Start a temporary session to act as a role
     #[command(after_help = assume::AFTER)]
     Assume(assume::Assume),
 }
@@ -61,9 +61,9 @@ pub enum Verb {
 /// The role to create.
 #[derive(Debug, Args)]
 pub struct Create {
-    /// Name, 1 to 64 of `A-Za-z0-9_+=,.@-`
+    /// Name, 1 to 64 characters from `A-Za-z0-9_+=,.@-`
     name: String,
-    /// Path, between two `/`; it never changes [default: /]
+    /// Path, starting and ending with `/`; cannot be changed later [default: /]
     #[arg(long, default_value = "", hide_default_value = true)]
     path: String,
     /// Description, at most 1,000 characters
@@ -71,7 +71,7 @@ pub struct Create {
     description: String,
     #[command(flatten)]
     trust: Trust,
-    /// Longest session, 3,600 to 43,200 seconds [default: 3,600]
+    /// Maximum session duration, 3,600 to 43,200 seconds [default: 3,600]
     #[arg(long, value_name = "SECONDS")]
     max_session_seconds: Option<u32>,
     /// Managed policy that limits what the role may do
@@ -84,7 +84,7 @@ pub struct Create {
     writing: Writing,
 }
 
-/// What to change in a role.
+/// The role settings to update.
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("change").required(true).multiple(true).args(["description", "max_session_seconds", "boundary"]))]
 pub struct Update {
@@ -93,7 +93,7 @@ pub struct Update {
     /// Description, at most 1,000 characters; empty for none
     #[arg(long)]
     description: Option<String>,
-    /// Longest session, 3,600 to 43,200 seconds
+    /// Maximum session duration, 3,600 to 43,200 seconds
     #[arg(long, value_name = "SECONDS")]
     max_session_seconds: Option<u32>,
     /// Managed policy that limits what the role may do; empty for none
@@ -103,7 +103,7 @@ pub struct Update {
     writing: Writing,
 }
 
-/// Who may assume a role from now on.
+/// The role and its new trust policy.
 #[derive(Debug, Args)]
 pub struct SetTrust {
     /// Name
@@ -114,10 +114,10 @@ pub struct SetTrust {
     writing: Writing,
 }
 
-/// Does it.
+/// Runs the subcommand.
 ///
 /// # Errors
-/// Why it could not.
+/// Fails if the input is invalid or an API call fails.
 pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
     match verb {
         Verb::Create(it) => create(it, desk).await,

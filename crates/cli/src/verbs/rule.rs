@@ -15,31 +15,31 @@ use crate::output::{View, rule};
 use crate::verbs::pairs::named;
 use crate::verbs::{Desk, Outcome, Reading, Writing, held, said};
 
-/// What to do with rules.
+/// The subcommands for rules.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
-    /// Create a rule, or replace it whole; its targets stay
+    /// Create or fully replace a rule; its targets are kept
     Put(Put),
     /// List the rules of a bus
     List(List),
     /// Show everything about a rule
     Describe(Describe),
-    /// Let a rule match again
+    /// Enable a rule
     Enable(Change),
-    /// Stop a rule from matching
+    /// Disable a rule, so that it matches no events
     Disable(Change),
     /// Delete a rule that has no targets
     Delete(Delete),
 }
 
-/// Whether a rule matches.
+/// The state of a rule.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum State {
-    /// Matches.
+    /// The rule matches events.
     Enabled,
-    /// Matches nothing.
+    /// The rule matches no events.
     Disabled,
-    /// Matches read-only management events of AWS CloudTrail too.
+    /// The rule also matches read-only AWS CloudTrail management events.
     EnabledWithAllCloudtrailManagementEvents,
 }
 
@@ -47,18 +47,18 @@ pub enum State {
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("trigger").required(true).multiple(true).args(["pattern", "schedule"]))]
 pub struct Put {
-    /// Name, 1 to 64 of `.-_A-Za-z0-9`
+    /// Name, 1 to 64 characters from `.-_A-Za-z0-9`
     name: String,
     /// Name or ARN of the bus
     #[arg(long, default_value = "default")]
     bus: String,
-    /// Event pattern: JSON, `@FILE`, or `-` for the standard input
+    /// Event pattern: JSON, `@FILE`, or `-` for stdin
     #[arg(long, value_name = "JSON")]
     pattern: Option<String>,
     /// Schedule: `rate(…)` or `cron(…)`
     #[arg(long, value_name = "EXPRESSION")]
     schedule: Option<String>,
-    /// Whether it matches
+    /// State of the rule
     #[arg(long, default_value = "enabled")]
     state: State,
     /// Description, at most 512 characters
@@ -67,7 +67,7 @@ pub struct Put {
     /// Role for targets without a role of their own
     #[arg(long, value_name = "ARN", default_value = "", hide_default_value = true)]
     role_arn: String,
-    /// Tag of a new rule; may be repeated
+    /// Tag to set if the rule is new; may be repeated
     #[arg(long = "tag", value_name = "KEY=VALUE")]
     tags: Vec<String>,
     #[command(flatten)]
@@ -80,14 +80,14 @@ pub struct List {
     /// Name or ARN of the bus
     #[arg(long, default_value = "default")]
     bus: String,
-    /// Only names that begin so
+    /// List only names that start with this prefix
     #[arg(long, default_value = "", hide_default_value = true)]
     prefix: String,
     #[command(flatten)]
     reading: Reading,
 }
 
-/// The rule to look at.
+/// The rule to show.
 #[derive(Debug, Args)]
 pub struct Describe {
     /// Name
@@ -116,15 +116,15 @@ pub struct Change {
 pub struct Delete {
     #[command(flatten)]
     rule: Change,
-    /// Delete it although a service owns it
+    /// Delete the rule even if a service manages it
     #[arg(long)]
     force: bool,
 }
 
-/// Does it.
+/// Runs the subcommand.
 ///
 /// # Errors
-/// Why it could not.
+/// Fails if the input is invalid or an API call fails.
 pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
     match verb {
         Verb::Put(put) => self::put(put, desk).await,

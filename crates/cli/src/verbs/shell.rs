@@ -1,4 +1,4 @@
-//! `bascule completion` and `bascule man`: what shells and `man` want to know of the command line; asks nobody.
+//! `bascule completion` and `bascule man`: generate shell completions and man pages offline.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -12,7 +12,7 @@ use crate::output::record::Record;
 use crate::output::{Part, View};
 use crate::verbs::Outcome;
 
-/// A shell that can complete.
+/// A supported shell.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Shell {
     /// `source <(bascule completion bash)`.
@@ -23,7 +23,7 @@ pub enum Shell {
     Fish,
 }
 
-/// The shell to complete in.
+/// The shell to generate completions for.
 #[derive(Debug, Args)]
 pub struct Completion {
     /// Shell
@@ -33,15 +33,15 @@ pub struct Completion {
 /// The pages to write.
 #[derive(Debug, Args)]
 pub struct Man {
-    /// Noun and verb whose page is printed, such as `rule put` [default: the page of the command itself]
+    /// Subcommand whose page to print, such as `rule put` [default: the main page]
     #[arg(conflicts_with = "dir")]
     words: Vec<String>,
-    /// Folder for all pages, one for each noun and verb; it is created if it is not there
+    /// Write the pages of all subcommands to this folder, creating it if needed
     #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
 }
 
-/// The script that completes command lines.
+/// Generates the completion script.
 pub fn completion(completion: &Completion) -> Outcome {
     let mut script = Vec::new();
     let mut command = Arguments::command();
@@ -54,19 +54,19 @@ pub fn completion(completion: &Completion) -> Outcome {
     raw("Script", &script)
 }
 
-/// One man page, or all of them.
+/// Prints one man page, or writes all of them.
 ///
 /// # Errors
-/// A folder that cannot be written, words that are no verb.
+/// Fails if the folder cannot be written or the subcommand does not exist.
 pub fn man(man: &Man) -> Result<Outcome, Error> {
-    // The folder's page has the names and the options of every command in it, since it is built as a whole.
+    // Build the whole command tree, so that each page has the full command name and the global options.
     let mut command = Arguments::command();
     command.build();
     let Some(dir) = &man.dir else {
         let mut found = &command;
         for word in &man.words {
             found = found.find_subcommand(word).ok_or_else(|| {
-                let problem = format!("there is no verb `{}`; `bascule --help` lists the nouns", man.words.join(" "));
+                let problem = format!("unknown command `{}`; see `bascule --help`", man.words.join(" "));
                 Error::Argument { flag: "WORDS", problem }
             })?;
         }

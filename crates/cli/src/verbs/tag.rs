@@ -10,18 +10,18 @@ use crate::output::record::{Item, Record};
 use crate::verbs::pairs::named;
 use crate::verbs::{Desk, Outcome, Reading, Writing, said};
 
-/// What to do with tags.
+/// The subcommands for tags.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
     /// List the tags of a bus, rule or API destination
     List(List),
-    /// Set tags; those with other keys stay
+    /// Add or update tags; other tags are kept
     Set(Set),
     /// Remove tags
     Remove(Remove),
 }
 
-/// Whose tags to list.
+/// The resource whose tags are listed.
 #[derive(Debug, Args)]
 pub struct List {
     /// ARN of the bus, rule or API destination
@@ -54,10 +54,10 @@ pub struct Remove {
     writing: Writing,
 }
 
-/// Does it.
+/// Runs the subcommand.
 ///
 /// # Errors
-/// Why it could not.
+/// Fails if the input is invalid or an API call fails.
 pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
     match verb {
         Verb::List(list) => {

@@ -1,8 +1,8 @@
 //! `bascule target`: put, list, remove, rules.
 //!
 //! In: a target as flags, or targets as a file with EventBridge's names.
-//! Out: targets, rules that have one, what became of each entry.
-//! Never: a default written where nothing was said, or a parameter's value in an error.
+//! Out: targets, the rules that use a target, and the result of each entry.
+//! Never: fills in defaults for omitted settings, or puts a parameter's value in an error.
 
 use std::path::PathBuf;
 
@@ -22,16 +22,16 @@ use crate::verbs::{Desk, Outcome, Reading, Writing};
 
 pub mod file;
 
-/// What to do with targets.
+/// The subcommands for targets.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
-    /// Add a target to a rule or, with `--file`, several; those with the same id are replaced
+    /// Add a target to a rule, or several with `--file`; replaces existing targets with the same id
     Put(Box<Put>),
     /// List the targets of a rule
     List(List),
     /// Remove targets from a rule; their pending deliveries are cancelled
     Remove(Remove),
-    /// List the names of a bus's rules that have a target
+    /// List the rules of a bus that use a given target
     Rules(Rules),
 }
 
@@ -44,19 +44,19 @@ pub struct Put {
     /// Name or ARN of the bus
     #[arg(long, default_value = "default")]
     bus: String,
-    /// Id within the rule, 1 to 64 of `.-_A-Za-z0-9`
+    /// Id within the rule, 1 to 64 characters from `.-_A-Za-z0-9`
     #[arg(long, required_unless_present = "file")]
     id: Option<String>,
-    /// What to invoke: a queue, an API destination …
+    /// ARN of the target, such as a queue or an API destination
     #[arg(long, required_unless_present = "file")]
     arn: Option<String>,
-    /// Role that the delivery is made as
+    /// Role to assume for deliveries
     #[arg(long, value_name = "ARN", default_value = "", hide_default_value = true)]
     role_arn: String,
-    /// Attempts after the first one, 0 to 185
+    /// Maximum number of retries, 0 to 185
     #[arg(long, value_name = "COUNT")]
     max_retry_attempts: Option<u32>,
-    /// Age at which an event is given up, 60 to 86,400 seconds
+    /// Stop retrying when the event is this old, 60 to 86,400 seconds
     #[arg(long, value_name = "SECONDS")]
     max_event_age_seconds: Option<u32>,
     /// Queue for events that could not be delivered
@@ -68,23 +68,24 @@ pub struct Put {
     /// Query parameter of the HTTP request, `NAME=VALUE`; may be repeated
     #[arg(long = "query", value_name = "NAME=VALUE")]
     queries: Vec<String>,
-    /// Value for the next `*` of the endpoint; may be repeated
+    /// Value for the next `*` in the API destination's URL; may be repeated
     #[arg(long = "path-value", value_name = "VALUE")]
     path_values: Vec<String>,
-    /// What is sent instead of the event: JSON, `@FILE`, or `-` for the standard input
+    /// Constant to send instead of the event: JSON, `@FILE`, or `-` for stdin
     #[arg(long, value_name = "JSON")]
     input: Option<String>,
-    /// Part of the event that is sent, such as `$.detail`
+    /// Send only this part of the event, such as `$.detail`
     #[arg(long, value_name = "PATH", conflicts_with = "input")]
     input_path: Option<String>,
-    /// What is made of the event, with `<variable>` in it: text, `@FILE`, or `-` for the standard input
+    /// Template for the payload, with `<variable>` placeholders: text, `@FILE`, or `-` for stdin
     #[arg(long, value_name = "TEMPLATE", conflicts_with_all = ["input", "input_path"])]
     input_template: Option<String>,
     /// Variable of the template and its path, `NAME=$.detail.id`; may be repeated
     #[arg(long = "input-variable", value_name = "NAME=PATH", requires = "input_template")]
     input_variables: Vec<String>,
-    /// File with the targets as JSON, `-` for the standard input: a list, or an object with `Targets`, of Id, Arn,
-    /// RoleArn, RetryPolicy, DeadLetterConfig, HttpParameters, Input, InputPath and InputTransformer, as `target list -o json` prints them
+    /// JSON file of targets, or `-` for stdin: a list, or an object with `Targets` as printed by `target list -o json`.
+    /// Target fields: Id, Arn, RoleArn, RetryPolicy, DeadLetterConfig, HttpParameters, Input, InputPath,
+    /// InputTransformer
     #[arg(long, value_name = "FILE", conflicts_with_all = ["id", "arn", "role_arn", "max_retry_attempts",
         "max_event_age_seconds", "dead_letter_arn", "headers", "queries", "path_values", "input",
         "input_path", "input_template"])]
@@ -93,7 +94,7 @@ pub struct Put {
     writing: Writing,
 }
 
-/// Whose targets to list.
+/// The rule whose targets are listed.
 #[derive(Debug, Args)]
 pub struct List {
     /// Name of the rule
@@ -118,7 +119,7 @@ pub struct Remove {
     /// Id of a target; may be repeated
     #[arg(long = "id", value_name = "ID", required = true)]
     ids: Vec<String>,
-    /// Remove them although a service owns the rule
+    /// Remove the targets even if a service manages the rule
     #[arg(long)]
     force: bool,
     #[command(flatten)]
@@ -128,7 +129,7 @@ pub struct Remove {
 /// The target to look for.
 #[derive(Debug, Args)]
 pub struct Rules {
-    /// What is invoked
+    /// ARN of the target
     #[arg(long)]
     arn: String,
     /// Name or ARN of the bus
@@ -138,10 +139,10 @@ pub struct Rules {
     reading: Reading,
 }
 
-/// Does it.
+/// Runs the subcommand.
 ///
 /// # Errors
-/// Why it could not.
+/// Fails if the input is invalid or an API call fails.
 pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
     match verb {
         Verb::Put(put) => self::put(*put, desk).await,
@@ -152,7 +153,7 @@ pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
 }
 
 impl Put {
-    /// The request's targets; absent settings stay absent, so that the cluster's defaults hold.
+    /// Builds the request's targets. Omitted settings stay unset, so that the cluster's defaults apply.
     fn targets(&self, inputs: &mut Inputs) -> Result<Vec<Target>, Error> {
         if let Some(path) = &self.file {
             return file::read(inputs, path);
@@ -222,7 +223,7 @@ async fn remove(remove: Remove, desk: &mut Desk) -> Result<Outcome, Error> {
     Ok(Outcome::of_entries(view, answer.failed_entries.len()))
 }
 
-/// The words for what was done, or would be.
+/// Prefixes `word` with "would be" for a validate-only call.
 fn done(writing: &Writing, word: &str) -> String {
     match writing.validate_only {
         true => format!("would be {word}"),

@@ -1,4 +1,4 @@
-//! Each verb against a cluster in this process: what it asks for, what people read, and how it ends.
+//! Tests of each command's requests, output and exit code against an in-process mock cluster.
 
 use std::io::{self, Cursor};
 use std::pin::Pin;
@@ -24,7 +24,7 @@ mod iam;
 mod session;
 pub mod snapshots;
 
-/// Runs a command line with this standard input: what people read, the exit code, and what the server was asked.
+/// Runs a command line with the given stdin. Returns the output, the exit code and the requests sent.
 pub async fn run_line(line: &str, stdin: &str) -> (String, u8, Vec<String>) {
     let words = std::iter::once("bascule").chain(line.split(' '));
     let arguments = Arguments::try_parse_from(words).unwrap();
@@ -34,7 +34,7 @@ pub async fn run_line(line: &str, stdin: &str) -> (String, u8, Vec<String>) {
     (written + &out, exit, seen)
 }
 
-/// Runs a command in this environment: how it ended, what the server was asked, and what it wrote while it ran.
+/// Runs a command in the given environment. Returns its result, the requests sent and its streamed output.
 pub async fn run_parsed(
     arguments: Arguments,
     stdin: &str,
@@ -45,7 +45,7 @@ pub async fn run_parsed(
     (ended, seen, out.text())
 }
 
-/// Runs a command that writes on these papers, the standard output and error.
+/// Runs a command with the given stdout and stderr buffers.
 pub async fn run_on(
     (out, aside): (&Paper, &Paper),
     arguments: Arguments,
@@ -74,11 +74,11 @@ pub async fn run_on(
     (ended, seen)
 }
 
-/// What was written while a command ran.
+/// Captures a command's streamed output.
 #[derive(Debug, Clone)]
 pub struct Paper {
     written: Arc<Mutex<Vec<u8>>>,
-    /// Bytes that there is room for.
+    /// The capacity in bytes.
     room: usize,
 }
 
@@ -89,17 +89,17 @@ impl Default for Paper {
 }
 
 impl Paper {
-    /// Paper with room for so many bytes: then the disk is full.
+    /// A buffer that reports a full disk once its capacity is reached.
     pub fn of(room: usize) -> Self {
         Self { written: Arc::default(), room }
     }
 
-    /// All of it.
+    /// Returns the captured text.
     pub fn text(&self) -> String {
         String::from_utf8(self.written.lock().unwrap().clone()).unwrap()
     }
 
-    /// The way to write on it.
+    /// Returns a writer to this buffer.
     pub fn outlet(&self) -> Outlet {
         Box::new(self.clone())
     }
@@ -124,7 +124,7 @@ impl AsyncWrite for Paper {
     }
 }
 
-/// What is written of a command's end, to the standard output or error, and its exit code.
+/// Renders a command's result or error, and returns it with the exit code.
 pub fn told(ended: Result<Outcome, Error>, format: Format) -> (String, u8) {
     let mut out = Vec::new();
     let (exit, trouble) = match ended {
@@ -140,7 +140,8 @@ pub fn told(ended: Result<Outcome, Error>, format: Format) -> (String, u8) {
     (String::from_utf8(out).unwrap(), exit as u8)
 }
 
-/// Each row: a line, parts of the last request, the first line of the answer. All end well.
+/// Each row has a command line, expected parts of the last request, and the first output line. Every command must
+/// succeed.
 async fn check(rows: &[(&str, &[&str], &str)]) {
     for (line, asked, answer) in rows {
         let (out, exit, seen) = run_line(line, "hunter2\n").await;
@@ -151,7 +152,7 @@ async fn check(rows: &[(&str, &[&str], &str)]) {
             assert!(last.contains(part), "{line}: `{part}` is not in {last}");
         }
         assert!(!last.contains("hunter2") && !out.contains("hunter2"), "{line}: {last} {out}");
-        // Every write has a name, so that it may be repeated.
+        // Every write needs a request id to be safe to retry.
         assert!(!last.contains("request_id: \"\""), "{line}: {last}");
     }
 }
@@ -292,17 +293,21 @@ async fn what_does_not_end_well_has_its_exit_code() {
         ("event get gone", 3, "error: GetEvent was refused for the event `gone` (RESOURCE_NOT_FOUND)"),
         ("rule delete busy", 3, "error: DeleteRule was refused for the rule `busy` (RULE_HAS_TARGETS)"),
         ("bus describe hidden", 3, "error: DescribeEventBus was refused (RESOURCE_NOT_FOUND)"),
-        ("bus describe none", 3, "error: the answer to DescribeEventBus lacks `event_bus` (ANSWER_INVALID)"),
-        ("event put --source s --detail-type t --detail {}", 3, "error: PutEvents failed on the way (NOT_OURS)"),
+        ("bus describe none", 3, "error: the response to DescribeEventBus is missing `event_bus` (ANSWER_INVALID)"),
+        (
+            "event put --source s --detail-type t --detail {}",
+            3,
+            "error: PutEvents failed with a transport error (NOT_OURS)",
+        ),
         (
             "target put --rule r --id i --arn a --header h",
             2,
-            "error: `--header`: the form is `NAME=VALUE` (ARGUMENT_INVALID)",
+            "error: `--header`: expected `NAME=VALUE` (ARGUMENT_INVALID)",
         ),
         (
             "pattern test --remote --pattern - --event -",
             2,
-            "error: `--event` wants to read the standard input, which another argument has read (STDIN_TAKEN)",
+            "error: `--event` cannot read stdin, because another argument has already read it (STDIN_TAKEN)",
         ),
     ];
     for (line, expected, first) in rows {
@@ -312,7 +317,7 @@ async fn what_does_not_end_well_has_its_exit_code() {
     }
 }
 
-/// An error's text without the request id, which is made up anew each time.
+/// Removes the random request id from an error message.
 fn without_request(text: &str) -> String {
     match (text.find(", request "), text.find(")\n")) {
         (Some(from), Some(to)) if from < to => format!("{}{}", &text[..from], &text[to..]),
@@ -325,9 +330,9 @@ async fn what_is_not_there_is_not_deleted_and_one_is_told_where_to_look() {
     let (out, exit, seen) = run_line("queue delete gone", "").await;
     assert_eq!(
         without_request(&out),
-        "error: DeleteQueue was refused for the queue `gone` (RESOURCE_NOT_FOUND)\n\
-         \x20 why: queue `gone` does not exist\n\
-         \x20 hint: `bascule queue list` shows what is there; you may also lack the right to see it\n"
+        "error: DeleteQueue was refused for the queue `gone` (RESOURCE_NOT_FOUND)\n\x20 why: queue `gone` \
+         does not exist\n\x20 hint: check the name with `bascule queue list`; you may also lack permission to \
+         see it\n"
     );
     assert_eq!((exit, seen.len()), (3, 1));
 }
@@ -338,14 +343,14 @@ async fn a_lost_answer_to_a_write_says_how_to_repeat_it() {
         (
             "queue delete slow --request-id r7",
             5,
-            "repeat it with `--request-id r7` within 10 minutes: it is then done once at most",
+            "retry with `--request-id r7` within 10 minutes, so that the change is applied at most once",
         ),
         (
             "queue delete slow --validate-only",
             4,
-            "check that the cluster runs and accepts the certificate of the context",
+            "check that the cluster is running and accepts the context's certificate",
         ),
-        ("queue delete-message q --receipt-handle lost", 5, "repeat it: done twice it is as if it were done once"),
+        ("queue delete-message q --receipt-handle lost", 5, "run the command again; it is safe to repeat"),
     ];
     for (line, expected, hint) in rows {
         let (out, exit, _) = run_line(line, "").await;
@@ -389,10 +394,10 @@ async fn files_and_pipes_are_read() {
     assert!(seen[1].contains("[\"h11\", \"h12\"]"), "{seen:?}");
     let (out, exit, seen) =
         run_line("queue delete-message q --receipt-handle-file -", &format!("{handles}lost\n")).await;
-    assert!(out.starts_with("10 deleted, 0 failed, 3 without an answer\nerror: DeleteMessage was refused"), "{out}");
-    // A deletion may be made again, so that it was tried more than once.
+    assert!(out.starts_with("10 deleted, 0 failed, 3 without a response\nerror: DeleteMessage was refused"), "{out}");
+    // Deletions are safe to repeat, so the call was retried.
     assert_eq!((exit, seen.len() > 2), (5, true));
     let (out, exit, seen) = run_line("queue delete-message q --receipt-handle-file -", "\n").await;
-    assert!(out.starts_with("error: `--receipt-handle-file`: there is no handle in it"), "{out}");
+    assert!(out.starts_with("error: `--receipt-handle-file`: the file contains no receipt handles"), "{out}");
     assert_eq!((exit, seen.len()), (2, 0));
 }

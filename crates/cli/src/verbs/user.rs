@@ -16,37 +16,37 @@ use crate::verbs::principal::{
 };
 use crate::verbs::{Desk, Outcome, Writing, held, said, shown};
 
-/// What to do with users.
+/// The subcommands for users.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
-    /// Create a user: a service that calls with a certificate of its own
+    /// Create a user, the identity of a service with its own client certificate
     Create(Create),
     /// List the account's users
     List(List),
-    /// Show what a user is and what it holds
+    /// Show a user and its policies
     Show(Show),
-    /// Change a user; what is not named stays as it is
+    /// Update a user; omitted settings stay unchanged
     Update(Update),
-    /// Delete a user with its inline policies; its identities are free again
+    /// Delete a user and its inline policies; its certificate identities can then be reused
     Delete(Named),
-    /// What certificates say that a user calls
+    /// Manage the certificate identities that map to a user
     #[command(subcommand)]
     Identity(Identity),
     /// Attach a managed policy to a user
     Attach(Attachment),
     /// Detach a managed policy from a user
     Detach(Attachment),
-    /// Set an inline policy of a user, new or not
+    /// Create or replace an inline policy of a user
     PutPolicy(PutPolicy),
     /// Delete an inline policy of a user
     DeletePolicy(DeletePolicy),
-    /// Set tags of a user; those with other keys stay
+    /// Add or update tags on a user; other tags are kept
     Tag(Tag),
     /// Remove tags of a user
     Untag(Untag),
 }
 
-/// What to do with identities.
+/// The subcommands for identities.
 #[derive(Debug, Subcommand)]
 pub enum Identity {
     /// Replace all identities of a user
@@ -56,15 +56,15 @@ pub enum Identity {
 /// The user to create.
 #[derive(Debug, Args)]
 pub struct Create {
-    /// Name, 1 to 64 of `A-Za-z0-9_+=,.@-`
+    /// Name, 1 to 64 characters from `A-Za-z0-9_+=,.@-`
     name: String,
-    /// Path, between two `/`; it never changes [default: /]
+    /// Path, starting and ending with `/`; cannot be changed later [default: /]
     #[arg(long, default_value = "", hide_default_value = true)]
     path: String,
     /// Description, at most 1,000 characters
     #[arg(long, default_value = "", hide_default_value = true)]
     description: String,
-    /// What a certificate says that it calls: a SPIFFE id, `dns:NAME` or `uri:URI`; may be repeated, up to 5 times
+    /// Certificate identity that maps to this user: a SPIFFE id, `dns:NAME` or `uri:URI`; may be given up to 5 times
     #[arg(long = "identity", value_name = "ID")]
     identities: Vec<String>,
     /// Managed policy that limits what the user may do
@@ -73,15 +73,14 @@ pub struct Create {
     /// Tag; may be repeated
     #[arg(long = "tag", value_name = "KEY=VALUE")]
     tags: Vec<String>,
-    /// Managed policy to attach once the user is created; may be repeated; `BasculePublisher` is short for the shipped policy of that
-    /// name
+    /// Managed policy to attach: an ARN, or the name of a built-in policy such as `BasculePublisher`; may be repeated
     #[arg(long = "attach", value_name = "ARN")]
     attach: Vec<String>,
     #[command(flatten)]
     writing: Writing,
 }
 
-/// What to change in a user.
+/// The user settings to update.
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("change").required(true).multiple(true).args(["description", "boundary"]))]
 pub struct Update {
@@ -97,7 +96,7 @@ pub struct Update {
     writing: Writing,
 }
 
-/// The identities that a user has from now on.
+/// The user and its new identities.
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("identity").required(true).args(["identities", "none"]))]
 pub struct SetIdentities {
@@ -106,17 +105,17 @@ pub struct SetIdentities {
     /// A SPIFFE id, `dns:NAME` or `uri:URI`; may be repeated, up to 5 times
     #[arg(long = "identity", value_name = "ID")]
     identities: Vec<String>,
-    /// None: nobody calls as this user
+    /// Remove all identities, so that no certificate maps to this user
     #[arg(long)]
     none: bool,
     #[command(flatten)]
     writing: Writing,
 }
 
-/// Does it.
+/// Runs the subcommand.
 ///
 /// # Errors
-/// Why it could not.
+/// Fails if the input is invalid or an API call fails.
 pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
     match verb {
         Verb::Create(it) => create(it, desk).await,
@@ -171,7 +170,7 @@ async fn create(create: Create, desk: &mut Desk) -> Result<Outcome, Error> {
     let (mut user, mut control_index, mut trouble) = (answer.user, answer.control_index, None);
     let mut text = said(&create.writing, "user", &create.name, "created");
     if create.writing.validate_only && !policies.is_empty() {
-        text.push_str("; whether policies can be attached to it is known only when it is there");
+        text.push_str("; the policy attachments were not validated, because the user does not exist yet");
     }
     for policy in policies.iter().filter(|_| !create.writing.validate_only) {
         match Principal::User.attach(&link, &Writing::default(), &create.name, policy).await {

@@ -1,4 +1,4 @@
-//! `bascule whoami`: as whom the caller calls; and names of the caller's account made whole.
+//! `bascule whoami`, and the expansion of short names to ARNs in the caller's account.
 
 use bascule_api::error::Error as Failure;
 use bascule_api::iam::v1::GetCallerIdentityRequest;
@@ -10,26 +10,26 @@ use crate::link::{Link, ask};
 use crate::output::session;
 use crate::verbs::{Desk, Outcome};
 
-/// What is said at the end of the help.
-pub const AFTER: &str =
-    "Everybody may ask this, whatever policies say. `Problem` says why the caller may do nothing else.";
+/// The text shown after the help.
+pub const AFTER: &str = "This command needs no permissions. If your identity cannot make any other call, the `Problem` field \
+     explains why.";
 
-/// Asks who calls.
+/// Shows the caller's identity.
 ///
 /// # Errors
-/// Why it could not.
+/// Fails if the input is invalid or an API call fails.
 pub async fn run(desk: &mut Desk) -> Result<Outcome, Error> {
     let link = desk.dial.link().await?;
     let answer = ask!(link, sessions.get_caller_identity, GetCallerIdentityRequest {}).await?;
-    // Scripts ask this to see whether they have access.
+    // Scripts use the exit code to check whether they have access.
     let exit = if answer.problem.is_empty() { Exit::Done } else { Exit::Refused };
     Ok(Outcome { exit, ..Outcome::done(session::caller(&answer)) })
 }
 
-/// The ARN of `resource`, such as `role/deploy`, in the caller's own account, which the cluster is asked for.
+/// Looks up the caller's account and returns the ARN of `resource`, such as `role/deploy`, in it.
 ///
 /// # Errors
-/// [`Error::AccountUnknown`] if the caller is no principal, or may not ask, as in older clusters.
+/// Fails with [`Error::AccountUnknown`] if the caller maps to no principal, or if an older cluster denies the lookup.
 pub async fn own(link: &Link, resource: &str) -> Result<String, Error> {
     let asked = ask!(link, sessions.get_caller_identity, GetCallerIdentityRequest {}).await;
     let answer = asked.map_err(|error| {

@@ -1,4 +1,4 @@
-//! `issue`: a certificate for a caller of the cluster, from its own authority, with what that caller needs to connect.
+//! `basculed issue`: writes a client certificate from the cluster CA, plus the files that the client needs to connect.
 
 use std::path::PathBuf;
 
@@ -20,26 +20,26 @@ use crate::limits::LEAF_VALID_SECONDS;
 
 const CERTIFICATE: &str = "client.pem";
 const KEY: &str = "client.key";
-/// What identities of nodes begin with; those are not issued for callers.
+/// The identity prefix reserved for nodes. Clients cannot use it.
 const NODES: &str = "node";
 
-/// Whose certificate.
+/// The subject of a client certificate.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Whose {
     /// `spiffe://<cluster id>/<name>`.
     Name(String),
-    /// This DNS name, and no URI.
+    /// A DNS name, without a URI.
     Dns(String),
 }
 
-/// What to issue.
+/// A request for a client certificate.
 #[derive(Debug, Clone)]
 pub struct Wish {
-    /// For whom.
+    /// The certificate's subject.
     pub whose: Whose,
-    /// For how long.
+    /// The certificate's lifetime.
     pub valid_seconds: i64,
-    /// The folder for it.
+    /// The output directory.
     pub out: PathBuf,
     /// The endpoint for the context file, if it differs from the configured one.
     pub endpoint: Option<String>,
@@ -47,11 +47,11 @@ pub struct Wish {
     pub node_arguments: Vec<String>,
 }
 
-/// Issues it; gives what to do next.
+/// Issues the certificate and returns the next steps to print.
 ///
 /// # Errors
-/// [`Error::NotIssued`] for a name or a time that is none, [`Error::Present`] with nothing issued where a file of it is,
-/// [`Error::File`], [`Error::Pki`].
+/// Fails with [`Error::NotIssued`] if the name or lifetime is invalid, [`Error::Present`] if an output file exists
+/// (nothing is issued), [`Error::File`] or [`Error::Pki`].
 pub fn issue(
     settings: &Settings,
     cluster: ClusterId,
@@ -63,7 +63,7 @@ pub fn issue(
     let (leaf, identity) = match &wish.whose {
         Whose::Name(name) => {
             if name == NODES || name.starts_with(&format!("{NODES}/")) {
-                return Err(refused(format!("`{name}` is a node's name")));
+                return Err(refused(format!("the name `{name}` is reserved for nodes; choose another name")));
             }
             let id = SpiffeId::parse(&format!("spiffe://{cluster}/{name}")).map_err(|why| refused(why.to_string()))?;
             let identity = id.as_str().to_owned();
@@ -72,13 +72,13 @@ pub fn issue(
         Whose::Dns(name) => (Leaf::Named(name.clone()), format!("dns:{name}")),
     };
     if !(1..=LEAF_VALID_SECONDS).contains(&wish.valid_seconds) {
-        return Err(refused(format!("it may be valid for 1s to {}d", LEAF_VALID_SECONDS / 86_400)));
+        return Err(refused(format!("`--valid` must be between 1s and {}d", LEAF_VALID_SECONDS / 86_400)));
     }
     let office = Office::open(&settings.tls.folder, clock, entropy)?;
     let span = validity(clock, wish.valid_seconds);
     let authority = inventory::of_pem(office.authority.certificate_pem())?;
     if authority.iter().any(|facts| facts.not_after_unix_s < span.not_after_unix_s) {
-        return Err(refused("it would be valid for longer than its authority".to_owned()));
+        return Err(refused("the certificate would expire after the cluster CA; use a shorter `--valid`".to_owned()));
     }
     let at = |name: &str| wish.out.join(name);
     let files = [CERTIFICATE, KEY, AUTHORITY, CONTEXT].map(at);

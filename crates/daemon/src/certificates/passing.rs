@@ -1,4 +1,4 @@
-//! What `revoke` says about the other nodes: it asks the running node whether it has told them.
+//! Lets `basculed revoke` ask the running node whether a revocation has reached the other nodes.
 
 use std::io;
 use std::net::SocketAddr;
@@ -10,48 +10,50 @@ use bascule_pki::revoked::hex;
 use crate::health;
 use crate::limits::{PASS_ON_LIMIT_MS, PASS_ON_LOOK_MS};
 
-/// What the node's answer means.
+/// The revocation status that the running node reports.
 #[derive(Debug, PartialEq, Eq)]
 enum Answer {
-    /// Every node refuses it.
+    /// Every node rejects the certificate.
     Everywhere,
-    /// Only this one does, until something is done.
+    /// Only this node rejects the certificate until the operator acts.
     Here(String),
-    /// Not yet.
+    /// The revocation has not reached the other nodes yet.
     Waits(String),
-    /// No node of this build answers there.
+    /// No compatible node responds at the address.
     Unreachable,
 }
 
-/// Asks the node that answers at `address` until it has told the others of the certificate, and gives what is to be said.
+/// Polls the node at `address` until the revocation has reached the other nodes or the wait times out. Returns the
+/// message to print.
 pub fn passed_on(address: SocketAddr, serial: &[u8]) -> String {
     let serial = hex(serial);
     if address.port() == 0 {
         return format!(
-            "The running node refuses it within five seconds and tells the other nodes. `bascule certificate list` shows it once all \
-             refuse it: see that {serial} is there."
+            "The running node will reject the certificate within five seconds and notify the other nodes. To \
+             confirm, check that `bascule certificate list` shows {serial}."
         );
     }
     let mut why = String::new();
     for _ in 0..PASS_ON_LIMIT_MS / PASS_ON_LOOK_MS {
         match read(health::get(address, &format!("/revoked/{serial}"))) {
-            Answer::Everywhere => return "Every node refuses it within five seconds.".to_owned(),
-            Answer::Here(why) => return format!("It holds on this node only: {why}."),
+            Answer::Everywhere => return "Every node will reject the certificate within five seconds.".to_owned(),
+            Answer::Here(why) => return format!("The revocation applies to this node only: {why}."),
             Answer::Unreachable => return unreachable_node(address, &serial),
             Answer::Waits(now) => why = now,
         }
         thread::sleep(Duration::from_millis(PASS_ON_LOOK_MS));
     }
     format!(
-        "This node refuses it within five seconds. The others do not know yet: {why}. It keeps trying. `bascule certificate list` \
-         shows {serial} once all refuse it."
+        "This node will reject the certificate within five seconds. The other nodes have not been notified \
+         yet: {why}. This node keeps retrying. To confirm, check that `bascule certificate list` shows \
+         {serial}."
     )
 }
 
 fn unreachable_node(address: SocketAddr, serial: &str) -> String {
     format!(
-        "No node answers on {address} (listen.admin). This one refuses the certificate as soon as it runs, and tells the others then. To \
-         revoke it on all nodes now: bascule certificate revoke {serial}"
+        "No node responds on {address} (listen.admin). When this node starts, it will reject the certificate \
+         and notify the other nodes. To revoke it on all nodes now: bascule certificate revoke {serial}"
     )
 }
 
@@ -76,7 +78,7 @@ mod tests {
     #[test]
     fn answers_of_the_node_are_read() {
         for (answer, expected) in [
-            ("HTTP/1.0 200 OK\r\n\r\nevery node refuses it\n", Answer::Everywhere),
+            ("HTTP/1.0 200 OK\r\n\r\nrevoked on all nodes\n", Answer::Everywhere),
             ("HTTP/1.0 409 Conflict\r\na: b\r\n\r\nan upgrade\n", Answer::Here("an upgrade".to_owned())),
             ("HTTP/1.0 503 Service Unavailable\r\n\r\nno lead\n", Answer::Waits("no lead".to_owned())),
             ("HTTP/1.0 404 Not Found\r\n\r\n", Answer::Unreachable),
@@ -94,7 +96,7 @@ mod tests {
         let address = socket.local_addr().unwrap();
         drop(socket);
         let said = passed_on(address, &[0x4a, 1]);
-        assert!(said.contains("tells the others then") && said.ends_with("bascule certificate revoke 4a01"), "{said}");
+        assert!(said.contains("When this node starts") && said.ends_with("bascule certificate revoke 4a01"), "{said}");
         assert!(passed_on("127.0.0.1:0".parse().unwrap(), &[0x4a, 1]).contains("bascule certificate list"));
     }
 }

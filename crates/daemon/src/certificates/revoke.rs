@@ -1,8 +1,8 @@
-//! The list of what the cluster's own authority has revoked, as a file in each node's folder of certificates: `revoke` puts a serial
-//! number on it, `renew` and the running node sign it anew.
+//! Maintains the cluster CA's revocation list file on each node. `revoke` adds serial numbers; `renew` and the running
+//! node re-sign the list.
 //!
-//! It is how a revocation outlives a restart, and how `revoke` tells the running node of one. Everybody who writes it holds a lock
-//! meanwhile, so that nobody's serial number is lost.
+//! The file keeps revocations across restarts and passes them from `revoke` to the running node. Writers hold a lock so
+//! that concurrent updates are not lost.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -19,7 +19,7 @@ use crate::error::{Error, file};
 use crate::folder;
 use crate::limits::{LIST_VALID_SECONDS, PEM_LIMIT_BYTES};
 
-/// What to revoke.
+/// Selects the certificate to revoke.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Which {
     /// The certificate with this serial number, in hexadecimal.
@@ -28,25 +28,26 @@ pub enum Which {
     Certificate(PathBuf),
 }
 
-/// What was put on the list.
+/// The result of revoking a certificate.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Revoked {
-    /// Its serial number.
+    /// The certificate's serial number.
     pub serial: Vec<u8>,
-    /// Whether it stood there before.
+    /// Whether the certificate was already revoked.
     pub again: bool,
 }
 
-/// Puts it on the list of this node.
+/// Adds a certificate to this node's revocation list.
 ///
 /// # Errors
-/// [`Error::NotIssued`] for what is no serial number, holds no certificate, or one of another authority; [`Error::File`],
-/// [`Error::Pki`].
+/// Fails with [`Error::NotIssued`] if the serial number is invalid or the file has no certificate from the cluster CA,
+/// and otherwise with [`Error::File`] or [`Error::Pki`].
 pub fn revoke(settings: &Settings, which: &Which, clock: &dyn Clock, entropy: &dyn Entropy) -> Result<Revoked, Error> {
     let own = settings.tls.folder.join(AUTHORITY);
     let serial = match which {
         Which::Serial(text) => {
-            let refused = || Error::NotIssued { why: format!("`{}` is no serial number", text.escape_default()) };
+            let refused =
+                || Error::NotIssued { why: format!("`{}` is not a hexadecimal serial number", text.escape_default()) };
             parse_serial(text).ok_or_else(refused)?
         }
         Which::Certificate(path) => read_certificate(path, &own)?,
@@ -56,7 +57,7 @@ pub fn revoke(settings: &Settings, which: &Which, clock: &dyn Clock, entropy: &d
     Ok(Revoked { again: listed.is_some_and(|listed| listed.added == 0), serial })
 }
 
-/// The serial number of the first certificate in a file, which must be of the cluster's own authority.
+/// Returns the serial number of the first certificate in a file. The cluster CA must have issued it.
 fn read_certificate(path: &Path, own: &Path) -> Result<Vec<u8>, Error> {
     let refused = |why: &str| Error::NotIssued { why: format!("`{}` {why}", path.display()) };
     let size = fs::metadata(path).map_err(file("read", path))?.len();
@@ -65,15 +66,15 @@ fn read_certificate(path: &Path, own: &Path) -> Result<Vec<u8>, Error> {
     }
     let text = bascule_pki::pem::read(path).map_err(file("read", path))?;
     if inventory::of_pem(&text)?.is_empty() {
-        return Err(refused("holds no certificate"));
+        return Err(refused("contains no certificate"));
     }
     let issuance = inventory::issuance(&text)?;
     let own = bascule_pki::pem::read(own).map_err(file("read", own))?;
     let own = inventory::of_pem(&own)?.into_iter().next().map(|facts| facts.subject).unwrap_or_default();
     if issuance.issuer != own {
         let why = format!(
-            "was issued by `{}`, and not by the cluster's own authority (`{own}`): revoke it there, and put that authority's \
-             list into `tls.crls`",
+            "was issued by `{}`, not by the cluster CA (`{own}`): revoke it at its issuer, and add the \
+             issuer's revocation list to `tls.crls`",
             issuance.issuer.escape_default()
         );
         return Err(refused(&why));
@@ -81,42 +82,42 @@ fn read_certificate(path: &Path, own: &Path) -> Result<Vec<u8>, Error> {
     Ok(issuance.serial)
 }
 
-/// When a list is signed anew that says nothing new.
+/// When to re-sign a revocation list that has no new entries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Sign {
-    /// In any case.
+    /// Always re-sign.
     Always,
-    /// Once half of its time is over.
+    /// Re-sign once half of the list's lifetime has passed.
     IfDue,
 }
 
-/// A list as it is now.
+/// The state of the revocation list after an update.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Listed {
-    /// How many were not on it before.
+    /// The number of serial numbers added.
     pub added: usize,
-    /// All that are on it.
+    /// All serial numbers on the list.
     pub serials: BTreeSet<Vec<u8>>,
-    /// When it is to be signed anew, in seconds since the Unix epoch.
+    /// When the list is due to be re-signed, in seconds since the Unix epoch.
     pub due_unix_s: i64,
 }
 
 impl Office<'_> {
-    /// Signs the list anew, if there is one.
+    /// Re-signs the revocation list, if it exists.
     ///
     /// # Errors
-    /// [`Error::File`], [`Error::Pki`].
+    /// Fails with [`Error::File`] or [`Error::Pki`].
     pub fn renew_list(&self) -> Result<bool, Error> {
         self.list([], Sign::Always).map(|list| list.is_some())
     }
 
-    /// Puts these serial numbers on the list, beside those that are there; none is ever taken off. None where there is no list and
-    /// nothing to put on one.
+    /// Adds serial numbers to the revocation list; entries are never removed. Returns `None` if there is no list and
+    /// nothing to add.
     ///
     /// # Errors
-    /// [`Error::File`], [`Error::Pki`]; then the old list stands.
+    /// Fails with [`Error::File`] or [`Error::Pki`], leaving the old list in place.
     pub fn list(&self, more: impl IntoIterator<Item = Vec<u8>>, sign: Sign) -> Result<Option<Listed>, Error> {
-        // Let go of when it is dropped.
+        // The lock is released on drop.
         let _lock = lock(&self.folder)?;
         let known = read(&self.folder)?;
         let until = known.as_ref().map_or(0, |list| list.until_unix_s);
@@ -141,17 +142,18 @@ impl Office<'_> {
     }
 }
 
-/// From when on a list that ends then is signed anew.
+/// Returns when a list that expires at `until_unix_s` is due to be re-signed.
 #[must_use]
 pub const fn due(until_unix_s: i64) -> i64 {
     until_unix_s.saturating_sub(LIST_VALID_SECONDS / 2)
 }
 
-/// What Linux answers where a file system has no such locks: NFS wants the file open for writing (`EBADF`), or has no lock service
-/// (`ENOLCK`).
+/// Linux error numbers that mean locking is unavailable: NFS requires the file to be open for writing (`EBADF`) or has
+/// no lock service (`ENOLCK`).
 const NO_LOCKS: [i32; 2] = [9, 37];
 
-/// Keeps other writers of the list away until it is dropped. A file system that knows no locks has to do without.
+/// Locks out other writers of the list until the returned file is dropped. Continues without a lock if the file system
+/// does not support locking.
 fn lock(folder: &Path) -> Result<File, Error> {
     let path = folder.join(AUTHORITY);
     let opened = File::open(&path).map_err(file("read", &path))?;
@@ -163,10 +165,10 @@ fn lock(folder: &Path) -> Result<File, Error> {
     }
 }
 
-/// The list that is in force; none where nothing was ever revoked.
+/// Reads the current revocation list, or returns `None` if nothing was ever revoked.
 ///
 /// # Errors
-/// [`Error::File`], [`Error::Pki`]: one that cannot be read must not be replaced by one that knows less.
+/// Fails if the list is unreadable or invalid. Treating it as empty would lose revocations on the next write.
 pub fn read(folder: &Path) -> Result<Option<ListFacts>, Error> {
     let path = own_crl(folder);
     match bascule_pki::pem::read(&path) {
@@ -176,9 +178,9 @@ pub fn read(folder: &Path) -> Result<Option<ListFacts>, Error> {
     }
 }
 
-/// What `revoke` says it did.
+/// Formats the result line of `basculed revoke`.
 #[must_use]
 pub fn did(revoked: &Revoked) -> String {
-    let did = if revoked.again { "was revoked already" } else { "is revoked" };
+    let did = if revoked.again { "was already revoked" } else { "is revoked" };
     format!("{} {did}", hex(&revoked.serial))
 }

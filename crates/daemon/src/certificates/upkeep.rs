@@ -1,9 +1,9 @@
-//! Certificates of the cluster's own authority that a node renews by itself, long before they end: its own, and the operator's where
-//! it lies beside them with its key.
+//! Automatically renews the node's certificates from the cluster CA well before they expire. The operator certificate
+//! is included if its key is in the same directory.
 //!
-//! In: the files of the certificates, the time.
-//! Out: new files, which listeners read by themselves; what could not be renewed, until when it holds, and what to do.
-//! Never: a certificate that is revoked or of another authority renewed, or a file replaced that cannot be read.
+//! In: the certificate files, the current time.
+//! Out: new files, which listeners reload automatically; the expiry and a suggested fix for each failed renewal.
+//! Never: renews a certificate that is revoked or from another CA, or replaces an unreadable file.
 
 use std::path::Path;
 
@@ -23,37 +23,37 @@ use crate::config::settings::Tls;
 use crate::error::Error;
 use crate::limits::RENEW_LIFE_PART;
 
-/// Whose certificates.
+/// Renews the certificates of one node.
 pub struct Keeper<'a> {
-    /// Where they lie.
+    /// The TLS settings, including the certificate directory.
     pub tls: &'a Tls,
     /// The cluster.
     pub cluster: ClusterId,
     /// The node.
     pub node: NodeId,
-    /// Time.
+    /// The clock.
     pub clock: &'a dyn Clock,
-    /// Chance.
+    /// The source of randomness.
     pub entropy: &'a dyn Entropy,
 }
 
 /// What a certificate is for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Purpose {
-    /// It issues the others.
+    /// The CA certificate, which signs the others.
     Authority,
-    /// Peers know the node by it.
+    /// Identifies the node to its peers.
     Node,
-    /// Callers know the node by it.
+    /// Identifies the node to API clients.
     Server,
-    /// The operator calls with it.
+    /// Identifies the operator to the API.
     Operator,
-    /// No certificate, but the list of those that are revoked.
+    /// The revocation list, which expires like a certificate.
     List,
 }
 
 impl Purpose {
-    /// As people call it, and the label of figures.
+    /// Returns the name used in messages and metric labels.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -66,32 +66,32 @@ impl Purpose {
     }
 }
 
-/// A certificate as it is after a look.
+/// The status of a certificate after a renewal check.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Kept {
-    /// What it is for.
+    /// The certificate's purpose.
     pub purpose: Purpose,
-    /// Whom it names.
+    /// The identity in the certificate.
     pub identity: String,
-    /// Its serial number.
+    /// The serial number.
     pub serial: Vec<u8>,
-    /// Its last valid second.
+    /// The last valid second, since the Unix epoch.
     pub until_unix_s: i64,
-    /// Why it is due and was not renewed.
+    /// The reason why a due renewal failed, if it did.
     pub trouble: Option<String>,
 }
 
-/// What a look found and did.
+/// The result of a renewal check.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Report {
     /// Every certificate that could be read.
     pub kept: Vec<Kept>,
-    /// What was renewed.
+    /// The certificates that were renewed.
     pub renewed: Vec<Purpose>,
 }
 
-/// Whether a certificate is to be renewed now: when a third of its life is left, or when it has not begun, since a clock that was
-/// wrong when it was issued is right again.
+/// Returns whether a certificate needs renewal: less than a third of its lifetime remains, or it is not valid yet
+/// because the clock was ahead when it was issued.
 #[must_use]
 pub const fn is_due(facts: &Facts, now_unix_s: i64) -> bool {
     let life = facts.not_after_unix_s.saturating_sub(facts.not_before_unix_s);
@@ -100,7 +100,7 @@ pub const fn is_due(facts: &Facts, now_unix_s: i64) -> bool {
 }
 
 impl Keeper<'_> {
-    /// Looks at each certificate and renews what is due. `is_revoked` is asked for serial numbers.
+    /// Checks each certificate and renews those that are due. `is_revoked` takes a serial number.
     pub fn look(&self, is_revoked: impl Fn(&[u8]) -> bool) -> Report {
         let mut report = Report::default();
         let Ok(Some((authority, facts))) = self.read(AUTHORITY) else { return report };
@@ -109,7 +109,7 @@ impl Keeper<'_> {
             identity: facts.subject.clone(),
             serial: authority.serial,
             until_unix_s: facts.not_after_unix_s,
-            // Nobody renews it: whoever is to trust the next one must be given it.
+            // The CA is never renewed automatically, because a new CA must be distributed to everything that trusts it.
             trouble: None,
         });
         for (purpose, certificate, key) in self.own() {
@@ -122,7 +122,7 @@ impl Keeper<'_> {
                 trouble: None,
             };
             let due = is_due(&facts, now_unix_s(self.clock)) || self.is_half_renewed(certificate, key);
-            // What another authority issued, it renews.
+            // Certificates from another CA must be renewed by that CA.
             if due && issuance.issuer == report.kept[0].identity {
                 match self.renew(purpose, &kept.identity, is_revoked(&kept.serial)) {
                     Ok(()) => {
@@ -140,7 +140,7 @@ impl Keeper<'_> {
         report
     }
 
-    /// Signs the list of what is revoked anew in time. It is needed where the operator has configured others beside it.
+    /// Re-signs the revocation list before it expires. A current list is required when `tls.crls` is set.
     fn sign_list(&self, report: &mut Report) {
         let Ok(Some(list)) = revoke::read(&self.tls.folder) else { return };
         if now_unix_s(self.clock) < revoke::due(list.until_unix_s) {
@@ -161,7 +161,7 @@ impl Keeper<'_> {
         }
     }
 
-    /// The certificates that are there to be renewed, with their keys. The operator's is left alone once its key was taken elsewhere.
+    /// Returns the certificate and key files to renew. Skips the operator certificate if its key has been moved away.
     fn own(&self) -> Vec<(Purpose, &'static str, &'static str)> {
         let mut own = vec![(Purpose::Node, NODE, NODE_KEY)];
         if !self.tls.foreign {
@@ -173,14 +173,16 @@ impl Keeper<'_> {
         own
     }
 
-    /// The first certificate of a file; none where there is none. One that cannot be read is whoever's who loads it.
+    /// Reads the first certificate in a file. Returns `None` if the file is missing or unreadable; the code that loads
+    /// it reports that.
     fn read(&self, name: &str) -> Result<Option<(Issuance, Facts)>, Error> {
         let Ok(text) = bascule_pki::pem::read(self.tls.folder.join(name)) else { return Ok(None) };
         let facts = inventory::of_pem(&text)?.into_iter().next();
         Ok(facts.map(|facts| inventory::issuance(&text).map(|issuance| (issuance, facts))).transpose()?)
     }
 
-    /// Whether the key is another certificate's: a renewal replaces both files, one after the other, and may have been cut short.
+    /// Returns whether the key does not match the certificate, which happens if a renewal is interrupted between the
+    /// two files.
     fn is_half_renewed(&self, certificate: &str, key: &str) -> bool {
         let at = |name: &str| self.tls.folder.join(name);
         let (Ok(text), Ok(key)) = (bascule_pki::pem::read(at(certificate)), PrivateKey::read(&at(key))) else {
@@ -189,10 +191,11 @@ impl Keeper<'_> {
         secret::belongs(&key, &text).is_ok_and(|belongs| !belongs)
     }
 
-    /// Renews one of them, or says why not, and what to do. The operator stays who it is, whatever the configuration names today.
+    /// Renews one certificate, or returns the reason and a suggested fix. The operator certificate keeps its identity
+    /// even if the configuration has changed.
     fn renew(&self, purpose: Purpose, identity: &str, is_revoked: bool) -> Result<(), String> {
         if is_revoked {
-            return Err("it is revoked: if it is wanted again, run `basculed renew`".to_owned());
+            return Err("the certificate is revoked; run `basculed renew` if you need a replacement".to_owned());
         }
         let renewed = Office::open(&self.tls.folder, self.clock, self.entropy).and_then(|office| match purpose {
             Purpose::Authority | Purpose::List => Ok(()),
@@ -204,16 +207,20 @@ impl Keeper<'_> {
     }
 }
 
-/// Why nothing could be issued, and what to do.
+/// Formats a renewal error with a suggested fix.
 fn advised(error: &Error) -> String {
-    format!("{}: see that the daemon can read authority.key there and write the folder", error.chain())
+    format!(
+        "{}: make sure that the daemon can read authority.key and write to the certificate directory",
+        error.chain()
+    )
 }
 
 impl Report {
-    /// Says in the log what was renewed, and what was not and must be; `said` is what was said before, so that it is said once.
+    /// Logs renewals and renewal failures. The last argument tracks failures already logged, so that each is logged
+    /// once.
     pub fn tell(&self, folder: &Path, said: &mut Vec<(Purpose, String)>) {
         for purpose in &self.renewed {
-            tracing::info!(certificate = purpose.name(), "a certificate was about to end, and is renewed");
+            tracing::info!(certificate = purpose.name(), "renewed an expiring certificate");
         }
         let troubles: Vec<_> = self.kept.iter().filter_map(|kept| Some((kept, kept.trouble.clone()?))).collect();
         for (kept, why) in &troubles {
@@ -223,7 +230,8 @@ impl Report {
                     until = %told(kept.until_unix_s),
                     folder = %folder.display(),
                     why,
-                    "a certificate is about to end, and this node cannot renew it (docs/runbooks/certificate-expired.md)"
+                    "a certificate expires soon and this node cannot renew it \
+                     (docs/troubleshooting.md#certificate-expired)"
                 );
             }
         }
@@ -231,7 +239,7 @@ impl Report {
     }
 }
 
-/// A second as people read it.
+/// Formats a Unix time as RFC 3339.
 fn told(unix_s: i64) -> String {
     Millis(unix_s.unsigned_abs().saturating_mul(1_000)).rfc3339_seconds()
 }

@@ -1,38 +1,38 @@
-//! What is known about a key: its name, what it is about, its kind with bounds, its unit, its default, and when a change of it counts.
+//! Describes a configuration key: name, description, type and bounds, unit, default, and when a change takes effect.
 
-/// What a key's value must be.
+/// The type of a key's value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
-    /// A text that is not empty.
+    /// A non-empty string.
     Text,
-    /// A path; a relative one is taken from the folder of the file that names it.
+    /// A path. A relative path is resolved against the configuration file's directory.
     Path,
     /// `address:port`; port 0 lets the system choose.
     Address,
-    /// A whole number within both bounds.
+    /// An integer between the two bounds, inclusive.
     Count(u64, u64),
     /// `true` or `false`.
     Flag,
-    /// Texts, with commas between them where the value is one text.
+    /// A list of strings; comma-separated in the environment and in flags.
     Texts,
-    /// Paths, in the same way.
+    /// A list of paths; comma-separated in the environment and in flags.
     Paths,
     /// One of these words.
     OneOf(&'static [&'static str]),
 }
 
-/// What holds where nobody says anything.
+/// The default of a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Unsaid {
-    /// This value, written as in the environment.
+    /// A default value, in environment variable syntax.
     Is(&'static str),
-    /// No value, which has its own meaning.
+    /// The key is optional and unset by default.
     Nothing,
-    /// It must be said.
+    /// The key is required.
     Refused,
 }
 
-/// When a change of a value counts.
+/// When a changed value takes effect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Applies {
     /// At SIGHUP.
@@ -45,64 +45,64 @@ pub enum Applies {
     Life,
 }
 
-/// One key.
+/// The definition of a configuration key.
 #[derive(Debug, Clone, Copy)]
 pub struct Key {
-    /// `section.key`.
+    /// The name, as `section.key`.
     pub name: &'static str,
-    /// What its value must be.
+    /// The type of the value.
     pub kind: Kind,
-    /// What holds otherwise.
+    /// The default.
     pub unsaid: Unsaid,
-    /// What it is, in whole sentences.
+    /// The description, in full sentences.
     pub about: &'static str,
-    /// What it counts; empty where it counts nothing.
+    /// The unit, or an empty string.
     pub unit: &'static str,
-    /// When a change of it counts.
+    /// When a change takes effect.
     pub applies: Applies,
 }
 
 impl Key {
-    /// A key that is read at the start.
+    /// Defines a key that is read at startup.
     pub const fn new(name: &'static str, kind: Kind, unsaid: Unsaid) -> Self {
         Self { name, kind, unsaid, about: "", unit: "", applies: Applies::Start }
     }
 
-    /// With this explanation.
+    /// Sets the description.
     pub const fn about(self, about: &'static str) -> Self {
         Self { about, ..self }
     }
 
-    /// Counting this.
+    /// Sets the unit.
     pub const fn unit(self, unit: &'static str) -> Self {
         Self { unit, ..self }
     }
 
-    /// Whose change counts then.
+    /// Sets when a change takes effect.
     pub const fn applies(self, applies: Applies) -> Self {
         Self { applies, ..self }
     }
 
-    /// Section and key.
+    /// Splits the name into section and key.
     pub fn parts(&self) -> (&'static str, &'static str) {
         self.name.split_once('.').unwrap_or(("", self.name))
     }
 
-    /// Its variable: `BASCULE__SECTION__KEY`.
+    /// Returns the key's environment variable, `BASCULE__SECTION__KEY`.
     pub fn variable(&self) -> String {
         let (section, key) = self.parts();
         format!("{PREFIX}{}__{}", section.to_ascii_uppercase(), key.to_ascii_uppercase())
     }
 }
 
-/// What every variable of the configuration begins with.
+/// The prefix of all configuration environment variables.
 pub const PREFIX: &str = "BASCULE__";
 
-/// The name among `known` that is likely meant by `wrong`.
+/// Returns the name in `known` that is closest to the misspelled name `wrong`.
 pub fn nearest<'a>(wrong: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     let lower = wrong.to_ascii_lowercase();
     let ranked = known.into_iter().map(|name| (strsim::damerau_levenshtein(&lower, name), name));
-    // A word of three letters is two edits from almost any other.
+    // Allow fewer edits for short names, which are within two edits of too many words.
     let near = ranked.filter(|(edits, name)| *edits <= 1 + name.len() / 4 && *edits < name.len());
     near.min().map(|(_, name)| name)
 }

@@ -1,4 +1,4 @@
-//! Layers laid over each other: what a file, the environment and flags say, each value checked for its kind as it is read.
+//! Merges values from the file, the environment and flags, checking the type of each.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -10,26 +10,26 @@ use crate::config::keys::{self, Key, Kind, PREFIX, Unsaid};
 use crate::config::register::{self, KEYS};
 use crate::config::{Place, Problem};
 
-/// A value of its key's kind.
+/// A typed configuration value.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Value {
-    /// Text or a word.
+    /// A string, or one of a fixed set of words.
     Text(String),
-    /// Path.
+    /// A path.
     Path(PathBuf),
-    /// Address.
+    /// A socket address.
     Address(SocketAddr),
-    /// Count.
+    /// An integer.
     Count(u64),
-    /// Flag.
+    /// A boolean.
     Flag(bool),
-    /// Texts.
+    /// A list of strings.
     Texts(Vec<String>),
-    /// Paths.
+    /// A list of paths.
     Paths(Vec<PathBuf>),
 }
 
-/// What was said so far, and what was wrong with it.
+/// The values and errors collected so far.
 #[derive(Debug, Clone, Default)]
 pub struct Values {
     said: BTreeMap<&'static str, (Value, Place)>,
@@ -38,14 +38,14 @@ pub struct Values {
 }
 
 impl Values {
-    /// Takes a verb's presumptions.
+    /// Applies the subcommand's own defaults.
     pub fn preset(&mut self, presumed: &[(&'static str, String)]) {
         for (name, text) in presumed {
             self.text(name, text, Place::Unsaid);
         }
     }
 
-    /// Takes a file's text.
+    /// Applies the contents of a configuration file.
     pub fn file(&mut self, path: &Path, text: &str) {
         let line = |offset: usize| {
             let before = text.as_bytes().get(..offset).unwrap_or(text.as_bytes());
@@ -54,13 +54,13 @@ impl Values {
         let (table, errors) = DeTable::parse_recoverable(text);
         for error in &errors {
             let place = line(error.span().map_or(0, |span| span.start));
-            self.problem(place, error.message().lines().next().unwrap_or("this is no TOML").to_owned());
+            self.problem(place, error.message().lines().next().unwrap_or("invalid TOML").to_owned());
         }
         let folder = path.parent().unwrap_or(Path::new(""));
         for (name, value) in table.get_ref() {
             let (section, place) = (name.get_ref().as_ref(), line(name.span().start));
             let DeValue::Table(entries) = value.get_ref() else {
-                // What could not be parsed is left behind as a stump, and has its error already.
+                // A syntax error leaves a partial entry behind. That error has already been reported.
                 if errors.is_empty() {
                     self.problem(place, stray(section));
                 }
@@ -80,7 +80,7 @@ impl Values {
         }
     }
 
-    /// Takes variables of the environment.
+    /// Applies environment variables.
     pub fn variables(&mut self, variables: &[(String, String)]) {
         for (name, text) in variables.iter().filter(|(name, _)| name.starts_with(PREFIX)) {
             let place = Place::Variable(name.clone());
@@ -89,17 +89,17 @@ impl Values {
                 None => {
                     let known: Vec<String> = KEYS.iter().map(Key::variable).collect();
                     let meant = strsim_upper(name, &known);
-                    self.problem(place, format!("no key has this name{}", suggest(meant)));
+                    self.problem(place, format!("unknown configuration variable{}", suggest(meant)));
                 }
             }
         }
     }
 
-    /// Takes flags of the form `section.key=value`.
+    /// Applies flags of the form `section.key=value`.
     pub fn flags(&mut self, flags: &[String]) {
         for flag in flags {
             let Some((name, text)) = flag.split_once('=') else {
-                self.problem(Place::Flag(flag.clone()), "it must have the form `section.key=value`".to_owned());
+                self.problem(Place::Flag(flag.clone()), "expected the form `section.key=value`".to_owned());
                 continue;
             };
             let place = Place::Flag(name.to_owned());
@@ -107,33 +107,33 @@ impl Values {
                 Some(key) => self.text(key.name, text, place),
                 None => {
                     let meant = keys::nearest(name, KEYS.iter().map(|key| key.name));
-                    self.problem(place, format!("there is no key `{name}`{}", suggest(meant)));
+                    self.problem(place, format!("unknown key `{name}`{}", suggest(meant)));
                 }
             }
         }
     }
 
-    /// Sets what a verb decides itself, and refuses whoever said something about it.
+    /// Applies the values fixed by the subcommand, and records an error if the user set any of them.
     pub fn decide(&mut self, decided: &[(&'static str, String)]) {
         for (name, text) in decided {
             if let Some((_, place)) = self.said.remove(name).filter(|(_, place)| *place != Place::Unsaid) {
-                self.problem(place, format!("`{name}` is decided by this verb itself"));
+                self.problem(place, format!("`{name}` cannot be set, because this command chooses its value"));
             }
             self.text(name, text, Place::Unsaid);
         }
     }
 
-    /// Keys whose defaults do not hold.
+    /// Disables the defaults of these keys.
     pub fn omit(&mut self, names: &[&'static str]) {
         self.omitted.extend(names);
     }
 
-    /// Notes that something is wrong.
+    /// Records an error.
     pub fn problem(&mut self, place: Place, text: String) {
         self.problems.push(Problem { place, text });
     }
 
-    /// The value of a key with its place, by its default where nobody said one; `None` where there is none.
+    /// Removes and returns a key's value and source, falling back to the default. Returns `None` if neither exists.
     pub fn take(&mut self, name: &'static str) -> Option<(Value, Place)> {
         if let Some(found) = self.said.remove(name) {
             return Some(found);
@@ -144,7 +144,7 @@ impl Values {
             Unsaid::Is(text) => parse(key.kind, text).ok().map(|value| (value, Place::Unsaid)),
             Unsaid::Nothing => None,
             Unsaid::Refused => {
-                // Said, but wrong: that has its problem already.
+                // A key with an invalid value already has an error; do not also report it as missing.
                 if !self.problems.iter().any(|problem| problem.text.starts_with(&format!("`{name}` "))) {
                     self.problem(Place::Unsaid, format!("`{name}` must be set"));
                 }
@@ -153,12 +153,12 @@ impl Values {
         }
     }
 
-    /// The value of a key with its place, looked at and not taken; `None` where nobody said one.
+    /// Returns a key's value and source without removing them, or `None` if the key was not set.
     pub fn said(&self, name: &str) -> Option<&(Value, Place)> {
         self.said.get(name)
     }
 
-    /// Everything that is wrong, once all keys were taken.
+    /// Returns all errors. Call this after taking all keys.
     pub fn problems(self) -> Vec<Problem> {
         self.problems
     }
@@ -178,7 +178,7 @@ impl Values {
                 let texts: Option<Vec<&str>> = items.iter().map(|item| item.get_ref().as_str()).collect();
                 match texts {
                     Some(texts) if texts.iter().all(|text| !text.is_empty()) => list(key.kind, &texts),
-                    _ => Err("must be a list of texts that are not empty".to_owned()),
+                    _ => Err("must be a list of non-empty strings".to_owned()),
                 }
             }
             (Kind::Count(..), DeValue::Integer(number)) if number.radix() == 10 => parse(key.kind, number.as_str()),
@@ -196,10 +196,10 @@ impl Values {
     }
 }
 
-/// Reads a value that is one text.
+/// Parses a value from a string.
 ///
 /// # Errors
-/// What it must be.
+/// Fails with a description of the expected form.
 pub fn parse(kind: Kind, text: &str) -> Result<Value, String> {
     let refused = || Err(with_found(kind, &format!("`{}`", text.escape_debug())));
     match kind {
@@ -230,21 +230,21 @@ fn list(kind: Kind, items: &[&str]) -> Result<Value, String> {
     })
 }
 
-/// What a value of this kind must be.
+/// Describes the expected form of a value, for error messages.
 pub fn wanted(kind: Kind) -> String {
     match kind {
-        Kind::Text => "must be a text that is not empty".to_owned(),
+        Kind::Text => "must be a non-empty string".to_owned(),
         Kind::Path => "must be a path".to_owned(),
         Kind::Address => "must be `address:port`, for example `127.0.0.1:6470` or `[::1]:6470`".to_owned(),
         Kind::Count(least, u64::MAX) => format!("must be a whole number of at least {least}"),
         Kind::Count(least, most) => format!("must be a whole number from {least} to {most}"),
         Kind::Flag => "must be `true` or `false`".to_owned(),
-        Kind::Texts | Kind::Paths => "must be a list of texts".to_owned(),
+        Kind::Texts | Kind::Paths => "must be a list of strings".to_owned(),
         Kind::OneOf(words) => format!("must be one of `{}`", words.join("`, `")),
     }
 }
 
-/// A relative path of a file is taken from the file's folder, wherever the daemon was started.
+/// Resolves relative paths against the configuration file's directory, not the working directory.
 fn based(value: Value, folder: &Path) -> Value {
     match value {
         Value::Path(path) => Value::Path(folder.join(path)),
@@ -263,18 +263,18 @@ fn sections() -> impl Iterator<Item = &'static str> {
 
 fn stray(name: &str) -> String {
     let owner = KEYS.iter().find(|key| key.parts().1 == name).map(|key| key.name);
-    format!("`{name}` stands in no section{}", suggest(owner))
+    format!("`{name}` must be inside a section{}", suggest(owner))
 }
 
 fn no_section(section: &str) -> String {
-    format!("there is no section `[{section}]`{}", suggest(keys::nearest(section, sections())))
+    format!("unknown section `[{section}]`{}", suggest(keys::nearest(section, sections())))
 }
 
 fn no_key(section: &str, name: &str) -> String {
     let here = KEYS.iter().map(Key::parts).filter(|(owner, _)| *owner == section).map(|(_, key)| key);
     let elsewhere = || KEYS.iter().find(|key| key.parts().1 == name).map(|key| key.name);
     let meant = keys::nearest(name, here).or_else(elsewhere);
-    format!("there is no key `{name}` in `[{section}]`{}", suggest(meant))
+    format!("unknown key `{name}` in `[{section}]`{}", suggest(meant))
 }
 
 fn strsim_upper<'a>(name: &str, known: &'a [String]) -> Option<&'a str> {

@@ -1,4 +1,4 @@
-//! Every key that a configuration may have. The reader, the schema and the page of all settings are made from this table.
+//! Defines every configuration key. The parser, the JSON Schema and the reference page all use this table.
 
 use crate::config::keys::Applies::{Issue, Life, Reload};
 use crate::config::keys::Key;
@@ -10,174 +10,186 @@ use crate::limits::{
     STOP_DEFAULT_MS, UNCONFIRMED_LIMIT_DELIVERIES,
 };
 
-/// Each section with what it is about, in the order of the example.
+/// The sections and their descriptions, in the order of the example file.
 pub const SECTIONS: &[(&str, &str)] = &[
-    ("node", "Which node this is, and which cluster's."),
-    ("listen", "Where it listens."),
-    ("peers", "The other nodes of its cluster."),
-    ("tls", "Its certificates, and who may call."),
-    ("keys", "The key above all keys."),
-    ("storage", "How rows lie on disk."),
-    ("limits", "How much at once."),
-    ("delivery", "How events go out."),
-    ("log", "What is logged, and how."),
-    ("raft", "The groups' clockwork."),
+    ("node", "The identity of the node and its cluster."),
+    ("listen", "Listen addresses."),
+    ("peers", "Addresses used between the nodes of the cluster."),
+    ("tls", "Certificates and client authentication."),
+    ("keys", "The root key for encryption at rest."),
+    ("storage", "Compression and disk space thresholds."),
+    ("limits", "Connection limits, rate limits and the shutdown timeout."),
+    ("delivery", "Delivery of events to targets."),
+    ("log", "Log level and format."),
+    ("raft", "Raft timing."),
 ];
 
-/// Every key.
+/// All configuration keys.
 pub const KEYS: &[Key] = &[
-    Key::new("node.data", Path, Is("/var/lib/bascule")).about(
-        "Folder of everything that the node keeps. Nothing a user sent lies in it plain. Keys and \
-             certificates lie outside.",
-    ),
+    Key::new("node.data", Path, Is("/var/lib/bascule"))
+        .about("The data folder. User data in it is encrypted. The root key and certificates must be kept outside it."),
     Key::new("node.id", Count(1, u64::MAX), Is("1"))
         .applies(Life)
-        .about("The node's number, for life: a node that lost its disk comes back under another one."),
-    Key::new("node.zone", Text, Is("zone-1"))
-        .about("Where the node stands; replicas are put into different zones. 1 to 64 of `A-Z a-z 0-9 . _ -`."),
-    Key::new("node.region", Text, Refused).applies(Life).about("Region of all ARNs, for the life of the cluster."),
+        .about("The node id. It never changes: a node that has lost its disk must rejoin with a new id."),
+    Key::new("node.zone", Text, Is("zone-1")).about(
+        "The node's availability zone. Replicas are placed in different zones. 1 to 64 characters from `A-Z \
+             a-z 0-9 . _ -`.",
+    ),
+    Key::new("node.region", Text, Refused)
+        .applies(Life)
+        .about("The region in all ARNs. Cannot be changed after `init`."),
     Key::new("node.account", Text, Refused)
         .applies(Life)
-        .about("The operators' account, twelve digits, for the life of the cluster."),
+        .about("The 12-digit id of the management account, in which operators work. Cannot be changed after `init`."),
     Key::new("node.partition", Text, Is("aws"))
         .applies(Life)
-        .about("Partition of all ARNs, for the life of the cluster: `aws`, or another that begins so."),
+        .about("The partition in all ARNs: `aws`, or a name that starts with `aws`. Cannot be changed after `init`."),
     Key::new("node.groups", Count(1, GROUPS_LIMIT_COUNT), Is("12"))
         .unit("groups")
         .applies(Life)
-        .about("Shard groups that `init` makes; for the life of the cluster."),
+        .about("The number of shard groups that `init` creates. Cannot be changed later."),
     Key::new("listen.grpc", Address, Is("127.0.0.1:6470"))
-        .about("Address and port of gRPC, always with mutual TLS. Port 0 lets the system choose."),
+        .about("The listen address of the gRPC API, which always uses mutual TLS. Port 0 picks a free port."),
     Key::new("listen.peer", Address, Is("127.0.0.1:6473")).about(
-        "Address and port for the other nodes of the cluster, and for those that join it. Every node shows a certificate of the \
-             cluster's own authority. `basculed dev` has none unless it is set.",
+        "The listen address for peers and joining nodes. Peers authenticate with certificates from the \
+         cluster CA. `basculed dev` opens this listener only if the key is set.",
     ),
     Key::new("listen.admin", Address, Is("127.0.0.1:6472"))
-        .about("Address and port of `/healthz`, `/readyz` and `/metrics`: plain HTTP that asks nobody who they are."),
-    Key::new("listen.admin_exposed", Flag, Is("false"))
-        .about("Whether `listen.admin` may be an address that others can reach."),
+        .about("The listen address for `/healthz`, `/readyz` and `/metrics`. Uses plain HTTP without authentication."),
+    Key::new("listen.admin_exposed", Flag, Is("false")).about("Allows `listen.admin` to be a non-loopback address."),
     Key::new("peers.address", Text, Nothing).about(
-        "Where the other nodes find this one, `host:port`. It must be set where `listen.peer` is an address that stands for all. \
-             Unset: `listen.peer`.",
+        "The `host:port` at which other nodes reach this node. Required if `listen.peer` is a wildcard \
+         address such as `0.0.0.0`. Defaults to `listen.peer`.",
     ),
     Key::new("peers.seeds", Texts, Is("")).about(
-        "Where other nodes are, each as `N=host:port` with the node's number. The cluster knows its members' addresses; what is \
-             said here is used in their place. Empty: nothing is.",
+        "Peer addresses, each as `N=host:port`, where N is the node id. They override the addresses that the \
+         cluster has stored for those nodes.",
     ),
     Key::new("tls.folder", Path, Is("/etc/bascule/pki")).applies(Reload).about(
-        "Where `init` puts the cluster's authority, the certificates of node, server and operator, and the context file of \
-             the `bascule` command. The node renews its certificates there by itself, for which it needs `authority.key` and \
-             the right to write. Files of certificates, keys, authorities and revocation lists that change are read \
-             anew by themselves. Another folder counts at a reload for clients, and towards other nodes after a restart.",
+        "The certificate directory. `init` writes the cluster CA, the node, server and operator certificates, \
+         and the CLI context file here. To renew its certificates automatically, the node needs \
+         `authority.key` and write access. Changed certificate, key, CA and revocation list files are \
+         reloaded automatically. A change of directory applies to clients on reload, and to peers after a \
+         restart.",
     ),
     Key::new("tls.names", Texts, Is("localhost,127.0.0.1,::1")).applies(Issue).about(
-        "Names and addresses that `init` and `renew` issue the server's certificate for. Clients must \
-             call it by one of them; the first goes into the context file.",
+        "The DNS names and IP addresses that `init` and `renew` put in the server certificate. Clients must \
+         connect to one of them. The context file uses the first.",
     ),
     Key::new("tls.certificate", Path, Nothing).applies(Reload).about(
-        "The server's chain from elsewhere, PEM with the leaf first. Set with `tls.key`, \
-             `tls.authorities` and `tls.operators`; then `init` issues none but the node's own, for its \
-             peers. Unset: `server.pem` in `tls.folder`.",
+        "An externally issued server certificate chain in PEM format, leaf first. Requires `tls.key`, \
+         `tls.authorities` and `tls.operators`. If set, `init` issues only the node certificate for peer \
+         connections. Defaults to `server.pem` in `tls.folder`.",
     ),
-    Key::new("tls.key", Path, Nothing)
-        .applies(Reload)
-        .about("Its key, PEM, of mode 0600. Unset: `server.key` in `tls.folder`."),
-    Key::new("tls.authorities", Path, Nothing)
-        .applies(Reload)
-        .about("Authorities of clients, PEM. Unset: `authority.pem` in `tls.folder`."),
+    Key::new("tls.key", Path, Nothing).applies(Reload).about(
+        "The server's private key in PEM format, with file mode 0600. Defaults to `server.key` in `tls.folder`.",
+    ),
+    Key::new("tls.authorities", Path, Nothing).applies(Reload).about(
+        "The CA certificates used to verify clients, in PEM format. Defaults to `authority.pem` in `tls.folder`.",
+    ),
     Key::new("tls.crls", Paths, Is("")).applies(Reload).about(
-        "Revocation lists, PEM. Where there are any, each certificate below an authority must be \
-             covered by one, and none may be over. What the cluster's own authority has revoked (`bascule certificate revoke`) \
-             needs no list here.",
+        "Certificate revocation lists in PEM format. If any are set, every non-root certificate must be \
+         covered by a list, and no list may be expired. Revocations made with `bascule certificate revoke` do \
+         not need a list here.",
     ),
     Key::new("tls.operators", Texts, Is("")).about(
-        "SPIFFE ids of the first user, `administrator`, at most five. They are read when the cluster begins and never \
-             again: from then on users, and who may do what, are changed by calls alone. Empty: the id that `init` issues a \
-             certificate for, `spiffe://<cluster id>/operator`.",
+        "Up to five SPIFFE ids for the first user, `administrator`. Used only when the cluster is \
+         initialized; after that, manage users and permissions through the API. Defaults to \
+         `spiffe://<cluster id>/operator`, for which `init` issues a certificate.",
     ),
     Key::new("keys.root", Path, Is("/etc/bascule/keys/root.key")).about(
-        "File of the root key, mode 0600, outside the data folder. Without it nothing of the data can \
-             be read: keep a copy of it, and not where copies of the data are.",
+        "The root key file. It must have mode 0600 and be outside the data folder. The data cannot be \
+         decrypted without it, so back it up separately from the data.",
     ),
     Key::new("storage.compress_tables", Flag, Is("true")).about(
-        "Whether rows are compressed on disk, lz4 and in the last level zstd. What is sealed hardly \
-             shrinks, what surrounds it does.",
+        "Compresses rows on disk with lz4, and with zstd in the last level. Encrypted values barely shrink, \
+         but the data around them does.",
     ),
     Key::new("storage.warn_free", Text, Is("15%,20GiB")).about(
-        "Free space of the disk that holds the data folder below which the node warns, in its log, its metrics and `bascule cluster status`: \
-             a part of the disk (`10%`), a size (`5GiB`), or both, of which the lesser counts.",
+        "The node warns in its log, its metrics and `bascule cluster status` when free space on the data disk \
+         falls below this threshold. Give a percentage (`10%`), a size (`5GiB`), or both, in which case the \
+         smaller applies.",
     ),
     Key::new("storage.refuse_free", Text, Is("10%,5GiB")).about(
-        "Free space below which the node takes no new events, so that there is room for deliveries, deletes and the databases' own work; \
-             given in the same way. Callers hear `STORAGE_FULL`. A cluster takes events for as long as a majority of the nodes of a group \
-             is above this.",
+        "The node rejects new events with `STORAGE_FULL` when free space falls below this threshold, which \
+         leaves space for deliveries, deletes and compaction. A shard group accepts events while a majority \
+         of its nodes are above the threshold. Same format as `storage.warn_free`.",
     ),
     Key::new("storage.pause_free", Text, Is("5%,1GiB")).about(
-        "Free space below which the node stays up but writes nothing more, until there is room; given in the same way.",
+        "The node keeps running but pauses all writes while free space is below this threshold. Same format \
+         as `storage.warn_free`.",
     ),
-    Key::new("limits.connections", Count(1, 1_000_000), Is(CONNECTIONS_DEFAULT_COUNT))
-        .unit("connections")
-        .about("Connections of gRPC at once; more wait in the kernel's queue."),
+    Key::new("limits.connections", Count(1, 1_000_000), Is(CONNECTIONS_DEFAULT_COUNT)).unit("connections").about(
+        "The maximum number of concurrent gRPC connections. Further connections wait in the kernel's accept \
+             queue.",
+    ),
     Key::new("limits.address_connections", Count(1, 1_000_000), Is(ADDRESS_CONNECTIONS_DEFAULT_COUNT))
         .unit("connections")
         .about(
-            "The same of one address, or of one network of 64 bits of IPv6; more are closed at once. Raise it where many \
-             clients come through one proxy.",
+            "The maximum number of concurrent gRPC connections from one IPv4 address or IPv6 /64 network. \
+             Further connections are closed immediately. Raise this if many clients connect through one \
+             proxy.",
         ),
     Key::new("limits.connection_age_ms", Count(1_000, CONNECTION_AGE_LIMIT_MS), Is(CONNECTION_AGE_DEFAULT_MS))
         .unit("milliseconds")
         .about(
-            "Age at which a connection is retired, and a little before its certificate ends: its calls are answered, its \
-             streams told to come again, and the client connects anew.",
+            "The maximum age of a connection. At this age, or shortly before the client's certificate \
+             expires, the connection is drained: open calls complete, streams are asked to reconnect, and the \
+             client opens a new connection.",
         ),
     Key::new("limits.calls", Count(1, 1_000_000), Is(CALLS_DEFAULT_COUNT))
         .unit("calls")
-        .about("Calls at once; more are refused as overload."),
+        .about("The maximum number of concurrent calls. Further calls are rejected as overloaded."),
     Key::new("limits.principal_calls_per_second", Count(1, 1_000_000), Is(PRINCIPAL_CALLS_DEFAULT_PER_SECOND))
-        .unit("calls a second")
-        .about("Calls of one certificate's identity, its sessions included, on one node in a second; more are refused as throttled."),
+        .unit("calls per second")
+        .about(
+            "The rate limit for calls from one certificate identity, including its sessions, on each node. \
+             Further calls are throttled.",
+        ),
     Key::new("limits.bus_events_per_second", Count(1, 10_000_000), Is(BUS_EVENTS_DEFAULT_PER_SECOND))
-        .unit("events a second")
-        .about("Events that are put on one bus on one node in a second; more are refused as throttled."),
+        .unit("events per second")
+        .about("The rate limit for events put on one bus, on each node. Further events are throttled."),
     Key::new("limits.stop_ms", Count(1_000, 600_000), Is(STOP_DEFAULT_MS)).unit("milliseconds").about(
-        "Time within which an orderly stop must be over: five eighths of it for calls (a receive may \
-             wait for 20 s), two for deliveries, one for groups.",
+        "The timeout for a graceful shutdown. Open calls get 5/8 of it (a queue receive can wait for 20 s), \
+         deliveries 2/8, and Raft groups 1/8.",
     ),
     Key::new("delivery.max_unconfirmed_deliveries", Count(1, UNCONFIRMED_LIMIT_DELIVERIES), Is("1024"))
         .unit("deliveries")
-        .about("Open attempts and outcomes not yet written, of each group: what may be repeated after a crash."),
+        .about(
+            "The maximum number of deliveries per shard group that are in flight or whose outcome is not yet \
+             stored. This many deliveries can be repeated after a crash.",
+        ),
     Key::new("delivery.allow_private", Texts, Is("")).about(
-        "Ranges that are not public and in which targets may be, such as `10.0.0.0/8`. Empty: targets \
-             at public addresses alone.",
+        "Private address ranges in which targets are allowed, such as `10.0.0.0/8`. If empty, only public \
+         addresses are allowed.",
     ),
-    Key::new("delivery.roots", Path, Nothing).about(
-        "A bundle of authorities, PEM, that calls to targets trust beside the system's. Unset: the \
-             system's alone.",
-    ),
+    Key::new("delivery.roots", Path, Nothing)
+        .about("A PEM bundle of CA certificates to trust when calling targets, in addition to the system's."),
     Key::new("delivery.log_folder", Path, Nothing).about(
-        "Folder of the log target's files, outside the data folder: one of JSON lines for each log \
-             group, opened anew at SIGHUP. Unset: lines go to the daemon's own log.",
+        "The directory for log target output, outside the data folder. Each log group has one JSON Lines \
+         file, which is reopened on SIGHUP. If unset, the lines go to the daemon's log.",
     ),
     Key::new("log.level", OneOf(&["error", "warn", "info", "debug", "trace"]), Is("info"))
         .applies(Reload)
-        .about("From which level on the house's own lines are logged; other libraries are heard from `warn` on."),
+        .about("The log level of Bascule's own messages. Third-party libraries log only warnings and errors."),
     Key::new("log.format", OneOf(&["auto", "json", "text"]), Is("auto"))
-        .about("The form of log lines; `auto` is text if the standard error is a terminal, else JSON."),
+        .about("The log format. `auto` selects text if stderr is a terminal and JSON otherwise."),
     Key::new("raft.heartbeat_ms", Count(10, 60_000), Is("150"))
         .unit("milliseconds")
-        .about("Time between a leader's heartbeats; less than `raft.election_min_ms`."),
-    Key::new("raft.election_min_ms", Count(20, 120_000), Is("500"))
-        .unit("milliseconds")
-        .about("Time without a leader after which a node campaigns, at least; less than `raft.election_max_ms`."),
-    Key::new("raft.election_max_ms", Count(30, 240_000), Is("900"))
-        .unit("milliseconds")
-        .about("The same, at most; also the length of a leader's lease."),
+        .about("The interval between leader heartbeats. Must be less than `raft.election_min_ms`."),
+    Key::new("raft.election_min_ms", Count(20, 120_000), Is("500")).unit("milliseconds").about(
+        "The minimum time without a leader before a node starts an election. Must be less than \
+             `raft.election_max_ms`.",
+    ),
+    Key::new("raft.election_max_ms", Count(30, 240_000), Is("900")).unit("milliseconds").about(
+        "The maximum time without a leader before a node starts an election. Also the length of the leader lease.",
+    ),
     Key::new("raft.start_limit_ms", Count(1_000, 3_600_000), Is("60000"))
         .unit("milliseconds")
-        .about("Time that each group may take to be led at a start, with what its log holds applied."),
+        .about("How long each Raft group may take at startup to elect a leader and apply its log."),
 ];
 
-/// The key of this name.
+/// Looks up a key by name.
 pub fn find(name: &str) -> Option<&'static Key> {
     KEYS.iter().find(|key| key.name == name)
 }

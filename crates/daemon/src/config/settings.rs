@@ -1,4 +1,4 @@
-//! The settings of a node, typed, and what they demand of each other.
+//! The typed settings of a node, and validation across settings.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddr};
@@ -22,7 +22,7 @@ use crate::config::{Place, Refused};
 use crate::limits::ZONE_LIMIT_CHARS;
 use crate::space;
 
-/// Everything that the configuration says.
+/// The complete, validated configuration.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Settings {
     /// `[node]`.
@@ -33,11 +33,11 @@ pub struct Settings {
     pub peers: Peers,
     /// `[tls]`.
     pub tls: Tls,
-    /// `[keys] root`: the file of the root key, outside the data folder.
+    /// `[keys] root`: the root key file, outside the data folder.
     pub root_key: PathBuf,
-    /// `[storage] compress_tables`: whether rows are compressed on disk, sealed as they are.
+    /// `[storage] compress_tables`: whether the encrypted rows are compressed on disk.
     pub compression: Compression,
-    /// `[storage]`: from which free space on the node warns, refuses new events, and writes nothing more.
+    /// `[storage]`: the free space thresholds for warning, rejecting new events and pausing writes.
     pub space: space::Limits,
     /// `[limits]`.
     pub limits: Limits,
@@ -47,122 +47,122 @@ pub struct Settings {
     pub log: Log,
     /// `[raft]`.
     pub timing: Timing,
-    /// `[raft] start_limit_ms`: how long groups may take to be led at a start.
+    /// `[raft] start_limit_ms`: how long groups may take to elect a leader at startup.
     pub start_limit: Duration,
 }
 
-/// Which node this is.
+/// The `[node]` section.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Node {
-    /// Folder of everything that it keeps.
+    /// The data folder.
     pub data: PathBuf,
-    /// Its id, for life.
+    /// The node id, which never changes.
     pub id: NodeId,
-    /// Where it stands.
+    /// The availability zone.
     pub zone: String,
     /// Partition, region and account of the cluster's ARNs; operators act in that account.
     pub scope: Scope,
-    /// Shard groups that `init` makes.
+    /// The number of shard groups that `init` creates.
     pub groups: u32,
 }
 
-/// Where it listens.
+/// The `[listen]` section.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Listen {
-    /// gRPC.
+    /// The address of the gRPC API.
     pub grpc: SocketAddr,
-    /// The other nodes; none in `dev`, unless it is set.
+    /// The address for peers. `None` in `dev` unless set explicitly.
     pub peer: Option<SocketAddr>,
-    /// Health and metrics.
+    /// The address for health checks and metrics.
     pub admin: SocketAddr,
 }
 
-/// The other nodes of its cluster.
+/// The `[peers]` section.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Peers {
-    /// Where they find this one, `host:port`; none: wherever its listener turns out to be.
+    /// The `host:port` advertised to peers. `None` means the address that the listener binds to.
     pub address: Option<String>,
-    /// Where they are, in the place of what the cluster knows.
+    /// Peer addresses that override those stored in the cluster.
     pub seeds: BTreeMap<NodeId, String>,
 }
 
-/// Its certificates, and who may call.
+/// The `[tls]` section.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Tls {
-    /// Where `init` puts what it issues.
+    /// The certificate directory.
     pub folder: PathBuf,
-    /// Names and addresses that the server's certificate is issued for; the first stands in the context file.
+    /// The names and addresses in the server certificate. The context file uses the first.
     pub names: Vec<String>,
-    /// The server's chain.
+    /// The server certificate chain.
     pub certificate: PathBuf,
-    /// Its key.
+    /// The server's private key.
     pub key: PathBuf,
-    /// Authorities of clients.
+    /// The CA certificates used to verify clients.
     pub authorities: PathBuf,
-    /// Whether those three come from elsewhere, so that `init` issues nothing.
+    /// Whether the server certificate, key and client CAs are managed externally instead of created by `init`.
     pub foreign: bool,
     /// Revocation lists.
     pub crls: Vec<PathBuf>,
-    /// SPIFFE ids of the first administrator; empty: the one that `init` issues a certificate for.
+    /// SPIFFE ids of the first administrator. If empty, the default operator id is used.
     pub operators: BTreeSet<String>,
 }
 
-/// How much at once.
+/// The `[limits]` section.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Limits {
-    /// Connections.
+    /// Maximum concurrent connections.
     pub connections: usize,
-    /// Connections of one address.
+    /// Maximum concurrent connections per client address.
     pub address_connections: usize,
-    /// A connection's age.
+    /// Maximum age of a connection.
     pub connection_age_ms: u64,
-    /// Calls.
+    /// Maximum concurrent calls.
     pub calls: usize,
-    /// Calls of a certificate's identity in a second.
+    /// Rate limit for calls per certificate identity.
     pub principal_calls_per_second: u32,
-    /// Events on a bus in a second.
+    /// Rate limit for events per bus.
     pub bus_events_per_second: u32,
-    /// An orderly stop.
+    /// Timeout for a graceful shutdown.
     pub stop: Duration,
 }
 
-/// How events go out.
+/// The `[delivery]` section.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Delivery {
-    /// Open attempts and unwritten outcomes of a group.
+    /// Maximum deliveries per group that are in flight or whose outcome is not yet stored.
     pub max_unconfirmed: usize,
-    /// Ranges that are not public and in which targets may be.
+    /// Private address ranges in which targets are allowed.
     pub allow_private: Vec<String>,
-    /// More authorities for targets.
+    /// Additional CA certificates for verifying targets.
     pub roots: Option<PathBuf>,
-    /// Folder of the log target; none: the daemon's own log.
+    /// The directory for log target output. `None` means the daemon's log.
     pub log_folder: Option<PathBuf>,
 }
 
-/// What is logged, and how.
+/// The `[log]` section.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Log {
-    /// From which level on.
+    /// The minimum level to log.
     pub level: Level,
-    /// In which form.
+    /// The log format.
     pub format: Format,
 }
 
-/// The form of log lines.
+/// The format of log lines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Format {
     /// Text on a terminal, else JSON.
     Auto,
-    /// One JSON object a line.
+    /// One JSON object per line.
     Json,
-    /// For people.
+    /// Human-readable text.
     Text,
 }
 
-/// Makes settings of values.
+/// Validates the merged values and builds the settings.
 ///
 /// # Errors
-/// [`Refused`].
+/// Fails with [`Refused`], which lists every error.
 pub fn build(values: Values) -> Result<Settings, Refused> {
     let mut reading = Reading { values };
     let node = reading.node();
@@ -214,12 +214,13 @@ pub fn build(values: Values) -> Result<Settings, Refused> {
     }
 }
 
-/// Takes values one by one; what is missing has its problem noted, so that whatever stands in its place is never used.
+/// Extracts typed values one by one. A missing value records an error, so the placeholder returned for it is never
+/// used.
 struct Reading {
     values: Values,
 }
 
-/// A partition and a region that are sound, to judge the other half of a scope by.
+/// A valid partition and region, used to validate each part of a scope on its own.
 const SOUND: (&str, &str) = ("aws", "us-east-1");
 
 impl Reading {
@@ -236,7 +237,8 @@ impl Reading {
         Some(Node { data, id, zone: zone.unwrap_or_default(), scope: scope?, groups })
     }
 
-    /// `None` has its problem noted: each part is judged by itself, so that each has its own line.
+    /// Validates account, partition and region separately so that each gets its own error. Returns `None` after an
+    /// error.
     fn scope(&mut self) -> Option<Scope> {
         let account = self.checked("node.account", |text| AccountId::parse(text).map_err(reason));
         let any = account.unwrap_or_default();
@@ -252,8 +254,8 @@ impl Reading {
         let exposed = matches!(self.values.take("listen.admin_exposed"), Some((Value::Flag(true), _)));
         if !exposed && !admin.ip().is_loopback() {
             let text = format!(
-                "`listen.admin` is `{admin}`, which others can reach, and it asks nobody who they are; set \
-                 `listen.admin_exposed = true` if that is meant"
+                "`listen.admin` is `{admin}`, which is not a loopback address, and this listener has no \
+                 authentication; set `listen.admin_exposed = true` to allow it"
             );
             self.values.problem(place, text);
         }
@@ -266,7 +268,10 @@ impl Reading {
             Some(why) => Err(format!("must be `host:port`: {why}")),
         });
         if let Some(listen) = listen.filter(|listen| listen.ip().is_unspecified() && said.is_none()) {
-            let text = format!("`peers.address` must be set where `listen.peer` is `{listen}`: nobody can call that");
+            let text = format!(
+                "`peers.address` must be set, because `listen.peer` is the wildcard address `{listen}`, which \
+                 peers cannot connect to"
+            );
             self.values.problem(Place::Unsaid, text);
         }
         let address = said.or_else(|| listen.filter(|listen| listen.port() != 0).map(|listen| listen.to_string()));
@@ -290,7 +295,7 @@ impl Reading {
         let own = ["tls.certificate", "tls.key", "tls.authorities"].map(|name| self.maybe_path(name));
         let foreign = own.iter().any(Option::is_some);
         if foreign && own.iter().any(Option::is_none) {
-            let text = "`tls.certificate`, `tls.key` and `tls.authorities` are set all three or not at all";
+            let text = "`tls.certificate`, `tls.key` and `tls.authorities` must be set together";
             self.values.problem(Place::Unsaid, text.to_owned());
         }
         let [certificate, key, authorities] = own;
@@ -317,7 +322,7 @@ impl Reading {
             self.values.problem(place.clone(), text);
         }
         if names.is_empty() {
-            self.values.problem(place, "`tls.names` must name at least one".to_owned());
+            self.values.problem(place, "`tls.names` must contain at least one name".to_owned());
         }
         names
     }
@@ -328,13 +333,13 @@ impl Reading {
             self.values.problem(place.clone(), format!("`tls.operators`: {error}"));
         }
         if foreign && operators.is_empty() {
-            let text = "`tls.operators` must name somebody where the certificates come from elsewhere";
+            let text = "`tls.operators` must contain at least one SPIFFE id when `tls.certificate` is set";
             self.values.problem(place.clone(), text.to_owned());
         }
         let operators: BTreeSet<String> = operators.into_iter().collect();
         if operators.len() > USER_IDENTITIES_LIMIT_COUNT {
             let (count, max) = (operators.len(), USER_IDENTITIES_LIMIT_COUNT);
-            self.values.problem(place, format!("`tls.operators` has {count} ids, and a user has at most {max}"));
+            self.values.problem(place, format!("`tls.operators` has {count} ids; the limit is {max}"));
         }
         operators
     }
@@ -352,7 +357,7 @@ impl Reading {
     fn space(&mut self) -> space::Limits {
         let names = ["storage.warn_free", "storage.refuse_free", "storage.pause_free"];
         let [warn, refuse, pause] = names.map(|name| self.checked(name, space::Limit::read));
-        // One that is none has its own line, and says nothing of the others.
+        // Check the order only if all three thresholds parsed; an invalid one already has an error.
         let sound = warn.is_some() && refuse.is_some() && pause.is_some();
         let (warn, refuse, pause) = (warn.unwrap_or_default(), refuse.unwrap_or_default(), pause.unwrap_or_default());
         let limits = space::Limits { warn, refuse, pause };
@@ -363,7 +368,7 @@ impl Reading {
     }
 
     fn log(&mut self) -> Log {
-        let level = self.checked("log.level", |text| text.parse().map_err(|_| "is no level".to_owned()));
+        let level = self.checked("log.level", |text| text.parse().map_err(|_| "is not a log level".to_owned()));
         let format = self.checked("log.format", |text| {
             Ok(match text {
                 "json" => Format::Json,
@@ -379,17 +384,18 @@ impl Reading {
         let election_min_ms = self.count("raft.election_min_ms");
         let election_max_ms = self.count("raft.election_max_ms");
         if heartbeat_ms >= election_min_ms || election_min_ms >= election_max_ms {
-            let text =
-                "they must grow in this order: `raft.heartbeat_ms`, `raft.election_min_ms`, `raft.election_max_ms`";
+            let text = "`raft.heartbeat_ms` must be less than `raft.election_min_ms`, which must be less than \
+                 `raft.election_max_ms`";
             self.values.problem(Place::Unsaid, text.to_owned());
         }
         Timing { heartbeat_ms, election_min_ms, election_max_ms }
     }
 
-    /// What lies inside the data folder is copied with it, and backed up with it.
+    /// Rejects a path inside the data folder, where it would end up in copies and backups of the data.
     fn apart(&mut self, name: &'static str, path: &Path, data: &Path) {
         if path.starts_with(data) {
-            let text = format!("`{name}` is `{}`, inside the data folder `{}`", path.display(), data.display());
+            let text =
+                format!("`{name}` is `{}`, but must be outside the data folder `{}`", path.display(), data.display());
             self.values.problem(Place::Unsaid, text);
         }
     }
@@ -460,7 +466,7 @@ impl Reading {
     }
 }
 
-/// `N=host:port`.
+/// Parses `N=host:port`.
 fn seed(text: &str) -> Option<(NodeId, String)> {
     let (node, address) = text.split_once('=')?;
     let node = NodeId(node.parse().ok().filter(|node| *node > 0)?);
@@ -471,7 +477,7 @@ fn judged(partition: &str, region: &str, account: AccountId) -> Result<Scope, St
     Scope::new(partition, region, account).map_err(reason)
 }
 
-/// The part of a fault that says what must be.
+/// Extracts the "must ..." part of a validation error.
 fn reason(fault: Fault) -> String {
     match fault {
         Fault::Invalid { reason, .. } => reason.strip_prefix("it ").unwrap_or(&reason).to_owned(),

@@ -1,4 +1,4 @@
-//! Configurations as rows: a text, and what is wrong with it, with its place.
+//! Table tests for configuration parsing and for the errors and their locations.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -9,7 +9,7 @@ use super::*;
 
 const NEEDED: &str = "[node]\nregion = \"us-east-1\"\naccount = \"123456789012\"\n";
 
-/// Reads a file of this text with these variables and flags.
+/// Loads a configuration from the given file contents, variables and flags.
 fn told(text: &str, variables: &[(&str, &str)], flags: &[&str]) -> Result<Settings, Vec<String>> {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("b.toml");
@@ -32,21 +32,21 @@ fn check(text: &str, expected: &[&str]) {
 fn what_is_wrong_is_told_with_its_line() {
     let node = |more: &str| format!("{NEEDED}{more}\n");
     check(NEEDED, &[]);
-    check(&node("dta = \"/x\""), &["b.toml:4: there is no key `dta` in `[node]`; did you mean `data`?"]);
+    check(&node("dta = \"/x\""), &["b.toml:4: unknown key `dta` in `[node]`; did you mean `data`?"]);
+    check(&node("grpc = \"127.0.0.1:1\""), &["b.toml:4: unknown key `grpc` in `[node]`; did you mean `listen.grpc`?"]);
+    check(&node("password = \"x\""), &["b.toml:4: unknown key `password` in `[node]`"]);
+    check(&node("[lsten]\ngrpc = 1"), &["b.toml:4: unknown section `[lsten]`; did you mean `listen`?"]);
+    check(&node("[elsewhere]"), &["b.toml:4: unknown section `[elsewhere]`"]);
     check(
-        &node("grpc = \"127.0.0.1:1\""),
-        &["b.toml:4: there is no key `grpc` in `[node]`; did you mean `listen.grpc`?"],
+        &format!("zone = \"a\"\n{NEEDED}"),
+        &["b.toml:1: `zone` must be inside a section; did you mean `node.zone`?"],
     );
-    check(&node("password = \"x\""), &["b.toml:4: there is no key `password` in `[node]`"]);
-    check(&node("[lsten]\ngrpc = 1"), &["b.toml:4: there is no section `[lsten]`; did you mean `listen`?"]);
-    check(&node("[elsewhere]"), &["b.toml:4: there is no section `[elsewhere]`"]);
-    check(&format!("zone = \"a\"\n{NEEDED}"), &["b.toml:1: `zone` stands in no section; did you mean `node.zone`?"]);
     check(&node("id = 0"), &["b.toml:4: `node.id` must be a whole number of at least 1; found `0`"]);
     check(&node("id = \"1\""), &["b.toml:4: `node.id` must be a whole number of at least 1; found a value in quotes"]);
     check(&node("id = -1"), &["b.toml:4: `node.id` must be a whole number of at least 1; found `-1`"]);
     check(&node("groups = 257"), &["b.toml:4: `node.groups` must be a whole number from 1 to 256; found `257`"]);
     check(&node("zone = \"a b\""), &["b.toml:4: `node.zone` must match `[A-Za-z0-9._-]{1,64}`"]);
-    check(&node("zone = \"\""), &["b.toml:4: `node.zone` must be a text that is not empty"]);
+    check(&node("zone = \"\""), &["b.toml:4: `node.zone` must be a non-empty string"]);
     check(&node("partition = \"gcp\""), &["b.toml:4: `node.partition` must match `aws[\\w-]*`"]);
     let address = "must be `address:port`, for example `127.0.0.1:6470` or `[::1]:6470`; found `localhost:1`";
     check(&node("[listen]\ngrpc = \"localhost:1\""), &[&format!("b.toml:5: `listen.grpc` {address}")]);
@@ -62,8 +62,8 @@ fn what_is_wrong_is_told_with_its_line() {
         &node("[tls]\ncrls = \"a.pem\""),
         &["b.toml:5: `tls.crls` must be a list of texts; found a value without `[` and `]`"],
     );
-    check(&node("[tls]\ncrls = [1]"), &["b.toml:5: `tls.crls` must be a list of texts that are not empty"]);
-    check(&node("[tls]\nnames = []"), &["b.toml:5: `tls.names` must name at least one"]);
+    check(&node("[tls]\ncrls = [1]"), &["b.toml:5: `tls.crls` must be a list of non-empty strings"]);
+    check(&node("[tls]\nnames = []"), &["b.toml:5: `tls.names` must contain at least one name"]);
     check("", &["configuration: `node.account` must be set", "configuration: `node.region` must be set"]);
     check("[node]\nregion = \"us-east-1\"\naccount = \"12\"", &["b.toml:3: `node.account` must have twelve digits"]);
     let region = "b.toml:2: `node.region` must match `[a-z]+-[a-z]+-[\\w-]+`";
@@ -77,9 +77,9 @@ fn everything_wrong_is_told_at_once() {
         text,
         &[
             "b.toml:2: `node.region` must be a text that is not empty; found a number without quotes",
-            "b.toml:3: there is no key `zoen` in `[node]`; did you mean `zone`?",
+            "b.toml:3: unknown key `zoen` in `[node]`; did you mean `zone`?",
             "b.toml:5: `limits.calls` must be a whole number from 1 to 1000000; found `0`",
-            "b.toml:6: there is no section `[nowhere]`",
+            "b.toml:6: unknown section `[nowhere]`",
             "configuration: `node.account` must be set",
         ],
     );
@@ -95,20 +95,26 @@ fn broken_toml_is_told_with_its_line() {
         );
     }
     let refused = read(&Sources { file: Some("/nowhere/b.toml".into()), ..Sources::default() }).unwrap_err();
-    assert!(refused.to_string().starts_with("/nowhere/b.toml: it cannot be read: "), "{refused}");
+    assert!(refused.to_string().starts_with("/nowhere/b.toml: cannot read the file: "), "{refused}");
 }
 
 #[test]
 fn what_settings_demand_of_each_other_is_told() {
     let with = |more: &str| told(&format!("{NEEDED}{more}"), &[], &[]).unwrap_err().join(" | ");
     let exposed = with("[listen]\nadmin = \"0.0.0.0:6472\"");
-    assert!(exposed.starts_with("b.toml:5: `listen.admin` is `0.0.0.0:6472`, which others can reach"), "{exposed}");
+    assert!(
+        exposed.starts_with("b.toml:5: `listen.admin` is `0.0.0.0:6472`, which is not a loopback address"),
+        "{exposed}"
+    );
     told(&format!("{NEEDED}[listen]\nadmin = \"0.0.0.0:6472\"\nadmin_exposed = true"), &[], &[]).unwrap();
     let nowhere = with("[listen]\npeer = \"0.0.0.0:6473\"");
-    assert!(nowhere.contains("`peers.address` must be set where `listen.peer` is `0.0.0.0:6473`"), "{nowhere}");
+    assert!(
+        nowhere.contains("`peers.address` must be set, because `listen.peer` is the wildcard address `0.0.0.0:6473`"),
+        "{nowhere}"
+    );
     for (said, part) in [
         ("address = \"n1\"", "`peers.address` must be `host:port`: it has no port"),
-        ("address = \"n1:0\"", "its port is none"),
+        ("address = \"n1:0\"", "the port is invalid"),
         ("seeds = [\"n1:6473\"]", "`n1:6473` must be `N=host:port`"),
         ("seeds = [\"0=n1:6473\"]", "must be `N=host:port`"),
         ("seeds = [\"1=a:1\", \"1=b:1\"]", "names node `1` twice"),
@@ -117,13 +123,13 @@ fn what_settings_demand_of_each_other_is_told() {
         assert!(told.starts_with("b.toml:5: ") && told.contains(part), "{said}: {told}");
     }
     let inside = with("[keys]\nroot = \"/var/lib/bascule/keys/root.key\"");
-    assert!(inside.ends_with("inside the data folder `/var/lib/bascule`"), "{inside}");
+    assert!(inside.ends_with("must be outside the data folder `/var/lib/bascule`"), "{inside}");
     let inside = with("[delivery]\nlog_folder = \"/var/lib/bascule/logs\"");
     assert!(inside.contains("`delivery.log_folder` is"), "{inside}");
     let grows = with("[raft]\nheartbeat_ms = 600");
-    assert!(grows.contains("must grow in this order"), "{grows}");
+    assert!(grows.contains("must be less than `raft.election_min_ms`"), "{grows}");
     let partly = with("[tls]\ncertificate = \"a.pem\"");
-    assert!(partly.contains("are set all three or not at all") && partly.contains("`tls.operators`"), "{partly}");
+    assert!(partly.contains("must be set together") && partly.contains("`tls.operators`"), "{partly}");
     let operator = with("[tls]\noperators = [\"me\"]");
     assert!(operator.starts_with("b.toml:5: `tls.operators`: `me` is not a workload's SPIFFE ID"), "{operator}");
     let range = with("[delivery]\nallow_private = [\"10.0.0.0/99\"]");
@@ -146,11 +152,11 @@ fn each_layer_covers_those_below() {
     assert_eq!(
         problems,
         [
-            "environment BASCULE__NODE__DAAT: no key has this name; did you mean `BASCULE__NODE__DATA`?",
+            "environment BASCULE__NODE__DAAT: unknown configuration variable; did you mean `BASCULE__NODE__DATA`?",
             "environment BASCULE__LOG__LEVEL: `log.level` must be one of `error`, `warn`, `info`, `debug`, `trace`; found `loud`",
-            "environment BASCULE__: no key has this name",
-            "flag node.zne: there is no key `node.zne`; did you mean `node.zone`?",
-            "flag zone: it must have the form `section.key=value`",
+            "environment BASCULE__: unknown configuration variable",
+            "flag node.zne: unknown key `node.zne`; did you mean `node.zone`?",
+            "flag zone: expected the form `section.key=value`",
         ]
     );
 }
@@ -165,7 +171,10 @@ fn what_a_verb_decides_nobody_else_may_say() {
     };
     assert_eq!(read(&of(Vec::new())).unwrap().node.data, Path::new("/d"));
     let refused = read(&of(vec![("BASCULE__NODE__DATA".into(), "/e".into())])).unwrap_err();
-    assert_eq!(refused.to_string(), "environment BASCULE__NODE__DATA: `node.data` is decided by this verb itself");
+    assert_eq!(
+        refused.to_string(),
+        "environment BASCULE__NODE__DATA: `node.data` cannot be set, because this command chooses its value"
+    );
 }
 
 #[test]
@@ -210,7 +219,7 @@ fn the_example_is_accepted_and_says_every_key_with_its_default() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../config/basculed.toml");
     let text = std::fs::read_to_string(&path).unwrap();
     let example = read(&Sources { file: Some(path), ..Sources::default() }).unwrap();
-    // What is required has no default; everything else that stands there is the default.
+    // Apart from the required keys, every value in the example must equal its default.
     let bare = told("[node]\nregion = \"eu-central-1\"\naccount = \"000000000000\"\n", &[], &[]).unwrap();
     assert_eq!(example, bare);
     let mut section = "";
@@ -229,7 +238,7 @@ fn the_example_is_accepted_and_says_every_key_with_its_default() {
     assert_eq!(text.lines().filter(|line| commented(line).is_some()).count(), optional);
 }
 
-/// The key with its value that a line of the example has behind its `#`.
+/// Returns the `key = value` of a commented-out line in the example.
 fn commented(line: &str) -> Option<&str> {
     line.strip_prefix("# ").filter(|rest| rest.contains(" = \"/") || rest.starts_with("address = "))
 }
@@ -247,7 +256,7 @@ fn what_is_commented_out_in_the_example_is_sound_too() {
     assert!(settings.tls.foreign && settings.delivery.roots.is_some() && settings.delivery.log_folder.is_some());
 }
 
-/// A file of the tree must be what the binary prints.
+/// Asserts that a checked-in file matches the generated text.
 fn golden(path: &str, command: &str, text: &str) {
     let whole = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(path);
     let expected = std::fs::read_to_string(whole).unwrap_or_default();
@@ -315,7 +324,7 @@ fn every_value_is_told_with_its_layer() {
         assert!(text.lines().any(|found| found == line), "`{line}` in\n{text}");
     }
     assert!(!text.contains("roots"), "what is unset has no line:\n{text}");
-    // What is told is a configuration, and the same one.
+    // The printed TOML must parse back to the same settings.
     let again = folder.path().join("again.toml");
     std::fs::write(&again, &text).unwrap();
     assert_eq!(read(&Sources { file: Some(again), ..Sources::default() }), read(&sources));

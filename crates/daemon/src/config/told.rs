@@ -1,4 +1,4 @@
-//! What holds: every value with the layer that said it, as TOML that could be read again, or as JSON.
+//! Prints the effective configuration with the source of each value, as reloadable TOML or as JSON.
 
 use std::fmt::Write as _;
 
@@ -9,12 +9,12 @@ use crate::config::layers::{Value, parse};
 use crate::config::register::{KEYS, SECTIONS};
 use crate::config::{Place, Refused, Sources, gather, schema, settings_of};
 
-/// In which form it is told.
+/// The output format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Form {
-    /// As a file could say it, with the layer in a comment.
+    /// TOML, with each value's source in a comment.
     Toml,
-    /// For programs.
+    /// JSON.
     Json,
 }
 
@@ -26,10 +26,10 @@ struct Row {
     place: Option<String>,
 }
 
-/// Every value that holds. No configuration holds a secret: keys are named by their files.
+/// Renders every effective value. Nothing needs redacting, because the configuration contains only the paths of keys.
 ///
 /// # Errors
-/// [`Refused`], if the configuration is not sound.
+/// Fails if the configuration is invalid.
 pub fn told(sources: &Sources, form: Form) -> Result<String, Refused> {
     let values = gather(sources);
     settings_of(values.clone())?;
@@ -67,12 +67,12 @@ fn toml(rows: &[Row]) -> String {
     let mut text = String::new();
     for (section, _) in SECTIONS {
         let gap = if text.is_empty() { "" } else { "\n" };
-        // Writing to a text does not fail.
+        // Writing to a `String` cannot fail.
         let _ = writeln!(text, "{gap}[{section}]");
         for row in rows {
             let Some(name) = row.name.strip_prefix(section).and_then(|rest| rest.strip_prefix('.')) else { continue };
             let from = row.place.as_deref().unwrap_or("default");
-            // JSON's spelling of texts, numbers and lists is TOML's too.
+            // JSON syntax for strings, numbers and lists is also valid TOML.
             let _ = writeln!(text, "{name} = {} # {from}", schema::json(&row.value));
         }
     }

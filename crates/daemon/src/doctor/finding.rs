@@ -1,21 +1,21 @@
-//! What `doctor` says: for each check its verdict, what was seen, why it matters, and what to do; as text and as JSON.
+//! The `doctor` report, as text or JSON: each check's status, observation, explanation and advice.
 
 use serde::Serialize;
 
-/// The number of the JSON form; it grows when a key goes away or changes its meaning, not when one is added.
+/// The version of the JSON format. Increment it when a key is removed or changes meaning, but not when one is added.
 const FORMAT: u32 = 1;
 
-/// How a check ended; the worst comes last.
+/// The result of a check, ordered from best to worst.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Status {
-    /// As it should be.
+    /// The check passed.
     Ok,
-    /// It could not be seen, or there is nothing to see yet.
+    /// The check could not run or does not apply yet.
     Skipped,
-    /// It works, and there is a better way.
+    /// The node works, but the setup should be improved.
     Warn,
-    /// A node does not start with this, or loses something.
+    /// The node will not start, or may lose data.
     Fail,
 }
 
@@ -32,67 +32,67 @@ impl Status {
     }
 }
 
-/// What is looked at. The names are stable: scripts read them.
+/// The checks that `doctor` runs. Their names are stable because scripts read them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Check {
     /// The configuration.
     Configuration,
-    /// The data folder: whose it is, its mode, its owner.
+    /// The data folder's cluster, mode and owner.
     DataFolder,
-    /// The folder of the log target's files.
+    /// The directory for log target output.
     LogFolder,
-    /// The kind of file system under the data folder.
+    /// The file system type of the data folder.
     FileSystem,
-    /// How long a sync takes there.
+    /// The sync latency of the data disk.
     SyncLatency,
     /// Free bytes.
     DiskSpace,
     /// Free inodes.
     Inodes,
-    /// Files that may be open.
+    /// The limit on open files.
     OpenFiles,
-    /// Whether the clock can be right.
+    /// Whether the system time is plausible.
     Clock,
-    /// Whether something keeps it right.
+    /// Whether a time service synchronizes the clock.
     ClockSync,
-    /// Modes and owners of files with keys.
+    /// The modes and owners of key files.
     KeyFiles,
-    /// Whether the root key opens the data folder's keys.
+    /// Whether the root key decrypts the keys in the data folder.
     RootKey,
-    /// Whether the databases are whole, this node's, and of one day.
+    /// Whether the databases are intact, belong to this node, and are consistent with each other.
     StoredData,
-    /// Whether the listener would take its certificates.
+    /// Whether the API listener can load its certificates.
     Certificates,
-    /// When certificates and lists end.
+    /// When certificates and revocation lists expire.
     CertificateExpiry,
-    /// Whether the node can renew its certificates by itself.
+    /// Whether the node can renew its certificates automatically.
     CertificateRenewal,
-    /// A whole handshake, by every name.
+    /// A full TLS handshake for each server name.
     Handshake,
-    /// Whether calls to targets would trust anybody.
+    /// Whether any CA certificates are available for verifying targets.
     TargetTrust,
-    /// The port of gRPC.
+    /// The gRPC port.
     GrpcPort,
-    /// The port of health and metrics.
+    /// The health and metrics port.
     AdminPort,
-    /// The port of the other nodes.
+    /// The peer port.
     PeerPort,
-    /// Whether they take this node's certificate.
+    /// Whether peers would accept this node's certificate.
     PeerCertificate,
-    /// Whether those answer whose addresses are configured.
+    /// Whether the peers respond.
     Peers,
-    /// Whether their clocks agree with this machine's.
+    /// Whether the peers' clocks agree with this machine's.
     PeerClocks,
     /// Whether a crash writes memory to disk.
     CoreDumps,
-    /// Whether memory can be written to a swap.
+    /// Whether memory can be swapped to disk.
     Swap,
-    /// How much memory there may be.
+    /// The memory limit.
     MemoryLimit,
 }
 
 impl Check {
-    /// Every check, in the order in which they are told.
+    /// All checks, in report order.
     pub const ALL: [Self; 27] = [
         Self::Configuration,
         Self::DataFolder,
@@ -123,7 +123,7 @@ impl Check {
         Self::MemoryLimit,
     ];
 
-    /// Its name.
+    /// Returns the check's stable name.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -157,45 +157,47 @@ impl Check {
         }
     }
 
-    /// Why it matters.
+    /// Explains why the check matters.
     #[must_use]
     pub const fn why(self) -> &'static str {
         match self {
-            Self::Configuration => "a node does not start on a configuration with anything wrong in it",
-            Self::DataFolder => "everything that was acknowledged lies there, and one node uses it alone",
-            Self::LogFolder => "log targets write there, and a node that cannot make the folder does not start",
-            Self::FileSystem => "acknowledged means stored: the file system must keep what it synced",
-            Self::SyncLatency => "every acknowledgement waits for a sync, and so does every heartbeat's log entry",
-            Self::DiskSpace => "a node whose disk is full takes no more events, and cannot start",
-            Self::Inodes => "the databases make and remove files all the time",
-            Self::OpenFiles => "each connection and each file of the databases takes one",
-            Self::Clock => "certificates, signatures, schedules and retention are judged by it",
-            Self::ClockSync => "a clock that nobody sets drifts by seconds a day, until certificates are refused",
-            Self::KeyFiles => "whoever reads these files can read the data or speak as the node or the operator",
-            Self::RootKey => "without the right root key nothing in the data folder can be read",
+            Self::Configuration => "a node does not start with an invalid configuration",
+            Self::DataFolder => "the data folder stores all acknowledged writes, and only one node may use it",
+            Self::LogFolder => {
+                "log targets write to this directory, and the node does not start if it cannot create it"
+            }
+            Self::FileSystem => "acknowledged events are durable only if the file system keeps synced data",
+            Self::SyncLatency => "every acknowledgement and every Raft log entry waits for a disk sync",
+            Self::DiskSpace => "a node with a full disk rejects events and cannot start",
+            Self::Inodes => "the databases constantly create and delete files",
+            Self::OpenFiles => "each connection and each database file needs a file descriptor",
+            Self::Clock => "certificates, signatures, schedules and retention depend on the system time",
+            Self::ClockSync => "an unsynchronized clock drifts by seconds a day, until certificates are rejected",
+            Self::KeyFiles => {
+                "anyone who can read the key files can decrypt the data or impersonate the node or the operator"
+            }
+            Self::RootKey => "the data cannot be decrypted without the matching root key",
             Self::StoredData => {
-                "a node does not start on data that is damaged, mixed up, or lacks what was acknowledged"
+                "a node does not start if its databases are corrupt, mismatched, or missing acknowledged writes"
             }
-            Self::Certificates => "the listener does not start with certificates that it cannot use",
-            Self::CertificateExpiry => "from that moment on every call is refused",
-            Self::CertificateRenewal => {
-                "a certificate that nobody renews ends after a year, and then the node is refused"
+            Self::Certificates => "the API listener does not start without usable certificates",
+            Self::CertificateExpiry => {
+                "once a certificate or revocation list expires, all calls that depend on it are rejected"
             }
-            Self::Handshake => {
-                "this is what a client does first: chain, names, uses and dates are judged as by a client"
-            }
+            Self::CertificateRenewal => "without renewal, the node's certificates expire after a year and are rejected",
+            Self::Handshake => "clients verify the certificate chain, names, key usage and dates before they connect",
             Self::TargetTrust => {
-                "without any authority to trust no HTTPS target can be called, and a node does not start"
+                "without trusted CA certificates, HTTPS targets cannot be called and the node does not start"
             }
-            Self::GrpcPort => "producers and operators call there",
-            Self::AdminPort => "supervisors ask there whether the node is ready, and scrape its metrics",
-            Self::PeerPort => "the other nodes call there, and a join token names it",
-            Self::PeerCertificate => "peers know a node by it, and refuse every call of one that they do not believe",
-            Self::Peers => "without a majority of them nothing is written, and after ten seconds nobody is let in",
-            Self::PeerClocks => "a node whose clock is off by more than two seconds gives up the lead of its groups",
-            Self::CoreDumps => "a dump holds the keys in the clear, and lands on a disk",
-            Self::Swap => "pages with keys in them can be written to it in the clear",
-            Self::MemoryLimit => "a node that passes its limit is killed by the kernel; what it acknowledged stays",
+            Self::GrpcPort => "producers and operators connect to this port",
+            Self::AdminPort => "readiness checks and metrics scrapers use this port",
+            Self::PeerPort => "peers connect to this port, and join tokens refer to it",
+            Self::PeerCertificate => "peers reject all requests from a node whose certificate they cannot verify",
+            Self::Peers => "without a majority of nodes, writes fail, and after ten seconds all calls are rejected",
+            Self::PeerClocks => "a node whose clock is off by more than two seconds gives up leadership of its groups",
+            Self::CoreDumps => "a core dump writes unencrypted keys to disk",
+            Self::Swap => "swapping can write unencrypted keys to disk",
+            Self::MemoryLimit => "the kernel kills a node that exceeds its memory limit; acknowledged data is not lost",
         }
     }
 }
@@ -203,46 +205,46 @@ impl Check {
 /// One check's outcome.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Finding {
-    /// What was looked at.
+    /// The check that ran.
     pub check: Check,
-    /// How it ended.
+    /// The result.
     pub status: Status,
-    /// What was seen.
+    /// What the check observed.
     pub seen: String,
-    /// What to do; empty where there is nothing to do.
+    /// The suggested fix, or an empty string.
     pub advice: String,
 }
 
 impl Finding {
-    /// As it should be.
+    /// Creates a finding for a check that passed.
     pub fn ok(check: Check, seen: impl Into<String>) -> Self {
         Self { check, status: Status::Ok, seen: seen.into(), advice: String::new() }
     }
 
-    /// It could not be seen.
+    /// Creates a finding for a check that could not run.
     pub fn skipped(check: Check, reason: impl Into<String>) -> Self {
         Self { check, status: Status::Skipped, seen: reason.into(), advice: String::new() }
     }
 
-    /// There is a better way.
+    /// Creates a warning.
     pub fn warn(check: Check, seen: impl Into<String>, advice: impl Into<String>) -> Self {
         Self { check, status: Status::Warn, seen: seen.into(), advice: advice.into() }
     }
 
-    /// It does not work.
+    /// Creates a failure.
     pub fn fail(check: Check, seen: impl Into<String>, advice: impl Into<String>) -> Self {
         Self { check, status: Status::Fail, seen: seen.into(), advice: advice.into() }
     }
 }
 
-/// Everything that was found.
+/// The results of all checks.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Report {
-    /// The configuration file that was looked at.
+    /// The configuration file that was checked.
     pub config: Option<String>,
-    /// The daemon that runs on the data folder.
+    /// The process id of the daemon that is using the data folder.
     pub running: Option<u32>,
-    /// In the order of [`Check::ALL`].
+    /// The findings, in the order of [`Check::ALL`].
     pub findings: Vec<Finding>,
 }
 
@@ -266,17 +268,17 @@ struct Row<'a> {
 }
 
 impl Report {
-    /// The worst of all verdicts; what was skipped is no worse than what is well.
+    /// Returns the worst status, ignoring skipped checks.
     #[must_use]
     pub fn verdict(&self) -> Status {
         let judged = self.findings.iter().map(|finding| finding.status).filter(|status| *status != Status::Skipped);
         judged.max().unwrap_or(Status::Ok)
     }
 
-    /// As one JSON document.
+    /// Renders the report as JSON.
     ///
     /// # Errors
-    /// The encoder's.
+    /// Fails if JSON encoding fails.
     pub fn json(&self, version: &str) -> Result<String, serde_json::Error> {
         let row = |finding: &'_ Finding| (finding.check.name(), finding.check.why(), finding.status);
         let rows = self.findings.iter().map(|finding| {
@@ -294,7 +296,7 @@ impl Report {
         Ok(serde_json::to_string_pretty(&written)? + "\n")
     }
 
-    /// For people: what needs something done says why and what.
+    /// Renders the report as text, with an explanation and advice for each problem.
     #[must_use]
     pub fn text(&self) -> String {
         let wide = Check::ALL.iter().map(|check| check.name().len()).max().unwrap_or_default();

@@ -1,8 +1,8 @@
-//! From readings to findings: each check is a function without any look at the world.
+//! Turns readings into findings. Each check is a pure function.
 //!
-//! In: readings, and what the command line asks.
-//! Out: one finding for each check, in the order in which they are told.
-//! Never: a look at a file, a clock or a socket; a path's content, a key, or a line of a configuration in a text.
+//! In: readings and command-line options.
+//! Out: one finding per check, in report order.
+//! Never: accesses a file, clock or socket, or prints file contents, keys or configuration lines.
 
 mod disk;
 mod host;
@@ -17,14 +17,15 @@ pub use bascule_model::size::show as bytes;
 use crate::doctor::finding::{Check, Finding, Report};
 use crate::doctor::readings::{Configuration, Holder, Readings};
 
-/// What the command line asks.
+/// Command-line options that affect the checks.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Asked {
-    /// Warn so long before a certificate ends; none: 30 days, or at two thirds of its life if that is later.
+    /// How long before a certificate expires to warn. `None` means 30 days or a third of its lifetime, whichever is
+    /// shorter.
     pub expiry_seconds: Option<i64>,
 }
 
-/// Judges everything.
+/// Evaluates all checks.
 #[must_use]
 pub fn judge(readings: &Readings, asked: Asked) -> Report {
     let mut findings = vec![configuration(&readings.configuration)];
@@ -35,7 +36,7 @@ pub fn judge(readings: &Readings, asked: Asked) -> Report {
             findings.push(stored::judge(&node.stored));
             findings.extend(trust::all(&node.trust, readings.host.wall, asked));
         }
-        None => findings.extend(OF_THE_NODE.map(|check| Finding::skipped(check, "the configuration is refused"))),
+        None => findings.extend(OF_THE_NODE.map(|check| Finding::skipped(check, "the configuration is invalid"))),
     }
     findings.extend(host::all(&readings.host, readings.node.as_ref().map(|node| node.connections)));
     findings.sort_by_key(|finding| finding.check);
@@ -47,7 +48,7 @@ pub fn judge(readings: &Readings, asked: Asked) -> Report {
     Report { config, running, findings }
 }
 
-/// What cannot be looked at without a configuration.
+/// The checks that need a valid configuration.
 const OF_THE_NODE: [Check; 20] = [
     Check::DataFolder,
     Check::LogFolder,
@@ -74,16 +75,16 @@ const OF_THE_NODE: [Check; 20] = [
 fn configuration(seen: &Configuration) -> Finding {
     const CHECK: Check = Check::Configuration;
     match (seen.problems.as_slice(), &seen.file) {
-        ([], Some(path)) => Finding::ok(CHECK, format!("`{}` is sound", path.display())),
+        ([], Some(path)) => Finding::ok(CHECK, format!("`{}` is valid", path.display())),
         ([], None) => {
-            let text =
-                "no file was named, and none lies at the usual place: defaults and the environment are looked at";
+            let text = "no configuration file was given or found at the default path; using the defaults and the \
+                 environment";
             Finding::skipped(CHECK, text)
         }
         (problems, _) => Finding::fail(
             CHECK,
             problems.join("; "),
-            "mend the lines named; `basculed check --config FILE` looks at nothing else",
+            "fix these errors, then verify with `basculed check --config FILE`",
         ),
     }
 }

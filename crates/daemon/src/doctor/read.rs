@@ -1,8 +1,8 @@
-//! What is looked at before anything is judged: the system, the disk, files, certificates, ports.
+//! Collects readings for `doctor` from the system, disk, files, certificates and ports.
 //!
-//! In: settings, the system's own files, clocks.
-//! Out: readings; what cannot be seen has its reason in its place.
-//! Never: a verdict, a lock taken, a file changed but those that are made and removed for a probe, a key kept.
+//! In: settings, system files, clocks.
+//! Out: readings, each either a value or the reason why it is unavailable.
+//! Never: evaluates a reading, takes a lock, retains a key, or changes files other than its own temporary probes.
 
 pub mod disk;
 pub mod folder;
@@ -22,7 +22,7 @@ use crate::doctor::readings::{Configuration, Holder, Node, Readings, Seen};
 use crate::error::Error;
 use crate::limits::SYSTEM_FILE_LIMIT_BYTES;
 
-/// Looks at everything.
+/// Collects all readings.
 pub fn read(configuration: Configuration, settings: Option<&Settings>, air: &Air) -> Readings {
     let node = settings.map(|settings| node(settings, air));
     let running = match node.as_ref().map(|node| node.folder.holder) {
@@ -52,14 +52,14 @@ fn node(settings: &Settings, air: &Air) -> Node {
     }
 }
 
-/// A file of the system as text.
+/// Reads a system file as text, up to a size limit.
 fn text_of(path: &Path) -> Seen<String> {
     let mut text = String::new();
     let read = File::open(path).and_then(|file| file.take(SYSTEM_FILE_LIMIT_BYTES).read_to_string(&mut text));
-    read.map(|_| text).map_err(|error| format!("`{}` cannot be read: {error}", path.display()))
+    read.map(|_| text).map_err(|error| format!("cannot read `{}`: {error}", path.display()))
 }
 
-/// An error of a room with what led to it.
+/// Formats an error with its chain of causes.
 fn told(error: impl Into<Error>) -> String {
     error.into().chain()
 }

@@ -1,4 +1,4 @@
-//! What `doctor` reads before it judges: plain values, so that every judgement is a row of a test.
+//! The data that `doctor` collects. It consists of plain values so that every check can be table-tested.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -8,75 +8,75 @@ use bascule_pki::inventory::Facts;
 
 use crate::space;
 
-/// What was seen, or why it could not be.
+/// An observed value, or the reason why it is unavailable.
 pub type Seen<T> = Result<T, String>;
 
-/// Everything.
+/// All readings.
 #[derive(Debug, Clone)]
 pub struct Readings {
     /// The configuration.
     pub configuration: Configuration,
-    /// The machine, and what this process or the running daemon may do on it.
+    /// The machine, and the resource limits of the daemon or of this process.
     pub host: Host,
-    /// What the configuration speaks of; none where it is refused.
+    /// Readings that depend on the configuration. `None` if the configuration is invalid.
     pub node: Option<Node>,
 }
 
-/// The configuration.
+/// The result of loading the configuration.
 #[derive(Debug, Clone, Default)]
 pub struct Configuration {
-    /// Its file; none: defaults, since none was named and none lies where it would.
+    /// The configuration file. `None` if no file was given or found at the default path.
     pub file: Option<PathBuf>,
-    /// All that is wrong with it.
+    /// The configuration errors.
     pub problems: Vec<String>,
 }
 
-/// A limit of the system: a number, or none.
+/// A resource limit; `None` means unlimited.
 pub type Limit = Option<u64>;
 
-/// The machine.
+/// Readings about the machine.
 #[derive(Debug, Clone)]
 pub struct Host {
-    /// Files that may be open.
+    /// The limit on open files.
     pub open_files_limit: Seen<Limit>,
-    /// Bytes of a core dump.
+    /// The size limit for core dumps.
     pub core_limit_bytes: Seen<Limit>,
-    /// What the kernel does with one.
+    /// The kernel's `core_pattern` setting.
     pub core_pattern: Seen<String>,
     /// Devices and files that pages are swapped to.
     pub swaps: Seen<Vec<String>>,
-    /// Bytes of it that the daemon's control group may use.
+    /// The swap limit of the daemon's cgroup.
     pub swap_limit_bytes: Seen<Limit>,
-    /// Bytes of memory that it may use.
+    /// The memory limit of the daemon's cgroup.
     pub memory_limit_bytes: Seen<Limit>,
-    /// Bytes of memory of the machine.
+    /// The machine's total memory.
     pub memory_bytes: Seen<u64>,
-    /// The time.
+    /// The system time.
     pub wall: Millis,
-    /// Whether something says that the clock is synchronised.
+    /// Whether the clock is known to be synchronized.
     pub synchronised: Seen<bool>,
 }
 
-/// What the configuration speaks of.
+/// Readings that depend on the configuration.
 #[derive(Debug, Clone)]
 pub struct Node {
     /// The data folder.
     pub folder: DataFolder,
-    /// The log target's folder, if there is to be one.
+    /// The log target directory, if configured.
     pub log_folder: Option<LogFolder>,
-    /// The disk under the data folder.
+    /// The disk of the data folder.
     pub disk: Disk,
-    /// Files with keys.
+    /// The key files.
     pub keys: Vec<KeyFile>,
-    /// Whether the root key opens the folder's keys.
+    /// Whether the root key decrypts the node keys.
     pub root_key: Seen<Opened>,
-    /// Whether the databases can be started on.
+    /// Whether a node can start from the databases.
     pub stored: Seen<Stored>,
     /// Certificates.
     pub trust: Trust,
     /// The other nodes.
     pub peers: Peers,
-    /// Both ports of callers.
+    /// The gRPC and admin ports.
     pub ports: [Port; 2],
     /// `limits.connections`.
     pub connections: u64,
@@ -84,43 +84,43 @@ pub struct Node {
     pub election_min_ms: u64,
 }
 
-/// The data folder.
+/// Readings about the data folder.
 #[derive(Debug, Clone)]
 pub struct DataFolder {
-    /// Where.
+    /// The directory's path.
     pub path: PathBuf,
-    /// What it is.
+    /// Whether the directory is initialized and valid.
     pub state: State,
     /// Permission bits and owner's uid.
     pub access: Seen<Access>,
-    /// Who uses it.
+    /// The holder of the directory lock.
     pub holder: Holder,
 }
 
-/// The folder of the log target's files.
+/// Readings about the log target directory.
 #[derive(Debug, Clone)]
 pub struct LogFolder {
-    /// Where.
+    /// The directory's path.
     pub path: PathBuf,
-    /// Whether it lies in the data folder, links followed.
+    /// Whether the directory is inside the data folder after resolving symbolic links.
     pub inside: bool,
-    /// Its mode and owner; none: it is not there.
+    /// The mode and owner, or `None` if the directory does not exist.
     pub access: Seen<Option<Access>>,
 }
 
-/// What a data folder is.
+/// The state of a data folder.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum State {
-    /// Nothing is there, or nothing is in it: `init` was not run.
+    /// The directory is missing or empty.
     Unmade,
-    /// A cluster's, and what the configuration says of it fits.
+    /// The directory is initialized and matches the configuration.
     Made {
-        /// Which cluster's.
+        /// The cluster id.
         cluster: String,
     },
-    /// Something is wrong with it.
+    /// The directory is invalid, for the given reason.
     Wrong(String),
-    /// This user may not look.
+    /// This user lacks permission to inspect the directory.
     Unseen(String),
 }
 
@@ -135,164 +135,167 @@ pub struct Access {
     pub group: u32,
 }
 
-/// Who holds a data folder's lock.
+/// The holder of a data folder's lock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Holder {
-    /// Nobody.
+    /// The directory is not locked.
     Nobody,
-    /// A process, by its id.
+    /// The process with this id.
     Process(u32),
-    /// Somebody whose id is not seen from here.
+    /// A process whose id is not visible in this PID namespace.
     Somebody,
 }
 
-/// The disk.
+/// Readings about the data disk.
 #[derive(Debug, Clone)]
 pub struct Disk {
-    /// The folder that was looked at: the data folder, or the nearest one above it that is there.
+    /// The inspected path: the data folder or its nearest existing ancestor.
     pub at: PathBuf,
-    /// The magic number of its file system.
+    /// The file system's magic number.
     pub kind: Seen<u64>,
-    /// Whether it is mounted for reading alone.
+    /// Whether the file system is mounted read-only.
     pub read_only: bool,
-    /// Bytes: free to this user, and all.
+    /// Bytes available to this user, and total bytes.
     pub bytes: Seen<(u64, u64)>,
-    /// The limits of free space: below the first the node warns, below the second it takes no new events.
+    /// The configured free space thresholds.
     pub limits: space::Limits,
-    /// Inodes: free, and all; zero of all where they are not counted.
+    /// Free and total inodes. The total is zero if the file system does not count them.
     pub inodes: Seen<(u64, u64)>,
-    /// Microseconds of each sync, in their order.
+    /// The latency of each test sync, in microseconds.
     pub syncs_us: Seen<Vec<u64>>,
 }
 
-/// A file with a key in it.
+/// Readings about a key file.
 #[derive(Debug, Clone)]
 pub struct KeyFile {
-    /// Where.
+    /// The file's path.
     pub path: PathBuf,
-    /// Whether a node needs it to run.
+    /// Whether the node needs this key to run.
     pub needed: bool,
-    /// Its mode and owner; none: it is not there.
+    /// The mode and owner, or `None` if the file does not exist.
     pub access: Seen<Option<Access>>,
 }
 
-/// What became of the data folder's keys.
+/// The result of decrypting the node keys with the root key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Opened {
-    /// The root key opens them.
+    /// Decryption succeeded.
     Yes,
-    /// It does not, or is none.
+    /// Decryption failed, or the root key is invalid.
     No(String),
 }
 
-/// What lies in the databases.
+/// The state of the databases.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Stored {
-    /// A start finds everything that was acknowledged.
+    /// All acknowledged writes are present.
     Whole {
-        /// Ends of files that it cuts off, since they were never synced.
+        /// Unsynced file tails that the next start will truncate.
         cuts: Vec<String>,
-        /// Whether every row was read, or the time for it was over before.
+        /// Whether every row was read within the time limit.
         is_read_through: bool,
     },
-    /// A start is refused.
+    /// The node would refuse to start, for the given reason.
     Damaged(String),
 }
 
-/// What the authorities of callers are called.
-pub const CLIENTS: &str = "authority of clients";
-/// What the cluster's own authority is called where callers have another.
-pub const OWN_AUTHORITY: &str = "cluster's own authority";
+/// The report's label for client CAs.
+pub const CLIENTS: &str = "client CA";
+/// The report's label for the cluster CA when clients use a different CA.
+pub const OWN_AUTHORITY: &str = "cluster CA";
 
-/// Certificates.
+/// Readings about certificates.
 #[derive(Debug, Clone)]
 pub struct Trust {
-    /// Whether they come from elsewhere.
+    /// Whether the API certificates are managed externally.
     pub foreign: bool,
-    /// Whether the listener takes its own; `Err` inside: why not. Outside: not made yet, or unseen.
+    /// Whether the listener can load its certificates. The outer error means that they are not yet created or not
+    /// accessible.
     pub listener: Seen<Result<(), String>>,
-    /// Each file of certificates.
+    /// The certificate files.
     pub files: Vec<Chain>,
-    /// When the first revocation list ends.
+    /// The earliest expiry of any revocation list.
     pub lists_until_unix_s: Option<i64>,
-    /// Whether the node can renew what its cluster's own authority issued; `Err` inside: why not. Outside: not made yet, or unseen.
+    /// Whether the node can renew certificates from the cluster CA. The outer error means that this could not be
+    /// checked.
     pub renewal: Seen<Result<(), String>>,
-    /// Whether the authorities of targets can be read; else why not.
+    /// The result of loading the CA certificates for targets.
     pub targets: Result<(), String>,
-    /// A handshake by each name, as the operator.
+    /// The result of a handshake with the operator certificate, for each server name.
     pub handshakes: Seen<Vec<(String, Result<(), String>)>>,
 }
 
 /// The certificates of one file.
 #[derive(Debug, Clone)]
 pub struct Chain {
-    /// What they are for.
+    /// The file's purpose, as shown in the report.
     pub purpose: &'static str,
-    /// Where.
+    /// The file's path.
     pub path: PathBuf,
-    /// Whether each stands for itself, so that one that is over is left out and the others go on.
+    /// Whether the certificates are independent, so that an expired one is skipped and the rest still work.
     pub bundle: bool,
-    /// What they say; not there or unreadable: why.
+    /// The parsed certificates, or the reason why the file cannot be read.
     pub facts: Seen<Vec<Facts>>,
 }
 
-/// The other nodes.
+/// Readings about peers.
 #[derive(Debug, Clone)]
 pub struct Peers {
-    /// The port that they call; none: the node is alone.
+    /// The peer port, or `None` if there is no peer listener.
     pub port: Option<Port>,
-    /// Whether a peer would take the node's certificate, and as which node's; `Err` inside: why not. Outside: unseen.
+    /// The node id that peers would accept the certificate for, or why they would reject it. The outer error means that
+    /// this could not be checked.
     pub certificate: Seen<Result<u64, String>>,
-    /// What those answer whose addresses are configured.
+    /// The responses of the probed peers.
     pub seeds: Seen<Vec<Seed>>,
 }
 
 /// A node whose address is configured.
 #[derive(Debug, Clone)]
 pub struct Seed {
-    /// Its id.
+    /// The node id.
     pub node: u64,
-    /// Its address.
+    /// The peer address.
     pub address: String,
-    /// What it answered.
+    /// The peer's response.
     pub answer: Seen<Answer>,
 }
 
-/// What a peer says of itself.
+/// A peer's response to a probe.
 #[derive(Debug, Clone)]
 pub struct Answer {
-    /// By how much its clock is ahead, milliseconds.
+    /// How far the peer's clock is ahead of this machine's, in milliseconds.
     pub clock_ahead_ms: i64,
-    /// Its build.
+    /// The peer's version.
     pub build: String,
 }
 
-/// A port.
+/// Readings about a listen port.
 #[derive(Debug, Clone)]
 pub struct Port {
-    /// The key that names it.
+    /// The configuration key that sets the address.
     pub key: &'static str,
     /// The address.
     pub address: SocketAddr,
-    /// What came of listening on it for a moment.
+    /// The result of a test bind.
     pub tried: Tried,
-    /// What is there already answers, on the port that can be asked: ready, or why not.
+    /// The readiness response, if this is the admin port and it is in use.
     pub answer: Option<Result<(), String>>,
 }
 
-/// What came of listening.
+/// The result of a test bind.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Tried {
-    /// It went well.
+    /// The port is available.
     Free,
     /// The system chooses the port.
     Chosen,
-    /// Somebody listens there.
+    /// The port is in use.
     Held,
-    /// This user may not.
+    /// Permission was denied.
     Denied,
     /// No interface has this address.
     NoSuchAddress,
-    /// Something else.
+    /// The bind failed for another reason.
     Failed(String),
 }

@@ -1,4 +1,4 @@
-//! Readings as rows: each is sound but for one thing, and the check that looks at it says so.
+//! Table tests: each case breaks one reading and expects the matching check to report it.
 
 use std::path::{Path, PathBuf};
 
@@ -85,7 +85,7 @@ fn node() -> Node {
             listener: Ok(Ok(())),
             files: vec![
                 chain("server's certificate", "/etc/bascule/pki/server.pem", 364),
-                chain("authority of clients", "/etc/bascule/pki/authority.pem", 3_649),
+                chain("client CA", "/etc/bascule/pki/authority.pem", 3_649),
             ],
             lists_until_unix_s: None,
             renewal: Ok(Ok(())),
@@ -126,7 +126,8 @@ fn found(report: &Report, check: Check) -> &Finding {
     report.findings.iter().find(|finding| finding.check == check).unwrap()
 }
 
-/// The one check that a change is about ends with `status`, its text holds `words`, and whatever is not well says what to do.
+/// Applies `change`, then asserts the check's status, that its text contains `words`, and that any problem comes with
+/// advice.
 #[track_caller]
 fn check(check: Check, status: Status, words: &str, change: impl FnOnce(&mut Readings)) {
     let report = report(change);
@@ -168,22 +169,26 @@ fn the_machine_is_judged() {
         (Check::OpenFiles, Skipped, "no", |host| host.open_files_limit = Err("no".to_owned())),
         (Check::Clock, Well, "2026-11-23", |_| {}),
         (Check::Clock, Fail, "1970-01-01", |host| host.wall = Millis(0)),
-        (Check::ClockSync, Warn, "not set it yet", |host| host.synchronised = Ok(false)),
+        (Check::ClockSync, Warn, "not synchronized the clock yet", |host| host.synchronised = Ok(false)),
         (Check::ClockSync, Skipped, "no", |host| host.synchronised = Err("no".to_owned())),
-        (Check::CoreDumps, Well, "none", |_| {}),
-        (Check::CoreDumps, Warn, "all memory", |host| host.core_limit_bytes = Ok(None)),
+        (Check::CoreDumps, Well, "disabled", |_| {}),
+        (Check::CoreDumps, Warn, "no size limit", |host| host.core_limit_bytes = Ok(None)),
         (Check::CoreDumps, Warn, "1.0 GiB", |host| host.core_limit_bytes = Ok(Some(GIB))),
         (Check::CoreDumps, Warn, "program", |host| host.core_pattern = Ok("|/usr/share/apport/apport %p".to_owned())),
-        (Check::CoreDumps, Well, "none", |host| host.core_pattern = Ok("|/lib/systemd/systemd-coredump %P".to_owned())),
-        (Check::Swap, Well, "there is none", |_| {}),
+        (Check::CoreDumps, Well, "disabled", |host| {
+            host.core_pattern = Ok("|/lib/systemd/systemd-coredump %P".to_owned())
+        }),
+        (Check::Swap, Well, "no swap is configured", |_| {}),
         (Check::Swap, Warn, "/dev/dm-1", |host| host.swaps = Ok(vec!["/dev/dm-1".to_owned()])),
-        (Check::Swap, Well, "keeps the daemon from", |host| {
+        (Check::Swap, Well, "disabled for the daemon's cgroup", |host| {
             host.swaps = Ok(vec!["/dev/dm-1".to_owned()]);
             host.swap_limit_bytes = Ok(Some(0));
         }),
-        (Check::MemoryLimit, Well, "none but the 8.0 GiB", |_| {}),
-        (Check::MemoryLimit, Well, "512.0 MiB, of 8.0 GiB", |host| host.memory_limit_bytes = Ok(Some(GIB / 2))),
-        (Check::MemoryLimit, Well, "none but", |host| host.memory_limit_bytes = Ok(Some(u64::MAX / 2))),
+        (Check::MemoryLimit, Well, "no limit; the machine has 8.0 GiB", |_| {}),
+        (Check::MemoryLimit, Well, "512.0 MiB; the machine has 8.0 GiB", |host| {
+            host.memory_limit_bytes = Ok(Some(GIB / 2))
+        }),
+        (Check::MemoryLimit, Well, "no limit", |host| host.memory_limit_bytes = Ok(Some(u64::MAX / 2))),
     ];
     for (what, status, words, change) in rows {
         check(what, status, words, |readings| change(&mut readings.host));
@@ -200,7 +205,7 @@ fn the_disk_is_judged() {
         (Check::FileSystem, Warn, "overlay", |disk| disk.kind = Ok(0x794C_7630)),
         (Check::FileSystem, Warn, "nfs", |disk| disk.kind = Ok(0x6969)),
         (Check::FileSystem, Warn, "0x1234", |disk| disk.kind = Ok(0x1234)),
-        (Check::FileSystem, Fail, "reading alone", |disk| disk.read_only = true),
+        (Check::FileSystem, Fail, "read-only", |disk| disk.read_only = true),
         (Check::FileSystem, Skipped, "no", |disk| disk.kind = Err("no".to_owned())),
         (Check::SyncLatency, Well, "4 syncs of 4 KiB in `/var/lib/bascule`: median 1.10 ms, worst 4.00 ms", |_| {}),
         (Check::SyncLatency, Warn, "median 20.00 ms", |disk| disk.syncs_us = Ok(vec![20_000])),
@@ -211,10 +216,10 @@ fn the_disk_is_judged() {
         (Check::DiskSpace, Warn, "5.0 GiB of 100.0 GiB", |disk| disk.bytes = Ok((5 * GIB, 100 * GIB))),
         (Check::DiskSpace, Well, "30.0 GiB", |disk| disk.bytes = Ok((30 * GIB, 4_000 * GIB))),
         (Check::DiskSpace, Fail, "new events are refused", |disk| disk.bytes = Ok((100 << 20, GIB))),
-        (Check::DiskSpace, Fail, "writes nothing more", |disk| disk.bytes = Ok((9 << 20, GIB))),
+        (Check::DiskSpace, Fail, "all writes are paused", |disk| disk.bytes = Ok((9 << 20, GIB))),
         (Check::Inodes, Warn, "900 of", |disk| disk.inodes = Ok((900, 1_000_000))),
         (Check::Inodes, Fail, "9 of", |disk| disk.inodes = Ok((9, 1_000_000))),
-        (Check::Inodes, Well, "as it needs", |disk| disk.inodes = Ok((0, 0))),
+        (Check::Inodes, Well, "on demand", |disk| disk.inodes = Ok((0, 0))),
     ];
     for (what, status, words, change) in rows {
         check(what, status, words, of_node(|node| change(&mut node.disk)));
@@ -235,20 +240,22 @@ fn folder_keys_and_ports_are_judged() {
         node.ports.iter_mut().for_each(|port| port.tried = Tried::Free);
     };
     let rows: [(Check, Status, &str, Change); 33] = [
-        (Check::GrpcPort, Skipped, "may not see by whom", |node| node.folder.state = State::Unseen("no".to_owned())),
-        (Check::DataFolder, Well, "process 4242 runs on it", |_| {}),
-        (Check::DataFolder, Well, "no basculed runs on it", down),
-        (Check::DataFolder, Skipped, "`basculed init` makes it", |node| node.folder.state = State::Unmade),
+        (Check::GrpcPort, Skipped, "lacks permission to check", |node| {
+            node.folder.state = State::Unseen("no".to_owned())
+        }),
+        (Check::DataFolder, Well, "process 4242 is using it", |_| {}),
+        (Check::DataFolder, Well, "no basculed is using it", down),
+        (Check::DataFolder, Skipped, "run `basculed init`", |node| node.folder.state = State::Unmade),
         (Check::DataFolder, Skipped, "no", |node| node.folder.state = State::Unseen("no".to_owned())),
         (Check::DataFolder, Fail, "bad", |node| node.folder.state = State::Wrong("bad".to_owned())),
         (Check::DataFolder, Warn, "0755", |node| node.folder.access = Ok(Access { mode: 0o755, owner: 990, group: 1 })),
-        (Check::LogFolder, Well, "own log", |_| {}),
-        (Check::LogFolder, Well, "made at the start", |node| node.log_folder = log(false, Ok(None))),
-        (Check::LogFolder, Well, "is there", |node| node.log_folder = log(false, Ok(Some((0o750, 990))))),
+        (Check::LogFolder, Well, "the daemon's log", |_| {}),
+        (Check::LogFolder, Well, "created at startup", |node| node.log_folder = log(false, Ok(None))),
+        (Check::LogFolder, Well, "exists", |node| node.log_folder = log(false, Ok(Some((0o750, 990))))),
         (Check::LogFolder, Warn, "belongs to user 0", |node| node.log_folder = log(false, Ok(Some((0o755, 0))))),
-        (Check::LogFolder, Fail, "in the data folder", |node| node.log_folder = log(true, Ok(None))),
+        (Check::LogFolder, Fail, "inside the data folder", |node| node.log_folder = log(true, Ok(None))),
         (Check::LogFolder, Skipped, "no", |node| node.log_folder = log(false, Err("no".to_owned()))),
-        (Check::KeyFiles, Well, "2 seen", |_| {}),
+        (Check::KeyFiles, Well, "2 found", |_| {}),
         (Check::KeyFiles, Fail, "mode 0640", |node| {
             node.keys[0].access = Ok(Some(Access { mode: 0o640, owner: 990, group: 1 }))
         }),
@@ -258,27 +265,27 @@ fn folder_keys_and_ports_are_judged() {
         (Check::KeyFiles, Fail, "belongs to user 0", |node| {
             node.keys[0].access = Ok(Some(Access { mode: 0o600, owner: 0, group: 1 }));
         }),
-        (Check::KeyFiles, Well, "2 seen", |node| {
+        (Check::KeyFiles, Well, "2 found", |node| {
             node.keys[1].access = Ok(Some(Access { mode: 0o400, owner: 0, group: 1 }))
         }),
-        (Check::KeyFiles, Fail, "root.key` is not there", |node| node.keys[0].access = Ok(None)),
-        (Check::KeyFiles, Well, "1 seen", |node| node.keys[1].access = Ok(None)),
-        (Check::KeyFiles, Skipped, "none is made yet", |node| {
+        (Check::KeyFiles, Fail, "root.key` is missing", |node| node.keys[0].access = Ok(None)),
+        (Check::KeyFiles, Well, "1 found", |node| node.keys[1].access = Ok(None)),
+        (Check::KeyFiles, Skipped, "no key files exist yet", |node| {
             node.folder.state = State::Unmade;
             node.keys.iter_mut().for_each(|key| key.access = Ok(None));
         }),
         (Check::KeyFiles, Skipped, "no", |node| node.keys[0].access = Err("no".to_owned())),
         (Check::RootKey, Fail, "other", |node| node.root_key = Ok(Opened::No("other".to_owned()))),
         (Check::RootKey, Skipped, "no", |node| node.root_key = Err("no".to_owned())),
-        (Check::GrpcPort, Well, "in use while a basculed runs", |_| {}),
+        (Check::GrpcPort, Well, "in use, and basculed is running", |_| {}),
         (Check::GrpcPort, Well, "is free", down),
-        (Check::GrpcPort, Warn, "nobody listens", |node| node.ports[0].tried = Tried::Free),
+        (Check::GrpcPort, Warn, "nothing is listening", |node| node.ports[0].tried = Tried::Free),
         (Check::GrpcPort, Fail, "another process", |node| node.folder.holder = Holder::Nobody),
-        (Check::GrpcPort, Fail, "may not listen", |node| node.ports[0].tried = Tried::Denied),
-        (Check::GrpcPort, Fail, "no interface", |node| node.ports[0].tried = Tried::NoSuchAddress),
-        (Check::AdminPort, Well, "and is ready", |_| {}),
+        (Check::GrpcPort, Fail, "lacks permission to listen", |node| node.ports[0].tried = Tried::Denied),
+        (Check::GrpcPort, Fail, "not an address of this machine", |node| node.ports[0].tried = Tried::NoSuchAddress),
+        (Check::AdminPort, Well, "is ready", |_| {}),
         (Check::AdminPort, Warn, "starting", |node| node.ports[1].answer = Some(Err("it is starting".to_owned()))),
-        (Check::AdminPort, Well, "chooses", |node| node.ports[1].tried = Tried::Chosen),
+        (Check::AdminPort, Well, "picked at startup", |node| node.ports[1].tried = Tried::Chosen),
     ];
     for (what, status, words, change) in rows {
         check(what, status, words, of_node(change));
@@ -295,8 +302,8 @@ fn stored_data_is_judged() {
     let rows = [
         (Skipped, "runs on it", Err("a basculed runs on it".to_owned())),
         (Well, "every row was read", whole(&[], true)),
-        (Well, "as the time allows", whole(&[], false)),
-        (Well, "never synced: `a.log` from byte 9 on, zeros;", whole(&["`a.log` from byte 9 on, zeros"], true)),
+        (Well, "before the time limit", whole(&[], false)),
+        (Well, "unsynced data: `a.log` from byte 9 on, zeros;", whole(&["`a.log` from byte 9 on, zeros"], true)),
         (Fail, "byte 7 of `b.log`", Ok(Stored::Damaged("missing at byte 7 of `b.log`".to_owned()))),
     ];
     for (status, words, stored) in rows {
@@ -309,8 +316,8 @@ fn certificates_are_judged() {
     use Status::{Fail, Ok as Well, Skipped, Warn};
     type Change = fn(&mut Trust);
     let rows: [(Check, Status, &str, Change); 21] = [
-        (Check::Certificates, Well, "the listener takes", |_| {}),
-        (Check::TargetTrust, Well, "are read", |_| {}),
+        (Check::Certificates, Well, "revocation lists are usable", |_| {}),
+        (Check::TargetTrust, Well, "targets are usable", |_| {}),
         (Check::TargetTrust, Fail, "no authority", |trust| trust.targets = Err("no authority".to_owned())),
         (Check::Certificates, Fail, "mismatch", |trust| trust.listener = Ok(Err("mismatch".to_owned()))),
         (Check::Certificates, Skipped, "none are made yet", |trust| {
@@ -319,22 +326,24 @@ fn certificates_are_judged() {
         (
             Check::CertificateExpiry,
             Well,
-            "the first to end is server's certificate in `/etc/bascule/pki/server.pem`, until 2027-11-22",
+            "the first to expire is server's certificate in `/etc/bascule/pki/server.pem`, valid until 2027-11-22",
             |_| {},
         ),
-        (Check::CertificateExpiry, Warn, "or is left out: server's", |trust| {
+        (Check::CertificateExpiry, Warn, "or is ignored as out of date: server's", |trust| {
             trust.files[0].facts = Ok(vec![facts(-300, 29)])
         }),
         (Check::CertificateExpiry, Well, "", |trust| trust.files[0].facts = Ok(vec![facts(-1, 3)])),
-        (Check::CertificateExpiry, Warn, "ends soon", |trust| trust.files[0].facts = Ok(vec![facts(-8, 3)])),
-        (Check::CertificateExpiry, Warn, "left out: auth", |trust| {
+        (Check::CertificateExpiry, Warn, "expires soon", |trust| trust.files[0].facts = Ok(vec![facts(-8, 3)])),
+        (Check::CertificateExpiry, Warn, "out of date: client CA", |trust| {
             trust.files[1].facts = Ok(vec![facts(-8, 9), facts(-8, -1)])
         }),
-        (Check::CertificateExpiry, Fail, "is over", |trust| trust.files[0].facts = Ok(vec![facts(-9, -1)])),
-        (Check::CertificateExpiry, Fail, "has not begun", |trust| trust.files[0].facts = Ok(vec![facts(1, 99)])),
+        (Check::CertificateExpiry, Fail, "expired or", |trust| trust.files[0].facts = Ok(vec![facts(-9, -1)])),
+        (Check::CertificateExpiry, Fail, "not yet valid", |trust| trust.files[0].facts = Ok(vec![facts(1, 99)])),
         (Check::CertificateExpiry, Fail, "revocation list", |trust| trust.lists_until_unix_s = Some(NOW_S - 1)),
-        (Check::CertificateExpiry, Skipped, "none yet", |trust| trust.files.clear()),
-        (Check::CertificateExpiry, Warn, "left out: auth", |trust| trust.files[1].facts = Ok(vec![facts(-3_290, 360)])),
+        (Check::CertificateExpiry, Skipped, "no certificates exist yet", |trust| trust.files.clear()),
+        (Check::CertificateExpiry, Warn, "out of date: client CA", |trust| {
+            trust.files[1].facts = Ok(vec![facts(-3_290, 360)])
+        }),
         (Check::CertificateExpiry, Well, "", |trust| {
             (trust.foreign, trust.files[1].facts) = (true, Ok(vec![facts(-3_290, 360)]));
         }),
@@ -342,7 +351,7 @@ fn certificates_are_judged() {
         (Check::CertificateRenewal, Warn, "no key", |trust| trust.renewal = Ok(Err("no key".to_owned()))),
         (Check::CertificateRenewal, Skipped, "not yet", |trust| trust.renewal = Err("not yet".to_owned())),
         (Check::Handshake, Well, "localhost, 127.0.0.1", |_| {}),
-        (Check::Handshake, Fail, "as `localhost`: wrong", |trust| {
+        (Check::Handshake, Fail, "for name `localhost`: wrong", |trust| {
             trust.handshakes = Ok(vec![("localhost".to_owned(), Err("wrong".to_owned()))]);
         }),
     ];
@@ -364,12 +373,12 @@ fn the_other_nodes_are_judged() {
         *peers = Peers { port: None, certificate: Err(why()), seeds: Err(why()) };
     };
     let rows: [(Check, Status, &str, Change); 16] = [
-        (Check::PeerPort, Well, "127.0.0.1:6473 is in use while a basculed runs", |_| {}),
-        (Check::PeerPort, Well, "is alone", alone),
-        (Check::PeerPort, Fail, "no interface", |peers| {
+        (Check::PeerPort, Well, "127.0.0.1:6473 is in use, and basculed is running", |_| {}),
+        (Check::PeerPort, Well, "no peer listener", alone),
+        (Check::PeerPort, Fail, "not an address of this machine", |peers| {
             peers.port.as_mut().unwrap().tried = Tried::NoSuchAddress;
         }),
-        (Check::PeerCertificate, Well, "as node 1's", |_| {}),
+        (Check::PeerCertificate, Well, "valid for node 1", |_| {}),
         (Check::PeerCertificate, Fail, "it is node 2's", |peers| {
             peers.certificate = Ok(Err("it is node 2's, and this is node 1".to_owned()));
         }),
@@ -400,7 +409,7 @@ fn without_a_file_defaults_are_looked_at() {
     assert_eq!((report.verdict(), exit(&report, FailOn::Warn)), (Status::Ok, 0));
 }
 
-/// One of each verdict, as a script sees it: what stands in these files is a promise.
+/// Builds a report with every status, for the golden files that pin the output format for scripts.
 fn mixed() -> Report {
     report(|readings| {
         readings.host.swaps = Ok(vec!["/dev/dm-1".to_owned()]);

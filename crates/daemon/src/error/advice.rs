@@ -1,4 +1,4 @@
-//! What to do about each error: the second half of the last line that the daemon says.
+//! The advice that follows each error in the daemon's final message.
 
 use std::io::{self, ErrorKind};
 
@@ -8,7 +8,7 @@ use crate::error::Error;
 use crate::space;
 
 impl Error {
-    /// What happened, why, and what to do: one line.
+    /// Formats the error, its causes and the advice on one line.
     #[must_use]
     pub fn explained(&self) -> String {
         let what = self.chain();
@@ -18,29 +18,29 @@ impl Error {
         }
     }
 
-    /// What to do; empty where the error says it itself.
+    /// Returns the advice, or an empty string if the error message already includes it.
     fn advice(&self) -> &'static str {
         match self {
-            Self::Config(_) => {
-                "Correct the lines named; `basculed check` reads the configuration and does nothing else"
-            }
+            Self::Config(_) => "Fix these errors, then verify the configuration with `basculed check`",
             Self::Plant { .. } => "Unset the variable",
-            Self::Present { .. } => "Choose other folders, or move these aside if nobody needs them any more",
+            Self::Present { .. } => "Choose other paths, or move these away if they are no longer needed",
             Self::NotWhole { .. } => {
-                "Put back the folder as it was, or replace the node: docs/runbooks/data-folder-lost.md"
+                "Restore the data folder, or replace the node: docs/troubleshooting.md#data-folder-lost"
             }
-            Self::Differs { .. } => "Correct the configuration, or name the data folder that belongs to it",
-            Self::InUse { .. } => "Stop the other process first, or name another data folder",
+            Self::Differs { .. } => "Correct the configuration, or point `node.data` to the matching data folder",
+            Self::InUse { .. } => "Stop the other process first, or use another data folder",
             Self::NotLoopback { .. } => {
-                "Use 127.0.0.1 or [::1], or make a node for callers elsewhere with `basculed init`"
+                "Use 127.0.0.1 or [::1], or set up a node for remote clients with `basculed init`"
             }
-            Self::LogFolderInside { .. } => "Choose a folder outside the data folder",
+            Self::LogFolderInside { .. } => "Choose a directory outside the data folder",
             Self::Keys(_) => {
-                "See that `keys.root` names this cluster's root key, and that the file is the daemon's alone (mode 0600)"
+                "Check that `keys.root` points to this cluster's root key, and that only the daemon's user \
+                 can read it (mode 0600)"
             }
             Self::Pki(_) | Self::Listener { .. } => {
-                "See that certificate, key and authorities can be read by the daemon's user, belong together and are not over: `basculed \
-                 doctor` says which is wrong, and `basculed renew` issues the node's own anew"
+                "Check that the certificate, key and CA files are readable by the daemon's user, match each \
+                 other and have not expired. `basculed doctor` finds the problem, and `basculed renew` \
+                 reissues the node's certificates"
             }
             Self::Egress(_) => "Correct the ranges",
             Self::File { source, .. } => of_file(source),
@@ -48,16 +48,17 @@ impl Error {
             Self::Storage(_) | Self::Rows { .. } | Self::Disk { .. } => of_disk(&self.chain()),
             Self::Groups(StartError::Timing { .. }) => "Correct the section `[raft]` of the configuration",
             Self::Groups(_) | Self::GroupStopped { .. } | Self::Init { .. } => {
-                "Start the node again; if it ends in the same way, `basculed doctor` looks at its disk and its peers, and \
-                 docs/runbooks/node-does-not-start.md says how to go on"
+                "Start the node again. If the error repeats, run `basculed doctor` and see \
+                 docs/troubleshooting.md#node-does-not-start"
             }
             Self::Entropy(_) | Self::Metrics { .. } | Self::System { .. } => {
-                "See that the process may have as many threads, files and as much memory as it needs: `basculed doctor`"
+                "Check the process limits on threads, open files and memory, and run `basculed doctor`"
             }
             Self::Panicked { .. } | Self::Ended(_) => {
-                "This is a fault of basculed, please report this line; started again, the node recovers from its logs"
+                "This is a bug in basculed; please report this line. After a restart, the node recovers from \
+                 its logs"
             }
-            // They say it themselves.
+            // These messages already include their advice.
             Self::NotInitialised { .. }
             | Self::DataMissing { .. }
             | Self::NewerLevel { .. }
@@ -80,35 +81,35 @@ impl Error {
 
 fn of_file(source: &io::Error) -> &'static str {
     match source.kind() {
-        ErrorKind::NotFound => "Put it there, or correct the path in the configuration",
+        ErrorKind::NotFound => "Provide the missing file, or correct the path in the configuration",
         ErrorKind::PermissionDenied => "Give the user that runs basculed access to it",
         ErrorKind::StorageFull | ErrorKind::QuotaExceeded => {
-            "Free some space or grow the disk: docs/runbooks/disk-full.md"
+            "Free some space or grow the disk: docs/troubleshooting.md#disk-full"
         }
         ErrorKind::ReadOnlyFilesystem => {
-            "Mount the disk for writing; if the kernel changed it, its log names the disk's errors"
+            "Remount the disk read-write; if the kernel made it read-only, check the kernel log for disk errors"
         }
-        _ => "Look for errors of the disk in the kernel's log",
+        _ => "Check the kernel log for disk errors",
     }
 }
 
 fn of_socket(source: &io::Error) -> &'static str {
     match source.kind() {
         ErrorKind::AddrInUse => {
-            "Another process listens there: stop it (`ss -ltnp` shows which it is), or set another port"
+            "Another process uses this port: find it with `ss -ltnp` and stop it, or set another port"
         }
-        ErrorKind::AddrNotAvailable => "No interface of this machine has this address: correct it",
+        ErrorKind::AddrNotAvailable => "Use an address that belongs to this machine",
         ErrorKind::PermissionDenied => "Set a port above 1023, or allow the daemon's user to listen on this one",
-        _ => "Correct the address, or see what the system has against it",
+        _ => "Check the address and the machine's network configuration",
     }
 }
 
 fn of_disk(why: &str) -> &'static str {
     if space::is_full(why) {
-        "Free some space or grow the disk: docs/runbooks/disk-full.md"
+        "Free some space or grow the disk: docs/troubleshooting.md#disk-full"
     } else {
-        "Look for errors of the disk in the kernel's log. Delete nothing in the data folder: started again, the node recovers from its logs; \
-         where it cannot, docs/runbooks/node-does-not-start.md says how to go on"
+        "Check the kernel log for disk errors. Do not delete anything in the data folder: after a restart, \
+         the node recovers from its logs. If that fails, see docs/troubleshooting.md#node-does-not-start"
     }
 }
 
@@ -138,10 +139,10 @@ mod tests {
         for (error, parts) in [
             (file(ErrorKind::NotFound), ["server.pem` could not be read", "correct the path"]),
             (file(ErrorKind::PermissionDenied), ["server.pem` could not be read", "Give the user"]),
-            (socket(ErrorKind::AddrInUse), ["`listen.grpc`: `127.0.0.1:6470` cannot be listened on", "ss -ltnp"]),
-            (socket(ErrorKind::AddrNotAvailable), ["`127.0.0.1:6470`", "No interface"]),
+            (socket(ErrorKind::AddrInUse), ["cannot listen on `127.0.0.1:6470` (`listen.grpc`)", "ss -ltnp"]),
+            (socket(ErrorKind::AddrNotAvailable), ["`127.0.0.1:6470`", "belongs to this machine"]),
             (disk("IO error: No space left on device"), ["No space left", "disk-full.md"]),
-            (disk("IO error: Input/output error"), ["Input/output error", "kernel's log"]),
+            (disk("IO error: Input/output error"), ["Input/output error", "kernel log"]),
             (Error::InUse { folder: "/data".into() }, ["`/data` is in use", "Stop the other process"]),
         ] {
             let line = error.explained();
@@ -157,13 +158,13 @@ mod tests {
         let outcast = Cause::Outcast("this node was removed".to_owned());
         for (error, failure, cause, panic, expected) in [
             (ended(false), full(), Some(&stopped), None, "No space left"),
-            (ended(false), None, Some(&stopped), None, "shard-3 cannot go on here: an unknown command"),
+            (ended(false), None, Some(&stopped), None, "shard-3 has failed on this node: an unknown command"),
             (ended(false), full(), Some(&outcast), None, "this node was removed"),
             (ended(true), None, None, Some("index out of bounds, at a.rs:1:1"), "a.rs:1:1"),
-            (ended(false), None, None, None, "ended early"),
+            (ended(false), None, None, None, "exited unexpectedly"),
             (Error::StopTooLong, full(), None, None, "No space left"),
             (Error::StopTooLong, None, None, None, "limits.stop_ms"),
-            // This one says itself what is wrong.
+            // A specific error is not replaced by a recorded cause.
             (socket(ErrorKind::AddrInUse), full(), Some(&stopped), None, "127.0.0.1:6470"),
         ] {
             let line = error.because(failure, cause, panic).explained();

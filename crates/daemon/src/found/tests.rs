@@ -1,4 +1,4 @@
-//! What `init` makes stands, and whatever is wrong with it later stops a start.
+//! Tests that a node starts from the files that `init` creates, and refuses to start if any of them is damaged.
 
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
@@ -28,7 +28,7 @@ impl Place {
         Self { outer: tempfile::tempdir().unwrap(), runtime: ambient::runtime("test", Some(1)).unwrap() }
     }
 
-    /// A cluster that `init` has made here.
+    /// Creates a fixture with an initialized cluster.
     fn founded() -> Self {
         let place = Self::new();
         place.init(&[]).unwrap();
@@ -47,7 +47,7 @@ impl Place {
             ("node.account", "000000000000".to_owned()),
             ("tls.folder", path("pki")),
             ("keys.root", path("keys/root.key")),
-            // Wherever the tests run, there is one authority.
+            // Provide a target CA, in case the test machine has no system CA certificates.
             ("delivery.roots", path("pki/authority.pem")),
         ];
         let flags = flags.iter().map(|flag| (*flag).to_owned()).collect();
@@ -59,7 +59,7 @@ impl Place {
         found(&self.settings(flags), &System, &entropy).map(drop)
     }
 
-    /// As a start does, up to where disks would be opened.
+    /// Runs the startup sequence up to the point where the databases would be opened.
     fn start(&self, flags: &[&str]) -> Result<(), Error> {
         let settings = self.settings(flags);
         let folder = Folder::open(&settings.node.data)?;
@@ -128,10 +128,10 @@ fn nodes_have_the_clusters_own_certificates_wherever_the_others_come_from() {
 #[test]
 fn a_folder_without_a_cluster_is_no_new_cluster() {
     let place = Place::new();
-    place.check(&[], "run `basculed init` once");
+    place.check(&[], "Run `basculed init` only to create a new cluster");
     assert!(!place.at("data").exists(), "a start made something");
     fs::create_dir(place.at("data")).unwrap();
-    place.check(&[], "run `basculed init` once");
+    place.check(&[], "Run `basculed init` only to create a new cluster");
 }
 
 #[test]
@@ -177,24 +177,25 @@ fn a_root_key_inside_the_data_folder_stops_the_start() {
     let place = Place::founded();
     fs::rename(place.at("keys/root.key"), place.at("data/root.key")).unwrap();
     symlink(place.at("data/root.key"), place.at("keys/root.key")).unwrap();
-    place.check(&[], "lies inside the data folder");
+    place.check(&[], "is inside the data folder");
 }
 
 #[test]
 fn what_cannot_be_read_verified_or_decrypted_stops_the_start() {
     for (name, said) in [
-        ("keys/root.key", "is not a whole key file"),
-        ("data/keys", "is not a whole key file"),
-        ("data/identity", "its file `identity`"),
-        ("pki/server.pem", "the certificates are refused"),
-        ("pki/server.key", "the certificates are refused"),
-        ("pki/authority.pem", "the certificates are refused"),
+        ("keys/root.key", "is not a valid key file"),
+        ("data/keys", "is not a valid key file"),
+        ("data/identity", "invalid `identity` file"),
+        ("pki/server.pem", "cannot load the API certificates"),
+        ("pki/server.key", "cannot load the API certificates"),
+        ("pki/authority.pem", "cannot load the API certificates"),
     ] {
         let place = Place::founded();
         let path = place.at(name);
         let mut bytes = fs::read(&path).unwrap();
         let middle = bytes.len() / 2;
-        // A certificate is judged by those who are shown it; here it must only be one.
+        // Startup only parses certificates and leaves signature checks to the other side, so truncate instead of
+        // flipping a bit.
         if name.starts_with("pki") {
             bytes.truncate(middle)
         } else {
@@ -206,7 +207,7 @@ fn what_cannot_be_read_verified_or_decrypted_stops_the_start() {
         let error = place.start(&[]).unwrap_err();
         assert_eq!(error.exit(), EXIT_CONFIG, "{name}: {}", error.chain());
     }
-    // Another cluster's root key is whole, and opens nothing here.
+    // Another cluster's root key is well-formed but cannot decrypt these keys.
     let (place, other) = (Place::founded(), Place::founded());
     fs::copy(other.at("keys/root.key"), place.at("keys/root.key")).unwrap();
     place.check(&[], "wrapped by provider key");
@@ -246,7 +247,7 @@ fn one_folder_has_one_daemon() {
     place.start(&[]).unwrap();
 }
 
-/// Issues into `out`; what it said, or why not.
+/// Issues a client certificate into `out` and returns the printed text.
 fn issued(place: &Place, whose: Whose, valid_seconds: i64, out: &str) -> Result<String, Error> {
     let settings = place.settings(&[]);
     let cluster = folder::identity(&settings.node.data).unwrap().cluster;
@@ -281,7 +282,7 @@ fn a_caller_gets_one_name_and_all_that_it_needs() {
         assert!(context.contains("certificate = \"client.pem\"\nkey = \"client.key\"\n"), "{context}");
         let authority = fs::read(place.at("pki/authority.pem")).unwrap();
         assert_eq!(fs::read(place.at(out).join("authority.pem")).unwrap(), authority);
-        // Nothing is written over, whichever of it is there.
+        // Existing files are never overwritten.
         let before = fs::read(place.at(out).join("client.key")).unwrap();
         let error = issued(&place, whose, DAY, out).unwrap_err();
         assert!(error.to_string().contains("client.key") && error.exit() == EXIT_CONFIG, "{error}");
@@ -304,16 +305,16 @@ fn what_cannot_be_issued_is_refused_and_leaves_nothing() {
         (name("a%62"), DAY, "not allowed"),
         (name("a\0"), DAY, "not allowed"),
         (name("spiffe://x/app"), DAY, "not allowed"),
-        (name("node"), DAY, "is a node's name"),
-        (name("node/1"), DAY, "is a node's name"),
+        (name("node"), DAY, "is reserved for nodes"),
+        (name("node/1"), DAY, "is reserved for nodes"),
         (dns(""), DAY, "empty or too long"),
         (dns("*.test"), DAY, "wildcard"),
         (dns("App.test"), DAY, "lower case"),
         (dns("10.0.0.1"), DAY, "an address"),
         (dns("localhost"), DAY, "one label"),
-        (name("app"), 0, "valid for 1s to 365d"),
-        (name("app"), -1, "valid for 1s to 365d"),
-        (name("app"), 366 * DAY, "valid for 1s to 365d"),
+        (name("app"), 0, "between 1s and 365d"),
+        (name("app"), -1, "between 1s and 365d"),
+        (name("app"), 366 * DAY, "between 1s and 365d"),
     ] {
         let error = issued(&place, whose.clone(), valid_seconds, "out").unwrap_err();
         assert!(
@@ -341,7 +342,7 @@ fn the_list_of_the_revoked_only_grows() {
     let serial = inventory::of_pem(&fs::read_to_string(&pem).unwrap()).unwrap()[0].serial.clone();
     for (which, said, number, revoked_count) in [
         (Which::Certificate(pem), "is revoked", 1, 1),
-        (Which::Serial(hex(&serial).to_uppercase()), "was revoked already", 2, 1),
+        (Which::Serial(hex(&serial).to_uppercase()), "was already revoked", 2, 1),
         (Which::Serial("00:4a:01".to_owned()), "4a01 is revoked", 3, 2),
     ] {
         let text = revoked(which.clone()).unwrap();
@@ -350,25 +351,25 @@ fn the_list_of_the_revoked_only_grows() {
         place.start(&[]).unwrap();
     }
     assert_eq!(list().revoked[0], serial);
-    // Signed anew with the certificates, and with what it knows.
+    // `renew` re-signs the list and keeps its entries.
     let Identity { cluster, node, .. } = folder::identity(&settings.node.data).unwrap();
     renew(&settings, (cluster, node), &System, &System).unwrap();
     assert_eq!((list().number, list().revoked.len()), (4, 2));
     for (which, said) in [
-        (Which::Serial("no".to_owned()), "is no serial number"),
-        (Which::Certificate(place.at("app/client.key")), "holds no certificate"),
+        (Which::Serial("no".to_owned()), "is not a hexadecimal serial number"),
+        (Which::Certificate(place.at("app/client.key")), "contains no certificate"),
         (Which::Certificate(place.at("absent.pem")), "could not be read"),
     ] {
         let error = revoked(which).unwrap_err();
         assert!(error.chain().contains(said), "{}", error.chain());
     }
-    // A list that cannot be read is not replaced by one that knows less, and no daemon starts on it.
+    // An unreadable list is never replaced, and it prevents the daemon from starting.
     fs::write(place.at("pki/revoked.pem"), "no list").unwrap();
     let error = revoked(Which::Serial("4a02".to_owned())).unwrap_err();
     assert!(error.chain().contains("revocation list"), "{}", error.chain());
     assert!(renew(&settings, (cluster, node), &System, &System).is_err());
     assert_eq!(fs::read_to_string(place.at("pki/revoked.pem")).unwrap(), "no list");
-    place.check(&[], "the certificates are refused");
+    place.check(&[], "cannot load the API certificates");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! A node joins by way of a member's own listener, and whatever does not fit leaves nothing behind.
+//! Tests joining through a real peer listener, and that a failed join leaves no files behind.
 
 use std::path::PathBuf;
 
@@ -23,10 +23,10 @@ use super::*;
 use crate::config::{self, Sources};
 use crate::error::{EXIT_CONFIG, EXIT_FAILURE};
 
-/// The number that the member gives.
+/// The node id that the member assigns.
 const GIVEN: NodeId = NodeId(3);
 
-/// A machine: where its files are.
+/// The file system of one simulated machine.
 struct Machine(TempDir);
 
 impl Machine {
@@ -66,7 +66,7 @@ impl Machine {
     }
 }
 
-/// Nobody asks it anything.
+/// A peer stub that rejects every request.
 struct Silent;
 
 fn silent<T: Send + 'static>(peer: NodeId) -> Pending<'static, Result<T, PeerError>> {
@@ -115,10 +115,10 @@ impl Peers for Silent {
     }
 }
 
-/// What a test does to an answer.
+/// A test's modification of the join response.
 type Change = Box<dyn Fn(&mut JoinAnswer) + Send + Sync>;
 
-/// Gives what a member would, then changed by the test.
+/// Builds a valid join response and applies the test's modification.
 struct Gives {
     settings: Settings,
     identity: Identity,
@@ -230,7 +230,7 @@ fn tries(machine: &Machine, flags: &[&str], number: Option<u64>, token: &str) ->
 #[test]
 fn a_node_gets_everything_but_an_operator() {
     let (member, machine) = (Member::new(|_| {}), Machine::new());
-    // The first of two members is gone.
+    // The first of two members is unreachable.
     let gone = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
     let token = member.token(5, &[&gone, &member.address]);
     let told = tries(&machine, &[], None, &token).unwrap();
@@ -261,7 +261,7 @@ fn a_node_gets_everything_but_an_operator() {
         assert_ne!(shown(), before, "{renewed}");
     }
     assert!(!machine.at("pki").join(certificates::OPERATOR).exists());
-    // Not twice.
+    // A second join fails.
     let error = tries(&machine, &[], None, &token).unwrap_err();
     assert!(
         matches!(&error, Error::Present { present } if !present.is_empty()) && error.exit() == EXIT_CONFIG,
@@ -291,15 +291,15 @@ fn what_does_not_fit_is_refused_and_leaves_nothing() {
     }
     let member = Member::new(|_| {});
     let good = member.good_token();
-    check(&member, &[], None, "bascule1.AAAA", "not whole", EXIT_CONFIG);
+    check(&member, &[], None, "bascule1.AAAA", "is incomplete", EXIT_CONFIG);
     check(&member, &[], None, &member.token(6, &[&member.address]), "lets nobody in", EXIT_CONFIG);
-    check(&member, &[], Some(9), &good, "`node.id` is `9`, and the cluster says `3`", EXIT_CONFIG);
+    check(&member, &[], Some(9), &good, "`node.id` is `9`, but the cluster requires `3`", EXIT_CONFIG);
     check(&member, &["node.region=eu-west-1"], None, &good, "`node.region` is `eu-west-1`", EXIT_CONFIG);
     check(&member, &["listen.peer=127.0.0.1:0"], None, &good, "`peers.address` must be set", EXIT_CONFIG);
     let gone = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
-    check(&member, &[], None, &member.token(5, &[&gone]), "nothing was made", EXIT_FAILURE);
+    check(&member, &[], None, &member.token(5, &[&gone]), "nothing was created", EXIT_FAILURE);
     let over = Token::new(member.identity.cluster, "t".to_owned(), [5; 32], [0; 32], 1, vec![gone]).unwrap();
-    check(&member, &[], None, &over.render().unwrap(), "the token is over", EXIT_CONFIG);
+    check(&member, &[], None, &over.render().unwrap(), "the token has expired", EXIT_CONFIG);
 
     let other = Member::new(|_| {});
     let strange = |name: &'static str| {
@@ -310,13 +310,13 @@ fn what_does_not_fit_is_refused_and_leaves_nothing() {
     let changes: Vec<(Change, &str)> = vec![
         (Box::new(|answer| answer.node = 0), "out of bounds"),
         (Box::new(|answer| answer.groups = 10_000), "out of bounds"),
-        (Box::new(|answer| answer.node = 4), "certificate is not this node's"),
-        (Box::new(move |answer| answer.authority = authority.clone()), "another authority"),
+        (Box::new(|answer| answer.node = 4), "was not issued for this node"),
+        (Box::new(move |answer| answer.authority = authority.clone()), "the CA does not match the token"),
         (Box::new(move |answer| answer.authority_key = authority_key.clone()), "does not belong"),
-        (Box::new(|answer| answer.certificate = answer.authority.clone()), "certificate is not this node's"),
-        (Box::new(|answer| answer.root_key = vec![1; 31].into()), "root key is none"),
-        (Box::new(|answer| answer.root_key = vec![1; 32].into()), "keys are refused"),
-        (Box::new(|answer| answer.wrapped_keys = b"x"[..].into()), "not a whole key file"),
+        (Box::new(|answer| answer.certificate = answer.authority.clone()), "was not issued for this node"),
+        (Box::new(|answer| answer.root_key = vec![1; 31].into()), "root key has the wrong length"),
+        (Box::new(|answer| answer.root_key = vec![1; 32].into()), "cannot load or create the encryption keys"),
+        (Box::new(|answer| answer.wrapped_keys = b"x"[..].into()), "not a valid key file"),
         (Box::new(|answer| answer.revocations = "x".to_owned()), "revocation list"),
     ];
     for (change, part) in changes {
@@ -331,7 +331,7 @@ fn what_does_not_fit_is_refused_and_leaves_nothing() {
 #[test]
 fn what_could_not_be_written_is_told_with_what_was() {
     let (member, machine) = (Member::new(|_| {}), Machine::new());
-    // A file where a folder must be.
+    // Put a file where the key directory should be.
     fs::write(machine.at("keys"), b"").unwrap();
     let error = tries(&machine, &[], None, &member.good_token()).unwrap_err();
     let Error::HalfJoined { made, .. } = &error else { panic!("{error}") };

@@ -1,4 +1,4 @@
-//! A node whose disk became full under it: the process waits, without its databases, until there is room, and says so to whoever asks.
+//! After a write fails on a full disk, waits for free space with the databases closed and reports this on `/readyz`.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -20,27 +20,27 @@ use crate::readiness::Readiness;
 use crate::signals::Signals;
 use crate::telemetry::figures::Figures;
 
-/// How a wait ended.
+/// The result of waiting for disk space.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Waited {
-    /// There is room: the node is to start again.
+    /// Space is available, so the node should restart.
     Room,
-    /// A signal of this name says that the process is to end.
+    /// The named stop signal was received.
     Told(&'static str),
 }
 
-/// Waits until the disk of the data folder has more than `storage.pause_free`, or a signal says to stop. It waits for a little in any
-/// case: what failed a moment ago fails again.
+/// Waits until free space exceeds `storage.pause_free` or a stop signal arrives. Always pauses briefly first, because
+/// an immediate retry would fail again.
 ///
 /// # Errors
-/// [`Error::System`].
+/// Fails if the runtime or signal handlers cannot be created.
 pub fn for_room(settings: &Settings, why: &str) -> Result<Waited, Error> {
     let runtime = ambient::runtime("bascule-waits", Some(1));
     let runtime = runtime.map_err(|source| Error::System { what: "a runtime", source })?;
     let data = settings.node.data.display();
     tracing::error!(
-        "stopped serving: the disk of `{data}` is full ({why}). Nothing that was acknowledged is lost. Free some space or grow the disk, see \
-         docs/runbooks/disk-full.md; the node goes on by itself once there is room"
+        "stopped serving: the disk of `{data}` is full ({why}). No acknowledged data is lost. Free some space \
+         or grow the disk (docs/troubleshooting.md#disk-full); the node then resumes automatically"
     );
     Notify::open(std::env::var_os(notify::VARIABLE).as_deref()).waiting("the disk is full: waiting for free space");
     let waited = runtime.block_on(async {
@@ -58,29 +58,32 @@ pub fn for_room(settings: &Settings, why: &str) -> Result<Waited, Error> {
     waited
 }
 
-/// Returns once there is room.
+/// Polls until the disk has enough free space.
 async fn room(settings: &Settings) {
     tokio::time::sleep(Duration::from_millis(FULL_PAUSE_MS)).await;
     loop {
         match settings.space.look(&settings.node.data, Stage::Ample) {
             Ok(space) if has_room(&space) => {
                 let free = size::show(space.free_bytes);
-                tracing::info!("the disk of `{}` has room again, {free}: starting", settings.node.data.display());
+                tracing::info!(
+                    "the disk of `{}` has free space again ({free}); restarting",
+                    settings.node.data.display()
+                );
                 return;
             }
             Ok(_) => {}
-            Err(why) => tracing::warn!(why, "the free space of the disk is not known"),
+            Err(why) => tracing::warn!(why, "cannot determine the free disk space"),
         }
         tokio::time::sleep(Duration::from_millis(FULL_LOOK_INTERVAL_MS)).await;
     }
 }
 
-/// Whether a start can write what it must.
+/// Returns whether there is enough space to start.
 fn has_room(space: &Space) -> bool {
     space.stage < Stage::Paused && space.free_bytes > 0
 }
 
-/// Answers on the admin listener that the node waits; for ever, also where the address cannot be had.
+/// Serves a not-ready status on the admin listener. Never returns, even if the address cannot be bound.
 async fn answer(settings: &Settings, stopped: watch::Receiver<bool>) {
     if let (Ok(socket), Ok(figures)) = (TcpListener::bind(settings.listen.admin).await, Figures::start()) {
         let readiness = Arc::new(Readiness::default());
@@ -88,14 +91,14 @@ async fn answer(settings: &Settings, stopped: watch::Receiver<bool>) {
         let admin = Admin { readiness, figures: Arc::new(figures), revocations: Arc::default() };
         let served = admin::serve(socket, admin, stopped).await;
         if let Err(error) = served {
-            tracing::warn!(%error, "the admin listener ended");
+            tracing::warn!(%error, "the admin listener failed");
         }
     }
     std::future::pending().await
 }
 
 fn full(data: &Path) -> String {
-    format!("the disk of `{}` is full; the node goes on by itself once there is room", data.display())
+    format!("the disk of `{}` is full; the node resumes automatically when space is freed", data.display())
 }
 
 #[cfg(test)]

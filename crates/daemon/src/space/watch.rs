@@ -1,4 +1,4 @@
-//! Looks at the disk of the data folder while the node runs: tells the groups, the log and the metrics, and gives back room when it gets short.
+//! Monitors free disk space, reports it to the groups, log and metrics, and reclaims space when it runs low.
 
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -19,7 +19,7 @@ use crate::disks::Disks;
 use crate::limits::{RECLAIM_INTERVAL_MS, RECLAIM_SPARE_PART, SPACE_LOOK_INTERVAL_MS};
 use crate::space::Limits;
 
-/// What was seen last.
+/// The latest measurement.
 #[derive(Default)]
 struct Latest(Mutex<Option<Space>>);
 
@@ -37,7 +37,7 @@ impl Latest {
     }
 }
 
-/// Looks after one disk.
+/// Monitors the data disk.
 pub struct Watch {
     data: PathBuf,
     limits: Limits,
@@ -47,12 +47,12 @@ pub struct Watch {
     clock: Arc<dyn Clock>,
     spawn: Arc<dyn Spawn>,
     latest: Arc<Latest>,
-    /// Whether the databases give back room just now.
+    /// Whether a reclaim is in progress.
     reclaims: Arc<AtomicBool>,
 }
 
 impl Watch {
-    /// Looks once, so that the first call is answered by what the disk has, and gives what is to go on looking.
+    /// Creates the monitor and measures once, so that the disk stage is known before the first call.
     #[must_use]
     pub fn begin(
         (data, limits): (PathBuf, Limits),
@@ -70,7 +70,7 @@ impl Watch {
         watch
     }
 
-    /// Looks until the groups are gone.
+    /// Polls until the groups are dropped.
     pub async fn run(self) {
         let mut reclaimed = None;
         loop {
@@ -80,7 +80,7 @@ impl Watch {
             }
             let (done, looked) = oneshot::channel();
             let (data, limits, before) = (self.data.clone(), self.limits, self.latest.stage());
-            // A file system that hangs must hang no other work.
+            // Use a blocking thread so that a hung file system cannot stall other tasks.
             let look = move || drop(done.send(limits.look(&data, before)));
             self.spawn.block(TaskKind::Upkeep, Box::new(look));
             let Ok(seen) = looked.await else { continue };
@@ -97,7 +97,7 @@ impl Watch {
     fn take(&self, seen: Result<Space, String>) {
         let space = match seen {
             Ok(space) => space,
-            Err(why) => return tracing::warn!(why, "the free space of the disk is not known"),
+            Err(why) => return tracing::warn!(why, "cannot determine the free disk space"),
         };
         let before = self.latest.stage();
         self.latest.set(space);
@@ -109,35 +109,38 @@ impl Watch {
         }
     }
 
-    /// One line for each change, with what it means and what to do.
+    /// Logs a stage change with its effect and advice.
     fn tell(&self, space: Space, before: Stage) {
         let (data, free, total) = (self.data.display(), size::show(space.free_bytes), size::show(space.total_bytes));
         let refuse = size::show(space.refuse_below_bytes);
         match space.stage {
-            Stage::Ample => tracing::info!("the disk of `{data}` has enough room again: {free} of {total} are free"),
+            Stage::Ample => tracing::info!("the disk of `{data}` has enough space again: {free} of {total} are free"),
             Stage::Low if before > Stage::Low => {
                 tracing::warn!(
-                    "new events are taken again: the disk of `{data}` has {free} of {total} free, which is still little"
+                    "accepting new events again, but disk space is still low: the disk of `{data}` has {free} \
+                     of {total} free"
                 );
             }
             Stage::Low => tracing::warn!(
-                "the disk of `{data}` fills up: {free} of {total} are free, and below {refuse} new events are refused. Free some space or \
-                 grow the disk: docs/runbooks/disk-full.md"
+                "the disk of `{data}` is filling up: {free} of {total} are free, and below {refuse} new \
+                 events are refused. Free some space or grow the disk: docs/troubleshooting.md#disk-full"
             ),
             Stage::Refusing => tracing::error!(
-                "new events are refused, since the disk of `{data}` has only {free} of {total} free, less than {refuse}. Deliveries, deletes \
-                 and reads go on. Free some space or grow the disk: docs/runbooks/disk-full.md"
+                "new events are refused because the disk of `{data}` has only {free} of {total} free, less \
+                 than {refuse}. Deliveries, deletes and reads continue. Free some space or grow the disk: \
+                 docs/troubleshooting.md#disk-full"
             ),
             Stage::Paused => tracing::error!(
-                "nothing more is written, since the disk of `{data}` has only {free} of {total} free. The node stays up and goes on by \
-                 itself once there is room. Free some space or grow the disk: docs/runbooks/disk-full.md"
+                "all writes are paused because the disk of `{data}` has only {free} of {total} free. The node \
+                 keeps running and resumes automatically. Free some space or grow the disk: \
+                 docs/troubleshooting.md#disk-full"
             ),
         }
     }
 
-    /// Lets the databases drop what was deleted, as far as the disk has room for that work itself.
+    /// Compacts away deleted data, as far as the disk has space for the compaction itself.
     fn reclaim(&self) {
-        // It may take longer than the time until the next look.
+        // The previous reclaim may still be running.
         if self.reclaims.swap(true, Ordering::AcqRel) {
             return;
         }
@@ -146,10 +149,10 @@ impl Watch {
         let spare_bytes = self.latest.get().map_or(0, |space| space.free_bytes / RECLAIM_SPARE_PART);
         let work = move || {
             if let Some(Err(error)) = log.upgrade().map(|log| log.reclaim(spare_bytes)) {
-                tracing::warn!(%error, "the log database could not give back room");
+                tracing::warn!(%error, "cannot reclaim disk space in the log database");
             }
             if let Some(Err(error)) = tables.upgrade().map(|tables| tables.reclaim(spare_bytes)) {
-                tracing::warn!(%error, "the table database could not give back room");
+                tracing::warn!(%error, "cannot reclaim disk space in the table database");
             }
             reclaims.store(false, Ordering::Release);
         };
@@ -157,15 +160,15 @@ impl Watch {
     }
 }
 
-/// The disk in the metrics.
+/// Registers the disk metrics.
 fn show(meter: &Meter, latest: &Arc<Latest>) {
     type Row = (&'static str, &'static str, fn(&Space) -> u64);
     const GAUGES: [Row; 3] = [
-        ("bascule_disk_free_bytes", "Free space of the disk that holds the data folder.", |it| it.free_bytes),
-        ("bascule_disk_size_bytes", "Size of the disk that holds the data folder.", |it| it.total_bytes),
+        ("bascule_disk_free_bytes", "Free space on the data disk.", |it| it.free_bytes),
+        ("bascule_disk_size_bytes", "Total size of the data disk.", |it| it.total_bytes),
         (
             "bascule_disk_stage",
-            "0 while the disk has enough room, 1 when it fills up, 2 when new events are refused, 3 when nothing more is written.",
+            "Disk space status: 0 = enough space, 1 = low, 2 = new events are refused, 3 = all writes are paused.",
             |it| u64::from(it.stage.number()),
         ),
     ];

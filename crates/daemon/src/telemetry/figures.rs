@@ -1,4 +1,4 @@
-//! Figures: what rooms count and measure, in one registry, read as Prometheus text.
+//! The metrics registry and its Prometheus text output.
 
 use std::sync::Arc;
 
@@ -15,21 +15,21 @@ use crate::error::Error;
 use crate::lookout;
 use crate::renewal::Renewal;
 
-/// Upper ends of a duration's buckets.
+/// Upper bounds of the duration histogram buckets.
 const SECONDS: [f64; 16] =
     [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0, 60.0];
 
-/// The registry, and where rooms get their instruments.
+/// The metrics registry and meter provider.
 pub struct Figures {
     registry: Registry,
     provider: SdkMeterProvider,
 }
 
 impl Figures {
-    /// An empty registry.
+    /// Creates an empty registry.
     ///
     /// # Errors
-    /// [`Error::Metrics`].
+    /// Fails if the exporter cannot be built.
     pub fn start() -> Result<Self, Error> {
         let registry = Registry::new();
         let exporter = opentelemetry_prometheus::exporter()
@@ -42,22 +42,22 @@ impl Figures {
         Ok(Self { registry, provider })
     }
 
-    /// Makes instruments; their names begin with `bascule`.
+    /// Returns the meter for creating instruments, whose names must start with `bascule`.
     #[must_use]
     pub fn meter(&self) -> Meter {
         self.provider.meter("bascule")
     }
 
-    /// Everything as Prometheus text.
+    /// Renders all metrics in Prometheus text format.
     ///
     /// # Errors
-    /// The encoder's words.
+    /// Fails if encoding fails.
     pub fn text(&self) -> Result<String, String> {
         TextEncoder::new().encode_to_string(&self.registry.gather()).map_err(|error| error.to_string())
     }
 }
 
-/// Durations are measured in seconds, where the library's own buckets begin at five of them.
+/// Gives duration histograms sub-second buckets, because the library's default buckets start at 5.
 fn in_seconds(instrument: &Instrument) -> Option<Stream> {
     let name = instrument.name();
     let measured = ["duration", "duration_seconds", "latency", "lag"].iter().any(|end| name.ends_with(end));
@@ -69,17 +69,17 @@ fn in_seconds(instrument: &Instrument) -> Option<Stream> {
     Stream::builder().with_aggregation(aggregation).build().ok()
 }
 
-/// Figures of the process itself, from its start on.
+/// Registers the uptime and build metrics.
 pub fn watch_process(meter: &Meter, clock: Arc<dyn Clock>) {
     let began = clock.boot();
     meter
         .f64_observable_gauge("bascule_uptime_seconds")
-        .with_description("Time since this process began.")
+        .with_description("Time since this process started.")
         .with_callback(move |seen| seen.observe(clock.boot().since(began) as f64 / 1_000.0, &[]))
         .build();
     meter
         .u64_observable_gauge("bascule_build_info")
-        .with_description("Always 1; its labels say what was built.")
+        .with_description("Always 1; the labels identify the build.")
         .with_callback(|seen| {
             let planted = if cfg!(feature = "planted") { "yes" } else { "no" };
             seen.observe(1, &[KeyValue::new("version", env!("CARGO_PKG_VERSION")), KeyValue::new("planted", planted)]);
@@ -87,7 +87,7 @@ pub fn watch_process(meter: &Meter, clock: Arc<dyn Clock>) {
         .build();
 }
 
-/// Figures of the listener's certificates; the counter counts reloads that failed.
+/// Registers the certificate metrics and returns the counter for failed reloads.
 #[must_use]
 pub fn watch_certificates(
     meter: &Meter,
@@ -98,14 +98,14 @@ pub fn watch_certificates(
     let (weak, kept) = (Arc::downgrade(tls), Arc::downgrade(renewal));
     meter
         .i64_observable_gauge("bascule_cert_expiry_timestamp_seconds")
-        .with_description("When the certificate or list in use is over, in seconds since the Unix epoch.")
+        .with_description("Expiry time of each certificate or revocation list in use, in seconds since the Unix epoch.")
         .with_callback(move |seen| {
             let Some(tls) = weak.upgrade() else { return };
             seen.observe(tls.leaf().not_after_unix_s, &[KeyValue::new("purpose", "server")]);
             if let Some(until) = tls.crls_until_unix_s() {
                 seen.observe(until, &[KeyValue::new("purpose", "revocation-list")]);
             }
-            // The server's stands there already, as the listener has it.
+            // Skip the server certificate, which was reported above from the listener.
             let ends = kept.upgrade().map(|renewal| renewal.ends()).unwrap_or_default();
             for (purpose, until) in ends.into_iter().filter(|(purpose, _)| *purpose != Purpose::Server) {
                 seen.observe(until, &[KeyValue::new("purpose", purpose.name())]);
@@ -116,7 +116,8 @@ pub fn watch_certificates(
     meter
         .u64_observable_gauge("bascule_certs_ending")
         .with_description(
-            "Certificates that end soon or have ended and that nobody renews by itself, by owner: authority, node, caller.",
+            "Certificates that have expired or expire soon and need manual renewal, by owner: authority, node \
+             or caller.",
         )
         .with_callback(move |seen| {
             let Some(renewal) = kept.upgrade() else { return };
@@ -131,7 +132,8 @@ pub fn watch_certificates(
     meter
         .u64_observable_gauge("bascule_revocation_list_alarm")
         .with_description(
-            "0 while revocation lists hold or there are none, 1 from a day before the first ends, 2 once it is over.",
+            "Revocation list status: 0 = valid or none configured, 1 = a list expires within a day, 2 = a \
+             list has expired.",
         )
         .with_callback(move |seen| {
             let Some(tls) = weak.upgrade() else { return };
@@ -144,13 +146,15 @@ pub fn watch_certificates(
     failures
 }
 
-/// Figures of the certificates towards peers; the counter is that of all certificates.
+/// Registers the peer certificate metric and returns the shared counter for failed reloads.
 #[must_use]
 pub fn watch_peer_certificates(meter: &Meter, tls: &Arc<ServerTls>) -> Counter<u64> {
     let weak = Arc::downgrade(tls);
     meter
         .i64_observable_gauge("bascule_peer_cert_expiry_timestamp_seconds")
-        .with_description("When the node's certificate towards its peers is over, in seconds since the Unix epoch.")
+        .with_description(
+            "Expiry time of the certificate that the node presents to peers, in seconds since the Unix epoch.",
+        )
         .with_callback(move |seen| {
             let Some(tls) = weak.upgrade() else { return };
             seen.observe(tls.leaf().not_after_unix_s, &[]);
@@ -162,7 +166,7 @@ pub fn watch_peer_certificates(meter: &Meter, tls: &Arc<ServerTls>) -> Counter<u
 fn reload_failures(meter: &Meter) -> Counter<u64> {
     meter
         .u64_counter("bascule_cert_reload_failures")
-        .with_description("Reloads of certificates that failed and left the old ones in use.")
+        .with_description("Failed certificate reloads. The previous certificates stay in use.")
         .build()
 }
 

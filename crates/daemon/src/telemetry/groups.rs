@@ -1,8 +1,8 @@
-//! Figures of the Raft groups: each at this node, by the label `group`, of which there are as many as groups.
+//! Metrics for this node's replica of each Raft group, labeled by `group`.
 //!
-//! In: what `replication` says of its groups at the moment of the scrape.
-//! Out: gauges and counters; docs/metrics.md says what each is good for.
-//! Never: a label that grows with callers, events or time.
+//! In: the group status from `replication` at scrape time.
+//! Out: the gauges and counters described in docs/metrics.md.
+//! Never: uses a label whose cardinality grows with callers, events or time.
 
 use std::sync::{Arc, Weak};
 
@@ -12,32 +12,36 @@ use bascule_statemachine::ports::propose::Propose;
 use opentelemetry::KeyValue;
 use opentelemetry::metrics::{AsyncInstrument, Meter};
 
-/// A figure of a group: its name, what it says, and where it is read.
+/// A per-group metric: name, description and accessor.
 type Row = (&'static str, &'static str, fn(&Figures) -> u64);
 
 const GAUGES: [Row; 7] = [
     ("bascule_raft_term", "The group's term at this node.", |it| it.standing.term),
-    (
-        "bascule_raft_leader_node",
-        "The id of the node that leads the group, as far as is known here; 0 if none is.",
-        |it| it.leader.map_or(0, |leader| leader.0),
-    ),
-    ("bascule_raft_last_log_index", "The last entry of the group's log here.", |it| it.standing.last),
-    ("bascule_raft_committed_index", "The last entry that is known here to be on a quorum's disks.", |it| {
+    ("bascule_raft_leader_node", "Node id of the group's leader as seen by this node, or 0 if unknown.", |it| {
+        it.leader.map_or(0, |leader| leader.0)
+    }),
+    ("bascule_raft_last_log_index", "Index of the last entry in this node's log.", |it| it.standing.last),
+    ("bascule_raft_committed_index", "Index of the last entry that this node knows to be committed.", |it| {
         it.standing.committed
     }),
-    ("bascule_raft_applied_index", "The last entry that is applied here.", |it| it.standing.applied),
-    ("bascule_raft_snapshot_index", "The last entry whose rows were flushed here since the start.", |it| {
-        it.standing.snapshot
-    }),
-    ("bascule_raft_purged_index", "The last entry that has gone from the log here.", |it| it.standing.purged),
+    ("bascule_raft_applied_index", "Index of the last entry applied on this node.", |it| it.standing.applied),
+    (
+        "bascule_raft_snapshot_index",
+        "Index of the last entry whose state this node has flushed to disk since it started.",
+        |it| it.standing.snapshot,
+    ),
+    ("bascule_raft_purged_index", "Index of the last entry purged from this node's log.", |it| it.standing.purged),
 ];
 
 const COUNTERS: [Row; 7] = [
-    ("bascule_raft_elections", "Elections that this node stood for.", |it| it.counts.elections),
-    ("bascule_raft_leaders_followed", "Leaders of the group that this node followed or was.", |it| it.counts.leaders),
-    ("bascule_raft_append_entries", "Entries written to the group's log here.", |it| it.counts.append_entries),
-    ("bascule_raft_append_bytes", "Bytes of their payloads.", |it| it.counts.append_bytes),
+    ("bascule_raft_elections", "Elections in which this node was a candidate.", |it| it.counts.elections),
+    ("bascule_raft_leaders_followed", "Leaders of the group that this node has seen, including itself.", |it| {
+        it.counts.leaders
+    }),
+    ("bascule_raft_append_entries", "Entries appended to the group's log on this node.", |it| it.counts.append_entries),
+    ("bascule_raft_append_bytes", "Payload bytes appended to the group's log on this node.", |it| {
+        it.counts.append_bytes
+    }),
     ("bascule_raft_snapshots_sent", "Snapshots of the group that this node began to send.", |it| {
         it.counts.snapshots_sent
     }),
@@ -46,12 +50,12 @@ const COUNTERS: [Row; 7] = [
     }),
     (
         "bascule_raft_differing_rows",
-        "Stretches of the group's log for which another replica stored other rows than this node.",
+        "Log ranges for which another replica stored different rows than this node.",
         |it| it.counts.differences,
     ),
 ];
 
-/// Figures of the groups, for as long as they are there.
+/// Registers the Raft metrics, which report until the groups are dropped.
 pub fn watch(meter: &Meter, groups: &Arc<Groups>) {
     let weak = Arc::downgrade(groups);
     for (name, description, value) in GAUGES {
@@ -67,7 +71,7 @@ pub fn watch(meter: &Meter, groups: &Arc<Groups>) {
     watch_proposals(meter, weak);
 }
 
-/// Shows one number of each group.
+/// Returns a callback that observes one value per group.
 fn each(
     groups: &Weak<Groups>,
     value: fn(&Figures) -> u64,
@@ -85,7 +89,7 @@ fn watch_roles(meter: &Meter, groups: &Weak<Groups>) {
     let weak = Weak::clone(groups);
     meter
         .u64_observable_gauge("bascule_raft_role")
-        .with_description("Always 1; the label `role` says what this node is in the group.")
+        .with_description("Always 1; the `role` label gives this node's role in the group.")
         .with_callback(move |seen| {
             let Some(groups) = weak.upgrade() else { return };
             for it in groups.figures() {
@@ -105,17 +109,17 @@ fn watch_roles(meter: &Meter, groups: &Weak<Groups>) {
         .build();
 }
 
-/// What a leader knows of those that follow it; their number is bounded by that of replicas.
+/// Registers the follower lag metric. Its cardinality is bounded by the number of replicas.
 fn watch_followers(meter: &Meter, groups: &Weak<Groups>) {
     let weak = Weak::clone(groups);
     meter
         .u64_observable_gauge("bascule_raft_follower_lag_entries")
-        .with_description("Entries that a follower of a group that is led here has not confirmed, by its node.")
+        .with_description("Log entries that each follower has not acknowledged yet, for groups that this node leads.")
         .with_callback(move |seen| {
             let Some(groups) = weak.upgrade() else { return };
             for it in groups.figures() {
                 for follower in &it.followers {
-                    // Of whom nothing was heard lacks everything.
+                    // A follower that has never responded counts as missing the whole log.
                     let lag = follower.lag_entries.unwrap_or(it.standing.last);
                     let node = KeyValue::new("node", i64::try_from(follower.node.0).unwrap_or(i64::MAX));
                     seen.observe(lag, &[KeyValue::new("group", it.group.to_string()), node]);
@@ -128,7 +132,7 @@ fn watch_followers(meter: &Meter, groups: &Weak<Groups>) {
 fn watch_proposals(meter: &Meter, groups: Weak<Groups>) {
     meter
         .u64_observable_gauge("bascule_raft_pending_bytes")
-        .with_description("Bytes of commands that wait for their log entry, of groups of events that are led here.")
+        .with_description("Bytes of commands waiting to be appended to the log, for shard groups that this node leads.")
         .with_callback(move |seen| {
             let Some(groups) = groups.upgrade() else { return };
             for led in groups.led() {

@@ -1,4 +1,4 @@
-//! One event of `tracing` as one line: JSON with stable keys, or text for people; fields named like secrets are hidden in both.
+//! Formats each `tracing` event as one line of JSON or text, and redacts fields named like secrets.
 
 use std::fmt;
 use std::sync::Arc;
@@ -12,13 +12,13 @@ use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields};
 use tracing_subscriber::registry::LookupSpan;
 
-/// A field whose name has one of these as a word is never shown.
+/// A field is redacted if its name contains one of these words.
 const SECRET: [&str; 8] =
     ["authorization", "password", "secret", "token", "credential", "credentials", "cookie", "payload"];
-/// The keys that every line has, in their order.
+/// The standard keys of every JSON line, in order.
 const OWN: [&str; 6] = ["ts", "level", "target", "msg", "node", "zone"];
 
-/// Writes lines.
+/// Formats log lines.
 pub struct Lines {
     clock: Arc<dyn Clock>,
     json: bool,
@@ -27,7 +27,7 @@ pub struct Lines {
 }
 
 impl Lines {
-    /// Lines of this node.
+    /// Creates a formatter for the given node and zone.
     pub fn new(clock: Arc<dyn Clock>, json: bool, node: u64, zone: &str) -> Self {
         Self { clock, json, node, zone: zone.to_owned() }
     }
@@ -84,7 +84,7 @@ impl Fields {
             return;
         }
         let secret = name.split(['_', '.']).any(|word| SECRET.contains(&word));
-        // A field may not pass itself off as one of the line's own keys.
+        // Rename fields that would collide with a standard key.
         let name = if OWN.contains(&name) { format!("field_{name}") } else { name.to_owned() };
         self.others.push((name, if secret { quoted("hidden") } else { value }));
     }

@@ -1,4 +1,4 @@
-//! What the rows say to the book: answers to its commands, or that there is none.
+//! Updates the delivery state from the replies to its commands, or after a failed proposal.
 
 use std::collections::BTreeSet;
 
@@ -12,10 +12,11 @@ use crate::book::sent::{Sent, Unexpected};
 use crate::book::track::{Source, Standing};
 
 impl Book {
-    /// Takes the answers to what [`Book::commands`] gave, in order.
+    /// Processes the replies to the commands from [`Book::commands`], in order.
     ///
     /// # Errors
-    /// [`Unexpected`]: the book must be dropped, for what it thinks and what stands in the rows may differ.
+    /// Fails with [`Unexpected`] if a reply does not match its command. The state may then differ from the rows and
+    /// must be discarded.
     pub fn answered(&mut self, replies: &[Reply], now: Millis) -> Result<(), Unexpected> {
         for (nth, sent) in std::mem::take(&mut self.sent).into_iter().enumerate() {
             match (sent, replies.get(nth)) {
@@ -49,14 +50,14 @@ impl Book {
         Ok(())
     }
 
-    /// The commands were not written, or nobody knows: what they said is said again. Applied twice, each changes nothing more.
+    /// Queues the commands again after a proposal failed or had an unknown outcome. All of them are idempotent.
     pub fn unanswered(&mut self) {
         for sent in std::mem::take(&mut self.sent) {
             match sent {
                 Sent::Checkpoint { outcomes } => drop(self.ended.splice(0..0, outcomes)),
                 Sent::Park { target, rows } => self.park_again(target, rows),
-                // Whichever it is in the rows: one that is thought to be detached detaches again what is late, and attaches
-                // again when it keeps up.
+                // The stored state is unknown. Assuming "detached" is safe: the lane detaches again if it lags, and
+                // attaches once it keeps up.
                 Sent::Detach { target, .. } | Sent::Attach { target } => {
                     if let Some(track) = self.tracks.get_mut(&target) {
                         track.standing = Standing::Detached;
@@ -68,13 +69,13 @@ impl Book {
     }
 
     fn parked(&mut self, target: Uid, mut rows: Vec<OwedRow>, taken: usize, now: Millis) {
-        // A step has a bound; the rest is parked by the next one.
+        // One command parks a limited number of deliveries. The next one parks the rest.
         let rest = rows.split_off(taken.min(rows.len()));
         for row in rows {
             let sequence = Sequence(row.sequence);
             let Some(track) = self.tracks.get_mut(&target) else { return };
             track.seen = track.seen.max(sequence);
-            // It may have ended meanwhile: its outcome then finds the reference.
+            // The delivery may have finished in the meantime. Its outcome then removes the reference.
             if track.held.get(&sequence) == Some(&Source::Parking) {
                 track.held.insert(sequence, Source::Reference);
                 track.references += 1;
@@ -100,20 +101,21 @@ impl Book {
                 if *source == Source::Parking {
                     *source = Source::Window;
                 }
-                // A later attempt may have said more already.
+                // Keep a newer row from a later attempt.
                 track.parks.entry(sequence).or_insert(row);
             }
         }
     }
 
-    /// `why`, if the rows say so of the lane now; else there is more to do, and only references were written.
+    /// Handles a detach reply. `why` is set if the lane is now detached, and `None` if only some references were
+    /// written.
     ///
-    /// What the command named has a reference now, and so has everything above what was followed then. Nothing else has: what
-    /// was on its way into a reference at that time may have stayed behind.
+    /// References now exist for the deliveries that the command listed and for all events after `followed`. Deliveries
+    /// that were being parked at that time may still lack one.
     fn lane_detached(&mut self, target: Uid, owed: &BTreeSet<Sequence>, followed: Sequence, why: Option<Why>) {
         let Some(track) = self.tracks.get_mut(&target) else { return };
         if why.is_none() {
-            // References alone are a park each: the next detach finds less to do.
+            // The references written so far act as parked deliveries, so the next detach has less to do.
             track.standing = if track.told.is_some() { Standing::Detached } else { Standing::Attached };
             return;
         }

@@ -1,4 +1,4 @@
-//! What the book says to the rows: parks, detaches, dead letters, attaches, and the checkpoint behind them all.
+//! Builds the leader's commands: parks, detaches, dead letters, attaches and finally the checkpoint.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +14,7 @@ use crate::book::sent::Sent;
 use crate::book::track::{Source, Standing};
 use crate::limits::{COMMANDS_LIMIT_BYTES, COMMANDS_LIMIT_COUNT, PARK_LIMIT_ROWS};
 
-/// Commands of one proposal, as long as there is room.
+/// The commands of one proposal, limited in count and size.
 #[derive(Default)]
 struct Batch {
     commands: Vec<Command>,
@@ -34,8 +34,8 @@ impl Batch {
 }
 
 impl Book {
-    /// Commands for what happened since the last ones; none while those are on their way. [`Book::answered`] or
-    /// [`Book::unanswered`] takes what becomes of them.
+    /// Returns commands for the changes since the last call, or none while a proposal is in flight. Report the result
+    /// with [`Book::answered`] or [`Book::unanswered`].
     pub fn commands(&mut self, now: Millis) -> Vec<Command> {
         if !self.sent.is_empty() {
             return Vec::new();
@@ -54,14 +54,14 @@ impl Book {
         batch.commands
     }
 
-    /// Last, so that it stands behind every command whose delivery its watermark passes over.
+    /// Adds the checkpoint. It must come after all commands for deliveries that its watermark passes.
     fn checkpoint(&mut self, batch: &mut Batch) {
         let rises = self.rises();
         if self.ended.is_empty() && rises.is_none() {
             return;
         }
         let outcomes: Vec<Outcome> = self.ended.drain(..self.ended.len().min(CHECKPOINT_OUTCOMES_LIMIT_ROWS)).collect();
-        // With outcomes left over, the watermark waits: behind it nobody could tell whether they are repeats.
+        // Keep the watermark while outcomes remain: below it, they could not be distinguished from duplicates.
         let watermark = if self.ended.is_empty() { rises } else { None }.unwrap_or(self.watermark);
         self.sent.push(Sent::Checkpoint { outcomes: outcomes.clone() });
         batch.add(Kind::Checkpoint(Checkpoint { watermark: watermark.0, outcomes }));
@@ -85,7 +85,7 @@ impl Book {
         }
     }
 
-    /// Lanes that are too far behind.
+    /// Adds detach commands for lanes that are too far behind.
     fn detaches(&mut self, batch: &mut Batch, now: Millis) {
         let late = self.late(now);
         for track in self.tracks.values_mut().filter(|track| track.is_behind(&late)) {

@@ -1,4 +1,4 @@
-//! The values that the book takes and gives: targets, attempts to start, references to read, dead deliveries.
+//! The input and output types of the delivery state.
 
 use bascule_model::uid::{ControlIndex, Sequence, Uid};
 use bascule_targets::code::Code;
@@ -6,21 +6,21 @@ use bascule_targets::code::Code;
 use crate::limits::LANE_HELD_LIMIT_DELIVERIES;
 use crate::pacing::{Exhausted, Limits};
 
-/// A target as the book must know it.
+/// The properties of a target that scheduling needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Target {
     /// Its uid.
     pub uid: Uid,
-    /// Its rule's.
+    /// The uid of the target's rule.
     pub rule: Uid,
-    /// Control index at which it was minted.
+    /// The control index at which the target was created.
     pub minted: ControlIndex,
-    /// What its lane may do.
+    /// The lane's limits.
     pub limits: Limits,
 }
 
 impl Target {
-    /// One that was removed: only its uid is known.
+    /// Creates a placeholder for a deleted target.
     pub(super) const fn gone(uid: Uid) -> Self {
         let limits =
             Limits { held: LANE_HELD_LIMIT_DELIVERIES, open: 0, rate_per_s: None, retries: 0, age_ms: u64::MAX - 1 };
@@ -31,15 +31,15 @@ impl Target {
 /// An attempt to start.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Start {
-    /// For which target.
+    /// The target's uid.
     pub target: Uid,
-    /// Of which event.
+    /// The event's sequence number.
     pub sequence: Sequence,
-    /// Which attempt it is, from 1.
+    /// The attempt number, starting at 1.
     pub attempt: u32,
 }
 
-/// A delivery that is dead: its dead letter is to be proposed.
+/// A delivery that failed permanently and needs a dead letter.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Dead {
     /// The target.
@@ -48,21 +48,21 @@ pub struct Dead {
     pub sequence: Sequence,
     /// The last error code.
     pub code: Code,
-    /// What happened last.
+    /// The last error message.
     pub message: String,
     /// Attempts made.
     pub attempts: u32,
-    /// The limit that ended it; `None` if it was refused for good.
+    /// The retry limit that was reached, or `None` for a permanent rejection.
     pub exhausted: Option<Exhausted>,
-    /// Whether its frame cannot be opened.
+    /// Whether the payload cannot be decrypted.
     pub undecryptable: bool,
 }
 
-/// What is to be read of a lane's references.
+/// A request to read a lane's references.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Wanted {
-    /// Of which target.
+    /// The target's uid.
     pub target: Uid,
-    /// From which sequence on.
+    /// The first sequence number to read.
     pub from: Sequence,
 }

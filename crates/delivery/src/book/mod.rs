@@ -1,8 +1,9 @@
-//! What one group's leader knows of what is owed: events above the watermark, lanes, outcomes not yet committed. Pure.
+//! A group leader's in-memory delivery state: events above the watermark, lanes and uncommitted outcomes.
 //!
-//! In: everything that happens, each with its time.
+//! In: events, attempt outcomes and command replies, each with the current time.
 //! Out: attempts to start, rows to read, commands to propose.
-//! Never: a row, a wait, a clock; a watermark past something that neither ended nor has a reference.
+//! Never: does I/O, waits, reads a clock, or moves the watermark past a delivery that is neither finished nor
+//! referenced.
 
 mod answers;
 mod commands;
@@ -29,23 +30,23 @@ use crate::pacing::{Exhausted, Full, Owed, Report, Verdict};
 pub use items::{Dead, Start, Target, Wanted};
 pub use sent::Unexpected;
 
-/// An event of the window: something of it is neither ended nor referenced.
+/// An event with deliveries that are neither finished nor referenced.
 #[derive(Debug)]
 struct Above {
     accepted: Millis,
     outstanding: BTreeSet<Uid>,
 }
 
-/// The book of one group and term.
+/// The delivery state of one group for one term.
 #[derive(Debug)]
 pub struct Book {
     unconfirmed_limit: usize,
     tracks: BTreeMap<Uid, Track>,
     window: BTreeMap<Sequence, Above>,
-    /// Deliveries that the window's events wait for.
+    /// Number of unfinished deliveries in the window.
     outstanding: usize,
     followed: Sequence,
-    /// Where the rows' watermark stands.
+    /// The committed watermark.
     watermark: Sequence,
     ended: Vec<Outcome>,
     dead: VecDeque<DeadLetter>,
@@ -53,12 +54,12 @@ pub struct Book {
     open: usize,
     /// The lane whose turn is next.
     turn: Uid,
-    /// When the term began: nobody can be behind since before.
+    /// The start of the term. Lane lag is measured from here at the earliest.
     began: Millis,
 }
 
 impl Book {
-    /// The book of a group whose watermark stands at `watermark`, begun at `now`.
+    /// Creates the state for a term that starts at `now` with the given watermark.
     #[must_use]
     pub fn new(unconfirmed_limit: usize, watermark: Sequence, now: Millis) -> Self {
         Self {
@@ -77,7 +78,7 @@ impl Book {
         }
     }
 
-    /// The sequence from which events are to be read next; `None` while there is no room for more.
+    /// Returns the next sequence number to read, or `None` while at capacity.
     #[must_use]
     pub fn wants_events(&self) -> Option<Sequence> {
         let room = self.window.len() < WINDOW_LIMIT_EVENTS && self.outstanding < WINDOW_LIMIT_DELIVERIES;
@@ -85,16 +86,17 @@ impl Book {
         room.then_some(Sequence(self.followed.0 + 1))
     }
 
-    /// An event was read: it owes these targets, none of which has ended or has a reference.
+    /// Adds an event and its pending targets. Finished and referenced deliveries must not be included.
     ///
     /// # Errors
-    /// [`Full`], which DL-1 says cannot be: then nothing more may be committed, since the delivery would be passed over.
+    /// Fails with [`Full`] if a lane has no capacity, which DL-1 rules out. Nothing more may then be committed, or the
+    /// delivery would be skipped.
     pub fn event(&mut self, sequence: Sequence, accepted: Millis, targets: &[Target]) -> Result<(), Full> {
         let mut outstanding = BTreeSet::new();
         for target in targets {
             let track = self.tracks.entry(target.uid).or_insert_with(|| Track::new(*target));
             track.retarget(*target);
-            // INVARIANT DL-1: a lane has room for a whole window beside all references that are ever held.
+            // INVARIANT DL-1: a lane has capacity for a full window plus the maximum number of loaded references.
             track.lane.accept(Owed { sequence, accepted, attempts: 0, due: accepted, refused: false })?;
             track.held.insert(sequence, Source::Window);
             outstanding.insert(target.uid);
@@ -107,17 +109,17 @@ impl Book {
         Ok(())
     }
 
-    /// Events up to here were read; those that owe nothing are passed over.
+    /// Marks events up to `sequence` as read, including those without pending deliveries.
     pub fn followed(&mut self, sequence: Sequence) {
         self.followed = self.followed.max(sequence);
     }
 
-    /// An event was stamped for a rule that is gone: what it owed there is cancelled, and counted under the rule's uid.
+    /// Cancels an event's deliveries for a deleted rule. They are counted under the rule's uid.
     pub fn rule_gone(&mut self, sequence: Sequence, rule: Uid) {
         self.ended.push(outcome(sequence, rule, Terminal::Cancelled, "rule-gone"));
     }
 
-    /// A lane that is detached in the rows, at the beginning of a term; `None` if its target is gone.
+    /// Restores a detached lane at the start of a term. `target` is `None` if it was deleted.
     pub fn detached(&mut self, uid: Uid, target: Option<Target>, why: Why) {
         let track = self.track(uid, target);
         track.standing = Standing::Detached;
@@ -125,21 +127,22 @@ impl Book {
         track.reading = Some(Sequence(0));
     }
 
-    /// A target has references that were not read; `None` if it is gone.
+    /// Records that a target has unread references. `target` is `None` if it was deleted.
     pub fn references_added(&mut self, uid: Uid, target: Option<Target>) {
         let track = self.track(uid, target);
-        // Appends write references of later and later events; what was parked is known.
+        // Appends add references in sequence order, and parked ones are already known, so continue after the last one
+        // seen.
         if track.reading.is_none() {
             track.reading = Some(Sequence(track.seen.0 + 1));
         }
     }
 
-    /// The targets that the book has lanes for.
+    /// Returns the targets that have a lane.
     pub fn targets(&self) -> impl Iterator<Item = Uid> + '_ {
         self.tracks.keys().copied()
     }
 
-    /// A target has other limits, or is gone for good: then everything owed to it is cancelled.
+    /// Updates a target's limits. `None` means that it was deleted, which cancels its pending deliveries.
     pub fn look_again(&mut self, uid: Uid, target: Option<Target>) {
         if self.tracks.contains_key(&uid) {
             self.track(uid, target);
@@ -155,7 +158,7 @@ impl Book {
         track
     }
 
-    /// Which references are to be read now. Each answer goes to [`Book::references`].
+    /// Returns the references to read now. Pass each result to [`Book::references`].
     pub fn wants_references(&mut self, now: Millis) -> Vec<Wanted> {
         let wants = self
             .tracks
@@ -164,34 +167,34 @@ impl Book {
         wants.collect()
     }
 
-    /// The targets whose oldest references are to be looked at for their age, with the age past which they are dead.
+    /// Returns the targets whose oldest references need an age check, with each target's maximum event age.
     #[must_use]
     pub fn wants_aged(&self, now: Millis) -> Vec<(Uid, u64)> {
         let wants = self.tracks.values().filter(|track| track.age_at().is_some_and(|at| at <= now));
         wants.map(|track| (track.target.uid, track.target.limits.age_ms)).collect()
     }
 
-    /// References that are too old were read, the oldest first; `more` if there may be others behind them.
+    /// Loads expired references, oldest first. `more` is true if others may follow.
     pub fn aged(&mut self, target: Uid, rows: &[Owed], more: bool, now: Millis) {
         if let Some(track) = self.tracks.get_mut(&target) {
             track.load_aged(rows, more, now);
         }
     }
 
-    /// Whether a reference of this target that is due then would be taken up now, or passed over.
+    /// Whether a reference that is due at `due` would be loaded now.
     #[must_use]
     pub fn is_wanted(&self, target: Uid, due: Millis, now: Millis) -> bool {
         self.tracks.get(&target).is_some_and(|track| track.takes_up(due, now))
     }
 
-    /// References were read, in order; the reading goes on at `next`, or has come to its end.
+    /// Loads references in order. `next` is where reading continues, or `None` at the end.
     pub fn references(&mut self, target: Uid, rows: &[Owed], next: Option<Sequence>, now: Millis) {
         if let Some(track) = self.tracks.get_mut(&target) {
             track.load(rows, next, now);
         }
     }
 
-    /// Deliveries that a crash now would repeat at most: open, or ended and not committed.
+    /// Returns how many deliveries a crash could repeat: those in flight, or finished but not committed.
     #[must_use]
     pub fn unconfirmed(&self) -> usize {
         let sent: usize = self.sent.iter().map(Sent::unconfirmed).sum();
@@ -202,23 +205,26 @@ impl Book {
         self.unconfirmed_limit.saturating_sub(self.unconfirmed())
     }
 
-    /// The next attempt to start; the caller reports it. `None` while nothing is due, or too much is unconfirmed.
+    /// Returns the next attempt, whose outcome the caller must report. Returns `None` if nothing is due or too many
+    /// deliveries are unconfirmed.
     ///
-    /// `gate` is asked for leave where lanes share a rate: it gives the milliseconds to wait for the next place, or takes one.
+    /// `gate` enforces rate limits shared between lanes. It takes a token, or returns the milliseconds until one is
+    /// available.
     pub fn next(&mut self, now: Millis, mut gate: impl FnMut(Uid) -> Result<(), u64>) -> Option<Start> {
         loop {
-            // INVARIANT DL-2: no attempt starts beyond what may be unconfirmed.
+            // INVARIANT DL-2: no attempt starts while the limit of unconfirmed deliveries is reached.
             if self.room() == 0 {
                 return None;
             }
-            // Outcomes that wait for their commit are gone with it, whoever's they are: they are no reason to hold a lane back.
+            // Count only attempts in flight. Uncommitted outcomes clear with the next commit, so they should not
+            // throttle a lane.
             let roomy = self.open < self.unconfirmed_limit / 2;
             let may = |track: &Track| {
                 let starts = !track.gone && track.starts_at(now).is_some_and(|at| at <= now);
-                // Slow lanes share one half of what may be open, so that the others are left the other.
+                // Slow lanes share half of the capacity, which leaves the rest for other lanes.
                 starts && (roomy || track.lane.open() < LANE_SHARE_ATTEMPTS)
             };
-            // Each lane in its turn, so that a long one does not go before the others.
+            // Round robin, so that a long lane does not starve the others.
             let mut turns = self.tracks.range(self.turn..).chain(self.tracks.range(..self.turn));
             let (uid, _) = turns.find(|(_, track)| may(track))?;
             let uid = *uid;
@@ -234,7 +240,7 @@ impl Book {
         }
     }
 
-    /// Cancels what is owed to targets that are gone, as much as may be unconfirmed.
+    /// Cancels pending deliveries to deleted targets, up to the unconfirmed limit.
     pub fn cancel_gone(&mut self) {
         let gone: Vec<Uid> = self.tracks.values().filter(|track| track.gone).map(|track| track.target.uid).collect();
         for target in gone {
@@ -250,7 +256,7 @@ impl Book {
         }
     }
 
-    /// Deliveries that have grown too old without an attempt, as many as may be unconfirmed.
+    /// Removes and returns waiting deliveries that exceed the maximum age, up to the unconfirmed limit.
     pub fn expired(&mut self, now: Millis) -> Vec<Dead> {
         let mut room = self.room();
         let mut dead = Vec::new();
@@ -268,7 +274,8 @@ impl Book {
         dead
     }
 
-    /// When [`Book::next`], [`Book::expired`] or [`Book::wants_references`] may have something; `None` until something else happens.
+    /// Returns when [`Book::next`], [`Book::expired`] or [`Book::wants_references`] may next have work, or `None` if no
+    /// timer is needed.
     #[must_use]
     pub fn wake_at(&self, now: Millis) -> Option<Millis> {
         let blocked = self.room() == 0;
@@ -285,13 +292,13 @@ impl Book {
         news || !self.window.is_empty() || self.tracks.values().any(Track::is_busy)
     }
 
-    /// Outcomes that wait to be proposed.
+    /// Returns the number of outcomes not yet proposed.
     #[must_use]
     pub fn waiting_outcomes(&self) -> usize {
         self.ended.len() + self.dead.len()
     }
 
-    /// Takes the report of an attempt that [`Book::next`] gave; a delivery that is dead wants its letter.
+    /// Records the outcome of an attempt from [`Book::next`]. Returns the delivery if it now needs a dead letter.
     pub fn report(&mut self, start: Start, attempted: Attempted, now: Millis, chance: u64) -> Option<Dead> {
         self.open = self.open.saturating_sub(1);
         let Start { target, sequence, .. } = start;
@@ -338,7 +345,7 @@ impl Book {
         }
     }
 
-    /// A dead delivery's letter is to be proposed.
+    /// Queues a dead letter for the next proposal.
     pub fn dead_letter(&mut self, letter: DeadLetter) {
         if let Some(track) = self.tracks.get_mut(&Uid(letter.target)) {
             track.parks.remove(&Sequence(letter.sequence));
@@ -354,7 +361,7 @@ impl Book {
         self.release(target, sequence);
     }
 
-    /// Nothing waits for this delivery any more.
+    /// Removes a delivery from its lane and from the window.
     fn release(&mut self, target: Uid, sequence: Sequence) {
         if let Some(track) = self.tracks.get_mut(&target) {
             track.let_go(sequence);
@@ -362,7 +369,7 @@ impl Book {
         self.unwait(target, sequence);
     }
 
-    /// The watermark no longer waits for this delivery.
+    /// Removes a delivery from the window, so that it no longer holds back the watermark.
     fn unwait(&mut self, target: Uid, sequence: Sequence) {
         if let Some(above) = self.window.get_mut(&sequence) {
             self.outstanding -= usize::from(above.outstanding.remove(&target));
@@ -372,15 +379,16 @@ impl Book {
         }
     }
 
-    /// The watermark to propose, if it is more than what stands in the rows.
-    // INVARIANT DL-3: the watermark passes no event of which something is neither ended nor referenced in rows.
+    /// Returns the watermark to propose, if it is above the committed one.
+    // INVARIANT DL-3: the watermark never passes an event with a delivery that is neither finished nor stored as a
+    // reference.
     fn rises(&self) -> Option<Sequence> {
         let first = self.window.first_key_value().map(|(first, _)| *first);
         let watermark = first.unwrap_or(Sequence(self.followed.0 + 1));
         (watermark > self.watermark).then_some(watermark)
     }
 
-    /// The targets that hold back the watermark for longer than a lane may be behind.
+    /// Returns the targets that have held back the watermark for too long.
     fn late(&self, now: Millis) -> BTreeSet<Uid> {
         let behind_ms = |above: &&Above| now.since(above.accepted.max(self.began));
         let old = self.window.values().take_while(|above| behind_ms(above) > LANE_BEHIND_LIMIT_MS);
@@ -388,7 +396,7 @@ impl Book {
     }
 }
 
-/// What a delivery says that ends by its age.
+/// Returns the error code and message for an expired delivery.
 fn too_old(track: &Track, owed: &Owed) -> (Code, String) {
     let attempts = owed.attempts;
     if let Some(why) = track.refusal(owed) {

@@ -1,4 +1,5 @@
-//! What rights do to a lane: while nothing may be delivered nothing starts, and what was refused is due when they change.
+//! Applies permissions to lanes: a denied lane starts no attempts, and denied deliveries are retried when permissions
+//! change.
 
 use bascule_model::time::Millis;
 use bascule_model::uid::{Sequence, Uid};
@@ -12,7 +13,8 @@ use crate::limits::RIGHTS_LOOK_MS;
 use crate::pacing::Owed;
 
 impl Book {
-    /// Whether anything may be delivered to a target now, or why not; `true` if that is news. What is forbidden starts no attempts.
+    /// Sets whether deliveries to a target are allowed, or why not. Returns true if that changed. A denied lane starts
+    /// no attempts.
     pub fn permit(&mut self, uid: Uid, permitted: Result<(), String>) -> bool {
         let Some(track) = self.tracks.get_mut(&uid).filter(|track| !track.gone) else { return false };
         let before = track.forbidden.is_some();
@@ -20,14 +22,14 @@ impl Book {
         track.forbidden.is_some() != before
     }
 
-    /// Rights of a target changed: what a policy refused is asked about again.
+    /// Makes a target's denied deliveries due again after its permissions changed.
     pub fn rights_moved(&mut self, uid: Uid, now: Millis) {
         if let Some(track) = self.tracks.get_mut(&uid) {
             track.rights_moved(now);
         }
     }
 
-    /// When a reference that a policy refused is due: at once, if rights changed since.
+    /// Returns when a denied reference is due: immediately if permissions have changed since the denial.
     #[must_use]
     pub fn refused_until(&self, target: Uid, due: Millis) -> Millis {
         self.tracks.get(&target).map_or(due, |track| track.refused_until(due))
@@ -35,7 +37,8 @@ impl Book {
 }
 
 impl Track {
-    /// Whether the rows are to say another reason: a lane is forbidden as soon as anything is owed to it, and no longer than that.
+    /// Whether the stored detach reason is out of date. It must be "forbidden" once a denied lane has pending
+    /// deliveries, and only until the denial ends.
     pub(super) fn is_misspoken(&self) -> bool {
         match self.standing {
             Standing::Attached => self.forbidden.is_some() && !self.held.is_empty(),
@@ -43,15 +46,15 @@ impl Track {
         }
     }
 
-    /// When the next attempt may start; `None` until something else happens.
+    /// Returns when the next attempt may start, or `None` if the lane is idle or blocked.
     pub(super) fn starts_at(&self, now: Millis) -> Option<Millis> {
         if self.forbidden.is_some() { None } else { self.lane.wake_at(now) }
     }
 
-    /// A policy refused an attempt, of which `row` is to be written if it is parked by itself.
+    /// Records that a policy denied an attempt. If only this delivery was denied, it is parked as `row`.
     pub(super) fn refuse(&mut self, scope: Scope, message: String, row: OwedRow) {
         match scope {
-            // The lane is detached with all that it owes, this one too.
+            // The whole lane will be detached, including this delivery.
             Scope::Lane => self.forbidden = Some(message),
             Scope::Single => {
                 self.last_refusal = Some(message);
@@ -61,13 +64,13 @@ impl Track {
         }
     }
 
-    /// Why a policy keeps a delivery back, if one does.
+    /// Returns why a policy denies this delivery, if one does.
     pub(super) fn refusal(&self, owed: &Owed) -> Option<&str> {
         let alone = || self.last_refusal.as_deref().unwrap_or("no policy allows its event");
         self.forbidden.as_deref().or_else(|| owed.refused.then(alone))
     }
 
-    /// What a policy refused is due again, wherever it is.
+    /// Makes denied deliveries due again, whether they are in memory or only on disk.
     fn rights_moved(&mut self, now: Millis) {
         self.rights_at = now;
         self.lane.hurry(now);
@@ -76,7 +79,7 @@ impl Track {
         }
     }
 
-    /// When a reference is due that was refused [`RIGHTS_LOOK_MS`] before `due`.
+    /// Returns the due time of a reference that was denied [`RIGHTS_LOOK_MS`] before `due`.
     fn refused_until(&self, due: Millis) -> Millis {
         if due <= self.rights_at.plus(RIGHTS_LOOK_MS) { due.min(self.rights_at) } else { due }
     }

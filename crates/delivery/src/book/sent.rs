@@ -1,4 +1,4 @@
-//! Commands on their way, and an answer that none of them can get.
+//! Tracks commands in flight.
 
 use std::collections::BTreeSet;
 
@@ -6,7 +6,7 @@ use bascule_model::uid::{Sequence, Uid};
 use bascule_statemachine::codec::shard::{DeadLetter, Outcome, Owed as OwedRow, Why};
 use bascule_statemachine::shard::reply::Reply;
 
-/// A command on its way, as the book must remember it to take its answer or to say it again.
+/// A command in flight, with the data needed to handle its reply or retry it.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum Sent {
     Checkpoint { outcomes: Vec<Outcome> },
@@ -26,7 +26,7 @@ impl Sent {
     }
 }
 
-/// An answer that no machine gives to this command while the term lasts: nothing more may be committed by this book.
+/// A reply that is impossible for its command during this term. The delivery state must not commit anything more.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
-#[error("the machine answered `{0:?}` to a command of its leader")]
+#[error("unexpected reply `{0:?}` from the state machine to a delivery command")]
 pub struct Unexpected(pub Option<Reply>);

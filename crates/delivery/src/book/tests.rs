@@ -1,5 +1,5 @@
-//! The book over the real shard machine in virtual time: random appends, targets, lost answers and crashes; then everything
-//! heals, and each delivery must have ended exactly once.
+//! Tests the delivery state against the real shard state machine in virtual time. After random appends, lost replies
+//! and crashes, each delivery must finish exactly once.
 
 mod rights;
 mod world;
@@ -28,7 +28,7 @@ fn run(world: &mut World, steps: u64, step_ms: u64, appends: u64) {
     }
 }
 
-/// Lets everything end, and says how each target stands.
+/// Lets all deliveries finish and returns the counts per target.
 fn settle(world: &mut World) -> String {
     for target in TARGETS {
         world.mode(target, Mode::Takes);
@@ -87,7 +87,7 @@ fn a_target_down_for_a_day_keeps_memory_flat_and_dead_letters_by_age() {
         run(&mut world, 360, 10 * SECOND_MS, 1);
         most.push(world.most_held);
     }
-    // Nothing grows with the time; from the second day on what is too old is read, found dead and let go.
+    // Memory use does not grow over time. From the second day, expired references are loaded and dead-lettered.
     assert!(most.iter().all(|most| *most <= LANE_REFS_LIMIT_DELIVERIES + 8), "{most:?}");
     let account = world.account();
     let dead: u64 = account.split("12:0+").nth(1).and_then(|rest| rest.split('d').next()).unwrap().parse().unwrap();
@@ -106,7 +106,7 @@ fn poison_events_take_no_room_from_the_others() {
     world.mode(12, Mode::Poisoned);
     run(&mut world, 1_200, 100, 10);
     run(&mut world, 100, 100, 0);
-    // 480 of 24,000 fail for good, and each of the others is delivered though as many wait for their next attempt.
+    // 480 of 24,000 deliveries keep failing. Their retries do not block the others.
     assert_eq!(world.account(), "11:24000 12:23520 21:24000");
     assert_eq!(settle(&mut world), "11:24000 12:24000 21:24000");
     assert_eq!(world.repeats(), 0);
@@ -123,10 +123,10 @@ fn only_open_attempts_make_lanes_share() {
     (1..=400).for_each(|number| book.event(Sequence(number), Millis(0), &lanes).unwrap());
     let starts = |book: &mut Book| -> Vec<Start> { std::iter::from_fn(|| book.next(Millis(1), |_| Ok(()))).collect() };
     let of = |starts: &[Start], uid| starts.iter().filter(|start| start.target == Uid(uid)).count();
-    // Each has its turn until half of what may be unconfirmed is open; then none has more than its share.
+    // Lanes take turns until half of the unconfirmed limit is in flight. After that, each is limited to its share.
     let open = starts(&mut book);
     assert_eq!(lanes.map(|lane| of(&open, lane.uid.0)), [43, 43, 42]);
-    // All are taken, and nothing is committed: what is left is anybody's.
+    // All attempts succeed but are not committed yet. Any lane can use the remaining capacity.
     for start in open {
         book.report(start, Attempted::Taken, Millis(2), 0);
     }
@@ -139,7 +139,7 @@ fn only_open_attempts_make_lanes_share() {
 #[test]
 fn a_park_that_was_taken_in_part_leaves_nothing_behind() {
     let mut world = World::new(9);
-    // A park writes 32 MiB of rows again at most; 64 deliveries of this size that fail at once are more.
+    // One park command rewrites at most 32 MiB of rows, which 64 deliveries of this size exceed.
     world.frame = vec![7; 700 * 1_024].into();
     world.mode(12, Mode::Hangs);
     run(&mut world, 60, 100, 1);
@@ -180,7 +180,7 @@ fn what_is_owed_to_a_target_that_is_gone_is_cancelled() {
     }
     run(&mut world, 10, 100, 10);
     assert_eq!(settle(&mut world), "11:1100 12:0+1000c 21:0+1000c");
-    // What nobody had read when its rule went is counted under the rule's uid.
+    // Events that were unread when their rule was deleted are counted under the rule's uid.
     world.append(&[20]);
     world.append(&[20]);
     world.remove_rule(20);
@@ -204,7 +204,7 @@ fn a_crash_repeats_no_more_than_was_unconfirmed() {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 24, max_shrink_iters: 0, ..ProptestConfig::default() })]
 
-    /// Whatever the order of appends, failures, lost answers, removals and crashes: everything ends exactly once.
+    /// Every delivery finishes exactly once, in any order of appends, failures, lost replies, removals and crashes.
     #[test]
     fn everything_ends_exactly_once(seed in any::<u64>()) {
         let mut world = World::new(seed);

@@ -1,4 +1,4 @@
-//! One lane in the book: what it holds from the window and from references, and what is to be read or parked.
+//! One lane's state: its deliveries in memory, and which references to read or write.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,27 +15,27 @@ use crate::limits::{
 };
 use crate::pacing::{Lane, Owed};
 
-/// Where a lane stands.
+/// Whether a lane is attached to the watermark.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Standing {
-    /// The watermark waits for it.
+    /// The lane's deliveries hold back the watermark.
     Attached,
-    /// A detach is on its way.
+    /// A detach command is in flight.
     Detaching,
-    /// It has references, and later events get them by themselves.
+    /// The lane's deliveries are stored as references, and new events get them automatically.
     Detached,
-    /// An attach is on its way.
+    /// An attach command is in flight.
     Attaching,
 }
 
-/// Why a delivery is held.
+/// How a delivery in memory is tracked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Source {
-    /// The watermark waits for it.
+    /// The delivery holds back the watermark.
     Window,
-    /// The watermark waits for it, and it is on its way into a reference.
+    /// The delivery holds back the watermark until its park command commits.
     Parking,
-    /// It has a reference.
+    /// The delivery is stored as a reference.
     Reference,
 }
 
@@ -44,34 +44,34 @@ pub(super) struct Track {
     pub(super) target: Target,
     pub(super) lane: Lane,
     pub(super) standing: Standing,
-    /// Whether the target was removed, so that everything owed to it is to be cancelled.
+    /// Whether the target was deleted, so that its pending deliveries must be cancelled.
     pub(super) gone: bool,
     pub(super) held: BTreeMap<Sequence, Source>,
-    /// Ended, with an outcome that is not committed: a reference that still stands there is not read again.
+    /// Finished deliveries whose outcome is not committed yet. Their references must not be loaded again.
     pub(super) settling: BTreeSet<Sequence>,
-    /// Held ones that have a reference.
+    /// Number of deliveries in memory that have a reference.
     pub(super) references: usize,
-    /// Where the reading of references goes on; `None` while there is nothing to read.
+    /// Where to continue reading references, or `None` if there is nothing to read.
     pub(super) reading: Option<Sequence>,
     /// The last reference that was read or written.
     pub(super) seen: Sequence,
-    /// When references that were passed over are due.
+    /// The earliest due time of the skipped references.
     pub(super) rest_due: Option<Millis>,
-    /// And not before this, for what was passed over must be read again to find them.
+    /// The earliest time for the next scan. Finding due references means rereading all skipped ones.
     rest_from: Millis,
     passed: u64,
-    /// When the oldest reference is looked at for its age again: those that are not held grow old unseen.
+    /// When to next check the age of references that are not in memory.
     age_from: Millis,
-    /// To be parked, with the row to write.
+    /// Deliveries to park, with the row to write for each.
     pub(super) parks: BTreeMap<Sequence, OwedRow>,
     pub(super) why: Why,
-    /// Why the lane is detached by the rows; `None` while it is attached there.
+    /// The stored detach reason, or `None` if the lane is stored as attached.
     pub(super) told: Option<Why>,
-    /// Why nothing may be delivered, while nothing may.
+    /// Why all deliveries are currently denied, if they are.
     pub(super) forbidden: Option<String>,
-    /// Why a policy refused a single delivery, the last time that one did.
+    /// The reason for the last denial of a single delivery.
     pub(super) last_refusal: Option<String>,
-    /// When rights changed last.
+    /// When permissions last changed.
     pub(super) rights_at: Millis,
     pub(super) last_failure: Option<(Code, String)>,
 }
@@ -109,7 +109,7 @@ impl Track {
         }
     }
 
-    /// The target is gone: whatever is owed is to be found and cancelled, due or not.
+    /// Marks the target as deleted, so that all its pending deliveries are loaded and cancelled, due or not.
     pub(super) fn abandon(&mut self) {
         if !self.gone {
             self.gone = true;
@@ -119,13 +119,13 @@ impl Track {
         }
     }
 
-    /// The deliveries that the watermark waits for and that are on no way into a reference.
+    /// Returns the deliveries that hold back the watermark and are not being parked.
     pub(super) fn following(&self) -> impl Iterator<Item = Sequence> + '_ {
         self.held.iter().filter(|(_, is)| **is == Source::Window).map(|(sequence, _)| *sequence)
     }
 
-    /// Whether the watermark no longer should wait for this lane. One that is detached has nothing that it waits for, unless an
-    /// answer was lost and the rows say otherwise: it is detached once more then, which changes nothing else.
+    /// Whether the lane should be detached. After a lost reply, a lane may be detached in memory but not in the rows;
+    /// detaching it again is harmless.
     pub(super) fn is_behind(&self, late: &BTreeSet<Uid>) -> bool {
         let settled = matches!(self.standing, Standing::Attached | Standing::Detached) && !self.gone;
         let mut following = self.following();
@@ -133,11 +133,11 @@ impl Track {
         settled && (late || self.is_misspoken() || self.following().count() > LANE_BEHIND_LIMIT_EVENTS)
     }
 
-    /// Why the lane is detached now.
+    /// Returns the current reason for detaching the lane.
     pub(super) fn reason(&self, now: Millis) -> Why {
         match self.forbidden {
             Some(_) => Why::Forbidden,
-            // One that flows is merely slow, whatever failed earlier.
+            // A lane that is delivering counts as slow, regardless of earlier failures.
             None if self.lane.is_flowing(now) => Why::Slow,
             None => self.why,
         }
@@ -156,25 +156,25 @@ impl Track {
         !self.parks.is_empty() || self.standing == Standing::Detached && self.reading.is_none()
     }
 
-    /// Whether nothing is lost when the track is forgotten.
+    /// Whether this state can be dropped without losing information.
     pub(super) fn is_idle(&self, now: Millis) -> bool {
         let nothing = self.held.is_empty() && self.parks.is_empty() && self.settling.is_empty();
         let unread = self.reading.is_some() || self.rest_due.is_some();
         nothing && !unread && self.standing == Standing::Attached && (self.gone || self.lane.is_calm(now))
     }
 
-    /// When references that were passed over are to be read; `None` while there is no room for them.
+    /// Returns when to reread skipped references, or `None` if there are none or the lane is full.
     pub(super) fn rest_at(&self) -> Option<Millis> {
         self.rest_due.filter(|_| self.has_room()).map(|due| due.max(self.rest_from))
     }
 
-    /// When the age of references that are not held is to be looked at; `None` while there are none.
+    /// Returns when to check the age of references that are not in memory, if there are any.
     pub(super) fn age_at(&self) -> Option<Millis> {
         let rest = self.reading.is_some() || self.rest_due.is_some();
         (rest && !self.gone && self.lane.held() < LANE_HELD_LIMIT_DELIVERIES / 2).then_some(self.age_from)
     }
 
-    /// Takes references that are too old, the oldest first; `more` if there may be others behind them.
+    /// Loads expired references, oldest first. `more` is true if others may follow.
     pub(super) fn load_aged(&mut self, rows: &[Owed], more: bool, now: Millis) {
         for owed in rows {
             let known = self.held.contains_key(&owed.sequence) || self.settling.contains(&owed.sequence);
@@ -190,7 +190,7 @@ impl Track {
         self.references <= LANE_REFS_LIMIT_DELIVERIES / 2
     }
 
-    /// From where references are to be read now.
+    /// Returns the sequence number from which to read references now, if any.
     pub(super) fn wants(&mut self, now: Millis) -> Option<Sequence> {
         if !self.has_room() {
             return None;
@@ -202,7 +202,7 @@ impl Track {
         self.reading
     }
 
-    /// Takes references that were read, as many as may be held; those that are due later are passed over.
+    /// Loads references up to the lane's capacity, skipping those that are not due soon.
     pub(super) fn load(&mut self, rows: &[Owed], next: Option<Sequence>, now: Millis) {
         for owed in rows {
             if self.held.contains_key(&owed.sequence) || self.settling.contains(&owed.sequence) {
@@ -228,7 +228,7 @@ impl Track {
         }
     }
 
-    /// Whether a reference that is due then is taken up now.
+    /// Whether a reference that is due at `due` should be loaded now.
     pub(super) fn takes_up(&self, due: Millis, now: Millis) -> bool {
         self.gone || due <= now.plus(REFS_AHEAD_MS)
     }
@@ -238,7 +238,7 @@ impl Track {
         self.rest_due = Some(self.rest_due.map_or(due, |before| before.min(due)));
     }
 
-    /// Lets go of references beyond what may be held: those that are due last are read again when they are.
+    /// Evicts references over the limit, latest due time first. They are reloaded when due.
     pub(super) fn shed(&mut self) {
         let over = self.references.saturating_sub(LANE_REFS_LIMIT_DELIVERIES);
         if over == 0 {
@@ -255,7 +255,7 @@ impl Track {
         }
     }
 
-    /// Lets go of a reference that is not due soon, so that what fails again and again takes no room from what does not.
+    /// Evicts a reference that is not due soon, so that failing deliveries do not crowd out others.
     pub(super) fn put_off(&mut self, sequence: Sequence, due: Millis, now: Millis) {
         let is_reference = self.held.get(&sequence) == Some(&Source::Reference);
         if is_reference && due > now.plus(REFS_AHEAD_MS) && self.lane.forget(sequence) {

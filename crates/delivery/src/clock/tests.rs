@@ -1,4 +1,5 @@
-//! Schedules in virtual time, over the real control machine: leaders come and go, and die between the put and its word.
+//! Tests schedules against the real control state machine in virtual time, with leaders that fail between a put and its
+//! record.
 
 use std::collections::BTreeMap;
 
@@ -25,11 +26,11 @@ struct World {
     view: View,
     index: u64,
     now: Millis,
-    /// What this leader knows.
+    /// The current leader's cache.
     calendar: Calendar,
     /// The group where the events go.
     shard: InMemory,
-    /// Events of a rule's due time, and repeats that came to nothing.
+    /// For each rule and due time, the number of stored events and of deduplicated repeats.
     puts: BTreeMap<(u64, Millis), (u32, u32)>,
 }
 
@@ -86,7 +87,7 @@ impl World {
         self.view.buses(account).next().unwrap().rules.get(name).unwrap().uid.0
     }
 
-    /// The put of a due time, as the put path says it to the shard's machine.
+    /// Applies the command that the put path would propose for a due time.
     fn put(&mut self, due: &Due) {
         let uid = due.rule.uid.0;
         let [name, before] =
@@ -124,7 +125,8 @@ impl World {
         }
     }
 
-    /// One look of a leader, who dies behind its first `dies_after` puts, before their word; the next one knows nothing.
+    /// Runs one scheduler round. With `dies_after`, the leader fails after that put, before recording it, and the cache
+    /// is lost.
     fn look(&mut self, dies_after: Option<usize>) {
         for (nth, due) in self.calendar.due(&self.view, self.now, BootMillis(0)).into_iter().enumerate() {
             self.put(&due);
@@ -143,7 +145,7 @@ impl World {
     }
 }
 
-/// A generator without a state of the world: xorshift64*.
+/// A seeded xorshift64* generator.
 fn random(seed: &mut u64) -> u64 {
     *seed ^= *seed >> 12;
     *seed ^= *seed << 25;
@@ -160,7 +162,7 @@ fn every_due_time_fires_whatever_leaders_do() {
             .map(|schedule| (world.rule(&format!("r{}", schedule.len()), schedule, RuleState::Enabled), schedule));
         let began = world.now;
         while world.now < Millis::parse("2028-03-03T00:00:00Z").unwrap() {
-            // Never away for as long as a due time and the next lie apart, and a clock that now and then stands still.
+            // Advance by less than one schedule interval, and sometimes not at all.
             world.now = world.now.plus(random(&mut chance) % (5 * MINUTE_MS));
             let dies = random(&mut chance).is_multiple_of(3).then(|| random(&mut chance) as usize % 2);
             world.look(dies);
@@ -176,7 +178,7 @@ fn every_due_time_fires_whatever_leaders_do() {
         }
         assert!(world.puts.values().all(|(events, _)| *events == 1), "seed {seed}: {:?}", world.puts);
         assert!(world.puts.values().any(|(_, repeats)| *repeats > 0), "seed {seed} kills nobody");
-        // The token of what fired goes with the next; one whose word a death swallowed, with its time.
+        // Each firing removes the previous token. The token of an unrecorded firing stays until it expires.
         let (tokens, puts) = (read::meta(&world.shard).unwrap().tokens, world.puts.len() as u64);
         assert!(tokens * 20 < puts, "seed {seed}: {tokens} tokens are left of {puts} puts");
     }
@@ -191,7 +193,7 @@ fn of_what_was_missed_the_last_is_caught_up_with_once() {
     (0..3).for_each(|_| world.look(None));
     assert_eq!(world.times(daily), ["2026-11-25T09:00:00Z"]);
     assert_eq!(world.times(often), ["2026-11-26T08:00:00Z"]);
-    // A clock that goes back finds nothing due that was.
+    // Setting the clock back does not fire a rule again.
     world.now = Millis::parse("2026-11-26T08:00:01Z").unwrap();
     world.look(None);
     assert_eq!((world.times(daily).len(), world.times(often).len()), (1, 1));
@@ -211,13 +213,13 @@ fn rules_that_are_off_or_changed_begin_anew() {
     world.now = Millis::parse("2026-11-20T08:45:00Z").unwrap();
     world.look(None);
     assert_eq!(world.times(rule), ["2026-11-20T08:45:00Z"]);
-    // Another schedule counts from its change; a description does not.
+    // Changing the schedule resets its anchor. Changing the description does not.
     world.now = Millis::parse("2026-11-20T08:50:00Z").unwrap();
     assert_eq!(world.rule("r", "rate(1 hour)", RuleState::Enabled), rule);
     world.now = Millis::parse("2026-11-20T09:50:00Z").unwrap();
     world.look(None);
     assert_eq!(world.times(rule), ["2026-11-20T08:45:00Z", "2026-11-20T09:50:00Z"]);
-    // A rule of the same name that came later has its own times, and the word of the old one says nothing about it.
+    // A new rule with the same name is not affected by the old rule's firings.
     world.change(Kind::DeleteRule(name()));
     let other = world.rule("r", "rate(1 hour)", RuleState::Enabled);
     world.change(Kind::Fired(Fired { rule: Some(name()), uid: rule, due_ms: world.now.0 }));
@@ -229,7 +231,7 @@ fn rules_that_are_off_or_changed_begin_anew() {
 #[test]
 fn a_clock_that_is_wrong_for_a_moment_silences_nothing() {
     let at = |text: &str| Millis::parse(text).unwrap();
-    // The machine takes no word of a time that lies ahead.
+    // The state machine rejects a firing time in the future.
     let mut world = World::at("2026-11-26T08:00:00Z");
     let rule = world.rule("r", "rate(5 minutes)", RuleState::Enabled);
     let name = || Some(RuleName { bus: "default".to_owned(), name: "r".to_owned() });

@@ -1,4 +1,4 @@
-//! One event by its id: its row, and how each of its deliveries stands by the rows alone.
+//! Looks up an event by id and reports the stored status of each of its deliveries.
 
 use bascule_model::id::EventId;
 use bascule_model::uid::{ControlIndex, GroupId, Sequence, Uid};
@@ -13,10 +13,10 @@ use crate::desk::{Desk, torn};
 use crate::limits::ARRIVALS_LIMIT_ROWS;
 
 impl Desk {
-    /// The first arrival of the id that somebody is owed.
+    /// Returns the first event with this id that still has pending deliveries.
     pub(super) async fn tracked(&self, group: GroupId, bus: Uid, id: EventId) -> Result<Option<Tracked>, AskError> {
         for (sequence, index) in self.arrivals(group, bus, id)? {
-            // An older view would pass over targets that the event is owed to.
+            // An older view could miss some of the event's targets.
             let view = self.0.viewer.reached(index).await.ok_or(AskError::Behind { group, index })?;
             let rows = self.rows(group)?;
             if let Some(tracked) = tracked(&*rows, &view, sequence).map_err(torn(group))? {
@@ -26,7 +26,7 @@ impl Desk {
         Ok(None)
     }
 
-    /// Every arrival of the id on the bus, with the index of the view that stamped it.
+    /// Returns each stored event with this id on the bus, with the control index of its match stamp.
     fn arrivals(&self, group: GroupId, bus: Uid, id: EventId) -> Result<Vec<(Sequence, ControlIndex)>, AskError> {
         let rows = self.rows(group)?;
         let mut arrivals = Vec::new();
@@ -38,9 +38,10 @@ impl Desk {
     }
 }
 
-/// None if nobody is owed the event any more; its row can stay a moment longer, until the watermark has passed it.
+/// Returns the event's delivery status, or `None` if nothing is pending. The row can remain until the watermark passes
+/// it.
 fn tracked(rows: &dyn Read, view: &View, sequence: Sequence) -> Result<Option<Tracked>, shard::Error> {
-    // It may have gone while the view was waited for.
+    // The row may have been deleted while waiting for the view.
     let Some(event) = read::event(rows, sequence)? else { return Ok(None) };
     let targets = owed(view, &event);
     let mut open = read::open(rows, sequence, &event, &targets)?;
@@ -56,7 +57,7 @@ fn tracked(rows: &dyn Read, view: &View, sequence: Sequence) -> Result<Option<Tr
     Ok(Some(Tracked { event, deliveries }))
 }
 
-/// The targets that the event was owed to: those of the stamp's rules that were minted at or before it, without the direct ones.
+/// Returns the targets of the matched rules that existed when the event was stamped, excluding direct deliveries.
 fn owed(view: &View, event: &StoredEvent) -> Vec<Uid> {
     let stamp = &event.stamp;
     let is_direct = |stamp: &Stamp, target: Uid| stamp.direct.iter().any(|direct| direct.target == target.0);
@@ -83,7 +84,7 @@ mod tests {
 
     const ID: EventId = EventId([7; 16]);
 
-    /// Rule 10 of bus 1 with targets 11 and 12, and 13, which came after the events; 12 is a message at once.
+    /// Rule 10 on bus 1, with target 11, direct target 12, and target 13, which was added after the events.
     fn view() -> View {
         let key_id = Bytes::copy_from_slice(KeyId::from_random([1; 12]).as_bytes());
         let bus = rows::BusRow { uid: 1, name: "b".to_owned(), key_id, ..Default::default() };
@@ -137,7 +138,7 @@ mod tests {
         let mut rows = InMemory::default();
         run(&mut rows, Kind::Append(Append { events: vec![put(), put()], token: None }));
         assert_eq!(found(&rows, 1), Some(vec![(Uid(11), Delivery::Waits)]));
-        // Below a watermark that has not moved yet an event that has ended still has its row.
+        // A finished event keeps its row until the watermark moves.
         run(&mut rows, ends(1, 1));
         assert_eq!(read::sequences_of(&rows, Uid(1), ID, 9).unwrap(), [Sequence(1), Sequence(2)]);
         assert_eq!((found(&rows, 1), found(&rows, 3)), (None, None));
@@ -149,7 +150,7 @@ mod tests {
         run(&mut rows, Kind::Checkpoint(Checkpoint { watermark: 3, outcomes: Vec::new() }));
         let parked = RefRow { attempts: 3, due_ms: 9, fault: "f".to_owned() };
         assert_eq!(found(&rows, 2), Some(vec![(Uid(11), Delivery::Parked(parked))]));
-        // Without the rule nobody is owed it.
+        // Without the rule, no delivery is pending.
         assert_eq!(tracked(&rows, &View::default(), Sequence(2)).unwrap(), None);
         run(&mut rows, ends(2, 3));
         assert_eq!(found(&rows, 2), None);

@@ -1,4 +1,4 @@
-//! Lanes in virtual time: every row is data, no clock runs.
+//! Tests lane pacing in virtual time.
 
 use proptest::prelude::*;
 
@@ -16,7 +16,7 @@ fn owed(sequence: u64) -> Owed {
 
 const FAILED: Report = Report::Failed { retry_after_ms: None, quiet_ms: 0 };
 
-/// Runs one delivery that fails each time until it is dead; answers attempts, the limit, and the time.
+/// Fails one delivery until it is given up. Returns the attempts, the limit reached and the time.
 fn fail_until_dead(limits: Limits, retry_after_ms: Option<u64>) -> (u32, Option<Exhausted>, Millis) {
     let mut lane = Lane::new(limits);
     lane.accept(owed(1)).unwrap();
@@ -67,7 +67,7 @@ fn a_target_down_for_a_day_keeps_the_lane_at_its_bound() {
         attempts += 1;
         lane.report(start.sequence, FAILED, now, attempts * 7_919).unwrap();
     }
-    // The breaker lets a dead target be asked about once a minute, however much waits for it.
+    // The breaker limits calls to a failed target to about one a minute, regardless of the backlog.
     assert!(attempts < 2 * DAY_MS / BREAKER_LONGEST_MS, "{attempts}");
 }
 
@@ -270,7 +270,7 @@ fn what_a_policy_refuses_is_no_attempt_and_due_again_when_rights_change() {
     let first = lane.next(now).unwrap();
     let verdict = lane.report(first.sequence, Report::Forbidden { wait_ms: Some(10_000) }, now, 0);
     assert_eq!(verdict, Some(Verdict::Again { attempts: 0, due: Millis(11_000) }));
-    // With its lane it is due as soon as that goes on, before what waits by itself.
+    // A delivery denied with its whole lane is due as soon as the lane resumes, before individually denied ones.
     let second = lane.next(now).unwrap();
     let verdict = lane.report(second.sequence, Report::Forbidden { wait_ms: None }, now, 0);
     assert_eq!(verdict, Some(Verdict::Again { attempts: 0, due: now }));

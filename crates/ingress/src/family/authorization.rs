@@ -1,4 +1,4 @@
-//! What would be decided, and why: nothing is done.
+//! Handles policy simulation, which explains authorization decisions without performing the actions.
 //!
 //! Source: `API_SimulatePrincipalPolicy`.
 
@@ -30,7 +30,7 @@ use crate::limits::{
 use crate::stack::{Checked, Incoming, Permitted, Simulant, Simulated, about_to_stop};
 use crate::wire;
 
-/// A simulation that can be.
+/// A validated simulation request.
 struct Wanted {
     principal: String,
     actions: Vec<String>,
@@ -43,7 +43,7 @@ struct Wanted {
 fn check(_: &Permitted, request: SimulatePrincipalPolicyRequest) -> Result<Wanted, Refusal> {
     Fault::unless_at_most("PolicySourceArn", &request.policy_source_arn, ARN_LIMIT_CHARS).map_err(wire::fault)?;
     let count = |field: &str, count: usize, min: usize, max: usize| {
-        let reason = format!("there must be {min} to {max}");
+        let reason = format!("the number of entries must be between {min} and {max}");
         if (min..=max).contains(&count) { Ok(()) } else { Err(wire::field(field, reason, &count.to_string())) }
     };
     count("ActionNames", request.action_names.len(), 1, SIMULATION_LIMIT_ACTIONS)?;
@@ -55,7 +55,7 @@ fn check(_: &Permitted, request: SimulatePrincipalPolicyRequest) -> Result<Wante
     for action in &request.action_names {
         let (service, name) = action.split_once(':').unwrap_or_default();
         if service.is_empty() || name.is_empty() || action.len() > KEY_LIMIT_CHARS || !action.is_ascii() {
-            return Err(wire::field("ActionNames", "it must be like `events:PutEvents`", action));
+            return Err(wire::field("ActionNames", "expected `service:Action`, such as `events:PutEvents`", action));
         }
     }
     for arn in &request.resource_arns {
@@ -88,7 +88,7 @@ fn check(_: &Permitted, request: SimulatePrincipalPolicyRequest) -> Result<Wante
     })
 }
 
-/// The principal of an ARN: of the caller's account with all that it has, of another as far as the caller may know it.
+/// The principal to simulate. For a principal of another account, only what the caller is allowed to know is included.
 enum Wished {
     Own(Box<Caller>),
     Outsider(Box<Outsider>),
@@ -103,7 +103,7 @@ impl Wished {
             return Ok(Self::Own(Box::new(caller.with_identity_policies(std::mem::take(&mut wanted.policies)))));
         }
         if !wanted.policies.is_empty() {
-            let reason = "there must be none for a principal of another account";
+            let reason = "it must be empty when simulating a principal of another account";
             return Err(wire::field("PolicyInputList", reason, &wanted.policies.len().to_string()));
         }
         let outsider = Outsider::of(view, arn, said(&wanted.keys), now);
@@ -112,7 +112,8 @@ impl Wished {
     }
 }
 
-/// What the caller says of a principal of another account, whose tags and place are not theirs to know.
+/// Reads the tags and organization path of another account's principal from the request, because the caller may not see
+/// the real ones.
 fn said(keys: &[ContextEntry]) -> Said {
     const TAG: &str = "aws:PrincipalTag/";
     let value = |entry: &ContextEntry| entry.values.first().cloned().unwrap_or_default();
@@ -124,7 +125,7 @@ fn said(keys: &[ContextEntry]) -> Said {
     Said { tags: keys.iter().filter_map(tag).collect(), path: path.map(value).unwrap_or_default() }
 }
 
-/// The user or role of an ARN, as it would call.
+/// Builds a `Caller` for the user or role with this ARN.
 fn principal(view: &View, permit: &Permitted, arn: &str, now: Millis) -> Result<Caller, Refusal> {
     let realm = &view.realm;
     let name = arn.rsplit_once('/').map_or("", |(_, name)| name);
@@ -150,7 +151,7 @@ fn shown(
 ) -> EvaluationResult {
     let (reason, decision) = match (told, &explanation.decision) {
         (Ok(why), _) => (why, PolicyDecision::Allowed),
-        // Whether another account says nothing or no is not told.
+        // Do not reveal whether another account's denial is implicit or explicit.
         (Err(refused), Decision::Denied(Denial::Explicit(_) | Denial::Unclear(_) | Denial::Unusable { .. }))
             if refused.told == refused.why =>
         {
@@ -190,14 +191,14 @@ fn statement(considered: &Considered<'_>) -> ConsideredStatement {
 fn reason(outcome: &Outcome<'_>) -> String {
     let unmet = match outcome {
         Outcome::Applies => return String::new(),
-        Outcome::OtherPrincipals => return "it is about other principals".to_owned(),
-        Outcome::OtherResources => return "it is about other resources".to_owned(),
-        Outcome::Unclear => return "it cannot be compared with the request".to_owned(),
+        Outcome::OtherPrincipals => return "the statement applies to other principals".to_owned(),
+        Outcome::OtherResources => return "the statement applies to other resources".to_owned(),
+        Outcome::Unclear => return "the statement cannot be evaluated for this request".to_owned(),
         Outcome::Conditions(unmet) => unmet,
     };
     let each = unmet.iter().map(|unmet| match unmet.why {
         Why::Missing => format!("`{}` has no value", unmet.key),
-        Why::Other => format!("`{}` has another value", unmet.key),
+        Why::Other => format!("`{}` does not match", unmet.key),
         Why::Unclear => format!("`{}` cannot be compared", unmet.key),
     });
     each.collect::<Vec<_>>().join(", ")
@@ -214,7 +215,7 @@ impl Front {
             Wished::Outsider(outsider) => Simulant::Outsider(outsider),
         };
         let simulated = Simulated { view: &view, who, account: permit.account(), now, keys: &wanted.keys };
-        // One decision may take some milliseconds, so that few run at once and each lets others work after it.
+        // A decision can take milliseconds, so limit concurrent simulations and yield after each decision.
         let Ok(_turn) = self.stack.simulating().await else { return Err(about_to_stop()) };
         let mut results = Vec::with_capacity(wanted.actions.len() * wanted.resources.len());
         let mut room = SIMULATION_LIMIT_STATEMENTS;

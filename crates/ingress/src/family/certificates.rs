@@ -1,4 +1,4 @@
-//! Certificates of the cluster's own authority: revoked on all nodes, and listed.
+//! Revokes certificates issued by the cluster CA on all nodes, and lists revocations.
 
 use bascule_api::admin::v1::{
     ListRevokedCertificatesRequest, ListRevokedCertificatesResponse, RevokeCertificateRequest,
@@ -23,13 +23,13 @@ use crate::rooms::{Rooms, Writing};
 use crate::stack::{Checked, Incoming, Permitted};
 use crate::wire;
 
-/// The feature level from which on all nodes refuse what one of them revoked.
+/// The first feature level at which a revocation applies to all nodes.
 const LEVEL: u32 = 1;
 
-/// What is to be revoked.
+/// A validated revocation request.
 struct Revoke {
     certificate: control::RevokedCertificate,
-    /// Who issued it, if that is known.
+    /// The certificate's issuer, if known.
     issuer: Option<String>,
     writing: Writing,
 }
@@ -53,19 +53,25 @@ fn check_revoke(_: &Permitted, request: RevokeCertificateRequest) -> Result<Revo
             let Issuance { issuer, serial, identity } = read(&certificate)?;
             (serial, identity.chars().take(REVOKED_TEXT_LIMIT_CHARS).collect(), Some(issuer))
         }
-        _ => return Err(wire::field("SerialNumber", "give either it or `Certificate`", &serial_number)),
+        _ => {
+            return Err(wire::field(
+                "SerialNumber",
+                "set exactly one of `SerialNumber` and `Certificate`",
+                &serial_number,
+            ));
+        }
     };
     let certificate = control::RevokedCertificate { serial: Bytes::from(serial), identity, reason };
     Ok(Revoke { certificate, issuer, writing })
 }
 
-/// The first certificate of a PEM text. What it says is never repeated: it may be anything.
+/// Parses the first certificate in a PEM text. Errors never quote the text, which could contain anything.
 fn read(pem: &str) -> Result<Issuance, Refusal> {
     if pem.len() > CERTIFICATE_LIMIT_BYTES {
         let must = format!("it must have at most {CERTIFICATE_LIMIT_BYTES} bytes");
         return Err(wire::field("Certificate", must, &pem.len().to_string()));
     }
-    inventory::issuance(pem).map_err(|_| wire::field("Certificate", "it must be a certificate, as PEM", ""))
+    inventory::issuance(pem).map_err(|_| wire::field("Certificate", "it must be a PEM-encoded certificate", ""))
 }
 
 fn check_list(permit: &Permitted, request: ListRevokedCertificatesRequest) -> Result<List, Refusal> {
@@ -87,15 +93,15 @@ impl Front {
             (cluster.id, cluster.level)
         };
         if level < LEVEL {
-            let message = "the cluster is being upgraded from a build that keeps revocations on the node where they were made: until \
-                           the upgrade is finished, run `basculed revoke` on every node";
+            let message = "cluster-wide revocation is not available until the upgrade is finished: for now, run `basculed \
+                 revoke` on every node";
             return Err(Refusal::new(Reason::FeatureNotReady, message));
         }
         let own = authority::subject(id);
         if let Some(issuer) = issuer.filter(|issuer| *issuer != own) {
             let reason = format!(
-                "it was issued by another authority than the cluster's own (`{own}`): revoke it there, and put that \
-                 authority's revocation list into `tls.crls`"
+                "it was not issued by the cluster CA (`{own}`): revoke it at the CA that issued it, and add \
+                 that CA's revocation list to `tls.crls`"
             );
             return Err(wire::field("Certificate", reason, &issuer));
         }
@@ -111,7 +117,7 @@ impl Front {
     async fn list_the_revoked(&self, checked: Checked<List>) -> Result<ListRevokedCertificatesResponse, Refusal> {
         let (_, List { page, allow_stale }) = checked.into_parts();
         let view = self.rooms.view(allow_stale).await?;
-        // Where the last page ended, so that many pages do not take many walks.
+        // Seek to the end of the previous page, so that each page does not rescan the list.
         let after = parse_serial(&page.after(&self.rooms.handles)?).unwrap_or_default();
         let rows = view.revocations.after(&after).take(page.size() + 1);
         let rows: Vec<_> = rows.map(|(serial, row)| (hex(serial), row)).collect();

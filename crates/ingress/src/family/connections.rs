@@ -1,4 +1,4 @@
-//! Connections: how API destinations authenticate. Secrets come in and never go out.
+//! Manages connections, which hold the write-only credentials of API destinations.
 
 use bascule_api::method;
 use bascule_api::status::Refusal;
@@ -44,7 +44,7 @@ struct List {
 fn secret(field: &str, hidden: Option<Hidden>) -> Result<Secret, Refusal> {
     match hidden {
         Some(hidden) if !hidden.value.is_empty() => Ok(Secret::new(hidden.value)),
-        _ => Err(wire::field(field, "it must be there", "")),
+        _ => Err(wire::field(field, "a value is required", "")),
     }
 }
 
@@ -55,25 +55,27 @@ fn parameters(field: &str, given: Vec<ConnectionParameter>) -> Result<Vec<Parame
             ParameterPlace::Header => Place::Header,
             ParameterPlace::QueryString => Place::Query,
             ParameterPlace::Body => Place::Body,
-            ParameterPlace::Unspecified => return Err(wire::field(&field, "it has no place", "")),
+            ParameterPlace::Unspecified => {
+                return Err(wire::field(&field, "`place` is required (header, query string or body)", ""));
+            }
         };
         if parameter.key.is_empty() {
-            return Err(wire::field(&field, "it has no key", ""));
+            return Err(wire::field(&field, "the parameter has no key", ""));
         }
         let (value, hidden) = match parameter.value {
             Some(Value::Plain(plain)) => (plain, false),
             Some(Value::Secret(secret)) => (secret.value, true),
-            None => return Err(wire::field(&field, "it has no value", "")),
+            None => return Err(wire::field(&field, "the parameter has no value", "")),
         };
         Ok(Parameter { place, name: parameter.key, value: Secret::new(value), hidden })
     });
     read.collect()
 }
 
-/// The credentials as a connection's, checked whole under `name`.
+/// Validates the credentials of connection `name` and converts them for a command.
 fn auth(name: &ConnectionName, given: ConnectionAuthorization) -> Result<control::Auth, Refusal> {
     let auth = match given.method {
-        None => return Err(wire::field("AuthParameters", "it must be there", "")),
+        None => return Err(wire::field("AuthParameters", "a value is required", "")),
         Some(Given::ApiKey(key)) => {
             Auth::ApiKey { header: key.api_key_name, value: secret("ApiKeyValue", key.api_key_value)? }
         }
@@ -147,7 +149,7 @@ fn shown_parameters(held: &[Held]) -> Vec<ConnectionParameterView> {
         ConnectionParameterView {
             place: place.into(),
             key: parameter.name.clone(),
-            // Empty in what may be shown, if it is a secret.
+            // Already empty if the value is a secret.
             value: parameter.value.clone(),
             is_value_secret: parameter.hidden,
         }
@@ -212,7 +214,7 @@ impl Front {
         Ok((found, changed.index.0))
     }
 
-    /// Refuses to delete a connection by which API destinations are called: they could never be again.
+    /// Fails if an API destination uses the connection: deleting it would leave the destination unusable.
     async fn unless_used(&self, account: AccountId, name: &str) -> Result<(), Refusal> {
         let view = self.rooms.view(false).await?;
         let Some(connection) = view.connection(account, name) else { return Ok(()) };

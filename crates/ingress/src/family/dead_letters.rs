@@ -1,4 +1,4 @@
-//! Dead letters in the own tables of buses, for operators.
+//! Lists the dead letters in a bus's built-in dead-letter table.
 
 use bascule_api::admin::v1::{DeadLetter, ExhaustedRetryCondition, ListDeadLettersRequest, ListDeadLettersResponse};
 use bascule_api::reasons::Reason;
@@ -26,7 +26,7 @@ struct List {
     omit_event: bool,
 }
 
-/// The place of a letter among all of its bus.
+/// The position of a dead letter in its bus's listing.
 #[derive(Debug, Clone, Copy)]
 struct Behind {
     group: GroupId,
@@ -70,7 +70,12 @@ impl Front {
         let name = bus.here(&Rooms::cluster(&view)?.scope, permit.account(), Noun::Bus)?;
         let bus = view.bus(permit.account(), name).ok_or_else(|| wire::fault(Fault::not_found(Noun::Bus, name)))?;
         let after = page.after(&self.rooms.handles)?;
-        let refused = || Refusal::new(Reason::PageTokenInvalid, "the page token is none of this listing");
+        let refused = || {
+            Refusal::new(
+                Reason::PageTokenInvalid,
+                "the page token does not belong to this listing; start again without a token",
+            )
+        };
         let mut behind = if after.is_empty() { Behind::START } else { Behind::read(&after).ok_or_else(refused)? };
         let rule = rule.map(|arn| arn.to_string());
         let (mut letters, mut bytes) = (Vec::new(), 0);
@@ -115,7 +120,7 @@ impl Front {
         let event = match Place::of_message(row) {
             Some(place) if !omit_event => match self.rooms.vault.open(view, place, row.frame()).await {
                 Ok(event) => String::from_utf8_lossy(&event.body).into_owned(),
-                // It is listed all the same: that it cannot be read is what its reader must know.
+                // List it anyway, so that the caller learns that the event cannot be decrypted.
                 Err(error) if error.is_final() => String::new(),
                 Err(error) => return Err(wire::sealed(&error)),
             },

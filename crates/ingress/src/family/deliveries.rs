@@ -1,4 +1,4 @@
-//! Accounts of delivery, for operators: what is owed to each target, and how the rest ended.
+//! Reports each target's pending deliveries and the outcomes of its finished ones.
 
 use bascule_api::admin::v1::{DeliveryState, DescribeDeliveryRequest, DescribeDeliveryResponse, TargetDelivery};
 use bascule_api::status::Refusal;
@@ -108,7 +108,7 @@ fn is_failing(last: &LastAttempts, pending: u64, now: Millis) -> bool {
     last.failed_ms >= last.succeeded_ms && (pending > 0 || now.since(Millis(last.failed_ms)) < FAILING_TARGET_WINDOW_MS)
 }
 
-/// Graver ones have higher numbers.
+/// Maps the reason for detaching a lane to an API state. More severe states have higher numbers.
 const fn state_of(why: Why) -> DeliveryState {
     match why {
         Why::Unspecified | Why::Slow => DeliveryState::Slow,

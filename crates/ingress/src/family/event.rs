@@ -1,4 +1,4 @@
-//! One event that somebody is owed: GetEvent.
+//! Handles GetEvent, which looks up an event that still has pending deliveries.
 
 use bascule_api::status::Refusal;
 use bascule_api::time::timestamp;
@@ -17,7 +17,7 @@ use crate::rooms::Rooms;
 use crate::stack::{Checked, Permitted};
 use crate::wire;
 
-/// An event that may be.
+/// A validated GetEvent request.
 pub(super) struct Get {
     id: EventId,
     bus: given::NameOrArn,
@@ -25,7 +25,7 @@ pub(super) struct Get {
 
 pub(super) fn check(_: &Permitted, request: GetEventRequest) -> Result<Get, Refusal> {
     let text = &request.event_id;
-    let none = || wire::field("EventId", "it must be a UUID, as PutEvents answers them", text);
+    let none = || wire::field("EventId", "it must be a UUID, as returned by PutEvents", text);
     let id = EventId::parse(text).ok_or_else(none)?;
     let bus = given::bus("EventBusName", &request.event_bus_name)?;
     Ok(Get { id, bus })
@@ -42,7 +42,7 @@ impl Front {
         let tracked = self.tracked(bus.uid, id).await?;
         let missing = || wire::fault(Fault::not_found(Noun::Event, id.to_string()));
         let Tracked { event, deliveries } = tracked.ok_or_else(missing)?;
-        // Put after this view was taken, it may be owed to targets that are newer.
+        // An event published after this view was taken may refer to newer targets.
         let index = event.stamped_at();
         let view = match index > view.index {
             true => self.rooms.viewer.reached(index).await.ok_or_else(wire::stale)?,
@@ -51,7 +51,7 @@ impl Front {
         let place = Place::of_event(&event);
         let text = match self.rooms.vault.open(&view, place, &event.frame).await {
             Ok(payload) => String::from_utf8_lossy(&payload.body).into_owned(),
-            // How its deliveries stand is answered all the same: its reader must know that it cannot be read.
+            // Report the deliveries anyway, so that the caller learns that the event cannot be decrypted.
             Err(error) if error.is_final() => String::new(),
             Err(error) => return Err(wire::sealed(&error)),
         };
@@ -65,7 +65,8 @@ impl Front {
         })
     }
 
-    /// The first group's that holds it: an event goes to one group, and a hop that is made again may go to another.
+    /// Returns the event from the first group that has it. An event is stored in one group, but a retried bus-to-bus
+    /// hop may also store it in another.
     async fn tracked(&self, bus: Uid, id: EventId) -> Result<Option<Tracked>, Refusal> {
         let mut silent = None;
         for group in self.rooms.ask.groups() {
@@ -75,12 +76,12 @@ impl Front {
                 Err(error) => silent = Some(wire::asked(&error)),
             }
         }
-        // It could be where nobody answered.
+        // The event could be in a group that did not respond.
         silent.map_or(Ok(None), Err)
     }
 }
 
-/// In order of rule name and target id; targets that were removed since have no names any more.
+/// Converts deliveries to API messages, sorted by rule name and target id. Removed targets are omitted.
 fn shown(view: &View, deliveries: Vec<(Uid, Delivery)>) -> Vec<EventDelivery> {
     let mut shown: Vec<EventDelivery> = deliveries
         .into_iter()

@@ -1,4 +1,4 @@
-//! Buses: create, describe, update, delete, list; their policies are set in `permissions`.
+//! Creates, describes, updates, deletes and lists event buses.
 
 use std::sync::Arc;
 
@@ -44,7 +44,7 @@ fn no_logs(config: Option<&LogConfig>) -> Result<(), Refusal> {
     }
     Err(wire::field(
         "LogConfig.Level",
-        "this build writes no logs of a bus; use a rule with a log target",
+        "event bus logging is not supported; use a rule with a log target",
         level.as_str_name(),
     ))
 }
@@ -54,7 +54,7 @@ fn check_create(_: &Permitted, request: CreateEventBusRequest) -> Result<Change<
     if !request.event_source_name.is_empty() {
         return Err(wire::field(
             "EventSourceName",
-            "this build has no partner event sources",
+            "partner event sources are not supported",
             &request.event_source_name,
         ));
     }
@@ -133,7 +133,7 @@ impl Front {
         let view = self.rooms.viewer.now();
         reach::check_dead_letters(&view, &kind.dead_letter)?;
         let cluster = Rooms::cluster(&view)?.id;
-        // Of what the caller sent, without the key drawn here: a repeat draws another.
+        // Hash the request before adding the data key, because a retry generates a different key.
         let content = id::hash("content", &[&codec::encode(&kind)]);
         let (name, dead_letter) = (kind.name.clone(), kind.dead_letter.clone());
         kind.data_key = Some(self.rooms.vault.draw(cluster).await.map_err(|error| wire::sealed(&error))?);
@@ -153,7 +153,7 @@ impl Front {
         Ok(UpdateEventBusResponse { event_bus, warnings, control_index: changed.index.0 })
     }
 
-    /// Why a bus's queue for dead letters cannot be used now, if one was given.
+    /// Returns warnings if the bus has a dead-letter queue that cannot currently be used.
     fn unusable_dead_letters(
         &self,
         permit: &Permitted,
@@ -176,7 +176,7 @@ impl Front {
                 let deleted = Deleted::Target(arn.clone());
                 deleted.warnings(&view, &arn, "Event bus", name.as_str(), self.rooms.clock.wall()).await
             }
-            // One that is not there is as good as deleted.
+            // Deleting a bus that does not exist succeeds.
             None => Vec::new(),
         };
         let changed = self.rooms.change(&permit, writing, [0; 16], Kind::DeleteBus(kind)).await?;
@@ -196,7 +196,7 @@ impl Front {
         let view = self.rooms.view(allow_stale).await?;
         let buses = view.buses(permit.account()).filter(|bus| bus.name.as_str().starts_with(&prefix));
         let (buses, next_page_token) = page.take(&self.rooms.handles, buses.map(|bus| (bus.name.as_str(), bus)))?;
-        // A page of long policies would be no message.
+        // Omit policies: a page of them could exceed the message size limit.
         let shown = |bus| Ok(EventBus { policy: String::new(), ..shown(&view, bus)? });
         let event_buses = buses.into_iter().map(|bus: &Arc<Bus>| shown(bus)).collect::<Result<_, Refusal>>()?;
         Ok(ListEventBusesResponse { event_buses, next_page_token })

@@ -1,4 +1,4 @@
-//! Publishing: PutEvents; and looking at what is published, which has files of its own.
+//! Handles PutEvents, and dispatches TailEvents and GetEvent to their modules.
 
 use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
@@ -17,19 +17,19 @@ use crate::family::{Front, Handle, event, given, tail};
 use crate::stack::{Answers, Checked, Incoming, Permitted};
 use crate::wire;
 
-/// A call that can be.
+/// A validated PutEvents request.
 struct Put {
     /// How many entries the call has.
     count: usize,
-    /// Those that the caller may put, and their places in the call.
+    /// The entries that the caller may publish. `places` holds their positions in the request.
     entries: Vec<Entry>,
     places: Vec<usize>,
     at_least: ControlIndex,
     mode: Mode,
 }
 
-/// An entry that the caller may not put is neither looked at nor counted: what is said of the others, and what is said where there are
-/// no others, does not hang on it.
+/// Validates the request. Denied entries are neither inspected nor counted, so their content cannot affect the
+/// response.
 fn check(permit: &Permitted, request: PutEventsRequest) -> Result<Put, Refusal> {
     let mode = if request.validate_only { Mode::ValidateOnly } else { Mode::Write };
     let (count, at_least) = (request.entries.len(), ControlIndex(request.min_control_index));
@@ -51,7 +51,11 @@ fn entry_of(at: usize, entry: PutEventsRequestEntry) -> Result<Entry, Refusal> {
     let time = match &entry.time {
         None => None,
         Some(stamp) => Some(time::millis(stamp).ok_or_else(|| {
-            wire::field(&format!("entries[{at}].time"), "it is no time since 1970", &stamp.seconds.to_string())
+            wire::field(
+                &format!("entries[{at}].time"),
+                "it must be a valid time in 1970 or later",
+                &stamp.seconds.to_string(),
+            )
         })?),
     };
     Ok(Entry {
@@ -66,7 +70,7 @@ fn entry_of(at: usize, entry: PutEventsRequestEntry) -> Result<Entry, Refusal> {
 }
 
 impl Put {
-    /// Only entries of these places.
+    /// Keeps only the entries whose position satisfies the predicate.
     fn keep(&mut self, wanted: impl Fn(usize) -> bool) {
         let (entries, places) = (std::mem::take(&mut self.entries), std::mem::take(&mut self.places));
         let kept = entries.into_iter().zip(places).filter(|(_, at)| wanted(*at));
@@ -78,7 +82,7 @@ impl Front {
     async fn put_events(&self, checked: Checked<Put>) -> Result<PutEventsResponse, Refusal> {
         let (mut permit, mut put) = checked.into_parts();
         if put.at_least.0 > 0 {
-            // By the view that puts them, and not by one before the change that the caller waits for.
+            // Authorize again with a view that includes the change that the caller is waiting for.
             permit = permit.renewed(put.at_least).await?;
             put.keep(|at| permit.refused(at).is_none());
         }
@@ -104,7 +108,7 @@ impl Front {
 }
 
 impl Front {
-    /// Takes out what comes to a bus faster than it may, and says so in its place.
+    /// Removes entries that exceed their bus's rate limit and marks them as failed in `results`.
     fn pace(&self, permit: &Permitted, put: &mut Put, results: &mut [PutEventsResultEntry]) {
         let (entries, places) = (std::mem::take(&mut put.entries), std::mem::take(&mut put.places));
         for (entry, at) in entries.into_iter().zip(places) {

@@ -1,4 +1,4 @@
-//! What several families are given in the same form: request ids, names or ARNs, optional ARNs, dead-letter settings.
+//! Parses request fields shared by several handlers: request ids, names, ARNs and dead-letter settings.
 
 use std::fmt;
 
@@ -13,22 +13,22 @@ use crate::limits::REQUEST_ID_LIMIT_CHARS;
 use crate::rooms::Writing;
 use crate::wire;
 
-/// A request id: empty, or 1 to 64 of `A-Za-z0-9_-`.
+/// Validates a request id: empty, or 1 to 64 characters from `A-Za-z0-9_-`.
 pub(super) fn request_id(text: String) -> Result<String, Refusal> {
     let good = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'_' || byte == b'-';
     if text.len() > REQUEST_ID_LIMIT_CHARS || !text.bytes().all(good) {
-        let reason = format!("it must be empty or 1 to {REQUEST_ID_LIMIT_CHARS} of `A-Za-z0-9_-`");
+        let reason = format!("it must be empty or 1 to {REQUEST_ID_LIMIT_CHARS} characters from `A-Za-z0-9_-`");
         return Err(wire::field("request_id", reason, &text));
     }
     Ok(text)
 }
 
-/// How a change is asked for.
+/// Validates the options common to all write requests.
 pub(super) fn writing(request: String, validate_only: bool) -> Result<Writing, Refusal> {
     Ok(Writing { request_id: request_id(request)?, validate_only, if_changed_at: 0 })
 }
 
-/// A bus by name or ARN; the default one if it is empty.
+/// Parses a bus name or ARN. Empty means the default bus.
 pub(super) fn bus(field: &str, text: &str) -> Result<NameOrArn, Refusal> {
     let text = if text.is_empty() { BusName::DEFAULT } else { text };
     name_or_arn(field, text, Arn::bus_name, BusName::parse)
@@ -39,7 +39,7 @@ pub(super) fn queue(field: &str, text: &str) -> Result<NameOrArn, Refusal> {
     name_or_arn(field, text, Arn::queue_name, QueueName::parse)
 }
 
-/// Something named, and where it must stand if it was named by ARN.
+/// A resource name, with its ARN if the request used one.
 #[derive(Debug, Clone)]
 pub(super) struct NameOrArn {
     pub(super) name: String,
@@ -47,7 +47,7 @@ pub(super) struct NameOrArn {
 }
 
 impl NameOrArn {
-    /// The name, if it is one of this account here; whatever is elsewhere does not exist for the caller, who is told to correct the ARN.
+    /// Returns the name, or a not-found error if the ARN refers to another account, region or partition.
     pub(super) fn here(&self, scope: &Scope, account: AccountId, kind: Kind) -> Result<&str, Refusal> {
         let Some(arn) = &self.arn else {
             return Ok(&self.name);
@@ -72,17 +72,17 @@ fn name_or_arn<N: fmt::Display>(
     }
     let arn = Arn::parse(field, text).map_err(wire::fault)?;
     let Some(name) = of_arn(&arn).map_err(wire::fault)? else {
-        return Err(wire::field(field, "it is an ARN of something else", text));
+        return Err(wire::field(field, "the ARN refers to a different type of resource", text));
     };
     Ok(NameOrArn { name: name.to_string(), arn: Some(arn) })
 }
 
-/// An ARN that may be left out.
+/// Parses an optional ARN.
 pub(super) fn arn(field: &str, text: &str) -> Result<Option<Arn>, Refusal> {
     if text.is_empty() { Ok(None) } else { Arn::parse(field, text).map(Some).map_err(wire::fault) }
 }
 
-/// Where dead letters go: a queue's ARN, or empty.
+/// Parses the optional ARN of a dead-letter queue.
 pub(super) fn dead_letter(config: Option<&DeadLetterConfig>) -> Result<Option<Arn>, Refusal> {
     let field = "DeadLetterConfig.Arn";
     let Some(arn) = arn(field, config.map_or("", |config| config.arn.as_str()))? else {
@@ -90,17 +90,21 @@ pub(super) fn dead_letter(config: Option<&DeadLetterConfig>) -> Result<Option<Ar
     };
     match arn.queue_name() {
         Ok(Some(_)) => Ok(Some(arn)),
-        _ => Err(wire::field(field, "dead letters go to a queue", &arn.to_string())),
+        _ => Err(wire::field(field, "it must be the ARN of a queue", &arn.to_string())),
     }
 }
 
-/// Keys of one's own come with key management; until then nobody may believe in one that is not there.
+/// Rejects customer-managed keys, which are not supported. Ignoring one would let the caller believe that it is in use.
 pub(super) fn no_own_key(text: &str) -> Result<(), Refusal> {
     Fault::unless_at_most("KmsKeyIdentifier", text, KEY_IDENTIFIER_LIMIT_CHARS).map_err(wire::fault)?;
     if text.is_empty() {
         return Ok(());
     }
-    Err(wire::field("KmsKeyIdentifier", "this build wraps data keys with the cluster's own key alone", text))
+    Err(wire::field(
+        "KmsKeyIdentifier",
+        "customer-managed keys are not supported; leave it empty to use the cluster's own key",
+        text,
+    ))
 }
 
 /// The text of an optional ARN.

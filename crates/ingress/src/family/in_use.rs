@@ -1,4 +1,4 @@
-//! What still names something that was deleted: its owner is warned, since events that go there become dead letters.
+//! Warns when a deleted resource is still referenced, because events sent to it become dead letters.
 
 use std::fmt;
 
@@ -12,21 +12,21 @@ use bascule_routing::rights::invoking::Leave;
 use bascule_routing::view::{Bus, Lane, Rule, View};
 use bascule_targets::rights;
 
-/// Uses that a warning names; of the others it says how many there are.
+/// Maximum number of references that a warning names. The rest are only counted.
 const NAMED_LIMIT_USES: usize = 3;
-/// Targets that are looked at before other calls have their turn.
+/// Number of targets to scan before yielding to other tasks.
 const TURN_LIMIT_TARGETS: usize = 4_096;
 
-/// What was deleted, or is to be.
+/// The resource being deleted.
 #[derive(Debug, Clone)]
 pub(super) enum Deleted {
-    /// Something that can be a target, by the one ARN that policies know it by.
+    /// A resource that can be a target, identified by its canonical ARN.
     Target(Arn),
     /// A role, by ARN.
     Role(String),
 }
 
-/// Everything that uses something: the first few by name, all of them by number.
+/// The references to a resource: the first few, and the total count.
 #[derive(Debug, Default)]
 struct Uses {
     named: Vec<Use>,
@@ -44,7 +44,7 @@ impl Extend<Use> for Uses {
     }
 }
 
-/// How something is used.
+/// A reference to the resource.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Use {
     Target { id: String, rule: String, how: &'static str },
@@ -59,7 +59,7 @@ impl fmt::Display for Use {
         match self {
             Self::Target { id, rule, how } => write!(out, "{how}target `{id}` of rule `{rule}`"),
             Self::Rule(rule) => write!(out, "rule `{rule}`"),
-            Self::Bus(bus) => write!(out, "the dead letters of bus `{bus}`"),
+            Self::Bus(bus) => write!(out, "the dead-letter configuration of bus `{bus}`"),
             Self::Queue(queue) => write!(out, "the redrive policy of queue `{queue}`"),
             Self::OtherAccount => out.write_str("a target of another account"),
         }
@@ -70,7 +70,7 @@ impl Deleted {
     fn is(&self, arn: &Arn) -> bool {
         match self {
             Self::Target(deleted) => {
-                // Most targets are others: their ARNs are not read.
+                // Cheap checks first, to avoid canonicalizing the ARNs of unrelated targets.
                 let name = deleted.resource().rsplit('/').next().unwrap_or_default();
                 arn.service() == deleted.service() && arn.resource().contains(name) && arn.canonical() == *deleted
             }
@@ -78,7 +78,7 @@ impl Deleted {
         }
     }
 
-    /// Whose it is.
+    /// Returns the account that owns the resource.
     fn account(&self) -> Option<AccountId> {
         match self {
             Self::Target(deleted) => deleted.account(),
@@ -91,13 +91,13 @@ impl Deleted {
         let how = match self {
             Self::Target(_) if self.is(&target.arn) => "",
             Self::Target(_) => {
-                target.dead_letter.as_ref().filter(|arn| self.is(arn)).map(|_| "the dead letters of ")?
+                target.dead_letter.as_ref().filter(|arn| self.is(arn)).map(|_| "the dead-letter configuration of ")?
             }
             Self::Role(_) => target.role.as_ref().filter(|arn| self.is(arn)).map(|_| "")?,
         };
         let (bus, rule) = (view.bus_by_uid(lane.bus)?, view.rule(lane.rule)?);
         if Some(bus.account) != self.account() {
-            // Of what another account would send, but may not, the owner learns nothing.
+            // Do not reveal another account's target unless it is allowed to deliver here.
             return (rights::leave(view, lane, now) == Leave::Every).then_some(Use::OtherAccount);
         }
         Some(Use::Target { id: target.id.as_str().to_owned(), rule: named(bus, rule), how })
@@ -110,7 +110,7 @@ impl Deleted {
 
     fn of_settings(&self, view: &View) -> Vec<Use> {
         let Self::Target(deleted) = self else { return Vec::new() };
-        // Only a queue takes dead letters.
+        // Only queues can receive dead letters.
         let account = deleted.account().filter(|_| matches!(deleted.queue_name(), Ok(Some(_))));
         let Some(account) = account else { return Vec::new() };
         let buses = view.buses(account).filter(|bus| bus.settings.dead_letter.as_ref().is_some_and(|arn| self.is(arn)));
@@ -120,7 +120,7 @@ impl Deleted {
         buses.chain(queues.map(|queue| Use::Queue(queue.name.to_string()))).collect()
     }
 
-    /// What names it in a view that still has it.
+    /// Finds all references to the resource. `view` must predate the deletion.
     async fn uses(&self, view: &View, now: Millis) -> Uses {
         let mut uses = Uses::default();
         uses.extend(self.of_settings(view));
@@ -142,7 +142,7 @@ impl Deleted {
         uses
     }
 
-    /// Looks at some targets; gives the last one's uid, or nothing after the last of all.
+    /// Scans one batch of targets. Returns the last uid scanned, or `None` if no targets were left.
     fn of_lanes(&self, view: &View, from: Uid, now: Millis, uses: &mut Uses) -> Option<Uid> {
         let mut last = None;
         for lane in view.lanes_from(from).take(TURN_LIMIT_TARGETS) {
@@ -152,7 +152,8 @@ impl Deleted {
         last
     }
 
-    /// A warning, if something names it in a view that still has it; `noun` and `name` say what it is.
+    /// Returns a warning if the resource is still referenced. `view` must predate the deletion; `noun` and `name` are
+    /// used in the message.
     pub(super) async fn warnings(&self, view: &View, arn: &Arn, noun: &str, name: &str, now: Millis) -> Vec<Warning> {
         let uses = self.uses(view, now).await;
         if uses.count == 0 {
@@ -160,7 +161,7 @@ impl Deleted {
         }
         let until = match self {
             Self::Target(_) => "nothing can be delivered there any more",
-            Self::Role(_) => "no target gets anything in that role any more",
+            Self::Role(_) => "deliveries that use this role will fail",
         };
         vec![Warning {
             warning_code: Reason::ResourceInUse.name().to_owned(),
@@ -171,7 +172,7 @@ impl Deleted {
     }
 }
 
-/// What a warning says of the first few uses, and what to do.
+/// Formats the warning, naming the first few references.
 fn message(noun: &str, name: &str, uses: &Uses, until: &str) -> String {
     let mut named: Vec<String> = uses.named.iter().map(ToString::to_string).collect();
     if let more @ 1.. = uses.count.saturating_sub(uses.named.len()) {
@@ -194,7 +195,7 @@ mod tests {
         let target = |id: &str, how| Use::Target { id: id.to_owned(), rule: "default/ship".to_owned(), how };
         let all = [
             target("a", ""),
-            target("b", "the dead letters of "),
+            target("b", "the dead-letter configuration of "),
             Use::Bus("orders".to_owned()),
             Use::Queue("slow".to_owned()),
             Use::OtherAccount,
@@ -203,8 +204,9 @@ mod tests {
             (1, "Queue `q` is still used by target `a` of rule `default/ship`. Change or remove it: why."),
             (
                 5,
-                "Queue `q` is still used by target `a` of rule `default/ship`, the dead letters of target `b` of rule `default/ship`, \
-                 the dead letters of bus `orders`, 2 more. Change or remove them: why.",
+                "Queue `q` is still used by target `a` of rule `default/ship`, the dead-letter configuration \
+                 of target `b` of rule `default/ship`, the dead-letter configuration of bus `orders`, 2 more. \
+                 Change or remove them: why.",
             ),
         ] {
             let mut uses = Uses::default();

@@ -1,8 +1,8 @@
-//! Handlers, one file for each family of the API.
+//! Request handlers, one module for each area of the API.
 //!
-//! In: checked requests.
-//! Out: answers made of the view, or of what a proposal did.
-//! Never: a request that did not come through the stack.
+//! In: validated requests.
+//! Out: responses built from the view or from a proposal's result.
+//! Never: handling a request that has bypassed the middleware stack.
 
 mod authorization;
 mod certificates;
@@ -38,19 +38,19 @@ use bascule_api::status::Refusal;
 use crate::rooms::Rooms;
 use crate::stack::{Incoming, Stack};
 
-/// What every family stands on.
+/// The state shared by all request handlers.
 #[derive(Clone)]
 pub(crate) struct Front {
     stack: Arc<Stack>,
     rooms: Rooms,
 }
 
-/// Answers one kind of request, whatever transport it came by.
+/// Handles one request type, independently of the transport.
 pub(crate) trait Handle<Q> {
-    /// What it answers.
+    /// The response type.
     type Answer;
 
-    /// Takes the request through the stack and does what it asks for.
+    /// Passes the request through the middleware stack and executes it.
     fn handle(&self, request: Incoming<Q>) -> impl Future<Output = Result<Self::Answer, Refusal>> + Send;
 }
 

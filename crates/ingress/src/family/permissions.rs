@@ -1,8 +1,8 @@
-//! Policies that buses and queues have of their own: what may stand in them, and the shorthand of PutPermission.
+//! Validates and updates the resource policies of buses and queues, including PutPermission's shorthand form.
 //!
-//! In: checked requests about the policy of one bus or queue.
-//! Out: commands that put or take it, and what it says now.
-//! Never: a statement that is lost since two callers edited one policy at once, or one about another resource.
+//! In: validated requests for the policy of one bus or queue.
+//! Out: commands that set or delete the policy, and the resulting policy.
+//! Never: losing a statement to a concurrent edit, or accepting a statement about another resource.
 
 mod edits;
 
@@ -28,7 +28,8 @@ use crate::rooms::{Changed, Rooms, Writing};
 use crate::stack::{Checked, Permitted};
 use crate::{warnings, wire};
 
-/// What a bus's policy may be about; all else is governed by the policies of its account alone (`eb-use-resource-based`).
+/// The actions allowed in a bus policy. Other actions are governed only by the account's own policies
+/// (`eb-use-resource-based`).
 const BUS_ACTIONS: [&str; 15] = [
     "PutEvents",
     "DescribeEventBus",
@@ -47,16 +48,17 @@ const BUS_ACTIONS: [&str; 15] = [
     "ListTagsForResource",
 ];
 
-/// The one action of the shorthand.
+/// The only action that the shorthand form supports.
 const PUT_EVENTS: &str = "events:PutEvents";
 
-/// The one key of the shorthand's condition, and its operator.
+/// The only condition operator and key that the shorthand form supports.
 const ORGANIZATION: (&str, &str) = ("StringEquals", "aws:PrincipalOrgID");
 
 pub(super) struct Put {
     bus: given::NameOrArn,
     what: Asked,
-    /// Of what the caller sent: what it comes to depends on what is there.
+    /// Hash of the request, used to recognize retries. The command cannot be used for that, because it depends on the
+    /// current policy.
     content: [u8; 16],
     writing: Writing,
 }
@@ -66,17 +68,17 @@ enum Asked {
     Statement(Shorthand),
 }
 
-/// One statement, as the shorthand has it.
+/// A statement in PutPermission's shorthand form.
 struct Shorthand {
     sid: String,
-    /// `None` is everybody.
+    /// `None` means any principal.
     account: Option<AccountId>,
     organization: Option<OrganizationId>,
 }
 
 pub(super) struct Remove {
     bus: given::NameOrArn,
-    /// `None` is all.
+    /// `None` removes all statements.
     sid: Option<String>,
     content: [u8; 16],
     writing: Writing,
@@ -84,12 +86,12 @@ pub(super) struct Remove {
 
 pub(super) struct OfQueue {
     queue: given::NameOrArn,
-    /// Empty for none.
+    /// Empty deletes the policy.
     document: String,
     writing: Writing,
 }
 
-/// Whose policy it is, by what it may say.
+/// The resource that a policy is attached to, which determines the actions and resources that it may name.
 enum Place {
     Bus { arn: String, rules: String },
     Queue { arn: String },
@@ -113,14 +115,15 @@ impl Place {
         match self {
             Self::Bus { .. } => {
                 let known = BUS_ACTIONS.iter().any(|known| known.eq_ignore_ascii_case(name));
-                let refused = "it must be an action that a bus's policy may be about, written out";
+                let refused =
+                    "it must be an action that bus policies support, without wildcards, such as `events:PutEvents`";
                 if known && service.eq_ignore_ascii_case("events") { Ok(()) } else { Err(refused) }
             }
             Self::Queue { .. } => {
                 if service.eq_ignore_ascii_case("sqs") && !name.is_empty() {
                     Ok(())
                 } else {
-                    Err("it must be an action of `sqs:`")
+                    Err("it must be an `sqs:` action")
                 }
             }
         }
@@ -130,21 +133,21 @@ impl Place {
         match self {
             Self::Bus { arn, .. } if arn == resource => Ok(()),
             Self::Bus { rules, .. } => match resource.strip_prefix(rules.as_str()) {
-                // On the default bus nothing stands between `rule/` and the name; elsewhere it is another bus.
+                // A further `/` would mean that the rule belongs to another bus.
                 Some(rule) if !rule.is_empty() && !rule.contains('/') => Ok(()),
-                _ => Err("it must be this bus or a rule of it"),
+                _ => Err("it must be the ARN of this bus or one of its rules"),
             },
             Self::Queue { arn } if arn == resource => Ok(()),
-            Self::Queue { .. } => Err("it must be this queue"),
+            Self::Queue { .. } => Err("it must be the ARN of this queue"),
         }
     }
 
-    /// Checks a document that `policy` has read: of whom it is, `policy` does not ask.
+    /// Checks that a syntactically valid policy names only actions and ARNs that fit this resource.
     fn check(&self, text: &str) -> Result<(), Refusal> {
         for (path, statement) in statements(&parsed(text)?) {
             for (element, instead) in [("NotAction", "Action"), ("NotResource", "Resource")] {
                 if statement.get(element).is_some() {
-                    let reason = format!("a policy of a resource says `{instead}`");
+                    let reason = format!("this element is not allowed in a resource policy; use `{instead}`");
                     return Err(wire::policy_place("Policy", &path, element, &reason));
                 }
             }
@@ -160,10 +163,11 @@ impl Place {
 }
 
 fn parsed(text: &str) -> Result<Value, Refusal> {
-    serde_json::from_str(text).map_err(|error| wire::internal(&format!("a policy that was read is no JSON: {error}")))
+    serde_json::from_str(text)
+        .map_err(|error| wire::internal(&format!("a validated policy is not valid JSON: {error}")))
 }
 
-/// Statements with their paths, as `policy` writes them.
+/// Returns the statements with their JSON paths, in the format of policy errors.
 fn statements(document: &Value) -> Vec<(String, Value)> {
     match document.get("Statement") {
         Some(Value::Array(list)) => {
@@ -174,7 +178,7 @@ fn statements(document: &Value) -> Vec<(String, Value)> {
     }
 }
 
-/// The texts of an element, each with its path.
+/// Returns an element's string values with their JSON paths.
 fn texts(path: &str, element: &str, statement: &Value) -> Vec<(String, String)> {
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     match statement.get(element) {
@@ -186,33 +190,35 @@ fn texts(path: &str, element: &str, statement: &Value) -> Vec<(String, String)> 
     }
 }
 
-/// A stored policy, of which statements are put in and taken out.
+/// A stored policy, parsed so that statements can be added and removed.
 struct Stored {
-    /// All of it but the statements.
+    /// The document's top-level elements.
     document: Map<String, Value>,
     statements: Vec<Value>,
 }
 
 impl Stored {
-    /// Reads what a row has; empty for none.
+    /// Parses a stored policy. An empty string means no policy.
     fn read(text: &str) -> Result<Self, Refusal> {
         let document = match text {
             "" => json!({"Version": "2012-10-17"}),
             _ => parsed(text)?,
         };
         let statements = statements(&document).into_iter().map(|(_, statement)| statement).collect();
-        let Value::Object(document) = document else { return Err(wire::internal("a stored policy is no object")) };
+        let Value::Object(document) = document else {
+            return Err(wire::internal("a stored policy is not a JSON object"));
+        };
         Ok(Self { document, statements })
     }
 
-    /// Takes the statement of that id out; whether there was one.
+    /// Removes the statement with this id and returns whether it existed.
     fn remove(&mut self, sid: &str) -> bool {
         let count = self.statements.len();
         self.statements.retain(|one| one.get("Sid").and_then(Value::as_str) != Some(sid));
         self.statements.len() < count
     }
 
-    /// Puts a statement in the place of the one of its id, if the whole is a policy of this bus then.
+    /// Adds a statement, replacing any with the same id, and validates the resulting policy.
     fn put(&mut self, shorthand: &Shorthand, scope: &Scope, name: &BusName) -> Result<(), Refusal> {
         self.remove(&shorthand.sid);
         self.statements.push(shorthand.statement(scope, &Arn::bus(scope, name).to_string()));
@@ -221,7 +227,7 @@ impl Stored {
         Place::bus(scope, name.as_str())?.check(&policy)
     }
 
-    /// Its text; empty without statements.
+    /// Serializes the policy. Returns an empty string if it has no statements.
     fn write(&self) -> String {
         if self.statements.is_empty() {
             return String::new();
@@ -255,7 +261,7 @@ impl Shorthand {
         let sid = &request.statement_id;
         let letter = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_');
         if sid.len() > STATEMENT_ID_LIMIT_CHARS || !sid.bytes().all(letter) {
-            let reason = format!("it must be 1 to {STATEMENT_ID_LIMIT_CHARS} of `A-Za-z0-9_-`");
+            let reason = format!("it must be 1 to {STATEMENT_ID_LIMIT_CHARS} characters from `A-Za-z0-9_-`");
             return Err(wire::field("StatementId", reason, sid));
         }
         let organization = request.condition.as_ref().map(organization).transpose()?;
@@ -266,7 +272,7 @@ impl Shorthand {
         Ok(Self { sid: sid.clone(), account, organization })
     }
 
-    /// As EventBridge writes it.
+    /// Builds the statement in the same form as EventBridge.
     fn statement(&self, scope: &Scope, bus: &str) -> Value {
         let partition = scope.partition();
         let principal = match self.account {
@@ -311,7 +317,7 @@ fn asked_put(request: PutPermissionRequest) -> Result<Put, Refusal> {
     } else {
         let short = [&request.action, &request.principal, &request.statement_id];
         if request.condition.is_some() || short.iter().any(|text| !text.is_empty()) {
-            let reason = "it stands without Action, Principal, StatementId and Condition";
+            let reason = "it cannot be combined with Action, Principal, StatementId or Condition";
             return Err(wire::field("Policy", reason, ""));
         }
         read(&request.policy)?;
@@ -327,7 +333,7 @@ pub(super) fn check_remove(_: &Permitted, request: RemovePermissionRequest) -> R
     let bus = given::bus("EventBusName", &request.event_bus_name)?;
     let sid = match (request.remove_all_permissions, request.statement_id.as_str()) {
         (true, "") => None,
-        (true, sid) => return Err(wire::field("StatementId", "it stands without RemoveAllPermissions", sid)),
+        (true, sid) => return Err(wire::field("StatementId", "it cannot be combined with RemoveAllPermissions", sid)),
         (false, "") => {
             return Err(wire::field("StatementId", "Parameter(s) StatementId must be specified.", ""));
         }
@@ -343,7 +349,7 @@ pub(super) fn check_remove(_: &Permitted, request: RemovePermissionRequest) -> R
 pub(super) fn check_put_queue(_: &Permitted, request: PutQueuePolicyRequest) -> Result<OfQueue, Refusal> {
     let queue = given::queue("QueueName", &request.queue_name)?;
     if request.policy.is_empty() {
-        return Err(wire::field("Policy", "it must be there", ""));
+        return Err(wire::field("Policy", "a value is required", ""));
     }
     read(&request.policy)?;
     let writing = given::writing(request.request_id, request.validate_only)?;
@@ -361,7 +367,7 @@ fn no_statement(sid: &str) -> Refusal {
     Refusal::new(Reason::ResourceNotFound, message).with_metadata("name", sid).with_resource("statement", sid)
 }
 
-/// The command that gives a resource this policy; an empty one takes it away.
+/// Builds the command that sets a resource's policy, or deletes it if `document` is empty.
 fn change(kind: ResourceKind, name: &str, document: &str) -> Kind {
     let resource = ResourceName { kind: kind.into(), name: name.to_owned() };
     match document {
@@ -423,7 +429,7 @@ impl Front {
         Ok(RemovePermissionResponse { policy, control_index })
     }
 
-    /// The policy of a bus as it is.
+    /// Returns the bus's current policy.
     fn stored_policy(&self, permit: &Permitted, bus: &given::NameOrArn) -> Result<String, Refusal> {
         let view = self.rooms.viewer.now();
         let found = view.bus(permit.account(), &bus.name);
@@ -431,8 +437,8 @@ impl Front {
         Ok(found.document.clone())
     }
 
-    /// Whether the state machine remembers an answer under this request id: then the statement went by this very request, and its
-    /// repeat is answered as it was. It is tried out with a content that no request has, which a known id is refused for.
+    /// Whether this request id was already applied, which means that an earlier attempt removed the statement. Probes
+    /// with a dry run and a dummy content hash: the state machine rejects that for a known request id.
     async fn was_answered(&self, permit: &Permitted, writing: &Writing, kind: Kind) -> bool {
         if writing.request_id.is_empty() {
             return false;
@@ -442,7 +448,7 @@ impl Front {
         tried.is_err_and(|refusal| refusal.reason == Reason::RequestIdReused)
     }
 
-    /// The queue, and the change.
+    /// Sets or deletes a queue's policy, and returns the queue and the result of the change.
     pub(super) async fn change_queue_policy(
         &self,
         checked: Checked<OfQueue>,

@@ -1,4 +1,4 @@
-//! Changes settings of a queue: its times, and how much it takes.
+//! Updates a queue's timeouts and size limits.
 
 use bascule_api::status::Refusal;
 use bascule_api::v1::{UpdateQueueRequest, UpdateQueueResponse};
@@ -12,7 +12,7 @@ use crate::rooms::{Rooms, Writing};
 use crate::stack::{Checked, Permitted};
 use crate::wire;
 
-/// What is to change of which queue.
+/// A validated UpdateQueue request.
 pub(super) struct Update {
     queue: given::NameOrArn,
     settings: UpdateQueue,
@@ -33,7 +33,7 @@ pub(super) fn check(_: &Permitted, request: UpdateQueueRequest) -> Result<Update
         let reason = "one of VisibilityTimeout, MessageRetentionPeriod, MaxMessages and MaxBytes must be given";
         return Err(wire::field("QueueAttributes", reason, ""));
     }
-    // What is not given is sound already; the name is looked up later.
+    // Validate the new values on a placeholder queue. The real queue is looked up later.
     let mut checked = Queue::new(QueueName::parse("any").map_err(wire::fault)?);
     checked.visibility_s = visibility_timeout_seconds.unwrap_or(checked.visibility_s);
     checked.retention_s = message_retention_seconds.unwrap_or(checked.retention_s);

@@ -35,7 +35,7 @@ use crate::rooms::{Rooms, Writing};
 use crate::stack::{Answers, Checked, Incoming, Permitted, Requests};
 use crate::wire;
 
-/// Attribute of a message whose entry had a trace header, as SQS calls it
+/// The SQS message attribute that carries an event's trace header
 /// (<https://docs.aws.amazon.com/AWSSimpleQueueService/latest/APIReference/API_ReceiveMessage.html>).
 const TRACE_HEADER: &str = "AWSTraceHeader";
 
@@ -137,7 +137,7 @@ pub(super) fn shown(view: &View, queue: &view::Queue) -> Result<Queue, Refusal> 
     })
 }
 
-/// Where the queue's messages go that were received too often; nowhere while that queue is gone.
+/// Returns the queue's redrive settings, or `None` if it has none or its dead-letter queue no longer exists.
 pub(super) fn redrive(view: &View, queue: Uid) -> Option<shard::Redrive> {
     let queue = view.queue_by_uid(queue)?;
     let settings = queue.settings.redrive.as_ref()?;
@@ -147,7 +147,7 @@ pub(super) fn redrive(view: &View, queue: Uid) -> Option<shard::Redrive> {
 }
 
 impl Front {
-    /// The queue that the caller means, as of now.
+    /// Looks up the queue named in a request.
     pub(super) fn find_queue(
         view: &View,
         permit: &Permitted,
@@ -161,15 +161,15 @@ impl Front {
     async fn create_a_queue(&self, checked: Checked<Create>) -> Result<CreateQueueResponse, Refusal> {
         let (permit, Create { kind, writing }) = checked.into_parts();
         let view = self.rooms.viewer.now();
-        // Of a queue that is there the machine says whether it is the same one.
+        // If the queue already exists, the state machine checks that the settings are identical.
         if !kind.redrive_to.is_empty() && view.queue(permit.account(), &kind.name).is_none() {
             let scope = Rooms::cluster(&view)?.scope.of_account(permit.account());
             let field = "RedrivePolicy.deadLetterTargetArn";
             let to = Arn::parse(field, &kind.redrive_to).map_err(wire::fault)?;
-            let what = "Dead letters go to a queue of the same account and region: its ARN";
+            let what = "The dead-letter queue must be in the same account and region: its ARN";
             scope.check_here(field, what, &to).map_err(wire::fault)?;
             if to.scope().as_ref() != Some(&scope) || view.queue_of(&to).is_none() {
-                let reason = "it must be a queue that is there, of the same account";
+                let reason = "it must be an existing queue in the same account";
                 return Err(wire::field(field, reason, &kind.redrive_to));
             }
         }
@@ -236,7 +236,7 @@ impl Front {
         if oldest_ms != u64::MAX {
             answer.oldest_message_age_seconds = self.rooms.clock.wall().since(Millis(oldest_ms)) / 1_000;
         }
-        // Known where every group counts.
+        // Totals are available only if every group reports its size.
         if let Some(sizes) = sizes.into_iter().collect::<Option<Vec<QueueSize>>>() {
             answer.message_count = Some(sizes.iter().map(|size| size.messages).sum());
             answer.message_bytes = Some(sizes.iter().map(|size| size.bytes).sum());
@@ -275,7 +275,8 @@ impl Front {
                 return Ok(ReceiveMessageResponse { messages });
             }
             if hinted {
-                // Group time may be behind this node's clock, or another consumer was first: no reason to ask without a pause.
+                // Nothing was received despite the hint: the group's clock may lag, or another consumer was faster.
+                // Pause to avoid a busy loop.
                 tokio::time::sleep(Duration::from_millis(RECEIVE_PAUSE_MS.min(left_ms))).await;
             }
             tokio::select! {
@@ -283,7 +284,7 @@ impl Front {
                 () = self.stack.drained() => return Ok(ReceiveMessageResponse { messages }),
                 () = &mut retired => return Ok(ReceiveMessageResponse { messages }),
             }
-            // A right that went meanwhile is not used any more.
+            // The permission may have been revoked while waiting.
             permit.still()?;
         }
     }
@@ -300,14 +301,14 @@ impl Front {
         let redrive = redrive(view, queue);
         for group in self.rooms.ask.hinted(queue).await {
             let left = limit - u32::try_from(messages.len()).unwrap_or(limit).min(limit);
-            // What a group hands out is bounded by itself, so that the next is asked only while there is much room.
+            // Each group applies its own byte limit, so query another only while the response is still small.
             if left == 0 || bytes > RECEIVE_LIMIT_BYTES / 3 {
                 break;
             }
             let received = self.rooms.ask.receive(group, queue, left, visibility_ms, redrive.clone()).await;
             let received = match received {
                 Ok(received) => received,
-                // What was received before comes to the caller; the rest stays where it is.
+                // Return the messages already received. The rest stay in the queue.
                 Err(_) if !messages.is_empty() => break,
                 Err(error) => return Err(wire::asked(&error)),
             };
@@ -327,8 +328,8 @@ impl Front {
         Ok(messages)
     }
 
-    /// Messages that were handed out and cannot be opened now come again after `visible_in_ms`, as if they had not been received:
-    /// what nobody got to see must not count towards another queue.
+    /// Returns received messages that cannot be decrypted yet to the queue, to be visible after `visible_in_ms`. The
+    /// receive does not count towards the redrive limit, because no consumer saw them.
     pub(super) async fn give_back(&self, group: GroupId, received: &[Received], visible_in_ms: u64) {
         let settlements = received.iter().map(|received| Settlement {
             receipt: Some(received.receipt),
@@ -336,11 +337,11 @@ impl Front {
             unseen: true,
         });
         if let Err(error) = self.rooms.ask.settle(group, settlements.collect()).await {
-            tracing::warn!(%group, %error, "messages that could not be opened were not given back before their time");
+            tracing::warn!(%group, %error, "cannot return undecrypted messages to the queue; they will reappear after their visibility timeout");
         }
     }
 
-    /// The message as its receiver gets it; `None` for one that cannot be opened for good, which stays in the queue.
+    /// Decrypts a message for its consumer. Returns `None` if it is permanently unreadable; it then stays in the queue.
     pub(super) async fn opened(
         &self,
         view: &View,
@@ -349,17 +350,17 @@ impl Front {
     ) -> Result<Option<QueueMessage>, Refusal> {
         let message = &received.message;
         let Some(place) = Place::of_message(message) else {
-            tracing::error!(%group, sequence = received.receipt.sequence, "a message of a later build is passed over");
+            tracing::error!(%group, sequence = received.receipt.sequence, "skipping a queue message written by a newer version; upgrade this node to read it");
             return Ok(None);
         };
         let payload = match self.rooms.vault.open(view, place, message.frame()).await {
             Ok(payload) => payload,
             Err(error @ SealError::Payload(_)) => {
-                tracing::error!(%group, sequence = received.receipt.sequence, %error, "a message of a later build is passed over");
+                tracing::error!(%group, sequence = received.receipt.sequence, %error, "skipping a queue message written by a newer version; upgrade this node to read it");
                 return Ok(None);
             }
             Err(error) if error.is_final() => {
-                tracing::error!(%group, sequence = received.receipt.sequence, %error, "a message cannot be opened");
+                tracing::error!(%group, sequence = received.receipt.sequence, %error, "skipping a queue message that cannot be decrypted");
                 return Ok(None);
             }
             Err(error) => return Err(wire::sealed(&error)),

@@ -1,4 +1,4 @@
-//! Quotas of the cluster, for operators.
+//! Describes and updates the cluster's quotas.
 
 use bascule_api::admin::v1::{
     DescribeQuotasRequest, DescribeQuotasResponse, QuotaValues, UpdateQuotasRequest, UpdateQuotasResponse,
@@ -13,7 +13,7 @@ use crate::rooms::{Rooms, Writing};
 use crate::stack::{Checked, Incoming, Permitted};
 use crate::wire;
 
-/// What is to be set.
+/// A validated UpdateQuotas request.
 struct Update {
     quotas: control::UpdateQuotas,
     writing: Writing,

@@ -1,6 +1,7 @@
-//! Whether what a setting names by ARN can ever be reached: refused if it cannot, warned of if it cannot yet.
+//! Checks target and dead-letter ARNs, rejecting those that can never work and warning about those that do not work
+//! yet.
 //!
-//! `PutTargets` of EventBridge refuses what is in another region, and takes a queue that is not there.
+//! This matches EventBridge's `PutTargets`, which rejects other regions but accepts a queue that does not exist.
 
 use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
@@ -17,15 +18,15 @@ use crate::family::given;
 use crate::rooms::Rooms;
 use crate::wire;
 
-/// Refuses a queue for dead letters that is in another region or partition.
+/// Rejects a dead-letter queue in another region or partition.
 pub(super) fn check_dead_letters(view: &View, arn: &str) -> Result<(), Refusal> {
     let field = "DeadLetterConfig.Arn";
     let Some(arn) = given::arn(field, arn)? else { return Ok(()) };
     let scope = &Rooms::cluster(view)?.scope;
-    scope.check_here(field, "The ARN of the queue for dead letters", &arn).map_err(wire::fault)
+    scope.check_here(field, "The ARN of the dead-letter queue", &arn).map_err(wire::fault)
 }
 
-/// A rule, there or about to be, and the role in which its targets are invoked that have none of their own.
+/// An existing or new rule, with the role used by targets that have no role of their own.
 pub(super) struct Sender<'a> {
     pub(super) rule: &'a Arn,
     pub(super) role: &'a str,
@@ -33,11 +34,11 @@ pub(super) struct Sender<'a> {
 }
 
 impl Sender<'_> {
-    /// What keeps a target, or its dead letters, from getting anything as things are now.
+    /// Returns warnings if the target or its dead-letter queue cannot currently receive events.
     pub(super) fn warnings(&self, view: &View, target: &control::Target) -> Vec<Warning> {
         let role = if target.role.is_empty() { self.role } else { &target.role };
         let dead_letters = (!target.dead_letter.is_empty()).then(|| {
-            let what = format!("Dead letters of target `{}` go to its bus's own table", target.id);
+            let what = format!("Dead letters of target `{}` go to the bus's dead-letter table", target.id);
             self.warning(view, &target.id, &target.dead_letter, "", &what)
         });
         let what = format!("Events for target `{}` become dead letters", target.id);
@@ -45,13 +46,13 @@ impl Sender<'_> {
         own.into_iter().chain(dead_letters.flatten()).collect()
     }
 
-    /// What keeps a queue for a bus's own dead letters from being used.
+    /// Returns warnings if a bus's dead-letter queue cannot currently be used.
     pub(super) fn of_bus(&self, view: &View, bus: &str, dead_letter: &str) -> Vec<Warning> {
-        let what = "Dead letters go to the bus's own table";
+        let what = "Dead letters go to the bus's dead-letter table";
         self.warning(view, bus, dead_letter, "", what).into_iter().collect()
     }
 
-    /// `meanwhile` says what happens until it is put right.
+    /// Checks one ARN. `meanwhile` describes what happens until the problem is fixed.
     fn warning(&self, view: &View, subject: &str, arn: &str, role: &str, meanwhile: &str) -> Option<Warning> {
         let resource = Arn::parse("Arn", arn).ok()?;
         let warning = |code: Reason, why: String, cure: &str| Warning {
@@ -60,7 +61,7 @@ impl Sender<'_> {
             resource_arn: arn.to_owned(),
             warning_message: format!("{why}. {meanwhile} until {cure}."),
         };
-        // What another account has, or has not, is not told: it does not admit the rule then.
+        // Do not reveal whether another account's resource exists. A missing one is reported as access denied.
         let own = resource.account() == self.rule.account();
         match kinds::of(&resource).filter(|_| own).and_then(|kind| kind.obstacle(view, &resource)) {
             Some(Obstacle::Missing(what)) => {
@@ -76,7 +77,7 @@ impl Sender<'_> {
     }
 }
 
-/// The text as a sentence begins.
+/// Capitalizes the first letter.
 fn capital(text: &str) -> String {
     let mut letters = text.chars();
     letters.next().map(|first| first.to_uppercase().chain(letters).collect()).unwrap_or_default()

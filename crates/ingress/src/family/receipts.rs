@@ -1,4 +1,5 @@
-//! Receipt handles: format, group, queue, message and receive count, with a MAC under the cluster's handle key.
+//! Encodes and verifies receipt handles, which identify one receive of a message and are authenticated with the
+//! cluster's handle key.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -14,7 +15,7 @@ use crate::limits::RECEIPT_LIMIT_CHARS;
 const FORMAT: u8 = 1;
 const CLEAR_BYTES: usize = 1 + 4 + 8 + 8 + 8 + 4;
 
-/// The handle of a receipt.
+/// Encodes a receipt as a handle.
 pub(super) fn write(keys: &HandleKeys, group: GroupId, receipt: &Receipt) -> String {
     let mut bytes = Vec::with_capacity(CLEAR_BYTES + MAC_BYTES);
     bytes.push(FORMAT);
@@ -28,12 +29,12 @@ pub(super) fn write(keys: &HandleKeys, group: GroupId, receipt: &Receipt) -> Str
     URL_SAFE_NO_PAD.encode(bytes)
 }
 
-/// The receipt of a handle of `queue`.
+/// Decodes and verifies a receipt handle for `queue`.
 ///
 /// # Errors
-/// [`Reason::ReceiptHandleInvalid`] for whatever this cluster did not hand out for this queue.
+/// Fails with [`Reason::ReceiptHandleInvalid`] if this cluster did not issue the handle for this queue.
 pub(super) fn read(keys: &HandleKeys, queue: Uid, handle: &str) -> Result<(GroupId, Receipt), Refusal> {
-    let refused = || Refusal::new(Reason::ReceiptHandleInvalid, "the receipt handle is none of this queue");
+    let refused = || Refusal::new(Reason::ReceiptHandleInvalid, "the receipt handle is not valid for this queue");
     if handle.len() > RECEIPT_LIMIT_CHARS {
         return Err(refused());
     }
@@ -48,7 +49,7 @@ pub(super) fn read(keys: &HandleKeys, queue: Uid, handle: &str) -> Result<(Group
         rest = tail;
         head.iter().fold(0_u64, |number, byte| number << 8 | u64::from(*byte))
     };
-    // Four bytes each, so that nothing is cut off.
+    // Four bytes always fit in a `u32`.
     let group = GroupId(u32::try_from(take(4)).map_err(|_| refused())?);
     let (of, sequence, target) = (take(8), take(8), take(8));
     let received = u32::try_from(take(4)).map_err(|_| refused())?;

@@ -1,4 +1,4 @@
-//! Rules, and the test of a pattern.
+//! Manages rules and handles TestEventPattern.
 
 use std::sync::Arc;
 
@@ -26,7 +26,7 @@ use crate::rooms::{Changed, Rooms, Writing};
 use crate::stack::{Checked, Incoming, Permitted};
 use crate::wire;
 
-/// A rule as put, not yet held against the cluster's quotas.
+/// A validated PutRule request, not yet checked against the cluster's quotas.
 struct Put {
     rule: rule::Rule,
     bus: given::NameOrArn,
@@ -34,7 +34,7 @@ struct Put {
     writing: Writing,
 }
 
-/// A rule by name.
+/// A request to enable, disable or delete a rule.
 struct Named {
     name: RuleName,
     bus: given::NameOrArn,
@@ -102,7 +102,7 @@ fn check_list(permit: &Permitted, request: ListRulesRequest) -> Result<List, Ref
     Ok(List { page, bus, prefix, allow_stale: request.allow_stale })
 }
 
-/// Pattern first, as the service does; both bounded before they are read.
+/// Validates the pattern before the event, as EventBridge does. Sizes are checked before parsing.
 fn check_test(_: &Permitted, request: TestEventPatternRequest) -> Result<(Pattern, String), Refusal> {
     if request.event_pattern.len() > PATTERN_LIMIT_BYTES {
         Fault::unless_at_most("EventPattern", &request.event_pattern, PATTERN_LIMIT_CHARS).map_err(wire::fault)?;
@@ -149,7 +149,7 @@ impl Front {
         let scope = cluster.scope.of_account(permit.account());
         let rule_arn = Arn::rule(&scope, &rule.bus, &rule.name);
         targets::assumable(&view, &rule_arn, &given::text(rule.role.as_ref()), self.rooms.clock.wall())?;
-        // Older nodes know no creator but the bus's account.
+        // Older nodes assume that the bus's account created the rule.
         let foreign = permit.caller_account() != permit.account() && cluster.level >= 1;
         let creator = foreign.then(|| permit.caller_account().number());
         let state = match rule.state {
@@ -172,7 +172,7 @@ impl Front {
         Ok(PutRuleResponse { rule_arn: rule_arn.to_string(), control_index: changed.index.0 })
     }
 
-    /// A change of a rule by name.
+    /// Proposes a change to the named rule and returns its control index.
     async fn change_rule(
         &self,
         checked: Checked<Named>,
@@ -208,7 +208,8 @@ impl Front {
     }
 }
 
-/// Asks the matcher, as a bus does: the evaluator takes each combination of `$or` by itself, which can last for many seconds.
+/// Tests a pattern with the same matcher that buses use. The evaluator would try every `$or` combination, which can
+/// take many seconds.
 async fn test(checked: Checked<(Pattern, String)>) -> Result<TestEventPatternResponse, Refusal> {
     let (_, (pattern, event)) = checked.into_parts();
     let (mut scratch, mut found) = (Scratch::default(), Vec::new());

@@ -1,4 +1,4 @@
-//! Sessions of roles, and who calls.
+//! Handles AssumeRole and GetCallerIdentity.
 //!
 //! Source: `API_AssumeRole`, `id_roles_terms-and-concepts` on chaining, `id_session-tags`.
 
@@ -24,7 +24,7 @@ use crate::limits::{
 use crate::stack::{Checked, Claims, Incoming, Permitted};
 use crate::{warnings, wire};
 
-/// A session that can be.
+/// A validated AssumeRole request.
 struct Wanted {
     role: String,
     name: String,
@@ -39,10 +39,10 @@ fn check(permit: &Permitted, request: AssumeRoleRequest) -> Result<Wanted, Refus
     let before = permit.principal().session();
     let source_identity = match before.map_or("", |claims| &claims.source_identity) {
         "" => request.source_identity,
-        // Whoever it is was said where the chain began, and stays.
+        // Once set, the source identity stays the same along a role chain.
         first if request.source_identity.is_empty() || request.source_identity == first => first.to_owned(),
         first => {
-            let reason = format!("this session's is `{first}`, and stays");
+            let reason = format!("the current session's source identity is `{first}` and cannot be changed");
             return Err(wire::field("SourceIdentity", reason, &request.source_identity));
         }
     };
@@ -52,7 +52,7 @@ fn check(permit: &Permitted, request: AssumeRoleRequest) -> Result<Wanted, Refus
     let chars = request.external_id.chars().count();
     let fine = |byte: u8| byte.is_ascii_alphanumeric() || b"_+=,.@:/-".contains(&byte);
     if chars > EXTERNAL_ID_LIMIT_CHARS || chars == 1 || !request.external_id.bytes().all(fine) {
-        let reason = format!("it must be empty or 2 to {EXTERNAL_ID_LIMIT_CHARS} of `A-Za-z0-9_+=,.@:/-`");
+        let reason = format!("it must be empty or 2 to {EXTERNAL_ID_LIMIT_CHARS} characters from `A-Za-z0-9_+=,.@:/-`");
         return Err(wire::field("ExternalId", reason, &request.external_id));
     }
     if !request.policy.is_empty() {
@@ -71,33 +71,37 @@ fn check(permit: &Permitted, request: AssumeRoleRequest) -> Result<Wanted, Refus
     })
 }
 
-/// How long a session is to last, as far as the request says.
+/// Validates the requested session duration. The role's own maximum is checked later.
 fn seconds(asked: u32, chained: bool) -> Result<u32, Refusal> {
     let asked = if asked == 0 { SESSION_DEFAULT_SECONDS } else { asked };
     let most = if chained { SESSION_CHAINED_LIMIT_SECONDS } else { SESSION_LIMIT_SECONDS };
     if (SESSION_MIN_SECONDS..=most).contains(&asked) {
         return Ok(asked);
     }
-    let of = if chained { " of a session that is assumed from a session" } else { "" };
+    let of = if chained { " when assuming a role from another role's session" } else { "" };
     let reason = format!("it must be {SESSION_MIN_SECONDS} to {most}{of}");
     Err(wire::field("DurationSeconds", reason, &asked.to_string()))
 }
 
-/// 2 to 64 of `A-Za-z0-9_+=,.@-`.
+/// Checks that `text` is 2 to 64 characters from `A-Za-z0-9_+=,.@-`.
 fn word(field: &str, text: &str) -> Result<(), Refusal> {
     let fine = |byte: u8| byte.is_ascii_alphanumeric() || b"_+=,.@-".contains(&byte);
     if (2..=SESSION_NAME_LIMIT_CHARS).contains(&text.len()) && text.bytes().all(fine) {
         return Ok(());
     }
-    Err(wire::field(field, format!("it must be 2 to {SESSION_NAME_LIMIT_CHARS} of `A-Za-z0-9_+=,.@-`"), text))
+    Err(wire::field(
+        field,
+        format!("it must be 2 to {SESSION_NAME_LIMIT_CHARS} characters from `A-Za-z0-9_+=,.@-`"),
+        text,
+    ))
 }
 
 impl Front {
     async fn assume(&self, checked: Checked<Wanted>) -> Result<AssumeRoleResponse, Refusal> {
         let (permit, wanted) = checked.into_parts();
         let view = self.rooms.viewer.now();
-        // It was there when it was asked for, or nobody would have been let in.
-        let gone = || Refusal::new(Reason::AccessDenied, "the role is gone");
+        // The role existed during authorization, so if it is missing it has just been deleted.
+        let gone = || Refusal::new(Reason::AccessDenied, "the role no longer exists");
         let role = view.realm.role_of(&wanted.role).ok_or_else(gone)?;
         if wanted.seconds > role.max_session_s {
             let reason = format!("the role's sessions last at most {} seconds", role.max_session_s);
@@ -118,7 +122,7 @@ impl Front {
         let warnings = warnings::of(&claims.policy, &view);
         let (session_token, bytes) =
             claims.seal(&self.rooms.sessions, permit.principal().identity()).map_err(|why| {
-                tracing::warn!(%why, "a session could not be sealed");
+                tracing::warn!(%why, "cannot create a session token");
                 wire::fault(Fault::limit("bytes of a session token", u64::MAX, SESSION_TOKEN_LIMIT_BYTES as u64))
             })?;
         let partition = role.arn.split(':').nth(1).unwrap_or("aws");

@@ -1,4 +1,4 @@
-//! Messages that were received: they are deleted, or visible again after another time.
+//! Deletes received messages or changes their visibility timeout.
 
 use std::collections::BTreeMap;
 
@@ -26,22 +26,26 @@ struct Settle {
     validate_only: bool,
 }
 
-/// A handle, and what became of it.
+/// A receipt handle with its result.
 pub(super) type Judged = (String, Result<Settled, Refusal>);
 
-/// Settlements of each group, with their places among the handles.
+/// Settlements by shard group, each with its position in the request.
 pub(super) type Settlements = BTreeMap<GroupId, Vec<(usize, Settlement)>>;
 
 fn check_delete_message(_: &Permitted, request: DeleteMessageRequest) -> Result<Settle, Refusal> {
     given::request_id(request.request_id)?;
     let handles = request.receipt_handles;
     if handles.is_empty() || handles.len() > DELETE_LIMIT_RECEIPTS {
-        let reason = format!("there must be 1 to {DELETE_LIMIT_RECEIPTS}");
+        let reason = format!("the number of handles must be between 1 and {DELETE_LIMIT_RECEIPTS}");
         return Err(wire::field("ReceiptHandles", reason, &handles.len().to_string()));
     }
-    // Two answers to one receipt would say less than one.
+    // Two results for one handle would be ambiguous.
     if let Some(twice) = handles.iter().enumerate().find(|(at, handle)| handles[..*at].contains(handle)) {
-        return Err(wire::field(&format!("ReceiptHandles[{}]", twice.0), "each handle may be given once", twice.1));
+        return Err(wire::field(
+            &format!("ReceiptHandles[{}]", twice.0),
+            "the handle is listed more than once",
+            twice.1,
+        ));
     }
     let queue = given::queue("QueueName", &request.queue_name)?;
     Ok(Settle { queue, handles, visible_in_ms: None, validate_only: request.validate_only })
@@ -56,7 +60,7 @@ fn check_change(_: &Permitted, request: ChangeMessageVisibilityRequest) -> Resul
 }
 
 impl Front {
-    /// What became of each handle, in order, and the view that decided.
+    /// Returns the result for each handle in request order, and the index of the view used.
     async fn settle(&self, checked: Checked<Settle>) -> Result<(Vec<Judged>, u64), Refusal> {
         let (permit, Settle { queue, handles, visible_in_ms, validate_only }) = checked.into_parts();
         let view = self.rooms.viewer.now();
@@ -68,7 +72,7 @@ impl Front {
         Ok((results, view.index.0))
     }
 
-    /// Handles of a queue, judged as far as they can be without asking, and the settlements for each group.
+    /// Verifies the handles locally and groups the valid ones by shard group.
     pub(super) fn sort(
         &self,
         uid: Uid,
@@ -88,14 +92,16 @@ impl Front {
         (results, of_group)
     }
 
-    /// Settles, and puts what each group says in its place among the results.
+    /// Sends the settlements to their groups and writes the outcomes into `results`.
     pub(super) async fn carry_out(&self, results: &mut [Judged], of_group: Settlements) {
         for (group, settlements) in of_group {
             let (places, settlements): (Vec<_>, Vec<_>) = settlements.into_iter().unzip();
             let settled = self.rooms.ask.settle(group, settlements).await;
             for (nth, at) in places.into_iter().enumerate() {
                 let result = match &settled {
-                    Ok(settled) => settled.get(nth).copied().ok_or_else(|| wire::internal("too few settlements")),
+                    Ok(settled) => settled.get(nth).copied().ok_or_else(|| {
+                        wire::internal("the shard group returned fewer results than there are receipt handles")
+                    }),
                     Err(error) => Err(wire::asked(error)),
                 };
                 if let Some((_, place)) = results.get_mut(at) {
@@ -109,7 +115,7 @@ impl Front {
         let (results, control_index) = self.settle(checked).await?;
         let results = results.into_iter().map(|(receipt_handle, result)| {
             let refusal = match result {
-                // Deleted now or before: both are what was asked for.
+                // Deleting an already deleted message succeeds.
                 Ok(Settled::Deleted | Settled::Gone | Settled::Moved) => None,
                 Ok(Settled::Stale) => Some(stale()),
                 Err(refusal) => Some(refusal),
@@ -136,7 +142,10 @@ impl Front {
 }
 
 pub(super) fn stale() -> Refusal {
-    Refusal::new(Reason::ReceiptHandleStale, "the message was received again or is gone")
+    Refusal::new(
+        Reason::ReceiptHandleStale,
+        "the receipt handle is stale: the message has been received again or is no longer in the queue",
+    )
 }
 
 impl Handle<DeleteMessageRequest> for Front {

@@ -1,9 +1,10 @@
-//! Subscriptions: a thin shell that carries out what [`flow`] decides, over the same questions as ReceiveMessage and DeleteMessage.
+//! Runs Subscribe streams by executing the decisions of [`flow`], using the same shard queries as ReceiveMessage and
+//! DeleteMessage.
 //!
 //! In: an opened stream of requests.
-//! Out: messages, each against a credit; what became of receipts; how the stream stands.
-//! Never: a message that waits in memory for a client, a step without a pause that asks in vain, a task of its own: the stream runs
-//! when the connection has room for an answer. What it held when its client goes comes again after the visibility timeout.
+//! Out: messages, each consuming one credit; results for receipt handles; stream state changes.
+//! Never: buffering messages for a client, busy polling, or spawning a task. The stream runs only when the connection
+//! can send. If the client disconnects, its messages reappear after the visibility timeout.
 
 mod asked;
 mod flow;
@@ -33,7 +34,7 @@ use crate::limits::{STREAM_RETRY_MS, SUBSCRIBE_GIVEN_BACK_MS, SUBSCRIBE_LIMIT_CR
 use crate::stack::{Opened, Opening, about_to_stop};
 use crate::wire;
 
-/// The answers of one stream.
+/// Returns the response stream of one subscription.
 pub(super) fn answers(
     front: Front,
     opening: Opening<SubscribeRequest>,
@@ -65,9 +66,9 @@ struct Subscription {
     visibility_ms: u64,
     flow: Flow,
     changes: watch::Receiver<ControlIndex>,
-    /// The next answer, of one step at most.
+    /// The next response to send. Each step produces at most one.
     event: Option<Event>,
-    /// Why it ends, once there is nothing more to say.
+    /// The error that ends the stream after the last response is sent.
     end: Option<Refusal>,
 }
 
@@ -80,7 +81,7 @@ fn draining() -> Refusal {
 }
 
 impl Subscription {
-    /// Waits for the start, and finds its queue.
+    /// Waits for the start request and looks up its queue.
     async fn begin(front: Front, opening: Opening<SubscribeRequest>) -> Result<Self, Refusal> {
         let limit = Duration::from_millis(SUBSCRIBE_START_LIMIT_MS);
         let first = tokio::select! {
@@ -90,7 +91,7 @@ impl Subscription {
         let nothing = || asked::no_start(&format!("nothing within {SUBSCRIBE_START_LIMIT_MS} ms"));
         let (opened, start) = first.ok_or_else(nothing)?;
         let Start { queue, credits, visibility_ms, request_id } = start;
-        // Before the look, so that a deletion after it is heard of.
+        // Subscribe before the lookup, so that a later deletion is not missed.
         let changes = front.rooms.viewer.changes();
         let view = front.rooms.viewer.now();
         let found = Front::find_queue(&view, opened.permit(), &queue).map_err(|refusal| named(refusal, &request_id))?;
@@ -109,7 +110,7 @@ impl Subscription {
         })
     }
 
-    /// The next answer; `None` at the end that the client asked for.
+    /// Returns the next response, or `None` once the client has closed the stream.
     async fn next(&mut self) -> Result<Option<Event>, Refusal> {
         loop {
             if let Some(event) = self.event.take() {
@@ -124,7 +125,7 @@ impl Subscription {
         }
     }
 
-    /// Does one thing; `false` when there is nothing more to do.
+    /// Performs one step. Returns `false` when the stream is finished.
     async fn step(&mut self) -> Result<bool, Refusal> {
         self.opened.recheck()?;
         if self.front.stack.is_draining() {
@@ -136,7 +137,7 @@ impl Subscription {
             self.gone();
             return Ok(true);
         }
-        // What the client has said comes before what it may be told next.
+        // Process the client's requests before sending more.
         let heard = tokio::select! {
             biased;
             heard = self.opened.next(asked::later) => Some(heard?),
@@ -172,8 +173,8 @@ impl Subscription {
         self.finish(State::QueueGone, wire::fault(Fault::not_found(Noun::Queue, self.name.as_str())));
     }
 
-    /// Waits for a request, a change of the view, the node's stop, or until `ms` have passed; and for the queue, if that is of use.
-    /// `false` when the client has closed its side.
+    /// Waits up to `ms` for a request, a view change, shutdown or, if `for_queue` is set, a visible message. Returns
+    /// `false` if the client closed its side.
     async fn wait(&mut self, ms: u64, for_queue: bool) -> Result<bool, Refusal> {
         let Self { front, opened, changes, queue, .. } = self;
         let passed = async {
@@ -202,7 +203,7 @@ impl Subscription {
     async fn hear(&mut self, heard: Asked) -> Result<(), Refusal> {
         match heard {
             Asked::Credit(more) => self.flow.credit(more).map_err(|over| {
-                let reason = format!("what is outstanding in all must be at most {SUBSCRIBE_LIMIT_CREDITS}");
+                let reason = format!("the total of unused credits must be at most {SUBSCRIBE_LIMIT_CREDITS}");
                 let refusal = wire::field("Credit.Credits", reason, &over.value.to_string());
                 refusal.with_metadata("limit", SUBSCRIBE_LIMIT_CREDITS.to_string())
             })?,
@@ -216,7 +217,7 @@ impl Subscription {
         Ok(())
     }
 
-    /// Asks the groups that may have something, until one has.
+    /// Polls the groups that may have messages until one returns some.
     async fn look(&mut self, view: &View, limit: u32) {
         let redrive = queues::redrive(view, self.queue);
         let mut looked = Looked::Nothing;
@@ -238,7 +239,7 @@ impl Subscription {
         self.flow.looked(looked, self.front.rooms.clock.boot());
     }
 
-    /// A look failed: for now, or so that the stream ends.
+    /// Handles a failed poll. A permanent error ends the stream.
     fn failed(&mut self, refusal: Refusal) -> Looked {
         match state_of(refusal.reason) {
             Some(state) => Looked::Failed(state),
@@ -249,7 +250,8 @@ impl Subscription {
         }
     }
 
-    /// Opens what a group handed out. What cannot be opened now is given back; what can never be stays in the queue.
+    /// Decrypts received messages for the next response. After a temporary failure the rest are returned to the queue.
+    /// Permanently unreadable messages are skipped.
     async fn hand_out(&mut self, view: &View, group: GroupId, received: Vec<Received>) {
         let mut messages: Vec<QueueMessage> = Vec::with_capacity(received.len());
         let mut looked = Looked::NothingYet;
@@ -276,12 +278,12 @@ impl Subscription {
     }
 }
 
-/// How a stream stands whose look failed for now; `None` for what no later look can mend.
+/// Maps a temporary error to a stream state. Returns `None` for a permanent error.
 const fn state_of(reason: Reason) -> Option<State> {
     match reason {
         Reason::KeyUnavailable => Some(State::KeyUnavailable),
         Reason::Overloaded => Some(State::Overloaded),
-        // With an outcome that is not known, what may have been handed out comes again after its visibility timeout.
+        // If the outcome is unknown, any messages that were received reappear after their visibility timeout.
         Reason::NoLeader | Reason::OutcomeUnknown => Some(State::NoLeader),
         _ => None,
     }
@@ -290,7 +292,7 @@ const fn state_of(reason: Reason) -> Option<State> {
 fn settled((receipt_handle, result): settlements::Judged, visible_in_ms: Option<u64>) -> SettledReceipt {
     let refusal = match (result, visible_in_ms) {
         (Err(refusal), _) => Some(refusal),
-        // Deleted before is deleted; but what is gone cannot be hidden or given back.
+        // Acknowledging a deleted message succeeds, but changing its visibility fails.
         (Ok(Settled::Stale), _) | (Ok(Settled::Gone), Some(_)) => Some(settlements::stale()),
         (Ok(Settled::Deleted | Settled::Moved | Settled::Gone), _) => None,
     };
@@ -299,17 +301,17 @@ fn settled((receipt_handle, result): settlements::Judged, visible_in_ms: Option<
     SettledReceipt { receipt_handle, error_code, error_message }
 }
 
-/// What a state means, for people.
+/// Returns a human-readable description of a state.
 const fn why(state: State) -> &'static str {
     match state {
         State::Unspecified => "",
-        State::Active => "messages come as there are any",
-        State::WaitingForMessages => "the queue has nothing that is visible now",
-        State::WaitingForCredit => "every credit is used",
-        State::KeyUnavailable => "the queue's key cannot be used now; it is tried again",
-        State::NoLeader => "no leader answers for messages of the queue now; it is tried again",
-        State::Overloaded => "the node has more work than it takes; it is tried again",
-        State::Draining => "the node is about to stop",
+        State::Active => "messages are delivered as they arrive",
+        State::WaitingForMessages => "the queue has no visible messages",
+        State::WaitingForCredit => "no credits are left; send more to receive messages",
+        State::KeyUnavailable => "the queue's encryption key is unavailable; retrying",
+        State::NoLeader => "the leader of a shard group is not responding; retrying",
+        State::Overloaded => "the node is overloaded; retrying",
+        State::Draining => "the node is shutting down",
         State::QueueGone => "the queue was deleted",
     }
 }

@@ -1,4 +1,4 @@
-//! Tags of buses and rules.
+//! Manages the tags of buses, rules and API destinations.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +19,7 @@ use crate::rooms::{Rooms, Writing};
 use crate::stack::{Checked, Incoming, Permitted};
 use crate::wire;
 
-/// What has tags, by ARN.
+/// A taggable resource, parsed from its ARN.
 struct Resource {
     arn: Arn,
     which: Which,
@@ -28,7 +28,7 @@ struct Resource {
 enum Which {
     /// A bus, or a rule on it.
     Bus { bus: String, rule: Option<String> },
-    /// A resource of a kind that has one description.
+    /// A generic resource, such as an API destination.
     Other(ResourceKey),
 }
 
@@ -45,7 +45,7 @@ impl Resource {
         if let Some(key) = resources::tagged(&arn) {
             return Ok(Self { arn, which: Which::Other(key) });
         }
-        let other = || wire::field("ResourceArn", "buses, rules and API destinations have tags", text);
+        let other = || wire::field("ResourceArn", "only buses, rules and API destinations can be tagged", text);
         let (kind, rest) = arn.resource().split_once('/').filter(|_| arn.service() == "events").ok_or_else(other)?;
         let bus = |name: &str| BusName::parse(name).map(|name| name.as_str().to_owned()).map_err(wire::fault);
         let rule = |name: &str| RuleName::parse(name).map(|name| Some(name.as_str().to_owned())).map_err(wire::fault);
@@ -58,7 +58,7 @@ impl Resource {
         Ok(Self { arn, which: Which::Bus { bus, rule } })
     }
 
-    /// Whatever is elsewhere does not exist for the caller.
+    /// Fails with not-found if the ARN refers to another account, region or partition.
     fn unless_elsewhere(&self, rooms: &Rooms, permit: &Permitted) -> Result<(), Refusal> {
         let view = rooms.viewer.now();
         let scope = Rooms::cluster(&view)?.scope.of_account(permit.account());
@@ -72,7 +72,7 @@ impl Resource {
     }
 }
 
-/// Tags as a message holds them, checked.
+/// Validates tags and converts them for a command.
 pub(super) fn pairs(tags: BTreeMap<String, String>) -> Result<Vec<Pair>, Refusal> {
     tag::check(tags.iter().map(|(key, value)| (key.as_str(), value.as_str()))).map_err(wire::fault)?;
     Ok(tags.into_iter().map(|(name, value)| Pair { name, value }).collect())
@@ -81,7 +81,7 @@ pub(super) fn pairs(tags: BTreeMap<String, String>) -> Result<Vec<Pair>, Refusal
 fn check_tag(_: &Permitted, request: TagResourceRequest) -> Result<Change, Refusal> {
     let resource = Resource::parse(&request.resource_arn)?;
     if request.tags.is_empty() {
-        return Err(wire::field("Tags", format!("there must be 1 to {TAGS_LIMIT_COUNT}"), "0"));
+        return Err(wire::field("Tags", format!("the number of tags must be between 1 and {TAGS_LIMIT_COUNT}"), "0"));
     }
     let writing = given::writing(request.request_id, request.validate_only)?;
     Ok(Change { resource, set: pairs(request.tags)?, remove: Vec::new(), writing })
@@ -91,7 +91,11 @@ fn check_untag(_: &Permitted, request: UntagResourceRequest) -> Result<Change, R
     let resource = Resource::parse(&request.resource_arn)?;
     let count = request.tag_keys.len();
     if count == 0 || count > TAGS_LIMIT_COUNT {
-        return Err(wire::field("TagKeys", format!("there must be 1 to {TAGS_LIMIT_COUNT}"), &count.to_string()));
+        return Err(wire::field(
+            "TagKeys",
+            format!("the number of keys must be between 1 and {TAGS_LIMIT_COUNT}"),
+            &count.to_string(),
+        ));
     }
     request.tag_keys.iter().try_for_each(|key| tag::check_key(key)).map_err(wire::fault)?;
     let writing = given::writing(request.request_id, request.validate_only)?;
@@ -103,7 +107,7 @@ fn check_list(_: &Permitted, request: ListTagsForResourceRequest) -> Result<(Res
 }
 
 impl Front {
-    /// The change's index.
+    /// Applies a tag change and returns its control index.
     async fn change_tags(&self, checked: Checked<Change>) -> Result<u64, Refusal> {
         let (permit, Change { resource, set, remove, writing }) = checked.into_parts();
         resource.unless_elsewhere(&self.rooms, &permit)?;

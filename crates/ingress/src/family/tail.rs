@@ -1,9 +1,9 @@
-//! Tails: a look at what is accepted on a bus, beside its way.
+//! Handles TailEvents, which streams a live sample of a bus's events without affecting delivery.
 //!
-//! In: a bus, a pattern, a rate; a tap on the put path.
-//! Out: events that match, as far as the rate lets them; how many were not shown.
-//! Never: a put that waits for a tail, an event that was not accepted, a gap of its own that is not told. An event whose put had no
-//! answer is not shown, though it may be stored.
+//! In: a bus, a pattern and a rate limit; events copied from the publish path.
+//! Out: matching events up to the rate limit; counts of skipped events.
+//! Never: blocking a publisher, showing an event that was not accepted, or skipping events without reporting it. An
+//! event whose write was not confirmed is not shown, although it may be stored.
 
 mod pace;
 
@@ -33,7 +33,7 @@ use crate::rooms::Rooms;
 use crate::stack::{Held, Permitted, about_to_stop};
 use crate::wire;
 
-/// A tail that can be.
+/// A validated TailEvents request.
 pub(super) struct Asked {
     bus: given::NameOrArn,
     pattern: Option<Pattern>,
@@ -58,10 +58,11 @@ pub(super) fn check(_: &Permitted, request: TailEventsRequest) -> Result<Asked, 
     Ok(Asked { bus, pattern, rate })
 }
 
-/// The answers of one tail.
+/// Returns the response stream of one tail.
 ///
 /// # Errors
-/// [`Reason::ResourceNotFound`] without the bus, [`Reason::Overloaded`] when there are as many tails as there may be.
+/// Fails with [`Reason::ResourceNotFound`] if the bus does not exist, or [`Reason::Overloaded`] if too many tails are
+/// open.
 pub(super) fn answers(
     front: Front,
     held: Held,
@@ -83,15 +84,15 @@ struct Tail {
     pace: Pace,
     tap: Tap,
     changes: watch::Receiver<ControlIndex>,
-    /// What is said first.
+    /// The first response, until it is sent.
     started: Option<TailStarted>,
-    /// Why it ends, once the last word is said.
+    /// The error that ends the stream after the final skip report.
     end: Option<Refusal>,
 }
 
 impl Tail {
     fn begin(front: Front, held: Held, Asked { bus, pattern, rate }: Asked) -> Result<Self, Refusal> {
-        // Before the look, so that a deletion after it is heard of.
+        // Subscribe before the lookup, so that a later deletion is not missed.
         let changes = front.rooms.viewer.changes();
         let view = front.rooms.viewer.now();
         let account = held.permit().account();
@@ -118,7 +119,8 @@ impl Tail {
         })
     }
 
-    /// The next thing to say. Before the end comes the last word on what was not shown, what still waits in the tap counted.
+    /// Returns the next response. Before the stream ends, it reports the skipped events, including those still
+    /// buffered.
     async fn next(&mut self) -> Result<Says, Refusal> {
         if let Some(started) = self.started.take() {
             return Ok(Says::Started(started));
@@ -146,14 +148,14 @@ impl Tail {
             }
             let Some(passed) = self.wait().await? else { continue };
             if let Some(shown) = self.look(passed).await {
-                // It may have waited for long: who may not see it now does not.
+                // The wait may have been long, so check the permission again.
                 self.may_go_on()?;
                 return Ok(Says::Event(shown));
             }
         }
     }
 
-    /// Whether the caller still may, the node goes on, and the bus is there.
+    /// Fails if the caller has lost permission, the node is shutting down, or the bus was deleted.
     fn may_go_on(&self) -> Result<(), Refusal> {
         self.held.recheck()?;
         if self.front.stack.is_draining() {
@@ -175,7 +177,7 @@ impl Tail {
         self.pace.last()
     }
 
-    /// Waits for what comes through the tap, a change of the view, the node's stop, or until it is time to look around.
+    /// Waits for an event, a view change, shutdown or the next periodic check.
     async fn wait(&mut self) -> Result<Option<Passed>, Refusal> {
         let Self { front, held, tap, changes, pace, .. } = self;
         let limit_ms = pace.word_due_in_ms(front.rooms.clock.boot()).unwrap_or(TAIL_LOOK_INTERVAL_MS);
@@ -188,7 +190,7 @@ impl Tail {
         }
     }
 
-    /// Looks at what came through the tap and all that waits behind it, for one turn, until there is something to show.
+    /// Scans `first` and the buffered events for one to show. Yields after a limited number of bytes.
     async fn look(&mut self, first: Passed) -> Option<TailedEvent> {
         let mut next = Some(first);
         let mut looked_bytes = 0;
@@ -211,9 +213,9 @@ impl Tail {
         None
     }
 
-    /// The event, if it matches and the rate lets it.
+    /// Returns the event if it matches the pattern and is within the rate limit.
     fn shown(&mut self, passing: &Passing) -> Option<TailedEvent> {
-        // The put path parsed this text before; what it could not read it did not accept.
+        // The publish path has already parsed this text, so it is valid UTF-8.
         let text = std::str::from_utf8(&passing.text).ok()?;
         let wanted = self.pattern.as_ref().map(|pattern| match Event::parse(text) {
             Ok(event) => pattern.matches(&event).ok(),

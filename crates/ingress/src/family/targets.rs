@@ -1,4 +1,4 @@
-//! Targets of rules.
+//! Adds, removes and lists the targets of rules.
 
 use bascule_api::status::Refusal;
 use bascule_api::v1::{
@@ -60,7 +60,7 @@ fn check_put(_: &Permitted, request: PutTargetsRequest) -> Result<Put, Refusal> 
     let bus = given::bus("EventBusName", &request.event_bus_name)?;
     let count = request.targets.len();
     if count == 0 || count > TARGETS_CALL_LIMIT_ENTRIES {
-        let reason = format!("there must be 1 to {TARGETS_CALL_LIMIT_ENTRIES}");
+        let reason = format!("the number of targets must be between 1 and {TARGETS_CALL_LIMIT_ENTRIES}");
         return Err(wire::field("Targets", reason, &count.to_string()));
     }
     let (mut targets, mut failed) = (Vec::new(), Vec::new());
@@ -68,7 +68,7 @@ fn check_put(_: &Permitted, request: PutTargetsRequest) -> Result<Put, Refusal> 
         let id = given.id.clone();
         match target_of(given) {
             Ok(target) => targets.push(target),
-            // One that cannot be fails by itself; the others go on.
+            // An invalid target does not fail the others.
             Err(refusal) => failed.push(failure(id, &refusal)),
         }
     }
@@ -120,7 +120,7 @@ fn target_of(given: Target) -> Result<control::Target, Refusal> {
     })
 }
 
-/// At most one of the three ways.
+/// Reads a target's input setting. At most one of Input, InputPath and InputTransformer may be set.
 fn input_of(given: &Target) -> Result<Input, Refusal> {
     match (&given.input, &given.input_path, &given.input_transformer) {
         (None, None, None) => Ok(Input::Event),
@@ -138,7 +138,7 @@ fn input_of(given: &Target) -> Result<Input, Refusal> {
     }
 }
 
-/// The input's share of a message.
+/// Returns a command target with only the input fields set.
 fn control_input(input: Input) -> control::Target {
     match input {
         Input::Event => control::Target::default(),
@@ -152,7 +152,7 @@ fn control_input(input: Input) -> control::Target {
     }
 }
 
-/// The input's share of an answer.
+/// Returns an API target with only the input fields set.
 fn shown_input(input: &Input) -> Target {
     match input.clone() {
         Input::Event => Target::default(),
@@ -168,8 +168,8 @@ fn shown_input(input: &Input) -> Target {
     }
 }
 
-/// Of the targets those that a rule may have: in this region, with their dead letters, no bus to itself, and with a role that the
-/// service may take for this rule. The others fail, each by itself.
+/// Returns the usable targets and adds the others to `failed`. A target and its dead-letter queue must be in this
+/// region, it must not be the rule's own bus, and the events service must be able to assume its role.
 fn possible(
     view: &View,
     rule: &Arn,
@@ -196,7 +196,7 @@ fn possible(
     Ok(good)
 }
 
-/// Whether the service may take this role for the rule; an empty one is none.
+/// Checks that the events service may assume this role for the rule. An empty role passes.
 pub(super) fn assumable(view: &View, rule: &Arn, role: &str, now: Millis) -> Result<(), Refusal> {
     let Some(arn) = given::arn("RoleArn", role)? else { return Ok(()) };
     if arn.service() != "iam" || !arn.region().is_empty() || !arn.resource().starts_with("role/") {
@@ -288,11 +288,12 @@ impl Front {
         let role = &given::text(found.and_then(|rule| rule.settings.role.as_ref()));
         let mut warnings = Vec::new();
         if !role.is_empty() && targets.iter().any(|target| target.role.is_empty()) {
-            // Such a target is invoked in the rule's role, wherever it is.
+            // A target without a role is invoked with the rule's role, so the caller must be allowed to pass that role.
             permit.may_pass(role, &arn)?;
         }
         if targets.is_empty() && writing.validate_only {
-            // What cannot be is told, even if the rule is yet to be made: `bascule plan` asks before that.
+            // Report invalid targets even if the rule does not exist yet, because `bascule plan` validates before
+            // creating it.
         } else if targets.is_empty() {
             let bus = view.bus(permit.account(), bus).ok_or_else(|| wire::fault(Fault::not_found(Noun::Bus, bus)))?;
             let missing = || wire::fault(Fault::not_found(Noun::Rule, rule.as_str()));

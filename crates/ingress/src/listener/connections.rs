@@ -1,8 +1,8 @@
-//! The connections of a listener: how many there are, and which of them may go on.
+//! Tracks a listener's connections and enforces limits on their number and lifetime.
 //!
-//! In: each connection's address, peer and pace; once a second, the time.
-//! Out: places, refused beyond what one address may have; connections that are retired or cut, whoever reads them or not.
-//! Never: a wait of a connection for another one's look, or a connection that is not counted.
+//! In: each connection's address, certificate and frame progress; the time, once a second.
+//! Out: connection slots, limited per address; signals to drain or abort connections, even idle ones.
+//! Never: blocking one connection while checking another, or an untracked connection.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -27,12 +27,12 @@ use crate::limits::{
 use crate::listener::cut::Cut;
 use crate::listener::retire::Retire;
 
-/// How many connections one address may have, and how old they grow.
+/// Limits on connections per address and on connection age.
 #[derive(Debug, Clone, Copy)]
 pub struct Bounds {
-    /// Connections of one address at once, those in their handshake among them; of IPv6, of one network of 64 bits.
+    /// Maximum concurrent connections per address, including handshakes. An IPv6 /64 network counts as one address.
     pub address_limit_connections: usize,
-    /// A connection is retired at this age at the latest.
+    /// Maximum age of a connection before it is drained.
     pub age_limit_ms: u64,
 }
 
@@ -58,7 +58,7 @@ struct Held {
     shaking: usize,
 }
 
-/// A connection's place, from its accept on, until it is dropped.
+/// A connection slot, held from accept until it is dropped.
 pub(super) struct Seat {
     connections: Arc<Connections>,
     network: IpAddr,
@@ -67,17 +67,18 @@ pub(super) struct Seat {
     _place: OwnedSemaphorePermit,
 }
 
-/// A connection after its handshake, as it is looked at from outside.
+/// The state of an established connection, shared with the periodic check.
 pub(super) struct Live {
     pub(super) peer: Arc<Peer>,
     pub(super) cut: Cut,
     pub(super) retire: Retire,
-    /// Since when something is unfinished that should not be, in milliseconds since boot; 0 for nothing.
+    /// When the current incomplete preface, header block or control frame began, in milliseconds since boot; 0 if there
+    /// is none.
     pub(super) unfinished_ms: AtomicU64,
     retire_at: BootMillis,
 }
 
-/// What becomes of a connection.
+/// The result of checking a connection.
 #[derive(Debug, PartialEq, Eq)]
 enum Fate {
     GoesOn,
@@ -89,11 +90,11 @@ impl Connections {
     pub(super) fn new(bounds: Bounds, clock: Arc<dyn Clock>, meter: &Meter) -> Arc<Self> {
         let refused = meter
             .u64_counter("bascule.connections.refused")
-            .with_description("Connections that were closed before or in their handshake, by reason.")
+            .with_description("Connections closed before or during the TLS handshake, by reason.")
             .build();
         let ended = meter
             .u64_counter("bascule.connections.ended")
-            .with_description("Connections that this node ended, by reason.")
+            .with_description("Established connections that this node closed, by reason.")
             .build();
         for reason in ["address", "handshake"] {
             refused.add(0, &[KeyValue::new("reason", reason)]);
@@ -104,7 +105,7 @@ impl Connections {
         Arc::new(Self { bounds, clock, open: Mutex::default(), refused, ended })
     }
 
-    /// A place for a connection from there; none if that address has as many as it may.
+    /// Reserves a connection slot. Returns `None` if the address is at its limit.
     pub(super) fn seat(self: &Arc<Self>, from: IpAddr, place: OwnedSemaphorePermit) -> Option<Seat> {
         let network = network(from);
         let mut open = self.open.lock();
@@ -118,12 +119,12 @@ impl Connections {
         Some(Seat { connections: Arc::clone(self), network, shaking: true, live: None, _place: place })
     }
 
-    /// A connection was closed before it was one.
+    /// Counts a connection that was closed before it was established.
     pub(super) fn refused(&self, reason: &'static str) {
         self.refused.add(1, &[KeyValue::new("reason", reason)]);
     }
 
-    /// A connection ended itself by what it sent.
+    /// Counts an established connection that this node closed.
     pub(super) fn ended(&self, reason: &'static str) {
         self.ended.add(1, &[KeyValue::new("reason", reason)]);
     }
@@ -132,14 +133,14 @@ impl Connections {
         self.clock.boot()
     }
 
-    /// Looks at every connection, for ever: whoever is known no more is cut, whether its certificate ended, was revoked, or has no
-    /// authority any more, and whatever is or is not sent on it.
+    /// Checks all connections periodically. Aborts those whose certificate has expired, was revoked or is no longer
+    /// trusted, even if they are idle.
     pub(super) async fn watch(&self, tls: &ServerTls) {
         loop {
             tokio::time::sleep(Duration::from_millis(LOOK_INTERVAL_MS)).await;
             let live: Vec<_> = self.open.lock().live.values().cloned().collect();
             for (at, one) in live.iter().enumerate() {
-                // After a reload each takes a verification.
+                // After a TLS reload every check verifies a certificate chain, so yield regularly.
                 if at % LOOKS_TURN_LIMIT_CONNECTIONS == LOOKS_TURN_LIMIT_CONNECTIONS - 1 {
                     tokio::task::yield_now().await;
                 }
@@ -155,10 +156,10 @@ impl Connections {
             Fate::Retires => live.retire.ask(),
             Fate::Ends(reason) => {
                 let why = known.err().map(|error| error.to_string());
-                tracing::info!(reason, why, "a connection is cut");
+                tracing::info!(reason, why, "closing a client connection");
                 self.ended(reason);
                 live.cut.now();
-                // Whatever does not hear of the cut, since it does not read.
+                // Also wake tasks that are not reading and would miss the abort.
                 live.retire.ask();
             }
         }
@@ -183,7 +184,7 @@ impl Live {
 }
 
 impl Seat {
-    /// The handshake is done.
+    /// Registers the connection after its handshake.
     pub(super) fn shaken(&mut self, peer: Arc<Peer>) -> Arc<Live> {
         let Connections { bounds, clock, open, .. } = &*self.connections;
         let (now, wall_ms) = (clock.boot(), clock.wall().0);
@@ -223,16 +224,17 @@ impl Drop for Seat {
     }
 }
 
-/// When a connection is retired, from its handshake on: before its certificate ends, so that a client that has another by then loses
-/// no call; and at its age, not all at once. A certificate that is almost over is left to its end, or clients would come again and
-/// again with it.
+/// Returns the time from the handshake until the connection is drained: its maximum age with jitter, or shortly before
+/// its certificate expires, so that a client with a renewed certificate loses no calls. A certificate that is about to
+/// expire causes no early drain, because the client would keep reconnecting with it.
 fn retires_in_ms(left_ms: u64, age_limit_ms: u64, key: u64) -> u64 {
     let aged = age_limit_ms - (age_limit_ms / RETIRE_SPREAD_PART) * (key % 8) / 8;
     let early_ms = (left_ms / RETIRE_EARLY_PART).min(RETIRE_EARLY_LIMIT_MS);
     if early_ms < LOOK_INTERVAL_MS { aged } else { aged.min(left_ms - early_ms) }
 }
 
-/// What counts as one address: whoever has one of IPv6 has 2^64 of them.
+/// Returns the key for per-address limits. IPv6 is grouped by /64, because one client usually controls the whole
+/// network.
 fn network(address: IpAddr) -> IpAddr {
     match address.to_canonical() {
         IpAddr::V6(six) => IpAddr::V6((six.to_bits() & !u128::from(u64::MAX)).into()),

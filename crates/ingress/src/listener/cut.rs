@@ -1,4 +1,4 @@
-//! The switch that ends a connection from outside of it.
+//! A signal that aborts a connection from another task.
 
 use std::io;
 use std::sync::Arc;
@@ -7,7 +7,7 @@ use std::task::Context;
 
 use futures_util::task::AtomicWaker;
 
-/// A connection's switch; clones are the same one.
+/// A connection's abort signal. Clones share the same signal.
 #[derive(Clone, Default)]
 pub(crate) struct Cut(Arc<Switch>);
 
@@ -19,23 +19,24 @@ struct Switch {
 
 impl std::fmt::Debug for Cut {
     fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        out.debug_tuple("Cut").field(&self.0.off.load(Ordering::Relaxed)).finish()
+        out.debug_tuple("AbortSignal").field(&self.0.off.load(Ordering::Relaxed)).finish()
     }
 }
 
 impl Cut {
-    /// Ends the connection: whoever reads it is told that it is gone.
+    /// Aborts the connection, so that its reads and writes fail.
     pub(crate) fn now(&self) {
         self.0.off.store(true, Ordering::Release);
         self.0.reader.wake();
     }
 
-    /// What a read or write does first: fails if the connection was ended, else is woken when it is; one task does both.
+    /// Called before every read and write. Registers the task to be woken on abort; one waker suffices because the same
+    /// task reads and writes.
     ///
     /// # Errors
-    /// [`io::ErrorKind::ConnectionAborted`].
+    /// Fails with [`io::ErrorKind::ConnectionAborted`] if the connection was aborted.
     pub(super) fn check(&self, cx: &Context<'_>) -> io::Result<()> {
-        // Before the look, so that an end after it wakes the reader.
+        // Register before checking, so that a concurrent abort wakes the task.
         self.0.reader.register(cx.waker());
         match self.0.off.load(Ordering::Acquire) {
             true => Err(io::ErrorKind::ConnectionAborted.into()),

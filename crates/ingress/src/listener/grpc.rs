@@ -1,4 +1,4 @@
-//! The gRPC listener: mTLS handshakes side by side, then HTTP/2 with bounds on everything that a stranger may send.
+//! The gRPC listener, which runs mTLS handshakes concurrently and serves HTTP/2 with limits on all client input.
 
 use std::convert::Infallible;
 use std::future::ready;
@@ -35,43 +35,43 @@ use crate::listener::{services, unheard};
 use crate::rooms::Rooms;
 use crate::stack::Stack;
 
-/// Why the listener ended before it was told to.
+/// A listener failure.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The reflection service could not read the contract.
-    #[error("the contract's descriptors cannot be read: {0}")]
+    /// The reflection service could not load the API descriptors.
+    #[error("cannot load the API descriptors for gRPC reflection: {0}")]
     Contract(String),
 }
 
-/// What the listener serves, and how many connections at once.
+/// The listener's dependencies and limits.
 pub struct Options {
-    /// Its socket, bound.
+    /// The bound socket.
     pub socket: TcpListener,
-    /// Its certificates.
+    /// The TLS configuration.
     pub tls: Arc<ServerTls>,
-    /// The stack.
+    /// The middleware stack.
     pub stack: Arc<Stack>,
-    /// The rooms behind it.
+    /// The services that handlers use.
     pub rooms: Rooms,
-    /// Connections at once; more wait in the kernel's queue.
+    /// Maximum concurrent connections. Further ones wait in the kernel's accept queue.
     pub connections_limit: usize,
-    /// What each connection is held to.
+    /// Per-address and age limits.
     pub bounds: Bounds,
-    /// Tasks.
+    /// Spawns connection tasks.
     pub spawn: Arc<dyn Spawn>,
-    /// Where connections are counted.
+    /// Creates the connection metrics.
     pub meter: Meter,
 }
 
-/// Talks with a client until its connection ends.
+/// Serves one connection until it closes.
 type Talk = dyn Fn(Secured, Gone, &Retire) -> Pending<'static, ()> + Send + Sync;
-/// Hears of a connection's end.
+/// Resolves when the connection closes.
 type Gone = oneshot::Receiver<()>;
 
-/// Serves until `stop` says so; then refuses new connections, and returns when the last call is answered.
+/// Serves until `stop` is set, then stops accepting connections and waits for in-flight calls.
 ///
 /// # Errors
-/// [`Error`].
+/// Fails if the reflection service cannot be built.
 pub async fn serve(options: Options, mut stop: watch::Receiver<bool>) -> Result<(), Error> {
     let Options { socket, tls, stack, rooms, connections_limit, bounds, spawn, meter } = options;
     let connections = Connections::new(bounds, Arc::clone(&rooms.clock), &meter);
@@ -91,7 +91,7 @@ pub async fn serve(options: Options, mut stop: watch::Receiver<bool>) -> Result<
     let router = services::add(router, &Front::new(&stack, &rooms), MESSAGE_MAX_BYTES);
     let (alive, mut ended) = mpsc::channel::<Infallible>(1);
     let stopping = stop.clone();
-    // A server for each connection, since the library retires all connections of a server at once, or none.
+    // Use one server per connection, because tonic can only drain all of a server's connections together.
     let talk = move |secured: Secured, gone: Gone, retire: &Retire| -> Pending<'static, ()> {
         let (router, alive, retired, mut stop) = (router.clone(), alive.clone(), retire.asked(), stopping.clone());
         let parting = async move {
@@ -104,7 +104,7 @@ pub async fn serve(options: Options, mut stop: watch::Receiver<bool>) -> Result<
         let incoming = stream::iter([Ok::<_, io::Error>(secured)]).chain(end);
         Box::pin(async move {
             if let Err(error) = router.serve_with_incoming_shutdown(incoming, parting).await {
-                tracing::warn!(%error, "a connection was not served");
+                tracing::warn!(%error, "failed to serve a client connection");
             }
             drop(alive);
         })
@@ -123,7 +123,7 @@ pub async fn serve(options: Options, mut stop: watch::Receiver<bool>) -> Result<
             _ = stop.wait_for(|stop| *stop) => {}
         }
         stack.drain();
-        // Whoever talks holds on to one sender, and the door to the last.
+        // Each connection task and the acceptor hold a sender, so `recv` returns once all of them are gone.
         drop((door, socket));
         let _ = ended.recv().await;
     };
@@ -152,7 +152,7 @@ fn reflection() -> Result<ServerReflectionServer<impl ServerReflection>, Error> 
         .map_err(|error| Error::Contract(error.to_string()))
 }
 
-/// Lets connections in, and hands each on to who talks with it.
+/// Accepts connections and spawns a task for each.
 struct Door {
     tls: Arc<ServerTls>,
     connections: Arc<Connections>,
@@ -163,7 +163,7 @@ struct Door {
 }
 
 impl Door {
-    /// Accepts connections, for ever.
+    /// Runs the accept loop.
     async fn open(&self, socket: &TcpListener, connections_limit: usize) {
         let places = Arc::new(Semaphore::new(connections_limit));
         loop {
@@ -171,24 +171,24 @@ impl Door {
             match socket.accept().await {
                 Ok((tcp, from)) => self.knock(tcp, from.ip().to_canonical(), place),
                 Err(error) => {
-                    tracing::warn!(%error, "a connection was not accepted");
+                    tracing::warn!(%error, "cannot accept a connection; retrying");
                     tokio::time::sleep(Duration::from_millis(ACCEPT_PAUSE_MS)).await;
                 }
             }
         }
     }
 
-    /// Does a handshake beside all others.
+    /// Spawns a task that performs the handshake and serves the connection.
     fn knock(&self, tcp: TcpStream, from: IpAddr, place: OwnedSemaphorePermit) {
         let Some(seat) = self.connections.seat(from, place) else {
-            tracing::debug!(%from, "a connection was closed: its address has as many as it may");
+            tracing::debug!(%from, "connection rejected: too many connections from this address");
             self.connections.refused("address");
             return;
         };
         let (tls, connections, talk) = (Arc::clone(&self.tls), Arc::clone(&self.connections), Arc::clone(&self.talk));
         let (endings, mut stop) = (Arc::clone(&self.endings), self.stop.clone());
         let handshake = async move {
-            // Answers are small and must not wait for more of them.
+            // Responses are small, so send them without delay.
             let _ = tcp.set_nodelay(true);
             let shaken = tokio::select! {
                 shaken = tls.accept(tcp, Duration::from_millis(HANDSHAKE_LIMIT_MS)) => shaken,
@@ -203,7 +203,7 @@ impl Door {
                 }
                 Err(error) => {
                     connections.refused("handshake");
-                    tracing::info!(%error, %from, "a connection was refused");
+                    tracing::info!(%error, %from, "connection rejected: TLS handshake failed");
                 }
             }
         };

@@ -1,8 +1,8 @@
-//! Listeners: bytes to calls.
+//! Network listeners, which turn bytes into requests.
 //!
 //! In: connections.
-//! Out: requests with their connection's peer beside them.
-//! Never: a decision about a request.
+//! Out: requests, each with its connection's client certificate.
+//! Never: authorizing or validating a request.
 
 mod connections;
 mod cut;

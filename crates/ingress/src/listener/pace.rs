@@ -1,8 +1,9 @@
-//! Whether a client of HTTP/2 ends what it begins, and says something: looked at frame by frame, as far as their heads go. Pure.
+//! Detects stalled and flooding HTTP/2 clients from their frame headers, without doing I/O.
 //!
-//! In: the bytes that a connection brings, the time.
-//! Out: since when its preface, a header block or a small frame is unfinished; whether it sends little but frames that ask for nothing.
-//! Never: a byte kept, or a frame understood: that is the library's, and is judged there.
+//! In: the bytes received on a connection, and the time.
+//! Out: how long a preface, header block or control frame has been incomplete; whether there are too many control
+//! frames.
+//! Never: buffering or interpreting frame payloads, which is the HTTP/2 library's job.
 
 use bascule_model::time::BootMillis;
 
@@ -19,11 +20,11 @@ const CONTINUATION: u8 = 9;
 const END_STREAM: u8 = 0x1;
 const END_HEADERS: u8 = 0x4;
 
-/// What a connection has brought so far.
+/// The frame parsing state of one connection.
 #[derive(Debug)]
 pub(super) struct Pace {
     at: At,
-    /// The connection has yet to bring its first frame, or a header block goes on.
+    /// Whether a frame is still expected: the first one, or the continuation of a header block.
     owed: bool,
     unfinished_since: Option<BootMillis>,
     empty_count: u32,
@@ -40,18 +41,18 @@ enum At {
 const NEXT: At = At::Head { have: 0, head: [0; HEAD_BYTES] };
 
 impl Pace {
-    /// Of a connection that has just been made.
+    /// Creates the state for a new connection.
     pub(super) const fn new(now: BootMillis) -> Self {
         let at = At::Preface { left: PREFACE_BYTES };
         Self { at, owed: true, unfinished_since: Some(now), empty_count: 0, empty_since: now }
     }
 
-    /// Since when something is unfinished that takes a client no time to end.
+    /// Returns when the current incomplete preface, header block or control frame began.
     pub(super) const fn unfinished_since(&self) -> Option<BootMillis> {
         self.unfinished_since
     }
 
-    /// Takes in what was read. Whether that may go on: not if too many frames of late asked for nothing.
+    /// Processes received bytes. Returns `false` if the client has exceeded the control frame limit.
     pub(super) fn take(&mut self, mut bytes: &[u8], now: impl Fn() -> BootMillis) -> bool {
         let mut orderly = true;
         let mut ended = false;
@@ -99,7 +100,7 @@ impl Pace {
             || match self.at {
                 At::Preface { .. } => true,
                 At::Head { have, .. } => have > 0,
-                // A message may take its time: its call has a deadline.
+                // Data frames may be slow, because the call's deadline limits them.
                 At::Body { data, .. } => !data,
             }
     }
@@ -112,7 +113,7 @@ impl Pace {
         let asks = match kind {
             DATA => length > 0 || flags & END_STREAM != 0,
             HEADERS | WINDOW_UPDATE => true,
-            // Settings, pings, resets, priorities, parts of a header block, and what nobody knows.
+            // Settings, pings, resets, priorities, continuations and unknown frame types.
             _ => false,
         };
         asks || self.bears(now())
@@ -142,7 +143,7 @@ mod tests {
         Pace::new(BootMillis(1))
     }
 
-    /// Takes each piece at its time; since when something is unfinished after the last one.
+    /// Feeds each chunk at its time, then checks `unfinished_since`.
     fn check(pieces: &[(u64, &[u8])], expected: Option<u64>) {
         let mut whole = pace();
         for (ms, bytes) in pieces {
@@ -168,12 +169,12 @@ mod tests {
         check(&[(5, &open), (7, &part)], Some(7));
         check(&[(5, &open), (7, &part), (8, &more), (9, &more)], Some(7));
         check(&[(5, &open), (7, &part), (8, &more), (9, &end)], None);
-        // One ends and another begins in the same piece.
+        // One header block ends and the next begins in the same chunk.
         check(&[(5, &open), (7, &part), (9, &[&end[..], &part].concat())], Some(9));
         check(&[(5, &open), (7, &whole[..10])], Some(7));
         check(&[(5, &open), (7, &whole), (8, &data[..20])], None);
         check(&[(5, &open), (7, &whole), (8, &data), (9, &data[..3])], Some(9));
-        // Byte by byte it is the same.
+        // Feeding one byte at a time gives the same result.
         let mut slow = pace();
         for (ms, byte) in [&open[..], &whole, &data, &part].concat().iter().enumerate() {
             assert!(slow.take(&[*byte], || BootMillis(ms as u64 + 2)));

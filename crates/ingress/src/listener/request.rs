@@ -1,4 +1,4 @@
-//! gRPC's requests as the stack takes them: with their caller, their deadline and the token of their session.
+//! Extracts the caller, deadline and session token from gRPC requests.
 
 use std::time::Duration;
 
@@ -13,30 +13,30 @@ use bascule_api::status::Refusal;
 
 use crate::stack::{Caller, Incoming, NoSession, Requests};
 
-/// gRPC's header of a call's deadline.
+/// The gRPC deadline header.
 const TIMEOUT: &str = "grpc-timeout";
-/// The header of a session's token, and what stands before it.
+/// The header that carries a session token, and its scheme prefix.
 const AUTHORIZATION: &str = "authorization";
 const SCHEME: &str = "Bearer ";
 
-/// A call with one request.
+/// Converts a unary request.
 ///
 /// # Errors
-/// [`Reason::Internal`] for a request that did not come through the listener.
+/// Fails with [`Reason::Internal`] if the request did not come through the listener.
 pub(super) fn one<Q>(request: Request<Q>) -> Result<Incoming<Q>, Refusal> {
-    let missing = || Refusal::new(Reason::Internal, "the call came without its connection");
+    let missing = || Refusal::new(Reason::Internal, "internal error: the request has no connection information");
     let caller = request.extensions().get::<Caller>().cloned().ok_or_else(missing)?;
     let (deadline, token) = (deadline(request.metadata()), token(request.metadata()));
     Ok(Incoming { caller, deadline, token, request: request.into_inner() })
 }
 
-/// A call with a stream of requests.
+/// Converts a streaming request.
 ///
 /// # Errors
-/// As [`one`].
+/// Fails like [`one`].
 pub(super) fn many<Q: Send + 'static>(request: Request<Streaming<Q>>) -> Result<Incoming<Requests<Q>>, Refusal> {
     let Incoming { caller, deadline, token, request } = one(request)?;
-    // Nothing is read behind a request that did not come whole.
+    // Stop reading after the first malformed message.
     let requests = stream::unfold(Some(request), |requests| async {
         let mut requests = requests?;
         match requests.message().await {
@@ -47,7 +47,7 @@ pub(super) fn many<Q: Send + 'static>(request: Request<Streaming<Q>>) -> Result<
     Ok(Incoming { caller, deadline, token, request: Requests::new(requests) })
 }
 
-/// What the library says of a request that did not come whole.
+/// Converts tonic's error for a malformed or truncated message.
 fn broken(status: &Status) -> Refusal {
     let reason = match status.code() {
         Code::OutOfRange => Reason::RequestTooLarge,
@@ -57,7 +57,7 @@ fn broken(status: &Status) -> Refusal {
     Refusal::new(reason, status.message().trim_start_matches("Error, "))
 }
 
-/// The token of a request, still sealed; `None` for a request without one.
+/// Returns the request's encrypted session token, if any.
 fn token(metadata: &MetadataMap) -> Result<Option<Vec<u8>>, NoSession> {
     let mut headers = metadata.get_all(AUTHORIZATION).iter();
     let Some(header) = headers.next() else { return Ok(None) };
@@ -68,17 +68,17 @@ fn token(metadata: &MetadataMap) -> Result<Option<Vec<u8>>, NoSession> {
     URL_SAFE_NO_PAD.decode(text).map(Some).map_err(|_| NoSession::Unauthentic)
 }
 
-/// The deadline that the caller set; `None` without one.
+/// Returns the deadline that the caller set, if any.
 fn deadline(metadata: &MetadataMap) -> Result<Option<Duration>, Refusal> {
     let Some(text) = metadata.get(TIMEOUT) else { return Ok(None) };
     let Some(asked) = text.to_str().ok().and_then(parse) else {
-        let message = "the call's deadline cannot be read";
+        let message = "the call's deadline is invalid: `grpc-timeout` must be at most 8 digits and a unit";
         return Err(Refusal::new(Reason::ValidationFailed, message).with_field(TIMEOUT, message));
     };
     Ok(Some(asked))
 }
 
-/// gRPC over HTTP/2: at most eight digits and a unit.
+/// Parses a `grpc-timeout` value: at most eight digits and a unit.
 fn parse(text: &str) -> Option<Duration> {
     let (digits, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
     if digits.is_empty() || digits.len() > 8 || !digits.bytes().all(|byte| byte.is_ascii_digit()) {

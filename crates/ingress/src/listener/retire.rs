@@ -1,10 +1,10 @@
-//! The switch that ends a connection in peace: its calls are answered, its streams are told to come again on another one.
+//! A signal that drains a connection: in-flight calls finish, and streams ask their client to reconnect.
 
 use std::sync::Arc;
 
 use tokio::sync::watch;
 
-/// A connection's switch; clones are the same one.
+/// A connection's drain signal. Clones share the same signal.
 #[derive(Clone)]
 pub(crate) struct Retire(Arc<watch::Sender<bool>>);
 
@@ -16,21 +16,21 @@ impl Default for Retire {
 
 impl std::fmt::Debug for Retire {
     fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        out.debug_tuple("Retire").field(&*self.0.borrow()).finish()
+        out.debug_tuple("DrainSignal").field(&*self.0.borrow()).finish()
     }
 }
 
 impl Retire {
-    /// Asks for the connection's end.
+    /// Starts draining the connection.
     pub(crate) fn ask(&self) {
         self.0.send_replace(true);
     }
 
-    /// Returns once it is asked for.
+    /// Resolves when draining starts.
     pub(crate) fn asked(&self) -> impl Future<Output = ()> + Send + use<> {
         let (kept, mut asked) = (self.clone(), self.0.subscribe());
         async move {
-            // The sender is kept here, so that there is always an answer.
+            // This future keeps the sender alive, so the wait cannot fail.
             let _ = asked.wait_for(|asked| *asked).await;
             drop(kept);
         }

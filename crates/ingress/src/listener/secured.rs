@@ -1,4 +1,4 @@
-//! A connection after its handshake, as the gRPC server takes it: the stream, and who is on the other side.
+//! Wraps an established TLS connection and its client identity for the gRPC server.
 
 use std::io;
 use std::net::IpAddr;
@@ -19,7 +19,7 @@ use crate::listener::pace::Pace;
 use crate::listener::retire::Retire;
 use crate::stack::Caller;
 
-/// One connection; it holds its place among the listener's connections until it ends.
+/// An established connection, which holds its slot until it closes.
 pub(crate) struct Secured {
     stream: TlsStream,
     from: IpAddr,
@@ -27,12 +27,12 @@ pub(crate) struct Secured {
     live: Arc<Live>,
     connections: Arc<Connections>,
     _seat: Seat,
-    // Dropped with it, which tells that it is gone.
+    // Dropping this sender signals that the connection has closed.
     _gone: oneshot::Sender<()>,
 }
 
 impl Secured {
-    /// A connection whose handshake is done; the receiver hears of its end.
+    /// Wraps a connection after its handshake. The receiver resolves when the connection closes.
     pub(super) fn new(
         stream: TlsStream,
         from: IpAddr,
@@ -50,7 +50,7 @@ impl Secured {
         &self.live.retire
     }
 
-    /// Looks at what was read.
+    /// Checks received bytes for incomplete frames and floods.
     fn heard(&mut self, bytes: &[u8]) -> io::Result<()> {
         let connections = &self.connections;
         let orderly = self.pace.take(bytes, || connections.now());
@@ -59,7 +59,7 @@ impl Secured {
         if orderly {
             return Ok(());
         }
-        tracing::info!(from = %self.from, "a connection is cut: its frames ask for nothing");
+        tracing::info!(from = %self.from, "closing a client connection: too many HTTP/2 control frames");
         self.connections.ended("flood");
         self.live.cut.now();
         Err(io::ErrorKind::ConnectionAborted.into())
@@ -86,7 +86,7 @@ impl AsyncRead for Secured {
 
 impl AsyncWrite for Secured {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
-        // A client that does not read holds up reads too, behind what cannot be written.
+        // Check on writes too: if the client stops reading, the task blocks here and never reaches a read.
         self.live.cut.check(cx)?;
         Pin::new(&mut self.stream).poll_write(cx, buf)
     }

@@ -1,4 +1,4 @@
-//! The contract's services as the gRPC server takes them: each method hands its request to the handler of that request.
+//! Implements the generated gRPC service traits by forwarding each method to its handler.
 
 use std::pin::Pin;
 
@@ -16,10 +16,10 @@ use crate::family::{Front, Handle};
 use crate::listener::request;
 use crate::stack::{Answers, Incoming};
 
-/// What a stream answers, as the server takes it.
+/// A response stream in the form that tonic expects.
 type Streamed<A> = Pin<Box<dyn Stream<Item = Result<A, Status>> + Send>>;
 
-/// Has the request's handler answer it.
+/// Dispatches a request to its handler.
 async fn handled<Q>(
     front: &Front,
     incoming: Result<Incoming<Q>, Refusal>,
@@ -55,7 +55,7 @@ macro_rules! services {
             $($($more)+)?
         })+
 
-        /// Every service of the contract, for health.
+        /// The names of all API services, for health checks.
         pub(super) const NAMES: &[&str] = &[$($package::$module::$server::<Front>::NAME,)+];
 
         /// Adds every service to a router.

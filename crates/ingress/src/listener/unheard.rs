@@ -1,6 +1,6 @@
-//! What the gRPC library refuses before the stack hears of it, said in the contract's words. Pure.
+//! Adds API error reasons to errors that the gRPC library raises before a request reaches the middleware stack.
 //!
-//! Ours always carry details (`grpc-status-details-bin`); a refusal of the library is a status without them.
+//! Bascule's own errors always carry `grpc-status-details-bin`; the library's never do.
 
 use http::Response;
 use tonic::body::Body;
@@ -9,10 +9,10 @@ use tonic::{Code, Status};
 use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
 
-/// Where a status has its details.
+/// The header that carries status details.
 const DETAILS: &str = "grpc-status-details-bin";
 
-/// The response, or the same refusal with a reason.
+/// Adds a reason to a library error. Other responses pass unchanged.
 pub(super) fn reasoned(response: Response<Body>) -> Response<Body> {
     if response.headers().contains_key(DETAILS) {
         return response;
@@ -27,11 +27,12 @@ pub(super) fn reasoned(response: Response<Body>) -> Response<Body> {
 fn refusal(code: Code, message: &str) -> Option<Refusal> {
     let (reason, message) = match code {
         Code::OutOfRange => (Reason::RequestTooLarge, message.trim_start_matches("Error, ")),
-        // Nothing of ours answers this code without details.
+        // Without details this code comes from the library, which could not decode the request.
         Code::Internal => (Reason::ValidationFailed, message),
-        // With a message it is about the request's encoding, and a header says which there are.
+        // A non-empty message means an unsupported encoding. Leave that error alone, because its headers list the
+        // supported ones.
         Code::Unimplemented if message.is_empty() => {
-            (Reason::OperationUnknown, "there is no such operation; the reflection service lists all")
+            (Reason::OperationUnknown, "unknown operation; use gRPC reflection to list the available ones")
         }
         _ => return None,
     };
@@ -58,7 +59,7 @@ mod tests {
             (
                 Status::unimplemented(""),
                 Reason::OperationUnknown,
-                "there is no such operation; the reflection service lists all",
+                "unknown operation; use gRPC reflection to list the available ones",
             ),
         ] {
             let status = Status::from_header_map(answered(&status).headers()).unwrap();

@@ -1,4 +1,4 @@
-//! Callers as the view shows them, and what they ask for as `routing::rights` judges it. One view decides a whole call.
+//! Authorizes requests with `routing::rights`, using one view for the whole request.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -25,12 +25,12 @@ use crate::operation::Operation;
 use crate::stack::access::{Access, Accesses, Asking, Given, Standing};
 use crate::stack::known::{Known, Principal};
 
-/// Decides, on the view and time of now.
+/// Authorizes requests against the current view and time.
 pub(super) struct Authority {
     viewer: Arc<Viewer>,
     tls: Arc<ServerTls>,
     clock: Arc<dyn Clock>,
-    /// Where the node stands, before there is a cluster to say so.
+    /// The configured scope, used until the cluster is initialized.
     scope: Scope,
 }
 
@@ -39,20 +39,19 @@ impl Authority {
         Self { viewer, tls, clock, scope }
     }
 
-    /// What connections are judged by.
+    /// Returns the TLS configuration that verifies client certificates.
     pub(super) fn tls(&self) -> &ServerTls {
         &self.tls
     }
 
-    /// The time of now.
     pub(super) fn now(&self) -> Millis {
         self.clock.wall()
     }
 
-    /// The caller before the view of now.
+    /// Resolves the caller against the current view.
     ///
     /// # Errors
-    /// [`Reason::StaleView`]: a right that was taken away may still stand in it.
+    /// Fails with [`Reason::StaleView`] if the view is too old, since it could still contain revoked permissions.
     pub(super) fn sit(&self, known: &Known) -> Result<Sitting, Refusal> {
         // Operators need the status most when there is no majority, so the last known view authorizes this one call.
         if known.call().operation() != Operation::DescribeCluster {
@@ -66,10 +65,10 @@ impl Authority {
         self.viewer.freshness().check(self.clock.boot()).map_err(refused)
     }
 
-    /// The same once the view has reached what a refused change has seen; the view of now, if that takes too long.
+    /// Resolves the caller once the view has reached `index`. Uses the current view if the wait times out.
     ///
     /// # Errors
-    /// As [`Authority::sit`].
+    /// Fails like [`Authority::sit`].
     pub(super) async fn sit_after(&self, known: &Known, index: ControlIndex) -> Result<Sitting, Refusal> {
         let view = self.viewer.reached(index).await.unwrap_or_else(|| self.viewer.now());
         self.fresh()?;
@@ -77,12 +76,12 @@ impl Authority {
     }
 }
 
-/// One caller before one view.
+/// A caller resolved against one view.
 pub(super) struct Sitting {
     view: Arc<View>,
     caller: Result<Caller, Unknown>,
     scope: Scope,
-    /// Who really acts, if a session says so.
+    /// The session's source identity, if any.
     source_identity: String,
     from: Option<IpAddr>,
     now: Millis,
@@ -97,37 +96,37 @@ impl Sitting {
         Self { scope: scope.of_account(account), caller, source_identity, from, now, view }
     }
 
-    /// Where the caller stands.
+    /// Returns the context for resolving resource names.
     pub(super) fn asking(&self) -> Asking {
         let user = self.caller.as_ref().ok().and_then(Caller::user_name).unwrap_or_default();
         asking(&self.view, &self.scope).of_source(&self.source_identity).of_user(user)
     }
 
-    /// The caller's account; that of the cluster for somebody who is nobody, and may nothing.
+    /// Returns the caller's account. For an unknown caller, who is denied everything, this is the cluster's account.
     pub(super) const fn account(&self) -> AccountId {
         self.scope.account()
     }
 
-    /// The caller, or why they are no principal.
+    /// Returns the caller, or the reason why no principal matches.
     pub(super) fn into_caller(self) -> Result<Caller, Unknown> {
         self.caller
     }
 
-    /// The caller's ARN, if they are somebody.
+    /// Returns the caller's ARN, if the caller is a known principal.
     pub(super) fn arn(&self) -> Option<&str> {
         self.caller.as_ref().ok().map(Caller::arn)
     }
 
-    /// What the permit of these accesses was given by.
+    /// Returns the policy epochs that the decision on these permissions depends on.
     pub(super) fn epochs(&self, accesses: &Accesses) -> Epochs {
         let owners = accesses.iter().map(|access| access.resource.owner);
         rights::epochs(&self.view.realm, owners.chain([self.account()]))
     }
 
-    /// Whether the caller may.
+    /// Checks one permission.
     ///
     /// # Errors
-    /// [`Refused`].
+    /// Fails with [`Refused`] if the caller is unknown or not allowed.
     pub(super) fn judge(&self, access: &Access) -> Result<(), Refused> {
         let caller = self.caller.as_ref().map_err(|unknown| {
             let why = unknown.to_string();
@@ -157,47 +156,47 @@ fn asking(view: &View, scope: &Scope) -> Asking {
     Asking::new(scope.clone(), management).of_cluster(view.cluster.as_ref().map(|cluster| cluster.id))
 }
 
-/// Who would call.
+/// The principal of a simulation.
 #[derive(Clone, Copy)]
 pub enum Simulant<'a> {
-    /// A principal of the account that asks.
+    /// A principal in the account that runs the simulation.
     Own(&'a Caller),
-    /// One of another account, at a resource of the account that asks.
+    /// A principal in another account, accessing a resource of the account that runs the simulation.
     Outsider(&'a Outsider),
 }
 
-/// A principal that might call, and what its calls would bring with them.
+/// The principal and request context of a simulation.
 pub struct Simulated<'a> {
-    /// By what is decided.
+    /// The view whose policies are evaluated.
     pub view: &'a View,
-    /// Who.
+    /// The simulated principal.
     pub who: Simulant<'a>,
-    /// The account that asks.
+    /// The account that runs the simulation.
     pub account: AccountId,
-    /// When.
+    /// The time of the simulated request.
     pub now: Millis,
-    /// Keys of the request. One that stands here twice cannot be evaluated.
+    /// The request's condition keys. A key listed twice cannot be evaluated.
     pub keys: &'a [ContextEntry],
 }
 
-/// How keys of a request's tags begin.
+/// The prefix of condition keys for request tags.
 const TAG: &str = "aws:RequestTag/";
 
 impl<'a> Simulated<'a> {
-    /// Decides one action on one resource, by ARN; `tell` makes of the explanation what is kept.
+    /// Evaluates one action on one ARN. `tell` converts the explanation into the result.
     ///
     /// # Errors
-    /// [`Reason::NoLeader`] before there is a cluster.
+    /// Fails with [`Reason::NoLeader`] if the cluster is not initialized.
     pub fn decide<T>(
         &self,
         action: &str,
         arn: &str,
         tell: impl FnOnce(&Explanation<'_>, Result<String, Refused>) -> T,
     ) -> Result<T, Refusal> {
-        let missing = || Refusal::new(Reason::NoLeader, "the cluster is not initialised");
+        let missing = || Refusal::new(Reason::NoLeader, "the cluster is not initialized");
         let cluster = self.view.cluster.as_deref().ok_or_else(missing)?;
         let named = asking(self.view, &cluster.scope.of_account(self.account)).simulated(arn);
-        // Tags of the request are no keys of their own: `aws:TagKeys` follows from them.
+        // Pass request tags as tags, not as plain keys, so that `aws:TagKeys` is derived from them.
         let tag = |entry: &ContextEntry| entry.key.get(..TAG.len()).is_some_and(|key| key.eq_ignore_ascii_case(TAG));
         let (tagged, others): (Vec<_>, Vec<_>) = self.keys.iter().partition(|entry| tag(entry));
         let value = |entry: &'a ContextEntry| entry.values.first().map_or("", String::as_str);
@@ -233,7 +232,7 @@ impl Standing {
             Self::Resource { kind, name } => On::Resource { kind, name },
             Self::Role { name } => On::Role(name),
             Self::User { name } => On::User(name),
-            // Nobody looks at tags of managed policies.
+            // Tags of managed policies are not evaluated.
             Self::Policy(_) => On::Nothing,
         }
     }
@@ -243,7 +242,7 @@ fn set(access: &Access) -> Vec<Tag<'_>> {
     access.tags.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect()
 }
 
-/// Values of keys that have several, each in the place of its key.
+/// Returns the list values of the condition keys, in key order.
 fn lists(access: &Access) -> Vec<Vec<&str>> {
     access.keys.iter().map(|(_, given)| given.texts().iter().map(String::as_str).collect()).collect()
 }

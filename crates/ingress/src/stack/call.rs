@@ -1,5 +1,5 @@
-//! First stage: a call with its connection's peer and its deadline. Nothing is done without end; a stream alone may have none,
-//! since it lives as long as its client: it is bounded by its place and its credits, and looked at again while it is open.
+//! First stage: requires a deadline for every unary call. Streams need none, because they are limited in number,
+//! flow-controlled and rechecked while open.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -14,12 +14,12 @@ use crate::operation::Operation;
 use crate::stack::incoming::{Caller, Incoming};
 use crate::stack::session::NoSession;
 
-/// A call that has an end.
+/// An accepted call with its deadline.
 pub struct Call {
     operation: Operation,
     caller: Caller,
     limit: Duration,
-    /// What the call says about a session, still sealed. Never shown.
+    /// The encrypted session token. Never logged.
     token: Result<Option<Vec<u8>>, NoSession>,
 }
 
@@ -27,7 +27,8 @@ impl Call {
     /// Accepts a request.
     ///
     /// # Errors
-    /// [`Reason::DeadlineMissing`], [`Reason::ValidationFailed`] for a deadline that is none.
+    /// Fails with [`Reason::DeadlineMissing`] if there is no deadline, or [`Reason::ValidationFailed`] if it is
+    /// malformed.
     pub(super) fn accept(operation: Operation, incoming: Incoming<()>) -> Result<Self, Refusal> {
         let Incoming { caller, deadline, token, request: () } = incoming;
         let Some(asked) = deadline? else {
@@ -35,15 +36,15 @@ impl Call {
             return Err(Refusal::new(Reason::DeadlineMissing, message));
         };
         let asked = asked.min(Duration::from_millis(ATTEMPT_DEADLINE_MAX_MS));
-        // A little earlier than the server's own timer, which has no reason to give.
+        // Time out slightly before tonic's own timer, whose error carries no reason.
         let limit = asked - (asked / 10).min(Duration::from_millis(50));
         Ok(Self { operation, caller, limit, token })
     }
 
-    /// Accepts a stream. A deadline is not demanded, and kept if there is one, however long.
+    /// Accepts a stream. Its deadline is optional and not capped.
     ///
     /// # Errors
-    /// As [`Call::accept`], but for a missing deadline.
+    /// Fails if the deadline is malformed.
     pub(super) fn open(operation: Operation, incoming: Incoming<()>) -> Result<Self, Refusal> {
         let Incoming { caller, deadline, token, request: () } = incoming;
         Ok(Self { operation, caller, limit: deadline?.unwrap_or(Duration::MAX), token })
@@ -66,7 +67,7 @@ impl Call {
         self.token.as_ref().map(Option::as_deref).map_err(|why| *why)
     }
 
-    /// Returns once the call's connection is to end in peace.
+    /// Resolves when the call's connection starts draining.
     pub(super) fn retired(&self) -> impl Future<Output = ()> + Send + use<> {
         self.caller.retire.asked()
     }

@@ -1,10 +1,10 @@
-//! Fourth stage: a request that can be. A handler takes nothing else, so that it cannot be reached without a permit.
+//! Fourth stage: validates the request. Handlers accept only this stage's output, so they cannot run without a permit.
 
 use bascule_api::status::Refusal;
 
 use crate::stack::permitted::Permitted;
 
-/// A permit and a request that can be.
+/// A validated request with its permit.
 pub struct Checked<T> {
     permit: Permitted,
     input: T,
@@ -14,7 +14,7 @@ impl<T> Checked<T> {
     /// Validates a request.
     ///
     /// # Errors
-    /// What `check` refuses.
+    /// Fails if `check` rejects the request.
     pub(super) fn validate<Q>(
         permit: Permitted,
         request: Q,

@@ -1,4 +1,4 @@
-//! A request as listeners hand it to the stack: with its caller, and free of the transport by which it came.
+//! Transport-independent request types that listeners pass to the middleware stack.
 
 use std::net::IpAddr;
 use std::pin::Pin;
@@ -13,51 +13,51 @@ use bascule_pki::peer::Peer;
 use crate::listener::{Cut, Retire};
 use crate::stack::session::NoSession;
 
-/// Who is on the other side of a connection, as its listener knows them.
+/// The client at the other end of a connection.
 #[derive(Debug, Clone)]
 pub struct Caller {
     pub(crate) peer: Arc<Peer>,
-    /// Where the connection comes from, as far as the listener knows.
+    /// The client's IP address, if known.
     pub(crate) from: Option<IpAddr>,
-    /// What ends the connection at once.
+    /// Aborts the connection immediately.
     pub(crate) cut: Cut,
-    /// What ends the connection after its calls are answered.
+    /// Closes the connection after its calls finish.
     pub(crate) retire: Retire,
 }
 
-/// A request and what its caller says beside it.
+/// A request with its metadata.
 pub struct Incoming<Q> {
     pub(crate) caller: Caller,
-    /// How long the caller waits for the answer; `None` if the request does not say. A deadline that cannot be read refuses the call.
+    /// The caller's timeout, if set. Holds an error if the header is malformed.
     pub(crate) deadline: Result<Option<Duration>, Refusal>,
-    /// The token of the session in which the caller acts, still sealed. Never shown.
+    /// The encrypted session token, if any. Never logged.
     pub(crate) token: Result<Option<Vec<u8>>, NoSession>,
     pub(crate) request: Q,
 }
 
 impl<Q> Incoming<Q> {
-    /// The request by itself, and the same call without it.
+    /// Separates the request message from its metadata.
     pub(super) fn split(self) -> (Incoming<()>, Q) {
         let Self { caller, deadline, token, request } = self;
         (Incoming { caller, deadline, token, request: () }, request)
     }
 }
 
-/// The requests of a stream; the first refusal ends it.
+/// A stream of requests that ends at the first error.
 pub struct Requests<Q>(Pin<Box<dyn Stream<Item = Result<Q, Refusal>> + Send>>);
 
 impl<Q> Requests<Q> {
-    /// Takes them as they come.
+    /// Wraps a transport's request stream.
     pub(crate) fn new(requests: impl Stream<Item = Result<Q, Refusal>> + Send + 'static) -> Self {
         Self(Box::pin(requests))
     }
 
-    /// The next one, or `None` when the caller has closed its side. Nothing is lost if the wait is given up.
+    /// Returns the next request, or `None` once the client has closed its side. Cancel safe.
     pub(super) async fn next(&mut self) -> Result<Option<Q>, Refusal> {
         self.0.next().await.transpose()
     }
 }
 
-/// What a stream answers; the first refusal ends it. It is asked for more only when the connection has room, so that nothing is made
-/// for a client that does not read.
+/// A stream of responses that ends at the first error. It is polled only when the connection can send, so nothing is
+/// produced for a client that does not read.
 pub type Answers<A> = Pin<Box<dyn Stream<Item = Result<A, Refusal>> + Send>>;

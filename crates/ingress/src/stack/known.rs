@@ -1,4 +1,5 @@
-//! Second stage: who calls, by the one identity of their certificate, or by the session that was given to it. A certificate that is revoked since is cut off here.
+//! Second stage: authenticates the caller by client certificate and optional session token, and rejects certificates
+//! revoked since the handshake.
 
 use std::fmt;
 
@@ -15,7 +16,7 @@ use bascule_routing::rights::{Caller, Unknown};
 use crate::stack::call::Call;
 use crate::stack::session::{Claims, NoSession};
 
-/// A caller that is known.
+/// An authenticated caller.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Principal {
     identity: Identity,
@@ -29,7 +30,7 @@ impl Principal {
         Self { identity, session: None }
     }
 
-    /// Who that is, as a view shows it.
+    /// Resolves the caller to a user or role session.
     pub(super) fn seen_by(&self, realm: &Realm) -> Result<Caller, Unknown> {
         match &self.session {
             Some(claims) => Caller::of_session(realm, &claims.session()),
@@ -37,13 +38,13 @@ impl Principal {
         }
     }
 
-    /// The session as which the caller acts, if it is one.
+    /// Returns the caller's role session, if any.
     #[must_use]
     pub const fn session(&self) -> Option<&Claims> {
         self.session.as_ref()
     }
 
-    /// What the certificate says.
+    /// Returns the identity in the client certificate.
     #[must_use]
     pub const fn identity(&self) -> &Identity {
         &self.identity
@@ -56,7 +57,7 @@ impl fmt::Display for Principal {
     }
 }
 
-/// A call whose caller is known.
+/// An authenticated call.
 pub struct Known {
     call: Call,
     principal: Principal,
@@ -66,7 +67,7 @@ impl Known {
     /// Authenticates a call.
     ///
     /// # Errors
-    /// [`Reason::Unauthenticated`].
+    /// Fails with [`Reason::Unauthenticated`] if the certificate or session token is not valid.
     pub(super) fn authenticate(
         call: Call,
         tls: &ServerTls,
@@ -82,7 +83,7 @@ impl Known {
         };
         let identity = Identity::new(kind, named.as_str());
         let identity = identity.map_err(|why| unknown(&call, &why))?;
-        // Whoever shows a token is its session or nobody: never who they would be without it.
+        // An invalid token fails the call. There is no fallback to the certificate's own user.
         let open = |token: &[u8]| Claims::open(sessions, &identity, token, now);
         let session = call.token().and_then(|token| token.map(open).transpose());
         let session = session.map_err(|why| no_session(&call, why))?;
@@ -90,10 +91,10 @@ impl Known {
         Ok(Self { call, principal })
     }
 
-    /// Whether the caller still is: certificates end and are revoked while a stream is open, and sessions end.
+    /// Authenticates again, because certificates and sessions can become invalid while a stream is open.
     ///
     /// # Errors
-    /// [`Reason::Unauthenticated`].
+    /// Fails with [`Reason::Unauthenticated`] if the certificate or session is no longer valid.
     pub(super) fn recheck(&self, tls: &ServerTls, now: Millis) -> Result<(), Refusal> {
         tls.recheck(self.call.peer()).map_err(|why| unknown(&self.call, &why))?;
         let session = self.principal.session.as_ref().map_or(Ok(()), |claims| claims.holds(now));
@@ -110,12 +111,12 @@ impl Known {
 }
 
 fn unknown(call: &Call, why: &dyn fmt::Display) -> Refusal {
-    tracing::info!(%why, operation = call.operation().name(), "a caller is not known");
-    Refusal::new(Reason::Unauthenticated, "the caller is not known")
+    tracing::info!(%why, operation = call.operation().name(), "client certificate rejected");
+    Refusal::new(Reason::Unauthenticated, "the client certificate was rejected; the node's log has the reason")
 }
 
-/// A session's own trouble is told: it teaches nothing about others.
+/// Returns the reason to the caller, since it reveals nothing about other principals.
 fn no_session(call: &Call, why: NoSession) -> Refusal {
-    tracing::info!(%why, operation = call.operation().name(), "a session is none");
+    tracing::info!(%why, operation = call.operation().name(), "session token rejected");
     Refusal::new(Reason::Unauthenticated, why.to_string())
 }

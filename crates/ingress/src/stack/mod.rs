@@ -1,13 +1,13 @@
-//! The typed stack, composed once: `Call → Known → Permitted → Checked`, then the handler, all within the deadline.
+//! The middleware stack, which authenticates, authorizes and validates every request before its handler runs.
 //!
-//! In: a request with the connection's peer.
-//! Out: the handler's answer, or the refusal of the first stage that refuses; one line of log and one count for each.
-//! Never: a stage passed over, which does not compile: each stage's constructor takes the one before.
+//! In: a request with its client certificate.
+//! Out: the handler's response or the first failing stage's error; one log line and one metric update per call.
+//! Never: skipping a stage. Each stage's constructor takes the previous stage's output, so the compiler enforces the
+//! order.
 //!
-//! The order: first who calls and until when, since nothing is done for strangers or without end; then whether they may, before
-//! anything of the request is validated, so that refusals teach nothing: [`access`] says what it asks for, whatever it holds, and
-//! [`authority`] whether policies allow that; then whether the request can be; then the handler.
-//! Streams pass the same stages in [`streams`].
+//! The deadline and authentication come first, so that no work is unbounded or done for unknown clients. Authorization
+//! precedes validation, so that errors reveal nothing to unauthorized callers: [`access`] lists the required
+//! permissions and [`authority`] checks them. Streams pass through the same stages in [`streams`].
 
 mod access;
 mod authority;
@@ -59,16 +59,16 @@ pub use permitted::Permitted;
 pub use session::{Claims, NoSession};
 pub use streams::{Held, Opened, Opening};
 
-/// How a stack admits.
+/// Admission settings of the middleware stack.
 #[derive(Debug, Clone)]
 pub struct Settings {
-    /// Where callers act, before the cluster is there to say so: partition, region, account.
+    /// The partition, region and account to use until the cluster is initialized.
     pub scope: Scope,
-    /// Calls at once, beyond which the node is overloaded.
+    /// Maximum concurrent calls. Further calls are rejected as overloaded.
     pub calls_limit: usize,
-    /// Calls of one certificate's identity in a second, those of its sessions included; 0: without limit.
+    /// Maximum calls per second for one certificate identity, including its sessions; 0 means unlimited.
     pub principal_calls_per_second: u32,
-    /// Events that come to one bus in a second; 0: without limit.
+    /// Maximum events per second for one bus; 0 means unlimited.
     pub bus_events_per_second: u32,
 }
 
@@ -106,7 +106,7 @@ impl Stack {
         let calls = meter.u64_counter("bascule.calls").with_description("Calls by operation and outcome.").build();
         let durations = meter
             .f64_histogram("bascule.call.duration")
-            .with_description("Time from a call's acceptance to its answer.")
+            .with_description("Time from accepting a call to sending its response.")
             .with_unit("s")
             .build();
         let streams = meter
@@ -139,19 +139,19 @@ impl Stack {
         }
     }
 
-    /// A turn for a simulation, which computes more than any other call.
+    /// Waits for a simulation slot. Simulations use more CPU than any other call.
     pub(crate) async fn simulating(&self) -> Result<SemaphorePermit<'_>, AcquireError> {
         self.simulations.acquire().await
     }
 
-    /// From now on every call is refused as to a node about to stop.
+    /// Starts shutdown: all new calls are rejected.
     pub fn drain(&self) {
         self.draining.send_replace(true);
     }
 
-    /// Returns once the node is about to stop: whoever waits for something to come answers with what there is.
+    /// Resolves when shutdown starts, so that waiting handlers can return early.
     pub async fn drained(&self) {
-        // The sender is this stack's own, so that there is always an answer.
+        // `self` owns the sender, so the wait cannot fail.
         let _ = self.draining.subscribe().wait_for(|draining| *draining).await;
     }
 
@@ -161,10 +161,10 @@ impl Stack {
         *self.draining.borrow()
     }
 
-    /// Takes one call through all stages. `check` makes of the request what the handler takes; `handle` acts.
+    /// Runs a call through all stages. `check` validates the request and `handle` executes it.
     ///
     /// # Errors
-    /// The refusal, with its reason.
+    /// Fails if a stage or the handler rejects the call.
     pub async fn run<Q, T, A, W>(
         &self,
         incoming: Incoming<Q>,
@@ -193,18 +193,18 @@ impl Stack {
         Known::authenticate(call, &self.tls, &self.sessions, self.clock.wall())
     }
 
-    /// Whether whoever is on the connection may call so often: by its certificate, since anybody may have many sessions, and before
-    /// anything is decided, since refusing costs too.
+    /// Applies the per-caller rate limit. It is keyed by certificate, because a caller can create many sessions, and
+    /// runs before authorization, because denials cost CPU too.
     fn paced(&self, known: &Known) -> Result<(), Refusal> {
         let identity = known.principal().identity().to_string();
         let taken = self.callers.take(identity.clone(), 1, self.clock.boot());
         taken.map_err(|wait| too_often("calls of one principal in a second", &identity, wait))
     }
 
-    /// Whether so many events may come to a bus, by its ARN, now.
+    /// Applies the rate limit of the bus with this ARN.
     ///
     /// # Errors
-    /// [`Reason::Throttled`].
+    /// Fails with [`Reason::Throttled`] if the limit is exceeded.
     pub(crate) fn paced_bus(&self, bus: &str, events: u32) -> Result<(), Refusal> {
         let taken = self.buses.take(bus.to_owned(), events, self.clock.boot());
         taken.map_err(|wait| too_often("events of one bus in a second", bus, wait))
@@ -228,9 +228,8 @@ impl Stack {
         }
         let Ok(_open) = self.open.try_acquire() else {
             let retry = Duration::from_millis(BUSY_RETRY_MS);
-            return Err(
-                Refusal::new(Reason::Overloaded, "this node has more calls than it takes").with_retry_after(retry)
-            );
+            return Err(Refusal::new(Reason::Overloaded, "this node is handling too many calls; try again shortly")
+                .with_retry_after(retry));
         };
         let limit = call.limit();
         let known = self.known(call)?;
@@ -248,11 +247,11 @@ impl Stack {
 }
 
 fn too_often(limit: &str, whose: &str, wait: Duration) -> Refusal {
-    let message = format!("`{whose}` has reached the limit `{limit}` of this node");
+    let message = format!("`{whose}` has reached this node's rate limit `{limit}`; slow down and try again");
     Refusal::new(Reason::Throttled, message.clone()).with_quota(limit, message).with_retry_after(wait)
 }
 
-/// What a node that is about to stop says.
+/// Returns the error for calls that arrive during shutdown.
 pub(crate) fn about_to_stop() -> Refusal {
-    Refusal::new(Reason::Draining, "this node is about to stop")
+    Refusal::new(Reason::Draining, "this node is shutting down; try another node")
 }

@@ -1,4 +1,4 @@
-//! Third stage: whether the caller may. What the request asks for is decided access by access, before anything of it is validated.
+//! Third stage: checks each permission that a request needs, before the request is validated.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use crate::stack::access::{Access, Accesses, Asks, Judged, Named, passing};
 use crate::stack::authority::{Authority, Sitting};
 use crate::stack::known::{Known, Principal};
 
-/// A call that its caller may make, or of which they may make some entries.
+/// An authorized call. In a batch, some entries may still be denied.
 pub struct Permitted {
     known: Known,
     authority: Arc<Authority>,
@@ -26,15 +26,15 @@ pub struct Permitted {
     caller: Result<Caller, Unknown>,
     accesses: Accesses,
     epochs: Epochs,
-    /// Refusals of entries, in their order; of a call that is judged together there are none.
+    /// The denial, if any, for each batch entry. Empty for all-or-nothing requests.
     entries: Vec<Option<Refusal>>,
 }
 
 impl Permitted {
-    /// Authorises a call for all that it asks for. Entries that are judged each by itself are refused by themselves.
+    /// Checks all permissions of a request. In a batch, a denial affects only its own entry.
     ///
     /// # Errors
-    /// [`Reason::AccessDenied`].
+    /// Fails with [`Reason::AccessDenied`] if the request is denied as a whole.
     pub(super) fn authorise<Q: Asks>(known: Known, request: &Q, authority: &Arc<Authority>) -> Result<Self, Refusal> {
         let sitting = authority.sit(&known)?;
         let accesses = request.accesses(&sitting.asking());
@@ -51,44 +51,44 @@ impl Permitted {
         })
     }
 
-    /// Whether the caller still may, for a stream that is open for long.
+    /// Authenticates and authorizes a long-lived stream again.
     ///
     /// # Errors
-    /// [`Reason::Unauthenticated`], [`Reason::AccessDenied`].
+    /// Fails if the caller is no longer authenticated or authorized.
     pub(super) fn recheck(&self, tls: &ServerTls) -> Result<(), Refusal> {
         self.known.recheck(tls, self.authority.now())?;
         judged(&self.known, &self.accesses, &self.authority.sit(&self.known)?).map(drop)
     }
 
-    /// Whether the caller may what comes later on the same stream.
+    /// Authorizes a later request on the same stream.
     ///
     /// # Errors
-    /// [`Reason::AccessDenied`].
+    /// Fails with [`Reason::AccessDenied`] if the caller lacks the permission.
     pub(super) fn also(&self, access: &Access) -> Result<(), Refusal> {
         allowed(&self.known, access, &self.authority.sit(&self.known)?)
     }
 
-    /// Whether the caller may have a target invoked in the role of its rule.
+    /// Checks that the caller may pass the rule's role to a target.
     ///
     /// # Errors
-    /// [`Reason::AccessDenied`].
+    /// Fails with [`Reason::AccessDenied`] if the caller lacks `iam:PassRole`.
     pub(crate) fn may_pass(&self, role: &str, rule: &Arn) -> Result<(), Refusal> {
         let sitting = self.authority.sit(&self.known)?;
         allowed(&self.known, &passing(role, rule, &sitting.asking()), &sitting)
     }
 
-    /// Whether the caller still is known and may still, for a call that waits.
+    /// Authenticates and authorizes a long-polling call again.
     ///
     /// # Errors
-    /// [`Reason::Unauthenticated`], [`Reason::AccessDenied`].
+    /// Fails if the caller is no longer authenticated or authorized.
     pub(crate) fn still(&self) -> Result<(), Refusal> {
         self.recheck(self.authority.tls())
     }
 
-    /// The same permit by what decides once the view has reached `index`: entries that may not any more are refused.
+    /// Authorizes again once the view has reached `index`, updating which entries are denied.
     ///
     /// # Errors
-    /// [`Reason::AccessDenied`].
+    /// Fails with [`Reason::AccessDenied`] if the request is now denied.
     pub(crate) async fn renewed(mut self, index: ControlIndex) -> Result<Self, Refusal> {
         let sitting = self.authority.sit_after(&self.known, index).await?;
         self.entries = judged(&self.known, &self.accesses, &sitting)?;
@@ -96,33 +96,33 @@ impl Permitted {
         Ok(self)
     }
 
-    /// Whether callers are let in by certificates of the cluster's own authority.
+    /// Whether this node accepts client certificates issued by the cluster CA.
     pub(crate) fn covers_own_authority(&self) -> bool {
         self.authority.tls().trusts_revoking_authority()
     }
 
-    /// The epochs of what decides now that the view has reached `index`, if the caller still may all that they could then.
+    /// Authorizes again once the view has reached `index`, and returns the new policy epochs.
     ///
     /// # Errors
-    /// [`Reason::AccessDenied`].
+    /// Fails with [`Reason::AccessDenied`] if the request is now denied.
     pub(crate) async fn again(&self, index: ControlIndex) -> Result<Epochs, Refusal> {
         let sitting = self.authority.sit_after(&self.known, index).await?;
         judged(&self.known, &self.accesses, &sitting)?;
         Ok(sitting.epochs(&self.accesses))
     }
 
-    /// What the permit was given by.
+    /// Returns the policy epochs that this permit is based on.
     pub(crate) fn epochs(&self) -> Epochs {
         self.epochs.clone()
     }
 
-    /// What a stream was opened on.
+    /// Returns the resource that the stream was opened for.
     pub(super) const fn opened_on(&self) -> &Named {
         &self.accesses.first.resource
     }
 
-    /// The account in which the caller acts: that of what the call is on, which the caller was let at, their own for what nobody
-    /// else has.
+    /// Returns the account that the request operates in: the resource's owner, or the caller's account if there is no
+    /// specific resource.
     #[must_use]
     pub const fn account(&self) -> AccountId {
         self.account
@@ -134,46 +134,47 @@ impl Permitted {
         self.own_account
     }
 
-    /// Who calls, as the view shows them.
+    /// Returns the calling user or role session.
     ///
     /// # Errors
-    /// [`Reason::AccessDenied`] for nobody: who is nobody was let at nothing.
+    /// Fails with [`Reason::AccessDenied`] if the caller matches no principal.
     pub fn caller(&self) -> Result<&Caller, Refusal> {
         self.seen().map_err(|unknown| Refusal::new(Reason::AccessDenied, unknown.to_string()))
     }
 
-    /// Who calls, or why they are no principal; such a caller passes only where no policy decides.
+    /// Returns the caller, or the reason why no principal matches. The latter happens only in operations that need no
+    /// permission.
     ///
     /// # Errors
-    /// [`Unknown`].
+    /// Fails with [`Unknown`] if the caller matches no principal.
     pub const fn seen(&self) -> Result<&Caller, &Unknown> {
         self.caller.as_ref()
     }
 
-    /// Who calls.
+    /// Returns the authenticated certificate identity and session.
     #[must_use]
     pub const fn principal(&self) -> &Principal {
         self.known.principal()
     }
 
-    /// What is called.
+    /// Returns the operation being called.
     #[must_use]
     pub const fn operation(&self) -> Operation {
         self.known.call().operation()
     }
 
-    /// ARN of what the entry of this place is on.
+    /// Returns the resource ARN of the entry at this position.
     #[must_use]
     pub fn on(&self, entry: usize) -> &str {
         self.accesses.iter().nth(entry).map_or("", |access| &access.resource.arn)
     }
 
-    /// Returns once the call's connection is to end in peace: whoever waits for something to come answers with what there is.
+    /// Resolves when the connection starts draining, so that waiting handlers can return early.
     pub fn retired(&self) -> impl Future<Output = ()> + Send + use<> {
         self.known.call().retired()
     }
 
-    /// Why the caller may not what the entry of this place asks for; such an entry is answered so, and nothing else is done with it.
+    /// Returns the denial for the entry at this position. A denied entry must not be processed.
     #[must_use]
     pub fn refused(&self, entry: usize) -> Option<&Refusal> {
         self.entries.get(entry)?.as_ref()
@@ -201,7 +202,7 @@ fn allowed(known: &Known, access: &Access, sitting: &Sitting) -> Result<(), Refu
     Err(refusal(&principal, operation, access, &refused.told))
 }
 
-/// Names action and resource, as the caller may know them: both are of the request.
+/// Builds the access-denied error. Naming the action and resource is safe, because both come from the request.
 pub(super) fn refusal(principal: &str, operation: &str, access: &Access, why: &str) -> Refusal {
     let (action, resource) = (access.action, access.resource.arn.as_str());
     let message = format!("`{principal}` may not {action} on `{resource}`: {why}");

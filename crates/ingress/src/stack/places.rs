@@ -1,5 +1,5 @@
-//! Places of open streams, bounded for each connection and for the node: a stream may last for days, so that calls at once do not
-//! bound it.
+//! Limits open streams per connection and per node, since long-lived streams do not count towards the concurrent call
+//! limit.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,13 +12,13 @@ use bascule_api::status::Refusal;
 
 use crate::limits::{CONNECTION_LIMIT_SUBSCRIPTIONS, NODE_LIMIT_SUBSCRIPTIONS, STREAM_RETRY_MS};
 
-/// How many are taken, by connection; one without any has no row.
+/// The number of open streams on each connection that has any.
 #[derive(Debug, Default)]
 pub(super) struct Places {
     taken: Mutex<BTreeMap<usize, usize>>,
 }
 
-/// One open stream's place, free again when it is dropped.
+/// A slot for one open stream, released on drop.
 #[derive(Debug)]
 pub(super) struct Place {
     places: Arc<Places>,
@@ -26,10 +26,10 @@ pub(super) struct Place {
 }
 
 impl Places {
-    /// Takes a place on a connection, which is known by an address that nothing else has while the place is taken.
+    /// Reserves a slot. `connection` is a memory address that stays unique while the slot is held.
     ///
     /// # Errors
-    /// [`Reason::LimitExceeded`] for the connection, [`Reason::Overloaded`] for the node.
+    /// Fails with [`Reason::LimitExceeded`] at the connection's limit, or [`Reason::Overloaded`] at the node's.
     pub(super) fn take(self: &Arc<Self>, connection: usize) -> Result<Place, Refusal> {
         let mut taken = self.taken.lock();
         let (here, all) = (taken.get(&connection).copied().unwrap_or_default(), taken.values().sum::<usize>());

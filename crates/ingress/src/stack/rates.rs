@@ -1,4 +1,4 @@
-//! How often a certificate's identity may call, and how fast events may come to a bus, on this node. Refusing costs a look-up.
+//! Per-node rate limits for calls by certificate identity and for events by bus.
 
 use std::hash::Hash;
 use std::time::Duration;
@@ -9,15 +9,15 @@ use parking_lot::Mutex;
 
 use crate::limits::RATES_LIMIT_KEYS;
 
-/// One rate for many keys.
+/// A rate limiter with one token bucket per key.
 pub(super) struct Rates<K> {
-    /// 0: without limit.
+    /// 0 means unlimited.
     per_second: u32,
     buckets: Mutex<Buckets<K>>,
 }
 
 impl<K: Eq + Hash> Rates<K> {
-    /// `per_second` for each key; 0: without limit.
+    /// Allows `per_second` for each key; 0 means unlimited.
     pub(super) fn new(per_second: u32) -> Self {
         Self { per_second, buckets: Mutex::new(Buckets::new(RATES_LIMIT_KEYS)) }
     }
@@ -25,7 +25,7 @@ impl<K: Eq + Hash> Rates<K> {
     /// Takes `count` out of a key's bucket.
     ///
     /// # Errors
-    /// How long to wait until there is as much.
+    /// Fails with the time to wait if the bucket has too few tokens.
     pub(super) fn take(&self, key: K, count: u32, now: BootMillis) -> Result<(), Duration> {
         if self.per_second == 0 {
             return Ok(());

@@ -1,4 +1,4 @@
-//! What a session's token says, and the header in which it comes.
+//! Encrypts, decrypts and validates session tokens.
 
 use std::collections::BTreeMap;
 
@@ -14,50 +14,50 @@ use bascule_routing::rights::Session;
 
 use crate::limits::SESSION_AHEAD_LIMIT_MS;
 
-/// What is sealed into a token.
+/// The contents of a session token.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Claims {
     /// ARN of the role.
     pub role: String,
-    /// Its uid: a later role of the same ARN is another.
+    /// The role's uid, which distinguishes it from a later role with the same ARN.
     pub role_uid: u64,
     /// The session's name.
     pub name: String,
-    /// When it was given, milliseconds.
+    /// Issue time, in milliseconds since the Unix epoch.
     pub issued_ms: u64,
-    /// When it ends, milliseconds.
+    /// Expiry time, in milliseconds since the Unix epoch.
     pub expires_ms: u64,
     /// Session tags.
     pub tags: BTreeMap<String, String>,
     /// The session policy; empty for none.
     pub policy: String,
-    /// Who really acts; empty for nobody in particular.
+    /// The source identity; empty if not set.
     pub source_identity: String,
 }
 
-/// Why a token is no session now.
+/// Why a session token was rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum NoSession {
-    /// The header is none, or there are two.
-    #[error("the authorization header must be `Bearer TOKEN`, once")]
+    /// The authorization header is malformed or repeated.
+    #[error("expected exactly one authorization header of the form `Bearer TOKEN`")]
     Header,
-    /// The token is of nobody, or of another.
-    #[error("the session token was not given to this certificate's identity by this cluster")]
+    /// The token is invalid or belongs to another identity.
+    #[error("the session token was not issued to this certificate's identity by this cluster")]
     Unauthentic,
-    /// Its time has passed.
-    #[error("the session is over: assume the role again")]
+    /// The session has expired.
+    #[error("the session has expired: assume the role again")]
     Over,
-    /// It was given at a time that this node's clock has not reached by far.
-    #[error("the session begins in the future: a clock is wrong")]
+    /// The issue time is too far ahead of this node's clock.
+    #[error("the session's issue time is in the future: check the clocks of the nodes")]
     Ahead,
 }
 
 impl Claims {
-    /// Seals them for an identity.
+    /// Encrypts the claims into a token bound to `bearer`. Returns the token and its size before Base64 encoding.
     ///
     /// # Errors
-    /// That of the keys.
+    /// Fails if encryption fails or the token is too large.
     pub fn seal(
         &self,
         keys: &SessionKeys,
@@ -68,7 +68,7 @@ impl Claims {
         Ok((URL_SAFE_NO_PAD.encode(&token), token.len()))
     }
 
-    /// Opens a token beside the identity of the connection.
+    /// Decrypts and validates a token for the connection's certificate identity.
     pub(super) fn open(keys: &SessionKeys, bearer: &Identity, token: &[u8], now: Millis) -> Result<Self, NoSession> {
         let plain = keys.open(&bearer.to_string(), token).map_err(|_| NoSession::Unauthentic)?;
         let claims: Self = serde_json::from_slice(&plain).map_err(|_| NoSession::Unauthentic)?;
@@ -76,7 +76,7 @@ impl Claims {
         Ok(claims)
     }
 
-    /// Whether the session is of this time. Row 34: a clock that jumped must not make an old session new, or a later one old.
+    /// Checks the validity period at both ends, so that a clock jump cannot extend a session.
     pub(super) const fn holds(&self, now: Millis) -> Result<(), NoSession> {
         if now.0 >= self.expires_ms {
             return Err(NoSession::Over);
@@ -128,7 +128,7 @@ mod tests {
             (issued + HOUR_MS, Err(NoSession::Over)),
             (issued + 1_000 * HOUR_MS, Err(NoSession::Over)),
             (u64::MAX, Err(NoSession::Over)),
-            // Clocks of one cluster may differ by so much and no more.
+            // The boundary of the allowed clock skew.
             (issued - SESSION_AHEAD_LIMIT_MS, Ok(())),
             (issued - SESSION_AHEAD_LIMIT_MS - 1, Err(NoSession::Ahead)),
             (0, Err(NoSession::Ahead)),

@@ -1,9 +1,9 @@
-//! Streams whose client does not read: nobody asks them for an answer, so that they hear of nothing by themselves, neither of the node's
-//! stop nor of a caller who may no more. They are found from outside, and their connection is cut.
+//! Aborts connections whose client has stopped reading a stream. Such streams are never polled, so they cannot notice
+//! shutdown or revoked permissions themselves.
 //!
-//! In: each stream's pulse, the time of each poll.
-//! Out: connections that are cut.
-//! Never: a cut of a stream that is polled: one that waits looks around by itself far more often than the limit.
+//! In: the time at which each stream was last polled.
+//! Out: abort signals.
+//! Never: aborting a stream that is being polled. Idle streams wake much more often than the stall timeout.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -31,7 +31,7 @@ struct Beat {
     cut: Cut,
 }
 
-/// A stream's pulse, until it is dropped.
+/// A stream's registration with the stall detector, removed on drop.
 pub(super) struct Pulse {
     stalls: Arc<Stalls>,
     key: u64,
@@ -39,7 +39,7 @@ pub(super) struct Pulse {
 }
 
 impl Pulse {
-    /// The stream is asked for an answer.
+    /// Records that the stream was polled.
     pub(super) fn beat(&self, now: BootMillis) {
         self.beat.polled_ms.store(now.0, Ordering::Relaxed);
     }
@@ -61,7 +61,7 @@ impl Stalls {
         Pulse { stalls: Arc::clone(self), key, beat }
     }
 
-    /// Cuts connections of streams that stall, for ever. `draining` says whether the node is about to stop.
+    /// Periodically aborts the connections of stalled streams. `draining` reports whether the node is shutting down.
     pub(super) async fn watch(&self, clock: &dyn Clock, draining: impl Fn() -> bool) {
         let mut drains_since = None;
         loop {
@@ -75,7 +75,7 @@ impl Stalls {
                 if stalls(polled, drains_since, now) {
                     tracing::warn!(
                         operation = beat.operation.name(),
-                        "a client does not read its stream: its connection is cut"
+                        "closing a connection because its client has stopped reading a stream"
                     );
                     beat.cut.now();
                 }
@@ -84,7 +84,8 @@ impl Stalls {
     }
 }
 
-/// Whether a stream that was last polled then stalls. A stop that has begun wakes all that can be woken.
+/// Whether a stream is stalled. Shutdown wakes all healthy streams, so one not polled since then gets a shorter
+/// timeout.
 fn stalls(polled: BootMillis, drains_since: Option<BootMillis>, now: BootMillis) -> bool {
     let quiet_ms = now.since(polled);
     let drain = drains_since.filter(|since| *since > polled);
@@ -104,7 +105,7 @@ mod tests {
             (9_000, Some(10_000), 10_001, false),
             (9_000, Some(10_000), 10_000 + STALLED_DRAINING_LIMIT_MS, false),
             (9_000, Some(10_000), 10_001 + STALLED_DRAINING_LIMIT_MS, true),
-            // It heard of the stop, and has something left to say.
+            // The stream was polled after shutdown began and is still sending.
             (10_001, Some(10_000), 20_000, false),
         ] {
             let drains_since = drains_since.map(BootMillis);

@@ -1,8 +1,8 @@
-//! The stack of streams: the same stages as a call's, once when a stream is opened and again while it is open.
+//! Runs streams through the middleware stages when they open, and rechecks them while they are open.
 //!
-//! A handler gets a [`Held`], or an [`Opening`] whose first request makes an [`Opened`] of it, and nothing else to read from, so that
-//! it cannot go on without a permit. The first request says what the stream is on, so that it decides. Each other is let in as a call
-//! would be: the caller is known and may still, may what it asks for, and the request can be.
+//! A handler receives either a [`Held`], or an [`Opening`] that becomes an [`Opened`] once the first request is
+//! authorized, so it cannot proceed without a permit. The first request names the stream's resource. Every later
+//! request is authenticated, authorized and validated like a unary call.
 
 use std::future::ready;
 use std::pin::Pin;
@@ -27,13 +27,13 @@ use crate::stack::permitted::Permitted;
 use crate::stack::places::Place;
 use crate::stack::{Stack, about_to_stop};
 
-/// A stream that its caller may have, whatever it carries: the permit, and until when.
+/// An authorized stream's permit, slot and deadline.
 pub struct Held {
-    // Given back before the permit, whose connection it is counted by.
+    // Must be dropped before the permit, which keeps the slot's connection key alive.
     _place: Place,
     permit: Permitted,
     stack: Arc<Stack>,
-    /// The caller's deadline; a stream without one ends in some decades.
+    /// The caller's deadline, or a time decades away if there is none.
     end: Pin<Box<Sleep>>,
 }
 
@@ -44,10 +44,10 @@ impl Held {
         &self.permit
     }
 
-    /// Whether the caller is still known and may still.
+    /// Authenticates and authorizes the caller again.
     ///
     /// # Errors
-    /// [`Reason::Unauthenticated`], [`Reason::AccessDenied`].
+    /// Fails if the caller is no longer authenticated or authorized.
     pub fn recheck(&self) -> Result<(), Refusal> {
         self.permit.recheck(&self.stack.tls)
     }
@@ -63,26 +63,27 @@ fn too_late() -> Refusal {
     Refusal::new(Reason::DeadlineExceeded, "the stream's deadline passed")
 }
 
-/// A stream in both directions whose caller is known, and has yet to say what it is on.
+/// An authenticated bidirectional stream that is waiting for its first request.
 pub struct Opening<Q> {
     admitted: Admitted,
     stack: Arc<Stack>,
     requests: Requests<Q>,
 }
 
-/// A stream of a caller who is known.
+/// An authenticated stream.
 struct Admitted {
     known: Known,
-    /// The caller's deadline; a stream without one ends in some decades.
+    /// The caller's deadline, or a time decades away if there is none.
     end: Pin<Box<Sleep>>,
     connection: usize,
 }
 
 impl<Q: Asks + Default> Opening<Q> {
-    /// Waits for the first request, which decides; `None` if none comes within `limit`.
+    /// Waits for the first request and authorizes the stream. Returns `None` if no request arrives within `limit`.
     ///
     /// # Errors
-    /// As [`Opened::next`]; [`Reason::LimitExceeded`] and [`Reason::Overloaded`] without a place for the stream.
+    /// Fails like [`Opened::next`], or with [`Reason::LimitExceeded`] or [`Reason::Overloaded`] if too many streams are
+    /// open.
     pub async fn first<T>(
         mut self,
         limit: Duration,
@@ -104,7 +105,7 @@ impl<Q: Asks + Default> Opening<Q> {
     }
 }
 
-/// A stream in both directions: held, and what the caller asks.
+/// An authorized bidirectional stream.
 pub struct Opened<Q> {
     held: Held,
     requests: Requests<Q>,
@@ -117,20 +118,19 @@ impl<Q: Settles> Opened<Q> {
         self.held.permit()
     }
 
-    /// As [`Held::recheck`].
+    /// See [`Held::recheck`].
     ///
     /// # Errors
-    /// Those.
+    /// Fails if the caller is no longer authenticated or authorized.
     pub fn recheck(&self) -> Result<(), Refusal> {
         self.held.recheck()
     }
 
-    /// The next request, or `None` when the caller has closed its side. Nothing is lost if the wait is given up.
+    /// Returns the next validated request, or `None` once the client has closed its side. Cancel safe.
     ///
     /// # Errors
-    /// Those of [`Opened::recheck`], for what the request asks for too; what `check` refuses; [`Reason::DeadlineExceeded`];
-    /// [`Reason::ValidationFailed`] and [`Reason::RequestTooLarge`] for what is no request; [`Reason::Cancelled`] when the caller is
-    /// gone.
+    /// Fails if authentication or authorization fails, `check` rejects the request, the message is malformed or too
+    /// large, the deadline passes, or the client disconnects.
     pub async fn next<T>(
         &mut self,
         check: impl FnOnce(&Permitted, Q) -> Result<T, Refusal>,
@@ -147,23 +147,24 @@ impl<Q: Settles> Opened<Q> {
     }
 }
 
-/// What a stream ends with when its connection retires: its client opens it again on another one.
+/// Returns the error that ends a stream when its connection drains, asking the client to reconnect.
 fn retired() -> Refusal {
     let retry = Duration::from_millis(BUSY_RETRY_MS);
-    Refusal::new(Reason::Draining, "this connection ends: open the stream again on another").with_retry_after(retry)
+    Refusal::new(Reason::Draining, "the server is closing this connection: reconnect and open the stream again")
+        .with_retry_after(retry)
 }
 
 impl Stack {
-    /// Cuts the connections of clients that do not read their streams, for ever.
+    /// Runs the stall detector, which aborts connections whose client has stopped reading.
     pub(crate) async fn cut_stalled(&self) {
         self.stalls.watch(&*self.clock, || self.is_draining()).await;
     }
 
-    /// Takes a stream in both directions as far as its caller is known. `handle` has the first request decided, and makes the answers;
-    /// its first refusal ends the stream.
+    /// Authenticates a bidirectional stream. `handle` must get the first request authorized and returns the responses;
+    /// the first error ends the stream.
     ///
     /// # Errors
-    /// The refusal, with its reason.
+    /// Fails if the stream is not admitted.
     pub fn stream<Q, A, S>(
         self: &Arc<Self>,
         incoming: Incoming<Requests<Q>>,
@@ -181,11 +182,11 @@ impl Stack {
         })
     }
 
-    /// Takes a call that is answered by a stream through all stages. `check` makes of the request what the handler takes; `handle`
-    /// makes the answers, or refuses; its first refusal ends the stream.
+    /// Runs a server-streaming call through all stages. `check` validates the request and `handle` returns the
+    /// responses; the first error ends the stream.
     ///
     /// # Errors
-    /// The refusal, with its reason.
+    /// Fails if a stage or the handler rejects the call.
     pub fn follow<Q, T, A, S>(
         self: &Arc<Self>,
         incoming: Incoming<Q>,
@@ -217,7 +218,7 @@ impl Stack {
         A: Send + 'static,
     {
         let Caller { cut, retire, .. } = incoming.caller.clone();
-        // A caller who goes away without a word is nobody's refusal.
+        // If the client just disconnects, the outcome is recorded as cancelled.
         let mut ending = Ending::new(self, operation);
         let answers = match open(incoming) {
             Ok(answers) => answers,
@@ -235,7 +236,7 @@ impl Stack {
                 return Poll::Ready(None);
             }
             let answer = answers.as_mut().poll_next(cx);
-            // What there is to say is said first.
+            // Send responses that are ready before ending the stream.
             if answer.is_pending() && retiring.as_mut().poll(cx).is_ready() {
                 over = true;
                 return Poll::Ready(Some(Some(Err(retired()))));
@@ -253,7 +254,7 @@ impl Stack {
         Ok(Box::pin(answers))
     }
 
-    /// The stages before the request is looked at.
+    /// Runs the stages that do not need the request message.
     fn admit(&self, operation: Operation, incoming: Incoming<()>) -> Result<Admitted, Refusal> {
         let call = Call::open(operation, incoming)?;
         if *self.draining.borrow() {
@@ -265,14 +266,14 @@ impl Stack {
         Ok(Admitted { known, end, connection })
     }
 
-    /// Last, so that whoever may not have one takes no place.
+    /// Reserves a stream slot. This comes last, so that unauthorized callers cannot use up slots.
     fn hold(self: &Arc<Self>, permit: Permitted, end: Pin<Box<Sleep>>, connection: usize) -> Result<Held, Refusal> {
         let place = self.places.take(connection)?;
         Ok(Held { _place: place, permit, stack: Arc::clone(self), end })
     }
 }
 
-/// Counts a stream while it is open, and how it ends.
+/// Tracks an open stream in the metrics and records its outcome on drop.
 struct Ending {
     stack: Arc<Stack>,
     operation: Operation,

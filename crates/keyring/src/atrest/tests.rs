@@ -1,4 +1,4 @@
-//! Rows at rest: what opens where, and nonces over restarts.
+//! Tests at-rest encryption: location binding, and nonce uniqueness across restarts.
 
 use std::collections::BTreeSet;
 
@@ -20,7 +20,7 @@ fn a_row_opens_at_its_own_place_only() {
         let sealed = sealer.seal(&ROW, plain).unwrap();
         assert_eq!(sealed.len(), plain.len() + OVERHEAD_BYTES);
         assert!(plain.len() < 4 || !sealed.windows(4).any(|window| window == &plain[..4]));
-        // A restarted process has another sealer and opens what the one before sealed.
+        // A restarted process has a new salt but can decrypt older data.
         assert_eq!(*at_rest(1, 1, 2).open(&ROW, &sealed).unwrap(), plain);
         let rows = [
             ("group", Place::Row { group: GroupId(2), table: 2, key: b"key" }),
@@ -42,7 +42,7 @@ fn a_row_opens_at_its_own_place_only() {
 
 #[test]
 fn format_1_stays_as_it_is() {
-    // Rows live for years: if this fails, the format needs a new number and the old one its reader.
+    // Stored rows last for years. If this fails, add a new format number and keep a reader for the old one.
     let sealed = at_rest(1, 1, 1).seal(&ROW, b"plain").unwrap();
     assert_eq!(
         hex::encode(crate::cipher::digest("print", &[&sealed])),

@@ -1,4 +1,4 @@
-//! Frames: what opens, what does not, and which of the refusals is terminal.
+//! Tests frame encryption, and which decryption errors are permanent.
 
 use std::collections::BTreeSet;
 
@@ -55,7 +55,7 @@ fn every_key_of_a_frame_opens_it() {
 
 #[test]
 fn format_1_stays_as_it_is() {
-    // Frames live for years: if this fails, the format needs a new number and the old one its reader.
+    // Stored frames last for years. If this fails, add a new format number and keep a reader for the old one.
     let frame = sealer(1).seal(b"payload", &context(), &[key(1)]).unwrap();
     let print = hex::encode(crate::cipher::digest("print", &[&frame]));
     assert_eq!(print, "a47b1d2292254b17babd08c1b8fa5109035c24ff07991d8066814fe902de8c2a");
@@ -168,7 +168,7 @@ fn a_copy_keeps_one_slot() {
 
 #[test]
 fn a_slot_must_commit_to_the_key_that_opens_it() {
-    // All but the commitment is right in the crafted slot: its tag fits, under the key that is looked up.
+    // The crafted slot has a valid tag under the looked-up key; only its commitment is wrong.
     let (right, other) = (key(1), key(2));
     let associated = context().encode(FORMAT);
     let content = Secret::new([5; 32]);
@@ -209,7 +209,7 @@ fn what_cannot_be_sealed_is_named() {
     assert!(Sealer::start(Arc::new(Steps::dried())).is_err());
 }
 
-/// Sealer and counter of a one-slot frame: together with the data key, the nonce.
+/// Returns the salt and counter of a one-slot frame, which must be unique per data key.
 fn nonce_of(frame: &[u8]) -> Vec<u8> {
     frame[HEAD_BYTES + KeyId::LEN_BYTES..][..SEALER_BYTES + COUNTER_BYTES].to_vec()
 }
@@ -221,7 +221,7 @@ fn no_nonce_comes_twice_even_after_restarts() {
     let original = key(1);
     let mut nonces = BTreeSet::new();
     for start in 0..STARTS {
-        // A restart unwraps the same data key again; only chance is new.
+        // A restart uses the same data key with new randomness.
         let (sealer, keys) = (sealer(start as u64), [again(&original)]);
         for _ in 0..SEALS / STARTS {
             let frame = sealer.seal(b"", &context(), &keys).unwrap();

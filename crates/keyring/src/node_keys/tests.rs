@@ -1,4 +1,4 @@
-//! The `keys` file: made once, replaced at once, refused when altered.
+//! Tests creating, atomically replacing and verifying the `keys` file.
 
 use std::sync::Arc;
 

@@ -1,7 +1,7 @@
-//! The provider without a service: a key file outside the data folder, readable by its owner alone.
+//! The local key provider: an owner-only key file outside the data folder.
 //!
-//! The file is one line: `bascule-key-1`, the key as 64 hex digits, and 32 hex digits derived from the key, which are
-//! both its check and its public id.
+//! The file is one line: `bascule-key-1`, the key as 64 hex digits, and 32 hex digits derived from the key that serve
+//! as its checksum and public id.
 
 use std::fmt;
 use std::fs::{self, File, OpenOptions};
@@ -23,7 +23,7 @@ const HEAD: &[u8; 14] = b"bascule-key-1 ";
 const KEY_DIGITS: usize = 2 * Secret::LEN_BYTES;
 const ID_BYTES: usize = 16;
 const FILE_BYTES: usize = HEAD.len() + KEY_DIGITS + 1 + 2 * ID_BYTES + 1;
-/// The most that a key file may allow.
+/// The most permissive mode allowed for a key file.
 const MODE: u32 = 0o600;
 const PERMISSION_BITS: u32 = 0o7777;
 
@@ -40,7 +40,7 @@ pub struct Local {
 }
 
 impl Local {
-    /// Takes a key that is not, or not yet, in a file.
+    /// Creates a provider from a key in memory.
     #[must_use]
     pub fn new(secret: Secret, entropy: Arc<dyn Entropy>) -> Self {
         let id = id_of(&secret);
@@ -50,11 +50,11 @@ impl Local {
     /// Reads the key file at `path`, which may be a link.
     ///
     /// # Errors
-    /// [`Error::KeyInsideData`], [`Error::KeyFileOpen`], [`Error::NotAKeyFile`], [`Error::Io`].
+    /// Fails with [`Error::KeyInsideData`], [`Error::KeyFileOpen`], [`Error::NotAKeyFile`] or [`Error::Io`].
     pub fn load(path: &Path, data_folder: &Path, entropy: Arc<dyn Entropy>) -> Result<Self, Error> {
         let real = canonical(path)?;
         refuse_inside(&real, data_folder)?;
-        // Checks and reading go through one handle, so that nothing is swapped in between.
+        // Check and read through one handle so that the file cannot be swapped in between.
         let mut file = File::open(&real).map_err(io_at(path))?;
         let facts = file.metadata().map_err(io_at(path))?;
         if !facts.is_file() {
@@ -74,7 +74,7 @@ impl Local {
     /// Writes `secret` to a new file of mode 0600 and syncs file and folder. It never replaces a file.
     ///
     /// # Errors
-    /// [`Error::KeyInsideData`]; [`Error::Io`], also if the file is there already.
+    /// Fails if the path is inside the data folder, already exists, or cannot be written.
     pub fn create(path: &Path, data_folder: &Path, secret: Secret, entropy: Arc<dyn Entropy>) -> Result<Self, Error> {
         let folder = parent(path);
         refuse_inside(&canonical(folder)?, data_folder)?;
@@ -149,7 +149,7 @@ impl fmt::Debug for Local {
     }
 }
 
-/// The folder that a file stands in; a bare name stands in the current one.
+/// Returns a file's directory, or `.` for a bare file name.
 pub(crate) fn parent(path: &Path) -> &Path {
     match path.parent() {
         Some(folder) if !folder.as_os_str().is_empty() => folder,
@@ -157,12 +157,12 @@ pub(crate) fn parent(path: &Path) -> &Path {
     }
 }
 
-/// Makes the file with mode 0600, fails if it is there, and takes it away again if it could not be written whole.
+/// Creates a file with mode 0600, failing if it exists. Removes the file if the write fails.
 pub(crate) fn write_new(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let mut file = OpenOptions::new().write(true).create_new(true).mode(MODE).open(path)?;
     let written = file.write_all(bytes).and_then(|()| file.sync_all());
     if written.is_err() {
-        // Half a key file would refuse every later start; its own failure changes nothing.
+        // A partial key file would block every later start. The write error takes precedence over a failed removal.
         let _ = fs::remove_file(path);
     }
     written
@@ -177,7 +177,7 @@ pub(crate) fn io_at(path: &Path) -> impl FnOnce(io::Error) -> Error + use<> {
     move |source| Error::Io { path, source }
 }
 
-/// Reads until the buffer is full or the file ends; the buffer is the caller's to wipe, and none is made here.
+/// Reads until the buffer is full or the file ends. Makes no copies, so the caller only needs to zero `buffer`.
 pub(crate) fn read_up_to(file: &mut File, buffer: &mut [u8]) -> io::Result<usize> {
     let mut length = 0;
     while length < buffer.len() {
@@ -208,10 +208,10 @@ fn id_of(secret: &Secret) -> [u8; ID_BYTES] {
 }
 
 fn render(secret: &Secret) -> Zeroizing<Vec<u8>> {
-    // Reserved whole: a vector that grew would leave a copy of the key behind.
+    // Reserve the full size, because a reallocation would leave a copy of the key in memory.
     let mut text = Zeroizing::new(Vec::with_capacity(FILE_BYTES));
     let mut digits = Zeroizing::new([0; KEY_DIGITS]);
-    // 32 bytes are 64 digits, so this cannot fail; zeros in their place would be refused at load.
+    // Cannot fail, because 32 bytes are exactly 64 digits. An unfilled buffer would be rejected on load.
     let _ = hex::encode_to_slice(secret.expose(), &mut digits[..]);
     text.extend_from_slice(HEAD);
     text.extend_from_slice(&digits[..]);

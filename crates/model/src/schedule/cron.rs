@@ -1,4 +1,4 @@
-//! `cron(…)` with the service's six fields: minutes, hours, day of month, month, day of week, year.
+//! Cron expressions with EventBridge's six fields: minutes, hours, day of month, month, day of week, year.
 
 use jiff::civil::{Date, Weekday};
 use jiff::tz::TimeZone;
@@ -19,7 +19,7 @@ const WEEKDAYS: Range =
     Range { name: "day-of-week", least: 1, most: 7, names: &["SUN", "MON", "TUE", "WED", "THU", "FRI", "SAT"] };
 const YEARS: Range = Range { name: "year", least: 1970, most: 2199, names: &[] };
 
-/// Times of a calendar, in UTC, to the minute.
+/// A parsed cron expression, in UTC with one-minute resolution.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Cron {
     minutes: Set,
@@ -29,16 +29,16 @@ pub struct Cron {
     years: Set,
 }
 
-/// Which days of a month: by either of the two fields, the other is `?`.
+/// The matching days, from whichever of day-of-month and day-of-week is not `?`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Days {
     /// Days of the month.
     OfMonth(Set),
-    /// `L`.
+    /// `L`: the last day of the month.
     Last,
-    /// `LW`: the last from Monday to Friday.
+    /// `LW`: the last weekday (Monday to Friday) of the month.
     LastWorking,
-    /// `3W`: the day from Monday to Friday that is nearest to the third, in the same month.
+    /// `3W`: the weekday nearest to the 3rd, within the same month.
     NearestWorking(i8),
     /// Days of the week, Sunday first.
     OfWeek(Set),
@@ -52,10 +52,10 @@ impl Cron {
     pub(super) fn parse(text: &str) -> Result<Self, String> {
         let fields: Vec<&str> = text.split_whitespace().collect();
         let [minutes, hours, day, month, weekday, year] = fields.as_slice() else {
-            return Err(format!("a cron expression has six fields, and this one {}", fields.len()));
+            return Err(format!("a cron expression needs six fields, but this one has {}", fields.len()));
         };
         let days = match (*day, *weekday) {
-            ("?", "?") => return Err("one of day-of-month and day-of-week must say which days".to_owned()),
+            ("?", "?") => return Err("day-of-month and day-of-week cannot both be `?`".to_owned()),
             (day, "?") => of_month(day)?,
             ("?", weekday) => of_week(weekday)?,
             _ => return Err("one of day-of-month and day-of-week must be `?`".to_owned()),
@@ -75,7 +75,7 @@ impl Cron {
         let year_of = |date: Date| u16::try_from(date.year()).ok();
         let (mut year, mut month, mut day) = (year_of(start.date())?, start.month(), start.day());
         let (hour, minute) = (clock(start.hour())?, clock(start.minute())?);
-        // The rest of the first day; from then on whole days.
+        // Search the rest of the first day, then whole days.
         if self.is_due_on(start.date()) {
             let (hours, minutes) = (&self.hours, &self.minutes);
             let later = |from| Some((hours.first_from(from)?, minutes.first_from(0)?));
@@ -130,7 +130,7 @@ impl Days {
     }
 }
 
-/// Whether a day is the one from Monday to Friday nearest to the day `to` of its month, without leaving the month.
+/// Whether `date` is the weekday nearest to day `to`, within the same month.
 fn is_nearest_working(date: Date, to: i8) -> bool {
     let Ok(asked) = Date::new(date.year(), date.month(), to) else {
         return false;
@@ -164,7 +164,7 @@ fn of_week(text: &str) -> Result<Days, String> {
     if let Some((day, nth)) = text.split_once('#') {
         let nth = match nth {
             "1" | "2" | "3" | "4" | "5" => small(u16::from(nth.as_bytes()[0] - b'0')),
-            other => return Err(format!("`#{other}` is none of the first to fifth weeks")),
+            other => return Err(format!("`#{other}` is invalid: the week must be 1 to 5")),
         };
         return WEEKDAYS.value(day).map(|day| Days::NthOfWeek(day, nth));
     }

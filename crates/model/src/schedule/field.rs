@@ -1,6 +1,6 @@
 //! One field of a cron expression as a set of numbers: lists, ranges, steps and names.
 
-/// A field's name, its least and greatest value, and names of values, the first for `named_from`.
+/// A cron field's name, value range and value names. The first name stands for the lowest value.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Range {
     pub(super) name: &'static str,
@@ -9,7 +9,7 @@ pub(super) struct Range {
     pub(super) names: &'static [&'static str],
 }
 
-/// Which values of a range a field has.
+/// The set of values that a field matches.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Set {
     least: u16,
@@ -21,7 +21,7 @@ impl Set {
         value.checked_sub(self.least).and_then(|at| self.bits.get(usize::from(at))).copied().unwrap_or(false)
     }
 
-    /// The least value of the set that is `from` or more.
+    /// Returns the smallest value that is at least `from`.
     pub(super) fn first_from(&self, from: u16) -> Option<u16> {
         let most = self.least + u16::try_from(self.bits.len()).unwrap_or(u16::MAX) - 1;
         (from.max(self.least)..=most).find(|value| self.has(*value))
@@ -29,17 +29,17 @@ impl Set {
 }
 
 impl Range {
-    /// A value by number or name.
+    /// Parses a value given as a number or a name.
     pub(super) fn value(&self, text: &str) -> Result<u16, String> {
         let named = self.names.iter().zip(self.least..).find(|(name, _)| name.eq_ignore_ascii_case(text));
         let digits = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
         let number = named.map(|(_, value)| value).or_else(|| text.parse().ok().filter(|_| digits));
         number
             .filter(|value| (self.least..=self.most).contains(value))
-            .ok_or_else(|| format!("`{text}` is no value of {}, which are {} to {}", self.name, self.least, self.most))
+            .ok_or_else(|| format!("`{text}` is not valid for {}: expected {} to {}", self.name, self.least, self.most))
     }
 
-    /// The values of `a,b-c,d/e,*`.
+    /// Parses a list such as `a,b-c,d/e,*`.
     pub(super) fn set(&self, text: &str) -> Result<Set, String> {
         let mut set = Set { least: self.least, bits: vec![false; usize::from(self.most - self.least) + 1] };
         for item in text.split(',') {
@@ -55,7 +55,7 @@ impl Range {
                 None => (self.value(span)?, self.value(span)?),
             };
             if from > to {
-                return Err(format!("`{span}` of {} ends before it begins", self.name));
+                return Err(format!("the range `{span}` for {} ends before it begins", self.name));
             }
             for value in (from..=to).step_by(usize::from(step.unwrap_or(1))) {
                 if let Some(bit) = set.bits.get_mut(usize::from(value - self.least)) {
@@ -69,6 +69,6 @@ impl Range {
     fn step(&self, text: &str) -> Result<u16, String> {
         let digits = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
         let step = text.parse().ok().filter(|step| digits && *step > 0 && *step <= self.most);
-        step.ok_or_else(|| format!("`/{text}` is no step of {}", self.name))
+        step.ok_or_else(|| format!("`/{text}` is not a valid step for {}", self.name))
     }
 }

@@ -1,7 +1,7 @@
-//! Due times, row by row.
+//! Table tests of due times.
 //!
-//! Examples of <https://docs.aws.amazon.com/eventbridge/latest/userguide/eb-scheduled-rule-pattern.html>, and the borders of
-//! the calendar.
+//! Covers the examples in <https://docs.aws.amazon.com/eventbridge/latest/userguide/eb-scheduled-rule-pattern.html> and
+//! calendar edge cases.
 
 use super::*;
 
@@ -27,7 +27,7 @@ fn calendars_are_due() {
         ("cron(0 8 1 * ? *)", "2026-11-26T00:00", "2026-12-01T08:00"),
         ("cron(0/15 * * * ? *)", "2026-11-26T10:15", "2026-11-26T10:30"),
         ("cron(0/15 * * * ? *)", "2026-11-26T23:45", "2026-11-27T00:00"),
-        // The page: 1/10 is the 1st, 11th, 21st minute.
+        // According to the AWS guide, 1/10 means minutes 1, 11, 21 and so on.
         ("cron(1/10 * * * ? *)", "2026-11-26T10:51", "2026-11-26T11:01"),
         ("cron(0/5 8-17 ? * MON-FRI *)", "2026-11-27T17:55", "2026-11-30T08:00"),
         ("cron(0/30 20-2 ? * MON-FRI *)", "", ""),
@@ -36,7 +36,7 @@ fn calendars_are_due() {
         ("cron(0 0 L * ? *)", "2028-02-01T00:00", "2028-02-29T00:00"),
         ("cron(0 0 31 * ? *)", "2026-01-31T00:00", "2026-03-31T00:00"),
         ("cron(0 0 29 2 ? *)", "2026-01-01T00:00", "2028-02-29T00:00"),
-        // 2100 is no leap year.
+        // 2100 is not a leap year.
         ("cron(0 0 29 2 ? *)", "2096-02-29T00:00", "2104-02-29T00:00"),
         ("cron(0 0 30 2 ? *)", "2026-01-01T00:00", ""),
         // Working days: the 1st of August 2026 is a Saturday, the 31st of May 2026 a Sunday.
@@ -94,7 +94,7 @@ fn rates_are_due_from_their_anchor() {
 fn what_was_missed_is_the_last_due_time() {
     let cron = Schedule::parse("cron(0 9 ? * MON-FRI *)").unwrap();
     for (now, after, due) in [
-        // A weekend and two days away: of four times one.
+        // After several missed days, only the latest due time is returned.
         ("2026-11-26T08:59", "2026-11-20T09:00", Some("2026-11-25T09:00")),
         ("2026-11-26T09:00", "2026-11-20T09:00", Some("2026-11-26T09:00")),
         ("2026-11-22T12:00", "2026-11-20T09:00", None),
@@ -121,7 +121,7 @@ fn the_next_time_is_the_one_that_a_minute_by_minute_walk_finds() {
             let after = due;
             due = schedule.next_after(after, Millis(0)).unwrap();
             assert!(due > after);
-            // Asked from any minute between, the answer is the same.
+            // Starting from any minute in between gives the same result.
             let middle = Millis(after.0 + (due.0 - after.0) / 2 / MINUTE_MS * MINUTE_MS);
             assert!(middle == due || schedule.next_after(middle, Millis(0)) == Some(due), "{expression} {after} {due}");
         }
@@ -139,13 +139,13 @@ fn what_is_no_schedule_is_refused() {
         ("rate(1.5 hours)", "positive"),
         ("rate(1 minutes)", "singular"),
         ("rate(2 minute)", "plural"),
-        ("rate(5 seconds)", "unit is"),
+        ("rate(5 seconds)", "unit must be"),
         ("rate(99999999999 days)", "positive"),
         ("cron(* * * * *)", "six fields"),
         ("cron(* * * * * *)", "must be `?`"),
         ("cron(0 9 1 * MON *)", "must be `?`"),
-        ("cron(* * ? * ? *)", "must say which"),
-        ("cron(60 * * * ? *)", "`60` is no value of minutes, which are 0 to 59"),
+        ("cron(* * ? * ? *)", "cannot both be `?`"),
+        ("cron(60 * * * ? *)", "`60` is not valid for minutes: expected 0 to 59"),
         ("cron(* 24 * * ? *)", "hours"),
         ("cron(* * 0 * ? *)", "day-of-month"),
         ("cron(* * 32 * ? *)", "day-of-month"),
@@ -154,7 +154,7 @@ fn what_is_no_schedule_is_refused() {
         ("cron(* * ? * 0 *)", "day-of-week"),
         ("cron(* * * * ? 1969)", "year"),
         ("cron(* * * * ? 2200)", "year"),
-        ("cron(*/0 * * * ? *)", "no step"),
+        ("cron(*/0 * * * ? *)", "not a valid step"),
         ("cron(, * * * ? *)", "minutes"),
         ("cron(5-1 * * * ? *)", "ends before it begins"),
         ("cron(+5 * * * ? *)", "minutes"),

@@ -1,8 +1,8 @@
-//! What is refused for its cost, with the field, the figure and the limit; and that usual patterns pass.
+//! Tests that expensive patterns are rejected with the field, amount and limit, and that typical patterns pass.
 
 use crate::Pattern;
 
-/// `{"$or":[…]}` of so many alternatives, without its braces.
+/// Builds `"$or":[…]` with `count` alternatives.
 fn or(count: usize) -> String {
     let all: Vec<String> = (0..count).map(|at| format!("{{\"k\":[{at}]}}")).collect();
     format!("\"$or\":[{}]", all.join(","))
@@ -18,7 +18,7 @@ fn an_excess_names_the_field_the_figure_and_the_limit() {
     let rows = [
         (
             r#"{"detail":{"a":[{"wildcard":"*:*:*:*:*:event-bus/*"}]}}"#.to_owned(),
-            "`detail.a` has 5 stars in one wildcard that the same character follows, the limit is 4",
+            "`detail.a` has 5 stars followed by the same character in one wildcard, the limit is 4",
         ),
         (
             format!("{{{},\"p\":{{{}}},\"q\":{{{}}}}}", or(11), or(11), or(11)),
@@ -29,11 +29,11 @@ fn an_excess_names_the_field_the_figure_and_the_limit() {
                 "{{\"detail\":{{\"a\":[{{\"anything-but\":{{\"prefix\":[{}]}}}}]}}}}",
                 many(300, |at| format!("\"{at}\""))
             ),
-            "`detail.a` has 300 comparisons for one value in all combinations of `$or` together, the limit is 256",
+            "`detail.a` has 300 comparisons per value across all `$or` combinations, the limit is 256",
         ),
         (
             format!("{{\"p\":{{{}}},\"q\":{{{}}},\"detail\":{{{joined}}}}}", or(16), or(17)),
-            "`detail.a.x` has 273 comparisons for one value in all combinations of `$or` together, the limit is 256",
+            "`detail.a.x` has 273 comparisons per value across all `$or` combinations, the limit is 256",
         ),
     ];
     for (pattern, expected) in rows {
@@ -43,7 +43,7 @@ fn an_excess_names_the_field_the_figure_and_the_limit() {
     }
 }
 
-/// Each of them took between 10 and 100 MB.
+/// Without the limit, each of these patterns used 10 to 100 MB.
 #[test]
 fn memory_is_refused_before_it_is_taken() {
     let thousand = format!("\"p\":{{{}}},\"q\":{{{}}},\"r\":{{{}}}", or(10), or(10), or(10));
@@ -56,7 +56,7 @@ fn memory_is_refused_before_it_is_taken() {
         format!("{{{thousand},\"x\":[\"{}\"],{deep}}}", "x".repeat(2_000)),
     ] {
         let excess = Pattern::parse(&pattern).unwrap_err().excess().cloned().unwrap();
-        assert_eq!(excess.what, "bytes in all combinations of `$or` together", "{pattern}");
+        assert_eq!(excess.what, "bytes across all `$or` combinations", "{pattern}");
         assert!(excess.found > excess.limit, "{excess}");
     }
 }
@@ -70,7 +70,7 @@ fn usual_patterns_pass() {
         list(many(85, |at| format!("{{\"cidr\":\"10.0.{at}.0/24\"}}"))),
         list(many(200, |at| format!("\"10.0.0.{at}\""))),
         list(many(400, |at| format!("\"{at}\""))),
-        // A thousand combinations of fields that lie side by side.
+        // A thousand combinations of sibling fields.
         format!(
             "{{\"source\":[\"a\",\"b\"],\"detail-type\":[\"c\"],\"p\":{{{}}},\"q\":{{{}}},\"r\":{{{}}},\"detail\":{{\"a\":[1],\"b\":[2]}}}}",
             or(10),

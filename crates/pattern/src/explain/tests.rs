@@ -1,4 +1,4 @@
-//! Explanations as data, and that they agree with the evaluator: on our probes, on recorded cases, on generated ones.
+//! Tests explanations, and that they agree with the evaluator on our own, recorded and generated cases.
 
 use std::path::PathBuf;
 
@@ -46,18 +46,18 @@ fn the_first_field_that_fails_is_told() {
         (
             r#"{"a":{"x":[1],"y":[2]}}"#,
             r#"{"a":[{"x":1},{"y":2}]}"#,
-            "`a.y`: expected [2], found 2, in another array element than the fields before it",
+            "`a.y`: expected [2], found 2, but not in the same array element as the preceding fields",
         ),
         (
             r#"{"$or":[{"a":[1]},{"b":[2]}]}"#,
             r#"{"a":3}"#,
-            "none of the 2 alternatives held: `a`: expected [1], found 3; `b`: expected [2], found no value",
+            "none of the 2 alternatives matched: `a`: expected [1], found 3; `b`: expected [2], found no value",
         ),
-        // What stands beside `$or` fails in each alternative alike.
+        // A field outside `$or` fails the same way in every alternative.
         (
             r#"{"A":[0],"$or":[{"a":[1]},{"b":[2]}]}"#,
             r#"{"A":3}"#,
-            "none of the 2 alternatives held: `A`: expected [0], found 3",
+            "none of the 2 alternatives matched: `A`: expected [0], found 3",
         ),
     ];
     for (pattern, event, expected) in rows {
@@ -65,7 +65,7 @@ fn the_first_field_that_fails_is_told() {
     }
 }
 
-/// Whether explanation and evaluator say the same, and the field that is blamed is the one at fault.
+/// Checks that the explanation agrees with the evaluator and names the right field.
 fn agree(pattern: &str, event: &str) -> Result<(), String> {
     let (Ok(parsed), Ok(seen)) = (Pattern::parse(pattern), Event::parse(event)) else { return Ok(()) };
     let (matches, explained) = (parsed.matches(&seen), explain(&parsed, &seen));
@@ -74,7 +74,8 @@ fn agree(pattern: &str, event: &str) -> Result<(), String> {
         (Ok(false), Ok(Some(it))) if !it.mismatches.is_empty() && it.mismatches.len() <= it.alternatives_count => {
             Ok(())
         }
-        // The limit counts the work of the whole in one of them and of its parts in the other.
+        // The evaluator applies the limit to the whole pattern, the explanation to each part, so either may fail
+        // without the other.
         (Err(_), _) | (_, Err(_)) => Ok(()),
         (matches, explained) => Err(format!("{pattern} on {event}: {matches:?}, but {explained:?}")),
     }

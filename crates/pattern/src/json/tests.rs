@@ -1,4 +1,4 @@
-//! The reader beside serde_json: whatever the one reads of a text, the other reads too.
+//! Compares the tokenizer with serde_json.
 
 use serde::de::{Deserialize, Deserializer, Error, MapAccess, Visitor};
 use serde_json::value::RawValue;
@@ -75,7 +75,7 @@ fn read<'t>(value: &'t RawValue, out: &mut Vec<Token<'t>>) -> serde_json::Result
     Ok(())
 }
 
-/// Demands that both read an object at the beginning of a text alike, or both refuse it.
+/// Asserts that both parsers read the same object from the start of `text`, or both reject it.
 pub fn agree(text: &str) {
     if !text.starts_with('{') {
         return;

@@ -1,6 +1,6 @@
-//! The closed list of what is found in patterns.
+//! Codes and severities of lint findings.
 
-/// What a finding is about. Words never change; new ones may come.
+/// The kind of a finding. Existing codes never change, but new ones may be added.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Code {
     /// No event of a bus can match.
@@ -9,37 +9,37 @@ pub enum Code {
     MatchesEverything,
     /// No event has a value at that path.
     FieldImpossible,
-    /// The field is there, but never has that value.
+    /// The field exists, but never has that value.
     ValueImpossible,
-    /// A field stands more than once, and only the last condition on it counts.
+    /// A field appears more than once, and only its last condition applies.
     FieldReplaced,
     /// A condition that holds for every event.
     AlwaysTrue,
-    /// A list that takes every value.
+    /// A list that accepts every value.
     AnyValue,
-    /// A value that another of its list covers.
+    /// A value that is covered by another value in the same list.
     ValueCovered,
     /// An alternative of `$or` that another covers.
     AlternativeCovered,
-    /// An `anything-but` beside other values, of which one is enough.
+    /// An `anything-but` shares a list with other values, although only one entry has to match.
     AnythingButBeside,
-    /// What an `anything-but` does not say: of a field that is not there, and of arrays.
+    /// An `anything-but` may behave unexpectedly for missing fields and arrays.
     AnythingButPartial,
-    /// An operator's name as that of a field.
+    /// An operator name is used as a field name.
     OperatorAsField,
-    /// A condition on a field, and others on fields below it.
+    /// Conditions on both a field and fields nested in it.
     ValueAboveFields,
-    /// A star that stands for itself.
+    /// A `*` that is matched literally.
     StarLiteral,
     /// A source that only the cluster itself may use.
     SourceReserved,
-    /// A wildcard that no key leads to.
+    /// A wildcard that cannot be indexed.
     WildcardUnanchored,
-    /// An alternative that no key leads to.
+    /// An alternative that cannot be indexed.
     NothingSelective,
     /// Many alternatives.
     CombinationsMany,
-    /// More characters than a rule may have unless its quota was raised.
+    /// The pattern is longer than the default quota allows.
     PatternLong,
     /// A key appears twice in one object.
     KeyRepeated,
@@ -47,19 +47,19 @@ pub enum Code {
     TextIgnored,
 }
 
-/// How bad it is.
+/// The severity of a finding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Severity {
-    /// Something to know, or a guess.
+    /// Information, or a possible mistake.
     Hint,
-    /// Certain, and not what people mostly mean.
+    /// A definite finding that is usually a mistake.
     Warning,
-    /// Certain, and never what is meant.
+    /// A definite finding that is always a mistake.
     Error,
 }
 
 impl Code {
-    /// All of them.
+    /// All codes.
     pub const ALL: [Self; 21] = [
         Self::MatchesNothing,
         Self::MatchesEverything,
@@ -84,7 +84,7 @@ impl Code {
         Self::TextIgnored,
     ];
 
-    /// Its word, as programs read it.
+    /// Returns the machine-readable name.
     #[must_use]
     pub const fn word(self) -> &'static str {
         match self {
@@ -112,7 +112,7 @@ impl Code {
         }
     }
 
-    /// How bad it is.
+    /// Returns the severity of findings with this code.
     #[must_use]
     pub const fn severity(self) -> Severity {
         match self {
@@ -140,7 +140,7 @@ impl Code {
 }
 
 impl Severity {
-    /// Its word.
+    /// Returns the lower-case name.
     #[must_use]
     pub const fn word(self) -> &'static str {
         match self {

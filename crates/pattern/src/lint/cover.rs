@@ -1,14 +1,14 @@
-//! Matchers beside each other: whether one takes all that another takes, or nothing of it. Where that is not known, the answer is no.
+//! Decides whether one matcher covers another or is disjoint from it, returning false if unsure.
 
 use crate::ast::{Matcher, Range, Text};
 use crate::evaluate::takes;
 use crate::event::Value;
 use crate::wildcard;
 
-/// What stands between a star and an end.
+/// The empty piece before a leading star or after a trailing star.
 const NOTHING: &[u8] = &[];
 
-/// Whether `wide` takes every value that `narrow` takes, and absence if `narrow` does.
+/// Whether `wide` accepts everything that `narrow` accepts, including a missing field.
 pub fn covers(wide: &Matcher, narrow: &Matcher) -> bool {
     if let Some(value) = only(narrow) {
         return takes(wide, &value);
@@ -17,7 +17,7 @@ pub fn covers(wide: &Matcher, narrow: &Matcher) -> bool {
         _ if wide == narrow => true,
         (Matcher::Exists(false), _) | (_, Matcher::Exists(false)) => false,
         (Matcher::Exists(true), _) => true,
-        // An anything-but holds none of its own kind, so that this goes two calls deep.
+        // `anything-but` cannot be nested, so this recurses at most twice.
         (Matcher::AnythingBut(others), _) => others.iter().all(|other| are_apart(other, narrow)),
         (_, Matcher::Exists(true) | Matcher::AnythingBut(_)) => false,
         (Matcher::Numeric(wide), Matcher::Numeric(narrow)) => contains(wide, narrow),
@@ -27,7 +27,7 @@ pub fn covers(wide: &Matcher, narrow: &Matcher) -> bool {
     }
 }
 
-/// Whether no value is taken by both.
+/// Whether no value is accepted by both matchers.
 fn are_apart(one: &Matcher, other: &Matcher) -> bool {
     if let Some(value) = only(one) {
         return !takes(other, &value);
@@ -50,7 +50,7 @@ fn are_apart(one: &Matcher, other: &Matcher) -> bool {
     }
 }
 
-/// Whether a value of any kind is taken by one of them.
+/// Whether the matchers together accept every value of every type.
 pub fn take_every_value(matchers: &[Matcher]) -> bool {
     let beside = |at: usize, excepted: &Matcher| {
         matchers.iter().enumerate().any(|(place, matcher)| place != at && covers(matcher, excepted))
@@ -62,11 +62,11 @@ pub fn take_every_value(matchers: &[Matcher]) -> bool {
     })
 }
 
-/// Those that add nothing to the others, each with one that takes all that it takes. All can be left out at once.
+/// Returns each redundant item with an item that covers it. All redundant items can be removed together.
 pub fn covered<T: Copy>(all: &[T], covers: impl Fn(T, T) -> bool) -> Vec<(T, T)> {
     let (mut left, mut found) = (vec![true; all.len()], Vec::new());
-    // From the end, so that of two that take the same the first stays; and each by one that was not left out itself, for `covers` does
-    // not know all, so that three may each be covered by the next one.
+    // Go backwards to keep the first of two equivalent items. Only items still kept may cover another: `covers` is
+    // incomplete, so three items may cover each other in a cycle.
     for (at, narrow) in all.iter().enumerate().rev() {
         let mut others = all.iter().enumerate().filter(|(other, _)| *other != at && left[*other]);
         if let Some((_, wide)) = others.find(|(_, wide)| covers(**wide, *narrow)) {
@@ -78,7 +78,7 @@ pub fn covered<T: Copy>(all: &[T], covers: impl Fn(T, T) -> bool) -> Vec<(T, T)>
     found
 }
 
-/// Whether every text is taken, the empty one too.
+/// Whether the matcher accepts every string, including the empty one.
 pub fn takes_every_text(matcher: &Matcher) -> bool {
     match matcher {
         Matcher::Exists(exists) => *exists,
@@ -88,7 +88,7 @@ pub fn takes_every_text(matcher: &Matcher) -> bool {
     }
 }
 
-/// The value, if only one is taken.
+/// Returns the accepted value, if the matcher accepts exactly one.
 fn only(matcher: &Matcher) -> Option<Value> {
     Some(match matcher {
         Matcher::Null => Value::Null,
@@ -103,21 +103,21 @@ fn only(matcher: &Matcher) -> Option<Value> {
     })
 }
 
-/// Whether it takes texts and nothing else.
+/// Whether the matcher accepts only strings.
 pub fn is_of_texts(matcher: &Matcher) -> bool {
     matches!(matcher, Matcher::Address(_) | Matcher::Cidr(_)) || Form::of(matcher).is_some()
 }
 
-/// A matcher of texts as a wildcard.
+/// A string matcher expressed as a wildcard.
 pub struct Form<'m> {
-    /// What stands between the stars.
+    /// The literal pieces between the stars.
     pub pieces: Vec<&'m [u8]>,
-    /// Whether case is passed over.
+    /// Whether case is ignored.
     pub folded: bool,
 }
 
 impl<'m> Form<'m> {
-    /// The form of a matcher; none for other values and for addresses, which have many notations.
+    /// Converts a matcher. Returns `None` for non-strings and for addresses, which have many notations.
     pub fn of(matcher: &'m Matcher) -> Option<Self> {
         let (pieces, folded): (Vec<&'m [u8]>, _) = match matcher {
             Matcher::String(text) => (vec![&**text], false),
@@ -132,13 +132,14 @@ impl<'m> Form<'m> {
         Some(Self { pieces, folded })
     }
 
-    /// Whether no character has other forms than ASCII's two cases.
+    /// Whether ASCII case folding is enough to compare the pieces.
     pub fn is_plain(&self) -> bool {
         !self.folded || self.pieces.iter().all(|piece| piece.is_ascii())
     }
 }
 
-/// The pieces of two forms, in lower case if one of them passes over case; none where that does not tell what is taken.
+/// Returns the pieces of both forms, in lower case if either ignores case. Returns `None` if that needs non-ASCII case
+/// folding.
 fn alike(one: &Form<'_>, other: &Form<'_>) -> Option<(Vec<Text>, Vec<Text>)> {
     let folded = one.folded || other.folded;
     let pieces = |form: &Form<'_>| -> Vec<Text> {
@@ -148,7 +149,7 @@ fn alike(one: &Form<'_>, other: &Form<'_>) -> Option<(Vec<Text>, Vec<Text>)> {
     (one.is_plain() && other.is_plain()).then(|| (pieces(one), pieces(other)))
 }
 
-/// Whether every text of the form `narrow` is of the form `wide`.
+/// Whether every string that matches `narrow` also matches `wide`.
 fn includes(wide: &Matcher, narrow: &Matcher) -> bool {
     let (Some(wide), Some(narrow)) = (Form::of(wide), Form::of(narrow)) else { return false };
     if narrow.folded && !wide.folded {
@@ -159,7 +160,7 @@ fn includes(wide: &Matcher, narrow: &Matcher) -> bool {
         return wildcard::matches(&wide, whole);
     }
     let [first, inner @ .., last] = &wide[..] else { return false };
-    // The stars of `narrow` stand for anything, so that no piece of `wide` may reach over one.
+    // A star in `narrow` matches anything, so no piece of `wide` may span it.
     let mut left: Vec<&[u8]> = narrow.iter().map(|piece| &**piece).collect();
     let end = left.len() - 1;
     let (Some(begun), Some(ended)) = (left[0].strip_prefix(&**first), left[end].strip_suffix(&**last)) else {
@@ -183,7 +184,7 @@ fn place(text: &[u8], piece: &[u8]) -> Option<usize> {
     (0..=text.len().checked_sub(piece.len())?).find(|at| text[*at..].starts_with(piece))
 }
 
-/// Whether two forms begin or end differently.
+/// Whether the matchers have conflicting prefixes or suffixes.
 fn clash(one: &Matcher, other: &Matcher) -> bool {
     let (Some(one), Some(other)) = (Form::of(one), Form::of(other)) else { return false };
     let Some((one, other)) = alike(&one, &other) else { return false };

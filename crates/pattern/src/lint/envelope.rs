@@ -1,46 +1,46 @@
-//! What stands where in every event of a bus: the fields around the detail are always the same, and mostly one text each.
+//! The schema of the event envelope: the fixed fields around `detail`, most of which hold one string.
 //!
-//! Source: the user guide's page on event structure, and what PutEvents makes of an entry.
+//! Based on the user guide's page on event structure and on how PutEvents builds an event.
 
 use crate::ast::{Conjunction, Matcher, Text};
 use crate::lint::cover::{self, Form};
 
-/// What can stand at a path.
+/// The values that an event can have at a path.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Place {
-    /// One text, in each event.
+    /// Exactly one string.
     Text(Shape),
-    /// Any number of texts.
+    /// Any number of strings.
     Texts,
-    /// No value, whatever the event.
+    /// Never a leaf value.
     Nothing,
     /// Any values or none.
     Anything,
 }
 
-/// What a text is like.
+/// The format of a string field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Shape {
-    /// Any text.
+    /// Any string.
     Any,
-    /// Any text but the empty one.
+    /// Any non-empty string.
     Filled,
-    /// As long as this: `9` stands for a digit, `f` for a digit or a letter from `a` to `f`, all else for itself.
+    /// A fixed-length template: `9` is a digit, `f` is a lower-case hex digit, and other characters are literal.
     Like(&'static str),
 }
 
-/// How much of what can stand there a matcher takes.
+/// How many of the possible values a matcher accepts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Share {
     /// Nothing.
     None,
-    /// Some of it, or it is not known.
+    /// Some, or unknown.
     Some,
     /// All.
     All,
 }
 
-/// The fields of an event and what stands there.
+/// The envelope fields and their schemas.
 pub const FIELDS: [(&str, Place); 9] = [
     ("version", Place::Text(Shape::Like("0"))),
     ("id", Place::Text(Shape::Like("ffffffff-ffff-ffff-ffff-ffffffffffff"))),
@@ -50,14 +50,14 @@ pub const FIELDS: [(&str, Place); 9] = [
     ("time", Place::Text(Shape::Like("9999-99-99T99:99:99Z"))),
     ("region", Place::Text(Shape::Filled)),
     ("resources", Place::Texts),
-    // It is an object: values stand below it.
+    // `detail` is an object, so it has no leaf value of its own.
     (DETAIL, Place::Nothing),
 ];
-/// The field whose inside is the publisher's.
+/// The field whose content the publisher defines.
 pub const DETAIL: &str = "detail";
 
 impl Place {
-    /// What can stand at `path`.
+    /// Returns the schema of the field at `path`.
     pub fn of(path: &[Text]) -> Self {
         let [first, below @ ..] = path else { return Self::Nothing };
         match FIELDS.iter().find(|(name, _)| name.as_bytes() == &**first) {
@@ -86,11 +86,11 @@ impl Place {
         matchers.iter().map(move |matcher| self.of_matcher(matcher))
     }
 
-    /// How much of what can stand here `matcher` takes.
+    /// Returns how many of this field's possible values `matcher` accepts.
     pub fn of_matcher(self, matcher: &Matcher) -> Share {
         match (self, matcher) {
             (Self::Text(shape), matcher) => shape.share(matcher),
-            // It may have none.
+            // The list may be empty.
             (Self::Texts, Matcher::Exists(false)) => Share::Some,
             (Self::Texts, matcher) => Shape::Any.share(matcher),
             (Self::Nothing, Matcher::Exists(false)) => Share::All,
@@ -101,10 +101,10 @@ impl Place {
 }
 
 impl Shape {
-    /// How many of the texts `matcher` takes.
+    /// Returns how many strings of this format `matcher` accepts.
     fn share(self, matcher: &Matcher) -> Share {
         match matcher {
-            // What stands inside is none of these, so that this goes one call deep.
+            // `anything-but` cannot be nested, so this recurses only once.
             Matcher::AnythingBut(others) => {
                 let mut shares = others.iter().map(|other| self.share(other));
                 if shares.clone().any(|share| share == Share::All) {
@@ -121,12 +121,12 @@ impl Shape {
                 (Self::Any, _) | (Self::Filled, None) => Share::Some,
                 (Self::Filled, Some(form)) if matches!(form.pieces[..], [[]]) => Share::None,
                 (Self::Filled, Some(_)) => Share::Some,
-                // None of them is an address.
+                // No template describes an IP address.
                 (Self::Like(_), None) => Share::None,
                 (Self::Like(_), Some(form)) if !form.is_plain() => Share::Some,
                 (Self::Like(model), Some(form)) => match fits(model.as_bytes(), &form) {
                     false => Share::None,
-                    // There is one such text only.
+                    // The template describes exactly one string.
                     true if !model.contains(['9', 'f']) => Share::All,
                     true => Share::Some,
                 },
@@ -135,7 +135,8 @@ impl Shape {
     }
 }
 
-/// Whether some text like `model` is of a form: each piece is put at its first place, which is never worse than a later one.
+/// Whether any string described by the template `model` matches `form`. Takes the earliest position for each piece,
+/// which is never worse than a later one.
 fn fits(model: &[u8], form: &Form<'_>) -> bool {
     let stands = |at: usize, piece: &[u8]| {
         let models = model.get(at..at + piece.len());
@@ -168,7 +169,7 @@ fn is_like(model: u8, byte: u8, folded: bool) -> bool {
 /// Whether an alternative matches no event of a bus, some, or all.
 pub fn share(conjunction: &Conjunction) -> Share {
     let shares = || conjunction.iter().map(|(path, matchers)| Place::of(path).share(matchers));
-    // Two values of a detail may lie in different elements of an array, which do not go together.
+    // Two detail values may be in different elements of an array, and then do not match together.
     let inside = conjunction.keys().filter(|path| Place::of(path) == Place::Anything).count();
     if shares().any(|share| share == Share::None) {
         Share::None

@@ -1,4 +1,4 @@
-//! What is to say of one field and its list.
+//! Lint checks for a single field and its matchers.
 
 use crate::ast::{Matcher, Text};
 use crate::explain;
@@ -6,22 +6,22 @@ use crate::lint::envelope::{DETAIL, FIELDS, Place, Shape, Share};
 use crate::lint::{Code, Findings, cover};
 use crate::parse::{OR, RESERVED};
 
-/// Sources that PutEvents refuses begin so.
+/// Source prefixes that PutEvents rejects.
 const SOURCES_RESERVED: [&[u8]; 2] = [b"aws.", b"bascule."];
 
-/// Whether a matcher picks events out: few enough have what it takes that it is worth to look for it first.
+/// Whether a matcher accepts few enough events to be useful as an index key.
 pub fn is_selective(matcher: &Matcher) -> bool {
     !matches!(matcher, Matcher::Exists(_) | Matcher::AnythingBut(_)) && !cover::takes_every_text(matcher)
 }
 
-/// Looks at a field.
+/// Runs all checks on one field.
 pub fn look(path: &[Text], matchers: &[Matcher], findings: &mut Findings) {
     let place = Place::of(path);
     let share = place.share(matchers);
     if place == Place::Nothing {
         match share {
             Share::All => {
-                let message = "no event has a value here, so that this holds for all of them; leave it out";
+                let message = "no event has a value at this path, so the condition is always true; remove it";
                 findings.add(Code::AlwaysTrue, path, message);
             }
             _ => findings.add(Code::FieldImpossible, path, nothing_there(path)),
@@ -33,13 +33,13 @@ pub fn look(path: &[Text], matchers: &[Matcher], findings: &mut Findings) {
     }
     match share {
         Share::None => return,
-        Share::All => findings.add(Code::AlwaysTrue, path, "this holds for every event; leave it out"),
+        Share::All => findings.add(Code::AlwaysTrue, path, "this condition is true for every event; remove it"),
         Share::Some => list(path, matchers, findings),
     }
     hints(path, place, matchers, findings);
 }
 
-/// What the values of a list are to each other.
+/// Reports list entries that overlap each other.
 fn list(path: &[Text], matchers: &[Matcher], findings: &mut Findings) {
     let but = matchers.iter().find(|matcher| matches!(matcher, Matcher::AnythingBut(_)));
     let others = matchers.iter().filter(|matcher| **matcher != Matcher::Exists(false)).count();
@@ -48,9 +48,10 @@ fn list(path: &[Text], matchers: &[Matcher], findings: &mut Findings) {
         _ if cover::take_every_value(matchers) => {
             let message = match but {
                 Some(_) => {
-                    "one value of a list is enough, and together these take every value; put all that is unwanted into one `anything-but`"
+                    "only one list entry has to match, so together these entries match every value; put all \
+                     excluded values in a single `anything-but`"
                 }
-                None => "`{\"exists\":true}` takes every value; leave the others out",
+                None => "`{\"exists\":true}` matches every value; remove the other entries",
             };
             findings.add(Code::AnyValue, path, message);
             return;
@@ -58,8 +59,8 @@ fn list(path: &[Text], matchers: &[Matcher], findings: &mut Findings) {
         Some(but) => {
             let but = explain::matcher(but);
             let message = format!(
-                "one value of a list is enough, and `{but}` takes nearly every value; leave the others out, or put all that is \
-                 unwanted into one `anything-but`"
+                "only one list entry has to match, and `{but}` matches almost every value; remove the other \
+                 entries, or put all excluded values in a single `anything-but`"
             );
             findings.add(Code::AnythingButBeside, path, message);
             return;
@@ -70,27 +71,30 @@ fn list(path: &[Text], matchers: &[Matcher], findings: &mut Findings) {
     for (narrow, wide) in cover::covered(&matchers, cover::covers) {
         let (narrow, wide) = (explain::matcher(narrow), explain::matcher(wide));
         let message = match narrow == wide {
-            true => format!("`{narrow}` stands twice; leave one out"),
-            false => format!("`{wide}` takes all that `{narrow}` takes; leave that out"),
+            true => format!("`{narrow}` is listed twice; remove one"),
+            false => format!("`{narrow}` is already covered by `{wide}`; remove the covered entry"),
         };
         findings.add(Code::ValueCovered, path, message);
     }
 }
 
-/// What may be meant otherwise, or cost more than it must.
+/// Reports possible mistakes and needlessly expensive conditions.
 fn hints(path: &[Text], place: Place, matchers: &[Matcher], findings: &mut Findings) {
     if let Some(name) = operator(path) {
-        let message =
-            format!("`{name}` is a field here, and not the operator, which stands in a list: `[{{\"{name}\":…}}]`");
+        let message = format!(
+            "`{name}` is treated as a field name here; to use the operator, put it in a list: \
+                 `[{{\"{name}\":…}}]`"
+        );
         findings.add(Code::OperatorAsField, path, message);
     }
     if let [Matcher::AnythingBut(_)] = matchers {
-        let arrays = "of an array, one value that is none of those is enough";
+        let arrays = "an array matches if at least one of its values is not excluded";
         let message = match place {
             Place::Anything => Some(format!(
-                "an event without this field does not match: if it is to, add `{{\"exists\":false}}` to the list; {arrays}"
+                "events without this field do not match unless you add `{{\"exists\":false}}` to the list; \
+                 {arrays}"
             )),
-            Place::Texts => Some(format!("{arrays}, and an event without any does not match")),
+            Place::Texts => Some(format!("{arrays}, and an empty array does not match")),
             _ => None,
         };
         message.into_iter().for_each(|message| findings.add(Code::AnythingButPartial, path, message));
@@ -100,14 +104,14 @@ fn hints(path: &[Text], place: Place, matchers: &[Matcher], findings: &mut Findi
         if let Matcher::String(text) | Matcher::Prefix(text) | Matcher::Suffix(text) = matcher {
             if text.contains(&b'*') {
                 let message = format!(
-                    "the star in `{}` stands for itself; for anything it stands in `{{\"wildcard\":…}}`",
+                    "the `*` in `{}` is matched literally; use `{{\"wildcard\":…}}` to match any text",
                     spelled()
                 );
                 findings.add(Code::StarLiteral, path, message);
             }
             if path == [Text::from(*b"source")] && SOURCES_RESERVED.iter().any(|first| text.starts_with(first)) {
-                let message = "PutEvents refuses sources that begin with `aws.` or `bascule.`, so that only the cluster itself could \
-                    send such an event; name a source of yours";
+                let message = "PutEvents rejects sources that start with `aws.` or `bascule.`, so only the cluster itself \
+                     could send such an event; use one of your own sources";
                 findings.add(Code::SourceReserved, path, message);
             }
         }
@@ -118,7 +122,8 @@ fn hints(path: &[Text], place: Place, matchers: &[Matcher], findings: &mut Findi
             && !inner.is_empty()
         {
             let message = format!(
-                "`{}` has a star at both ends, so that each value is searched through; a first or last part makes it cheap",
+                "`{}` starts and ends with `*`, so every value must be searched; add a fixed prefix or suffix \
+                 to make it faster",
                 spelled()
             );
             findings.add(Code::WildcardUnanchored, path, message);
@@ -126,60 +131,63 @@ fn hints(path: &[Text], place: Place, matchers: &[Matcher], findings: &mut Findi
     }
 }
 
-/// The operator whose name a field has.
+/// Returns the operator that has the same name as the field, if any.
 fn operator(path: &[Text]) -> Option<&'static str> {
     let [_, .., last] = path else { return None };
     let known = RESERVED.into_iter().chain([OR]).find(|name| *name == &**last)?;
     std::str::from_utf8(known).ok()
 }
 
-/// Why there is no value at a path, and where it may be.
+/// Explains why no event has a value at `path`, and suggests a correction.
 fn nothing_there(path: &[Text]) -> String {
     let name = |key: &Text| String::from_utf8_lossy(key).into_owned();
     let (Some(first), below) = (path.first().map(name), path.len() > 1) else { return String::new() };
     let is_known = FIELDS.iter().any(|(known, _)| *known == first);
     match operator(path) {
         _ if first == "$or" => {
-            "`$or` is a field here: it makes alternatives only with a list of at least two objects".to_owned()
+            "`$or` is treated as a field name here; to use the operator, give it a list of at least two objects"
+                .to_owned()
         }
         Some(name) if is_known => format!(
-            "`{first}` has no fields, and `{name}` would be one: the operator stands in a list, as in `\"{first}\":[{{\"{name}\":…}}]`"
+            "`{name}` is treated as a field name here, but `{first}` has no fields; to use the operator, put \
+             it in a list: `\"{first}\":[{{\"{name}\":…}}]`"
         ),
         _ if first == DETAIL => {
-            "`detail` is an object, and conditions are about values: name a field below it".to_owned()
+            "`detail` is an object, but conditions apply only to leaf values; name a field inside `detail`".to_owned()
         }
         _ if is_known && below => {
-            format!("`{first}` has no fields, so that this never holds; put its list at `{first}` itself")
+            format!("`{first}` has no fields, so this condition never matches; put the list directly under `{first}`")
         }
         _ => match FIELDS.iter().find(|(known, _)| plain(known) == plain(&first)) {
             Some((known, _)) => {
-                format!("no event has a field `{first}`, so that this never holds; it is called `{known}`")
+                format!("events have no field `{first}`, so this condition never matches; use `{known}`")
             }
             None => format!(
-                "no event has a field `{first}`, so that this never holds; what the publisher sends stands below `detail`"
+                "events have no top-level field `{first}`, so this condition never matches; put the \
+                 publisher's own fields under `detail`"
             ),
         },
     }
 }
 
-/// A name without what people mistake in it.
+/// Normalizes case, punctuation and a plural `s`, to recognize misspelled names.
 fn plain(name: &str) -> String {
     let letters = name.chars().filter(char::is_ascii_alphanumeric);
     letters.collect::<String>().to_ascii_lowercase().trim_end_matches('s').to_owned()
 }
 
-/// Why a value is never at a path that has others.
+/// Explains why an existing field never has a value that `matcher` accepts.
 fn never_there(path: &[Text], place: Place, matcher: &Matcher) -> String {
     let (name, spelled) = (explain::joined(path), explain::matcher(matcher));
     let is = match place {
         Place::Text(Shape::Like(model)) if !model.contains(['9', 'f']) => format!("is always \"{model}\""),
         Place::Text(Shape::Like(model)) => match &name[..] {
-            "account" => "is a text of 12 digits".to_owned(),
-            "time" => "is a text such as \"2026-11-23T09:30:00Z\"".to_owned(),
-            _ => format!("is a text such as \"{}\"", model.replace('f', "7")),
+            "account" => "is a string of 12 digits".to_owned(),
+            "time" => "is a string such as \"2026-11-23T09:30:00Z\"".to_owned(),
+            _ => format!("is a string such as \"{}\"", model.replace('f', "7")),
         },
-        Place::Texts => "holds texts only".to_owned(),
-        _ => "is a text, and never empty".to_owned(),
+        Place::Texts => "contains only strings".to_owned(),
+        _ => "is always a non-empty string".to_owned(),
     };
-    format!("`{spelled}` never holds: `{name}` {is}; correct it or leave it out")
+    format!("`{spelled}` never matches, because `{name}` {is}; correct or remove it")
 }

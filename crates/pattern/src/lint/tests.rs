@@ -1,4 +1,4 @@
-//! What is found, as data; and that whatever is called certain is so, of drawn patterns and events.
+//! Tests the lint findings, and verifies errors and warnings against random patterns and events.
 
 use std::collections::BTreeSet;
 
@@ -19,7 +19,7 @@ fn what_people_get_wrong_is_found() {
     let rows: [(&str, &[&str]); 42] = [
         (r#"{"source":["shop"],"detail-type":["Order"],"detail":{"state":["paid",{"prefix":"re"}]}}"#, &[]),
         (r#"{"source":["shop"],"detail":{"a":[{"exists":false}],"b":["x",{"exists":false}]}}"#, &[]),
-        // Never.
+        // Conditions that never match.
         (r#"{"eventName":["x"]}"#, &["MATCHES_NOTHING", "FIELD_IMPOSSIBLE eventName"]),
         (r#"{"detailType":["x"],"source":["s"]}"#, &["MATCHES_NOTHING", "FIELD_IMPOSSIBLE detailType"]),
         (r#"{"detail-type":{"state":["x"]}}"#, &["MATCHES_NOTHING", "FIELD_IMPOSSIBLE detail-type.state"]),
@@ -38,13 +38,13 @@ fn what_people_get_wrong_is_found() {
         (r#"{"id":[{"suffix":{"equals-ignore-case":"FF"}}]}"#, &[]),
         (r#"{"resources":[1,"a"]}"#, &["VALUE_IMPOSSIBLE resources"]),
         (r#"{"source":[{"exists":false}]}"#, &["MATCHES_NOTHING", "VALUE_IMPOSSIBLE source"]),
-        // Always.
+        // Conditions that always match.
         (r#"{"source":[{"prefix":""}]}"#, &["MATCHES_EVERYTHING"]),
         (r#"{"source":["shop"],"version":["0"]}"#, &["ALWAYS_TRUE version"]),
         (r#"{"source":["shop"],"x":[{"exists":false}]}"#, &["ALWAYS_TRUE x"]),
         (r#"{"source":["shop"],"detail":{"a":[{"anything-but":"x"},{"anything-but":"y"}]}}"#, &["ANY_VALUE detail.a"]),
         (r#"{"source":["shop"],"detail":{"a":["x",{"exists":true}]}}"#, &["ANY_VALUE detail.a"]),
-        // Twice.
+        // Redundant conditions.
         (r#"{"detail":{"a":["ab",{"prefix":"a"}]}}"#, &["VALUE_COVERED detail.a"]),
         (
             r#"{"detail":{"a":["10.0.0.1",{"cidr":"10.0.0.0/8"},{"cidr":"10.1.0.0/16"}]}}"#,
@@ -57,17 +57,17 @@ fn what_people_get_wrong_is_found() {
         ),
         (r#"{"source":["a"],"$or":[{"source":["b"]},{"detail":{"a":["x"]}}]}"#, &["FIELD_REPLACED source"]),
         (r#"{"source":["a"],"source":["b"]}"#, &["FIELD_REPLACED source"]),
-        // Anything but.
+        // Pitfalls of `anything-but`.
         (r#"{"source":["a"],"detail":{"a":["x",{"anything-but":"y"}]}}"#, &["ANYTHING_BUT_BESIDE detail.a"]),
         (r#"{"source":["a"],"detail":{"a":[{"anything-but":"y"}]}}"#, &["ANYTHING_BUT_PARTIAL detail.a"]),
         (r#"{"source":["a"],"resources":[{"anything-but":"y"}]}"#, &["ANYTHING_BUT_PARTIAL resources"]),
         (r#"{"source":["a"],"detail":{"a":[{"anything-but":"y"},{"exists":false}]}}"#, &[]),
-        // Guesses.
+        // Possible mistakes.
         (r#"{"detail":{"a":{"prefix":["x"]}}}"#, &["OPERATOR_AS_FIELD detail.a.prefix"]),
         (r#"{"detail":{"a":[{"exists":false}],"a.b":["x"]}}"#, &["VALUE_ABOVE_FIELDS detail.a"]),
         (r#"{"detail":{"a":["x*"]}}"#, &["STAR_LITERAL detail.a"]),
         (r#"{"source":["aws.s3"]}"#, &["SOURCE_RESERVED source"]),
-        // Cost.
+        // Expensive patterns.
         (r#"{"detail":{"a":[{"wildcard":"*x*"}]}}"#, &["WILDCARD_UNANCHORED detail.a"]),
         (r#"{"detail":{"a":[{"exists":true}]}}"#, &["NOTHING_SELECTIVE"]),
         (
@@ -105,15 +105,16 @@ fn sentences_say_what_to_do() {
     let rows = [
         (
             r#"{"detail_type":["x"]}"#,
-            "no event has a field `detail_type`, so that this never holds; it is called `detail-type`",
+            "events have no field `detail_type`, so this condition never matches; use `detail-type`",
         ),
         (
             r#"{"account":["1234"]}"#,
-            "`\"1234\"` never holds: `account` is a text of 12 digits; correct it or leave it out",
+            "`\"1234\"` never matches, because `account` is a string of 12 digits; correct or remove it",
         ),
         (
             r#"{"source":{"anything-but":["x"]}}"#,
-            "`source` has no fields, and `anything-but` would be one: the operator stands in a list, as in `\"source\":[{\"anything-but\":…}]`",
+            "`anything-but` is treated as a field name here, but `source` has no fields; to use the operator, \
+             put it in a list: `\"source\":[{\"anything-but\":…}]`",
         ),
     ];
     for (pattern, expected) in rows {
@@ -139,7 +140,7 @@ const TEXTS: [&str; 13] = [
     "é",
 ];
 
-/// Texts of which many begin, end or are alike.
+/// Generates strings that are often equal or share a prefix or suffix.
 fn text() -> impl Strategy<Value = String> {
     prop_oneof![3 => "[abB]{0,3}", 1 => prop::sample::select(&TEXTS[..]).prop_map(str::to_owned)]
 }
@@ -212,7 +213,7 @@ fn pattern() -> impl Strategy<Value = Json> {
     prop_oneof![fields(3), or]
 }
 
-/// An event as a bus has it.
+/// Generates an event with a valid envelope.
 fn event() -> impl Strategy<Value = Json> {
     let inner = scalar().prop_recursive(3, 12, 3, |inner| {
         prop_oneof![
@@ -239,7 +240,7 @@ fn of(path: &Path, matchers: &[Matcher]) -> Pattern {
     Pattern { alternatives: vec![Conjunction::from([(path.clone(), matchers.to_vec())])] }
 }
 
-/// Whatever the findings call certain of this pattern, held against one event.
+/// Checks the pattern's definite findings against one event.
 fn held(text: &str, event: &Event) -> Result<(), String> {
     let Ok(pattern) = Pattern::parse(text) else { return Ok(()) };
     let matches = |pattern: &Pattern| pattern.matches(event).unwrap();
@@ -272,7 +273,7 @@ fn held(text: &str, event: &Event) -> Result<(), String> {
                 .into_iter()
                 .map(|(narrow, _)| narrow.clone())
                 .collect();
-            // Of equal ones the first stays.
+            // Keep the first of several equal matchers.
             for narrow in covered {
                 if let Some(at) = matchers.iter().rposition(|matcher| *matcher == narrow) {
                     matchers.remove(at);

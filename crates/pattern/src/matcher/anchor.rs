@@ -1,4 +1,4 @@
-//! What a matcher can be found by: a key that each value which it takes has, too.
+//! Derives the index key of a matcher: a key shared by every value that the matcher accepts.
 
 use std::borrow::Cow;
 
@@ -13,31 +13,31 @@ pub enum Family {
     Exact,
     /// A string's first bytes.
     Prefix,
-    /// Its last bytes.
+    /// A string's last bytes.
     Suffix,
     /// A string in lower case.
     Folded,
     /// A string's first bytes in lower case.
     FoldedPrefix,
-    /// Its last bytes in lower case.
+    /// A string's last bytes in lower case.
     FoldedSuffix,
-    /// Its first and last bytes.
+    /// A string's first and last bytes.
     Ends,
-    /// Bytes anywhere inside.
+    /// A short substring at any position.
     Window,
-    /// A number's double.
+    /// A number as a double.
     Number,
-    /// A number's text, if no double says it.
+    /// The text of a number that no double represents.
     NumberText,
     /// An address.
     Address,
-    /// An address's first bits.
+    /// An IPv4 network prefix.
     Block4,
-    /// An address's first bits.
+    /// An IPv6 network prefix.
     Block6,
     /// A range of numbers, which is found by its bounds.
     Range,
-    /// Any value but some, which are found by their own keys.
+    /// `anything-but`. The excluded values have their own keys.
     Except,
     /// Any string.
     AnyString,
@@ -48,22 +48,22 @@ pub enum Family {
     Present,
 }
 
-/// A key, and whether a value that has it is always taken.
+/// An index key, and whether having the key guarantees that a value matches.
 #[derive(Debug, Clone)]
 pub struct Anchor<'p> {
     pub family: Family,
-    /// Length of the first part, or bits of a block.
+    /// Prefix length: in bytes, or in bits for a CIDR block.
     pub first: u8,
-    /// Length of the last part.
+    /// Suffix length in bytes.
     pub last: u8,
     pub bytes: Cow<'p, [u8]>,
     pub exact: bool,
     pub range: Option<Range>,
 }
 
-/// Longest first, last or inner part that a key is made of.
+/// Maximum length of a prefix, suffix or substring in a key.
 const PART_MAX_BYTES: usize = 32;
-/// Longest piece looked for anywhere in a string.
+/// Maximum length of a key that is searched at every position of a string.
 const WINDOW_MAX_BYTES: usize = 4;
 
 impl<'p> Anchor<'p> {
@@ -75,7 +75,7 @@ impl<'p> Anchor<'p> {
         Self { exact: false, ..self }
     }
 
-    /// The key of a matcher; none for one that takes absence.
+    /// Returns the key of a matcher, or `None` if it matches a missing field.
     pub fn of(matcher: &'p Matcher) -> Option<Self> {
         Some(match matcher {
             Matcher::Null => Self::plain(Family::Null, &[][..]),
@@ -135,7 +135,7 @@ impl<'p> Anchor<'p> {
                 |whole| Self::plain(Family::Exact, &**whole),
             );
         };
-        // Between two stars an empty piece says nothing.
+        // An empty piece between two stars adds no constraint.
         let simple = inner.iter().all(|piece| piece.is_empty());
         match (first.is_empty(), last.is_empty()) {
             (true, true) if simple => Self::plain(Family::AnyString, &[][..]),
@@ -150,7 +150,7 @@ impl<'p> Anchor<'p> {
         Self { exact: self.exact && exact, ..self }
     }
 
-    /// Few different lengths, so that few keys are looked for in a value.
+    /// Builds a key from a prefix and a suffix. Rounds their lengths down, so each value needs few lookups.
     fn ends(first: &[u8], last: &[u8]) -> Self {
         let round = |len: usize| 1 << len.min(8).ilog2();
         let (from, to) = (round(first.len()), round(last.len()));
@@ -164,7 +164,7 @@ impl<'p> Anchor<'p> {
         Self { first: len as u8, ..Self::plain(Family::Window, &longest[longest.len() - len..]).inexact() }
     }
 
-    /// The same key with shorter parts, which more values have.
+    /// Shortens the key, which makes it less selective.
     pub fn cut(mut self, first: u8, last: u8) -> Self {
         if (first, last) == (self.first, self.last) {
             return self;
@@ -184,7 +184,7 @@ impl<'p> Anchor<'p> {
                 };
             }
             Family::Block4 | Family::Block6 => {
-                // What is in the key has lost its last bits already.
+                // The key's host bits have already been shifted out.
                 let lost = self.first - first;
                 self.bytes = Cow::Owned(match address_of(&self.bytes) {
                     Some(address @ Address::V4(_)) => block_key(address, 32 - lost).to_vec(),
@@ -197,7 +197,7 @@ impl<'p> Anchor<'p> {
         Self { first, last, exact: false, ..self }
     }
 
-    /// How many events have the key, if nothing is known of them: about so much of one.
+    /// Estimates the fraction of events that have this key, without any knowledge of the events.
     pub fn breadth(&self) -> f64 {
         let bits = |bits: i32| 0.5_f64.powi(bits.min(40));
         match self.family {
@@ -207,7 +207,7 @@ impl<'p> Anchor<'p> {
             }
             Family::Window => 8.0 * bits(3 * i32::from(self.first)),
             Family::Block4 | Family::Block6 => bits(i32::from(self.first) / 2),
-            // Told by the bounds around it.
+            // Estimated separately, from the bounds of the other ranges.
             Family::Range | Family::Except => 0.0,
             Family::Null | Family::False | Family::True => 0.2,
             Family::AnyString => 0.6,
@@ -216,13 +216,13 @@ impl<'p> Anchor<'p> {
     }
 }
 
-/// The key of a double. Zero has one only.
+/// Returns the key of a double. Positive and negative zero have the same key.
 #[inline]
 pub fn number_key(value: f64) -> [u8; 8] {
     (value + 0.0).to_bits().to_le_bytes()
 }
 
-/// The key of an address: both families in one space, which they share nothing of.
+/// Returns the key of an address. A tag byte keeps IPv4 and IPv6 keys distinct.
 #[inline]
 pub fn address_key(address: Address) -> [u8; 17] {
     let (family, bits) = match address {

@@ -1,4 +1,4 @@
-//! Blocks read by AVX2, 32 bytes an instruction. All `unsafe` of the house is here.
+//! The AVX2 kernel, which processes 32 bytes per instruction and contains all of the project's `unsafe` code.
 #![allow(unsafe_code)]
 
 use std::arch::x86_64::{
@@ -14,12 +14,12 @@ use crate::matcher::paths::Node;
 use crate::matcher::scan::Scan;
 use crate::matcher::text::Broken;
 
-/// The proof that this machine has the instructions: nobody else can make one.
+/// Proof that the CPU supports the required instructions. Only `detect` can create it.
 #[derive(Debug, Clone, Copy)]
 pub struct Avx2(());
 
 impl Avx2 {
-    /// The proof, if it is true. The library remembers what it asked the processor once.
+    /// Returns the kernel if the CPU supports it. The standard library caches the detection.
     pub fn detect() -> Option<Self> {
         let has = is_x86_feature_detected!("avx2")
             && is_x86_feature_detected!("pclmulqdq")
@@ -30,19 +30,19 @@ impl Avx2 {
         has.then_some(Self(()))
     }
 
-    /// As [`grammar::read`].
+    /// AVX2 version of [`grammar::read`].
     pub fn read(self, text: &[u8], around: usize, bytes: &mut Bytes, outlines: &mut [Outline]) -> Result<Read, Broken> {
         // SAFETY: `self` exists, so `detect` has seen every feature that `read` is compiled for.
         unsafe { read(self, text, around, bytes, outlines) }
     }
 
-    /// As [`Marks::extend`].
+    /// AVX2 version of [`Marks::extend`].
     pub fn extend(self, text: &[u8], marks: &mut Marks) {
         // SAFETY: `self` exists, so `detect` has seen every feature that `extend` is compiled for.
         unsafe { extend(self, text, marks) }
     }
 
-    /// As [`Scan::object`].
+    /// AVX2 version of [`Scan::object`].
     pub fn object<S: Source>(self, scan: Scan<'_, '_, S>, node: Node) -> Result<(), Broken> {
         // SAFETY: `self` exists, so `detect` has seen every feature that `object` is compiled for.
         unsafe { object(scan, node) }
@@ -142,7 +142,7 @@ fn signs(block: &Block) -> Signs {
     }
 }
 
-/// Not inlined: in a loop around it the compiler would look for something better than four blocks an instruction, and find worse.
+/// Not inlined: inside a loop, the compiler vectorizes this differently and produces slower code.
 #[inline(never)]
 #[target_feature(enable = "avx2")]
 fn step<S: Step>(bytes: &mut Bytes, at: usize) {
@@ -152,7 +152,7 @@ fn step<S: Step>(bytes: &mut Bytes, at: usize) {
 #[inline]
 #[target_feature(enable = "pclmulqdq")]
 fn parity(bits: u64) -> u64 {
-    // Without carries, a product with ones adds up all lower bits.
+    // Carry-less multiplication by all ones computes the prefix XOR.
     let product = _mm_clmulepi64_si128::<0>(_mm_set_epi64x(0, bits as i64), _mm_set1_epi8(-1));
     _mm_cvtsi128_si64(product) as u64
 }

@@ -1,4 +1,4 @@
-//! Sixty-four bytes of a text at once: which of them are what, one bit each, by the widest instructions that the machine has.
+//! Classifies 64-byte blocks of text into bitmasks, using the widest instructions available.
 
 #[cfg(target_arch = "x86_64")]
 use crate::matcher::avx2::Avx2;
@@ -10,7 +10,7 @@ pub const BLOCK_BYTES: usize = 64;
 /// Sixty-four bytes.
 pub type Block = [u8; BLOCK_BYTES];
 
-/// What the structure of a text is told by, in strings or not.
+/// Bitmasks of a block's structural characters, including those inside strings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Signs {
     pub quote: u64,
@@ -24,27 +24,27 @@ pub struct Signs {
     pub point: u64,
 }
 
-/// A way to read blocks. Every way gives what [`Portable`] does.
+/// CPU-specific operations on blocks. Every kernel must give the same results as [`Portable`].
 pub trait Kernel: Copy {
-    /// Of each bit of a byte, lowest first, which bytes of the block have it.
+    /// Transposes the block: mask `i` holds bit `i` of every byte.
     fn bits(self, block: &Block) -> [u64; 8];
-    /// Less than [`Kernel::bits`] can tell, but sooner.
+    /// Finds only the structural characters. Faster than [`Kernel::bits`].
     fn signs(self, block: &Block) -> Signs;
-    /// Each bit says whether an odd number of bits is set up to it.
+    /// Prefix XOR: each result bit is the parity of the input bits up to that position.
     fn parity(self, bits: u64) -> u64;
-    /// The bits at the places that are set in `from`, side by side.
+    /// Extracts the bits selected by the mask `from` and packs them together.
     fn pick(self, bits: u64, from: u64) -> u64;
-    /// Does a step, in the widest instructions.
+    /// Runs a step with this kernel's instruction set.
     fn step<S: Step>(self, bytes: &mut Bytes, at: usize);
 }
 
-/// What is done to four blocks at once.
+/// An operation on four blocks at once.
 pub trait Step {
-    /// Does it to the blocks from `at` on, a multiple of four.
+    /// Processes four blocks starting at `at`, which is a multiple of four.
     fn run(bytes: &mut Bytes, at: usize);
 }
 
-/// The way of this machine.
+/// The kernel selected for this CPU.
 #[derive(Debug, Clone, Copy)]
 pub enum Machine {
     #[cfg(target_arch = "x86_64")]
@@ -53,7 +53,7 @@ pub enum Machine {
 }
 
 impl Default for Machine {
-    /// The fastest that there is; in tests the plain one if `BASCULE_KERNEL` is `portable`.
+    /// Selects the fastest kernel. In tests, `BASCULE_KERNEL=portable` forces the portable one.
     fn default() -> Self {
         #[cfg(test)]
         if std::env::var("BASCULE_KERNEL").is_ok_and(|name| name == "portable") {
@@ -67,7 +67,7 @@ impl Default for Machine {
     }
 }
 
-/// Eight bytes at a time, with nothing but numbers: the twin that other ways are held against.
+/// A kernel that uses only 64-bit integer arithmetic. Other kernels are tested against it.
 #[derive(Debug, Clone, Copy)]
 pub struct Portable;
 
@@ -120,7 +120,7 @@ impl Kernel for Portable {
     }
 }
 
-/// Eight bytes as a square of bits, turned over its diagonal: by halves, quarters and single bits.
+/// Transposes an 8×8 bit matrix.
 #[inline]
 fn turn(mut square: u64) -> u64 {
     for (shift, mask) in [(7, 0x00AA_00AA_00AA_00AA), (14, 0x0000_CCCC_0000_CCCC), (28, 0x0000_0000_F0F0_F0F0)] {

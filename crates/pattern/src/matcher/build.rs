@@ -1,5 +1,5 @@
-//! From rules to a segment: each conjunction is put under the keys of the one field that picks it most sharply; where a key has
-//! many all the same, under those of a second one.
+//! Builds a segment: indexes each conjunction by its most selective field, and by a further field where many share a
+//! key.
 
 use std::collections::BTreeMap;
 
@@ -25,22 +25,22 @@ pub struct Field<'p> {
     pub matchers: &'p [Matcher],
 }
 
-/// A conjunction on its way to its keys.
+/// A conjunction that is being indexed.
 #[derive(Debug, Clone, Copy)]
 pub struct Draft {
     pub sub: u32,
-    /// Bit by bit, the fields by whose keys it was found.
+    /// Bitmask of the fields already used to index it.
     pub used: u64,
-    /// The place of the field that the first group found it by, if each of that field's keys settles it; else [`NONE`].
+    /// Position of the field used in the root group, if all its keys are exact; otherwise [`NONE`].
     known: u32,
-    /// Whether the last key is all that it asks for.
+    /// Whether a hit on the last key proves the whole conjunction.
     settled: bool,
 }
 
 /// All conjunctions with their fields.
 pub struct Fields<'p> {
     all: Vec<Field<'p>>,
-    /// Where each conjunction's begin, and at last where they end.
+    /// Start offset of each conjunction in `all`, followed by the end offset.
     firsts: Vec<u32>,
 }
 
@@ -49,19 +49,19 @@ impl<'p> Fields<'p> {
         &self.all[self.firsts[sub as usize] as usize..self.firsts[sub as usize + 1] as usize]
     }
 
-    /// A draft's fields that it was not found by, with their bits.
+    /// Returns the fields not yet used to index `draft`, each with its mask bit.
     pub fn unused(&self, draft: Draft) -> impl Iterator<Item = (u64, Field<'p>)> {
         let fields = self.of(draft.sub).iter().enumerate();
-        // A field beyond the 64th is asked for, but never picked by.
+        // Fields after the 64th are checked but never indexed.
         let bits = fields.map_while(|(at, field)| Some((1_u64.checked_shl(at as u32)?, *field)));
         bits.filter(move |(bit, _)| draft.used & bit == 0)
     }
 }
 
-/// What keys in the table belong to.
+/// The purpose of a key scope in the table.
 #[derive(PartialEq, Eq, Hash)]
 enum Owner {
-    /// Codes of a path's clauses.
+    /// The bytecode of a path's clauses.
     Clauses(Node),
     /// Lists of strings or numbers, each as one key.
     Lists,
@@ -82,7 +82,7 @@ struct Kinds {
     edges: Few<Node, Edges>,
 }
 
-/// The segment of some rules, whose numbers ascend. All that they ask for is asked for in `paths`.
+/// Builds a segment from rules sorted by number. `paths` must already contain every path they use.
 pub fn segment<'p>(rules: impl Iterator<Item = (u32, &'p Pattern)>, paths: &Paths) -> Segment {
     let (mut fields, mut subs) = (Fields { all: Vec::new(), firsts: vec![0] }, Vec::new());
     for (rule, pattern) in rules {
@@ -153,7 +153,7 @@ impl<'p> Builder<'p> {
         self.scopes - 1
     }
 
-    /// The first group, which all drafts are in.
+    /// Builds the root group, which contains all conjunctions.
     fn root(&mut self, drafts: &[Draft]) {
         let (mut kinds, mut rest) = (Kinds::default(), Vec::with_capacity(drafts.len()));
         self.excepted(drafts, &mut kinds, &mut rest);
@@ -161,13 +161,13 @@ impl<'p> Builder<'p> {
         self.put(&rest, &chosen, kinds, 0);
     }
 
-    /// Of each draft the field to find it by.
+    /// Chooses the field to index each conjunction by.
     fn choose(&self, drafts: &[Draft], level: u32) -> Vec<Option<(u64, Field<'p>)>> {
         let census = Census::of(drafts, &self.fields, level);
         drafts.iter().map(|draft| census.sharpest(*draft, &self.fields, level)).collect()
     }
 
-    /// Puts drafts under their keys and gives the group's number. Some keys may be known before.
+    /// Indexes the conjunctions in a new group and returns its number. `kinds` may already contain keys.
     fn put(&mut self, drafts: &[Draft], chosen: &[Option<(u64, Field<'p>)>], mut kinds: Kinds, level: u32) -> u32 {
         let number = self.segment.groups.len() as u32;
         self.segment.groups.push(Group { always: Posting::NONE, first: 0, count: 0 });
@@ -181,7 +181,7 @@ impl<'p> Builder<'p> {
             };
             let single = self.fields.of(draft.sub).len() == 1;
             let anchors = field.matchers.iter().filter_map(Anchor::of).map(|anchor| lengths.cut(field.path, anchor));
-            // One program serves all places where the conjunction stands.
+            // All index entries of a conjunction share one program.
             let is_known = level == 0 && !single && anchors.clone().all(|anchor| anchor.exact);
             let known = if is_known { bit.trailing_zeros() } else { draft.known };
             for anchor in anchors {
@@ -200,7 +200,7 @@ impl<'p> Builder<'p> {
         number
     }
 
-    /// Puts the conjunctions that want anything but some values of a path under these values' keys, and the others into `rest`.
+    /// Indexes `anything-but` conjunctions by their excluded values, and moves the others to `rest`.
     fn excepted(&mut self, drafts: &[Draft], kinds: &mut Kinds, rest: &mut Vec<Draft>) {
         let (mut admitted, mut own) = (except::Kinds::default(), Kinds::default());
         let (mut subs, mut keyed) = (BTreeMap::<Node, Vec<u32>>::new(), Vec::new());
@@ -213,11 +213,11 @@ impl<'p> Builder<'p> {
             for key in keys {
                 keyed.push((self.key(&mut own, path, &key), Draft { settled: key.exact, ..*draft }));
             }
-            // Writes its clause down, which is asked where a key does not say all, or an array has more values.
+            // Compile the clause too. It is needed for inexact keys and for arrays with several values.
             self.item(*draft);
             subs.entry(path).or_default().push(draft.sub);
         }
-        // At the last level each key leads to a list at most.
+        // Pass the last level so that no nested groups are built.
         self.keyed(keyed, GROUP_LIMIT_LEVELS);
         let (first, _) = self.places(own);
         let places = self.segment.places.split_off(first as usize);
@@ -229,7 +229,7 @@ impl<'p> Builder<'p> {
         }
     }
 
-    /// The entry of a key.
+    /// Inserts a key and returns its table entry.
     fn key(&mut self, kinds: &mut Kinds, path: Node, anchor: &Anchor<'_>) -> u32 {
         let kind = (path, anchor.family, anchor.first, anchor.last);
         let at = match kinds.known.get(&kind) {
@@ -253,7 +253,7 @@ impl<'p> Builder<'p> {
 
     fn keyed(&mut self, mut keyed: Vec<(u32, Draft)>, level: u32) {
         keyed.sort_unstable_by_key(|(entry, draft)| (*entry, draft.sub, !draft.settled));
-        // The same key twice in one field.
+        // A field may produce the same key twice.
         keyed.dedup_by_key(|(entry, draft)| (*entry, draft.sub));
         let mut run = Vec::new();
         for same in keyed.chunk_by(|one, other| one.0 == other.0) {
@@ -290,7 +290,7 @@ impl<'p> Builder<'p> {
         }
     }
 
-    /// Writes a group's places down.
+    /// Stores a group's probes by path. Returns the index of its first path and the number of paths.
     fn places(&mut self, mut kinds: Kinds) -> (u32, u32) {
         kinds.all.sort_by_key(|(path, _)| *path);
         let first = self.segment.places.len();
@@ -306,7 +306,7 @@ impl<'p> Builder<'p> {
         (first as u32, (self.segment.places.len() - first) as u32)
     }
 
-    /// Where a key with these drafts leads.
+    /// Builds the posting for conjunctions that share a key.
     fn posting(&mut self, drafts: &[Draft], level: u32) -> Posting {
         if let [draft] = drafts {
             return Posting::item(self.item(*draft));
@@ -314,7 +314,7 @@ impl<'p> Builder<'p> {
         let open = drafts.iter().filter(|draft| !draft.settled).count();
         if open > LIST_MAX_ITEMS && level + 1 < GROUP_LIMIT_LEVELS {
             let chosen = self.choose(drafts, level + 1);
-            // A group in which most have no key would be looked through like a list.
+            // A group is no faster than a list if most of its conjunctions have no key.
             if chosen.iter().flatten().count() * 2 > drafts.len() {
                 return Posting::group(self.put(drafts, &chosen, Kinds::default(), level + 1));
             }
@@ -351,7 +351,7 @@ impl<'p> Builder<'p> {
         at
     }
 
-    /// The clause of a field: one for all fields that say the same.
+    /// Returns the clause for a field. Identical fields share a clause.
     fn clause(&mut self, field: Field<'p>) -> u32 {
         let scope = self.owner(Owner::Clauses(field.path));
         let mut text = Vec::new();
@@ -371,7 +371,7 @@ impl<'p> Builder<'p> {
         scope
     }
 
-    /// A scope that holds some keys: one for all lists that are the same.
+    /// Returns a table scope that contains `keys`. Identical lists share a scope.
     fn many(&mut self, keys: &[&[u8]]) -> Scope {
         let scope = self.owner(Owner::Lists);
         let mut whole = Vec::new();
@@ -391,7 +391,8 @@ impl<'p> Builder<'p> {
     }
 }
 
-/// Whether a field may pick at a level: in the second one each conjunction stands under each of its keys in each of the first.
+/// Whether a field can be indexed at `level`. Nested levels allow few keys, because the numbers of keys multiply across
+/// levels.
 pub fn may_pick(field: &Field<'_>, level: u32) -> bool {
     (level == 0 || field.matchers.len() <= SPLIT_FIELD_MAX_KEYS)
         && !field.matchers.is_empty()

@@ -1,19 +1,19 @@
-//! What the bytes of some blocks are, first by themselves and then by what stands around them.
+//! Classifies the bytes of a batch of blocks, first by value and then by context.
 
 use crate::matcher::block::{Kernel, Step};
 use crate::matcher::marks::{Blocks, Outline};
 use crate::matcher::plane::Plane;
 
-/// The bytes of up to [`PLANE_BLOCKS`](crate::matcher::plane::PLANE_BLOCKS) blocks. Kept from text to text.
+/// Byte classes for up to [`PLANE_BLOCKS`](crate::matcher::plane::PLANE_BLOCKS) blocks. Reused between events.
 #[derive(Debug, Clone, Default)]
 pub struct Bytes {
-    /// By each bit of a byte.
+    /// One plane per bit position of a byte.
     bits: [Plane; 8],
     quote: Plane,
     backslash: Plane,
-    /// Strings with both quotes.
+    /// Strings, including both quotes.
     pub string: Plane,
-    /// The quotes that they begin with.
+    /// Opening quotes.
     pub begin: Plane,
     pub open: Plane,
     pub close: Plane,
@@ -21,45 +21,45 @@ pub struct Bytes {
     /// Commas and opening brackets.
     pub lead: Plane,
     pub white: Plane,
-    /// Numbers and words, and whatever else is none of the others.
+    /// Numbers, literals and all bytes that belong to no other class.
     pub scalar: Plane,
     pub digit: Plane,
     pub minus: Plane,
     pub point: Plane,
     /// Zeros that a number begins with.
     pub zero: Plane,
-    /// Backslashes that escape what is behind them.
+    /// Backslashes that start an escape.
     pub escape: Plane,
-    /// What stands behind a colon, and behind a comma or an opening bracket, with white space between.
+    /// Positions after a colon, skipping whitespace. `behind_lead` is the same for commas and opening brackets.
     pub behind_colon: Plane,
     pub behind_lead: Plane,
-    /// Values where none may be, and places without one where one must be.
+    /// Positions where a value is unexpected or missing.
     pub odd: Plane,
-    /// Points in strings.
+    /// Dots inside strings.
     pub dot: Plane,
-    /// Strings that may be keys: those behind a comma or an opening bracket.
+    /// Strings that may be keys: those after a comma or an opening bracket.
     pub key: Plane,
-    /// What is right in an array only.
+    /// Positions that are valid only inside an array.
     pub element: Plane,
-    /// What is right nowhere.
+    /// Positions that are always invalid.
     pub fault: Plane,
     pub has: Has,
 }
 
-/// What there is in some blocks.
+/// Flags for the byte classes that occur in a batch of blocks.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Has {
     pub backslash: bool,
     /// White space outside of strings.
     pub white: bool,
-    /// Words or exponents, or what is nothing.
+    /// Literals, exponents or invalid characters.
     pub words: bool,
-    /// Values where none may be, or places without one.
+    /// Unexpected or missing values.
     pub odd: bool,
 }
 
 impl Bytes {
-    /// Finds the strings of `count` blocks from `from` on.
+    /// Finds the strings in `count` blocks, starting at block `from`.
     #[inline(always)]
     pub fn strings(
         &mut self,
@@ -84,7 +84,7 @@ impl Bytes {
             self.begin.set(number, found.inside & found.quotes);
             self.escape.set(number, found.escapes);
         }
-        // Behind the text's end nothing is outside of a string, so that nothing is looked at.
+        // Treat the padding after the text as a string, so later steps ignore it.
         if let Some(last) = count.checked_sub(1) {
             self.string.set(last, self.string.get(last) | blocks.behind_end(from + last));
         }
@@ -107,7 +107,7 @@ impl Bytes {
         }
     }
 
-    /// Curly ones among some brackets of a block.
+    /// Returns a mask that distinguishes braces from square brackets. Only meaningful at bracket positions.
     #[inline(always)]
     pub fn curly(&self, number: usize) -> u64 {
         self.bits[5].get(number)
@@ -149,7 +149,7 @@ impl Step for Structure {
     }
 }
 
-/// Finds white space, and what numbers are made of.
+/// Finds whitespace and the characters of numbers.
 pub struct Values;
 
 impl Step for Values {
@@ -182,10 +182,10 @@ impl Step for Values {
     }
 }
 
-/// Whether a text stands in a string where a block ends.
+/// String state carried from one block to the next.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Strings {
-    /// All ones inside.
+    /// All ones if the previous block ended inside a string.
     inside: u64,
     /// One if the next byte is escaped.
     escaped: u64,
@@ -198,9 +198,9 @@ const EVEN: u64 = 0x5555_5555_5555_5555;
 pub struct Found {
     /// Quotes that begin or end a string.
     pub quotes: u64,
-    /// From the quote that begins a string up to the byte before the one that ends it.
+    /// String bytes, including the opening quote but not the closing one.
     pub inside: u64,
-    /// Backslashes that escape what is behind them.
+    /// Backslashes that start an escape.
     pub escapes: u64,
 }
 
@@ -211,7 +211,8 @@ impl Strings {
         let (mut escaped, mut escapes) = (self.escaped, 0);
         if backslash != 0 {
             let slashes = backslash & !escaped;
-            // Of backslashes in a row each second is escaped: those an odd way behind the first. A sum clears the rows it begins in.
+            // In a run of backslashes, those at an odd offset from the first are escaped. The addition clears the runs
+            // that start at even positions.
             let firsts = slashes & !(slashes << 1) & EVEN;
             let from_even = slashes & !slashes.wrapping_add(firsts);
             escaped |= (from_even << 1 & !EVEN) | ((slashes & !from_even) << 1 & EVEN);
@@ -220,7 +221,7 @@ impl Strings {
         self.escaped = escapes >> 63;
         let quotes = quote & !escaped;
         let inside = kernel.parity(quotes) ^ self.inside;
-        // The last byte's state is the next block's.
+        // Carry the last byte's state into the next block.
         self.inside = ((inside as i64) >> 63) as u64;
         Found { quotes, inside, escapes }
     }

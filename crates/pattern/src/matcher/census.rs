@@ -1,4 +1,4 @@
-//! How many conjunctions share a key: the only hint at how many events have it, since rules are written for what there is.
+//! Estimates how common a key is in events from the number of conjunctions that use it, the only evidence available.
 
 use crate::ast::Matcher;
 use crate::matcher::anchor::Anchor;
@@ -7,21 +7,21 @@ use crate::matcher::hash::{self, Few};
 use crate::matcher::paths::Node;
 use crate::matcher::ranges::Line;
 
-/// The counts. Two keys may share one, which makes both look commoner than they are.
+/// Usage counts by key hash. Collisions make keys look more common than they are.
 pub struct Census {
     counts: Vec<u32>,
-    /// How many conjunctions ask for a path.
+    /// The number of conjunctions that use each path.
     paths: Few<Node, u32>,
     lines: Few<Node, Line>,
     total: f64,
 }
 
-/// What it costs to look the values of one more path up, by what a conjunction costs that is looked at in vain. All that are found by
-/// the path share it.
+/// Cost of looking up one more path, relative to evaluating a conjunction that does not match. Shared by all
+/// conjunctions indexed on that path.
 const PATH_COST: f64 = 0.25;
 
 impl Census {
-    /// Counts the keys of the fields that a level may still pick by.
+    /// Counts the keys of the fields that can still be indexed at `level`.
     pub fn of(drafts: &[Draft], fields: &Fields<'_>, level: u32) -> Self {
         let mut counts = vec![0_u32; (drafts.len() * 4).next_power_of_two().max(64)];
         let mut ranges: Few<Node, Vec<crate::ast::Range>> = Few::default();
@@ -45,7 +45,7 @@ impl Census {
         Self { counts, paths, lines, total: drafts.len() as f64 }
     }
 
-    /// The field whose keys the fewest events have; none if there is no field with keys.
+    /// Returns the most selective field, or `None` if no field can be indexed.
     pub fn sharpest<'p>(&self, draft: Draft, fields: &Fields<'p>, level: u32) -> Option<(u64, Field<'p>)> {
         let open = fields.unused(draft).filter(|(_, field)| may_pick(field, level));
         let costs = open.map(|(bit, field)| (self.cost(&field), bit, field));

@@ -1,4 +1,4 @@
-//! A field's matchers as code: tests one after the other, so that equal fields of many rules are one, and small.
+//! Compiles a field's matchers to compact bytecode, which rules with identical fields share.
 
 use std::net::Ipv4Addr;
 
@@ -28,15 +28,15 @@ const FOLDED_SUFFIX: u8 = 14;
 const WILDCARD: u8 = 15;
 const RANGE: u8 = 16;
 const NOT: u8 = 17;
-/// One of many strings.
+/// Membership in a set of strings.
 const STRINGS: u8 = 18;
-/// One of many doubles.
+/// Membership in a set of doubles.
 const NUMBERS: u8 = 19;
 
-/// From so many strings or numbers on, they are looked up instead of compared.
+/// Lists with more strings or numbers than this use a hash lookup instead of comparisons.
 const MANY: usize = 8;
 
-/// Appends the code of some matchers. `many` gives a scope that holds such keys.
+/// Appends the bytecode for `matchers`. `many` stores a set of keys and returns its table scope.
 pub fn encode(matchers: &[Matcher], out: &mut Vec<u8>, many: &mut impl FnMut(Vec<&[u8]>) -> Scope) {
     let strings: Vec<&[u8]> = matchers.iter().filter_map(string).collect();
     let doubles: Vec<[u8; 8]> = matchers.iter().filter_map(double).collect();
@@ -126,7 +126,7 @@ fn bounds(range: &Range) -> [u8; 18] {
     operand
 }
 
-/// The tests of some code, each with its operand.
+/// Iterates over the opcodes and operands in `code`.
 fn tests(code: &[u8]) -> impl Iterator<Item = (u8, &[u8])> {
     let mut rest = code;
     std::iter::from_fn(move || {
@@ -137,19 +137,19 @@ fn tests(code: &[u8]) -> impl Iterator<Item = (u8, &[u8])> {
     })
 }
 
-/// A length and so many bytes, and what is behind them.
+/// Splits off a length-prefixed byte string and returns it with the remainder.
 #[inline]
 fn piece(code: &[u8]) -> Option<(&[u8], &[u8])> {
     let (len, rest) = code.split_first_chunk::<4>()?;
     rest.split_at_checked(u32::from_le_bytes(*len) as usize)
 }
 
-/// Whether the absence of a leaf is taken.
+/// Whether the code matches a missing field.
 pub fn takes_absence(code: &[u8]) -> bool {
     tests(code).any(|(test, _)| test == ABSENT)
 }
 
-/// Whether a leaf is taken.
+/// Whether the code accepts `leaf`.
 pub fn takes(code: &[u8], leaf: &Leaf, seen: Seen<'_>, table: &Table) -> bool {
     tests(code).any(|(test, operand)| passes(test, operand, leaf, seen, table))
 }
@@ -158,7 +158,7 @@ fn passes(test: u8, operand: &[u8], leaf: &Leaf, seen: Seen<'_>, table: &Table) 
     match (test, leaf.kind) {
         (ABSENT, _) => false,
         (PRESENT, _) => true,
-        // Its code is not nested further, so that this goes one call deep.
+        // `NOT` cannot be nested, so this recurses only once.
         (NOT, _) => !tests(operand).any(|(test, operand)| passes(test, operand, leaf, seen, table)),
         (NULL, kind) => kind == Kind::Null,
         (FALSE, kind) => kind == Kind::False,
@@ -200,10 +200,10 @@ fn passes_string(test: u8, operand: &[u8], value: &[u8]) -> bool {
     }
 }
 
-/// The address that a string is.
+/// Parses a string as an IP address.
 #[inline]
 pub fn address(value: &[u8]) -> Option<Address> {
-    // The longest is an IPv6 address with an IPv4 one behind it.
+    // The longest notation is IPv6 with an embedded IPv4 address.
     let first = value.first().filter(|first| first.is_ascii_hexdigit() || **first == b':')?;
     if value.len() > 64 || !(first.is_ascii_digit() || value.contains(&b':')) {
         return None;
@@ -227,8 +227,8 @@ fn within(operand: &[u8], value: f64) -> bool {
         && (*top == 0 || value < high || (*top == 2 && value == high))
 }
 
-/// Whether a string is the pieces in order with anything between neighbours: each is taken at its first place, which is never worse
-/// than a later one.
+/// Whether `value` matches an encoded wildcard. Takes the earliest position for each piece, which is never worse than a
+/// later one.
 fn is_of_form(pieces: &[u8], value: &[u8]) -> bool {
     let Some((first, mut rest)) = piece(pieces) else { return false };
     if rest.is_empty() {

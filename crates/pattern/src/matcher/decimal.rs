@@ -1,27 +1,27 @@
-//! The numbers of an event without memory of their own: the double, and whether it says exactly what was written.
+//! Parses event numbers into doubles without allocating, and determines whether the conversion is exact.
 
 use std::fmt::{self, Write};
 
 use crate::number::Number;
 
-/// Whether a double is what a number's text says.
+/// Whether a double represents the number as written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Exactness {
-    /// The double is known, but nobody has compared it with the text.
+    /// Not determined yet.
     Open,
-    /// Its shortest decimal form is what was written.
+    /// The double's shortest decimal form equals the written number.
     Exact,
-    /// It is not: the number is its text.
+    /// The double differs, so the number is compared by its text.
     Inexact,
 }
 
-/// What a number's text is made of.
+/// The components of a decimal number.
 struct Digits {
-    /// All digits as one number, while they fit.
+    /// All digits as one integer. Wraps on overflow.
     mantissa: u64,
-    /// From the first that is not zero.
+    /// The number of digits, excluding leading zeros.
     digits: usize,
-    /// Behind the point.
+    /// The number of digits after the decimal point.
     fraction: usize,
     /// No exponent is written.
     plain: bool,
@@ -54,7 +54,7 @@ pub fn read(text: &[u8], len: usize) -> (f64, Exactness) {
     usual(text, len).unwrap_or_else(|| rare(&text[..len]))
 }
 
-/// The same of a number without an exponent and with 18 digits at most, if that is easy to say.
+/// Fast path for numbers with at most 18 digits and no exponent. Returns `None` for hard cases.
 #[inline]
 fn usual(text: &[u8], len: usize) -> Option<(f64, Exactness)> {
     let negative = text.first() == Some(&b'-');
@@ -71,10 +71,10 @@ fn usual(text: &[u8], len: usize) -> Option<(f64, Exactness)> {
     }
     let near = all as i64 as f64 / TENS[fraction] as i64 as f64;
     let (value, exactness) = if all < 1_000_000_000_000_000 {
-        // A whole number below 2⁵³ divided by a power of ten that is a double rounds once, as it should.
+        // Both the integer (below 2⁵³) and the power of ten are exact doubles, so the division is correctly rounded.
         (near, Exactness::Exact)
     } else if fraction == 0 {
-        // So does one that is not divided.
+        // Without a fraction, only the conversion rounds, so the result is correctly rounded.
         (near, Exactness::Open)
     } else {
         nearest(all, near, TENS[fraction])?
@@ -82,7 +82,7 @@ fn usual(text: &[u8], len: usize) -> Option<(f64, Exactness)> {
     Some((if negative { 0.0 - value } else { value }, exactness))
 }
 
-/// The number that the digits from `at` on go on with, and where they end.
+/// Appends the digits starting at `at` to `number`. Returns the result and the end position.
 #[inline(always)]
 fn row(text: &[u8], mut at: usize, mut number: u64) -> (u64, usize) {
     while let Some(eight) = text.get(at..).and_then(<[u8]>::first_chunk::<8>) {
@@ -91,7 +91,7 @@ fn row(text: &[u8], mut at: usize, mut number: u64) -> (u64, usize) {
         let others = (digits | digits.wrapping_add(ONES * 6)) & (ONES * 0xF0);
         if others != 0 {
             let count = others.trailing_zeros() as usize / 8;
-            // Fewer than eight become the last of eight, behind zeros.
+            // Pad with leading zeros to eight digits.
             let digits = (digits << 8) << (56 - 8 * count);
             return (number.wrapping_mul(TENS[count]).wrapping_add(eight_digits(digits)), at + count);
         }
@@ -105,16 +105,16 @@ fn row(text: &[u8], mut at: usize, mut number: u64) -> (u64, usize) {
     (number, at)
 }
 
-/// The number that eight digits are, one a byte, the first lowest.
+/// Converts eight digits, one per byte with the first in the lowest byte, to an integer.
 #[inline(always)]
 fn eight_digits(digits: u64) -> u64 {
-    // Neighbours become pairs, pairs fours, and fours the whole.
+    // Combine the digits into groups of two, then four, then eight.
     let pairs = (digits * 10 + (digits >> 8)) & 0x00FF_00FF_00FF_00FF;
     let fours = (pairs * 100 + (pairs >> 16)) & 0x0000_FFFF_0000_FFFF;
     (fours * 10_000 + (fours >> 32)) & 0xFFFF_FFFF
 }
 
-/// Powers of ten as whole numbers, each also a double.
+/// Powers of ten, all exactly representable as doubles.
 const TENS: [u64; 18] = {
     let (mut tens, mut at) = ([1; 18], 1);
     while at < tens.len() {
@@ -125,38 +125,38 @@ const TENS: [u64; 18] = {
 };
 const ONES: u64 = 0x0101_0101_0101_0101;
 
-/// The double nearest to `digits / power`, of which `near` is one rounded twice: what is left of the division tells whether it is that
-/// one or a neighbour, and whether a decimal that is shorter or closer means the same double.
+/// Returns the double nearest to `digits / power`, given the twice-rounded estimate `near`. The remainder shows whether
+/// `near` or a neighbour is correct, and whether a shorter or closer decimal maps to the same double.
 #[inline]
 fn nearest(digits: u64, near: f64, power: u64) -> Option<(f64, Exactness)> {
     let (mantissa, exponent) = (near.to_bits() & ((1 << 52) - 1) | 1 << 52, (near.to_bits() >> 52) as i32 - 1_075);
     // `digits / power` is at least 0.01, so that the shift is 59 at most, and ten units of the last digit fit a word.
     let shift = u32::try_from(-exponent).ok().filter(|shift| *shift < 60)?;
-    // Next to a power of two doubles are closer to each other on one side: the library knows.
+    // Doubles are unevenly spaced around a power of two. Leave that case to the standard library.
     if !((1 << 52) + 1 < mantissa && mantissa < (1 << 53) - 1) {
         return None;
     }
-    // Both products are larger than a word, but less than two of the double's last places apart: above they are the same.
+    // Both products overflow 64 bits, but they differ by less than two ULPs, so the high bits cancel.
     let left = (digits << shift).wrapping_sub(mantissa.wrapping_mul(power)) as i64;
     let (place, half) = (power as i64, power as i64 / 2);
     let up = i64::from(left > half) - i64::from(left < -half);
     let left = left - up * place;
-    // In the middle between two doubles, or further away than a division errs.
+    // Give up on a tie, or on an error larger than the division can cause.
     if left.abs() >= half {
         return None;
     }
     Some((f64::from_bits(near.to_bits().wrapping_add_signed(up)), exactness(digits, left, half, 1 << shift)))
 }
 
-/// Whether `digits` are the shortest decimal of a double. They are `left` away from it, it is `half` away from where the next begins, and
-/// the last digit counts `unit`.
+/// Whether `digits` is the shortest decimal for a double. `left` is its distance from the double, `half` is half the
+/// gap between doubles, and `unit` is the weight of the last digit.
 #[inline]
 fn exactness(digits: u64, left: i64, half: i64, unit: i64) -> Exactness {
     let last = (digits % 10) as i64;
-    // With one digit less, the two beside it would be the first to mean the same double.
+    // Distance from the double to the nearest decimal with one digit less.
     let shorter = (left - last * unit).abs().min((left + (10 - last) * unit).abs());
     if last == 0 || shorter == half || 2 * left.abs() == unit {
-        // Its last zeros say nothing, or a tie decides.
+        // A trailing zero or a tie needs the full check.
         Exactness::Open
     } else if shorter > half && 2 * left.abs() < unit {
         Exactness::Exact
@@ -165,24 +165,24 @@ fn exactness(digits: u64, left: i64, half: i64, unit: i64) -> Exactness {
     }
 }
 
-/// The same of any number.
+/// Slow path that handles any number.
 fn rare(text: &[u8]) -> (f64, Exactness) {
     let value = std::str::from_utf8(text).ok().and_then(|text| text.parse::<f64>().ok()).unwrap_or(f64::INFINITY);
     (value + 0.0, if value.is_finite() { Exactness::Open } else { Exactness::Inexact })
 }
 
-/// Whether the shortest decimal form of `value` is what `text` says.
+/// Whether the shortest decimal form of `value` equals the number in `text`.
 pub fn is_exact(text: &[u8], value: f64) -> bool {
     let mut shortest = Short { bytes: [0; 32], len: 0 };
     let found = digits(text);
     if found.plain && found.digits <= 19 && value != 0.0 && write!(shortest, "{:e}", value.abs()).is_ok() {
         return same(&found, &shortest.bytes[..shortest.len]);
     }
-    // Rare texts go the reference's way, which takes memory.
+    // Unusual numbers use the reference implementation, which allocates.
     std::str::from_utf8(text).is_ok_and(|text| matches!(Number::read(text), Number::Double(_)))
 }
 
-/// Whether digits without an exponent say what the shortest form `d.ddde±x` does.
+/// Whether a number without an exponent equals `shortest`, which has the form `d.ddde±x`.
 fn same(found: &Digits, shortest: &[u8]) -> bool {
     let Some(at) = shortest.iter().position(|byte| *byte == b'e') else { return false };
     let (mantissa, exponent) = (digits(&shortest[..at]), std::str::from_utf8(&shortest[at + 1..]));
@@ -268,8 +268,8 @@ mod tests {
         }
     }
 
-    /// Decimals right beside the middle between two doubles, and in it; every other double is close to a power of two, below which
-    /// they lie closer.
+    /// Tests decimals at and near the midpoint between two doubles. Half of the cases are near a power of two, where
+    /// the spacing changes.
     #[test]
     fn close_to_the_middle() {
         let (mut asked, mut easy, mut state) = (0, 0, 7_u64);
@@ -304,13 +304,13 @@ mod tests {
             prop_assert_eq!(ours(&text), Number::read(&text), "{}", text);
         }
 
-        /// What positions on the earth and long numbers of orders look like.
+        /// Numbers such as geographic coordinates and long order ids.
         #[test]
         fn like_the_library(text in r"-?(0|[1-9][0-9]{0,18})(\.[0-9]{1,18})?") {
             prop_assert_eq!(read(text.as_bytes(), text.len()).0.to_bits(), (text.parse::<f64>().unwrap() + 0.0).to_bits(), "{}", text);
         }
 
-        /// The shortest text of a double, and what differs from it in the last digit or has one more.
+        /// Tests a double's shortest decimal form, and variants with a changed or extra last digit.
         #[test]
         fn near_the_shortest(value in -1e6..1e6_f64, last in 0..10_u8, more in "[0-9]{0,2}") {
             let shortest = format!("{value:.1}").len().max(format!("{value}").len());

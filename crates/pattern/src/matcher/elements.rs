@@ -1,4 +1,4 @@
-//! Whether fields can be taken together: no two of them from different elements of one array.
+//! Checks that no two matched fields come from different elements of the same array.
 
 use std::collections::BTreeSet;
 
@@ -7,10 +7,10 @@ use crate::limits::ELEMENTS_LIMIT_LOOKS;
 use crate::matcher::leaves::{Element, Leaves};
 use crate::matcher::paths::{Node, Paths};
 
-/// The elements that the fields so far were taken from, none of them inside another. Ascending.
+/// The array elements chosen for the fields so far, in ascending order. None is nested in another.
 type Way = Vec<u32>;
 
-/// Looks at elements that a decision may still take.
+/// The number of element visits that a match has left.
 struct Looks(usize);
 
 impl Looks {
@@ -21,34 +21,34 @@ impl Looks {
     }
 }
 
-/// What is remembered from field to field, and kept from event to event.
+/// State carried from one field to the next. Its buffers are reused between events.
 #[derive(Debug, Clone, Default)]
 pub struct Ways {
     /// Elements that the fields so far can share with the next.
     now: Vec<u32>,
     next: Vec<u32>,
-    /// By element: the step it was marked in, and as what.
+    /// Per element: the step in which it was last marked, and the mark.
     marks: Vec<(u32, Mark)>,
     step: u32,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Mark {
-    /// It is one of `now`, or lies in one.
+    /// The element is in `now`, or is nested in an element of `now`.
     Open,
-    /// It does not.
+    /// Neither the element nor any ancestor is in `now`.
     Shut,
-    /// It is one of `next`.
+    /// The element is in `next`.
     Next,
 }
 
-/// A field to be taken: its path, and the elements of the leaves that its matchers take; none if its absence is what they take.
+/// The fields of a conjunction: their paths, and the array elements of their matching leaves.
 pub trait Fields {
-    /// How many there are.
+    /// Returns the number of fields.
     fn count(&self) -> usize;
-    /// The path of one, in the order of paths.
+    /// Returns the path of field `at`. Fields are sorted by path.
     fn path(&self, at: usize) -> Node;
-    /// Hands on the element of each leaf that is taken, and says whether there is a leaf at all.
+    /// Reports the element of each matching leaf of field `at`. Returns whether the event has any leaf at that path.
     fn taken(&self, at: usize, element: impl FnMut(u32)) -> bool;
 }
 
@@ -73,10 +73,10 @@ impl Ways {
         (step == self.step).then_some(mark)
     }
 
-    /// Whether all fields can be taken together.
+    /// Whether all fields match within compatible array elements.
     ///
     /// # Errors
-    /// [`TooManyCombinations`], only where the event repeats keys.
+    /// Fails if repeated keys in the event need too many comparisons.
     pub fn agree(&mut self, fields: &impl Fields, leaves: &Leaves, paths: &Paths) -> Result<bool, TooManyCombinations> {
         if leaves.repeated {
             return search(fields, leaves, paths);
@@ -96,8 +96,8 @@ impl Ways {
         Ok(true)
     }
 
-    /// One field further. Where no key is repeated, one path leads to one place of an element, so that two leaves go together exactly
-    /// if one's element, as far as the paths are the same, is the other's or lies around it.
+    /// Processes one field. Without repeated keys a path is unique within an element. Two leaves are then compatible
+    /// exactly if, along their common path prefix, one's element equals or contains the other's.
     fn advance(&mut self, fields: &impl Fields, at: usize, (before, shared): (u32, u32), elements: &[Element]) {
         self.next.clear();
         self.begin(elements.len());
@@ -122,7 +122,8 @@ impl Ways {
         self.next = chosen;
     }
 
-    /// Whether the place is one of those so far or lies in one. Everything on the way is marked, so that no place is passed twice.
+    /// Whether the element or an ancestor is in `now`. Caches the result along the way, so each element is visited
+    /// once.
     fn is_open(&mut self, place: u32, elements: &[Element]) -> bool {
         let mut up = place;
         let found = loop {
@@ -141,12 +142,12 @@ impl Ways {
     }
 }
 
-/// How many first keys a field's path and the next one's have in common.
+/// Returns the length of the path prefix that field `at` shares with the next field.
 fn shared(fields: &impl Fields, at: usize, paths: &Paths) -> u32 {
     if at + 1 < fields.count() { paths.shared(fields.path(at), fields.path(at + 1)) } else { 0 }
 }
 
-/// The innermost element around or at `element` whose array stands at most `depth` keys deep.
+/// Returns `element` or its nearest ancestor whose array is at most `depth` keys deep.
 #[inline]
 fn cut(elements: &[Element], mut element: u32, depth: u32) -> u32 {
     while elements[element as usize].depth > depth {
@@ -155,12 +156,12 @@ fn cut(elements: &[Element], mut element: u32, depth: u32) -> u32 {
     element
 }
 
-/// All choices so far, where keys are repeated.
+/// All candidate selections, for an event with repeated keys.
 #[derive(Default)]
 struct Choices {
-    /// Elements that are a way by themselves, ascending once [`Choices::sort`] was called. Nearly all ways are of this kind.
+    /// Single-element selections, by far the most common. Sorted by [`Choices::sort`].
     alone: Vec<u32>,
-    /// Ways of several elements.
+    /// Selections of several elements.
     many: BTreeSet<Way>,
 }
 
@@ -186,7 +187,8 @@ impl Choices {
     }
 }
 
-/// With repeated keys two elements may go together though neither lies in the other: all choices are followed, as the reference does.
+/// Exhaustive search, as in the reference evaluator. With repeated keys, two elements may be compatible even if neither
+/// contains the other.
 fn search(fields: &impl Fields, leaves: &Leaves, paths: &Paths) -> Result<bool, TooManyCombinations> {
     let elements = &leaves.elements[..];
     let mut ways = Choices { alone: vec![0], many: BTreeSet::new() };
@@ -200,7 +202,8 @@ fn search(fields: &impl Fields, leaves: &Leaves, paths: &Paths) -> Result<bool, 
             let mut alone = vec![false; elements.len()];
             ways.alone.iter().for_each(|element| alone[*element as usize] = true);
             for element in taken {
-                // A way that is this element's own place, or lies around it, allows all that any other way would allow.
+                // A selection of just this element or one of its ancestors is the least restrictive, so no other needs
+                // checking.
                 if is_inside(elements, cut(elements, element, before), &alone, &mut looks)? {
                     next.alone.push(cut(elements, element, shared));
                 } else {
@@ -221,7 +224,7 @@ fn search(fields: &impl Fields, leaves: &Leaves, paths: &Paths) -> Result<bool, 
     Ok(true)
 }
 
-/// Whether a place is one of some elements, or lies in one.
+/// Whether the element or an ancestor is flagged in `alone`.
 fn is_inside(elements: &[Element], place: u32, alone: &[bool], looks: &mut Looks) -> Result<bool, TooManyCombinations> {
     for place in chain(elements, place) {
         looks.take(1)?;
@@ -232,7 +235,7 @@ fn is_inside(elements: &[Element], place: u32, alone: &[bool], looks: &mut Looks
     Ok(false)
 }
 
-/// Adds `element` to every way that it can be added to.
+/// Adds `element` to every selection that is compatible with it.
 fn choose(
     elements: &[Element],
     ways: &Choices,
@@ -257,7 +260,7 @@ fn choose(
     Ok(())
 }
 
-/// The way as far as fields can share it whose paths are equal up to `shared` keys.
+/// Reduces a selection to the elements that matter to fields with the same first `shared` keys.
 fn above(elements: &[Element], mut way: Way, shared: u32, looks: &mut Looks) -> Result<Way, TooManyCombinations> {
     way.iter_mut().for_each(|element| *element = cut(elements, *element, shared));
     way.sort_unstable();
@@ -276,13 +279,13 @@ fn above(elements: &[Element], mut way: Way, shared: u32, looks: &mut Looks) -> 
     Ok(way)
 }
 
-/// The element and those around it, inside out, the place outside of all arrays last.
+/// Iterates over the element and its ancestors, ending with the root.
 fn chain(elements: &[Element], element: u32) -> impl Iterator<Item = u32> {
     std::iter::successors(Some(element), |element| (*element != 0).then(|| elements[*element as usize].parent))
 }
 
-/// Whether no array has different elements of it around the two. Arrays are numbered as they begin, so that an outer one has a lower
-/// number: both are followed outwards side by side.
+/// Whether the two are never in different elements of the same array. Outer arrays have lower numbers, so both ancestor
+/// chains can be walked in step.
 fn is_compatible(
     elements: &[Element],
     mut one: u32,

@@ -1,5 +1,6 @@
-//! `anything-but` alone: of a path's value it is looked up which of these conjunctions exclude it, and all others take it. Only where a
-//! key does not say all, or an array has more values, are the excluded ones looked at by themselves.
+//! Indexes conjunctions that consist of one `anything-but` by their excluded values. A lookup finds those that exclude
+//! a value; all others match. Excluded conjunctions are evaluated individually only for inexact keys or arrays with
+//! several values.
 
 use crate::ast::Matcher;
 use crate::limits::EXCEPT_MAX_KINDS;
@@ -9,23 +10,24 @@ use crate::matcher::hash::Few;
 use crate::matcher::paths::Node;
 use crate::matcher::segment::Place;
 
-/// The conjunctions that want any value of one path but some.
+/// The `anything-but` conjunctions of one path.
 #[derive(Debug, Clone)]
 pub struct Except {
-    /// Ascending.
+    /// Conjunction numbers, in ascending order.
     pub subs: Box<[u32]>,
-    /// The keys of what they exclude.
+    /// The keys of the excluded values.
     pub place: Place,
 }
 
 impl Except {
-    /// What it takes beside itself.
+    /// Returns the memory used.
     pub fn heap_bytes(&self) -> usize {
         size_of::<Self>() + size_of_val(&*self.subs)
     }
 }
 
-/// The path and the keys of what a conjunction of one field excludes, if it wants nothing else and each key says all or is rare.
+/// If the conjunction is a single `anything-but`, returns its path and excluded keys. Every key must be exact or
+/// selective.
 pub fn keys<'p>(fields: &[Field<'p>]) -> Option<(Node, Vec<Anchor<'p>>)> {
     let [Field { path, matchers: [Matcher::AnythingBut(others)] }] = fields else { return None };
     let is_fit = |anchor: &Anchor<'_>| {
@@ -37,12 +39,12 @@ pub fn keys<'p>(fields: &[Field<'p>]) -> Option<(Node, Vec<Anchor<'p>>)> {
     (!keys.is_empty()).then_some((*path, keys))
 }
 
-/// The kinds of keys by path. Each costs every value of the path a look, so that there are few.
+/// The kinds of keys used per path. Their number is limited, because each costs one lookup per value.
 #[derive(Default)]
 pub struct Kinds(Few<Node, Vec<(Family, u8, u8)>>);
 
 impl Kinds {
-    /// Whether there is room for all these keys' kinds, which have it from then on.
+    /// Registers the kinds of `keys`. Returns false and changes nothing if they exceed the limit.
     pub fn admit(&mut self, path: Node, keys: &[Anchor<'_>]) -> bool {
         let known = self.0.entry(path).or_default();
         let before = known.len();

@@ -1,4 +1,4 @@
-//! Which keys there may be, in a word or two: where there are few, most strings are told apart from all of them without a hash.
+//! Small bit filters that rule out most strings without hashing when there are few keys.
 
 use crate::matcher::anchor::{Anchor, Family};
 
@@ -8,7 +8,7 @@ fn letter(byte: u8) -> u32 {
     1 << (byte % 32)
 }
 
-/// What the strings begin or end with that any key of a path may belong to.
+/// The first and last characters of the strings that can match a path's keys.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Edges {
     first: u32,
@@ -16,7 +16,7 @@ pub struct Edges {
 }
 
 impl Edges {
-    /// Of keys that any string may belong to.
+    /// A filter that passes every string.
     pub const ALL: Self = Self { first: !0, last: !0 };
 
     /// Adds a key.
@@ -31,7 +31,7 @@ impl Edges {
         }
     }
 
-    /// Whether a string belongs to no key that was added.
+    /// Whether `value` certainly matches none of the added keys.
     #[inline]
     pub fn lack(self, value: &[u8]) -> bool {
         let ([first, ..], [.., last]) = (value, value) else { return false };
@@ -39,12 +39,12 @@ impl Edges {
     }
 }
 
-/// One bit for each key, some for several.
+/// A 64-bit Bloom filter with one bit per key.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Filter(u64);
 
 impl Filter {
-    /// The bit of a key by its ends and length, which is the same in upper and lower case.
+    /// Derives a key's bit from its first byte, last byte and length, ignoring case.
     #[inline]
     fn of(first: u8, last: u8, len: usize) -> u64 {
         let key = u64::from(first | 0x20) << 8 | u64::from(last | 0x20) | (len as u64) << 16;
@@ -58,14 +58,14 @@ impl Filter {
         self.0 |= Self::of(first, last, key.len());
     }
 
-    /// Whether no key that was added is this one, in whatever case.
+    /// Whether `key` is certainly absent, ignoring case.
     #[inline]
     pub fn lacks(self, key: &[u8]) -> bool {
         let ([first, ..], [.., last]) = (key, key) else { return self.lacks_any(0, 0, 0) };
         self.lacks_any(*first, *last, key.len())
     }
 
-    /// Whether no key that was added has these ends and so many bytes, in whatever case.
+    /// Whether there is certainly no key with these end bytes and this length, ignoring case.
     #[inline]
     pub fn lacks_any(self, first: u8, last: u8, len: usize) -> bool {
         self.0 & Self::of(first, last, len) == 0

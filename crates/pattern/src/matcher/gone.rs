@@ -1,4 +1,4 @@
-//! Which conjunctions of a segment are gone: bits in blocks that copies share, so that a change copies one block.
+//! A copy-on-write bit set of a segment's removed conjunctions, in which an update copies only one block.
 
 use std::sync::Arc;
 
@@ -6,21 +6,21 @@ const BLOCK_BITS: usize = 4_096;
 
 type Block = [u64; BLOCK_BITS / 64];
 
-/// The bits.
+/// The set of removed conjunctions or rules.
 #[derive(Debug, Clone, Default)]
 pub struct Gone {
-    /// Empty while nothing is gone.
+    /// Empty until the first removal.
     blocks: Vec<Option<Arc<Block>>>,
 }
 
 impl Gone {
-    /// Whether nothing is gone.
+    /// Whether nothing has been removed.
     #[inline]
     pub fn is_empty(&self) -> bool {
         self.blocks.is_empty()
     }
 
-    /// Whether a conjunction is gone.
+    /// Whether a conjunction has been removed.
     #[inline]
     pub fn has(&self, sub: u32) -> bool {
         let at = sub as usize;
@@ -30,7 +30,7 @@ impl Gone {
         }
     }
 
-    /// Takes a conjunction away.
+    /// Marks a conjunction as removed.
     pub fn add(&mut self, sub: u32) {
         let at = sub as usize;
         if self.blocks.len() <= at / BLOCK_BITS {

@@ -1,7 +1,6 @@
-//! A text held to JSON's grammar: what may stand behind what is asked of whole blocks, and only brackets and rare values are looked at
-//! one by one.
+//! Validates JSON a block at a time with bit operations; only brackets and uncommon values are checked individually.
 //!
-//! Whether a byte is at fault depends on those before it alone, so that what stands behind the text's last brace counts for nothing.
+//! A byte's validity depends only on the bytes before it, so text after the closing brace has no effect.
 
 use crate::limits::JSON_LIMIT_DEPTH;
 use crate::matcher::block::{BLOCK_BYTES, Kernel, Step};
@@ -10,17 +9,17 @@ use crate::matcher::marks::{Blocks, Outline};
 use crate::matcher::plane::PLANE_BLOCKS;
 use crate::matcher::text::{self, Broken};
 
-/// What of a text was read.
+/// A summary of the validated text.
 pub struct Read {
     pub blocks: usize,
-    /// Whether there is a backslash in it.
+    /// Whether the text contains a backslash.
     pub slashed: bool,
-    /// Whether there is a point in a key, or perhaps only in a string of an array.
+    /// Whether a key may contain a dot. Strings in arrays can cause false positives.
     pub dotted: bool,
 }
 
-/// Reads the object that `text` begins with, and tells its structure by `outlines`, as many as it has blocks. It stands `around`
-/// objects deep.
+/// Validates the object at the start of `text` and writes one outline per block. `around` is the number of enclosing
+/// objects.
 #[inline(always)]
 pub fn read(
     kernel: impl Kernel,
@@ -62,7 +61,7 @@ pub fn read(
             *outline = bytes.outline(number);
             read.blocks += 1;
             let wrong = if has_fault { bytes.fault.get(number) } else { 0 };
-            // What stands before the first fault may be the whole object.
+            // The object may end before the first invalid byte.
             let counted = if wrong == 0 { !0 } else { (wrong & wrong.wrapping_neg()) - 1 };
             let here = (outline.open | outline.close) & counted;
             if brackets.count + here.count_ones() > u64::BITS {
@@ -93,7 +92,7 @@ fn steps<S: Step>(kernel: impl Kernel, bytes: &mut Bytes, count: usize) {
     }
 }
 
-/// Goes to the beginning of a text. Its object stands where a value may, as behind a colon.
+/// Resets the state for a new text. Simulates a preceding colon, so that a value is expected.
 fn begin(bytes: &mut Bytes) {
     for plane in [&mut bytes.lead, &mut bytes.scalar, &mut bytes.digit, &mut bytes.minus, &mut bytes.point] {
         plane.begin(0);
@@ -102,15 +101,15 @@ fn begin(bytes: &mut Bytes) {
     bytes.colon.begin(1);
 }
 
-/// Goes to the blocks behind these, which are all full.
+/// Carries the state of a full batch of blocks into the next batch.
 fn turn(bytes: &mut Bytes) {
     for plane in [&mut bytes.scalar, &mut bytes.digit, &mut bytes.minus, &mut bytes.point, &mut bytes.zero] {
         plane.turn();
     }
 }
 
-/// Looks at words and at numbers with exponents one by one, and takes them away from the digits. Up to `known` that is done; gives
-/// up to where it is then.
+/// Validates literals and numbers with exponents one by one, and removes them from the number planes. `known` is the
+/// position validated so far; returns its new value.
 #[inline(never)]
 fn words(bytes: &mut Bytes, text: &[u8], (base, count): (usize, usize), mut known: usize) -> usize {
     if known > base {
@@ -122,9 +121,9 @@ fn words(bytes: &mut Bytes, text: &[u8], (base, count): (usize, usize), mut know
         let mut odd = bytes.scalar.get(number) & !plain & from(known, place);
         while odd != 0 {
             let at = place + odd.trailing_zeros() as usize;
-            // Behind the text's end stands nothing but spaces, so that this is inside.
+            // The padding after the text is all spaces, so `at` is within the text.
             let begin = text[..at].iter().rposition(|byte| text::is_end(*byte)).map_or(0, |end| end + 1);
-            // At least this byte: an escaped quote may stand where no string is.
+            // Advance at least one byte: an escaped quote can occur outside a string.
             let behind = text[at + 1..].iter().position(|byte| text::is_end(*byte));
             known = behind.map_or(text.len(), |len| at + 1 + len);
             if !text::is_scalar(text, begin) {
@@ -137,7 +136,7 @@ fn words(bytes: &mut Bytes, text: &[u8], (base, count): (usize, usize), mut know
     known
 }
 
-/// Takes the bytes from `begin` up to `end` away from the digits.
+/// Clears the bytes `begin..end` in the number planes.
 fn forget(bytes: &mut Bytes, begin: usize, end: usize, (base, count): (usize, usize)) {
     if begin < base {
         for plane in [&mut bytes.digit, &mut bytes.minus, &mut bytes.point, &mut bytes.zero] {
@@ -154,7 +153,7 @@ fn forget(bytes: &mut Bytes, begin: usize, end: usize, (base, count): (usize, us
     }
 }
 
-/// Finds what stands behind colons, commas and opening brackets where there is white space.
+/// Finds the first non-whitespace byte after each colon, comma and opening bracket.
 #[inline(never)]
 fn pass_white(bytes: &mut Bytes, count: usize) {
     let (mut colon, mut lead) = (bytes.colon.last(), bytes.lead.last());
@@ -167,7 +166,7 @@ fn pass_white(bytes: &mut Bytes, count: usize) {
     bytes.lead.begin(lead);
 }
 
-/// Holds the places of values to what is before them, and begins with the numbers.
+/// Checks that values start where expected, and prepares the validation of numbers.
 struct Places<const WHITE: bool>;
 
 impl<const WHITE: bool> Step for Places<WHITE> {
@@ -180,7 +179,7 @@ impl<const WHITE: bool> Step for Places<WHITE> {
         };
         let first = bytes.scalar.four(at) & !bytes.scalar.behind(at);
         let (begin, plain) = (bytes.begin.four(at), bytes.open.four(at) | first);
-        // A value stands behind each colon, comma and opening bracket, and nowhere else.
+        // A value must follow each colon, comma and opening bracket, and may appear nowhere else.
         let odd = (begin | plain) ^ (behind_colon | behind_lead);
         bytes.has.odd |= !odd.is_none();
         bytes.odd.set_four(at, odd);
@@ -191,7 +190,7 @@ impl<const WHITE: bool> Step for Places<WHITE> {
     }
 }
 
-/// Holds numbers without exponents to their digits.
+/// Validates numbers without exponents.
 struct Numbers;
 
 impl Step for Numbers {
@@ -205,12 +204,12 @@ impl Step for Numbers {
     }
 }
 
-/// The bits of the block at `place` from the byte at `at` on.
+/// Returns a mask of the bytes at or after `at` in the block that starts at `place`.
 fn from(at: usize, place: usize) -> u64 {
     u32::try_from(at.saturating_sub(place)).ok().and_then(|shift| (!0_u64).checked_shl(shift)).unwrap_or(0)
 }
 
-/// Those of some backslashes that begin no escape.
+/// Returns the backslashes that start an invalid escape.
 fn escapes(text: &[u8], base: usize, mut escapes: u64) -> u64 {
     let mut wrong = 0;
     while escapes != 0 {
@@ -222,19 +221,19 @@ fn escapes(text: &[u8], base: usize, mut escapes: u64) -> u64 {
     wrong
 }
 
-/// What a block hands on to the next.
+/// State carried from one block to the next.
 #[derive(Default)]
 struct Order {
-    /// One, if the next byte is behind a string that may be a key, or in one.
+    /// 1 if the next byte is inside or directly after a string that may be a key.
     key: u64,
-    /// One, if it is behind a digit behind a point.
+    /// 1 if the next byte follows a fraction digit.
     fraction: u64,
-    /// Whether there was a point in a string that may be a key.
+    /// Whether a string that may be a key contained a dot.
     dotted: bool,
 }
 
 impl Order {
-    /// Finds what of some blocks depends on long strings and numbers before it. Says whether there is any fault.
+    /// Runs the checks on strings and numbers that may span blocks. Returns whether any byte is invalid.
     #[inline(always)]
     fn next(&mut self, bytes: &mut Bytes, count: usize, text: &[u8], base: usize) -> bool {
         if bytes.has.odd || bytes.has.backslash {
@@ -242,7 +241,7 @@ impl Order {
         }
         let (mut dots, mut faults) = (0, 0);
         for number in 0..count {
-            // What comes behind a string tells whether it is a key or an element.
+            // The byte after a string shows whether it is a key or an array element.
             let passed = bytes.string.get(number) | bytes.white.get(number);
             let (sum, over) = passed.overflowing_add(bytes.key.get(number) | self.key);
             self.key = u64::from(over);
@@ -261,7 +260,7 @@ impl Order {
     }
 }
 
-/// Looks at backslashes, and at places where a value stands or is missing against the rule: in what is empty there is none.
+/// Checks escapes and unexpected or missing values. An empty object or array needs no value.
 #[inline(never)]
 fn rare(bytes: &mut Bytes, count: usize, text: &[u8], base: usize) {
     for number in 0..count {
@@ -277,7 +276,7 @@ fn rare(bytes: &mut Bytes, count: usize, text: &[u8], base: usize) {
     }
 }
 
-/// Those of some closing brackets that have nothing before them but an opening one.
+/// Returns the closing brackets that end an empty object or array.
 fn empty(text: &[u8], base: usize, mut close: u64) -> u64 {
     let mut found = 0;
     while close != 0 {
@@ -290,36 +289,37 @@ fn empty(text: &[u8], base: usize, mut close: u64) -> u64 {
     found
 }
 
-/// The first byte behind each mark that is no white space.
+/// Returns the first non-whitespace byte after each mark.
 #[inline(always)]
 fn behind(marks: u64, white: u64, carry: &mut u64) -> u64 {
-    // A sum runs through all of the white space that it begins in. What it leaves of the rest is masked.
+    // The addition carries through the whitespace after each mark. Other whitespace is masked out.
     let (sum, over) = white.overflowing_add(marks << 1 | *carry);
     *carry = marks >> 63 | u64::from(over);
     sum & !white
 }
 
-/// The brackets of some blocks side by side, the first lowest: followed like this, nothing depends on where a block ends.
+/// The brackets of several blocks, packed into one bit each (first in the lowest bit), so that block boundaries do not
+/// matter.
 #[derive(Clone, Copy, Default)]
 struct Brackets {
     count: u32,
     open: u64,
     curly: u64,
-    /// Those at or before which, up to the bracket before, something is right in an array only, or in an object only.
+    /// Brackets with array-only content since the previous bracket. `in_object` is the same for object-only content.
     in_array: u64,
     in_object: u64,
-    /// Whether there is such a thing behind the last one.
+    /// Whether array-only or object-only content follows the last bracket.
     behind: (u64, u64),
 }
 
 impl Brackets {
-    /// Gives what there is and goes on behind it.
+    /// Takes the collected brackets, keeping the carry state.
     fn take(&mut self) -> Self {
         let behind = self.behind;
         std::mem::replace(self, Self { behind, ..Self::default() })
     }
 
-    /// Adds the brackets `here` of a block, for which there must be room.
+    /// Appends the brackets in the mask `here`. The total must not exceed 64.
     #[inline(always)]
     fn add(&mut self, kernel: impl Kernel, bytes: &Bytes, number: usize, here: u64) {
         let in_array = reach(bytes.element.get(number), here, &mut self.behind.0);
@@ -333,10 +333,10 @@ impl Brackets {
     }
 }
 
-/// Those brackets that are marked, or have a mark between the bracket before and them.
+/// Returns the brackets that are marked or have a mark since the previous bracket.
 #[inline(always)]
 fn reach(marks: u64, brackets: u64, carry: &mut u64) -> u64 {
-    // From the marks of a gap a sum runs to the bracket at its end, and no further.
+    // The addition carries each mark to the next bracket and stops there.
     let (sum, over) = (!brackets).overflowing_add(marks & !brackets);
     let (sum, again) = sum.overflowing_add(*carry);
     *carry = u64::from(over | again);
@@ -348,16 +348,16 @@ fn reach(marks: u64, brackets: u64, carry: &mut u64) -> u64 {
 struct Levels {
     depth: usize,
     limit: usize,
-    /// Whether each of the innermost 64 is an object, the innermost lowest.
+    /// One bit for each of the innermost 64 levels, set for objects. The lowest bit is the innermost level.
     objects: u64,
-    /// The same of those around them, 64 a word.
+    /// The same bits for the outer levels, 64 per word.
     around: [u64; JSON_LIMIT_DEPTH / 64 + 1],
-    /// Whether the outermost was closed.
+    /// Whether the top-level object has been closed.
     is_closed: bool,
 }
 
 impl Levels {
-    /// Follows brackets up to the one that closes the outermost.
+    /// Checks bracket nesting until the top-level object closes.
     fn follow(&mut self, found: &Brackets) -> Result<(), Broken> {
         let (mut depth, mut objects) = (self.depth, self.objects);
         for at in 0..found.count {
@@ -365,7 +365,7 @@ impl Levels {
                 break;
             }
             let is = |which: u64| which >> at & 1 == 1;
-            // The bracket itself stands in what is around it.
+            // Check against the container that is open before this bracket.
             if is(if objects & 1 == 1 { found.in_array } else { found.in_object }) {
                 return Err(Broken);
             }

@@ -1,4 +1,4 @@
-//! A fast hash of short byte strings. Its seed is drawn once a process, so that nobody can choose keys that collide.
+//! A fast hash for short byte strings, randomly seeded per process so that attackers cannot choose colliding keys.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher, BuildHasherDefault, Hasher, RandomState};
@@ -7,7 +7,7 @@ use std::sync::OnceLock;
 const FIRST: u64 = 0x9E37_79B9_7F4A_7C15;
 const SECOND: u64 = 0xD6E8_FEB8_6659_FD93;
 
-/// The process's seed. No verdict depends on it, only where keys lie in a table.
+/// Returns the per-process seed. It affects table layout, never match results.
 pub fn seed() -> u64 {
     static SEED: OnceLock<u64> = OnceLock::new();
     *SEED.get_or_init(|| RandomState::new().hash_one(FIRST))
@@ -35,7 +35,7 @@ pub fn of(seed: u64, bytes: &[u8]) -> u64 {
     mix(low ^ state, high ^ FIRST)
 }
 
-/// A number out of two others, each bit of them in each of it.
+/// Mixes two words so that every input bit affects the result.
 #[inline]
 pub fn mix(one: u64, other: u64) -> u64 {
     let product = u128::from(one) * u128::from(other);
@@ -52,10 +52,10 @@ fn half(bytes: &[u8]) -> u64 {
     bytes.first_chunk().map_or(0, |chunk| u64::from(u32::from_le_bytes(*chunk)))
 }
 
-/// A map whose keys are a few small numbers that no stranger chooses: places of paths, kinds and lengths.
+/// A fast map for small integer keys that attackers cannot choose, such as path nodes, kinds and lengths.
 pub type Few<K, V> = HashMap<K, V, BuildHasherDefault<Numbers>>;
 
-/// The hash of a few numbers.
+/// A hasher for a few small integers.
 #[derive(Default)]
 pub struct Numbers(u64);
 
@@ -81,7 +81,7 @@ impl Hasher for Numbers {
     }
 
     fn finish(&self) -> u64 {
-        // The upper bits depend on all numbers, and a map looks at the lower ones first.
+        // Only the high bits depend on all input, but the map uses the low bits first.
         self.0 ^ self.0 >> 32
     }
 }

@@ -1,5 +1,4 @@
-//! An event as a matcher sees it: the leaves at paths that rules ask for, and the array elements around them. Its memory is kept
-//! from event to event.
+//! Reusable storage for an event's leaf values at the paths that rules use, and the array elements that contain them.
 
 use std::cell::Cell;
 
@@ -8,7 +7,7 @@ use crate::matcher::decimal::{self, Exactness};
 use crate::matcher::paths::Node;
 use crate::matcher::table::NONE;
 
-/// What kind of value a leaf is.
+/// The JSON type of a leaf.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
     Null,
@@ -18,12 +17,12 @@ pub enum Kind {
     String,
 }
 
-/// A leaf's bytes: of the event's text, or of what was written down beside it.
+/// The location of a leaf's bytes, in the event text or in the side buffer.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Span {
     pub start: u32,
     pub len: u32,
-    /// Whether they were written down: a string with escapes, or a field that no text holds.
+    /// Whether the bytes are in the side buffer, as for unescaped strings and directly passed fields.
     pub written: bool,
 }
 
@@ -32,15 +31,15 @@ pub struct Span {
 pub struct Leaf {
     pub element: u32,
     pub kind: Kind,
-    /// A string's content, a number's text.
+    /// The content of a string or the text of a number.
     pub span: Span,
-    /// The leaf before it at the same path.
+    /// The previous leaf at the same path.
     pub before: u32,
-    /// A number's double and whether it says exactly what the text does, once somebody has asked.
+    /// The cached double of a number and its exactness, computed on first use.
     double: Cell<Option<(f64, Exactness)>>,
 }
 
-/// An element of an array, and the element that this array lies in. Number 0 is the place outside of all arrays.
+/// An array element, with a link to the element that contains its array. Element 0 is the root, outside all arrays.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Element {
     pub parent: u32,
@@ -48,7 +47,7 @@ pub struct Element {
     pub index: u32,
     /// How many keys lead to the array.
     pub depth: u32,
-    /// The innermost element around it that fewer keys lead to.
+    /// The nearest ancestor with a smaller `depth`.
     pub outer: u32,
 }
 
@@ -57,27 +56,27 @@ pub struct Element {
 pub struct Leaves {
     pub all: Vec<Leaf>,
     pub elements: Vec<Element>,
-    /// Whether a key that leads to asked leaves stands twice in one object: then one path may lead through different arrays of the
-    /// same element.
+    /// Whether an object repeats a key that rules use. If so, one path may lead through several arrays of the same
+    /// element.
     pub repeated: bool,
-    /// Paths with at least one leaf, in the order of their first.
+    /// Paths with at least one leaf, in order of first appearance.
     pub paths: Vec<Node>,
     written: Vec<u8>,
-    /// By path: the event it was set for, and the last leaf there.
+    /// Per path: the event number of the last update, and the last leaf.
     last: Vec<(u32, u32)>,
-    /// By place of the tree: the event and the object in which a key led there last.
+    /// Per path node: the event and object in which its key was last seen.
     objects: Vec<(u32, u32)>,
     event: u32,
-    /// Objects and arrays so far.
+    /// The number of objects and arrays seen so far.
     containers: u32,
 }
 
 impl Leaves {
-    /// Forgets the event before.
+    /// Resets the storage for a new event.
     pub fn clear(&mut self, places: usize) {
         self.all.clear();
         self.elements.clear();
-        // No array has this number, so that nothing is an element beside it.
+        // No real array has this number, so the root has no siblings.
         self.elements.push(Element { array: NONE, ..Element::default() });
         self.paths.clear();
         self.written.clear();
@@ -88,7 +87,7 @@ impl Leaves {
             self.objects.resize(places, (0, NONE));
         }
         self.event = self.event.wrapping_add(1);
-        // Once in four billion events what was set for the first ones must not be taken for this one's.
+        // The event counter wrapped. Clear old entries so they are not mistaken for current ones.
         if self.event == 0 {
             self.last.fill((0, NONE));
             self.objects.fill((0, NONE));
@@ -96,12 +95,12 @@ impl Leaves {
         }
     }
 
-    /// Gives back what has grown with the events.
+    /// Frees the buffers that grow with event size.
     pub fn give_back(&mut self) {
         (self.all, self.elements, self.written) = (Vec::new(), Vec::new(), Vec::new());
     }
 
-    /// Notes that a key of an object leads to a place, and says whether none of this object did before.
+    /// Records that `object` has the key of `node`. Returns whether this is its first occurrence there.
     #[inline]
     pub fn enter(&mut self, node: Node, object: u32) -> bool {
         std::mem::replace(&mut self.objects[node as usize], (self.event, object)) != (self.event, object)
@@ -125,21 +124,21 @@ impl Leaves {
         self.push(path, element, kind, Span::default());
     }
 
-    /// Adds a number that the text holds.
+    /// Adds a number located in the event text.
     #[inline]
     pub fn number(&mut self, path: Node, element: u32, start: usize, len: usize) {
         let span = Span { start: start as u32, len: len as u32, written: false };
         self.push(path, element, Kind::Number, span);
     }
 
-    /// Adds a string that the text holds as it is.
+    /// Adds a string without escapes, located in the event text.
     #[inline]
     pub fn string(&mut self, path: Node, element: u32, start: usize, len: usize) {
         let span = Span { start: start as u32, len: len as u32, written: false };
         self.push(path, element, Kind::String, span);
     }
 
-    /// Adds a string that `write` writes down.
+    /// Adds a string that `write` appends to the side buffer.
     pub fn write(&mut self, path: Node, element: u32, write: impl FnOnce(&mut Vec<u8>)) {
         let start = self.written.len();
         write(&mut self.written);
@@ -147,14 +146,14 @@ impl Leaves {
         self.push(path, element, Kind::String, span);
     }
 
-    /// Adds a field that no text holds.
+    /// Adds a field that is not part of the JSON text.
     pub fn known(&mut self, path: Node, known: Known<'_>) {
         match known {
             Known::Text(text) => self.write(path, 0, |out| out.extend_from_slice(text.as_bytes())),
             Known::Texts(texts) => {
                 let array = self.container();
                 for (index, text) in texts.iter().enumerate() {
-                    // It stands right below the root.
+                    // The array is directly below the root.
                     let element = self.element(0, array, index as u32, 1);
                     self.write(path, element, |out| out.extend_from_slice(text.as_bytes()));
                 }
@@ -162,14 +161,14 @@ impl Leaves {
         }
     }
 
-    /// The number of an object or array that was not yet.
+    /// Allocates a number for a new object or array.
     #[inline]
     pub fn container(&mut self) -> u32 {
         self.containers += 1;
         self.containers
     }
 
-    /// Adds an element of an array and gives its number.
+    /// Adds an array element and returns its number.
     #[inline]
     pub fn element(&mut self, parent: u32, array: u32, index: u32, depth: u32) -> u32 {
         let around = self.elements[parent as usize];
@@ -179,7 +178,7 @@ impl Leaves {
     }
 }
 
-/// The leaves of one event beside its text.
+/// An event's text together with its leaves.
 #[derive(Clone, Copy)]
 pub struct Seen<'e> {
     pub text: &'e [u8],
@@ -216,7 +215,7 @@ impl<'e> Seen<'e> {
         self.read(leaf).0
     }
 
-    /// Whether a number's double says exactly what its text does: only then has it a value, else it is its text.
+    /// Whether the number converts exactly to a double. Other numbers are compared by their text.
     #[inline]
     pub fn is_double(&self, leaf: &Leaf) -> bool {
         let (value, exactness) = self.read(leaf);
@@ -231,7 +230,7 @@ impl<'e> Seen<'e> {
         }
     }
 
-    /// Numbers are read when they are first compared with: of a long array often none is.
+    /// Parses a number on first use, since the numbers of a long array are often never compared.
     #[inline]
     fn read(&self, leaf: &Leaf) -> (f64, Exactness) {
         if let Some(known) = leaf.double.get() {

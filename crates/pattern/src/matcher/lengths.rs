@@ -1,4 +1,4 @@
-//! How long the parts are by which strings of a path are looked for: few lengths, since each costs every value a look.
+//! Limits the distinct prefix and suffix lengths per path, because each costs one lookup per value.
 
 use crate::limits::LENGTHS_MAX_COUNT;
 use crate::matcher::anchor::{Anchor, Family};
@@ -11,7 +11,7 @@ use crate::matcher::paths::Node;
 pub struct Lengths(Few<(Node, Family), Vec<u8>>);
 
 impl Lengths {
-    /// The lengths for the keys of some fields. Where there are too many different ones, the shortest and some between stay.
+    /// Collects the key lengths of `fields`. If there are too many, keeps the shortest and an evenly spaced sample.
     pub fn of<'p>(fields: impl Iterator<Item = Field<'p>>) -> Self {
         let mut all: Few<(Node, Family), Vec<u8>> = Few::default();
         for field in fields {
@@ -32,7 +32,7 @@ impl Lengths {
         Self(all)
     }
 
-    /// The key with a part of one of the lengths.
+    /// Shortens the key to the nearest allowed length.
     pub fn cut<'p>(&self, path: Node, anchor: Anchor<'p>) -> Anchor<'p> {
         let Some(lengths) = self.0.get(&(path, anchor.family)) else { return anchor };
         let of = |length: u8| {

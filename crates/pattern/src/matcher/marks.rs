@@ -1,11 +1,11 @@
-//! Where an event's structure stands: its brackets, colons and commas outside of strings, by blocks of 64 bytes.
+//! Bitmaps of an event's brackets, colons and commas outside strings, per 64-byte block.
 
 use crate::matcher::block::{BLOCK_BYTES, Block, Kernel, Machine};
 use crate::matcher::bytes::{Bytes, Strings};
 use crate::matcher::grammar;
 use crate::matcher::text::Broken;
 
-/// Blocks that are read at once where a text is read no further than needed.
+/// Blocks read at a time in early-exit mode.
 const EXTEND_BLOCKS: usize = 2;
 
 /// The structure in one block.
@@ -15,35 +15,36 @@ pub struct Outline {
     pub close: u64,
     /// Colons and commas, and perhaps opening brackets.
     pub between: u64,
-    /// The quotes that keys begin with, and perhaps other strings.
+    /// Opening quotes of keys, and possibly of other strings.
     pub key: u64,
-    /// Points in strings.
+    /// Dots inside strings.
     pub dot: u64,
 }
 
 impl Outline {
-    /// Whether there may be a point in the string whose quote stands before `rest`.
+    /// Whether the string that opens just before the mask `rest` may contain a dot.
     #[inline(always)]
     pub fn may_be_dotted(&self, rest: u64) -> bool {
         let marks = (self.open | self.close | self.between) & rest;
-        // Without a mark it may go on in the next block.
+        // Without a later mark, the string may continue in the next block.
         marks == 0 || (marks ^ (marks - 1)) & rest & self.dot != 0
     }
 }
 
-/// Where a scan has the structure from.
+/// Supplies the structure of a text to a scan.
 pub trait Source {
-    /// Whether it ends only with the text: then every value of a repeated key counts. Else reading ends where each asked key has been met.
+    /// If true, the whole text is scanned and all values of a repeated key count. If false, the scan stops once every
+    /// needed key has been seen.
     const WHOLE: bool;
-    /// The structure in a block. Refuses if there is no such block.
+    /// Returns the structure of a block. Fails past the end of the text.
     fn outline(&mut self, number: usize) -> Result<&Outline, Broken>;
-    /// Whether there is a backslash in what was read.
+    /// Whether the text read so far contains a backslash.
     fn slashed(&self) -> bool;
-    /// Whether there may be a point in a key.
+    /// Whether a key may contain a dot.
     fn dotted(&self) -> bool;
 }
 
-/// The structure of a text that was read before.
+/// The structure of a text that has already been validated.
 pub struct Whole<'m> {
     outlines: &'m [Outline],
     slashed: bool,
@@ -69,7 +70,7 @@ impl Source for Whole<'_> {
     }
 }
 
-/// The structure of a text that is read as far as it is asked for.
+/// The structure of a text, computed on demand.
 pub struct Asked<'m, 't> {
     pub marks: &'m mut Marks,
     pub text: &'t [u8],
@@ -97,11 +98,11 @@ impl Source for Asked<'_, '_> {
     }
 }
 
-/// The structure of a text as far as it was read. Its memory is kept from event to event.
+/// The structure of the text read so far. Its buffers are reused between events.
 #[derive(Debug, Clone, Default)]
 pub struct Marks {
     pub machine: Machine,
-    /// By block. Those behind `count` are of texts before.
+    /// One outline per block. Entries from `count` on are stale.
     blocks: Vec<Outline>,
     count: usize,
     bytes: Box<Bytes>,
@@ -110,19 +111,19 @@ pub struct Marks {
 }
 
 impl Marks {
-    /// Forgets the text before.
+    /// Resets the state for a new text.
     pub fn clear(&mut self) {
         self.count = 0;
         self.strings = Strings::default();
         self.slashed = false;
     }
 
-    /// What grows with the text.
+    /// Returns the size of the buffer that grows with the text.
     pub fn heap_bytes(&self) -> usize {
         self.blocks.capacity() * size_of::<Outline>()
     }
 
-    /// Reads the whole object that `text` begins with and holds it to the grammar. It stands `around` objects deep.
+    /// Reads and validates the whole object at the start of `text`. `around` is the number of enclosing objects.
     pub fn read(&mut self, text: &[u8], around: usize) -> Result<Whole<'_>, Broken> {
         let count = Blocks::count(text);
         if self.blocks.len() < count {
@@ -137,7 +138,7 @@ impl Marks {
         Ok(Whole { outlines: &outlines[..read.blocks], slashed: read.slashed, dotted: read.dotted })
     }
 
-    /// Reads some blocks more and holds them to nothing. Refuses if there are none.
+    /// Reads more blocks without validating them. Fails at the end of the text.
     #[cold]
     pub fn more(&mut self, text: &[u8]) -> Result<(), Broken> {
         let before = self.count;
@@ -149,7 +150,7 @@ impl Marks {
         if self.count > before { Ok(()) } else { Err(Broken) }
     }
 
-    /// The same by one kernel.
+    /// Reads more blocks with the given kernel.
     #[inline(always)]
     pub fn extend(&mut self, kernel: impl Kernel, text: &[u8]) {
         let end = Blocks::count(text).min(self.count + EXTEND_BLOCKS);
@@ -178,7 +179,7 @@ impl Marks {
 pub struct Blocks<'t> {
     whole: &'t [Block],
     last: &'t [u8],
-    /// The last bytes, if they are wanted and no whole block, with spaces behind them.
+    /// The final partial block, padded with spaces. Filled only if needed.
     rest: Block,
 }
 
@@ -189,7 +190,7 @@ impl<'t> Blocks<'t> {
         text.len().div_ceil(BLOCK_BYTES)
     }
 
-    /// The blocks of a text up to one of them. What is behind it is not touched, since it may be far away.
+    /// Returns the first `end` blocks of `text`. Does not touch later bytes, to avoid cache misses.
     #[inline(always)]
     pub fn upto(text: &'t [u8], end: usize) -> Self {
         let (whole, last) = text.as_chunks();
@@ -198,7 +199,7 @@ impl<'t> Blocks<'t> {
             return Self { whole, last, rest };
         }
         if let Some(ending) = text.last_chunk::<BLOCK_BYTES>() {
-            // Two copies of a fixed length are faster than one of any.
+            // Two fixed-length copies are faster than one variable-length copy.
             let mut longer = [b' '; 2 * BLOCK_BYTES];
             longer[..BLOCK_BYTES].copy_from_slice(ending);
             rest.copy_from_slice(&longer[BLOCK_BYTES - last.len()..][..BLOCK_BYTES]);
@@ -208,7 +209,7 @@ impl<'t> Blocks<'t> {
         Self { whole, last, rest }
     }
 
-    /// The bytes of a block that are behind the text's end.
+    /// Returns a mask of the block's bytes that are past the end of the text.
     #[inline(always)]
     pub fn behind_end(&self, number: usize) -> u64 {
         if number < self.whole.len() { 0 } else { !0 << self.last.len() }

@@ -1,9 +1,9 @@
-//! Numbers in ascending order, each once.
+//! Sorts and deduplicates rule numbers.
 
 /// Words of 64 numbers each.
 const WORDS: usize = 64;
 
-/// Memory to put numbers in order with. Between two uses it is empty.
+/// A scratch bitmap for sorting. All zeros between uses.
 #[derive(Debug, Clone)]
 pub struct Order([u64; WORDS]);
 
@@ -14,7 +14,7 @@ impl Default for Order {
 }
 
 impl Order {
-    /// Puts numbers in ascending order and drops what repeats one. Where all are small, as a bus's rules mostly are, each is one bit.
+    /// Sorts and deduplicates `numbers`. Uses the bitmap if all are small, as rule numbers usually are.
     pub fn ascend(&mut self, numbers: &mut Vec<u32>) {
         if numbers.len() < 2 {
             return;

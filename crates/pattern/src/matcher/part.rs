@@ -1,4 +1,4 @@
-//! A part of a matcher's rules: a segment, what of it is gone, and the patterns to build a larger one from.
+//! A subset of a matcher's rules: its segment, its removed rules, and the patterns needed for merging.
 
 use std::sync::Arc;
 
@@ -8,23 +8,23 @@ use crate::matcher::gone::Gone;
 use crate::matcher::paths::Paths;
 use crate::matcher::segment::Segment;
 
-/// A rule: its number and what it wants.
+/// A rule's number and pattern.
 pub type Rule = (u32, Arc<Pattern>);
 
-/// A part. Copies share all but a few words.
+/// A subset of a matcher's rules. Clones share almost all data.
 #[derive(Debug, Clone)]
 pub struct Part {
     pub segment: Arc<Segment>,
-    /// Ascending.
+    /// Sorted by rule number.
     rules: Arc<[Rule]>,
-    /// Conjunctions that are gone.
+    /// Removed conjunctions.
     pub gone: Gone,
     gone_rules: Gone,
     gone_count: usize,
 }
 
 impl Part {
-    /// The part of some rules, whose numbers ascend. Copies `paths` only if a rule asks for a new one.
+    /// Builds a part from rules sorted by number. Copies `paths` only if a rule uses a new path.
     pub fn build(rules: Vec<Rule>, paths: &mut Arc<Paths>) -> Self {
         let conjunctions = rules.iter().flat_map(|(_, pattern)| &pattern.alternatives);
         for path in conjunctions.flat_map(|conjunction| conjunction.keys()) {
@@ -42,12 +42,12 @@ impl Part {
         self.rules.len() - self.gone_count
     }
 
-    /// Whether so much is gone that a build without it pays.
+    /// Whether enough rules were removed to make a rebuild worthwhile.
     pub fn is_worn(&self) -> bool {
         self.gone_count * 2 > self.rules.len()
     }
 
-    /// Takes a rule away, if it is here.
+    /// Removes a rule, if this part has it.
     pub fn remove(&mut self, number: u32) {
         if let Ok(at) = self.rules.binary_search_by_key(&number, |(known, _)| *known)
             && !self.is_gone(at)
@@ -64,24 +64,24 @@ impl Part {
         self.gone_rules.has(at as u32)
     }
 
-    /// The rules that there are.
+    /// Iterates over the rules that have not been removed.
     pub fn rules(&self) -> impl Iterator<Item = &Rule> {
         self.rules.iter().enumerate().filter(|(at, _)| !self.is_gone(*at)).map(|(_, rule)| rule)
     }
 
-    /// Whether this is a part as another one was or will be: the same rules, of which others may be gone.
+    /// Whether both are versions of the same part, differing at most in their removed rules.
     pub fn is_of(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.segment, &other.segment)
     }
 
-    /// The rules that are gone here and were not yet `before`.
+    /// Returns the rules removed since the version `before`.
     pub fn gone_since<'p>(&'p self, before: &'p Self) -> impl Iterator<Item = u32> + 'p {
         let some = if self.gone_count == before.gone_count { 0 } else { self.rules.len() };
         let gone = (0..some).filter(|at| self.is_gone(*at) && !before.is_gone(*at));
         gone.map(|at| self.rules[at].0)
     }
 
-    /// What it takes, without the patterns, which are their owner's.
+    /// Returns the heap memory used, excluding the patterns, which the caller owns.
     pub fn heap_bytes(&self) -> usize {
         self.segment.heap_bytes() + self.rules.len() * size_of::<Rule>()
     }

@@ -1,18 +1,19 @@
-//! The paths that rules ask for, as a tree of keys: an event is walked along it, and what it does not hold is passed over.
+//! A trie of the paths that rules use, which lets the scan skip all other parts of an event.
 
 use crate::ast::Text;
 
-/// A place in the tree.
+/// The index of a node in the trie.
 pub type Node = u32;
 
-/// The place outside of the tree: nothing below it is asked for.
+/// Marks a path outside the trie: no rule uses it or anything below it.
 pub const OUTSIDE: Node = u32::MAX;
 
 #[derive(Debug, Clone)]
 struct Child {
-    /// The key's first eight bytes, zeros behind a shorter one.
+    /// The key's first eight bytes, padded with zeros.
     head: u64,
-    /// Ones where the head has bytes of the key. One with a quote or a backslash equals no text: only with escapes does it stand in one.
+    /// Masks the key's bytes in `head`. Never matches if the key contains a quote or backslash, which JSON text must
+    /// escape.
     mask: u64,
     key: Text,
     node: Node,
@@ -23,13 +24,13 @@ struct Place {
     parent: Node,
     depth: u32,
     asked: bool,
-    /// By the lower six bits, what the children's keys begin with.
+    /// Bit set of the first bytes of the children's keys, modulo 64.
     begins: u64,
     /// Ascending by head, length and key.
     children: Vec<Child>,
 }
 
-/// The tree. Places are only ever added, so that a number once given means the same path.
+/// The path trie. Nodes are never removed, so node numbers are stable.
 #[derive(Debug, Clone)]
 pub struct Paths {
     places: Vec<Place>,
@@ -54,7 +55,7 @@ impl<'t> Key<'t> {
         Self { bytes, head: head(bytes) }
     }
 
-    /// The key that stands at `start` of a text. Faster, since what is behind a short one can be read and forgotten.
+    /// Creates a key from a slice of `text`. Faster than `new`, because it can load eight bytes and mask the excess.
     #[inline]
     pub fn within(text: &'t [u8], start: usize, len: usize) -> Self {
         let bytes = &text[start..start + len];
@@ -64,7 +65,7 @@ impl<'t> Key<'t> {
         Self { bytes, head }
     }
 
-    /// Whether a dot parts it.
+    /// Whether the key contains a dot.
     #[inline]
     pub fn has_point(self) -> bool {
         let last = self.bytes.last_chunk::<8>().map_or(0, |chunk| u64::from_le_bytes(*chunk));
@@ -75,32 +76,32 @@ impl<'t> Key<'t> {
 /// One in each byte.
 const ONES: u64 = 0x0101_0101_0101_0101;
 
-/// Whether one of a word's bytes is a point.
+/// Whether any byte of `word` is a dot.
 #[inline]
 fn has_point(word: u64) -> bool {
     let others = word ^ (ONES * u64::from(b'.'));
     others.wrapping_sub(ONES) & !others & (ONES << 7) != 0
 }
 
-/// How many children are looked through one by one.
+/// Maximum number of children for a linear search.
 const FEW: usize = 8;
 
 impl Paths {
     /// The root.
     pub const ROOT: Node = 0;
 
-    /// How many places there are.
+    /// Returns the number of nodes.
     pub fn len(&self) -> usize {
         self.places.len()
     }
 
-    /// The place that one key without dots leads to.
+    /// Returns the child of `node` for a key without dots.
     #[inline]
     pub fn child(&self, node: Node, key: &[u8]) -> Option<Node> {
         self.step(node, Key::new(key))
     }
 
-    /// The same of a key whose head is known.
+    /// Like [`Paths::child`], for a prepared key.
     #[inline]
     pub fn step(&self, node: Node, Key { bytes: key, head }: Key<'_>) -> Option<Node> {
         let children = &self.places[node as usize].children;
@@ -113,18 +114,18 @@ impl Paths {
         self.search(node, head, key).ok().map(|at| children[at].node)
     }
 
-    /// Whether a place has few enough children for [`Paths::begun`].
+    /// Whether a node has few enough children for [`Paths::begun`].
     #[inline(always)]
     pub fn has_few(&self, node: Node) -> bool {
         self.places[node as usize].children.len() <= FEW
     }
 
-    /// The place that the key leads to which begins at `start` of a text and ends with a quote, if it has no escapes.
+    /// Returns the child for the quote-terminated key at `start` in `text`. The key must have no escapes.
     #[inline(always)]
     pub fn begun(&self, node: Node, text: &[u8], start: usize) -> Option<Node> {
         let rest = text.get(start..)?;
         let place = &self.places[node as usize];
-        // An empty key begins with the quote that ends it.
+        // For an empty key, the first byte is its closing quote.
         if rest.first().is_none_or(|first| place.begins >> (first % 64) & 1 == 0) {
             return None;
         }
@@ -144,13 +145,13 @@ impl Paths {
         children.binary_search_by(|child| of(child).cmp(&(head, key.len())).then_with(|| (*child.key).cmp(key)))
     }
 
-    /// The place of a path that a rule asks for.
+    /// Returns the node of `path`, if a rule uses that path.
     pub fn asked(&self, path: &[Text]) -> Option<Node> {
         let node = path.iter().try_fold(Self::ROOT, |node, key| self.child(node, key))?;
         self.is_asked(node).then_some(node)
     }
 
-    /// Adds a path that a rule asks for.
+    /// Adds a path that a rule uses.
     pub fn ask(&mut self, path: &[Text]) -> Node {
         let mut node = Self::ROOT;
         for key in path {
@@ -172,31 +173,31 @@ impl Paths {
         node
     }
 
-    /// Whether a rule asks for the values at a place.
+    /// Whether a rule has a condition on this node.
     #[inline]
     pub fn is_asked(&self, node: Node) -> bool {
         self.places[node as usize].asked
     }
 
-    /// Whether a rule asks for something below a place.
+    /// Whether a rule has a condition below this node.
     #[inline]
     pub fn has_children(&self, node: Node) -> bool {
         !self.places[node as usize].children.is_empty()
     }
 
-    /// How many keys rules ask for below a place.
+    /// Returns the number of children of a node.
     #[inline]
     pub fn children(&self, node: Node) -> u32 {
         self.places[node as usize].children.len() as u32
     }
 
-    /// How many keys lead to a place.
+    /// Returns the number of keys in a node's path.
     #[inline]
     pub fn depth(&self, node: Node) -> u32 {
         self.places[node as usize].depth
     }
 
-    /// How many first keys two places' paths have in common.
+    /// Returns the length of the common prefix of two nodes' paths.
     pub fn shared(&self, one: Node, other: Node) -> u32 {
         let (mut one, mut other) = (one, other);
         while one != other {
@@ -209,7 +210,7 @@ impl Paths {
         self.depth(one)
     }
 
-    /// What it takes.
+    /// Returns the heap memory used.
     pub fn heap_bytes(&self) -> usize {
         let of = |place: &Place| {
             place.children.capacity() * size_of::<Child>()
@@ -219,8 +220,8 @@ impl Paths {
     }
 }
 
-/// Ones in as many of the first eight bytes as a key has. One that no text holds as it is must equal nothing: masked away, a text's word
-/// is zero, and eight zero bytes stand in none.
+/// Returns a mask for up to eight leading bytes of `key`. A key that needs escapes must never match raw text: it gets a
+/// zero mask, or a full mask if its head is zero, since JSON never contains eight zero bytes.
 fn mask(key: &[u8]) -> u64 {
     if key.iter().any(|byte| matches!(byte, b'"' | b'\\')) {
         return if head(key) == 0 { !0 } else { 0 };
@@ -255,7 +256,7 @@ mod tests {
         }
         assert_eq!(paths.child(0, b"detai"), None);
         assert_eq!((paths.shared(all[0].0, all[1].0), paths.depth(all[0].0)), (1, 3));
-        // A key and the same with a zero byte behind it have one head.
+        // Appending a zero byte to a short key does not change its head.
         let short = paths.ask(&[text("a")]);
         assert_ne!(paths.ask(&[text("a\0")]), short);
         assert_eq!(paths.child(0, b"a"), Some(short));

@@ -1,11 +1,11 @@
-//! One class of bytes over many blocks, a bit for each byte: what can be said of four blocks at once is said of four.
+//! A bitmap of one byte class across a batch of blocks, processed four blocks at a time.
 
 use std::ops::{BitAnd, BitOr, BitXor, Not};
 
-/// Blocks that a plane has, a multiple of four.
+/// Blocks per plane. Must be a multiple of four.
 pub const PLANE_BLOCKS: usize = 32;
 
-/// The blocks, and in front of them the last one before, so that each has one behind which it stands.
+/// One word per block, preceded by the last word of the previous batch so that every block has a predecessor.
 #[derive(Debug, Clone, Copy)]
 pub struct Plane([u64; PLANE_BLOCKS + 1]);
 
@@ -27,7 +27,7 @@ impl Plane {
         self.0[number + 1] = bits;
     }
 
-    /// Four blocks from a multiple of four on.
+    /// Returns four blocks starting at `from`, a multiple of four.
     #[inline(always)]
     pub fn four(&self, from: usize) -> Four {
         Four(std::array::from_fn(|at| self.0[from + 1 + at]))
@@ -38,31 +38,31 @@ impl Plane {
         self.0[from + 1..from + 5].copy_from_slice(&four.0);
     }
 
-    /// The bytes of four blocks that stand right behind one of the class.
+    /// Returns, for four blocks, the bytes that directly follow a byte of this class.
     #[inline(always)]
     pub fn behind(&self, from: usize) -> Four {
         Four(std::array::from_fn(|at| self.0[from + 1 + at] << 1 | self.0[from + at] >> 63))
     }
 
-    /// The same of one block.
+    /// Like [`Plane::behind`], for one block.
     #[inline(always)]
     pub fn behind_one(&self, number: usize) -> u64 {
         self.0[number + 1] << 1 | self.0[number] >> 63
     }
 
-    /// One, if the byte before the first block is of the class.
+    /// Returns 1 if the byte before the first block belongs to the class.
     #[inline(always)]
     pub fn last(&self) -> u64 {
         self.0[0] >> 63
     }
 
-    /// Begins anew; `last` is one if the byte before is of the class.
+    /// Starts a batch. `last` is 1 if the preceding byte belongs to the class.
     #[inline(always)]
     pub fn begin(&mut self, last: u64) {
         self.0[0] = last << 63;
     }
 
-    /// Begins anew behind the last block.
+    /// Starts a batch that continues after the last block.
     #[inline(always)]
     pub fn turn(&mut self) {
         self.0[0] = self.0[PLANE_BLOCKS];

@@ -1,4 +1,4 @@
-//! What a key leads to, in four bytes: one conjunction, a list of them, or a group.
+//! The four-byte value stored for an index key: one conjunction, a list of conjunctions, or a nested group.
 
 use crate::matcher::table::NONE;
 
@@ -6,7 +6,7 @@ const MARK: u32 = 30;
 const SETTLED: u32 = 1 << 29;
 const NUMBER: u32 = SETTLED - 1;
 
-/// A conjunction to look at, and whether its key has settled already that it holds.
+/// A candidate conjunction, and whether the key lookup already proves that it matches.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Item(u32);
 
@@ -24,11 +24,11 @@ impl Item {
     }
 }
 
-/// Where a key leads.
+/// The packed value of an index key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Posting(pub u32);
 
-/// The same, read.
+/// A decoded posting.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum To {
     Item(Item),
@@ -37,7 +37,7 @@ pub enum To {
 }
 
 impl Posting {
-    /// Nowhere.
+    /// The empty posting.
     pub const NONE: Self = Self(NONE);
 
     pub fn item(item: Item) -> Self {

@@ -1,17 +1,17 @@
-//! Ranges of numbers, found by one of theirs: the bounds cut the line into points and what lies between, and a tree over these
-//! holds each range at the few nodes that cover it.
+//! A segment tree that finds the numeric ranges containing a value. Its leaves are the range bounds and the gaps
+//! between them.
 
 use crate::ast::Range;
 
-/// The cut line. Each node of its tree has a number, which the owner keeps values under.
+/// The layout of the segment tree. The caller stores its values by node number.
 #[derive(Debug, Clone, Default)]
 pub struct Line {
-    /// Ascending.
+    /// The range bounds, in ascending order.
     points: Vec<f64>,
 }
 
 impl Line {
-    /// The line cut at the bounds of some ranges.
+    /// Builds the tree from the bounds of `ranges`.
     pub fn cut<'r>(ranges: impl Iterator<Item = &'r Range>) -> Self {
         let bounds = ranges.flat_map(|range| [range.bottom, range.top]).flatten().map(|(value, _)| value + 0.0);
         let mut points: Vec<f64> = bounds.collect();
@@ -26,12 +26,12 @@ impl Line {
         (2 * self.points.len() + 1).next_power_of_two()
     }
 
-    /// How many nodes it has; they are numbered from one.
+    /// Returns the number of nodes. Numbering starts at one.
     pub fn nodes(&self) -> usize {
         2 * self.width()
     }
 
-    /// The leaf of a value: odd at a point, even between two.
+    /// Returns the leaf for a value: odd for a bound, even for a gap between bounds.
     #[inline]
     fn leaf(&self, value: f64) -> usize {
         let at = self.points.partition_point(|point| *point < value);
@@ -45,11 +45,11 @@ impl Line {
             None => Some(2 * self.points.len()),
             Some((value, included)) => self.leaf(value).checked_sub(usize::from(!included)),
         };
-        // Before the first leaf nothing is.
+        // A range that ends before the first leaf is empty.
         last.map_or((1, 0), |last| (first, last))
     }
 
-    /// How much of the line a range is, from 0 to 1.
+    /// Returns roughly the fraction of the leaves that a range covers.
     pub fn share(&self, range: &Range) -> f64 {
         let (first, last) = self.ends(range);
         last.saturating_sub(first) as f64 / (2 * self.points.len() + 8) as f64
@@ -76,13 +76,13 @@ impl Line {
         }
     }
 
-    /// The lowest node whose range holds a value. The one above each is half its number.
+    /// Returns the leaf node that contains `value`. The parent of node `n` is `n / 2`.
     #[inline]
     pub fn node(&self, value: f64) -> usize {
         self.leaf(value) + self.width()
     }
 
-    /// What it takes.
+    /// Returns the heap memory used.
     pub fn heap_bytes(&self) -> usize {
         self.points.capacity() * size_of::<f64>()
     }

@@ -1,5 +1,4 @@
-//! An event's text to its asked leaves. The text's structure is known by then, or is read on the way; what no rule asks for is passed
-//! over by its brackets.
+//! Extracts the leaf values that rules use from an event, skipping other objects and arrays by their brackets.
 
 use crate::matcher::block::BLOCK_BYTES;
 use crate::matcher::leaves::{Kind, Leaves};
@@ -7,36 +6,36 @@ use crate::matcher::marks::Source;
 use crate::matcher::paths::{Key, Node, OUTSIDE, Paths};
 use crate::matcher::text::{self, Broken};
 
-/// An object or array whose inside is asked for.
+/// An open object or array that contains paths used by rules.
 #[derive(Debug, Clone, Copy)]
 struct Open {
     node: Node,
     element: u32,
-    /// Its number among the objects and arrays.
+    /// Its sequence number among the event's objects and arrays.
     number: u32,
-    /// Of an array: the next element's index.
+    /// For an array: the index of the next element.
     index: u32,
     is_object: bool,
-    /// Of an object: asked keys that were not met yet.
+    /// For an object: the number of needed keys not yet seen.
     missing: u32,
 }
 
 impl Open {
-    /// Whether it is an object that has nothing more that is asked for.
+    /// Whether this is an object whose needed keys have all been seen.
     fn is_done(&self) -> bool {
         self.is_object && self.missing == 0
     }
 }
 
-/// Memory of a scan, kept from event to event.
+/// Scan buffers, reused between events.
 #[derive(Debug, Clone, Default)]
 pub struct Stack {
-    /// Those around the innermost one.
+    /// The open containers, except the innermost.
     open: Vec<Open>,
     key: Vec<u8>,
 }
 
-/// What a scan works on.
+/// The state of one scan.
 pub struct Scan<'s, 't, S> {
     paths: &'s Paths,
     leaves: &'s mut Leaves,
@@ -45,12 +44,12 @@ pub struct Scan<'s, 't, S> {
     text: &'t [u8],
     /// The innermost object or array.
     top: Open,
-    /// The block whose marks are being passed, and its bytes behind the last one.
+    /// The current block. `rest` masks its bytes after the last consumed mark.
     block: usize,
     rest: u64,
 }
 
-/// Where a scan goes on.
+/// The position at which a scan continues.
 enum Next {
     /// At a key or an element.
     At(usize),
@@ -58,20 +57,20 @@ enum Next {
 }
 
 impl<'s, 't, S: Source> Scan<'s, 't, S> {
-    /// A scan of `text`. Places in it are counted from its own beginning.
+    /// Creates a scan. Positions are relative to the start of `text`.
     pub fn new(paths: &'s Paths, leaves: &'s mut Leaves, stack: &'s mut Stack, source: S, text: &'t [u8]) -> Self {
         stack.open.clear();
         let top = Open { node: OUTSIDE, element: 0, number: 0, index: 0, is_object: true, missing: 0 };
         Self { paths, leaves, stack, source, text, top, block: 0, rest: !0 }
     }
 
-    /// Adds the leaves of the object that the text is, at and below `node`. What stands behind it is passed over.
+    /// Collects the leaves of the top-level object, treating it as the value at `node`. Ignores trailing text.
     #[inline(always)]
     pub fn object(self, node: Node) -> Result<(), Broken> {
         if node == OUTSIDE || !self.paths.has_children(node) {
             return Ok(());
         }
-        // In a place of its own, which is nobody else's, a compiler keeps it in registers.
+        // Moving the state into a local lets the compiler keep it in registers.
         let mut scan = self;
         let begin = scan.mark()?;
         if scan.text[begin] != b'{' {
@@ -84,7 +83,7 @@ impl<'s, 't, S: Source> Scan<'s, 't, S> {
         Ok(())
     }
 
-    /// The place of the next bracket, colon or comma.
+    /// Consumes the next bracket, colon or comma and returns its position.
     #[inline(always)]
     fn mark(&mut self) -> Result<usize, Broken> {
         loop {
@@ -104,14 +103,14 @@ impl<'s, 't, S: Source> Scan<'s, 't, S> {
         self.rest = !0;
     }
 
-    /// Passes everything up to the first of some marks and gives its place.
+    /// Advances past the first of `marks` and returns its position.
     #[inline(always)]
     fn take(&mut self, marks: u64) -> usize {
         self.rest = !(marks ^ (marks - 1));
         self.block * BLOCK_BYTES + marks.trailing_zeros() as usize
     }
 
-    /// Passes everything up to the bracket that closes the innermost one.
+    /// Skips to the closing bracket of the innermost container.
     #[inline(always)]
     fn pass(&mut self) -> Result<(), Broken> {
         let mut depth = 1;
@@ -135,7 +134,7 @@ impl<'s, 't, S: Source> Scan<'s, 't, S> {
         }
     }
 
-    /// The first byte from `at` on that is no white space.
+    /// Returns the first non-whitespace byte at or after `at`, with its position.
     #[inline(always)]
     fn solid(&self, mut at: usize) -> Result<(usize, u8), Broken> {
         loop {
@@ -147,7 +146,7 @@ impl<'s, 't, S: Source> Scan<'s, 't, S> {
         }
     }
 
-    /// What stands from `from` up to `to`, without the white space at its end.
+    /// Returns the bytes `from..to` without trailing whitespace.
     #[inline(always)]
     fn upto(&self, from: usize, to: usize) -> &'t [u8] {
         let mut found = self.text.get(from..to).unwrap_or_default();
@@ -157,13 +156,13 @@ impl<'s, 't, S: Source> Scan<'s, 't, S> {
         found
     }
 
-    /// Goes into the object or array whose bracket was passed.
+    /// Enters the object or array whose opening bracket was just consumed.
     #[inline(always)]
     fn open(&mut self, at: usize, node: Node, element: u32) -> Result<Next, Broken> {
         let is_object = self.text[at] == b'{';
         let number = self.leaves.container();
         let missing = if is_object { self.paths.children(node) } else { 0 };
-        // At the bottom lies one that nothing stands in.
+        // The bottom of the stack is a sentinel.
         self.stack.open.push(self.top);
         self.top = Open { node, element, number, index: 0, is_object, missing };
         let (at, byte) = self.solid(at + 1)?;
@@ -174,7 +173,7 @@ impl<'s, 't, S: Source> Scan<'s, 't, S> {
         self.after(mark)
     }
 
-    /// Goes on behind a value, at the mark that ends it.
+    /// Continues after the value that ends at `mark`.
     #[inline(always)]
     fn after(&mut self, mut mark: usize) -> Result<Next, Broken> {
         loop {
@@ -195,7 +194,7 @@ impl<'s, 't, S: Source> Scan<'s, 't, S> {
         }
     }
 
-    /// Goes to the next member that is asked for, or to the end of the object. Looks at nothing but keys.
+    /// Advances to the next needed member or the end of the object, examining only keys.
     #[inline(always)]
     fn seek(&mut self) -> Result<Next, Broken> {
         let (text, paths, node) = (self.text, self.paths, self.top.node);
@@ -233,13 +232,13 @@ impl<'s, 't, S: Source> Scan<'s, 't, S> {
         }
     }
 
-    /// The value of the key whose quote was passed, if it is one and asked for.
+    /// Reads the member's value if the string at `at` is a key that rules use.
     #[inline(always)]
     fn member(&mut self, at: usize, found: Option<Node>) -> Result<Option<Next>, Broken> {
         let (number, rest) = (self.block, self.rest);
         let colon = self.mark()?;
         if self.text[colon] != b':' {
-            // A string that is no key.
+            // The string is not a key.
             (self.block, self.rest) = (number, rest);
             return Ok(None);
         }
@@ -255,7 +254,7 @@ impl<'s, 't, S: Source> Scan<'s, 't, S> {
         self.value(at, byte, node, self.top.element).map(Some)
     }
 
-    /// Where the key leads to that stands before a colon.
+    /// Returns the path node of the key before `colon`.
     #[inline(always)]
     fn look_up(&mut self, at: usize, colon: usize) -> Result<Node, Broken> {
         let [b'"', key @ .., b'"'] = self.upto(at, colon) else { return Err(Broken) };
@@ -275,7 +274,7 @@ impl<'s, 't, S: Source> Scan<'s, 't, S> {
         self.top.index += 1;
         let around = self.top;
         let byte = self.text[at];
-        // What is not asked for is no element either.
+        // Do not record elements that no rule uses.
         let asked = match byte {
             b'{' => self.paths.has_children(around.node),
             b'[' => true,
@@ -289,7 +288,7 @@ impl<'s, 't, S: Source> Scan<'s, 't, S> {
         self.value(at, byte, around.node, element)
     }
 
-    /// The value at `at`. Opens an object or array if its inside is asked for.
+    /// Reads the value at `at`. Enters an object or array only if rules use its content.
     #[inline(always)]
     fn value(&mut self, at: usize, byte: u8, node: Node, element: u32) -> Result<Next, Broken> {
         let mark = self.mark()?;
@@ -322,7 +321,8 @@ impl<'s, 't, S: Source> Scan<'s, 't, S> {
         self.after(mark)
     }
 
-    /// The place that a key of an object leads to. Its dots part it, since `a.b` and `{"a":{"b":…}}` are one path.
+    /// Returns the path node for an object key. Splits the key at dots, since `a.b` and `{"a":{"b":…}}` are the same
+    /// path.
     #[inline(always)]
     fn descend(&mut self, key: Key<'_>) -> Node {
         if let Some(node) = self.paths.step(self.top.node, key) {
@@ -344,7 +344,7 @@ impl<'s, 't, S: Source> Scan<'s, 't, S> {
         node
     }
 
-    /// Notes that a key of an object leads to a place. Says whether what stands there counts.
+    /// Records that the current object has the key of `node`. Returns whether its value should be read.
     #[inline(always)]
     fn meet(&mut self, node: Node) -> bool {
         let is_first = self.leaves.enter(node, self.top.number);

@@ -1,4 +1,4 @@
-//! One event against a segment: the keys of its leaves lead to conjunctions, and what else these want is asked once an event.
+//! Searches a segment: looks up candidates by the event's values, then evaluates their remaining clauses.
 
 use std::ops::Range;
 
@@ -15,37 +15,37 @@ use crate::matcher::posting::{Item, Posting, To};
 use crate::matcher::segment::{Place, Probe, Ranges, Segment};
 use crate::matcher::table::{NONE, Scope};
 
-/// Memory of a search, kept from event to event.
+/// Search buffers, reused between events.
 #[derive(Debug, Clone, Default)]
 pub struct Work {
     generation: u32,
-    /// By clause: the generation, and how it was decided.
+    /// Per clause: the generation and the cached result.
     verdicts: Vec<u32>,
-    /// By list, group, exception or node of a line: the generation in which it was looked at.
+    /// Per list, group, exclusion set or range node: the generation of the last visit.
     visited: Vec<u32>,
-    /// By rule or alternative: the generation in which its arrays were looked at.
+    /// Per conjunction: the generation in which its array elements were checked.
     joined: Vec<u32>,
-    /// By rule or alternative: the generation in which a key of the first value met may exclude it.
+    /// Per conjunction: the generation in which the path's first visited value hit one of its excluded keys.
     excluded: Vec<u32>,
     folded: Vec<u8>,
-    /// Where the string stands that `folded` is of, in lower case.
+    /// The location of the string whose lower-case copy is in `folded`.
     folded_of: Option<Span>,
     ways: Ways,
 }
 
 const NO: u32 = 1;
-/// By a leaf outside of all arrays, or by absence.
+/// The clause matches a leaf outside all arrays, or a missing field.
 const OUTSIDE: u32 = 2;
-/// By leaves in arrays only.
+/// The clause matches only leaves inside arrays.
 const INSIDE: u32 = 3;
 
 impl Work {
-    /// Gives back what has grown with the events.
+    /// Frees the buffers that grow with event size.
     pub fn give_back(&mut self) {
         (self.folded, self.ways) = (Vec::new(), Ways::default());
     }
 
-    /// Forgets the search before.
+    /// Resets the state for a new search.
     fn begin(&mut self, segment: &Segment) {
         self.generation += 1;
         if self.generation >= 1 << 30 {
@@ -72,10 +72,10 @@ impl Work {
 }
 
 impl Segment {
-    /// Appends the rules that take an event; one may come several times.
+    /// Appends the rules that match the event, possibly with duplicates.
     ///
     /// # Errors
-    /// [`TooManyCombinations`], only where the event repeats keys.
+    /// Fails if repeated keys in the event need too many comparisons.
     pub fn find(
         &self,
         gone: &Gone,
@@ -89,7 +89,7 @@ impl Segment {
     }
 }
 
-/// One event against one segment.
+/// The search of one segment for one event.
 struct Search<'a> {
     segment: &'a Segment,
     gone: &'a Gone,
@@ -97,14 +97,14 @@ struct Search<'a> {
     seen: Seen<'a>,
     work: &'a mut Work,
     out: &'a mut Vec<u32>,
-    /// Whether all leaves whose keys led to what is looked at are outside of all arrays.
+    /// Whether every leaf that led to the current candidate is outside all arrays.
     outside: bool,
 }
 
 type Found = Result<(), TooManyCombinations>;
 
 impl<'a> Search<'a> {
-    // Groups lie in each other as deep as the builder's limit at most.
+    // The builder's limit on group nesting bounds this recursion.
     fn group(&mut self, number: u32) -> Found {
         let segment = self.segment;
         let group = segment.groups[number as usize];
@@ -159,7 +159,7 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Where a leaf's one key of a kind leads.
+    /// Looks up the leaf's key for this probe.
     #[inline(always)]
     fn posting(&mut self, probe: &Probe, leaf: &Leaf, string: Option<&'a [u8]>) -> Posting {
         if !probe.is_of_pieces() {
@@ -171,7 +171,7 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Where a piece of a string leads.
+    /// Looks up a part of a string.
     fn piece(&mut self, probe: &Probe, leaf: &Leaf, value: &[u8], piece: Range<usize>) -> Posting {
         match probe.family {
             Family::Exact | Family::Prefix | Family::Suffix => self.segment.posting(probe, &value[piece]),
@@ -194,7 +194,7 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Where a key leads that is no piece of a string.
+    /// Looks up a key that is not a part of a string.
     fn other(&self, probe: &Probe, leaf: &Leaf) -> Posting {
         let of = |key: &[u8]| if probe.filter.lacks(key) { Posting::NONE } else { self.segment.posting(probe, key) };
         match (probe.family, leaf.kind) {
@@ -223,8 +223,8 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Takes the conjunctions that want any value of a path but some: those that no key of the first one met may exclude, and of the others
-    /// those that take a value all the same.
+    /// Matches the `anything-but` conjunctions of a path. Those that do not exclude the first visited value match
+    /// immediately. The others are evaluated if they could still match.
     fn except(&mut self, number: Scope, leaf: &Leaf, string: Option<&'a [u8]>) -> Found {
         let segment = self.segment;
         let at = segment.lists.len() + segment.groups.len() + number as usize;
@@ -256,7 +256,7 @@ impl<'a> Search<'a> {
         Ok(())
     }
 
-    /// Notes that a conjunction may exclude the value, and says whether it does.
+    /// Marks a conjunction as possibly excluding the value. Returns whether the exclusion is certain.
     fn exclude(&mut self, item: Item) -> bool {
         self.work.excluded[item.sub() as usize] = self.work.generation;
         item.is_settled()
@@ -276,7 +276,7 @@ impl<'a> Search<'a> {
         let Ranges { line, postings, next, before } = &segment.lines[probe.scope as usize];
         let first = segment.lists.len() + segment.groups.len() + segment.excepts.len() + *before as usize;
         let mut node = next[line.node(self.seen.double(leaf))] as usize;
-        // Most numbers of a long array lie where one did before. What is above a node was looked at with it.
+        // Most numbers of a long array reach a node that was already visited, together with its ancestors.
         if node == 0 || self.work.visited[first + node] == self.work.generation || !self.seen.is_double(leaf) {
             return Ok(());
         }
@@ -303,7 +303,7 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Whether this search has not looked there before: many elements of an array may have one key.
+    /// Marks a posting as visited and returns whether it was new. Many array elements may have the same key.
     fn is_new(&mut self, posting: u32) -> bool {
         std::mem::replace(&mut self.work.visited[posting as usize], self.work.generation) != self.work.generation
     }
@@ -317,7 +317,7 @@ impl<'a> Search<'a> {
             let mut inside = 0;
             let (known, program) = self.segment.program(sub.program);
             for (at, clause) in (0..).zip(program) {
-                // Its key says so already. In an array it counts where the leaf stands.
+                // The key lookup already proved this clause. Inside an array, the leaf's element still matters.
                 if at == known && self.outside {
                     continue;
                 }
@@ -328,7 +328,7 @@ impl<'a> Search<'a> {
                 }
             }
             if inside > 1 {
-                // It looks at all leaves, and as many elements of an array may have the key that led here: once an event is enough.
+                // This check covers all leaves, so run it once per event, however many array elements lead here.
                 let joined = &mut self.work.joined[item.sub() as usize];
                 if std::mem::replace(joined, self.work.generation) == self.work.generation {
                     return Ok(());
@@ -343,7 +343,7 @@ impl<'a> Search<'a> {
         Ok(())
     }
 
-    /// Whether a clause holds: decided once an event, however many rules share it.
+    /// Evaluates a clause, caching the result for all rules that share it.
     fn verdict(&mut self, clause: u32) -> u32 {
         let known = self.work.verdicts[clause as usize];
         if known >> 2 == self.work.generation {
@@ -362,7 +362,7 @@ impl<'a> Search<'a> {
         }
         let mut verdict = NO;
         for leaf in leaves {
-            // One inside is enough, unless there is one outside.
+            // After a match inside an array, only a leaf outside arrays can change the result.
             if (verdict == NO || leaf.element == 0) && code::takes(code, leaf, self.seen, &self.segment.table) {
                 if leaf.element == 0 {
                     return OUTSIDE;
@@ -374,7 +374,7 @@ impl<'a> Search<'a> {
     }
 }
 
-/// A conjunction's clauses and what they take of an event.
+/// A conjunction's clauses applied to an event.
 struct Taken<'a> {
     segment: &'a Segment,
     program: &'a [u32],

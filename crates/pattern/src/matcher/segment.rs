@@ -1,4 +1,4 @@
-//! Some rules, compiled: which of them to look at, by what an event has, and what else they ask for.
+//! A compiled set of rules: an index from event values to candidates, and the clauses that each candidate must satisfy.
 
 use std::ops::Range;
 
@@ -10,28 +10,28 @@ use crate::matcher::posting::{Item, Posting};
 use crate::matcher::ranges::Line;
 use crate::matcher::table::{NONE, Scope, Table};
 
-/// A conjunction of a rule's.
+/// One conjunction of a rule.
 #[derive(Debug, Clone, Copy)]
 pub struct Sub {
     pub rule: u32,
-    /// Where its clauses stand in `programs`; unset while nobody asks for them.
+    /// Offset of its clauses in `programs`. Unset if they never need evaluating.
     pub program: u32,
 }
 
-/// What a field's values may be.
+/// A compiled condition on one field.
 #[derive(Debug, Clone, Copy)]
 pub struct Clause {
     pub path: Node,
-    /// The entry whose key is its code.
+    /// The table entry whose key is the clause's bytecode.
     pub entry: u32,
 }
 
-/// Conjunctions under one key, by their other keys.
+/// Conjunctions that share a key, indexed by their other keys.
 #[derive(Debug, Clone, Copy)]
 pub struct Group {
-    /// Those that have none.
+    /// Conjunctions without another key, which are always candidates.
     pub always: Posting,
-    /// Its places, ascending by path.
+    /// Index of the group's first entry in `places`. Its entries are sorted by path.
     pub first: u32,
     pub count: u32,
 }
@@ -42,7 +42,7 @@ pub struct Place {
     pub path: Node,
     pub first: u32,
     pub count: u32,
-    /// Of the same keys.
+    /// A prefilter for these keys.
     pub edges: Edges,
 }
 
@@ -50,32 +50,32 @@ pub struct Place {
 #[derive(Debug, Clone)]
 pub struct Ranges {
     pub line: Line,
-    /// By node.
+    /// The posting of each tree node.
     pub postings: Vec<Posting>,
-    /// By node: itself or the next above that leads anywhere; 0 if there is none.
+    /// Per node: the nearest node at or above it that has a posting, or 0.
     pub next: Vec<u32>,
-    /// How many nodes the lines before have.
+    /// The total number of nodes in the preceding trees.
     pub before: u32,
 }
 
-/// One kind of key.
+/// The lookup for one kind of key.
 #[derive(Debug, Clone, Copy)]
 pub struct Probe {
     pub family: Family,
     pub first: u8,
     pub last: u8,
-    /// Of its keys in the table; a line's number for ranges.
+    /// The table scope of the keys, or the tree's number for ranges.
     pub scope: Scope,
-    /// Of the same keys.
+    /// A prefilter for the keys.
     pub filter: Filter,
-    /// Its key's entry, if it has one only; else [`NONE`].
+    /// The table entry of the only key, or [`NONE`] if there are several.
     pub sole: u32,
-    /// Of the kinds that have one key only.
+    /// The posting of the only key, if there is just one.
     pub posting: Posting,
 }
 
 impl Probe {
-    /// Whether its keys are pieces of strings.
+    /// Whether the keys are strings or parts of strings.
     #[inline(always)]
     pub fn is_of_pieces(&self) -> bool {
         matches!(
@@ -90,12 +90,13 @@ impl Probe {
         )
     }
 
-    /// From where to where the piece of a string stands that may be a key; none if none is. Of [`Family::Ends`] it is what the two lie in.
+    /// Returns the range of `value` to look up, or `None` if no key can match. For [`Family::Ends`], the range spans
+    /// both ends.
     #[inline(always)]
     pub fn piece(&self, value: &[u8]) -> Option<Range<usize>> {
         let (first, last) = (usize::from(self.first), usize::from(self.last));
         let rest = value.len().checked_sub(first + last)?;
-        // A key of no certain length is all of the value.
+        // A key without a fixed length is the whole value.
         let len = if first + last == 0 { value.len() } else { first + last };
         let begin = if first == 0 && last > 0 { rest } else { 0 };
         let end = if first > 0 && last == 0 { first } else { value.len() };
@@ -107,28 +108,29 @@ impl Probe {
     }
 }
 
-/// A segment. It never changes.
+/// An immutable index of rules.
 #[derive(Debug, Clone)]
 pub struct Segment {
     pub table: Table,
     pub subs: Vec<Sub>,
-    /// How many clauses, the place of the one that the first key settles, and the clauses in the order of their paths.
+    /// Concatenated programs. Each is a clause count, the position of the clause that the root key proves, and the
+    /// clauses in path order.
     pub programs: Vec<u32>,
     pub clauses: Vec<Clause>,
     pub items: Vec<Item>,
-    /// Where each list of items begins, and at last where they end.
+    /// Start offset of each list in `items`, followed by the end offset.
     pub lists: Vec<u32>,
     pub groups: Vec<Group>,
     pub places: Vec<Place>,
     pub probes: Vec<Probe>,
-    /// Of the first group, if it has a good part of all paths: by path the place's number and one.
+    /// Per path: its index in the root group plus one. Built only if that group uses a large share of all paths.
     pub roots: Vec<u32>,
     pub lines: Vec<Ranges>,
     pub excepts: Vec<Except>,
 }
 
 impl Segment {
-    /// The conjunctions of a rule. Those of the smallest number come first.
+    /// Returns the conjunctions of a rule. Conjunctions are sorted by rule number.
     pub fn subs_of(&self, rule: u32) -> Range<u32> {
         let from = self.subs.partition_point(|sub| sub.rule < rule);
         let count = self.subs[from..].partition_point(|sub| sub.rule == rule);
@@ -142,14 +144,14 @@ impl Segment {
         &self.items[ends[0] as usize..ends[1] as usize]
     }
 
-    /// The place of the clause that the first key settles, and the clauses.
+    /// Returns the position of the clause that the root key proves, and all clauses.
     #[inline]
     pub fn program(&self, program: u32) -> (u32, &[u32]) {
         let rest = &self.programs[program as usize..];
         (rest[1], &rest[2..][..rest[0] as usize])
     }
 
-    /// Where a key of some kind leads.
+    /// Looks up `key` among the probe's keys.
     #[inline]
     pub fn posting(&self, probe: &Probe, key: &[u8]) -> Posting {
         if probe.sole == NONE {
@@ -163,7 +165,7 @@ impl Segment {
         self.table.key(self.clauses[clause as usize].entry)
     }
 
-    /// What it takes.
+    /// Returns the heap memory used.
     pub fn heap_bytes(&self) -> usize {
         let lines = self.lines.iter().map(|ranges| ranges.line.heap_bytes() + ranges.postings.len() * 8);
         self.table.heap_bytes()

@@ -1,12 +1,12 @@
-//! A table from byte strings to numbers, one for all kinds of keys of a segment: open addressing, the hash beside the place, so
-//! that a key that is not there costs one look.
+//! An open-addressing hash table for all keys of a segment. Slots include part of the hash, so a miss costs one memory
+//! access.
 
 use crate::matcher::hash;
 
-/// No value, no entry.
+/// Marks a missing value or entry.
 pub const NONE: u32 = u32::MAX;
 
-/// What a key belongs to: keys of different scopes never meet.
+/// A namespace for keys. Keys in different scopes are never equal.
 pub type Scope = u32;
 
 #[derive(Debug, Clone, Copy)]
@@ -17,18 +17,18 @@ struct Entry {
     value: u32,
 }
 
-/// The table.
+/// Maps scoped byte strings to numbers.
 #[derive(Debug, Clone)]
 pub struct Table {
     seed: u64,
-    /// Upper half of the hash, then the entry's number and one; 0 where nothing is.
+    /// Each slot holds the upper half of the hash and the entry number plus one, or 0 if empty.
     slots: Vec<u64>,
     entries: Vec<Entry>,
     bytes: Vec<u8>,
 }
 
 impl Table {
-    /// An empty one with room for `count` keys.
+    /// Creates an empty table with capacity for `count` keys.
     pub fn with_capacity(count: usize) -> Self {
         let slots = vec![0; (count * 4 / 3 + 1).next_power_of_two().max(8)];
         Self { seed: hash::seed(), slots, entries: Vec::with_capacity(count), bytes: Vec::new() }
@@ -75,7 +75,7 @@ impl Table {
         self.entry(scope, key).map_or(NONE, |entry| self.entries[entry as usize].value)
     }
 
-    /// The number of the key's entry, which is new with the value [`NONE`] if it was not there.
+    /// Returns the key's entry number, first inserting the key with the value [`NONE`] if it is missing.
     pub fn insert(&mut self, scope: Scope, key: &[u8]) -> u32 {
         let hash = self.hash(scope, key);
         let free = match self.find(scope, key, hash) {
@@ -123,13 +123,13 @@ impl Table {
         self.text(self.entries[entry as usize])
     }
 
-    /// Gives back what was kept for growing.
+    /// Releases spare capacity.
     pub fn shrink(&mut self) {
         self.entries.shrink_to_fit();
         self.bytes.shrink_to_fit();
     }
 
-    /// What it takes.
+    /// Returns the heap memory used.
     pub fn heap_bytes(&self) -> usize {
         self.slots.capacity() * 8 + self.entries.capacity() * size_of::<Entry>() + self.bytes.capacity()
     }

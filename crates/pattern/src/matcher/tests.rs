@@ -1,4 +1,4 @@
-//! The matcher beside the reference: rules and events drawn from seeds, the probes, and texts that are broken everywhere.
+//! Compares the matcher with the reference evaluator on random rules and events, fixed cases and corrupted JSON.
 
 mod draw;
 mod meet;
@@ -9,7 +9,7 @@ use draw::Dice;
 use super::*;
 use crate::json;
 
-/// What of a run is worth telling.
+/// Statistics of a test run.
 #[derive(Debug, Default)]
 struct Tally {
     sets: usize,
@@ -24,7 +24,7 @@ struct Tally {
 /// A rule with its text.
 type Rule = (u32, String, Arc<Pattern>);
 
-/// Rules, most of them about an event.
+/// Generates rules, most of them derived from the event `about`.
 fn rules(dice: &mut Dice, count: usize, about: &str) -> Vec<Rule> {
     let mut rules = Vec::new();
     while rules.len() < count {
@@ -66,7 +66,7 @@ fn one_set(seed: u64, scratch: &mut Scratch, tally: &mut Tally) {
         tally.arrays += usize::from(event.elements.len() > 1) * rules.len();
         tally.or += rules.iter().filter(|(.., pattern)| pattern.alternatives.len() > 1).count();
         let Some(expected) = expected(&rules, &event) else {
-            // Where the reference gives up we may know better.
+            // The matcher may still have a result when the reference hits its limit.
             tally.undecided += 1;
             continue;
         };
@@ -86,7 +86,7 @@ fn one_set(seed: u64, scratch: &mut Scratch, tally: &mut Tally) {
     }
 }
 
-/// `BASCULE_LONG` for ten thousand rule sets, a hundred thousand in a release build; `BASCULE_SEED` to begin elsewhere.
+/// Set `BASCULE_LONG` to test 10,000 rule sets (100,000 in a release build). `BASCULE_SEED` sets the first seed.
 #[test]
 fn the_reference_says_the_same() {
     let first = std::env::var("BASCULE_SEED").ok().and_then(|text| text.parse().ok()).unwrap_or(0);
@@ -120,7 +120,7 @@ fn the_probes() {
     }
 }
 
-/// A text is refused exactly if the reference refuses it, with its reason.
+/// The matcher rejects the same texts as the reference, with the same error.
 #[test]
 fn broken_texts() {
     let mut dice = Dice(11);
@@ -169,7 +169,7 @@ fn deep_texts() {
     }
 }
 
-/// Rules come and go, one by one and in crowds; the matcher is always as one that is built anew, and copies stay as they were.
+/// After any single or bulk update, the matcher behaves like a fresh build and earlier clones are unchanged.
 #[test]
 fn changes_are_as_a_fresh_build() {
     let (mut scratch, mut found, mut again) = (Scratch::default(), Vec::new(), Vec::new());
@@ -195,7 +195,7 @@ fn changes_are_as_a_fresh_build() {
             now.extend(new.iter().cloned());
             matcher.change(gone, new);
             match merging.take() {
-                // What is merged meanwhile is taken in steps later.
+                // Install the merge result a few steps later.
                 Some(merge) if dice.chance(30) => {
                     assert!(matcher.merged(merge.run()), "seed {seed}, step {step}");
                 }
@@ -223,7 +223,7 @@ fn changes_are_as_a_fresh_build() {
     }
 }
 
-/// Pieces that were merged are taken by the matcher that gave them out, once, and by no other.
+/// A merge result is accepted once, and only by the matcher that started the merge.
 #[test]
 fn merged_pieces_have_their_place() {
     let pattern = |value: u32| Arc::new(Pattern::parse(&format!(r#"{{"a": [{value}]}}"#)).unwrap());
@@ -233,7 +233,7 @@ fn merged_pieces_have_their_place() {
     let mut other = Matcher::build([(1, pattern(1))]);
     let merge = matcher.merge().unwrap();
     assert!(!matcher.is_unsettled() && matcher.merge().is_none());
-    // All that comes and goes meanwhile does so in the merged part too.
+    // Updates made during the merge must survive it.
     matcher.change([3, 700], [(4, pattern(5)), (5_000, pattern(5))]);
     let (mut scratch, mut found) = (Scratch::default(), Vec::new());
     let mut find = |matcher: &Matcher, value: u32| {
@@ -252,7 +252,7 @@ fn merged_pieces_have_their_place() {
     assert_eq!(find(&other, 1), [1]);
 }
 
-/// Fields that are not written down are matched as if they were.
+/// Directly passed fields match like the same fields in JSON text.
 #[test]
 fn known_fields_are_as_written() {
     let (mut scratch, mut found, mut again) = (Scratch::default(), Vec::new(), Vec::new());
@@ -276,7 +276,7 @@ fn known_fields_are_as_written() {
     }
 }
 
-/// A rule's key with a quote or a backslash stands in a text only with escapes, never as it is.
+/// A key with a quote or backslash matches only its escaped form in the event.
 #[test]
 fn keys_with_quotes_and_backslashes() {
     let zeros = "\\u0000".repeat(8);
@@ -301,7 +301,7 @@ fn keys_with_quotes_and_backslashes() {
     }
 }
 
-/// Each element has the key that leads to the rule: looked at as often, 60,000 leaves each time, this would take hours.
+/// Every element leads to the rule. Checking all 60,000 leaves for each of them would take hours.
 #[test]
 fn an_array_is_joined_once_an_event() {
     let pattern = Pattern::parse(r#"{"a": {"x": [1], "y": [1]}}"#).unwrap();
@@ -314,7 +314,8 @@ fn an_array_is_joined_once_an_event() {
     }
 }
 
-/// Arrays in arrays under a repeated key: each pair of elements has hundreds around it. Followed to the end, this would take hours.
+/// Deeply nested arrays under a repeated key give each element hundreds of ancestors. Without the limit this would take
+/// hours.
 #[test]
 fn deep_arrays_of_repeated_keys_are_given_up() {
     let pattern = Pattern::parse(r#"{"a": {"x": [1], "y": [2]}}"#).unwrap();
@@ -327,7 +328,7 @@ fn deep_arrays_of_repeated_keys_are_given_up() {
     assert!(pattern.matches(&Event::parse(&text).unwrap()).is_err());
 }
 
-/// What one large event needed is not kept for ever, and what usual ones need is not given back.
+/// Memory needed by one large event is eventually released, while memory for typical events is kept.
 #[test]
 fn memory_of_a_large_event_is_given_back() {
     let pattern = Pattern::parse(r#"{"a": [1]}"#).unwrap();

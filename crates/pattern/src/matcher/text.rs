@@ -1,22 +1,21 @@
-//! JSON's rarer tokens, held to the grammar byte by byte. Why a text is refused is not said here: the reference reads it again and
-//! says it.
+//! Validates uncommon JSON tokens byte by byte; error messages come from the reference parser instead.
 
-/// A text that is no JSON, or too deep.
+/// The text is not valid JSON, or is nested too deeply.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Broken;
 
-/// Whether a byte belongs to no number or word, however broken.
+/// Whether `byte` is a delimiter that ends a number or literal.
 pub fn is_end(byte: u8) -> bool {
     matches!(byte, b' ' | b'\t' | b'\n' | b'\r' | b',' | b':' | b'"' | b'{' | b'}' | b'[' | b']')
 }
 
-/// Whether what stands at `at` up to the next such byte is a number or a word.
+/// Whether the text from `at` to the next delimiter is a valid number or literal.
 pub fn is_scalar(text: &[u8], at: usize) -> bool {
     let end = if matches!(text.get(at), Some(b'-' | b'0'..=b'9')) { number(text, at) } else { word(text, at) };
     end.is_ok_and(|end| text.get(end).is_none_or(|byte| is_end(*byte)))
 }
 
-/// The place behind the number at `from`.
+/// Returns the position after the number that starts at `from`.
 fn number(text: &[u8], from: usize) -> Result<usize, Broken> {
     let whole = from + usize::from(text[from] == b'-');
     let mut at = digits(text, whole);
@@ -40,13 +39,13 @@ fn number(text: &[u8], from: usize) -> Result<usize, Broken> {
     Ok(at)
 }
 
-/// The place behind `true`, `false` or `null` at `at`.
+/// Returns the position after the `true`, `false` or `null` that starts at `at`.
 fn word(text: &[u8], at: usize) -> Result<usize, Broken> {
     let found = [&b"true"[..], b"false", b"null"].into_iter().find(|word| text[at..].starts_with(word));
     found.map(|word| at + word.len()).ok_or(Broken)
 }
 
-/// The place of the first byte from `at` on that is no digit, or the text's end.
+/// Returns the position after the digits that start at `at`.
 fn digits(text: &[u8], at: usize) -> usize {
     at + text[at..].iter().take_while(|byte| byte.is_ascii_digit()).count()
 }
@@ -60,7 +59,7 @@ pub fn is_escape(text: &[u8], at: usize) -> bool {
     }
 }
 
-/// Appends what a string says whose escapes were passed before; a lone surrogate as three bytes that no character has.
+/// Unescapes a validated string into `out`. A lone surrogate becomes three bytes that no valid character uses.
 pub fn unescape(raw: &[u8], out: &mut Vec<u8>) {
     let mut rest = raw;
     while let Some(at) = rest.iter().position(|byte| *byte == b'\\') {
@@ -84,7 +83,7 @@ fn unit(hex: &[u8]) -> u32 {
     hex.iter().take(4).fold(0, |unit, digit| unit << 4 | (*digit as char).to_digit(16).unwrap_or(0))
 }
 
-/// Appends the character whose first unit `text` begins with, and gives what is behind it.
+/// Decodes the UTF-16 code unit or surrogate pair at the start of `text` into `out`, and returns the remaining text.
 fn unit_pair<'t>(text: &'t [u8], out: &mut Vec<u8>) -> &'t [u8] {
     let (mut scalar, mut rest) = (unit(text), text.get(4..).unwrap_or_default());
     if (0xD800..0xDC00).contains(&scalar)

@@ -1,4 +1,4 @@
-//! Certificates of every shape that come as a caller's, over real loopback connections.
+//! Tests which kinds of client certificates are accepted, over loopback connections.
 
 use rcgen::ExtendedKeyUsagePurpose::{self as Use, ClientAuth, ServerAuth};
 use rcgen::KeyUsagePurpose::{self as Key, CrlSign, DigitalSignature, KeyAgreement, KeyCertSign, KeyEncipherment};
@@ -12,7 +12,7 @@ use crate::tests::{LONG, V12, V13, authority, hand, refusal, server, shaped, str
 
 const WORKLOAD: &str = "spiffe://td.test/a";
 
-/// Name, whether it is an authority, what its key is for, what it is for, and why it is refused.
+/// A test case: name, CA flag, key usages, extended key usages, expected rejection.
 type Row = (&'static str, IsCa, &'static [Key], &'static [Use], Option<Refusal>);
 
 #[tokio::test]
@@ -22,19 +22,19 @@ async fn a_leaf_that_may_sign_is_refused_and_one_that_names_no_use_is_not() {
     let leaf = || IsCa::ExplicitNoCa;
     let signs = Some(Refusal::SigningCertificate);
     let rows: [Row; 18] = [
-        // As builds before this one issued them, and as this one does.
+        // The forms issued by earlier builds and by this one.
         (WORKLOAD, leaf(), &[DigitalSignature], &[ClientAuth], None),
         (WORKLOAD, leaf(), &[DigitalSignature], &[ServerAuth, ClientAuth], None),
         (WORKLOAD, leaf(), &[DigitalSignature, KeyEncipherment, KeyAgreement], &[], None),
         (WORKLOAD, leaf(), &[DigitalSignature], &[], None),
         (WORKLOAD, IsCa::NoCa, &[], &[], None),
         ("app.test", leaf(), &[DigitalSignature], &[ClientAuth], None),
-        // What names no use is a workload's, or nobody's.
+        // Only SPIFFE certificates may omit the extended key usage.
         ("app.test", leaf(), &[DigitalSignature], &[], Some(Refusal::WrongUse)),
         ("https://ci.test/7", leaf(), &[DigitalSignature], &[], Some(Refusal::WrongUse)),
         (WORKLOAD, leaf(), &[DigitalSignature], &[ServerAuth], Some(Refusal::WrongUse)),
         (WORKLOAD, leaf(), &[KeyEncipherment], &[ClientAuth], Some(Refusal::WrongUse)),
-        // Whoever may sign could make any caller.
+        // A signing certificate could create any identity.
         (WORKLOAD, leaf(), &[DigitalSignature, KeyCertSign], &[ServerAuth, ClientAuth], signs),
         (WORKLOAD, leaf(), &[DigitalSignature, CrlSign], &[ServerAuth, ClientAuth], signs),
         (WORKLOAD, IsCa::NoCa, &[KeyCertSign], &[], signs),

@@ -1,4 +1,4 @@
-//! Nodes and strangers at the peers' port, over real loopback connections.
+//! Tests the peer port with nodes and other clients, over loopback connections.
 
 use std::sync::atomic::Ordering;
 
@@ -31,13 +31,13 @@ fn node(ca: &Authority, number: u64, crls: &[String], clock: &Arc<Hand>) -> Peer
     tls_of(&node_leaf(ca, CLUSTER, number, LONG), ca, crls, clock)
 }
 
-/// A list of the authority with these certificates on it.
+/// Builds a revocation list that contains these certificates.
 fn list(ca: &Authority, revoked: &[&Issued]) -> String {
     let serial = |one: &&Issued| inventory::of_pem(&one.certificate_pem).unwrap()[0].serial.clone();
     ca.revocation_list(&revoked.iter().map(serial).collect::<Vec<_>>(), 1, LONG).unwrap()
 }
 
-/// What the listener says of somebody who comes, and what that one says.
+/// Runs one connection and returns the results of both the listener and the client.
 async fn meet<T>(
     server: &PeerTls,
     places: bool,
@@ -57,7 +57,7 @@ async fn meet<T>(
     tokio::join!(serving, calling(tcp))
 }
 
-/// The same of a caller that follows none of our rules.
+/// Connects with an arbitrary TLS client configuration and returns the listener's result.
 async fn comes(
     server: &PeerTls,
     ca: &Authority,
@@ -86,7 +86,7 @@ async fn nodes_know_each_other_by_their_certificates() {
     assert_eq!(stream.key_exchange().as_deref(), Some("X25519MLKEM768"));
     let Ok(Arrival::Node { node, peer, .. }) = came else { panic!("{came:?}") };
     assert_eq!(node, NodeId(2));
-    // Either side judges the other again.
+    // Both sides recheck each other.
     assert!(one.recheck(&peer).is_ok() && two.recheck(&server).is_ok());
     clock.0.store((LONG.not_after_unix_s + 1) as u64 * 1_000, Ordering::SeqCst);
     assert!(one.recheck(&peer).is_err() && two.recheck(&server).is_err());
@@ -105,18 +105,21 @@ async fn only_a_node_of_the_cluster_comes_in_as_one() {
         (Some(node_leaf(&ca, CLUSTER, 2, LONG)), None),
         (None, Some("no certificate")),
         (Some(node_leaf(&other, CLUSTER, 2, LONG)), Some("unknown authority")),
-        (Some(node_leaf(&ca, OTHER, 2, LONG)), Some("of another cluster")),
-        (Some(node_leaf(&ca, CLUSTER, 2, OVER)), Some("not valid now")),
+        (Some(node_leaf(&ca, OTHER, 2, LONG)), Some("to another cluster")),
+        (Some(node_leaf(&ca, CLUSTER, 2, OVER)), Some("has expired or is not valid yet")),
         (Some(gone), Some("is revoked")),
-        (Some(ca.issue(&Leaf::Client(operator), LONG, [9; 16]).unwrap()), Some("a caller's")),
+        (Some(ca.issue(&Leaf::Client(operator), LONG, [9; 16]).unwrap()), Some("a client identity")),
         (Some(ca.issue(&Leaf::Named("node-2.test".into()), LONG, [9; 16]).unwrap()), Some("`0` URIs")),
         (Some(ca.issue(&Leaf::Server(vec![node::dns_name(CLUSTER, NodeId(2))]), LONG, [9; 16]).unwrap()), Some("use")),
         (Some(of(vec![dns()])), Some("`0` URIs")),
         (Some(of(vec![uri("spiffe://CLUSTER/node/2"), uri("spiffe://CLUSTER/node/3")])), Some("`2` URIs")),
-        (Some(of(vec![uri("spiffe://CLUSTER/node/0")])), Some("number is none")),
-        (Some(of(vec![uri("spiffe://CLUSTER/node/02")])), Some("number is none")),
+        (Some(of(vec![uri("spiffe://CLUSTER/node/0")])), Some("node id is invalid")),
+        (Some(of(vec![uri("spiffe://CLUSTER/node/02")])), Some("node id is invalid")),
         (Some(of(vec![uri("spiffe://CLUSTER/node/2/")])), Some("not a workload's")),
-        (Some(odd(&ca, vec![uri("spiffe://CLUSTER/node/2")], &[ServerAuth])), Some("another name or use")),
+        (
+            Some(odd(&ca, vec![uri("spiffe://CLUSTER/node/2")], &[ServerAuth])),
+            Some("not valid for this name or purpose"),
+        ),
     ];
     for (own, expected) in rows {
         let came = comes(&server, &ca, own.as_ref(), V13, &[PEER]).await;
@@ -142,7 +145,7 @@ async fn the_protocol_says_which_of_two_doors() {
     for protocol in [PEER, JOIN] {
         assert!(no(comes(&server, &ca, Some(&own), V12, &[protocol]).await));
     }
-    // A certificate makes no node of who joins.
+    // The join protocol never authenticates a node, even if the client has a certificate.
     for own in [None, Some(&own)] {
         let came = comes(&server, &ca, own, V13, &[JOIN]).await.unwrap();
         let Arrival::Joining { guard: 7, stream } = came else { panic!("{came:?}") };
@@ -181,7 +184,7 @@ async fn a_caller_gets_the_node_that_it_means() {
             Err(other) => panic!("{at}: {other:?}"),
         }
     }
-    // Whom the server refuses hears of it here, not at its first call.
+    // A rejected client gets the error from `connect`, not on its first request.
     let server = node(&ca, 2, &[list(&ca, &[&gone_caller])], &clock);
     let caller = tls_of(&gone_caller, &ca, &[], &clock);
     let (_, called) = meet(&server, true, async |tcp| caller.connect(tcp, NodeId(2), LIMIT).await).await;
@@ -199,7 +202,7 @@ async fn who_joins_trusts_what_the_token_names() {
         (CLUSTER, other.fingerprint_sha256().unwrap(), node(&ca, 1, &[], &clock), Some(Refusal::UnknownAuthority)),
         (CLUSTER, [0; 32], node(&ca, 1, &[], &clock), Some(Refusal::UnknownAuthority)),
         (OTHER, pin, node(&ca, 1, &[], &clock), Some(Refusal::WrongUse)),
-        // The leaf's own hash is no authority's, and an authority that is only shown vouches for nobody.
+        // Presenting the pinned CA is not enough: it must have signed the leaf.
         (CLUSTER, pin, tls_of(&node_leaf(&other, CLUSTER, 1, LONG), &ca, &[], &clock), Some(Refusal::UnknownAuthority)),
         (CLUSTER, pin, tls_of(&server_leaf, &ca, &[], &clock), Some(Refusal::WrongUse)),
     ];
@@ -220,7 +223,7 @@ async fn who_joins_trusts_what_the_token_names() {
     let server = tls_of(&leaf, &ca, &[], &clock);
     let (_, called) = meet(&server, true, async |tcp| joiner.connect(tcp, LIMIT).await).await;
     assert!(matches!(called, Err(Error::Refused(Refusal::UnknownAuthority))), "{called:?}");
-    // Nobody is let in without a place.
+    // A join is rejected if no connection slot is free.
     let joiner = JoinTls::new(CLUSTER, pin, &time).unwrap();
     let (came, called) = meet(&server, false, async |tcp| joiner.connect(tcp, LIMIT).await).await;
     assert!(matches!(came, Err(Error::Refused(Refusal::Protocol))) && called.is_err());

@@ -1,4 +1,4 @@
-//! Who is refused by what the cluster says, and by the list of its own authority, at real handshakes.
+//! Tests replicated revocations and the cluster CA's list with real handshakes.
 
 use std::fs;
 use std::sync::Arc;
@@ -72,7 +72,7 @@ async fn who_the_cluster_has_revoked_is_refused_at_once_and_stays_refused_after_
     let (gone, stays) = (client_leaf(&ca, LONG, 2), client_leaf(&ca, LONG, 3));
     let (_live, of_gone) = shake(&server, &stranger(&ca, Some(&gone), V13)).await.unwrap();
     let (_live, of_other) = shake(&server, &stranger(&ca, Some(&stays), V13)).await.unwrap();
-    // The same serial number of another authority is another certificate.
+    // The same serial number under another CA identifies a different certificate.
     server.refuse(by(&authority("theirs"), &[&gone]));
     assert!(server.recheck(&of_gone).is_ok() && !server.trusts_revoking_authority());
     server.refuse(by(&ca, &[&gone]));
@@ -117,7 +117,7 @@ async fn a_list_of_the_clusters_own_authority_that_is_over_locks_nobody_out() {
         let says = async |server, own| refusal(server, &stranger(&ca, Some(own), version)).await;
         assert_eq!(says(&alone, &gone).await, Some(Refusal::Revoked), "{version:?}");
         assert_eq!(says(&alone, &stays).await, None, "{version:?}");
-        // Lists that the operator configured must all hold, as ever.
+        // If the operator has configured lists, none may be expired.
         assert_eq!(says(&among_others, &stays).await, Some(Refusal::UnknownStatus), "{version:?}");
     }
     fs::write(at("own.crl"), list(LONG)).unwrap();
@@ -142,7 +142,7 @@ async fn a_node_that_the_cluster_has_revoked_is_refused_whoever_calls() {
         let tcp = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
         let (accepted, _) = listener.accept().await.unwrap();
         let serving = server.accept(accepted, LIMIT, || None::<()>);
-        // The one that is called says something only after both handshakes: so the caller is let go of when the other has judged.
+        // The server sends no data in this test, so a timeout releases the client after the server has decided.
         let calling = tokio::time::timeout(LIMIT / 20, caller.connect(tcp, NodeId(number), LIMIT));
         let (came, called) = tokio::join!(serving, calling);
         (came.err().map(|error| error.to_string()), called.ok().and_then(Result::err).map(|error| error.to_string()))

@@ -1,4 +1,4 @@
-//! Random requests: who asks for what, with which keys. Everything is given twice, as the engine takes it and as keys by name.
+//! Generates random requests, both in this engine's form and as a map of condition keys.
 
 use std::error::Error;
 use std::net::IpAddr;
@@ -18,14 +18,14 @@ const ISSUED: (Millis, &str) = (Millis(1_795_424_400_000), "2026-11-23T09:00:00Z
 const ORG: Membership<'_> = Membership { id: "o-a1b2c3d4e5", path: "o-a1b2c3d4e5/r-ab12/ou-ab12-11111111/" };
 const OTHER_ORG: Membership<'_> = Membership { id: "o-f6g7h8i9j0", path: "o-f6g7h8i9j0/r-cd34/" };
 
-/// What an action is on, with resources near the one that is asked for.
+/// An action and its resource, with similar patterns for use in policies.
 pub struct Subject {
     pub action: &'static str,
     /// Actions as policies may write them.
     pub actions: &'static [&'static str],
     pub arn: &'static str,
     pub arns: &'static [&'static str],
-    /// Keys with several values that the action has.
+    /// The action's multivalued condition keys.
     pub several: &'static [(&'static str, &'static [&'static str])],
 }
 
@@ -119,7 +119,7 @@ pub const SUBJECTS: [Subject; 5] = [
     },
 ];
 
-/// Keys with one value that every action has: name, values of requests.
+/// Single-valued condition keys available to every action, with sample values.
 const SINGLE: &[(&str, &[&str])] = &[
     ("aws:UserAgent", &["Bob", "bob", "B", "*", "x*y", "cli/2", "AAEC", "straße", "STRASSE"]),
     ("aws:Referer", &["", "https://shop.example/a", "https://shop.example/"]),
@@ -132,15 +132,15 @@ const SINGLE: &[(&str, &[&str])] = &[
         &["arn:aws:events:us-east-1:111122223333:rule/orders/paid", "arn:aws:sns:us-east-1:444455556666:t"],
     ),
     ("aws:SourceAccount", &[HOME, OTHER]),
-    // No key of these actions is binary; this one has text of any form.
+    // These actions have no binary key, so use a free-form string key.
     ("aws:SourceVpc", &["AAEC", "QmFzY3VsZQ=="]),
 ];
 
-/// A request in its own words.
+/// A generated request.
 pub struct Asked {
     pub caller: &'static str,
     pub subject: &'static Subject,
-    /// Tags that callers have.
+    /// The principal's tags.
     tags: Vec<(&'static str, &'static str)>,
     owned: Vec<(&'static str, Owned)>,
     request_tags: Vec<(&'static str, &'static str)>,
@@ -198,7 +198,7 @@ impl Asked {
         Ok(Principal { kind, account: Some(AccountId::parse(account)?), org: Some(org), tags: &self.tags, id })
     }
 
-    /// As the engine takes it.
+    /// Calls `then` with the request in this engine's form.
     pub fn with<T>(&self, then: impl FnOnce(&Request<'_>) -> T) -> Result<T, Box<dyn Error>> {
         let context: Vec<(&str, Values<'_>)> = self
             .owned
@@ -225,7 +225,7 @@ impl Asked {
         }))
     }
 
-    /// As keys by name, those included that the engine derives.
+    /// Returns all condition keys by name, including those that the engine derives.
     pub fn keys(&self) -> Json {
         let mut keys = Map::new();
         let mut put = |key: &str, value: Json| drop(keys.insert(key.to_owned(), value));
@@ -276,7 +276,7 @@ impl Asked {
         Json::Object(keys)
     }
 
-    /// The caller as others call it.
+    /// Returns the caller's ARN or service name.
     pub fn name(&self) -> &'static str {
         match self.caller {
             "user" => USER,
@@ -298,7 +298,7 @@ pub const OTHER_ROLE: &str = "arn:aws:iam::444455556666:role/Ship";
 pub const OTHER_SESSION: &str = "arn:aws:sts::444455556666:assumed-role/Ship/s2";
 pub const SERVICE: &str = "events.amazonaws.com";
 
-/// Half of the values that have a type of their own are given with it.
+/// Converts a boolean, number or address to its native type half of the time.
 fn typed(chance: &mut Chance, text: &'static str) -> Owned {
     let plain = chance.one_in(2);
     match text {

@@ -1,4 +1,4 @@
-//! Chance that a seed repeats.
+//! A seeded random number generator.
 
 use serde_json::{Value as Json, json};
 
@@ -27,7 +27,7 @@ impl Chance {
         all.get(at).copied().unwrap_or_default()
     }
 
-    /// One of them, or an array of up to three different ones.
+    /// Picks one item, or an array of up to three distinct items.
     pub fn some(&mut self, all: &[&str]) -> Json {
         if self.one_in(2) {
             return json!(self.pick(all));
@@ -36,7 +36,7 @@ impl Chance {
         json!(self.several(all, most))
     }
 
-    /// Up to `most` different ones.
+    /// Picks up to `most` distinct items.
     pub fn several<'t>(&mut self, all: &[&'t str], most: usize) -> Vec<&'t str> {
         let mut found: Vec<&str> = Vec::new();
         for _ in 0..most {

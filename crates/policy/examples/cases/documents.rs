@@ -1,11 +1,11 @@
-//! Random policies about a request: near enough to it that each element decides now and then.
+//! Generates random policies that are close enough to a request for every element to affect some decisions.
 
 use serde_json::{Map, Value as Json, json};
 
 use crate::asked::{Asked, HOME, OTHER_ROLE, OTHER_SESSION, OTHER_USER, ROLE, ROOT, SERVICE, SESSION, USER};
 use crate::chance::Chance;
 
-/// Operators that compare one kind of value, and keys of that kind with a policy's values.
+/// The operators for one value type, with matching keys and sample policy values.
 struct Family {
     operators: &'static [&'static str],
     keys: &'static [(&'static str, &'static [&'static str])],
@@ -125,7 +125,7 @@ const ARNS: &[&str] = &[
     "arn:aws:events:us-east-1:111122223333:rule/*/p??d",
 ];
 
-/// Values of policies for keys that have several.
+/// Sample policy values for multivalued keys.
 const SEVERAL: &[(&str, &[&str])] = &[
     ("events:source", &["shop", "shop.*", "Shop", "*", "billing", "sho?"]),
     ("events:detail-type", &["Order Placed", "Order*", "order placed", "Refund", "*"]),
@@ -154,7 +154,7 @@ const PRINCIPALS: &[&str] = &[
     OTHER_SESSION,
 ];
 
-/// What a policy is for, with how often a random statement denies and how often one more allows everything.
+/// The kind of policy to generate, and the odds of a `Deny` statement and of an extra allow-all statement.
 #[derive(Clone, Copy)]
 pub struct Shape {
     pub control: bool,
@@ -192,7 +192,7 @@ pub fn document(chance: &mut Chance, asked: &Asked, shape: Shape) -> Json {
     document
 }
 
-/// A resource control policy as customers write it: it denies.
+/// Generates a resource control policy with only `Deny` statements, as customers write them.
 pub fn resource_control(chance: &mut Chance, asked: &Asked) -> Json {
     let mut statements = Vec::new();
     for at in 0..1 + chance.below(2) {
@@ -242,7 +242,7 @@ fn principal(chance: &mut Chance) -> Json {
     }
 }
 
-/// Principals with all that they are, as `NotPrincipal` wants them.
+/// Picks a principal together with its role and account, as `NotPrincipal` requires.
 fn spared(chance: &mut Chance) -> Json {
     match chance.below(6) {
         0 | 4 => json!([USER, ROOT]),
@@ -285,7 +285,7 @@ fn condition(chance: &mut Chance, asked: &Asked) -> (String, &'static str, Json)
         let key = keys[chance.below(keys.len())];
         return ("Null".to_owned(), key, chance.some(&["true", "false"]));
     }
-    // The rarer kinds as often as their operators are many.
+    // Weight each value type roughly by its number of operators.
     let family = &FAMILIES[[0, 0, 0, 1, 1, 2, 2, 3, 4, 5, 6, 6][chance.below(12)]];
     let (key, values) = family.keys[chance.below(family.keys.len())];
     (format!("{}{if_exists}", chance.pick(family.operators)), key, chance.some(values))

@@ -1,5 +1,5 @@
-//! Random requests with random policies and this engine's decisions, one JSON object a line, for a comparison with another
-//! engine: `cargo run --release -p bascule-policy --example cases SEED COUNT`. Reads nothing.
+//! Prints random requests, policies and decisions as JSON Lines, for comparison with another engine: `cargo run
+//! --release -p bascule-policy --example cases SEED COUNT`.
 
 mod asked;
 mod chance;
@@ -38,7 +38,7 @@ impl Documents {
         let foreign = asked.caller.starts_with("other");
         let service = asked.caller == "service";
         let has_resource = is_trust || service || foreign && !chance.one_in(6) || chance.one_in(2);
-        // The other engine has no root user: here its power is written down.
+        // The other engine has no root user, so grant root's permissions explicitly.
         let root = || json!({"Version": "2012-10-17", "Statement": [{"Sid": "Full", "Effect": "Allow", "Action": "*", "Resource": "*"}]});
         let identity = match asked.caller {
             "root" => Some(root()),
@@ -112,7 +112,7 @@ const fn layer(layer: Layer) -> &'static str {
     }
 }
 
-/// Result, reason, the statements that decide, and what became of each statement that is about the action.
+/// Renders the result, reason, deciding statements, and the outcome of each statement that matches the action.
 fn shown(explanation: &Explanation<'_>) -> Json {
     let decision = &explanation.decision;
     let source = |source: &Source<'_>| json!({"layer": layer(source.layer), "sid": source.sid()});
@@ -155,7 +155,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     let numbers: Result<Vec<u64>, _> = std::env::args().skip(1).map(|text| text.parse()).collect();
     let (seed, count) = match numbers.as_deref() {
         Ok([seed, count]) => (*seed, *count),
-        _ => return Err("it is called with SEED and COUNT".into()),
+        _ => return Err("usage: cases SEED COUNT".into()),
     };
     let mut chance = Chance(seed);
     let mut out = BufWriter::new(io::stdout().lock());

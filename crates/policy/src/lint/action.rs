@@ -1,4 +1,4 @@
-//! Actions that there are not, with the one that was likely meant.
+//! Finds unknown actions and suggests corrections.
 
 use crate::action;
 use crate::catalog::{ACTIONS, Group, Resource};
@@ -8,11 +8,12 @@ use crate::lint::{Code, Linting, Sound};
 use crate::path::{Path, cut};
 use crate::template::Template;
 
-/// Letters in which a misspelt name may differ, beside one for each sixteen that it has: `ListRolePolicies` is no `ListPolicies`.
+/// The maximum edit distance for a suggestion, plus one per 16 characters. It is small so that `ListPolicies` is not
+/// suggested for `ListRolePolicies`.
 const MISSPELT_LETTERS: usize = 2;
 
 impl Linting<'_> {
-    /// Looks at an entry of `Action`; gives what it is on, if it is any action.
+    /// Checks an `Action` entry and returns its resource types if it matches a known action.
     pub(super) fn action(&mut self, text: &str, path: &Path<'_>, in_vain: &str) -> Option<Sound> {
         let pattern = action::read(text).ok()?;
         let sound =
@@ -51,7 +52,7 @@ impl Linting<'_> {
     }
 }
 
-/// Whether the pattern, which is of this service and name, matches an action of the group.
+/// Returns whether the pattern `service:name` matches an action in the group.
 fn has(group: &Group, service: &str, name: &str, pattern: &Template) -> bool {
     if !group.service.eq_ignore_ascii_case(service) {
         return false;
@@ -65,7 +66,7 @@ fn has(group: &Group, service: &str, name: &str, pattern: &Template) -> bool {
     }
 }
 
-/// The action that was likely meant: of the same service by a name that is nearly the same, or by this name of another service.
+/// Suggests an action: a similar name in the same service, or the same name in another service.
 fn meant(service: &str, name: &str, is_service: bool) -> Option<String> {
     let all = || ACTIONS.iter().flat_map(|group| group.names.iter().map(|own| (group.service, *own)));
     let written = |(service, name): (&str, &str)| format!("{service}:{name}");
@@ -85,15 +86,16 @@ fn meant(service: &str, name: &str, is_service: bool) -> Option<String> {
     nearest.or_else(|| all().find(is_named)).map(written)
 }
 
-/// The service that was likely meant by the name of none: `event` and `eventbridge` are `events`. AWS has many services of three letters
-/// that differ from ours in one, so that those are taken as they are.
+/// Suggests a service for an unknown name, such as `events` for `event` or `eventbridge`. Three-letter names are not
+/// corrected, because many AWS services differ by one letter.
 pub(super) fn service_meant(name: &str) -> Option<&'static str> {
     let is_near = |own: &&str| name.len() > 3 && distance(own, name, 1).is_some();
     let is_events = name.get(..5).is_some_and(|start| start.eq_ignore_ascii_case("event"));
     ACTIONS.iter().map(|group| group.service).find(|own| is_near(own) || is_events && *own == "events")
 }
 
-/// The first word of a name. Whoever writes one that there is means it: `GetUserPolicy` is no misspelt `PutUserPolicy`.
+/// Returns the first word of an action name. A known verb is never corrected, so `PutUserPolicy` is not suggested for
+/// `GetUserPolicy`.
 fn verb(name: &str) -> &str {
     let next = name.char_indices().skip(1).find(|(_, letter)| letter.is_ascii_uppercase());
     &name[..next.map_or(name.len(), |(at, _)| at)]

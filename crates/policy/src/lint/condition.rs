@@ -1,4 +1,4 @@
-//! Conditions on keys that no request has, and on values with blanks at their ends.
+//! Finds unknown condition keys and values with leading or trailing whitespace.
 
 use crate::catalog::{KEYS, keys_of_every_request};
 use crate::json::Node;
@@ -21,8 +21,10 @@ impl Linting<'_> {
                     && !KEYS.iter().any(|own| own.eq_ignore_ascii_case(key))
                 {
                     let message = match meant(key) {
-                        Some(meant) => format!("no request has the key `{}`; did you mean `{meant}`?", cut(key)),
-                        None => format!("no request has the key `{}`: it counts as one without a value", cut(key)),
+                        Some(meant) => format!("unknown condition key `{}`; did you mean `{meant}`?", cut(key)),
+                        None => {
+                            format!("unknown condition key `{}`: it is treated as missing from every request", cut(key))
+                        }
                     };
                     self.find(Code::KeyUnknown, path, key, message);
                 }
@@ -41,14 +43,17 @@ impl Linting<'_> {
 
     fn value(&mut self, text: &str, path: &Path<'_>) {
         if let Some(trimmed) = trimmed(text) {
-            let message =
-                format!("`{}` begins or ends with a blank, which counts; is `{}` meant?", cut(text), cut(trimmed));
+            let message = format!(
+                "`{}` has leading or trailing whitespace, which is not ignored; did you mean `{}`?",
+                cut(text),
+                cut(trimmed)
+            );
             self.find(Code::Blank, path, text, message);
         }
     }
 }
 
-/// The key that was likely meant.
+/// Suggests a known key with a similar name.
 fn meant(key: &str) -> Option<&'static str> {
     let all = KEYS.iter().copied().chain(keys_of_every_request());
     let far = all.filter_map(|own| Some((distance(own, key, 1)?, own)));

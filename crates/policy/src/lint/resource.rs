@@ -1,4 +1,4 @@
-//! ARNs that no resource can have, with the part that is at fault.
+//! Finds ARNs that cannot match any resource, and identifies the wrong part.
 
 use crate::arn;
 use crate::catalog::{RESOURCES, Resource};
@@ -10,11 +10,11 @@ use crate::path::{Path, cut};
 use crate::piece::Piece;
 use crate::template::{Template, Wildcards};
 
-/// Rules of the default bus are named without it, in requests and so in policies.
+/// ARNs of rules on the default bus omit the bus name, so this form never matches.
 const DEFAULT_BUS: &str = ":rule/default/";
 
 impl Linting<'_> {
-    /// Looks at an entry of `Resource`; gives which resources it can match, if any.
+    /// Checks a `Resource` entry and returns the resource types that it can match, if any.
     pub(super) fn resource(&mut self, text: &str, path: &Path<'_>, in_vain: &str) -> Option<Sound> {
         let pattern = arn::read_resource(text, self.version).ok()?;
         let sound =
@@ -41,20 +41,22 @@ impl Linting<'_> {
         None
     }
 
-    /// Which part of the pattern keeps it from matching anything.
+    /// Explains why the pattern matches nothing.
     fn fault(&self, text: &str, pattern: &Template) -> (Code, String) {
         if trimmed(text).is_some() {
-            return (Code::Blank, "it ends with a blank, which belongs to no name; leave it out".to_owned());
+            return (Code::Blank, "it has trailing whitespace; remove it".to_owned());
         }
         let at_fault = |why: String| (Code::ResourceImpossible, why);
         if text.contains(DEFAULT_BUS) {
-            return at_fault("rules of the default bus are named without it, as `rule/NAME`".to_owned());
+            return at_fault("rules on the default bus omit the bus name; use `rule/NAME`".to_owned());
         }
         if self.version == Version::V2008 && text.contains("${") {
-            return at_fault("variables count only in a policy of `\"Version\": \"2012-10-17\"`".to_owned());
+            return at_fault("variables require `\"Version\": \"2012-10-17\"`".to_owned());
         }
         if lowered(text, self.version).is_some_and(|lower| !met(lower.pieces(), "REGION").is_empty()) {
-            return at_fault("capital letters count in ARNs; write it in small letters up to its name".to_owned());
+            return at_fault(
+                "ARNs are case-sensitive; use lower case for everything before the resource name".to_owned(),
+            );
         }
         let service = text.split(':').nth(2).unwrap_or_default();
         let of_service: Vec<_> = RESOURCES.iter().copied().filter(|one| is_of(one, service)).collect();
@@ -76,7 +78,7 @@ impl Linting<'_> {
         };
         let form = format!("arn:aws:{}:{}", first.head, first.forms.first().copied().unwrap_or_default());
         if fits(&|one, _| format!("arn:PARTITION:{}:ANY", one.head)) {
-            return at_fault(format!("resources of `{service}` are like {}", forms(&of_service)));
+            return at_fault(format!("resources of `{service}` have the form {}", forms(&of_service)));
         }
         if fits(&|one, rest| format!("arn:ANY:{}:{rest}", one.head)) {
             return at_fault("its partition must begin with `aws`".to_owned());
@@ -92,11 +94,11 @@ impl Linting<'_> {
                 false => format!("resources of `{service}` have a region such as `us-east-1`; write it as `{form}`"),
             });
         }
-        at_fault(format!("it must be like `{form}`"))
+        at_fault(format!("expected the form `{form}`"))
     }
 }
 
-/// The plainest form of each kind.
+/// Lists the simplest format of each resource type.
 fn forms(resources: &[&'static Resource]) -> String {
     let forms = resources.iter().filter_map(|resource| Some(format!("`{}`", resource.forms.first()?)));
     forms.collect::<Vec<_>>().join(", ")
@@ -106,7 +108,7 @@ fn is_of(resource: &Resource, service: &str) -> bool {
     resource.head.split(':').next() == Some(service)
 }
 
-/// With an account for its owner, and with `aws`, to which belongs what comes with the build.
+/// Expands `OWNER` to an account id and to `aws`, which owns the built-in policies.
 fn owners(form: &str) -> impl Iterator<Item = String> + use<> {
     let forms = if form.contains("OWNER") { vec!["ACCOUNT", "aws"] } else { vec![""] };
     let form = form.to_owned();
@@ -124,7 +126,7 @@ fn met(pattern: &[Piece], region: &str) -> Vec<&'static Resource> {
     RESOURCES.iter().copied().filter(can_be).collect()
 }
 
-/// The ARN in small letters, if it has others before its name.
+/// Returns the ARN in lower case, or `None` if it has no upper-case letters.
 fn lowered(text: &str, version: Version) -> Option<Template> {
     let lower = text.to_ascii_lowercase();
     if lower == text {

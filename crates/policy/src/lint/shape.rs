@@ -1,23 +1,23 @@
-//! Forms of ARNs, and whether a pattern of a policy can match any text of a form.
+//! ARN formats, and a test for whether a policy pattern can match any ARN of a given format.
 
 use crate::piece::Piece;
 
 type Class = fn(char) -> bool;
 
-/// A step of a form.
+/// One element of a format.
 enum Step {
     Is(char),
     /// One character of a class.
     Of(Class),
-    /// Characters of a class, or none.
+    /// Zero or more characters of a class.
     Many(Class),
 }
 
-/// All texts of a form, such as `arn:PARTITION:sqs:REGION:ACCOUNT:QUEUE`: words in capitals stand for what differs.
+/// A format such as `arn:PARTITION:sqs:REGION:ACCOUNT:QUEUE`, in which upper-case words are placeholders.
 pub struct Shape(Vec<Step>);
 
 impl Shape {
-    /// Reads a form. A word that stands for nothing is text.
+    /// Parses a format. Unknown upper-case words are literal text.
     pub fn read(form: &str) -> Self {
         let mut steps = Vec::new();
         let mut rest = form;
@@ -33,10 +33,11 @@ impl Shape {
         Self(steps)
     }
 
-    /// Whether some text of this form matches. A variable can have any value, so that it counts as `*`.
+    /// Returns whether the pattern matches some string of this format. A variable counts as `*`.
     pub fn meets(&self, pattern: &[Piece]) -> bool {
         let pattern = symbols(pattern);
-        // Which steps can be next, after so many symbols of the pattern. Both only go forward, so that each pair is looked at once.
+        // Track the format positions reachable after each pattern symbol. Both only advance, so each pair is visited
+        // once.
         let mut next = vec![false; self.0.len() + 1];
         next[0] = true;
         for symbol in &pattern {
@@ -62,7 +63,7 @@ impl Shape {
                 }
             }
         }
-        // What is left of the form must be able to be empty.
+        // The rest of the format must be able to match an empty string.
         (0..=self.0.len()).any(|at| next[at] && self.0[at..].iter().all(|step| matches!(step, Step::Many(_))))
     }
 }
@@ -95,7 +96,7 @@ fn symbols(pattern: &[Piece]) -> Vec<Symbol> {
     symbols
 }
 
-/// Adds what a word stands for; `false` if it is none.
+/// Appends the elements for a placeholder. Returns `false` if `word` is not a placeholder.
 fn word(word: &str, steps: &mut Vec<Step>) -> bool {
     let mut some = |class: Class| steps.extend([Step::Of(class), Step::Many(class)]);
     match word {
@@ -110,7 +111,7 @@ fn word(word: &str, steps: &mut Vec<Step>) -> bool {
             steps.extend([Step::Is('-'), Step::Of(is_word), Step::Many(is_word)]);
         }
         "ACCOUNT" => steps.extend((0..12).map(|_| Step::Of(|letter| letter.is_ascii_digit()))),
-        // Rules are listed on `rule/BUS/*`, where the star is a letter.
+        // Listing rules is authorized against `rule/BUS/*` with a literal `*`.
         "NAME" => some(|letter| is_word(letter) || matches!(letter, '.' | '*')),
         "QUEUE" | "ID" => some(is_word),
         "PATH" => some(|letter| letter.is_ascii_graphic() && !matches!(letter, '*' | '?' | '$' | ':')),

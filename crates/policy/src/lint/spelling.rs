@@ -1,16 +1,17 @@
-//! How many letters two names differ in.
+//! Edit distance between names, for spelling suggestions.
 
-/// Longest name that is compared: one that is longer is no misspelt name of ours.
+/// Longer names are not compared, because they cannot be misspellings of a known name.
 const COMPARED_LIMIT_CHARS: usize = 64;
 
-/// Letters that are missing, too many, others, or swapped with their neighbour, whatever their case; `None` for more than `limit`.
+/// Returns the case-insensitive edit distance (insertions, deletions, substitutions and adjacent swaps), or `None` if
+/// it exceeds `limit`.
 pub fn distance(one: &str, other: &str, limit: usize) -> Option<usize> {
     let letters = |text: &str| text.chars().map(|letter| letter.to_ascii_lowercase()).collect::<Vec<_>>();
     if one.len().max(other.len()) > COMPARED_LIMIT_CHARS || one.len().abs_diff(other.len()) > limit {
         return None;
     }
     let (one, other) = (letters(one), letters(other));
-    // Optimal string alignment: rows of the letters of `one`, of which the last three are kept.
+    // Optimal string alignment distance, keeping only the last three rows of the table.
     let mut before: Vec<usize> = Vec::new();
     let mut last: Vec<usize> = (0..=other.len()).collect();
     for (at, letter) in one.iter().enumerate() {

@@ -1,4 +1,4 @@
-//! Statements that apply to nothing, and those that only look so.
+//! Tests that the linter flags ineffective statements and accepts similar effective ones.
 
 use bascule_model::name::AccountId;
 
@@ -9,7 +9,7 @@ use crate::{Policy, catalog};
 const HERE: &str = "arn:aws:events:us-east-1:000000000000";
 
 fn found(kind: Kind, text: &str, scope: Option<&Scope>) -> Vec<Finding> {
-    // Whatever is found, it is a policy.
+    // Every test input must be a valid policy.
     Policy::parse(kind, "p", text).unwrap_or_else(|why| panic!("{text}: {why}"));
     findings(text, scope)
 }
@@ -18,7 +18,7 @@ fn statement(rest: &str) -> String {
     format!(r#"{{"Version":"2012-10-17","Statement":[{{"Effect":"Deny",{rest}}}]}}"#)
 }
 
-/// Which findings a denial has: code, place, and a part of the message.
+/// Asserts the findings for a `Deny` statement: code, location and part of the message.
 #[track_caller]
 fn check(rest: &str, expected: &[(Code, &str, &str)]) {
     let found = found(Kind::Identity, &statement(rest), None);
@@ -45,7 +45,7 @@ fn actions_that_there_are_not_are_found() {
         ("events:SendMessage", Unknown, "did you mean `sqs:SendMessage`?"),
         ("sqs:RecieveMessage", Unknown, "did you mean `sqs:ReceiveMessage`?"),
         ("iam:PassRoles", Unknown, "did you mean `iam:PassRole`?"),
-        // An action of AWS that Bascule has not is no misspelt one.
+        // A real AWS action that Bascule lacks gets no spelling suggestion.
         ("iam:ListRolePolicies", Unknown, "Bascule has no action"),
         ("iam:GetUserPolicy", Unknown, "Bascule has no action `iam:GetUserPolicy`, so it denies nothing here"),
         ("events:CreateArchive", Unknown, "Bascule has no action"),
@@ -62,7 +62,7 @@ fn actions_that_there_are_not_are_found() {
     }
     let several = r#""Action":["events:PutEvents","events:PutEvent","sqs:*"],"Resource":"*""#;
     check(several, &[(Unknown, "Action[1]", "`events:PutEvent`")]);
-    check(r#""NotAction":"events:PutEvent","Resource":"*""#, &[(Unknown, "NotAction", "so it excepts nothing")]);
+    check(r#""NotAction":"events:PutEvent","Resource":"*""#, &[(Unknown, "NotAction", "so it excludes nothing")]);
 }
 
 #[test]
@@ -81,25 +81,25 @@ fn actions_that_there_are_pass_in_any_case_and_with_any_wildcard() {
 fn arns_that_no_resource_can_have_are_found() {
     use Code::{Blank, ResourceImpossible as Impossible, ServiceUnknown as Elsewhere};
     for (arn, code, part) in [
-        (&*format!("{HERE}:event-bus/shop "), Blank, "it ends with a blank, which belongs to no name"),
-        (&*format!("{HERE}:event-bus/shop\\n"), Blank, "a blank"),
-        (&*format!("{HERE}:event-bus/* "), Blank, "a blank"),
+        (&*format!("{HERE}:event-bus/shop "), Blank, "it has trailing whitespace; remove it"),
+        (&*format!("{HERE}:event-bus/shop\\n"), Blank, "trailing whitespace"),
+        (&*format!("{HERE}:event-bus/* "), Blank, "trailing whitespace"),
         (&*format!("{HERE}:event-bus/s hop"), Impossible, "`event-bus/NAME`"),
         (&*format!("{HERE}:event-bus/"), Impossible, "`event-bus/NAME`"),
         (&*format!("{HERE}:eventbus/shop"), Impossible, "resources of `events` are like `event-bus/NAME`, "),
         (&*format!("{HERE}:event-bus:shop"), Impossible, "`event-bus/NAME`"),
-        (&*format!("{HERE}:Event-Bus/shop"), Impossible, "capital letters count"),
-        (&*format!("{HERE}:rule/default/ship"), Impossible, "rules of the default bus are named without it"),
+        (&*format!("{HERE}:Event-Bus/shop"), Impossible, "ARNs are case-sensitive"),
+        (&*format!("{HERE}:rule/default/ship"), Impossible, "rules on the default bus omit the bus name"),
         (&*format!("{HERE}:connection/crm/8b1c6ee1"), Impossible, "`connection/NAME`"),
         ("arn:aws:events:useast1:000000000000:event-bus/shop", Impossible, "have a region such as `us-east-1`"),
         ("arn:aws:events::000000000000:event-bus/shop", Impossible, "have a region"),
         ("arn:gcp:events:us-east-1:000000000000:event-bus/shop", Impossible, "its partition must begin with `aws`"),
-        ("arn:aws:events:us-east-1::event-bus/shop", Impossible, "it must be like `arn:aws:events:REGION:ACCOUNT:"),
+        ("arn:aws:events:us-east-1::event-bus/shop", Impossible, "expected the form `arn:aws:events:REGION:ACCOUNT:"),
         ("arn:aws:sqs:us-east-1:000000000000:queue/orders", Impossible, "resources of `sqs` are like `QUEUE`"),
         ("arn:aws:sqs:us-east-1:000000000000:orders/", Impossible, "resources of `sqs` are like `QUEUE`"),
         ("arn:aws:iam:us-east-1:000000000000:role/carry", Impossible, "have no region"),
         ("arn:aws:iam::000000000000:roles/carry", Impossible, "`role/PATH`"),
-        (&*format!("{HERE}:event-bus/shop\u{200b}"), Blank, "a blank"),
+        (&*format!("{HERE}:event-bus/shop\u{200b}"), Blank, "trailing whitespace"),
         ("arn:aws:event:us-east-1:000000000000:event-bus/shop", Impossible, "did you mean `events`?"),
         ("arn:aws:sns:us-east-1:000000000000:shop", Elsewhere, "no resources of `sns`"),
         ("arn:aws:s3:::shop/*", Elsewhere, "no resources of `s3`"),
@@ -111,7 +111,7 @@ fn arns_that_no_resource_can_have_are_found() {
     let old = r#"{"Statement":{"Effect":"Allow","Action":"*","Resource":"arn:aws:sqs:us-east-1:000000000000:${aws:username}"}}"#;
     let found = found(Kind::Identity, old, None);
     assert!(found.len() == 1 && found[0].place == "Statement.Resource", "{found:?}");
-    assert!(found[0].message.contains("variables count only in a policy of"), "{found:?}");
+    assert!(found[0].message.contains("variables require"), "{found:?}");
 }
 
 #[test]
@@ -151,26 +151,26 @@ fn actions_are_held_against_what_they_are_on() {
         (
             r#"["events:PutEvents"]"#,
             format!(r#"["{rule}"]"#),
-            &[(Apart, "Resource[0]", "it is on `event-bus/NAME` of `events`")],
+            &[(Apart, "Resource[0]", "the action applies to `event-bus/NAME` of `events`")],
         ),
         (
             r#"["events:PutEvents"]"#,
             format!(r#"["{bus}","{rule}"]"#),
-            &[(Apart, "Resource[1]", "never asked for on such")],
+            &[(Apart, "Resource[1]", "does not apply to this resource type")],
         ),
         (
             r#"["events:PutEvents","sqs:SendMessage"]"#,
             format!(r#"["{bus}"]"#),
-            &[(Apart, "Action[1]", "`sqs:SendMessage` is never asked for on the statement's resources")],
+            &[(Apart, "Action[1]", "`sqs:SendMessage` does not apply to any of the statement's resources")],
         ),
         (r#"["events:PutEvents","sqs:SendMessage"]"#, format!(r#"["{bus}","{queue}"]"#), &[]),
         (
             r#"["events:ListEventBuses"]"#,
             format!(r#"["{bus}"]"#),
-            &[(Apart, "Resource[0]", "takes `\"Resource\": \"*\"`")],
+            &[(Apart, "Resource[0]", "requires `\"Resource\": \"*\"`")],
         ),
         (r#"["events:ListEventBuses"]"#, r#"["*"]"#.to_owned(), &[]),
-        // What is wrong by itself is said once.
+        // An unknown action is not also reported as a resource mismatch.
         (r#"["events:PutEvent"]"#, format!(r#"["{rule}"]"#), &[(Code::ActionUnknown, "Action[0]", "")]),
     ] {
         check(&format!(r#""Action":{actions},"Resource":{resources}"#), expected);
@@ -188,11 +188,11 @@ fn conditions_in_vain_are_found() {
     with(r#"{"IpAddress":{"aws:sourceip":"10.0.0.0/8"},"Null":{"aws:RequestTag/a":"true"}}"#, &[]);
     with(
         r#"{"StringEquals":{"events:source":["shop","bank "]}}"#,
-        &[(Blank, "Condition.StringEquals.events:source[1]", "is `bank` meant?")],
+        &[(Blank, "Condition.StringEquals.events:source[1]", "did you mean `bank`?")],
     );
     with(
         r#"{"StringEquals":{"aws:PrincipalTag/team ":"a"}}"#,
-        &[(Blank, "Condition.StringEquals.aws:PrincipalTag/team ", "is `aws:PrincipalTag/team` meant?")],
+        &[(Blank, "Condition.StringEquals.aws:PrincipalTag/team ", "did you mean `aws:PrincipalTag/team`?")],
     );
     with(
         r#"{"StringEquals":{"events:sources":"shop"}}"#,
@@ -200,11 +200,11 @@ fn conditions_in_vain_are_found() {
     );
     with(
         r#"{"StringEquals":{"aws:SourceVpc":"vpc-1"}}"#,
-        &[(KeyUnknown, "Condition.StringEquals.aws:SourceVpc", "counts as")],
+        &[(KeyUnknown, "Condition.StringEquals.aws:SourceVpc", "treated as missing")],
     );
     with(
         r#"{"BoolIfExists":{"aws:MultiFactorAuthPresent":"false"}}"#,
-        &[(KeyUnknown, "Condition.BoolIfExists.aws:MultiFactorAuthPresent", "it counts as one without a value")],
+        &[(KeyUnknown, "Condition.BoolIfExists.aws:MultiFactorAuthPresent", "treated as missing")],
     );
 }
 

@@ -1,4 +1,4 @@
-//! Attacks on the engine, each named after its row of the attack matrix, and promises that rows of a table cannot show.
+//! Security tests of the engine, and properties that table tests cannot express.
 
 use std::fmt::Write as _;
 use std::sync::Arc;
@@ -101,7 +101,7 @@ fn a_policy_that_cannot_be_read_or_stands_wrongly_denies() {
     let identity = [all.clone(), lost];
     let rows = [
         (Layers { identity: &identity, ..Layers::default() }, Layer::Identity, "lost"),
-        // About nobody in particular, it would be about everybody.
+        // An identity policy names no principal, so as a resource policy it would apply to everyone.
         (Layers { resource: &resource, ..Layers::default() }, Layer::Resource, "all"),
     ];
     for (layers, expected, name) in rows {
@@ -153,7 +153,7 @@ fn of_several_resource_policies_the_most_direct_counts() {
         let expected = "allowed by statement 0 of resource policy `arn:aws:iam::111122223333:user/team/Bob`";
         assert_eq!(asked(&both), expected);
     });
-    // Of two that reach as far the first is named.
+    // Of two equally direct allows, the first is reported.
     let two = ["first", "second"].map(|name| policy(Kind::Identity, name, ALL));
     with_request("user", "events:PutEvents", BUS, &json!({}), |request| {
         let decision = decide(request, &Layers { identity: &two, ..Layers::default() });
@@ -174,7 +174,10 @@ fn decisions_and_explanations_name_the_statement() {
         (json!({"events:source": "shop", "x:team": "a"}), "allowed by statement `Publish` of identity policy `shop`"),
         (json!({"events:source": "shop"}), "no identity policy allows it"),
         (json!({"x:n": "0"}), "denied by statement 3 of identity policy `shop`"),
-        (json!({"x:n": "no"}), "denied, since statement 3 of identity policy `shop` denies and cannot be evaluated"),
+        (
+            json!({"x:n": "no"}),
+            "denied because statement 3 of identity policy `shop` is a Deny that cannot be evaluated",
+        ),
     ];
     for (context, expected) in rows {
         with_request("user", "events:PutEvents", BUS, &context, |request| {
@@ -280,7 +283,7 @@ fn a_thousand_statements_are_not_looked_at() {
     }
 }
 
-/// As many of `pattern` as one policy of the kind may list.
+/// Builds a policy that repeats `pattern` as often as the size limit allows.
 fn listing(kind: Kind, effect: &str, pattern: &str) -> Arc<Policy> {
     let count = document_limit_chars(kind) / (pattern.len() + 3) - 1;
     let all = vec![format!("\"{pattern}\""); count.max(1)].join(",");
@@ -307,15 +310,15 @@ fn row_20_work_without_end_is_refused() {
                 let began = Instant::now();
                 let shown = decide(request, &layers).to_string();
                 let explained = explain(request, &layers).statements.len();
-                // A debug build on busy cores; `benches/policy.rs` has the figure.
+                // The bound allows for a debug build on a busy machine; `benches/policy.rs` measures the real time.
                 assert!(began.elapsed() < Duration::from_secs(4), "{:?}", began.elapsed());
                 assert_eq!(explained, identity.len());
                 shown
             })
         };
-        // What allows without doubt still does; what may deny does.
+        // A definite allow still applies, and so does an indeterminate deny.
         assert_eq!(decided(&["Allow"]), "allowed by statement `All` of identity policy `all`");
-        let refused = "denied, since statement 0 of identity policy `listing` denies and cannot be evaluated";
+        let refused = "denied because statement 0 of identity policy `listing` is a Deny that cannot be evaluated";
         let expected = if unclear { refused } else { "allowed by statement `All` of identity policy `all`" };
         assert_eq!(decided(&["Deny"]), expected, "{pattern}");
     }

@@ -1,4 +1,4 @@
-//! Callers, resources and contexts that rows are tried with.
+//! Principals, resources and contexts for the table tests.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use crate::kind::Kind;
 use crate::policy::Policy;
 use crate::request::{Entry, Membership, Principal, PrincipalKind, Request, Resource, Tag, Value, Values};
 
-/// The caller's account unless a row says otherwise.
+/// The caller's default account.
 pub const HOME: &str = "111122223333";
 /// 2026-11-23T09:30:00Z.
 pub const NOW: Millis = Millis(1_795_426_200_000);
@@ -21,8 +21,8 @@ const PRINCIPAL_TAGS: &[Tag<'_>] = &[("department", "payments"), ("bus", "orders
 const RESOURCE_TAGS: &[Tag<'_>] = &[("stage", "prod")];
 const REQUEST_TAGS: &[Tag<'_>] = &[("stage", "prod"), ("owner", "Bob")];
 
-/// `user`, `session`, `root` of the home account, `events` (the service), or the first three of another organisation's
-/// account with `other-` before.
+/// Returns a test principal: `user`, `session` or `root` in the home account, the same with the prefix `other-` in
+/// another organization, or the service `events`.
 pub fn principal(name: &str) -> Principal<'static> {
     let member = |kind, account: &str, org, id| Principal {
         kind,
@@ -62,7 +62,7 @@ pub fn principal(name: &str) -> Principal<'static> {
     }
 }
 
-/// Asks `then` with a context that a JSON object describes: text, booleans and numbers are one value, arrays are several.
+/// Calls `then` with a request whose context comes from a JSON object. Arrays become multivalued keys.
 pub fn with_request<T>(
     caller: &str,
     action: &str,
@@ -102,7 +102,7 @@ pub fn with_request<T>(
     })
 }
 
-/// A policy that must be fine.
+/// Parses a policy that is expected to be valid.
 pub fn policy(kind: Kind, name: &str, text: &str) -> Arc<Policy> {
     match Policy::parse(kind, name, text) {
         Ok(policy) => Arc::new(policy),
@@ -110,7 +110,7 @@ pub fn policy(kind: Kind, name: &str, text: &str) -> Arc<Policy> {
     }
 }
 
-/// Rows of a table with its heading left out, each with `width` cells.
+/// Parses a tab-separated table, skipping the header and requiring `width` cells per row.
 pub fn table(text: &str, width: usize) -> Vec<Vec<&str>> {
     let rows: Vec<Vec<&str>> = text.lines().skip(1).map(|line| line.split('\t').collect()).collect();
     for row in &rows {

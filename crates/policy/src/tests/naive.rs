@@ -1,9 +1,10 @@
-//! A second evaluator, slow and written otherwise, that the engine is held against: JSON as it stands, tables of all pairs, no index.
+//! A slow reference evaluator for differential tests. It works directly on JSON, matches by dynamic programming, and
+//! has no index.
 
 use bascule_model::time::Millis;
 use serde_json::Value as Json;
 
-/// Two bounds of a truth: whether it holds for sure, whether it may hold.
+/// A three-valued result, expressed as "certainly true" and "possibly true".
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Bounds {
     pub surely: bool,
@@ -30,7 +31,7 @@ impl Bounds {
     }
 }
 
-/// A letter of a pattern; wildcards that a variable's value brought along are letters.
+/// A pattern character. Wildcards in a variable's value are literal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Letter {
     Plain(char),
@@ -38,7 +39,7 @@ enum Letter {
     Many,
 }
 
-/// Whether the value is of the pattern's form, by a table of all prefixes of both.
+/// Matches a value against a pattern by dynamic programming over their prefixes.
 fn table(pattern: &[Letter], value: &[char]) -> bool {
     let mut row = vec![false; value.len() + 1];
     row[0] = true;
@@ -56,7 +57,7 @@ fn table(pattern: &[Letter], value: &[char]) -> bool {
     row[value.len()]
 }
 
-/// `*` and `?` count.
+/// Matches with `*` and `?` as wildcards.
 pub fn glob(pattern: &str, value: &str) -> bool {
     let letters: Vec<Letter> = pattern.chars().map(|letter| wild(letter, true)).collect();
     table(&letters, &value.chars().collect::<Vec<char>>())
@@ -70,14 +71,14 @@ const fn wild(letter: char, counts: bool) -> Letter {
     }
 }
 
-/// What a request looks like to this evaluator: every key with its values.
+/// A request's condition keys and their values.
 pub type Context = Vec<(String, Vec<String>)>;
 
 fn values<'c>(context: &'c Context, key: &str) -> Option<&'c Vec<String>> {
     context.iter().find(|(name, _)| name.eq_ignore_ascii_case(key)).map(|(_, values)| values)
 }
 
-/// The pattern's letters; `Err` if a variable has no value, or several.
+/// Expands a pattern into characters. Fails if a variable has no value or several.
 fn letters(text: &str, counts: bool, context: &Context, unresolved: Bounds) -> Result<Vec<Letter>, Bounds> {
     let Some(start) = text.find("${") else { return Ok(text.chars().map(|letter| wild(letter, counts)).collect()) };
     let end = start + text[start..].find('}').unwrap();
@@ -101,8 +102,8 @@ fn letters(text: &str, counts: bool, context: &Context, unresolved: Bounds) -> R
     Ok(all)
 }
 
-/// Whether one value of a request and one of a policy match, by the operator's positive form. A variable without a value makes
-/// it `unresolved`.
+/// Compares one request value with one policy value, using the non-negated operator. Returns `unresolved` if a variable
+/// has no value.
 fn pair(base: &str, own: &str, value: &str, context: &Context, unresolved: Bounds) -> Bounds {
     match base {
         "StringEquals" | "StringLike" => match letters(own, base == "StringLike", context, unresolved) {
@@ -179,12 +180,12 @@ fn text(json: &Json) -> String {
     json.as_str().map_or_else(|| json.to_string(), str::to_owned)
 }
 
-/// One value or an array of them.
+/// Converts a single value or an array to a list of strings.
 pub fn list(json: &Json) -> Vec<String> {
     json.as_array().map_or_else(|| vec![text(json)], |all| all.iter().map(text).collect())
 }
 
-/// Whether one key under one operator holds.
+/// Evaluates one operator for one key.
 pub fn condition(operator: &str, key: &str, wanted: &Json, context: &Context) -> Bounds {
     let wanted = list(wanted);
     let found: Vec<String> = values(context, key).cloned().unwrap_or_default();
@@ -221,7 +222,7 @@ pub fn condition(operator: &str, key: &str, wanted: &Json, context: &Context) ->
     }
 }
 
-/// Who asks, by every name.
+/// All names by which a policy can refer to the caller.
 #[derive(Debug, Clone)]
 pub struct Names {
     pub root: bool,
@@ -232,7 +233,7 @@ pub struct Names {
     pub role: Option<String>,
 }
 
-/// Whether a statement is about the caller, and how directly: 3 itself, 2 its role, 1 its account, 0 not.
+/// Returns how directly a statement names the caller: 3 directly, 2 by role, 1 by account, 0 not at all.
 fn directness(statement: &Json, names: &Names) -> u8 {
     let of = |principal: &Json| -> u8 {
         let entries: Vec<String> = match principal {

@@ -1,4 +1,5 @@
-//! Random policies and requests under one seed, judged by the engine and by the naive evaluator; globs by both; hostile texts.
+//! Compares the engine with the reference evaluator on seeded random policies, requests and globs, and feeds it hostile
+//! input.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -19,7 +20,7 @@ use crate::template::{Fit, Template, Wildcards};
 const SEED_ENV: &str = "BASCULE_SEED";
 const CASES_ENV: &str = "BASCULE_POLICY_CASES_PERCENT";
 
-/// How many of `all` cases are tried: all, or `BASCULE_POLICY_CASES_PERCENT` of them where a run has to be short.
+/// Scales a case count by `BASCULE_POLICY_CASES_PERCENT`, for shorter runs.
 fn count(all: usize) -> usize {
     let percent = std::env::var(CASES_ENV).ok().and_then(|text| text.parse().ok()).unwrap_or(100);
     all * percent / 100
@@ -29,7 +30,7 @@ fn count(all: usize) -> usize {
 struct Chance(u64);
 
 impl Chance {
-    /// From `BASCULE_SEED`, else always the same; printed, so that what failed can be run again.
+    /// Seeds from `BASCULE_SEED` or a fixed default, and prints the seed so that failures can be reproduced.
     fn of(test: &str) -> Self {
         let seed = std::env::var(SEED_ENV).ok().and_then(|text| text.parse().ok()).unwrap_or(20_261_123);
         eprintln!("{test}: {SEED_ENV}={seed}");
@@ -56,7 +57,7 @@ impl Chance {
         &all[at]
     }
 
-    /// One of them, or an array of up to three.
+    /// Picks one item, or an array of up to three.
     fn some(&mut self, all: &[&str]) -> Json {
         if self.one_in(2) {
             return json!(self.pick(all));
@@ -170,7 +171,7 @@ fn found(chance: &mut Chance, values: &[&str]) -> Option<Json> {
     }
 }
 
-/// What the naive evaluator sees of the fixture's user.
+/// Builds the reference evaluator's context for the fixture user.
 fn naive_context(context: &Json) -> Context {
     let mut all: Context =
         context.as_object().unwrap().iter().map(|(key, value)| (key.clone(), naive::list(value))).collect();
@@ -291,7 +292,7 @@ impl Documents {
         let deny = 11;
         let mut rcps: Vec<Json> = (0..chance.below(2)).map(|_| document(chance, Some(&["*"]), 1, 1)).collect();
         for rcp in &mut rcps {
-            // A resource control policy that a customer writes denies, and lists its actions.
+            // A customer's resource control policy has only `Deny` statements and no `NotAction`.
             for statement in rcp["Statement"].as_array_mut().unwrap() {
                 if let Some(actions) = statement.as_object_mut().unwrap().remove("NotAction") {
                     statement["Action"] = actions;
@@ -312,7 +313,7 @@ impl Documents {
         }
     }
 
-    /// Allowed, and whether a statement denies.
+    /// Returns whether the reference evaluator allows the request, and whether a statement denies it.
     fn naive(&self, caller: &str, names: &Names, arn: &str, context: &Context) -> (bool, bool) {
         let judge = |document: &Json| naive::policy(document, names, "events:PutEvents", arn, context);
         let layer = |document: &Option<Json>| document.as_ref().map(judge);
@@ -495,7 +496,7 @@ fn the_worst_glob_ends_soon() {
             });
             let took = began.elapsed();
             assert!(matches!(fit, Fit::Yes | Fit::No));
-            // PP4 is 10 ms in release; this is a debug build on busy cores.
+            // The target is 10 ms in a release build; this bound allows for a debug build on a busy machine.
             assert!(took < Duration::from_millis(1_000), "{took:?}");
         }
     }

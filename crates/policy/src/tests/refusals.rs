@@ -1,4 +1,4 @@
-//! What is refused when a policy is put, and with which words; and what just passes.
+//! Tests policy validation errors, their messages, and the valid boundary cases.
 
 use super::fixture::table;
 use crate::error::Invalid;
@@ -66,7 +66,7 @@ fn documents_have_their_size() {
         let refused = |found| Some(Invalid::Large { kind, found, unit: "characters", limit });
         assert_eq!(Policy::parse(kind, "p", &above).err(), refused(limit + 1), "{kind}");
         assert!(Policy::parse_within(kind, "p", &above, limit + 1).is_ok(), "{kind}");
-        // White space outside strings counts for control policies alone.
+        // Whitespace outside strings counts only in control policies.
         let spaced = edge.replacen(',', " ,\n\t\r", 1);
         let counts = matches!(kind, Kind::Scp | Kind::Rcp);
         assert_eq!(Policy::parse(kind, "p", &spaced).err(), refused(limit + 4).filter(|_| counts), "{kind}");

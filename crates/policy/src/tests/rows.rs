@@ -1,4 +1,4 @@
-//! Documented rows: conditions, statements, layers; and planted faults, each of which some row must notice.
+//! Table tests for conditions, statements and layers, plus injected faults that the tables must detect.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use crate::policy::Policy;
 
 const BUS: &str = "arn:aws:events:us-east-1:111122223333:event-bus/orders";
 
-/// What a statement is to a request: seen as an allow and as a deny, since what is unclear is neither.
+/// Evaluates a statement as both `Allow` and `Deny`, which distinguishes an indeterminate result from true and false.
 fn verdict(caller: &str, version: &str, statement: &Json, context: &Json, action: &str, arn: &str) -> &'static str {
     let of = |effect: &str| {
         let mut statement = statement.clone();
@@ -29,7 +29,7 @@ fn verdict(caller: &str, version: &str, statement: &Json, context: &Json, action
     with_request(if caller == "root" { "user" } else { caller }, action, arn, context, |request| {
         let mut request = *request;
         request.principal = super::fixture::principal(caller);
-        // The root user needs no allow, so it is asked by its deny alone.
+        // The root user needs no allow, so only the `Deny` result is meaningful for it.
         let denied = !decide(&request, &Layers { identity: &[all, of("Deny")], ..Layers::default() }).is_allowed();
         let allowed = decide(&request, &Layers { identity: &[of("Allow")], ..Layers::default() }).is_allowed();
         match (allowed || caller == "root" && denied, denied) {
@@ -99,7 +99,7 @@ fn every_operator_has_rows_on_both_sides() {
     assert!(seen.iter().filter(|(name, _)| name.ends_with("IfExists")).count() >= 10);
 }
 
-/// Each operator exchanged for one that is nearly the same.
+/// Injected faults that replace each operator with a similar one.
 const PLANTED: [(&str, &str); 21] = [
     ("StringEquals", "StringNotEquals"),
     ("StringNotEquals", "StringNotEqualsIgnoreCase"),
@@ -149,7 +149,7 @@ fn statements_are_about_what_is_documented() {
         let mut statement: Json = serde_json::from_str(cells[3]).unwrap();
         for (plain, value) in [("Action", "events:PutEvents"), ("Resource", "*")] {
             if statement.get(plain).is_none() && statement.get(format!("Not{plain}")).is_none() {
-                // Rows about other actions name theirs.
+                // Fill in a default unless the row sets this element.
                 statement[plain] = json!(value);
             }
         }
@@ -212,7 +212,7 @@ impl Owned {
     }
 }
 
-/// Statements in short: effect, principal (or `{"Not": …}`), action, resource, condition.
+/// Expands shorthand statements: effect, principal (or `{"Not": …}`), action, resource, condition.
 fn long(short: &Json) -> String {
     let statement = |short: &Json| {
         let mut statement = json!({"Effect": short[0], "Action": short[2]});
@@ -233,7 +233,7 @@ fn long(short: &Json) -> String {
     json!({"Version": "2012-10-17", "Statement": statements}).to_string()
 }
 
-/// A decision as rows write it.
+/// Formats a decision in the tables' notation.
 fn word(decision: &Decision<'_>) -> String {
     let layer = |layer: &Layer| match layer {
         Layer::Scp => "scp",
@@ -265,7 +265,7 @@ fn layer_rows() -> Vec<Json> {
     include_str!("layers.jsonl").lines().map(|line| serde_json::from_str(line).unwrap()).collect()
 }
 
-/// What a row's decision is with its layers changed.
+/// Returns a row's decision after `change` has modified its layers.
 fn decided(row: &Json, change: impl Fn(&mut Owned)) -> String {
     let text = |name: &str| row[name].as_str().unwrap();
     let mut owned = Owned::of(&row["layers"]);

@@ -1,4 +1,4 @@
-//! Values with types of their own, base64, and what each comparison is counted as.
+//! Tests typed values, base64, and the step cost of each comparison.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
@@ -22,7 +22,7 @@ fn condition_policy(condition: &Json) -> std::sync::Arc<crate::policy::Policy> {
     policy(Kind::Identity, "p", &json!({"Version": "2012-10-17", "Statement": [statement]}).to_string())
 }
 
-/// What a condition on `x:key` is to a request with these values for it.
+/// Evaluates a condition on `x:key` for a request with the given values.
 fn holds(operator: &str, wanted: &Json, values: Values<'_>) -> Truth {
     let policy = condition_policy(&json!({operator: {"x:key": wanted}}));
     let context: [Entry<'_>; 1] = [("x:key", values)];
@@ -37,7 +37,7 @@ fn values_with_types_compare_as_they_are_written() {
     let four: IpAddr = Ipv4Addr::new(10, 1, 2, 3).into();
     let six: IpAddr = Ipv6Addr::LOCALHOST.into();
     let account = AccountId::parse(HOME).unwrap();
-    // Half a second past.
+    // Half a second after `NOW`.
     let late = Millis(NOW.0 + 500);
     let rows = [
         ("IpAddress", "10.0.0.0/8", Value::Address(four), Truth::Yes),
@@ -56,7 +56,7 @@ fn values_with_types_compare_as_they_are_written() {
         ("DateEquals", "2026-11-23T09:30:00Z", Value::Time(NOW), Truth::Yes),
         ("DateEquals", "2026-11-23T09:30:00Z", Value::Time(late), Truth::No),
         ("DateEquals", "2026-11-23T09:30:00.5Z", Value::Time(late), Truth::Yes),
-        // Seconds have no parts.
+        // Epoch values are truncated to whole seconds.
         ("DateEquals", "2026-11-23T09:30:00Z", Value::Epoch(late), Truth::Yes),
         ("DateEquals", "2026-11-23T09:30:00Z", Value::Bool(true), Truth::Unclear),
         ("StringEquals", "2026-11-23T09:30:00Z", Value::Time(NOW), Truth::Yes),
@@ -83,7 +83,7 @@ fn keys_come_from_the_request_itself() {
         ("user", json!({"Bool": {"aws:PrincipalIsAWSService": "true"}}), Truth::No),
         ("events", json!({"Null": {"aws:userid": "true"}}), Truth::Yes),
         ("events", json!({"Null": {"aws:PrincipalAccount": "true"}}), Truth::Yes),
-        // Without tags there is no such key, which is more than that it has no value.
+        // Without tags the key is missing, not merely empty.
         ("events", json!({"StringEquals": {"aws:TagKeys": "a"}}), Truth::No),
         ("events", json!({"StringNotEquals": {"aws:TagKeys": "a"}}), Truth::Yes),
         ("events", json!({"ForAllValues:StringEquals": {"aws:TagKeys": "a"}}), Truth::Yes),
@@ -97,7 +97,7 @@ fn keys_come_from_the_request_itself() {
             assert_eq!(found, expected, "{caller} {condition}");
         });
     }
-    // One tag is one key, two are several.
+    // With one tag the key is single-valued; with two it is multivalued.
     for (tags, expected) in [(&[("a", "1")][..], Truth::Yes), (&[("a", "1"), ("b", "2")][..], Truth::Unclear)] {
         let policy = condition_policy(&json!({"StringEquals": {"aws:TagKeys": "a"}}));
         with_request("user", "a:b", "*", &json!({}), |request| {
@@ -115,7 +115,7 @@ fn long_values_that_have_types_fit() {
     let six: IpAddr = "2001:db8:aaaa:bbbb:cccc:dddd:eeee:ffff".parse().unwrap();
     assert_eq!(Value::Address(six).shown().text(), "2001:db8:aaaa:bbbb:cccc:dddd:eeee:ffff");
     assert_eq!(Value::Number(i64::MIN).shown().text(), "-9223372036854775808");
-    // What does not fit is cut to nothing, not to something else.
+    // Oversized text becomes empty instead of being truncated to a different value.
     assert_eq!(Value::Text(&"x".repeat(48)).shown().text(), "x".repeat(48));
     assert_eq!(Value::Text(&"x".repeat(49)).shown().text(), "");
 }
@@ -137,7 +137,7 @@ fn every_letter_of_base64_has_its_bits() {
     }
 }
 
-/// Steps of one pattern on one value.
+/// Returns the result and step cost of matching one pattern against one value.
 fn steps(pattern: &str, value: &str, case: Case, context: &Json) -> (Fit, usize) {
     let template = Template::read(pattern, Version::V2012, Wildcards::Count).unwrap();
     with_request("user", "a:b", "*", context, |request| {
@@ -157,16 +157,16 @@ fn each_piece_and_stride_is_counted() {
         ("abc*", "abcdef", Fit::Yes, 3),
         ("ab?", "abc", Fit::Yes, 4),
         ("ab?", "abcd", Fit::No, 4),
-        // The end is looked at alone.
+        // Only the end of the value is compared.
         ("*b", &far, Fit::Yes, 6),
-        // Two bytes a step.
+        // Searching costs one step per two bytes.
         ("*b*", &far, Fit::Yes, 85),
         ("*c*", &far, Fit::No, 83),
-        // Three at each of sixty places.
+        // Three steps at each of sixty positions.
         ("*?b*", &far[100..], Fit::Yes, 184),
         (&start, &long, Fit::Yes, 7),
         (&middle, &far, Fit::No, 83),
-        // 141 bytes are left behind the twenty.
+        // 141 bytes remain after the first twenty.
         (&behind, &far, Fit::No, 75),
         ("a*b*c", "aXbXc", Fit::Yes, 10),
         ("x${x:a}?", "xab", Fit::Yes, 22),
@@ -183,7 +183,7 @@ fn each_piece_and_stride_is_counted() {
 #[test]
 fn what_is_tried_in_part_is_unclear() {
     let value = format!("{}b", "a".repeat(60));
-    // The first fits, the second does not.
+    // The first pattern matches, and the second does not.
     for (pattern, fit) in [("*?b*", Fit::Yes), ("*?c*", Fit::No)] {
         let (whole, needed) = steps(pattern, &value, Case::Sensitive, &json!({}));
         assert_eq!(whole, fit, "{pattern}");
@@ -215,9 +215,9 @@ fn each_comparison_is_counted() {
         ("ForAnyValue:StringEquals", json!(["a", "b", "c"]), Values::Many(&["d", "e", "f"]), 23),
         ("ArnLike", json!(["arn:*:*:*:*:*", "arn:a:b:c:d:e"]), one("arn:a:b:c:d:f"), 45),
         ("ArnLike", json!(["${x:key}"]), one("arn:a:b:c:d:f"), 202),
-        // A text of another length is read as far as the shorter goes.
+        // The comparison stops at the end of the shorter string.
         ("StringEqualsIgnoreCase", json!(["aaaaaaaa"]), one("dd"), 30),
-        // What a variable brings along is paid for: the search, the copy, the comparison.
+        // A variable is charged for its lookup, copy and comparison.
         ("StringEqualsIgnoreCase", json!(["ab${x:key}"]), one("dddddddd"), 260),
         ("Null", json!("true"), Values::Many(&["", "", "a"]), 11),
     ];
@@ -251,7 +251,7 @@ fn what_is_not_tried_is_unclear() {
             let (statement, paid) = (&policy.statements()[0], DECISION_LIMIT_STEPS);
             let metered = Metered::of(&request, false);
             assert_ne!(statement.conditions[0].holds(&metered), Truth::Unclear, "{condition}");
-            // One step is left: enough for none of them.
+            // The remaining budget is too small for any of these conditions.
             for left in [1, 2, 3] {
                 let metered = Metered::of(&request, false);
                 assert!(metered.pay(paid - left) && !metered.is_spent());

@@ -1,4 +1,5 @@
-//! The recorded decisions of EventBridge's user guide on PutRule, where they are at hand: literals of a pattern are values of keys.
+//! Checks the PutRule decisions recorded from the EventBridge user guide, if available. A pattern's literals become
+//! condition values.
 
 use std::path::PathBuf;
 
@@ -8,7 +9,7 @@ use super::fixture::{policy, with_request};
 use crate::decide::{Layers, decide};
 use crate::kind::Kind;
 
-/// The literals of a pattern's fields, under `events:` and the field's name. The rows have one level and strings alone.
+/// Maps each pattern field's literals to the key `events:<field>`. The test patterns are flat and contain only strings.
 fn keys(pattern: &str) -> Json {
     let pattern: Json = serde_json::from_str(pattern).unwrap();
     let mut context = json!({});

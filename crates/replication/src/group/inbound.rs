@@ -1,4 +1,4 @@
-//! What peers ask of one group here: their messages read, given to Raft, and its answers written.
+//! Handles incoming Raft RPCs for one group: decodes requests, passes them to openraft and encodes the responses.
 
 use futures_util::{StreamExt, future, stream};
 use openraft::storage::{Snapshot, SnapshotMeta};
@@ -19,20 +19,20 @@ use crate::peers::{Flow, PeerError};
 use crate::snapshot::{Origin, Reception, SnapshotRows};
 use crate::wire::{self, Campaign};
 
-/// A group as peers see it, whatever its machine.
+/// The Raft RPCs of a group, independent of its state machine type.
 pub(crate) trait Inbound: Send + Sync {
-    /// Takes a leader's entries in order.
+    /// Appends the leader's entries in order.
     fn append(&self, from: NodeId, requests: Flow<AppendRequest>) -> Flow<Result<AppendAnswer, PeerError>>;
-    /// Votes.
+    /// Handles a vote or pre-vote request.
     fn vote(&self, from: NodeId, request: VoteRequest) -> Pending<'_, Result<VoteAnswer, PeerError>>;
-    /// Takes a leader's rows.
+    /// Installs a snapshot from the leader.
     fn install(
         &self,
         from: NodeId,
         head: SnapshotHead,
         parts: Flow<Result<SnapshotPart, PeerError>>,
     ) -> Pending<'_, Result<SnapshotAnswer, PeerError>>;
-    /// Campaigns at once.
+    /// Handles a leadership transfer by starting an election immediately.
     fn transfer(&self, from: NodeId, request: TransferRequest) -> Pending<'_, Result<TransferAnswer, PeerError>>;
 }
 
@@ -48,10 +48,10 @@ impl<M: Machine> Inbound for Group<M> {
     fn append(&self, from: NodeId, requests: Flow<AppendRequest>) -> Flow<Result<AppendAnswer, PeerError>> {
         let group = self.id;
         let (strange, strangeness) = mpsc::channel(1);
-        // The first request that is none of ours ends the stream: what comes behind it has no place.
+        // The first invalid request ends the stream, because later requests depend on it.
         let requests = requests.map(move |request| {
             if request.group != group.0 {
-                let why = format!("group {} in a stream of {group}", request.group);
+                let why = format!("request for group {} in the append stream of {group}", request.group);
                 return Err(EncodeError::Impossible { what: "append", why });
             }
             wire::read_append(request)
@@ -94,12 +94,14 @@ impl<M: Machine> Inbound for Group<M> {
             let meta = SnapshotMeta { last_log_id: head.applied.map(wire::read_log_id), last_membership };
             let group = self.id;
             let turn = self.snapshots.turn().await;
-            // A leader that has been deposed, perhaps while it waited, must not drop what its successor has sent.
+            // A former leader must not discard data sent by its successor. Leadership may have changed during the wait
+            // above.
             let held = self.held_vote();
             if held > vote {
                 return Ok(SnapshotAnswer { vote: Some(wire::vote(&held)), missing: None });
             }
-            // The last answer may have been lost, or the log has brought it all meanwhile. openraft answers, for the vote counts as well.
+            // Already applied: the last response was lost, or the log caught up. Still call openraft, which must
+            // process the vote.
             if meta.last_log_id.is_some_and(|last| self.has_applied(&last)) {
                 let snapshot = Snapshot { meta, snapshot: SnapshotRows::Present };
                 let heard = self.raft.install_full_snapshot(vote, snapshot).await.map_err(stopped(from))?;
@@ -108,15 +110,15 @@ impl<M: Machine> Inbound for Group<M> {
             let damaged = move |why: String| TableError::Damaged { group, table: 0, why };
             let chunks = parts.map(move |part| match part {
                 Ok(SnapshotPart { chunk, head: None }) => Ok(chunk),
-                Ok(_) => Err(damaged("a head among the chunks".to_owned())),
+                Ok(_) => Err(damaged("unexpected header between snapshot chunks".to_owned())),
                 Err(error) => Err(damaged(error.to_string())),
             });
             let log_id = meta.last_log_id.as_ref().map(encode::log_id).unwrap_or_default();
             let applied = Applied { log_id, membership: head.membership };
             let origin = Origin { node: from, number: head.number, applied };
-            // The group goes on as it was, and the leader tries again.
+            // On failure the group is unchanged, and the leader retries.
             let reception = self.snapshots.receive(turn, origin, chunks).await.map_err(|error| {
-                tracing::warn!(%group, from = from.0, %error, "a snapshot was not received whole");
+                tracing::warn!(%group, from = from.0, %error, "snapshot was not received completely; the leader will retry");
                 PeerError::Refused { peer: from, why: error.to_string() }
             })?;
             let received = match reception {

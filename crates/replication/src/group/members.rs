@@ -1,4 +1,4 @@
-//! Who belongs to a group, how far each is, and the single steps by which that changes.
+//! Reports a group's membership and replication progress, and makes single membership changes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
@@ -15,17 +15,17 @@ use crate::limits::CAUGHT_UP_LIMIT_ENTRIES;
 use crate::machine::Machine;
 use crate::raft::{LogId, Peer, Types, Vote};
 
-/// Who belongs to a group, as the node that is asked knows it.
+/// A group's members, as known to this node.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Members {
-    /// Those that vote, in each of the configurations in force: two while they change.
+    /// The voters of each active configuration. There are two during a membership change.
     pub voters: Vec<BTreeSet<NodeId>>,
-    /// Those that only follow.
+    /// Members that do not vote.
     pub learners: BTreeSet<NodeId>,
 }
 
 impl Members {
-    /// Whether a change is under way.
+    /// Whether a membership change is in progress.
     #[must_use]
     pub fn is_joint(&self) -> bool {
         self.voters.len() > 1
@@ -37,66 +37,66 @@ impl Members {
         !self.voters.is_empty() && self.voters.iter().all(|voters| voters.len() == 1 && voters.contains(&node))
     }
 
-    /// Whether the node has the group's log.
+    /// Whether the node is a voter or a learner.
     #[must_use]
     pub fn has(&self, node: NodeId) -> bool {
         self.learners.contains(&node) || self.voters.iter().any(|voters| voters.contains(&node))
     }
 }
 
-/// One node's part of a group, as the leader knows it.
+/// A replica's progress, as known to the leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Replica {
     /// The node.
     pub node: NodeId,
-    /// The last entry that it is known to have on disk.
+    /// Index of the last entry known to be on the replica's disk.
     pub matched: u64,
-    /// Whether it has a vote.
+    /// Whether the replica is a voter.
     pub votes: bool,
-    /// Entries that it lacks; `None` if nothing of it was ever confirmed.
+    /// Number of entries that the replica lacks, or `None` if it has never acknowledged one.
     pub lag_entries: Option<u64>,
-    /// Whether it answered within a lease.
+    /// Whether the replica responded within the last lease period.
     pub answers: bool,
-    /// Whether it did, and lags by no more than what is on its way.
+    /// Whether the replica responds and lacks only entries that may still be in flight.
     pub caught_up: bool,
 }
 
-/// Where a group stands at this node.
+/// A group's term and log indexes on this node.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Standing {
     /// The term.
     pub term: u64,
     /// The last entry of the log.
     pub last: u64,
-    /// What is committed.
+    /// The last committed index.
     pub committed: u64,
-    /// What is applied.
+    /// The last applied index.
     pub applied: u64,
-    /// What was flushed since the start, so that the log before it may go.
+    /// The last index flushed since startup. The log can be purged up to here.
     pub snapshot: u64,
-    /// What has gone from the log.
+    /// The last index purged from the log.
     pub purged: u64,
 }
 
-/// What a node is in a group.
+/// A node's role in a group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Role {
-    /// It has no replica.
+    /// The node has no replica.
     Absent,
-    /// It follows without a vote.
+    /// Replicates the log without voting.
     Learner,
-    /// It follows.
+    /// Replicates the log and votes.
     Follower,
-    /// It stands for election.
+    /// Is running an election.
     Candidate,
-    /// It leads.
+    /// Leads the group.
     Leader,
-    /// The group has stopped here.
+    /// The group has stopped on this node.
     Stopped,
 }
 
 impl Role {
-    /// Its name, as figures have it.
+    /// Returns the name used in metrics.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -111,7 +111,7 @@ impl Role {
 }
 
 impl<M: Machine> Group<M> {
-    /// Who belongs to it, as of the last membership in this node's log.
+    /// Returns the members according to the latest membership entry in this node's log.
     #[must_use]
     pub fn members(&self) -> Members {
         let metrics = self.raft.metrics();
@@ -124,7 +124,7 @@ impl<M: Machine> Group<M> {
         }
     }
 
-    /// Where a member was when it became one.
+    /// Returns the address that a member had when it joined the group.
     #[must_use]
     pub fn address(&self, node: NodeId) -> Option<String> {
         let metrics = self.raft.metrics();
@@ -133,7 +133,7 @@ impl<M: Machine> Group<M> {
         Some(peer.address.clone()).filter(|address| !address.is_empty())
     }
 
-    /// Where it stands here.
+    /// Returns the term and log indexes on this node.
     #[must_use]
     pub fn standing(&self) -> Standing {
         let metrics = self.raft.metrics();
@@ -144,23 +144,23 @@ impl<M: Machine> Group<M> {
             last: now.last_log_index.unwrap_or_default(),
             committed: index(&now.cluster_committed),
             applied: index(&now.last_applied),
-            // Our own word: openraft's counts what was applied before the start.
+            // openraft's value includes entries applied before startup, so cap it at the index that we flushed.
             snapshot: index(&now.snapshot).min(self.snapshots().flushed()),
             purged: index(&now.purged),
         }
     }
 
-    /// The vote that holds here.
+    /// Returns this node's current vote.
     pub(crate) fn held_vote(&self) -> Vote {
         self.raft.metrics().borrow_watched().vote
     }
 
-    /// Whether the rows here have this entry and all before it.
+    /// Whether this node has applied the log up to and including `entry`.
     pub(crate) fn has_applied(&self, entry: &LogId) -> bool {
         self.raft.metrics().borrow_watched().last_applied.is_some_and(|applied| applied >= *entry)
     }
 
-    /// What this node is in it.
+    /// Returns this node's role in the group.
     #[must_use]
     pub fn role(&self) -> Role {
         let metrics = self.raft.metrics();
@@ -176,7 +176,8 @@ impl<M: Machine> Group<M> {
         }
     }
 
-    /// How far everybody is, this node included, if it leads; ascending.
+    /// Returns the progress of all replicas, including this one, sorted by node id. Empty unless this node is the
+    /// leader.
     #[must_use]
     pub fn replicas(&self) -> Vec<Replica> {
         let metrics = self.raft.metrics();
@@ -203,39 +204,40 @@ impl<M: Machine> Group<M> {
         now.replication.iter().flatten().map(replica).collect()
     }
 
-    /// Takes a node in that only follows. It is not waited for.
+    /// Adds a learner, without waiting for it to catch up.
     ///
     /// # Errors
-    /// [`ProposeError`].
+    /// Fails if this node is not the leader or the change is not confirmed.
     pub async fn add_learner(&self, node: NodeId, peer: Peer) -> Result<(), ProposeError> {
         self.reshape(ChangeMembers::AddNodes(BTreeMap::from([(node.0, peer)]))).await
     }
 
-    /// Lets exactly these vote. Each must follow already; who votes no more goes on following.
+    /// Replaces the set of voters. New voters must already be members; removed voters become learners.
     ///
     /// # Errors
-    /// [`ProposeError`].
+    /// Fails if this node is not the leader or the change is not confirmed.
     pub async fn set_voters(&self, voters: &BTreeSet<NodeId>) -> Result<(), ProposeError> {
         self.reshape(ChangeMembers::ReplaceAllVoters(voters.iter().map(|node| node.0).collect())).await
     }
 
-    /// Lets a node go that only follows.
+    /// Removes a learner.
     ///
     /// # Errors
-    /// [`ProposeError`].
+    /// Fails if this node is not the leader or the change is not confirmed.
     pub async fn remove_learner(&self, node: NodeId) -> Result<(), ProposeError> {
         self.reshape(ChangeMembers::RemoveNodes(BTreeSet::from([node.0]))).await
     }
 
-    /// Asks a voter to lead. It does so at once, if its log is whole. Either way this node holds the lead of this term no more.
+    /// Transfers leadership to a voter, which takes over immediately if its log is complete. This node gives up its
+    /// lease for the term even if the transfer fails.
     ///
     /// # Errors
-    /// [`ProposeError::Unknown`] when the group has stopped.
+    /// Fails if the group has stopped.
     pub async fn hand_over(&self, to: NodeId) -> Result<(), ProposeError> {
         let stopped =
             |fatal: openraft::errors::Fatal<Types>| ProposeError::Unknown { group: self.id, why: fatal.to_string() };
         if let Some(term) = self.term() {
-            // Before anybody is asked: from then on a quorum's word of a moment ago says nothing.
+            // Void the lease first: once the transfer starts, recent confirmations no longer rule out another leader.
             self.offered.store(term, Ordering::Release);
         }
         self.raft.trigger().transfer_leader(to.0).await.map_err(stopped)

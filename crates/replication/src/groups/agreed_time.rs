@@ -10,7 +10,7 @@ use crate::groups::Groups;
 use crate::time::Heard;
 
 impl Groups {
-    /// Takes over what a quorum's clocks say.
+    /// Updates the cluster time from the voters' clocks, and gives up leadership if the local clock is too far off.
     pub(super) async fn agree(&self, others: &BTreeSet<NodeId>) {
         let own = Reading { wall: self.clock.wall(), boot: self.clock.boot() };
         if others.is_empty() {
@@ -20,12 +20,17 @@ impl Groups {
         let median = self.agreed_time(own);
         self.times.heard(median.map_or(Heard::Nothing, |wall| Heard::Median(Reading { wall, boot: own.boot })));
         if let Some(off_ms) = median.and_then(|median| clocks::off(own.wall, median)) {
-            tracing::error!(off_ms, "this node's clock is off the others': it gives up its leads");
+            tracing::error!(
+                off_ms,
+                "this node's clock differs too much from its peers, so it is giving up leadership; check time \
+                 synchronization"
+            );
             self.give_up_leads().await;
         }
     }
 
-    /// The time by a quorum's clocks; the node's own, if it is alone; `None` while too few are known.
+    /// Returns the median of the voters' clocks, or `None` without readings from a majority. A single node uses its own
+    /// clock.
     #[must_use]
     pub fn agreed_time(&self, own: Reading) -> Option<Millis> {
         let members = self.control.group.members();

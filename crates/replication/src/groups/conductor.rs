@@ -1,6 +1,7 @@
-//! Groups brought to where they are to be: each leader takes its group's next step; the control group's leader plans.
+//! Rebalances groups: the control leader plans assignments, and each group's leader moves its group toward its
+//! assignment.
 //!
-//! Plans and steps are made by [`crate::placement`], pure; here they are proposed and done, one at a time.
+//! [`crate::placement`] computes the plans and steps. This module proposes and executes them one at a time.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -22,17 +23,17 @@ use crate::machine::Machine;
 use crate::placement::{self, Membership, Node};
 use crate::raft::Peer;
 
-/// What the control group says of nodes and groups.
+/// The nodes and group assignments stored in the control group.
 pub(super) struct Score {
-    /// Control index of its last change.
+    /// Control index of the last change to nodes or assignments.
     pub(super) at: u64,
     /// The cluster's feature level.
     pub(super) level: u32,
     /// The account that the cluster belongs to.
     pub(super) account: u64,
-    /// Every node there ever was, ascending.
+    /// All nodes, including removed ones, sorted by id.
     pub(super) nodes: Vec<ClusterNode>,
-    /// Which nodes are to have which group, ascending.
+    /// The desired replicas of each group, sorted by group id.
     pub(super) assignments: Vec<Assignment>,
 }
 
@@ -41,7 +42,7 @@ impl Score {
         self.nodes.iter().filter(move |row| row.state == state)
     }
 
-    /// What a group is to be now. Who joins follows the control group until it has caught up.
+    /// Returns a group's desired assignment. Joining nodes are learners of the control group until they catch up.
     fn wanted(&self, group: GroupId) -> Option<Assignment> {
         let mut wanted = self.assignments.iter().find(|assignment| assignment.group == group).cloned()?;
         if group == GroupId::CONTROL {
@@ -50,7 +51,7 @@ impl Score {
         Some(wanted)
     }
 
-    /// Where a node is, for a membership.
+    /// Returns a node's address and zone for a membership entry.
     fn peer(&self, node: NodeId) -> Option<Peer> {
         let row = self.nodes.iter().find(|row| row.id == node)?;
         let address = row.facts.address.clone();
@@ -59,7 +60,7 @@ impl Score {
 }
 
 impl Groups {
-    /// Reads the score from this node's rows.
+    /// Reads nodes and assignments from the local rows.
     pub(super) fn score(&self) -> Result<Score, ProposeError> {
         let group = GroupId::CONTROL;
         let rows = self.tables.view(group).map_err(|error| ProposeError::Unknown { group, why: error.to_string() })?;
@@ -80,7 +81,7 @@ impl Groups {
     async fn conduct(&self) {
         let score = match self.score() {
             Ok(score) => score,
-            Err(error) => return tracing::warn!(%error, "nodes and assignments cannot be read"),
+            Err(error) => return tracing::warn!(%error, "cannot read nodes and group assignments"),
         };
         self.conduct_upgrade(&score).await;
         if self.control.group.holds().is_some() {
@@ -92,7 +93,8 @@ impl Groups {
         }
     }
 
-    /// Takes in who has caught up, lets go who has nothing left, and plans for who there is.
+    /// Activates joining nodes that have caught up, removes leaving nodes that have no replicas, and updates the
+    /// assignments.
     async fn plan_anew(&self, score: &Score) {
         let replicas = self.control.group.replicas();
         let caught_up = |id: u64| replicas.iter().any(|replica| replica.node.0 == id && replica.caught_up);
@@ -111,12 +113,12 @@ impl Groups {
         if plan.assignments.is_empty() {
             return;
         }
-        tracing::info!(groups = plan.assignments.len(), steps = plan.steps.len(), "groups are placed anew");
+        tracing::info!(groups = plan.assignments.len(), steps = plan.steps.len(), "reassigning groups to nodes");
         let assignments = plan.assignments.iter().map(Assignment::to_wire).collect();
         self.direct(score, score.at, Kind::Assign(Assign { assignments })).await;
     }
 
-    /// Whether any leader that is heard has a replica there, or a group has no leader that is heard.
+    /// Whether `node` may still have a replica: a leader reports one, or some group has no known leader.
     fn has_replicas(&self, node: NodeId) -> bool {
         let mut unheard: BTreeSet<u32> = self.states().iter().map(|state| state.group).collect();
         let ours = self.states();
@@ -133,11 +135,11 @@ impl Groups {
 
     async fn change_node(&self, score: &Score, row: &ClusterNode, to: NodeState) {
         let state = format!("{to:?}").to_lowercase();
-        tracing::info!(peer = row.id.0, state, "a node's state changes");
+        tracing::info!(peer = row.id.0, state, "changing node state");
         self.direct(score, row.changed_at.0, Kind::ChangeNode(ChangeNode { node: row.id.0, state: to.into() })).await;
     }
 
-    /// Proposes in the name of the cluster itself, in this node's term alone.
+    /// Proposes a command on behalf of the cluster, valid only in this leader's term.
     async fn direct(&self, score: &Score, if_changed_at: u64, kind: Kind) {
         let command = Command { account: score.account, if_changed_at, kind: Some(kind), ..Command::default() };
         let only_in_term = self.control.group.holds();
@@ -145,14 +147,14 @@ impl Groups {
         match self.change_here(change).await {
             Ok(reply) => match reply.outcome {
                 Outcome::Done(_) | Outcome::Dropped => {}
-                // Somebody changed nodes or assignments meanwhile: the next look sees it.
-                Outcome::Refused(fault) => tracing::info!(%fault, "a change of nodes or assignments was refused"),
+                // Nodes or assignments changed concurrently. The next round uses the new state.
+                Outcome::Refused(fault) => tracing::info!(%fault, "node or assignment change was rejected; will retry"),
             },
-            Err(error) => tracing::info!(%error, "a change of nodes or assignments was not made"),
+            Err(error) => tracing::info!(%error, "node or assignment change failed; will retry"),
         }
     }
 
-    /// Takes the group's next step, if this node leads it.
+    /// Executes the group's next rebalancing step, if this node is its leader.
     async fn step<M: Machine>(&self, id: GroupId, group: &Group<M>, score: &Score) {
         let holds = group.holds().is_some();
         let leader = if holds { Some(self.node) } else { group.leader().filter(|leader| *leader != self.node) };
@@ -161,10 +163,10 @@ impl Groups {
             return;
         }
         if let Some(to) = self.roomier(group) {
-            // It would refuse new events, which another can take.
+            // This node would reject new events that another leader could accept.
             if self.offers.lock().offer(id, to, self.clock.boot()) {
-                tracing::info!(group = %id, to = to.0, "the disk of this node is nearly full: another node is to lead");
-                // A refusal leaves the lead where it is; a later look tries again.
+                tracing::info!(group = %id, to = to.0, "this node's disk is nearly full; transferring leadership to another node");
+                // If the transfer fails, a later round retries it.
                 let _ = group.hand_over(to).await;
             }
             return;
@@ -180,15 +182,15 @@ impl Groups {
         {
             return;
         }
-        tracing::info!(group = %id, step = describe(&action), "a group takes a step");
+        tracing::info!(group = %id, step = describe(&action), "starting rebalancing step");
         let limit = Duration::from_millis(STEP_LIMIT_MS);
         match tokio::time::timeout(limit, self.act(group, &action, score)).await {
             Ok(Ok(())) => {}
             Ok(Err(error)) => {
-                tracing::info!(group = %id, step = describe(&action), %error, "a step failed and is looked at anew")
+                tracing::info!(group = %id, step = describe(&action), %error, "rebalancing step failed; will retry")
             }
             Err(_) => {
-                tracing::warn!(group = %id, step = describe(&action), limit_ms = STEP_LIMIT_MS, "a step takes too long")
+                tracing::warn!(group = %id, step = describe(&action), limit_ms = STEP_LIMIT_MS, "rebalancing step timed out; will retry")
             }
         }
     }
@@ -215,7 +217,7 @@ fn describe(action: &Action) -> String {
     }
 }
 
-/// Looks twice a second, until the node stops.
+/// Runs the rebalancer twice a second until the node stops.
 pub(super) async fn run(groups: Arc<Groups>, mut stopped: watch::Receiver<bool>) {
     let mut ticks = tokio::time::interval(Duration::from_millis(CONDUCT_INTERVAL_MS));
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);

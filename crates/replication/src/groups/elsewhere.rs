@@ -1,4 +1,4 @@
-//! Proposals and reads whose leader may be another node: sent there once, and again only if it is certain that nothing was written.
+//! Forwards proposals and reads to the leader, and retries a proposal only if it is certain that nothing was written.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,7 +19,7 @@ use crate::peers::{PeerError, ShardProposal};
 type ProposeCall<'a, T> = Pending<'a, Result<Result<T, ProposeError>, PeerError>>;
 
 impl Groups {
-    /// Changes the control group, wherever it is led; waits for an election if need be.
+    /// Proposes a change to the control group's leader, local or remote. Waits for an election if necessary.
     pub(super) async fn change_anywhere(&self, change: Change) -> Result<ControlReply, ProposeError> {
         let (group, began) = (GroupId::CONTROL, self.clock.boot());
         self.unless_too_new(&change.command)?;
@@ -43,7 +43,7 @@ impl Groups {
         }
     }
 
-    /// Proposes commands to a shard group, wherever it is led.
+    /// Proposes commands to a shard group's leader, local or remote.
     pub(super) async fn commands_anywhere(
         &self,
         group: GroupId,
@@ -52,7 +52,7 @@ impl Groups {
     ) -> Result<Vec<ShardReply>, ProposeError> {
         let shard = self.shard_of(group)?;
         match self.led_by(group, &shard.group, &shard.heard) {
-            // What only one term's leader may write is written by itself.
+            // Commands tied to a term are never forwarded.
             Some(leader) if leader != self.node && only_in_term.is_none() => {
                 let proposal = ShardProposal { group, only_in_term, commands };
                 self.send(leader, group, self.peers.propose_shard(leader, proposal)).await
@@ -65,14 +65,14 @@ impl Groups {
         }
     }
 
-    /// Everything that was committed in the control group before the call is applied here when this returns; gives the index.
+    /// Waits until all control entries committed before this call are applied locally. Returns the index.
     pub(super) async fn barrier(&self) -> Result<u64, ProposeError> {
         let index = self.control_index().await?;
         self.control.group.applied(index, Duration::from_millis(READ_APPLY_LIMIT_MS)).await?;
         Ok(index)
     }
 
-    /// The control group's index as its leader, wherever it is, had it confirmed after the call.
+    /// Returns the control group's commit index, confirmed by its leader after this call began.
     async fn control_index(&self) -> Result<u64, ProposeError> {
         let began = self.clock.boot();
         loop {
@@ -87,12 +87,12 @@ impl Groups {
                         let answer = tokio::select! {
                             biased;
                             answer = call => answer.ok(),
-                            // One that was paused or cut off answers nobody, while another leads already.
+                            // Stop waiting once the leader changes: the old leader may be paused or partitioned.
                             () = control.left_by(leader) => None,
                         };
                         match answer {
                             Some(Ok(answer)) if answer.index > 0 => Ok(answer.index),
-                            // A read may be asked for again, whatever became of it.
+                            // A read is always safe to retry.
                             _ => Err(ProposeError::NotLeading { group, leader: Some(leader) }),
                         }
                     }
@@ -111,14 +111,14 @@ impl Groups {
 
     async fn look_again(&self) {
         let look = Duration::from_millis(LEADER_LOOK_MS);
-        // Either way the caller looks: a change that came just before the wait would be missed.
+        // The timeout covers a change that happened just before the wait began.
         let _ = tokio::time::timeout(look, self.control.group.changed()).await;
     }
 
     async fn send<T>(&self, leader: NodeId, group: GroupId, call: ProposeCall<'_, T>) -> Result<T, ProposeError> {
         self.unanswered.sent(leader, self.clock.boot());
         let answer = Self::send_once(leader, group, call).await;
-        // A leader that says after seconds that no quorum took it owes the answer still.
+        // A leader that timed out waiting for a majority still counts as unresponsive.
         if answer.as_ref().err().is_none_or(ProposeError::nothing_written) {
             self.unanswered.answered(leader);
         }
@@ -126,16 +126,16 @@ impl Groups {
     }
 
     async fn send_once<T>(leader: NodeId, group: GroupId, call: ProposeCall<'_, T>) -> Result<T, ProposeError> {
-        // A little longer than the leader itself waits, so that mostly its own word comes.
+        // Wait slightly longer than the leader does, so that its own error usually arrives first.
         let limit = Duration::from_millis(PROPOSE_LIMIT_MS + 500);
         match tokio::time::timeout(limit, call).await {
             Ok(Ok(answer)) => answer,
             Ok(Err(error)) if error.nothing_done() => {
-                tracing::debug!(%group, leader = leader.0, %error, "a proposal did not leave");
+                tracing::debug!(%group, leader = leader.0, %error, "could not forward a proposal to the leader");
                 Err(ProposeError::NotLeading { group, leader: None })
             }
             Ok(Err(error)) => Err(unknown(group, &error)),
-            Err(_) => Err(unknown(group, &format!("node {} gave no answer", leader.0))),
+            Err(_) => Err(unknown(group, &format!("node {} did not respond", leader.0))),
         }
     }
 }

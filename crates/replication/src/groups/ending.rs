@@ -1,34 +1,34 @@
-//! Why a node's groups ended by themselves, for the last line of the node's log.
+//! Records why a node's groups stopped unexpectedly, for the node's final log line.
 
 use std::sync::{Arc, OnceLock};
 
 use bascule_model::uid::GroupId;
 
-/// The first cause, written by whichever part ends first. Clones share it.
+/// Holds the first recorded stop cause. Clones share the value.
 #[derive(Debug, Clone, Default)]
 pub struct Ending(Arc<OnceLock<Cause>>);
 
-/// Why the groups ended.
+/// Why the groups stopped.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Cause {
-    /// The node must not go on under its id; the text says why, and what to do.
+    /// The node must not continue under its id. The text gives the reason and the remedy.
     Outcast(String),
-    /// A group could not go on.
+    /// A group failed.
     Stopped {
         /// The group.
         group: GroupId,
-        /// What its log, its rows or its state machine said.
+        /// The error from the log, the tables or the state machine.
         why: String,
     },
 }
 
 impl Ending {
-    /// Keeps a cause, unless there is an earlier one.
+    /// Records a cause, unless one is already recorded.
     pub(super) fn because(&self, cause: Cause) {
         let _ = self.0.set(cause);
     }
 
-    /// The first cause, once there is one.
+    /// Returns the first recorded cause, if any.
     #[must_use]
     pub fn cause(&self) -> Option<&Cause> {
         self.0.get()

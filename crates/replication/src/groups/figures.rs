@@ -1,4 +1,4 @@
-//! Every group as its figures show it: where it stands at this node, and what it did here since the start.
+//! Collects each group's state and counters for metrics.
 
 use bascule_model::uid::{GroupId, NodeId};
 
@@ -7,20 +7,20 @@ use crate::groups::Groups;
 use crate::machine::Machine;
 use crate::tally::Counts;
 
-/// One group at this node.
+/// The metrics of one group on this node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Figures {
     /// The group.
     pub group: GroupId,
-    /// What this node is in it.
+    /// This node's role in the group.
     pub role: Role,
-    /// Who leads it, as far as is known here.
+    /// The leader, if known.
     pub leader: Option<NodeId>,
-    /// Where it stands here.
+    /// The term and log indexes on this node.
     pub standing: Standing,
-    /// How far the others are; empty unless this node leads it.
+    /// Progress of the other replicas. Empty unless this node is the leader.
     pub followers: Vec<Replica>,
-    /// What it did here.
+    /// Counters since startup.
     pub counts: Counts,
 }
 
@@ -38,7 +38,7 @@ fn figures<M: Machine>(id: GroupId, group: &Group<M>, node: NodeId) -> Figures {
 }
 
 impl Groups {
-    /// Every group, the control group first.
+    /// Returns the metrics of all groups, starting with the control group.
     #[must_use]
     pub fn figures(&self) -> Vec<Figures> {
         let control = figures(GroupId::CONTROL, &self.control.group, self.node);

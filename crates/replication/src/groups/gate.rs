@@ -1,9 +1,10 @@
-//! The gate before Raft: no group's call goes to a peer, or is taken from one, before this node has greeted it since its start.
+//! Blocks Raft RPCs to and from a peer until this node has exchanged a heartbeat with it since startup.
 //!
-//! A log that went back would otherwise vote, or answer its leader, by what it no longer knows, before anybody could say so; and
-//! openraft's leader stops its group when a follower's log goes back. With the gate it never hears of such a log.
+//! The heartbeat reveals whether this node has lost log entries. Such a node must not vote or respond to its leader:
+//! openraft stops the leader's group if a follower's log shrinks.
 //!
-//! Votes wait for longer: a leader counts on each quorum's word for a lease, and a node that restarts has forgotten to whom it gave it.
+//! Votes are also blocked for one lease after startup, because a restarted node has forgotten which leader's lease it
+//! confirmed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -26,29 +27,29 @@ use bascule_statemachine::ports::propose::Change;
 use crate::limits::GATE_WAIT_LIMIT_MS;
 use crate::peers::{AskResult, ControlResult, Flow, PeerError, Peers, ShardProposal, ShardResult};
 
-/// Who has been greeted since the start. Bounded by the nodes that the transport lets in.
+/// Tracks which peers have completed a heartbeat since startup. Bounded by the nodes that the transport admits.
 pub(super) struct Gate {
     open: Mutex<BTreeSet<NodeId>>,
-    /// Wakes whoever waits in the order in which they came, as a watch channel does not: one seed is one history.
+    /// Wakes waiters in arrival order, unlike a watch channel. This keeps simulations deterministic.
     opened: Notify,
     wanted: Mutex<BTreeSet<NodeId>>,
     asked: Notify,
-    /// Why a peer's greeting was refused last, or this node's by it: said once, not once a second.
+    /// The last reason why a heartbeat to or from each peer was rejected, so that it is logged only once.
     refusals: Mutex<BTreeMap<NodeId, String>>,
     clock: Arc<dyn Clock>,
-    /// From when on this node votes and campaigns.
+    /// The time from which this node may vote and start elections.
     votes_from: BootMillis,
 }
 
 impl Gate {
-    /// A gate through which nobody passes yet. `lease_ms` is how long a leader counts on what it was told.
+    /// Creates a gate that is closed for all peers. `lease_ms` is the length of a leader's lease.
     pub(super) fn new(clock: Arc<dyn Clock>, lease_ms: u64) -> Self {
         let votes_from = BootMillis(clock.boot().0 + lease_ms);
         let (open, wanted, refusals) = Default::default();
         Self { open, opened: Notify::new(), wanted, asked: Notify::new(), refusals, clock, votes_from }
     }
 
-    /// Lets Raft's calls pass from and to this peer.
+    /// Allows Raft RPCs to and from this peer.
     pub(super) fn open(&self, peer: NodeId) {
         self.refusals.lock().remove(&peer);
         self.wanted.lock().remove(&peer);
@@ -58,67 +59,67 @@ impl Gate {
         }
     }
 
-    /// Lets none pass any more: the two do not speak. `true` if the reason is news.
+    /// Blocks Raft RPCs to and from this peer. Returns true if the reason differs from the previous one.
     pub(super) fn shut(&self, peer: NodeId, why: &str) -> bool {
         self.open.lock().remove(&peer);
         let known = self.refusals.lock().insert(peer, why.to_owned());
         known.as_deref() != Some(why)
     }
 
-    /// Lets nobody pass any more, whoever was greeted.
+    /// Blocks Raft RPCs for all peers.
     pub(super) fn shut_all(&self) {
         self.open.lock().clear();
     }
 
-    /// Whether Raft's calls pass from and to this peer.
+    /// Whether Raft RPCs to and from this peer are allowed.
     fn is_open(&self, peer: NodeId) -> bool {
         self.open.lock().contains(&peer)
     }
 
-    /// A stream that has passed, until the gate is shut before it.
+    /// Wraps a stream so that it ends when the gate closes for `peer`.
     pub(super) fn while_open<T: Send + 'static>(self: &Arc<Self>, peer: NodeId, flow: Flow<T>) -> Flow<T> {
         let gate = Arc::clone(self);
         Box::pin(flow.take_while(move |_| future::ready(gate.is_open(peer))))
     }
 
-    /// Says that this peer should be greeted now, unless it was.
+    /// Requests an immediate heartbeat to this peer, unless the gate is already open.
     pub(super) fn want(&self, peer: NodeId) {
         if !self.is_open(peer) && self.wanted.lock().insert(peer) {
             self.asked.notify_one();
         }
     }
 
-    /// Returns once somebody is wanted.
+    /// Waits until a heartbeat is requested.
     pub(super) async fn asked(&self) {
         self.asked.notified().await;
     }
 
-    /// Who was wanted since the last look.
+    /// Returns and clears the set of peers that need an immediate heartbeat.
     pub(super) fn take_wanted(&self) -> BTreeSet<NodeId> {
         std::mem::take(&mut *self.wanted.lock())
     }
 
-    /// Waits a moment for the greeting: it is on its way while both are up.
+    /// Waits briefly for the gate to open for `peer`.
     ///
     /// # Errors
-    /// [`PeerError::Unreachable`]: nothing was done.
+    /// Fails with [`PeerError::Unreachable`] if the gate stays closed.
     pub(super) async fn pass(&self, peer: NodeId) -> Result<(), PeerError> {
         if self.is_open(peer) {
             return Ok(());
         }
-        // Whoever calls has a way to it, or will have: the next second would be late. One that refuses is not pressed.
+        // Send a heartbeat now instead of in the next round, unless the last one was rejected.
         if !self.refusals.lock().contains_key(&peer) {
             self.want(peer);
         }
         let limit = Duration::from_millis(GATE_WAIT_LIMIT_MS);
         let greeted = tokio::time::timeout(limit, self.passes(peer)).await.is_ok();
-        let why = || "it has not been greeted since this node's start".to_owned();
+        let why = || "no heartbeat has been exchanged with it since this node started".to_owned();
         greeted.then_some(()).ok_or_else(|| PeerError::Unreachable { peer, why: why() })
     }
 
     async fn passes(&self, peer: NodeId) {
         loop {
-            // Before the look: what is opened between look and wait is not missed.
+            // Subscribe before checking, so that no notification is missed.
             let opened = self.opened.notified();
             if self.is_open(peer) {
                 return;
@@ -127,14 +128,15 @@ impl Gate {
         }
     }
 
-    /// The same for a vote that is asked for or given. Only the leader itself can let it come before its lease is over.
+    /// Like `pass`, for vote requests. During the first lease after startup, only leadership transfers are allowed.
     ///
     /// # Errors
-    /// [`PeerError::Unreachable`]: nothing was done.
+    /// Fails with [`PeerError::Unreachable`] if the gate stays closed or it is too early to vote.
     pub(super) async fn pass_to_vote(&self, peer: NodeId, request: &VoteRequest) -> Result<(), PeerError> {
         let early_ms = self.votes_from.since(self.clock.boot());
         if early_ms > 0 && !request.transfer {
-            let why = || "this node has just started, and may have given a leader its word before".to_owned();
+            let why =
+                || "this node has just started and cannot vote until any earlier leader lease has expired".to_owned();
             tokio::time::sleep(Duration::from_millis(early_ms.min(GATE_WAIT_LIMIT_MS))).await;
             if early_ms > GATE_WAIT_LIMIT_MS {
                 return Err(PeerError::Unreachable { peer, why: why() });
@@ -144,7 +146,7 @@ impl Gate {
     }
 }
 
-/// The way out for groups: Raft's own calls wait at the gate.
+/// A transport whose outgoing Raft RPCs wait for the handshake gate.
 pub(super) struct Gated {
     pub(super) gate: Arc<Gate>,
     pub(super) peers: Arc<dyn Peers>,
@@ -222,7 +224,7 @@ mod tests {
     const PEER: NodeId = NodeId(2);
     const LEASE_MS: u64 = 900;
 
-    /// Tokio's time, which stands still until a test waits.
+    /// A clock based on Tokio's paused time, which advances only when a test waits.
     struct Paused(tokio::time::Instant);
 
     impl Clock for Paused {

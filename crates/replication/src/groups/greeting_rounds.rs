@@ -1,4 +1,4 @@
-//! Rounds of greetings, one a second: who is greeted, whom the gate lets in after it, and what ends the node.
+//! Sends heartbeats to all peers every second, opens the handshake gate, and stops the node if it must not continue.
 
 use std::collections::BTreeSet;
 use std::pin::pin;
@@ -17,19 +17,19 @@ use crate::groups::greetings::Told;
 use crate::groups::lost_entries::{Claim, Doubts, went_back};
 use crate::limits::{GATHER_LIMIT_MS, GREET_INTERVAL_MS, GREET_LIMIT_MS};
 
-/// What a round of greetings gave.
+/// The results of one heartbeat round.
 #[derive(Default)]
 struct Round {
     behind: Vec<Claim>,
     removed_by: BTreeSet<NodeId>,
-    /// The cluster's feature level and the build that raised it, if this build does not have it.
+    /// Set if this build does not support the cluster's feature level: that level and the build that raised it.
     too_new: Option<(u32, String)>,
     answered: BTreeSet<NodeId>,
 }
 
 impl Round {
-    /// Greets these, and whoever is wanted meanwhile. Who has answered is let in after `gather`, so that a peer that answers late, or
-    /// never, keeps no other waiting at the gate.
+    /// Sends heartbeats to the given peers and to any requested during the round. After `gather`, opens the gate for
+    /// peers that have responded, so that a slow peer does not block the others.
     async fn of(groups: &Groups, mut greeted: BTreeSet<NodeId>, doubts: &Doubts, gather: Duration) -> Self {
         let greet = |node: NodeId| async move { (node, groups.greet(node).await) };
         let mut round = Self::default();
@@ -51,7 +51,7 @@ impl Round {
                     None => return round,
                 },
                 () = &mut gathers, if !late => late = true,
-                // A round has an end.
+                // Stop adding peers, so that the round finishes.
                 () = &mut takes_more, if !closed => closed = true,
                 () = groups.gate.asked(), if !closed => {
                     let more: Vec<NodeId> =
@@ -77,11 +77,11 @@ impl Round {
         }
     }
 
-    /// Opens the gate for whoever has answered. While a log is in doubt nobody new is let in: what is missing must neither vote nor answer
-    /// a leader.
+    /// Opens the gate for peers that have responded, unless a local log may have lost entries. Such a log must not be
+    /// used to vote or to respond to a leader.
     fn let_in(&mut self, groups: &Groups, doubts: &Doubts) {
         if !self.behind.is_empty() {
-            // It may have been no more than late news of one's own log.
+            // Check again: the local log state may simply have been out of date.
             let ours = groups.states();
             self.behind.retain(|claim| claim.against(&ours).is_some());
         }
@@ -91,14 +91,13 @@ impl Round {
     }
 }
 
-/// Greets everybody once a second, and whoever is new at once; opens the gate for those that know of nothing that is missing here, and
-/// gives up this node's leads while its clock is off a quorum's. It ends, and with it the node, when a log here lacks what its leader
-/// knows it to have, and when the cluster has let this node go.
+/// Sends heartbeats every second, and immediately to new peers. Gives up leadership while the local clock is too far
+/// off. Returns, which stops the node, if a local log has lost entries or the node was removed from the cluster.
 pub(super) async fn run(groups: Arc<Groups>, mut stopped: watch::Receiver<bool>) {
     let mut ticks = tokio::time::interval(Duration::from_millis(GREET_INTERVAL_MS));
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let mut doubts = Doubts::default();
-    // Of the first round everybody is waited for: the one that is late may be the leader that knows what is missing.
+    // The first round waits for all peers, because a slow one may be the leader that knows about lost entries.
     let mut gather = Duration::from_millis(GREET_LIMIT_MS);
     loop {
         let whole = tokio::select! {
@@ -114,8 +113,8 @@ pub(super) async fn run(groups: Arc<Groups>, mut stopped: watch::Receiver<bool>)
         doubts.forget(&groups.states());
         if let Some((level, needed)) = round.too_new {
             let why = format!(
-                "this node stops: the cluster works at a feature level that its build `{}` does not have, {level}. Start build `{needed}` or a \
-                 later one on its data",
+                "the cluster is at feature level {level}, which this node's build `{}` does not support. \
+                 Start build `{needed}` or later with the same data folder",
                 groups.face.build
             );
             return groups.ending.because(Cause::Outcast(why));
@@ -124,8 +123,8 @@ pub(super) async fn run(groups: Arc<Groups>, mut stopped: watch::Receiver<bool>)
             gather = Duration::from_millis(GATHER_LIMIT_MS);
             groups.known.keep(|node| others.contains(&node));
             if groups.is_removed(&round.removed_by) {
-                let why = "this node was removed from the cluster and will not be let in again: to use its machine, empty its folders \
-                           and let it join anew";
+                let why = "this node was removed from the cluster and cannot rejoin; to reuse the machine, empty its \
+                     folders and join it as a new node";
                 return groups.ending.because(Cause::Outcast(why.to_owned()));
             }
             if let Some(certain) = doubts.weigh(&groups.states()) {

@@ -1,4 +1,4 @@
-//! Nodes that greet each other once a second: the handshake of a connection, clocks, and how far each knows the other's logs to be.
+//! Sends and handles node heartbeats, which carry the handshake, clock readings and log positions.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -22,26 +22,26 @@ use crate::limits::{FORMAT, GREET_LIMIT_MS, OWN_STATE_LIMIT_MS};
 use crate::peers::PeerError;
 use crate::upgrade::Hold;
 
-/// What came of greeting one node.
+/// The outcome of sending a heartbeat to one peer.
 #[derive(Debug)]
 pub(super) enum Told {
-    /// What it knows of this node's logs that is more than there is.
+    /// The peer responded. Lists the acknowledgments that it received from this node but that the local logs lack.
     Behind(Vec<Claim>),
-    /// It says that this node was removed.
+    /// The peer reports that this node was removed.
     Removed(NodeId),
-    /// The cluster works at a feature level that this build does not have.
+    /// This build does not support the cluster's feature level.
     TooOld {
         /// The level.
         level: u32,
         /// The build that raised the cluster to it.
         build: String,
     },
-    /// Nothing.
+    /// The peer did not respond, or rejected the heartbeat.
     Nothing,
 }
 
 impl Groups {
-    /// Every other member of the cluster: whoever has the control group's log.
+    /// Returns all other cluster members, which are the control group's voters and learners.
     #[must_use]
     pub fn others(&self) -> BTreeSet<NodeId> {
         let members = self.control.group.members();
@@ -68,7 +68,7 @@ impl Groups {
         }
     }
 
-    /// Answers a greeting, if it is one of this cluster.
+    /// Handles a heartbeat from a peer. Rejects nodes that are incompatible, removed or from another cluster.
     pub(super) fn greeted(&self, peer: NodeId, request: &GreetRequest) -> Result<GreetAnswer, PeerError> {
         let refused = |why: String| {
             if !request.only_asks && self.gate.shut(peer, &why) {
@@ -76,21 +76,22 @@ impl Groups {
                     peer = peer.0,
                     why,
                     build = request.build,
-                    "a peer is refused, and nothing of it is taken"
+                    "rejected a peer's heartbeat; replication with it is blocked"
                 );
             }
             Err(PeerError::Refused { peer, why })
         };
         if request.cluster.as_ref() != self.face.cluster.0 {
-            return refused(format!("this is a node of cluster `{}`", self.face.cluster));
+            return refused(format!("cluster mismatch: the receiving node belongs to cluster `{}`", self.face.cluster));
         }
         if request.node != peer.0 {
-            return refused(format!("the certificate is node {}'s", peer.0));
+            return refused(format!("node id mismatch: the certificate belongs to node {}", peer.0));
         }
         if request.format != FORMAT {
             let (theirs, ours) = (&request.build, self.face.build);
             return refused(format!(
-                "the build `{theirs}` has format {}, the build `{ours}` of this node {FORMAT}: nodes with different ones do not speak",
+                "incompatible builds: build `{theirs}` uses format {}, but the receiving node's build \
+                 `{ours}` uses format {FORMAT}",
                 request.format
             ));
         }
@@ -101,15 +102,17 @@ impl Groups {
         let is_too_old = request.highest_level < level;
         if is_too_old {
             let why = format!(
-                "the cluster works at feature level {}, which build `{}` does not have: start build `{}` or a later one there",
+                "the cluster is at feature level {}, which build `{}` does not support; upgrade that node to \
+                 build `{}` or later",
                 level, request.build, level_build
             );
-            // A build without levels reads no level in an answer, and would go on: it gets none.
+            // A build without feature levels would ignore the level in the response and keep running, so return an
+            // error.
             if request.highest_level == 0 {
                 return refused(why);
             }
             if self.gate.shut(peer, &why) {
-                tracing::warn!(peer = peer.0, why, "a peer is refused, and nothing of it is taken");
+                tracing::warn!(peer = peer.0, why, "rejected a peer's heartbeat; replication with it is blocked");
             }
         } else if !request.only_asks {
             self.gate.want(peer);
@@ -136,18 +139,18 @@ impl Groups {
         })
     }
 
-    /// Whether the rows here show that this node is gone.
+    /// Whether the local rows show that `node` was removed.
     fn has_let_go(&self, node: NodeId) -> bool {
         let gone = |member: &ClusterNode| member.id == node && member.state == NodeState::Gone;
         self.score().is_ok_and(|score| score.nodes.iter().any(gone))
     }
 
-    /// Greets every other member now, and returns when those that answer know what this node has to say.
+    /// Sends a heartbeat to all other members now, and waits until each has responded or timed out.
     pub(super) async fn greet_all(&self) {
         join_all(self.others().into_iter().map(|node| self.greet(node))).await;
     }
 
-    /// Greets one node.
+    /// Sends a heartbeat to one peer.
     pub(super) async fn greet(&self, peer: NodeId) -> Told {
         let request = self.greeting();
         let began = self.clock.boot();
@@ -157,11 +160,15 @@ impl Groups {
             Ok(Err(PeerError::Removed { .. })) => return Told::Removed(peer),
             Ok(Err(PeerError::Refused { why, .. })) => {
                 if self.gate.shut(peer, &why) {
-                    tracing::warn!(peer = peer.0, why, "a peer refuses this node, and nothing of it is taken");
+                    tracing::warn!(
+                        peer = peer.0,
+                        why,
+                        "a peer rejected this node's heartbeat; replication with it is blocked"
+                    );
                 }
                 return Told::Nothing;
             }
-            // Who cannot be reached is said by whoever connects; a greeting comes again in a second.
+            // The transport logs connection failures, and the next heartbeat follows in a second.
             Ok(Err(_)) | Err(_) => return Told::Nothing,
         };
         if answer.level > level::HIGHEST {
@@ -169,7 +176,8 @@ impl Groups {
         }
         self.upgrade.heard(Hold { held: answer.upgrade_held, changed: Millis(answer.upgrade_held_changed_ms) });
         self.compare_rows(peer, &answer.groups);
-        // Read after the answer: what was matched meanwhile is here by now, but what is known of it may be a moment old.
+        // Read the local state after the response, so that it includes all acknowledged entries. It can lag briefly, so
+        // check twice.
         let mut behind = behind(peer, &answer, &self.states());
         if !behind.is_empty() {
             tokio::time::sleep(Duration::from_millis(OWN_STATE_LIMIT_MS)).await;
@@ -179,8 +187,8 @@ impl Groups {
         Told::Behind(behind)
     }
 
-    /// Whether this node was removed, if these say so: one is enough where its own rows show that it was to leave, else it takes a
-    /// majority of the voters that it knows.
+    /// Whether to believe the peers in `by` that this node was removed. One peer is enough if the local rows show the
+    /// node as leaving or removed; otherwise a majority of voters is required.
     pub(super) fn is_removed(&self, by: &BTreeSet<NodeId>) -> bool {
         if by.is_empty() {
             return false;
@@ -194,7 +202,7 @@ impl Groups {
     }
 }
 
-/// Whether those are a majority of the voters.
+/// Whether the given nodes are a majority of the voters.
 fn is_majority(those: &BTreeSet<NodeId>, members: &Members) -> bool {
     members.voters.last().is_some_and(|voters| 2 * voters.intersection(those).count() > voters.len())
 }

@@ -1,4 +1,4 @@
-//! Leads that this node gives to others.
+//! Transfers leadership from this node to other nodes.
 
 use bascule_model::uid::{GroupId, NodeId};
 use bascule_statemachine::ports::propose::ProposeError;
@@ -8,10 +8,10 @@ use crate::groups::Groups;
 use crate::machine::Machine;
 
 impl Groups {
-    /// Asks the node that leads a group to hand it over. Nothing is waited for: the next election shows.
+    /// Starts transferring a group's leadership from this node to `to`. Does not wait for the election.
     ///
     /// # Errors
-    /// [`ProposeError`].
+    /// Fails if the group is unknown or has stopped.
     pub async fn hand_over_here(&self, group: GroupId, to: NodeId) -> Result<(), ProposeError> {
         if group == GroupId::CONTROL {
             self.control.group.hand_over(to).await
@@ -20,7 +20,7 @@ impl Groups {
         }
     }
 
-    /// Gives every lead to another voter, the one that is furthest. What cannot be given stays.
+    /// Transfers leadership of every group to its most up-to-date other voter, where possible.
     pub async fn give_up_leads(&self) {
         give_up(&self.control.group, self.node).await;
         for shard in self.shards.values() {
@@ -29,7 +29,7 @@ impl Groups {
     }
 }
 
-/// Gives the lead of a group to the other voter that is furthest, if this node has it and another is caught up.
+/// If this node leads the group, transfers leadership to the most up-to-date other voter that is caught up.
 pub(super) async fn give_up<M: Machine>(group: &Group<M>, node: NodeId) {
     if group.term().is_none() {
         return;
@@ -39,7 +39,7 @@ pub(super) async fn give_up<M: Machine>(group: &Group<M>, node: NodeId) {
     let fit = |replica: &Replica| replica.node != node && replica.caught_up && votes(replica.node);
     let next = group.replicas().into_iter().filter(fit).max_by_key(|replica| replica.matched);
     if let Some(next) = next {
-        // A refusal leaves the lead where it is; the next look tries again.
+        // If the transfer fails, the next round retries it.
         let _ = group.hand_over(next.node).await;
     }
 }

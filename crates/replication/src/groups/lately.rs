@@ -1,20 +1,20 @@
-//! When a group's leader was heard last. Pure but for its one number, which many may write.
+//! Tracks when this node last heard from a group's leader.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bascule_model::time::BootMillis;
 
-/// The moment, one millisecond later, so that zero is never.
+/// The time of the last contact plus one millisecond, so that zero means never.
 #[derive(Debug, Default)]
 pub(super) struct Lately(AtomicU64);
 
 impl Lately {
-    /// It is heard now.
+    /// Records contact at `now`.
     pub(super) fn heard(&self, now: BootMillis) {
         self.0.store(now.0.saturating_add(1), Ordering::Release);
     }
 
-    /// Whether that is at most so many milliseconds ago.
+    /// Whether the last contact was at most `limit_ms` ago.
     pub(super) fn within(&self, now: BootMillis, limit_ms: u64) -> bool {
         let heard = self.0.load(Ordering::Acquire);
         heard > 0 && now.0.saturating_add(1).saturating_sub(heard) <= limit_ms

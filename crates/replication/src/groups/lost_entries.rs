@@ -1,4 +1,4 @@
-//! Whether a log or a vote here lacks what its leader knows to have been acknowledged: such a node must not vote. Pure.
+//! Detects that this node has lost log entries or a vote that it had acknowledged, in which case it must not vote.
 
 use std::collections::BTreeMap;
 
@@ -7,45 +7,45 @@ use bascule_model::uid::{GroupId, NodeId};
 
 use crate::limits::BEHIND_LIMIT_TIMES;
 
-/// What a leader knows to have been acknowledged to it by this node.
+/// A leader's report of what this node has acknowledged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Claim {
     pub(super) group: GroupId,
     pub(super) leader: NodeId,
-    /// The term in which it leads.
+    /// The leader's term.
     pub(super) leads_in: u64,
     pub(super) acknowledged: Reached,
 }
 
-/// A log, or a vote, that is behind what its leader knows of it.
+/// A local log or vote that is behind what this node acknowledged to the leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Behind {
     pub(super) claim: Claim,
     pub(super) there: Reached,
 }
 
-/// How far a replica went.
+/// A replica's term and last log index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Reached {
-    /// The greatest term in which it voted or followed.
+    /// The highest term in which the replica voted or followed a leader.
     pub(super) term: u64,
     /// The last entry of its log.
     pub(super) index: u64,
 }
 
 impl Claim {
-    /// What is missing here by it, if anything is.
+    /// Compares the claim with the local state and returns the loss, if any.
     pub(super) fn against(self, ours: &[GroupState]) -> Option<Behind> {
         let ours = ours.iter().find(|state| state.group == self.group.0)?;
         let there = Reached { term: ours.term, index: ours.last };
-        // A leader whose term was passed here knows perhaps of what a later one cut off: what it has matched was synced here once.
+        // Ignore a leader from an older term: a later leader may legitimately have truncated those entries.
         let leads = self.leads_in >= there.term;
         let less = there.index < self.acknowledged.index || there.term < self.acknowledged.term;
         (less && leads).then_some(Behind { claim: self, there })
     }
 }
 
-/// What a leader's answer knows of these groups that is more than there is.
+/// Returns the acknowledgments in a leader's response that the local logs lack.
 pub(super) fn behind(peer: NodeId, answer: &GreetAnswer, ours: &[GroupState]) -> Vec<Claim> {
     let claim = |known: &Matching| {
         let leads = |state: &&GroupState| state.group == known.group && state.leader == peer.0;
@@ -60,31 +60,32 @@ pub(super) fn behind(peer: NodeId, answer: &GreetAnswer, ours: &[GroupState]) ->
     answer.matching.iter().filter_map(claim).collect()
 }
 
-/// What is said of a log or a vote that went back.
+/// Formats the error message for a lost log entry or vote.
 pub(super) fn went_back(Behind { claim: Claim { group, leader, acknowledged, .. }, there }: Behind) -> String {
     format!(
-        "this node's log or vote lacks what it had acknowledged, so that it must not vote under this id again: {group} ends at entry {} in \
-         term {} here, and node {}, which leads it, knows of entry {} in term {}. If an older copy of its data folder was put back, put the \
-         newest back; else replace the node: `bascule cluster replace` at another, and join anew with an empty folder",
+        "this node has lost log entries or a vote that it had acknowledged, so it must not vote under this id \
+         again: {group} ends at entry {} in term {} here, but its leader, node {}, saw entry {} in term {}. \
+         If you restored an older copy of the data folder, restore the newest one. Otherwise run `bascule \
+         cluster replace` against another node, then join again with an empty folder",
         there.index, there.term, leader.0, acknowledged.index, acknowledged.term
     )
 }
 
-/// Logs that seem to lack something. A doubt stands until the log shows that it was none, whatever becomes of the leader that raised it;
-/// while one stands, Raft hears nothing of this node.
+/// Logs that appear to have lost entries. Only the local log can clear a suspicion, even if the reporting leader goes
+/// away. Raft RPCs are blocked while any suspicion remains.
 #[derive(Default)]
 pub(super) struct Doubts(BTreeMap<(GroupId, NodeId), Doubt>);
 
 pub(super) struct Doubt {
     claim: Claim,
     there: Option<Reached>,
-    /// Looks in a row that found the log as it was.
+    /// Number of consecutive checks that found the log unchanged.
     times: u32,
 }
 
 impl Doubts {
-    /// Takes what leaders say now. Who says nothing more takes nothing back: one that restarted, or was elected anew, knows no more of what
-    /// was acknowledged to it before.
+    /// Records the leaders' current claims. Earlier claims are kept, because a restarted or re-elected leader forgets
+    /// past acknowledgments.
     pub(super) fn hear(&mut self, behind: &[Claim]) {
         for claim in behind {
             let doubt = self.0.entry((claim.group, claim.leader));
@@ -92,13 +93,13 @@ impl Doubts {
         }
     }
 
-    /// Forgets doubts that the log has refuted: it has the entries, or follows a later leader, who cut them off.
+    /// Clears suspicions where the log has the entries after all, or follows a later leader that truncated them.
     pub(super) fn forget(&mut self, ours: &[GroupState]) {
         self.0.retain(|_, doubt| doubt.claim.against(ours).is_some());
     }
 
-    /// The first that is no doubt any more: look after look something is missing, and the log does not grow. What a node knows of its own
-    /// log may be a moment old.
+    /// Returns the first confirmed loss: entries are missing and the log has not grown over several checks. One check
+    /// is not enough, because the local state can lag briefly.
     pub(super) fn weigh(&mut self, ours: &[GroupState]) -> Option<Behind> {
         self.forget(ours);
         for doubt in self.0.values_mut() {
@@ -121,7 +122,7 @@ impl Doubts {
 mod tests {
     use super::*;
 
-    /// Of the group's leader, node 2, in term 3: entries up to 9 were acknowledged.
+    /// A claim by leader node 2 in term 3 that entries up to 9 were acknowledged.
     fn claim(group: u32) -> Claim {
         let acknowledged = Reached { term: 3, index: 9 };
         Claim { group: GroupId(group), leader: NodeId(2), leads_in: 3, acknowledged }
@@ -130,7 +131,7 @@ mod tests {
     #[test]
     fn a_log_is_doubted_before_it_is_given_up() {
         let ours = |last| [1, 2].map(|group| GroupState { group, term: 3, last, ..GroupState::default() });
-        // What the leader says in each round, and the end of the logs here → whether something is in doubt, or certain.
+        // The leader's claims and the last local index in each round → whether a loss is suspected or confirmed.
         let check = |rounds: &[(&[u32], u64)], expected: &str| {
             let mut doubts = Doubts::default();
             let weighed = rounds.iter().map(|(says, last)| {
@@ -144,7 +145,7 @@ mod tests {
         };
         check(&[(&[1], 5)], "in doubt");
         check(&[(&[1], 5), (&[1], 5), (&[1], 5)], "certain");
-        // A leader that hangs takes nothing back, nor does one that restarted and knows nothing any more.
+        // A claim still counts after the leader hangs or restarts.
         check(&[(&[1], 5), (&[], 5)], "in doubt");
         check(&[(&[1], 5), (&[], 5), (&[], 5)], "certain");
         check(&[(&[1], 5), (&[1], 5), (&[1], 6)], "in doubt");
@@ -155,7 +156,7 @@ mod tests {
 
     #[test]
     fn only_a_leader_of_now_knows_of_a_log_or_a_vote_that_went_back() {
-        // The answer's (leads, term), what was acknowledged to it (term, index), this node's (term, last) → whether it went back.
+        // The response's (leads, term), the acknowledged (term, index), the local (term, last) → whether data was lost.
         let check = |(leads, term), (followed, index), (own_term, last), expected: bool| {
             let state = |term, last, leads| GroupState {
                 group: 1,

@@ -1,4 +1,4 @@
-//! When a lead may be offered to the node that is wanted there. Pure: leaders and times come in.
+//! Decides when leadership may be transferred to a group's preferred leader, without I/O.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use bascule_model::uid::{GroupId, NodeId};
 
 use crate::limits::{HAND_OVER_PAUSE_MS, LEAD_SETTLED_MS};
 
-/// What this node saw of who leads each group, and to whom it offered which lead.
+/// The observed leader and the last transfer attempt of each group.
 #[derive(Debug, Default)]
 pub(super) struct Offers(BTreeMap<GroupId, Seen>);
 
@@ -19,22 +19,22 @@ struct Seen {
 }
 
 impl Offers {
-    /// The group has this leader now.
+    /// Records the group's current leader.
     pub(super) fn see(&mut self, group: GroupId, leader: Option<NodeId>, now: BootMillis) {
         let seen = self.0.entry(group).or_insert(Seen { leader, since: now, offered: None });
         if seen.leader != leader {
             (seen.leader, seen.since) = (leader, now);
         }
-        // Whoever was offered the lead and has kept it may be offered it again as soon as it is wanted there again.
+        // The last transfer succeeded and lasted, so the next one need not wait.
         if seen.offered.is_some_and(|(to, _)| leader == Some(to)) && now.since(seen.since) >= LEAD_SETTLED_MS {
             seen.offered = None;
         }
     }
 
-    /// Whether this node, which leads the group, offers the lead now; if so, that counts as done.
+    /// Whether this leader may transfer leadership now. If so, records the attempt.
     ///
-    /// Not at once: whoever stops gives its leads away, and counts as there for a while. And not again for a while, unless it was kept: what did
-    /// not go at once goes no better for being pushed, and each try holds up writes.
+    /// A new leader waits first, because the previous one may be shutting down while still appearing healthy. After a
+    /// transfer that did not last, it waits longer, because each attempt delays writes.
     pub(super) fn offer(&mut self, group: GroupId, to: NodeId, now: BootMillis) -> bool {
         let Some(seen) = self.0.get_mut(&group) else { return false };
         let is_new = now.since(seen.since) < LEAD_SETTLED_MS;
@@ -50,7 +50,7 @@ impl Offers {
 mod tests {
     use super::*;
 
-    /// Looks twice a second while `leader` has the lead, which `ME` offers to `OTHER` whenever it may; when it did.
+    /// Checks twice a second while `leader` leads. Returns the times at which `ME` tries a transfer to `OTHER`.
     fn look(offers: &mut Offers, leader: NodeId, from_ms: u64, to_ms: u64) -> Vec<u64> {
         let mut offered = Vec::new();
         for now in (from_ms..to_ms).step_by(500) {
@@ -71,13 +71,13 @@ mod tests {
         let mut offers = Offers::default();
         assert!(!offers.offer(GROUP, OTHER, BootMillis(0)), "nobody was seen to lead");
         assert_eq!(look(&mut offers, ME, 0, 20_000), [2_000, 17_000], "nobody took it");
-        // The other gives it back at once, as one whose clock is off.
+        // The other node gives leadership back immediately, as it would with a skewed clock.
         look(&mut offers, OTHER, 20_000, 21_000);
         assert_eq!(look(&mut offers, ME, 21_000, 33_000), [32_000]);
-        // A third one leads: that says nothing of the other.
+        // Leadership by a third node does not reset the pause.
         look(&mut offers, NodeId(3), 33_000, 40_000);
         assert_eq!(look(&mut offers, ME, 40_000, 48_000), [47_000]);
-        // The other keeps it until it dies.
+        // The other node stays leader until it fails.
         look(&mut offers, OTHER, 48_000, 51_000);
         assert_eq!(look(&mut offers, ME, 51_000, 54_000), [53_000]);
     }

@@ -1,4 +1,4 @@
-//! The port `Cluster`: how everything stands, put together from what nodes told each other within the last seconds.
+//! Implements the `Cluster` port, building the cluster's status from recent heartbeats.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -17,7 +17,7 @@ use crate::known::Heard;
 use crate::limits::{ASK_LIMIT_MS, HEARD_LIMIT_MS, REPLICAS_COUNT};
 use crate::placement::{self, Node};
 
-/// The group by its leader's word; by the latest word of anybody, if no leader is heard.
+/// Returns a group's status as reported by its leader, or by the node with the highest term if there is no leader.
 fn group_status(id: GroupId, states: &[(NodeId, GroupState)]) -> GroupStatus {
     let of_group = || states.iter().filter(|(_, state)| state.group == id.0);
     let leader = of_group().filter(|(_, state)| state.leads).max_by_key(|(_, state)| state.term);
@@ -57,7 +57,7 @@ impl Groups {
         let ids = [GroupId::CONTROL].into_iter().chain(self.shard_ids());
         let groups = ids.map(|id| (id, group_status(id, &states))).collect();
         let rows = score.nodes.iter().filter(|row| row.state != NodeState::Gone).map(|row| row.id);
-        // A node that has no row yet stands for itself.
+        // Include this node even if it has no row yet.
         let nodes: BTreeSet<NodeId> = rows.chain([self.node]).collect();
         let status = |node: NodeId| (node, self.node_status(node, known.get(&node)));
         let upgrade = self.look_at_upgrade(&score);
@@ -119,7 +119,7 @@ impl Cluster for Groups {
                 Ok(Ok(answer)) if answer.refused.is_empty() => Ok(()),
                 Ok(Ok(answer)) => Err(unknown(answer.refused)),
                 Ok(Err(error)) => Err(unknown(error.to_string())),
-                Err(_) => Err(unknown(format!("node {} gave no answer", leader.0))),
+                Err(_) => Err(unknown(format!("node {} did not respond", leader.0))),
             }
         })
     }

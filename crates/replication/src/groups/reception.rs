@@ -1,4 +1,4 @@
-//! What peers ask of this node: each call handed to its group, or answered from what is known here.
+//! Handles incoming peer RPCs, dispatching each to its group or responding from local state.
 
 use std::sync::{Arc, Weak};
 
@@ -24,7 +24,7 @@ impl Groups {
         if GroupId(group) == GroupId::CONTROL {
             return Ok(&self.control.group);
         }
-        let missing = || PeerError::Refused { peer, why: format!("there is no {}", GroupId(group)) };
+        let missing = || PeerError::Refused { peer, why: format!("{} does not exist", GroupId(group)) };
         self.shards.get(&GroupId(group)).map(|shard| &shard.group as &dyn Inbound).ok_or_else(missing)
     }
 }
@@ -36,7 +36,7 @@ impl Peers for Groups {
         mut requests: Flow<AppendRequest>,
     ) -> Pending<'_, Result<Flow<Result<AppendAnswer, PeerError>>, PeerError>> {
         Box::pin(async move {
-            // The first request says which group the stream is of.
+            // The first request determines the stream's group.
             let Some(first) = requests.next().await else {
                 let nothing: Flow<Result<AppendAnswer, PeerError>> = Box::pin(stream::empty());
                 return Ok(nothing);
@@ -56,9 +56,12 @@ impl Peers for Groups {
 
     fn vote(&self, peer: NodeId, request: VoteRequest) -> Pending<'_, Result<VoteAnswer, PeerError>> {
         Box::pin(async move {
-            // Nobody campaigns in another's name.
+            // A node may request votes only for itself.
             if request.vote.is_none_or(|vote| vote.node != peer.0) {
-                return Err(PeerError::Refused { peer, why: "the vote is not the caller's".to_owned() });
+                return Err(PeerError::Refused {
+                    peer,
+                    why: "the caller requested a vote for another node".to_owned(),
+                });
             }
             self.gate.pass_to_vote(peer, &request).await?;
             self.inbound(peer, request.group)?.vote(peer, request).await
@@ -72,8 +75,8 @@ impl Peers for Groups {
     ) -> Pending<'_, Result<SnapshotAnswer, PeerError>> {
         Box::pin(async move {
             let refused = |why: &str| PeerError::Refused { peer, why: why.to_owned() };
-            let first = parts.next().await.ok_or_else(|| refused("a snapshot without a head"))??;
-            let head = first.head.ok_or_else(|| refused("a snapshot without a head"))?;
+            let first = parts.next().await.ok_or_else(|| refused("the snapshot has no header"))??;
+            let head = first.head.ok_or_else(|| refused("the snapshot has no header"))?;
             self.gate.pass(peer).await?;
             self.unless_paused(GroupId(head.group)).map_err(|_| no_room(peer))?;
             self.inbound(peer, head.group)?.install(peer, head, parts).await
@@ -109,7 +112,7 @@ impl Peers for Groups {
         Box::pin(async move {
             let control = self.control.group.clone();
             let here = control.leader() == Some(self.node);
-            // Calls of all peers share rounds with those of this node.
+            // Requests from peers are batched with local ones.
             let round = self.rounds.next(|| async move {
                 let lost = ProposeError::NotLeading { group: GroupId::CONTROL, leader: control.leader() };
                 if here { control.read_index().await } else { Err(lost) }
@@ -126,7 +129,7 @@ impl Peers for Groups {
 
     fn ask(&self, peer: NodeId, question: Question) -> Pending<'_, Result<AskResult, PeerError>> {
         Box::pin(async move {
-            let starting = || PeerError::Refused { peer, why: "this node has only begun to start".to_owned() };
+            let starting = || PeerError::Refused { peer, why: "the node is still starting".to_owned() };
             let desk = self.desk.get().and_then(Weak::upgrade).ok_or_else(starting)?;
             Ok(questions::answer(&*desk, question).await)
         })

@@ -1,5 +1,5 @@
-//! Notices that the machine slept, as a suspended virtual machine does. Leases are measured by a clock that stands still meanwhile, and
-//! those who gave their word have long given it to another.
+//! Detects that the machine was suspended. The clock that measures leases stops during a suspend, so an expired lease
+//! would look valid.
 
 use std::time::Duration;
 
@@ -8,10 +8,10 @@ use tokio::time::Instant;
 
 use bascule_model::time::BootMillis;
 
-/// By so much the boot clock may run ahead of the other between two looks: both are read one after the other.
+/// How far the boot clock may gain on the monotonic clock between two checks. They cannot be read at the same instant.
 const APART_LIMIT_MS: u64 = 20;
 
-/// Both clocks, side by side.
+/// Compares the boot clock with the monotonic clock.
 #[derive(Debug)]
 pub(super) struct Sleep {
     began: Instant,
@@ -20,19 +20,19 @@ pub(super) struct Sleep {
 
 #[derive(Debug)]
 struct Seen {
-    /// How far the boot clock was ahead at the last look.
+    /// How far the boot clock was ahead at the last check.
     ahead_ms: u64,
-    /// When the last sleep was noticed, or the start.
+    /// When the last suspend was detected, or the start time.
     woke: Instant,
 }
 
 impl Sleep {
-    /// As of now.
+    /// Creates a detector from the current readings of both clocks.
     pub(super) fn new(boot: BootMillis, now: Instant) -> Self {
         Self { began: now, seen: Mutex::new(Seen { ahead_ms: boot.0, woke: now }) }
     }
 
-    /// For how long the machine has been awake, as far as it was noticed: what was confirmed before that counts for nothing.
+    /// Returns the time since the last detected suspend. Lease confirmations from before then are invalid.
     pub(super) fn awake(&self, boot: BootMillis, now: Instant) -> Duration {
         let since_ms = now.saturating_duration_since(self.began).as_millis();
         let ahead_ms = boot.0.saturating_sub(u64::try_from(since_ms).unwrap_or(u64::MAX));
@@ -53,7 +53,7 @@ mod tests {
     fn only_a_sleep_is_noticed_and_dated_where_it_ends() {
         let began = Instant::now();
         let sleep = Sleep::new(BootMillis(5_000), began);
-        // Milliseconds since the start without sleep, the boot clock, and for how long it has been awake.
+        // Monotonic time since startup, the boot clock, and the expected time awake, in milliseconds.
         for (now_ms, boot_ms, expected) in [
             (0, 5_000, 0),
             (100_000, 105_015, 100_000),

@@ -1,4 +1,4 @@
-//! Full disks: which shard groups take no new events, which node should not lead, and what a node whose disk is nearly full still writes.
+//! Handles low disk space: decides which groups reject events, which nodes should not lead, and which writes continue.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -18,21 +18,22 @@ use crate::limits::HEARD_LIMIT_MS;
 use crate::machine::Machine;
 use crate::peers::{Flow, PeerError};
 
-/// What a follower answers to a leader's requests.
+/// A follower's responses to append requests.
 type Answers = Flow<Result<AppendAnswer, PeerError>>;
 
-/// What a leader hears of a node whose disk is so full that it writes nothing more. It waits a little and tries again.
+/// Returns the error for a leader when this node has paused writes for lack of disk space. The leader retries after a
+/// delay.
 pub(super) fn no_room(peer: NodeId) -> PeerError {
-    let why = "the disk of this node is nearly full, and it writes nothing more until there is room";
+    let why = "the node's disk is nearly full, and writes are paused until space is freed";
     PeerError::Unreachable { peer, why: why.to_owned() }
 }
 
-/// What is known of disks. Nothing is, until the node is told of its own.
+/// The known disk space state. Empty until the local disk is first measured.
 #[derive(Default)]
 pub(super) struct Spaces {
     own: Mutex<Option<Space>>,
     short: Mutex<BTreeMap<GroupId, Shortage>>,
-    /// Whether any group is in `short`: each put asks.
+    /// Whether `short` has any entry. Lets every put check without taking the lock.
     any_short: AtomicBool,
 }
 
@@ -42,7 +43,8 @@ impl Spaces {
     }
 }
 
-/// Why a group with these voters and this leader takes no new events, if it does not: its leader must write them, and so must a majority.
+/// Returns the shortage that prevents a group from accepting events, if any. Both the leader and a majority need disk
+/// space.
 fn shortage(leader: Option<NodeId>, voters: &BTreeSet<NodeId>, spaces: &BTreeMap<NodeId, Space>) -> Option<Shortage> {
     let refusing = |node: NodeId| {
         let space = *spaces.get(&node)?;
@@ -57,7 +59,7 @@ fn shortage(leader: Option<NodeId>, voters: &BTreeSet<NodeId>, spaces: &BTreeMap
 }
 
 impl Groups {
-    /// Takes what this node's disk has left now, and finds out anew which groups take new events. To be called a few times a second.
+    /// Records the local disk space and recomputes which groups accept events. Call this a few times a second.
     pub fn set_space(&self, own: Space) {
         *self.spaces.own.lock() = Some(own);
         let now = self.clock.boot();
@@ -75,7 +77,7 @@ impl Groups {
         *self.spaces.short.lock() = short;
     }
 
-    /// The disk of a node, as it said within the last seconds.
+    /// Returns a node's disk space, if it was reported in the last few seconds.
     #[must_use]
     pub fn space(&self, node: NodeId) -> Option<Space> {
         if node == self.node {
@@ -85,12 +87,12 @@ impl Groups {
         }
     }
 
-    /// What this node still writes.
+    /// Returns the local disk's pressure stage.
     pub(super) fn stage(&self) -> Stage {
         self.spaces.own.lock().map_or(Stage::Ample, |space| space.stage)
     }
 
-    /// Why the group takes no new events now.
+    /// Returns the shortage that prevents the group from accepting events, if any.
     pub(super) fn short(&self, group: GroupId) -> Option<Shortage> {
         if !self.spaces.any_short.load(Ordering::Acquire) {
             return None;
@@ -98,10 +100,10 @@ impl Groups {
         self.spaces.short.lock().get(&group).copied()
     }
 
-    /// Refuses what would grow the log of a shard group while this node writes nothing more.
+    /// Rejects writes to a shard group while this node has paused writes for lack of disk space.
     ///
     /// # Errors
-    /// [`ProposeError::NoSpace`]: nothing was written.
+    /// Fails with [`ProposeError::NoSpace`] if writes are paused.
     pub(super) fn unless_paused(&self, group: GroupId) -> Result<(), ProposeError> {
         match *self.spaces.own.lock() {
             Some(space) if space.stage == Stage::Paused && group != GroupId::CONTROL => {
@@ -111,8 +113,8 @@ impl Groups {
         }
     }
 
-    /// Hands a leader's requests to a shard group, until there is one with entries while this node writes nothing more. Then the answers end
-    /// with an error: of a stream that merely ended the leader would think that nothing is left to send.
+    /// Passes append requests to a shard group until one with entries arrives while writes are paused. The responses
+    /// then end with an error, because after a clean end the leader would assume that nothing is left to send.
     pub(super) fn append_while_room(
         &self,
         leader: NodeId,
@@ -134,12 +136,13 @@ impl Groups {
         Box::pin(append(Box::pin(requests)).chain(end.filter_map(future::ready)))
     }
 
-    /// Whether a node should not get the lead of a group, since it would refuse new events.
+    /// Whether a node has too little disk space to accept events as a leader.
     pub(super) fn should_not_lead(&self, node: NodeId) -> bool {
         self.space(node).is_some_and(|space| space.stage >= Stage::Refusing)
     }
 
-    /// Who should lead the group in the place of this node, whose disk is nearly full. `None` if it has room, or nobody has more.
+    /// Picks a new leader if the local disk is nearly full. Returns `None` if it is not, or if no suitable voter has
+    /// space.
     pub(super) fn roomier<M: Machine>(&self, group: &Group<M>) -> Option<NodeId> {
         if self.stage() < Stage::Refusing {
             return None;
@@ -152,7 +155,7 @@ impl Groups {
         group.replicas().into_iter().filter(fit).max_by_key(|replica| replica.matched).map(|replica| replica.node)
     }
 
-    /// Who votes in a group: by this node's log, or by the word of its leader where there is no replica here.
+    /// Returns a group's voters from the local log, or from the leader's heartbeat if this node has no replica.
     fn voters<M: Machine>(&self, id: GroupId, group: &Group<M>) -> BTreeSet<NodeId> {
         match group.members().voters.pop() {
             Some(voters) if !voters.is_empty() => voters,
@@ -184,7 +187,7 @@ mod tests {
         check(None, &[1, 2, 3], &[1, 3], Some(1));
         check(Some(1), &[1, 2, 3, 4, 5], &[2, 3], None);
         check(Some(1), &[1, 2, 3, 4, 5], &[2, 3, 4], Some(2));
-        // Nodes of a build that does not say count as having room.
+        // Nodes whose build does not report disk space count as having enough.
         assert_eq!(shortage(Some(NodeId(1)), &BTreeSet::from([NodeId(1)]), &BTreeMap::new()), None);
         assert_eq!(shortage(None, &BTreeSet::new(), &BTreeMap::new()), None);
     }

@@ -1,4 +1,4 @@
-//! Where the groups stand at this node, as greetings say it, and what other nodes say of theirs.
+//! Builds the group states sent in heartbeats, and compares row digests with those of peers.
 
 use bascule_api::peer::v1::{self as peer, GroupState, Matching};
 use bascule_model::uid::{GroupId, NodeId};
@@ -11,7 +11,7 @@ use crate::row_digest::{Difference, Digest};
 fn state<M: Machine>(id: GroupId, group: &Group<M>, node: NodeId) -> GroupState {
     let standing = group.standing();
     let leader = group.leader();
-    // Who is cut off still takes itself for the leader; whoever does not hold the lead says nothing about others.
+    // A partitioned node may still think that it leads, so report leadership only with a valid lease.
     let leads = leader == Some(node) && group.holds().is_some();
     let replica = |replica: Replica| peer::Replica {
         node: replica.node.0,
@@ -34,17 +34,17 @@ fn state<M: Machine>(id: GroupId, group: &Group<M>, node: NodeId) -> GroupState 
     }
 }
 
-/// What a leader knows of another's log. Whether it holds its lead does not matter: what was acknowledged in its term lies on the other's
-/// disk, or a later leader cut it off and left its own term there.
+/// Returns what a peer has acknowledged to this leader. No lease is needed: acknowledged entries are on the peer's disk
+/// unless a later leader truncated them, in which case the peer has a higher term.
 pub(super) fn matching<M: Machine>(id: GroupId, group: &Group<M>, of: NodeId) -> Option<Matching> {
     let term = group.term()?;
     let known = group.replicas().into_iter().find(|replica| replica.node == of)?;
-    // Who has acknowledged something to this leader had this leader's term on its disk.
+    // A peer that acknowledged any entry has also stored this leader's term.
     let term = if known.lag_entries.is_some() { term } else { 0 };
     Some(Matching { group: id.0, index: known.matched, term })
 }
 
-/// Compares what another node stored for the last entries with what is stored here.
+/// Compares a peer's latest row digest with the local one, and logs mismatches.
 fn compare<M: Machine>(group: &Group<M>, node: NodeId, theirs: &GroupState) {
     if theirs.digest_index == 0 {
         return;
@@ -53,8 +53,8 @@ fn compare<M: Machine>(group: &Group<M>, node: NodeId, theirs: &GroupState) {
     for (node, Difference { from, to }) in group.compare_digest(node, digest) {
         tracing::error!(
             group = %GroupId(theirs.group), peer = node.0, from, to,
-            "this node and node {} store different rows for the same log entries: one of them has a faulty build or disk. Keep the logs of \
-             both, run `basculed doctor` on both, and report it",
+            "this node and node {} store different rows for the same log entries: one of them has a faulty \
+             build or disk. Keep the logs of both, run `basculed doctor` on both, and report the problem",
             node.0
         );
     }
@@ -72,7 +72,7 @@ impl Groups {
         }
     }
 
-    /// Where every group stands at this node, the control group first.
+    /// Returns the local state of all groups, starting with the control group.
     #[must_use]
     pub fn states(&self) -> Vec<GroupState> {
         let control = state(GroupId::CONTROL, &self.control.group, self.node);

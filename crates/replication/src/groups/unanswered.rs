@@ -1,4 +1,4 @@
-//! Which nodes leave what was proposed to them without an answer. Pure but for its table, which many may write.
+//! Tracks which leaders have not responded to forwarded proposals.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use bascule_model::uid::NodeId;
 
 use crate::limits::{ANSWER_OWED_FORGOTTEN_MS, ANSWER_OWED_LIMIT_MS};
 
-/// By node, what was sent to it since it last answered.
+/// For each node, when requests were sent since its last response.
 #[derive(Debug, Default)]
 pub(super) struct Unanswered(Mutex<BTreeMap<NodeId, Owed>>);
 
@@ -20,7 +20,7 @@ struct Owed {
 }
 
 impl Unanswered {
-    /// Something is sent to the node now.
+    /// Records that a request was sent to the node.
     pub(super) fn sent(&self, node: NodeId, now: BootMillis) {
         let mut all = self.0.lock();
         let owed = all.entry(node).or_insert(Owed { first_sent: now, last_sent: now });
@@ -30,12 +30,12 @@ impl Unanswered {
         owed.last_sent = now;
     }
 
-    /// The node has answered something: it is there.
+    /// Records that the node responded.
     pub(super) fn answered(&self, node: NodeId) {
         self.0.lock().remove(&node);
     }
 
-    /// Whether the node has been silent for a while about what was sent to it, so that others are asked first.
+    /// Whether the node's response is overdue, so that other leaders should be tried first.
     pub(super) fn owes(&self, node: NodeId, now: BootMillis) -> bool {
         let owes = |owed: &Owed| !owed.is_forgotten(now) && now.since(owed.first_sent) > ANSWER_OWED_LIMIT_MS;
         self.0.lock().get(&node).is_some_and(owes)

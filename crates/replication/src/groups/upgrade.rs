@@ -1,4 +1,4 @@
-//! The feature level of the running cluster: nodes remember who supports what, and the control group's leader raises it.
+//! Tracks which feature level each node supports, and raises the cluster's level from the control leader.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ use crate::groups::conductor::Score;
 use crate::limits::HEARD_LIMIT_MS;
 use crate::upgrade::{self, Hold, HoldFile, Member, Notes};
 
-/// What this node remembers of an upgrade.
+/// This node's state of an upgrade.
 pub(super) struct Remembered {
     file: Arc<dyn HoldFile>,
     notes: Mutex<Notes>,
@@ -35,19 +35,19 @@ impl Remembered {
         self.notes.lock().hold
     }
 
-    /// Takes over a later word of another node.
+    /// Adopts `hold` if it is newer than the local value.
     pub(super) fn heard(&self, hold: Hold) {
         self.note(|notes| Notes { hold: notes.hold.or(hold), ..notes });
     }
 
-    /// Changes the notes. A hold that cannot be written counts until this node stops, and its log says so.
+    /// Updates the state. If a changed hold cannot be saved, logs a warning and keeps it in memory only.
     fn note(&self, change: impl FnOnce(Notes) -> Notes) {
         let mut notes = self.notes.lock();
         let next = change(*notes);
         if next.hold != notes.hold
             && let Err(error) = self.file.write(next.hold)
         {
-            tracing::warn!(%error, "cannot write down whether the upgrade is held: this node forgets it when it restarts");
+            tracing::warn!(%error, "cannot save whether the upgrade is on hold; this node will lose the setting when it restarts");
         }
         *notes = next;
     }
@@ -63,7 +63,8 @@ impl Groups {
         Ok(cluster.map(|cluster| (cluster.level, cluster.level_build)).unwrap_or_default())
     }
 
-    /// Refuses a command that the cluster's feature level does not allow yet: replicas with an older build would stop at it.
+    /// Rejects a command that needs a higher feature level than the cluster has. It would stop replicas that run an
+    /// older build.
     pub(super) fn unless_too_new(&self, command: &Command) -> Result<(), ProposeError> {
         let needed = command.kind.as_ref().map_or(0, Kind::needs_level);
         if needed == 0 {
@@ -91,7 +92,7 @@ impl Groups {
         there.chain(self.others()).chain([self.node]).map(member).collect()
     }
 
-    /// How the upgrade stands, as this node sees it.
+    /// Returns the upgrade status as seen by this node.
     pub(super) fn look_at_upgrade(&self, score: &Score) -> Upgrade {
         let (now, members) = (self.clock.wall(), self.members(score));
         let mut upgrade = Upgrade::default();
@@ -103,7 +104,7 @@ impl Groups {
         upgrade
     }
 
-    /// Remembers who supports what; raises the level when its time has come, if this node leads the control group.
+    /// Updates the upgrade state. On the control leader, also raises the feature level when that is due.
     pub(super) async fn conduct_upgrade(&self, score: &Score) {
         let upgrade = self.look_at_upgrade(score);
         let is_due = upgrade.raises_at.is_some_and(|at| at <= self.clock.wall());
@@ -116,20 +117,21 @@ impl Groups {
         match self.change_here(change).await.map(|reply| reply.outcome) {
             Ok(Outcome::Done(_)) => tracing::info!(
                 feature_level = upgrade.next,
-                "the cluster works at a new feature level: every node has supported it for a day. Older builds cannot be put back any more"
+                "raised the cluster's feature level because every node has supported it for a day; \
+                 downgrading to older builds is no longer possible"
             ),
             Ok(Outcome::Dropped) => tracing::info!("the leader changed before the feature level was raised"),
             Ok(Outcome::Refused(error)) => {
-                tracing::info!(%error, "the feature level was not raised, and is tried again")
+                tracing::info!(%error, "could not raise the feature level; will retry")
             }
-            Err(error) => tracing::info!(%error, "the feature level was not raised, and is tried again"),
+            Err(error) => tracing::info!(%error, "could not raise the feature level; will retry"),
         }
     }
 
-    /// Keeps the level from rising by itself, or lets it rise. Every node that answers knows it when this returns; the others hear it
-    /// when they are back.
+    /// Holds or resumes the automatic raise of the feature level. Reachable nodes know the setting when this returns;
+    /// others learn it when they reconnect.
     pub(super) async fn set_hold(&self, held: bool) {
-        // Later than every word so far, whatever the clocks say.
+        // Must be later than the previous change, even with skewed clocks.
         let changed = Millis(self.clock.wall().0.max(self.upgrade.hold().changed.0 + 1));
         self.upgrade.heard(Hold { held, changed });
         self.greet_all().await;

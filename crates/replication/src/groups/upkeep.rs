@@ -1,7 +1,7 @@
-//! Flushes the rows of groups that have written much, and lets the log before them go once no replica needs it.
+//! Compacts Raft logs: flushes rows after enough writes, then purges the entries that no replica needs.
 //!
-//! A replica that lacks entries which are gone is sent all rows: minutes where a group is large, and in vain if the log behind the
-//! snapshot is gone again when it has come. So a leader keeps what its replicas lack, up to a limit.
+//! A replica that lacks purged entries needs a snapshot. That can take minutes, and is wasted if the entries after it
+//! are purged in the meantime. A leader therefore keeps the entries that its replicas lack, up to a limit.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -21,16 +21,16 @@ use crate::limits::{
 };
 use crate::machine::Machine;
 
-/// How much log a node keeps of each group. Bytes are those written since the node's start.
+/// How much log a node keeps per group. Byte counts cover writes since the node started.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Retention {
-    /// What a group may write to its log before its rows are flushed, so that the log before them may go.
+    /// Log bytes after which rows are flushed, so that the log can be purged.
     pub unflushed_bytes: u64,
-    /// What a leader keeps for a replica that does not answer: an outage costs no copy of all rows.
+    /// Log bytes that a leader keeps for an unresponsive replica, so that a short outage needs no snapshot.
     pub absent_bytes: u64,
-    /// What it keeps for one that answers and lacks it, as while it is sent all rows.
+    /// Log bytes kept for a replica that responds but lags, for example while it receives a snapshot.
     pub present_bytes: u64,
-    /// Entries before the last flush that stay on every node: whoever leads next finds the others where they are now.
+    /// Flushed entries that every node keeps, so that the next leader can serve slightly lagging replicas.
     pub near_entries: u64,
 }
 
@@ -47,7 +47,7 @@ impl Default for Retention {
 }
 
 impl Retention {
-    /// What is kept while the disk has this much room: on one that fills up, little that is not needed.
+    /// Returns the retention for a disk pressure stage. Less is kept when space is low.
     fn at(self, stage: Stage) -> Self {
         if stage < Stage::Low {
             return self;
@@ -62,22 +62,22 @@ impl Retention {
     }
 }
 
-/// What one group wrote to its log here, and up to where its rows were flushed meanwhile.
+/// Tracks one group's log writes and flushes on this node.
 #[derive(Debug, Default)]
 struct Ledger {
     retention: Retention,
-    /// Bytes when the last flush was asked for; none before the log was first seen.
+    /// Bytes written when the last flush was requested. `None` until the log is first inspected.
     asked_at: Option<u64>,
-    /// How far each replica was when it last got on, and the looks since.
+    /// Each replica's index when it last made progress, and the number of checks since.
     stalls: BTreeMap<NodeId, (u64, u32)>,
-    /// The last entry whose rows each flush held, and the bytes by then; ascending.
+    /// The last index and total bytes written at each flush, oldest first.
     flushes: VecDeque<(u64, u64)>,
-    /// Whether the disk was short of room at the last look.
+    /// Whether disk space was low at the last check.
     pressed: bool,
 }
 
 impl Ledger {
-    /// Whether so much was written since the last flush, or stood there at the start, that there should be another.
+    /// Whether a flush is due, because enough was written since the last one or the log was long at startup.
     fn is_due(&mut self, now: Standing, written_bytes: u64) -> bool {
         let due = match self.asked_at {
             None => now.last.saturating_sub(now.purged) > KEPT_AT_START_LIMIT_ENTRIES,
@@ -91,7 +91,7 @@ impl Ledger {
         due
     }
 
-    /// Takes how much room the disk has. `true` when it has just become short of it: whatever can go from the log should go now.
+    /// Updates the disk pressure. Returns true if space has just become low, so that the log should be compacted now.
     fn press(&mut self, usual: Retention, stage: Stage, written_bytes: u64) -> bool {
         self.retention = usual.at(stage);
         let (before, now) = (self.pressed, stage >= Stage::Low);
@@ -102,14 +102,14 @@ impl Ledger {
         now && !before
     }
 
-    /// The last entry that may go; zero if none may.
+    /// Returns the last index that can be purged, or zero.
     fn spare(&mut self, now: Standing, written_bytes: u64, replicas: &[Replica]) -> u64 {
         let flushed = now.snapshot;
         if self.flushes.back().is_none_or(|(index, _)| *index < flushed) {
             self.flushes.push_back((flushed, written_bytes));
         }
         let Retention { absent_bytes, present_bytes, near_entries, .. } = self.retention;
-        // One that is older than whatever is kept says nothing that the next one does not.
+        // Of the flushes beyond the retention limit, only the newest is needed.
         let is_old = |(_, bytes): &(u64, u64)| written_bytes - bytes > present_bytes;
         while self.flushes.get(1).is_some_and(is_old) {
             self.flushes.pop_front();
@@ -128,7 +128,8 @@ impl Ledger {
 }
 
 impl Ledger {
-    /// Replicas that answer, lack much, and have got no further for so many looks, each told once.
+    /// Returns the replicas that respond but lag and have made no progress for `STALLED_LIMIT_TIMES` checks. Each stall
+    /// is reported once.
     fn stalled(&mut self, replicas: &[Replica]) -> Vec<Replica> {
         self.stalls.retain(|node, _| replicas.iter().any(|replica| replica.node == *node));
         let mut stalled = Vec::new();
@@ -144,7 +145,7 @@ impl Ledger {
     }
 }
 
-/// Looks once a second, until the node stops.
+/// Runs log compaction every second until the node stops.
 pub(super) async fn run(groups: Arc<Groups>, retention: Retention, mut stopped: watch::Receiver<bool>) {
     let mut ticks = tokio::time::interval(Duration::from_millis(UPKEEP_INTERVAL_MS));
     let mut ledgers: BTreeMap<GroupId, Ledger> = BTreeMap::new();
@@ -171,7 +172,7 @@ async fn look<M: Machine>(
 ) {
     group.snapshots().look().await;
     let written_bytes = group.counts().append_bytes;
-    // Only a group that has stopped refuses, and that is told elsewhere.
+    // This fails only if the group has stopped, which is reported elsewhere.
     if ledger.press(retention, stage, written_bytes) || ledger.is_due(group.standing(), written_bytes) {
         let _ = group.snapshot().await;
     }
@@ -181,7 +182,7 @@ async fn look<M: Machine>(
         let Standing { last, purged, .. } = now;
         tracing::warn!(
             group = %id, peer = node.0, matched, last, purged,
-            "a replica answers and gets no further: another node is to lead, and begins anew with it"
+            "a replica responds but is not catching up; transferring leadership to restart its replication"
         );
         give_up(group, here).await;
     }
@@ -246,7 +247,7 @@ mod tests {
             ("nobody is known to follow", &[][..], 10_000 - 256),
             ("all are near", &everybody[..], 10_000 - 256),
             ("one lacks much and answers", &slow[..], 2_000),
-            // Flushed at entries 1,000, 2,000 and so on, each 100 MiB: what is older than 1 GiB goes.
+            // Flushes at entries 1,000, 2,000 and so on, 100 MiB apart. Everything beyond 1 GiB is purged.
             ("one lacks much and is gone", &gone[..], 2_000),
             ("one has nothing yet", &new[..], 0),
         ] {

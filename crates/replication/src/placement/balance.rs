@@ -1,5 +1,5 @@
-//! Evens out a load over nodes by moves along paths, each of which makes the heaviest of two lighter: the cost-reducing paths of
-//! semi-matchings (Harvey, Ladner, Lovász and Tamir, "Semi-matchings for bipartite graphs and load balancing", 2003).
+//! Balances load across nodes by moving units along paths from heavier to lighter nodes. These are the cost-reducing
+//! paths of Harvey, Ladner, Lovász and Tamir, "Semi-matchings for bipartite graphs and load balancing", 2003.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -7,35 +7,36 @@ use bascule_model::uid::NodeId;
 
 /// A load that can be moved in units of one.
 pub(super) trait Moves {
-    /// Everything as it is, to come back to.
+    /// A saved state for rollback.
     type Mark;
 
     /// The nodes, ascending.
     fn nodes(&self) -> Vec<NodeId>;
 
-    /// What each has.
+    /// Returns each node's load.
     fn load(&self) -> BTreeMap<NodeId, usize>;
 
-    /// Whether one unit may move between two nodes as everything is now.
+    /// Whether one unit can currently move between two nodes.
     fn reaches(&self, from: NodeId, to: NodeId) -> bool;
 
-    /// Moves one unit, if it may.
+    /// Moves one unit if allowed, and returns whether it moved.
     fn carry(&mut self, from: NodeId, to: NodeId) -> bool;
 
-    /// Marks everything as it is.
+    /// Saves the current state.
     fn mark(&self) -> Self::Mark;
 
-    /// Comes back to a mark.
+    /// Restores a saved state.
     fn back(&mut self, mark: Self::Mark);
 }
 
-/// Moves until no path leads from a node to one that has two units less. Each round lowers the sum of the loads' squares.
+/// Moves units until no path leads from a node to one with at least two units fewer. Terminates because each round
+/// lowers the sum of squared loads.
 pub(super) fn even_out(moves: &mut impl Moves) {
     move_while(moves, |load, from, to| count(load, from) >= count(load, to) + 2);
 }
 
-/// Moves along paths for as long as one leads between two nodes of which `better` says that the move makes things better. It must
-/// say so of ever fewer pairs.
+/// Moves units while a path connects two nodes for which `better` returns true. To terminate, `better` must accept
+/// fewer and fewer pairs.
 pub(super) fn move_while<M: Moves>(moves: &mut M, better: impl Fn(&BTreeMap<NodeId, usize>, NodeId, NodeId) -> bool) {
     loop {
         let load = moves.load();
@@ -55,7 +56,7 @@ fn count(load: &BTreeMap<NodeId, usize>, node: NodeId) -> usize {
     load.get(&node).copied().unwrap_or_default()
 }
 
-/// A shortest path from `from` to a node that will do.
+/// Finds a shortest path from `from` to a node that satisfies `will_do`.
 fn path(moves: &impl Moves, from: NodeId, will_do: impl Fn(NodeId) -> bool) -> Option<Vec<NodeId>> {
     let nodes = moves.nodes();
     let mut before: BTreeMap<NodeId, NodeId> = BTreeMap::new();
@@ -82,8 +83,8 @@ fn path(moves: &impl Moves, from: NodeId, will_do: impl Fn(NodeId) -> bool) -> O
     None
 }
 
-/// Moves one unit along a path, from its end, so that no node on the way has more than before. A move may have taken the ground
-/// from another of the same path: then what was done is taken back.
+/// Moves one unit along a path, starting at its end so that no intermediate node gains load. Rolls back if one move
+/// makes a later one impossible.
 fn walk<M: Moves>(moves: &mut M, path: &[NodeId]) -> bool {
     let mark = moves.mark();
     let whole = path.windows(2).rev().all(|pair| moves.carry(pair[0], pair[1]));

@@ -1,4 +1,4 @@
-//! Who is to lead: each group by one of its voters, spread over active nodes and then over zones.
+//! Chooses each group's preferred leader among its voters, balanced across active nodes and then zones.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +9,7 @@ use super::Ground;
 use super::balance::{self, Moves};
 use super::replicas::Placed;
 
-/// By group, who is to lead it.
+/// Returns the preferred leader of each group.
 pub(super) fn choose(
     ground: &Ground<'_>,
     placed: &Placed,
@@ -25,11 +25,12 @@ pub(super) fn choose(
             continue;
         }
         let load = lead.load();
-        // Of two that lead as much, the one that takes fewer events: were one to lead all shard groups, its end would hold up every put.
+        // On a tie, prefer the node that leads fewer shard groups. If one node led them all, its failure would block
+        // every put.
         let shards = |node: &NodeId| {
             lead.leaders.iter().filter(|(group, leader)| **group != GroupId::CONTROL && *leader == node).count()
         };
-        // One that drains goes on leading only what no active node has.
+        // A draining node leads only groups that have no active voter.
         let least = |node: &NodeId| {
             (!ground.is_active(*node), load.get(node).copied().unwrap_or_default(), shards(node), *node)
         };
@@ -47,7 +48,7 @@ pub(super) fn choose(
     lead.leaders
 }
 
-/// The lead of groups as a load that moves between their active voters.
+/// Leaderships as a load that can move between active voters.
 struct Lead<'a, 'nodes> {
     ground: &'a Ground<'nodes>,
     placed: &'a Placed,

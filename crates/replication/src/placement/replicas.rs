@@ -1,4 +1,4 @@
-//! Where voters are: what the rules force to change first, then what evens out the load.
+//! Places voters: makes the changes that the rules require, then balances the load.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,7 +24,7 @@ pub(super) fn place(
     };
     let mut placed: Placed = groups.iter().map(|group| (*group, kept(group))).collect();
     for group in groups {
-        // The other groups as they are now say which nodes have room.
+        // Recompute the load, so that it reflects the groups placed so far.
         let load = load(ground, &placed);
         let Some(voters) = placed.get_mut(&group) else {
             continue;
@@ -51,7 +51,7 @@ fn load(ground: &Ground<'_>, placed: &Placed) -> BTreeMap<NodeId, usize> {
     load
 }
 
-/// One group, beside the others.
+/// Chooses one group's voters, given the current load of each node.
 struct One<'a, 'nodes> {
     ground: &'a Ground<'nodes>,
     load: &'a BTreeMap<NodeId, usize>,
@@ -59,11 +59,11 @@ struct One<'a, 'nodes> {
 }
 
 impl One<'_, '_> {
-    /// Takes voters in or out until there are `count`.
+    /// Adds or removes voters until there are `count`.
     fn fill(&self, voters: &mut BTreeSet<NodeId>, count: usize) {
         let is_active = |node: &NodeId| self.ground.is_active(*node);
         if count == 1 && !voters.iter().any(is_active) && self.ground.nodes.keys().any(is_active) {
-            // The only voter leads whatever it is, so that it must not drain.
+            // A sole voter is always the leader, so it must not be a draining node.
             voters.clear();
         }
         while voters.len() > count {
@@ -83,7 +83,7 @@ impl One<'_, '_> {
         }
     }
 
-    /// Parts voters that share a zone, while another zone has two fewer of them.
+    /// Moves voters out of a zone while another zone has at least two fewer.
     fn part(&self, voters: &mut BTreeSet<NodeId>) {
         while let Some(into) = self.best(voters) {
             let beside = self.ground.beside(voters, into);
@@ -99,7 +99,7 @@ impl One<'_, '_> {
         }
     }
 
-    /// Whom to take in next: from the zone that has fewest, then an active node, then the least loaded one.
+    /// Picks the next voter, preferring the zone with the fewest voters, then active nodes, then the lowest load.
     fn best(&self, voters: &BTreeSet<NodeId>) -> Option<NodeId> {
         let others = self.ground.nodes.keys().copied().filter(|node| !voters.contains(node));
         others.min_by_key(|node| {
@@ -119,8 +119,8 @@ struct Spread<'a, 'nodes> {
 }
 
 impl Spread<'_, '_> {
-    /// A shard group whose replica may move: to an active node, and no zone gets two more of its voters than another could have
-    /// instead.
+    /// Finds a shard group whose replica can move to `to`. That node must be active, and the move must not worsen the
+    /// spread across zones.
     fn movable(&self, from: NodeId, to: NodeId) -> Option<GroupId> {
         if !self.ground.is_active(to) {
             return None;

@@ -1,26 +1,26 @@
-//! How one group comes from where it stands to where it is to be: replace first, remove last, one step at a time.
+//! Computes the steps from a group's current membership to its assignment, adding replicas before removing any.
 
 use std::collections::BTreeSet;
 
 use bascule_model::uid::NodeId;
 use bascule_statemachine::ports::cluster::{Action, Assignment, Step};
 
-/// Steps of one group beyond which a plan is not spelled out: each node is added, or removed, or led by, once.
+/// Maximum number of steps listed for one group. Each node is added, removed or made leader at most once.
 const STEPS_LIMIT_COUNT: usize = 256;
 
-/// Where a group really stands.
+/// A group's actual membership.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Membership {
-    /// Sets of voters of which each must agree: one, or two in the middle of a change.
+    /// The voter sets that must each reach a majority: one, or two during a change.
     pub configs: Vec<BTreeSet<NodeId>>,
-    /// Who follows without a vote.
+    /// Members that do not vote.
     pub learners: BTreeSet<NodeId>,
-    /// Who leads; steps are its to take.
+    /// The leader, which executes the steps.
     pub leader: Option<NodeId>,
 }
 
 impl Membership {
-    /// How a group stands that has come to its assignment.
+    /// Returns the membership of a group that matches its assignment.
     #[must_use]
     pub fn at(assignment: &Assignment) -> Self {
         Self {
@@ -30,7 +30,7 @@ impl Membership {
         }
     }
 
-    /// How it stands when an action is done.
+    /// Returns the membership after `action`.
     #[must_use]
     pub fn after(mut self, action: &Action) -> Self {
         match action {
@@ -48,16 +48,16 @@ impl Membership {
     }
 }
 
-/// What the group's leader is to do next; `None` if there is nothing, or nothing before others have caught up.
+/// Returns the leader's next action, or `None` if the group is done or must wait for replicas to catch up.
 ///
-/// Whoever is to come is added first, then votes all at once by joint consensus, and only then somebody goes: there are never
-/// fewer voters than the lesser of before and after. A leader that is to go hands over first.
+/// New members are added as learners, then promoted together by joint consensus, and only then are old members removed.
+/// The voter count never drops below both its old and new value. A departing leader transfers leadership first.
 #[must_use]
 pub fn next_step(now: &Membership, wanted: &Assignment, caught_up: &BTreeSet<NodeId>) -> Option<Action> {
     let leader = now.leader?;
     let voters = now.configs.last()?;
     if now.configs.len() > 1 {
-        // The leader before died in the middle: its change goes on.
+        // The previous leader failed during a change, so finish it.
         return Some(Action::ChangeVoters(voters.clone()));
     }
     let target: BTreeSet<NodeId> = wanted.voters.iter().copied().collect();
@@ -75,7 +75,7 @@ pub fn next_step(now: &Membership, wanted: &Assignment, caught_up: &BTreeSet<Nod
         } else if let Some(heir) = wanted.voters.iter().copied().find(is_ready) {
             return Some(Action::TransferLeader(heir));
         } else {
-            // Nobody who stays votes yet: the leader votes on beside those who come, until one of them leads.
+            // No desired voter can take over yet, so the leader remains a voter until one of them leads.
             let both = target.iter().copied().chain([leader]).collect();
             return (ready && both != *voters).then_some(Action::ChangeVoters(both));
         }
@@ -88,7 +88,7 @@ pub fn next_step(now: &Membership, wanted: &Assignment, caught_up: &BTreeSet<Nod
     over.filter(|_| target == *voters).map(Action::RemoveLearner)
 }
 
-/// All steps from one assignment to another, if everybody catches up.
+/// Returns all steps from one assignment to another, assuming that every replica catches up.
 pub(super) fn all(before: Option<&Assignment>, after: &Assignment) -> Vec<Step> {
     let mut steps = Vec::new();
     let Some(mut now) = before.map(Membership::at) else {

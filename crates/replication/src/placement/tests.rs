@@ -1,11 +1,11 @@
-//! Placement held against its rules over random clusters and histories; each seed is printed with what it found.
+//! Checks placement against its rules on random clusters and histories. Failures print their seed.
 
 mod histories;
 mod steps;
 
 use super::*;
 
-/// Chance from a seed (`SplitMix64`).
+/// A seeded random number generator (`SplitMix64`).
 struct Chance(u64);
 
 impl Chance {
@@ -31,7 +31,7 @@ fn shards(count: u32) -> Vec<GroupId> {
     (1..=count).map(GroupId).collect()
 }
 
-/// Nodes 1, 2, …, all active, in the zones of these letters.
+/// Creates active nodes 1, 2, …, with one letter of `zones` as the zone of each.
 fn nodes(zones: &str) -> Vec<Node> {
     let of = |(place, zone): (usize, char)| node(place as u64 + 1, &zone.to_string(), NodeState::Active);
     zones.chars().enumerate().map(of).collect()
@@ -53,7 +53,7 @@ fn numbers<'a>(nodes: impl IntoIterator<Item = &'a NodeId>) -> Vec<u64> {
     nodes.into_iter().map(|node| node.0).collect()
 }
 
-/// How many voters of shard groups each node has, and how many groups of all it is to lead.
+/// Returns each node's number of shard voters and of preferred leaderships.
 fn loads(nodes: &[Node], all: &[Assignment]) -> BTreeMap<NodeId, (usize, usize)> {
     let usable = nodes.iter().filter(|node| node.is_usable());
     let of = |id: NodeId| {
@@ -91,7 +91,7 @@ fn a_cluster_grows_and_shrinks() {
         assert_eq!(loads.values().map(|load| load.0).collect::<Vec<usize>>(), replicas, "{zones}");
         assert!(plan(&nodes, &groups, &all, 3) == Plan::default(), "{zones}: what is planned stays");
     }
-    // And back: 6 leaves, then 5, then 4.
+    // Shrink again: node 6 leaves, then 5, then 4.
     let mut nodes = nodes("abcabc");
     for (out, zones) in [(6, 5), (5, 4), (4, 3)] {
         nodes[out - 1].state = NodeState::Leaving;
@@ -142,7 +142,7 @@ fn a_node_more_takes_its_share_and_no_more() {
         ("aaa", "aaaa", 9, 9),
         ("aaaaaa", "aaaaaaa", 5, 6),
         ("ab", "ab", 0, 0),
-        // A third zone takes a replica of each group, by rule.
+        // The zone rule moves one replica of each group to the third zone.
         ("aabb", "aabbc", 12, 12),
     ] {
         let (groups, old) = (shards(12), nodes(before));
@@ -153,7 +153,7 @@ fn a_node_more_takes_its_share_and_no_more() {
     }
 }
 
-/// Replicas of shard groups that are where none was.
+/// Counts the shard replicas that moved to a new node.
 fn moved(before: &[Assignment], after: &[Assignment]) -> usize {
     let pairs = before.iter().zip(after).filter(|(old, _)| old.group != GroupId::CONTROL);
     pairs.map(|(old, new)| new.voters.iter().filter(|node| !old.voters.contains(node)).count()).sum()
@@ -164,7 +164,7 @@ fn nothing_is_planned_for_nobody() {
     assert_eq!(plan(&[], &shards(3), &founded(3), 3), Plan::default());
     let leaving = [node(1, "a", NodeState::Leaving)];
     assert_eq!(plan(&leaving, &shards(3), &founded(3), 3), Plan::default());
-    // A group without an assignment gets one, and no steps from nowhere.
+    // A group without an assignment gets one, but no steps.
     let planned = plan(&nodes("abc"), &shards(1), &[], 3);
     assert_eq!((planned.assignments.len(), planned.steps.len()), (2, 0));
 }

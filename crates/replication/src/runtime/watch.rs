@@ -1,5 +1,5 @@
-//! Tokio's watch channel, whose waiters wake in the order in which they began to wait. Tokio's own wakes them in an order of chance, and
-//! one seed would be many histories.
+//! A watch channel that wakes waiters in arrival order. Tokio's wakes them in random order, which would make
+//! simulations nondeterministic.
 
 use std::sync::Arc;
 
@@ -8,18 +8,18 @@ use openraft::{OptionalSend, OptionalSync};
 use tokio::sync::Notify;
 use tokio::sync::watch as tokio_watch;
 
-/// The channel.
+/// The watch channel implementation.
 #[derive(Debug)]
 pub struct InOrder;
 
-/// Its one end. The last one that goes tells the others.
+/// The sending half. Dropping the last sender closes the channel.
 pub struct Sender<T> {
-    /// Before what tells of its end: fields are dropped in this order.
+    /// Declared first, so that the channel closes before the next field's drop wakes the receivers.
     value: tokio_watch::Sender<T>,
     moved: Told,
 }
 
-/// Wakes all that wait, also when it goes.
+/// Wakes all waiters when dropped.
 struct Told(Arc<Notify>);
 
 impl Drop for Told {
@@ -28,7 +28,7 @@ impl Drop for Told {
     }
 }
 
-/// Its other end.
+/// The receiving half.
 pub struct Receiver<T> {
     value: tokio_watch::Receiver<T>,
     moved: Arc<Notify>,
@@ -88,7 +88,7 @@ impl<T: OptionalSend + OptionalSync> watch::WatchSender<InOrder, T> for Sender<T
 impl<T: OptionalSend + OptionalSync> watch::WatchReceiver<InOrder, T> for Receiver<T> {
     async fn changed(&mut self) -> Result<(), RecvError> {
         loop {
-            // Before the look: a change between look and wait is not missed.
+            // Subscribe before checking, so that no change is missed.
             let moved = self.moved.notified();
             match self.value.has_changed() {
                 Ok(true) => {
@@ -96,7 +96,7 @@ impl<T: OptionalSend + OptionalSync> watch::WatchReceiver<InOrder, T> for Receiv
                     return Ok(());
                 }
                 Ok(false) => moved.await,
-                // Ready at once: the last change, if it was not seen, and then the end.
+                // The channel is closed, so this immediately returns an unseen change or an error.
                 Err(_) => return self.value.changed().await.map_err(|_| RecvError(())),
             }
         }

@@ -1,4 +1,4 @@
-//! A group of three over a wire in memory: it forms, goes on without its leader, and takes in whoever lost everything.
+//! Tests a three-node group on an in-memory network: initialization, leader failure and recovery by snapshot.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::pin::Pin;
@@ -31,11 +31,11 @@ use crate::wire;
 
 const TIMING: Timing = Timing { heartbeat_ms: 50, election_min_ms: 200, election_max_ms: 400 };
 
-/// Joins nodes; whoever is not in it cannot be reached. So many snapshots that go over it break after two chunks.
+/// The reachable nodes, and the number of snapshot transfers to interrupt after two chunks.
 #[derive(Default)]
 struct Wire(Mutex<BTreeMap<NodeId, Group<Recorder>>>, AtomicUsize);
 
-/// One node's end of it.
+/// One node's connection to the in-memory network.
 struct End {
     node: NodeId,
     wire: Arc<Wire>,
@@ -65,7 +65,7 @@ impl Peers for End {
         Box::pin(async move {
             let (node, wire) = (self.node, Arc::clone(&self.wire));
             let group = self.to(peer)?;
-            // A node that is cut off in the middle hears nothing more.
+            // A partition also breaks open streams.
             let answers = group.append(self.node, requests).map(move |answer| {
                 let nodes = wire.0.lock().unwrap();
                 let joined = nodes.contains_key(&node) && nodes.contains_key(&peer);
@@ -146,7 +146,7 @@ async fn start(wire: &Arc<Wire>, id: NodeId, copies: &MemoryTables) -> Node {
     Node { id, group, tables }
 }
 
-/// A group of three with node 1 in the lead.
+/// Starts a group of three led by node 1.
 async fn three(wire: &Arc<Wire>) -> Vec<Node> {
     let copies = MemoryTables::default();
     let mut nodes = Vec::new();
@@ -198,16 +198,16 @@ async fn a_group_of_three_goes_on_without_its_leader() {
     until(|| nodes[1..].iter().any(|node| node.group.holds().is_some())).await;
     let next = nodes[1..].iter().find(|node| node.group.holds().is_some()).unwrap();
     assert!(next.group.holds().unwrap() > old);
-    // Before the next one led, the old one's lease had ended.
+    // The old leader's lease expired before the new leader was elected.
     assert_eq!(nodes[0].group.holds(), None);
     assert!(nodes[0].group.read_index().await.is_err(), "a read of the cut off leader");
     let (place, _) = next.group.propose(proposal(2), None).await.unwrap();
     assert!(next.group.read_index().await.unwrap() >= place.index);
-    // The old leader comes back, follows, and has what it missed.
+    // The old leader reconnects as a follower and catches up.
     wire.0.lock().unwrap().insert(NodeId(1), nodes[0].group.clone());
     nodes[0].group.applied(place.index, LIMIT).await.unwrap();
     assert_eq!(nodes[0].tables.view(GROUP).unwrap().get(&row(place.index)).unwrap(), Some(proposal(2).bytes));
-    // Handed over, it leads again.
+    // Transfer leadership back to it.
     until(|| next.group.replicas().iter().all(|replica| replica.caught_up)).await;
     next.group.hand_over(NodeId(1)).await.unwrap();
     until(|| nodes[0].group.holds().is_some()).await;
@@ -226,7 +226,7 @@ async fn whoever_lost_everything_is_sent_the_rows_and_each_chunk_once() {
         let (place, _) = first.propose(proposal(number), None).await.unwrap();
         last = place.index;
     }
-    // Flushed and purged: the log alone brings nobody up to date any more.
+    // Flush and purge, so that a new replica needs a snapshot.
     first.snapshot().await.unwrap();
     until(|| first.standing().snapshot >= last).await;
     first.purge(last).await.unwrap();
@@ -238,7 +238,7 @@ async fn whoever_lost_everything_is_sent_the_rows_and_each_chunk_once() {
     let fourth = start(&wire, NodeId(4), &nodes[0].tables).await;
     wire.1.store(2, Ordering::SeqCst);
     first.add_learner(fourth.id, Peer::default()).await.unwrap();
-    // What comes meanwhile changes nothing in the rows that are sent.
+    // Writes during the transfer do not affect the snapshot.
     until(|| fourth.tables.chunks.load(Ordering::SeqCst) > 0).await;
     let (place, _) = first.propose(proposal(6), None).await.unwrap();
     fourth.group.applied(place.index, LIMIT).await.unwrap();
@@ -256,7 +256,7 @@ async fn whoever_lost_everything_is_sent_the_rows_and_each_chunk_once() {
     }
 }
 
-/// A snapshot as the node would send it, if it led.
+/// Builds the snapshot that the node would send as leader.
 fn pinned(node: &Node) -> (SnapshotHead, Vec<SnapshotPart>) {
     let rows = Arc::new(node.tables.clone()).pin(GROUP, &Threads).unwrap();
     let applied = rows.applied().clone();
@@ -292,7 +292,7 @@ async fn a_snapshot_that_breaks_off_leaves_the_group_as_it_was_and_goes_on_where
     let part = |at: usize| Ok(chunks[at].clone());
     let broken = || Err(PeerError::Broken { peer: NodeId(1), why: "it was killed".to_owned() });
     let other = SnapshotHead { number: 1, ..head.clone() };
-    // What the leader sends, and how many chunks are there afterwards; none if it is told that something is wrong.
+    // The parts sent, and the number of chunks stored afterwards (`None` for an error).
     for (what, head, parts, there) in [
         ("it only asks", &head, vec![], Some(0)),
         ("it is killed at once", &head, vec![broken()], None),
@@ -315,7 +315,7 @@ async fn a_snapshot_that_breaks_off_leaves_the_group_as_it_was_and_goes_on_where
         assert_eq!(*third.tables.rows.lock().unwrap(), before, "{what}");
         assert_ne!(third.group.role(), Role::Stopped, "{what}");
     }
-    // A leader that was deposed is told so, and drops nothing of what its successor sent.
+    // A former leader gets the newer vote in response, and its successor's chunks are kept.
     let deposed = SnapshotHead { vote: Some(wire::vote(&crate::raft::Vote::new_committed(0, 2))), ..other.clone() };
     let told = third.group.install(NodeId(2), deposed, Box::pin(stream::iter([part(0)]))).await.unwrap();
     assert_eq!((told.vote, told.missing), (head.vote, None));
@@ -323,7 +323,7 @@ async fn a_snapshot_that_breaks_off_leaves_the_group_as_it_was_and_goes_on_where
     assert_eq!(third.group.install(NodeId(1), head.clone(), rest).await.unwrap().missing, None);
     third.group.applied(place.index, LIMIT).await.unwrap();
     assert_eq!(third.tables.view(GROUP).unwrap().get(&row(place.index)).unwrap(), Some(proposal(2).bytes));
-    // The answer may have been lost: whoever asks again is told that all is there, and sends nothing twice.
+    // A retry after a lost response reports that the snapshot is complete, so nothing is sent twice.
     assert_eq!(third.group.install(NodeId(1), other, Box::pin(stream::empty())).await.unwrap().vote, head.vote);
     for node in nodes {
         node.group.stop().await;

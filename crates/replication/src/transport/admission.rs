@@ -1,30 +1,30 @@
-//! The port to whoever decides about nodes that want to join.
+//! The port that decides whether a node may join the cluster.
 
 use bascule_api::peer::v1::{JoinAnswer, JoinRequest};
 use bascule_model::ambient::Pending;
 
-/// Why a node is not taken in.
+/// Why a join request was rejected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
-    /// The token lets nobody in. Whether it is unknown, over, used or wrong is not told.
-    #[error("the token lets nobody in")]
+    /// The token is not valid. Does not reveal whether it is unknown, expired, used or wrong.
+    #[error("the join token is invalid, expired, already used or for another zone; create a new token")]
     Denied,
-    /// The request cannot be granted to anybody.
-    #[error("the request is refused: {why}")]
+    /// The request is invalid, regardless of the token.
+    #[error("invalid join request: {why}")]
     Invalid {
-        /// Why.
+        /// The reason.
         why: String,
     },
-    /// Nobody is taken in here at the moment; another member may.
-    #[error("nobody is taken in here now: {why}")]
+    /// This member cannot admit nodes right now. Another member may be able to.
+    #[error("cannot accept new nodes right now: {why}")]
     NotNow {
-        /// Why.
+        /// The reason.
         why: String,
     },
 }
 
-/// Decides about nodes that want to join. Whoever asks has shown nothing yet but that it knows where to ask.
+/// Handles join requests. Callers are not yet authenticated.
 pub trait Admission: Send + Sync + 'static {
-    /// Takes the node in, if its token allows it. A request that comes again gets the same id.
+    /// Admits the node if its token is valid. A repeated request gets the same node id.
     fn admit(&self, request: JoinRequest) -> Pending<'_, Result<JoinAnswer, Refusal>>;
 }

@@ -1,7 +1,7 @@
-//! The port for calls that go out: one connection for each peer, and a second one for snapshots.
+//! Sends outgoing peer RPCs over one connection per peer, plus a second one for snapshots.
 //!
-//! Snapshots have a connection of their own, since all calls of one share its TCP: a heartbeat that is written behind megabytes of
-//! rows comes late, and a follower that hears nothing campaigns.
+//! Snapshots use their own TCP connection, because a heartbeat queued behind megabytes of rows would arrive late and
+//! trigger an election.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -31,34 +31,35 @@ use crate::transport::link::{Link, Means};
 use crate::transport::outcome;
 use crate::transport::wire::Wire;
 
-/// Where peers are.
+/// Looks up peer addresses.
 pub trait Directory: Send + Sync + 'static {
-    /// Where a member may be, `host:port`, the likeliest first, looked up anew at each attempt; nothing for whoever is no member.
+    /// Returns a member's candidate `host:port` addresses, most likely first, or none for a non-member. Called for
+    /// every attempt.
     fn addresses(&self, peer: NodeId) -> Vec<String>;
 }
 
-/// What connections need.
+/// The dependencies of outgoing connections.
 pub struct Ports {
     /// The node's certificates.
     pub tls: Arc<PeerTls>,
-    /// Where peers are.
+    /// Looks up peer addresses.
     pub directory: Arc<dyn Directory>,
-    /// Tasks.
+    /// Spawns tasks.
     pub spawn: Arc<dyn Spawn>,
-    /// Time.
+    /// The clock.
     pub clock: Arc<dyn Clock>,
-    /// Chance, for pauses that differ.
+    /// Randomness for backoff jitter.
     pub entropy: Arc<dyn Entropy>,
 }
 
-/// The ways to all peers.
+/// The connections to all peers.
 pub struct Connections {
     means: Arc<Means>,
     links: Mutex<BTreeMap<(NodeId, Purpose), Arc<Link>>>,
     snapshots: Arc<Semaphore>,
 }
 
-/// What a connection is for.
+/// The purpose of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Purpose {
     Calls,
@@ -66,7 +67,7 @@ enum Purpose {
 }
 
 impl Connections {
-    /// No connection yet: each is made when it is wanted.
+    /// Creates an empty pool. Connections are opened on demand.
     #[must_use]
     pub fn new(ports: Ports) -> Arc<Self> {
         let Ports { tls, directory, spawn, clock, entropy } = ports;
@@ -85,7 +86,7 @@ impl Connections {
         Ok(Arc::clone(link))
     }
 
-    /// One request and its answer.
+    /// Makes a unary call.
     async fn ask_once<Q: Message, A, F>(
         &self,
         peer: NodeId,
@@ -97,12 +98,12 @@ impl Connections {
     {
         let size = request.encoded_len();
         if size > MESSAGE_LIMIT_BYTES {
-            let why = format!("the request has `{size}` bytes, at most `{MESSAGE_LIMIT_BYTES}` are sent");
+            let why = format!("the request is {size} bytes; the limit is {MESSAGE_LIMIT_BYTES}");
             return Err(PeerError::Refused { peer, why });
         }
         let link = self.link(peer, Purpose::Calls)?;
         let Ok(_open) = link.calls.try_acquire() else {
-            return Err(PeerError::Unreachable { peer, why: "as many calls are open as may be".to_owned() });
+            return Err(PeerError::Unreachable { peer, why: "too many concurrent requests to this peer".to_owned() });
         };
         let wire = link.wire().await?;
         call(wire, request).await.map(Response::into_inner).map_err(|status| outcome::error(peer, &status))
@@ -114,7 +115,7 @@ impl Connections {
         requests: Flow<AppendRequest>,
     ) -> Result<Flow<Result<AppendAnswer, PeerError>>, PeerError> {
         let wire = self.link(peer, Purpose::Calls)?.wire().await?;
-        // The library goes on to send requests when nobody wants answers any more: they end with the answers.
+        // The HTTP library would keep sending requests after the response stream is dropped, so end both together.
         let (wanted, unwanted) = oneshot::channel::<()>();
         let (lender, lent) = lent::lend(requests);
         let wanted = (lender, wanted);
@@ -124,7 +125,7 @@ impl Connections {
             let _ = &wanted;
             answer.map_err(|status| outcome::error(peer, &status))
         });
-        // Nothing comes after an error.
+        // End the stream after the first error.
         let ended = answers.scan(false, |over, answer| {
             let goes_on = !std::mem::replace(over, answer.is_err());
             future::ready(goes_on.then_some(answer))
@@ -137,9 +138,9 @@ impl Connections {
         peer: NodeId,
         parts: Flow<Result<SnapshotPart, PeerError>>,
     ) -> Result<SnapshotAnswer, PeerError> {
-        let gone = |_| PeerError::Unreachable { peer, why: "no more snapshots are sent".to_owned() };
+        let gone = |_| PeerError::Unreachable { peer, why: "snapshot transfers have been shut down".to_owned() };
         let link = self.link(peer, Purpose::Snapshots)?;
-        // The peer's turn first: whoever waits for it takes no other peer's.
+        // Take the per-peer permit first, so that waiting for it does not block snapshots to other peers.
         let _own = link.snapshots.acquire().await.map_err(gone)?;
         let _any = self.snapshots.acquire().await.map_err(gone)?;
         let wire = link.wire().await?;
@@ -152,7 +153,8 @@ impl Connections {
                     (Ok(part), _) => part,
                     (Err(error), told) => {
                         let _ = told.map(|told| told.send(error));
-                        // Parts that fail must not end like parts that are whole: the call is dropped below, which resets it.
+                        // A failed stream must not look complete. Hang here; the call is dropped below, which resets
+                        // it.
                         future::pending().await
                     }
                 }

@@ -1,4 +1,4 @@
-//! What comes in, call by call: handed to the node's own `Peers` with the caller of the connection, or to `Admission` and nothing else.
+//! Dispatches incoming gRPC calls to `Peers` for authenticated nodes, or only to `Admission` for joining nodes.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -31,33 +31,33 @@ use crate::transport::outcome;
 
 type Answered<T> = Result<Response<T>, Status>;
 
-/// What one connection can reach.
+/// The services available on one connection.
 #[derive(Clone)]
 pub(super) enum Doors {
-    /// A node: the groups' calls and the others.
+    /// A cluster member, which can use the Raft and backbone services.
     Node {
-        /// The groups'.
+        /// The Raft RPCs.
         raft: RaftServer<Node>,
-        /// The others.
+        /// All other peer RPCs.
         backbone: BackboneServer<Node>,
     },
-    /// Somebody who joins: that one call.
+    /// A joining node, which can only make the join call.
     Joining(JoinServer<Joining>),
-    /// A node that was removed: whatever it asks, it is told so.
+    /// A removed node. Every call fails with an error saying so.
     Removed,
 }
 
-/// The calls of one node, on one connection.
+/// Serves one member's calls on one connection.
 pub(super) struct Node {
     caller: NodeId,
     peers: Arc<dyn Peers>,
     arriving: Arc<Arriving>,
 }
 
-/// The call of somebody who joins.
+/// Serves the join call.
 pub(super) struct Joining(Arc<dyn Admission>);
 
-/// From whom snapshots come in now.
+/// The nodes that are currently sending snapshots to this one.
 #[derive(Debug, Default)]
 pub(super) struct Arriving(Mutex<BTreeSet<NodeId>>);
 
@@ -95,7 +95,9 @@ impl hyper::service::Service<http::Request<Incoming>> for Doors {
             Self::Node { backbone, .. } if service == backbone_server::SERVICE_NAME => backbone.clone().call(request),
             Self::Joining(join) if service == join_server::SERVICE_NAME => join.clone().call(request),
             Self::Removed => Box::pin(future::ready(Ok(outcome::removed().into_http()))),
-            _ => Box::pin(future::ready(Ok(Status::unimplemented("there is no such call here").into_http()))),
+            _ => Box::pin(future::ready(Ok(
+                Status::unimplemented("this method is not available on this connection").into_http()
+            ))),
         }
     }
 }
@@ -105,7 +107,7 @@ impl Raft for Node {
     type AppendStream = Flow<Result<AppendAnswer, Status>>;
 
     async fn append(&self, request: Request<Streaming<AppendRequest>>) -> Answered<Self::AppendStream> {
-        // A stream that breaks ends: what came whole before has come.
+        // End the stream at the first error. Requests received before it remain valid.
         let whole = request.into_inner().take_while(|part| future::ready(part.is_ok()));
         let requests = whole.filter_map(|part| future::ready(part.ok()));
         let answers =
@@ -119,7 +121,7 @@ impl Raft for Node {
 
     async fn snapshot(&self, request: Request<Streaming<SnapshotPart>>) -> Answered<SnapshotAnswer> {
         let Some(_turn) = self.arriving.turn(self.caller) else {
-            return Err(Status::failed_precondition("as many snapshots come in as may"));
+            return Err(Status::failed_precondition("too many concurrent incoming snapshots"));
         };
         answered(self.peers.snapshot(self.caller, until_end(self.caller, request.into_inner())).await)
     }
@@ -134,7 +136,7 @@ impl Backbone for Node {
     async fn greet(&self, request: Request<GreetRequest>) -> Answered<GreetAnswer> {
         let request = request.into_inner();
         if request.node != self.caller.0 {
-            return Err(Status::permission_denied("the certificate is another node's"));
+            return Err(Status::permission_denied("the certificate belongs to another node"));
         }
         answered(self.peers.greet(self.caller, request).await)
     }
@@ -170,23 +172,23 @@ impl Join for Joining {
     }
 }
 
-/// The last part of a snapshot that is whole. A call that its caller gave up ends here like one that has said everything: the HTTP
-/// library makes no difference, and rows that are missing would be taken for rows that never were.
+/// Marks the end of a complete snapshot. The HTTP library reports a cancelled stream like a finished one, so without
+/// this marker missing rows would go unnoticed.
 pub(super) const END: SnapshotPart = SnapshotPart { head: None, chunk: Bytes::new() };
 
-/// Whether a part is that.
+/// Whether `part` is the end marker.
 pub(super) fn is_end(part: &SnapshotPart) -> bool {
     part.head.is_none() && part.chunk.is_empty()
 }
 
-/// The parts up to the end, or to an error.
+/// Streams parts until the end marker or an error.
 fn until_end(peer: NodeId, parts: Streaming<SnapshotPart>) -> Flow<Result<SnapshotPart, PeerError>> {
     Box::pin(stream::unfold(Some(parts), move |parts| async move {
         let mut parts = parts?;
         let why = match parts.message().await {
             Ok(Some(part)) if is_end(&part) => return None,
             Ok(Some(part)) => return Some((Ok(part), Some(parts))),
-            Ok(None) => "it was given up".to_owned(),
+            Ok(None) => "the sender cancelled the snapshot".to_owned(),
             Err(status) => status.message().to_owned(),
         };
         Some((Err(PeerError::Broken { peer, why }), None))
@@ -198,7 +200,7 @@ fn answered<T>(answer: Result<T, PeerError>) -> Answered<T> {
 }
 
 impl Arriving {
-    /// A turn of one node, if it and all together have one left.
+    /// Reserves a slot for a snapshot from `node`, within the per-peer and total limits.
     fn turn(self: &Arc<Self>, node: NodeId) -> Option<Turn> {
         let mut now = self.0.lock();
         let free = now.len() < NODE_LIMIT_SNAPSHOTS && now.insert(node);

@@ -1,4 +1,4 @@
-//! The call of a node that joins, made without a certificate.
+//! Sends the join request of a new node, which has no certificate yet.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,39 +14,39 @@ use crate::transport::limits::{CONNECT_LIMIT_MS, HANDSHAKE_LIMIT_MS, JOIN_CALL_L
 use crate::transport::outcome::chain;
 use crate::transport::wire::Wire;
 
-/// Why a member did not take the node in.
+/// Why a join attempt failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    /// Another member may: this one cannot be reached, is none of the cluster, or takes nobody in now.
+    /// This member is unreachable, belongs to another cluster, or cannot admit nodes right now. Try another.
     #[error("`{address}`: {why}")]
     Elsewhere {
         /// The member.
         address: String,
-        /// Why.
+        /// The reason.
         why: String,
     },
-    /// The request left and no answer came. It may be made again, here or elsewhere: the same node gets the same id.
-    #[error("`{address}` gave no answer: {why}")]
+    /// The request was sent, but no response arrived. It is safe to retry with any member: the node gets the same id.
+    #[error("`{address}` did not respond: {why}")]
     Unknown {
         /// The member.
         address: String,
-        /// Why.
+        /// The reason.
         why: String,
     },
-    /// No member will.
+    /// The request was rejected, and every other member would reject it too.
     #[error("`{address}`: {why}")]
     Refused {
         /// The member.
         address: String,
-        /// Why.
+        /// The reason.
         why: String,
     },
 }
 
-/// Asks the member at `address` (`host:port`) to take this node in.
+/// Asks the member at `address` (`host:port`) to admit this node.
 ///
 /// # Errors
-/// [`Error`].
+/// Fails if the member is unreachable, does not respond or rejects the request.
 pub async fn join(
     address: &str,
     tls: &JoinTls,
@@ -58,7 +58,7 @@ pub async fn join(
     let tcp = match tokio::time::timeout(limit, TcpStream::connect(address)).await {
         Ok(Ok(tcp)) => tcp,
         Ok(Err(error)) => return Err(elsewhere(error.to_string())),
-        Err(_) => return Err(elsewhere(format!("it does not answer within {CONNECT_LIMIT_MS} ms"))),
+        Err(_) => return Err(elsewhere(format!("the connection attempt timed out after {CONNECT_LIMIT_MS} ms"))),
     };
     let shaken = tls.connect(tcp, Duration::from_millis(HANDSHAKE_LIMIT_MS)).await;
     let stream = shaken.map_err(|error| elsewhere(chain(&error)))?;
@@ -83,6 +83,6 @@ pub async fn join(
                 (None, _) => unknown(status.message().to_owned()),
             })
         }
-        Err(_) => Err(unknown(format!("it does not answer within {JOIN_CALL_LIMIT_MS} ms"))),
+        Err(_) => Err(unknown(format!("timed out after {JOIN_CALL_LIMIT_MS} ms"))),
     }
 }

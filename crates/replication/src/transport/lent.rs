@@ -1,7 +1,7 @@
-//! Requests that a connection may send for as long as somebody wants the answers.
+//! A request stream that can be dropped while the HTTP library still holds it.
 //!
-//! The library keeps a request in hand that the peer has no room for, and looks at nothing behind it meanwhile. openraft's requests hold
-//! a lock while they wait for the next entry, and the next stream to that peer needs it: kept with them, nothing would be sent there any more.
+//! While flow control blocks a request, the library keeps the stream without polling it. openraft's stream holds a lock
+//! that the next stream to that peer needs, so replication would stall unless the stream is dropped.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -14,13 +14,13 @@ use crate::peers::Flow;
 
 type Shared<T> = Arc<Mutex<Option<Flow<T>>>>;
 
-/// Dropped, it takes the requests back from whoever sends them.
+/// Drops the request stream when it is dropped itself.
 pub(super) struct Lender<T>(Shared<T>);
 
-/// The requests as they are lent.
+/// The stream given to the HTTP library.
 pub(super) struct Lent<T>(Shared<T>);
 
-/// Lends these requests.
+/// Wraps a request stream and returns a guard that cancels it.
 pub(super) fn lend<T>(requests: Flow<T>) -> (Lender<T>, Lent<T>) {
     let shared = Arc::new(Mutex::new(Some(requests)));
     (Lender(Arc::clone(&shared)), Lent(shared))

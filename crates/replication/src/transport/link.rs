@@ -1,4 +1,4 @@
-//! The way to one peer: a connection that is made when somebody wants it, and made again after a pause when it fails.
+//! Manages the connection to one peer: connects on demand and reconnects with backoff.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,7 +23,7 @@ use crate::transport::outcome::chain;
 use crate::transport::severed::Cut;
 use crate::transport::wire::{Drive, Wire};
 
-/// What every link needs.
+/// The dependencies shared by all links.
 pub(super) struct Means {
     pub(super) tls: Arc<PeerTls>,
     pub(super) directory: Arc<dyn Directory>,
@@ -32,14 +32,14 @@ pub(super) struct Means {
     pub(super) entropy: Arc<dyn Entropy>,
 }
 
-/// The way to one peer, for one purpose.
+/// The connection state for one peer and purpose.
 pub(super) struct Link {
     peer: NodeId,
     means: Arc<Means>,
     state: Mutex<State>,
-    /// Unary calls that may be open.
+    /// Permits for concurrent unary calls.
     pub(super) calls: Arc<Semaphore>,
-    /// Snapshots that may be on their way.
+    /// Permits for concurrent snapshots.
     pub(super) snapshots: Arc<Semaphore>,
 }
 
@@ -49,14 +49,14 @@ type Outcome = Option<Result<Wire, String>>;
 struct State {
     wire: Option<Wire>,
     attempt: Option<watch::Receiver<Outcome>>,
-    /// In a row; 0 while a connection has lived for a while.
+    /// Consecutive failures. Reset after a connection that was stable.
     failures: u32,
-    /// Why the last one failed.
+    /// The reason for the last failure.
     why: String,
     not_before: BootMillis,
 }
 
-/// A connection that was made.
+/// An established connection.
 struct Dialed {
     wire: Wire,
     drive: Drive,
@@ -64,20 +64,20 @@ struct Dialed {
     server: Peer,
 }
 
-/// An address at which there was no connection.
+/// A failed attempt to connect to one address.
 struct Missed {
     why: String,
     next: Next,
 }
 
-/// Whether the next address is worth a try.
+/// Whether to try the next address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Next {
     Address,
     Nothing,
 }
 
-/// What a call finds.
+/// The connection state as seen by a new call.
 enum Found {
     Wire(Wire),
     Attempt(watch::Receiver<Outcome>),
@@ -95,11 +95,11 @@ impl Link {
         })
     }
 
-    /// The connection. Where there is none and the peer is not known to fail, the attempt is waited for; else an attempt goes on
-    /// beside, and the call fails at once: whoever could ask another peer must not wait for a dead one.
+    /// Returns the connection, waiting for it to be established if necessary. If the last attempt failed, reconnects in
+    /// the background and fails immediately, so that the caller can try another peer.
     ///
     /// # Errors
-    /// [`PeerError::Unreachable`].
+    /// Fails if no connection is available.
     pub(super) fn wire(self: &Arc<Self>) -> Pending<'_, Result<Wire, PeerError>> {
         Box::pin(self.waited())
     }
@@ -117,13 +117,13 @@ impl Link {
                     return outcome;
                 }
                 if attempt.changed().await.is_err() {
-                    return Err("the attempt was given up".to_owned());
+                    return Err("the connection attempt was cancelled".to_owned());
                 }
             }
         };
         match tokio::time::timeout(Duration::from_millis(FIRST_WAIT_LIMIT_MS), told).await {
             Ok(outcome) => outcome.map_err(unreachable),
-            Err(_) => Err(unreachable(format!("it is not connected within {FIRST_WAIT_LIMIT_MS} ms"))),
+            Err(_) => Err(unreachable(format!("could not connect within {FIRST_WAIT_LIMIT_MS} ms"))),
         }
     }
 
@@ -131,14 +131,14 @@ impl Link {
         let now = self.means.clock.boot();
         let mut state = self.state.lock();
         if let Some(wire) = &state.wire {
-            // The one that drives it notes its end, with the pause that follows.
+            // The connection's task records the close and starts the backoff.
             return if wire.is_closed() {
-                Found::Nothing("its connection ends".to_owned())
+                Found::Nothing("the connection is closing".to_owned())
             } else {
                 Found::Wire(wire.clone())
             };
         }
-        // An attempt whose task was lost without an outcome is none.
+        // Discard an attempt whose task exited without a result.
         state.attempt = state.attempt.take().filter(|attempt| attempt.has_changed().is_ok());
         if state.attempt.is_none() && now < state.not_before {
             return Found::Nothing(state.why.clone());
@@ -175,7 +175,7 @@ impl Link {
             }
             Err(why) => {
                 if state.failures == 0 {
-                    tracing::info!(peer = self.peer.0, why, "a peer cannot be reached");
+                    tracing::info!(peer = self.peer.0, why, "cannot connect to peer");
                 }
                 self.failed(&mut state, now, why.clone());
                 Err(why)
@@ -183,7 +183,7 @@ impl Link {
         }
     }
 
-    /// Tries one address after the other: a node that has moved is found where it says that it is, whatever was written down before.
+    /// Tries each known address in turn, so that a node is still found after it has moved.
     async fn dial(&self) -> Result<Dialed, String> {
         let mut whys = Vec::new();
         for address in self.means.directory.addresses(self.peer) {
@@ -207,13 +207,13 @@ impl Link {
         let tcp = match tokio::time::timeout(limit, TcpStream::connect(address)).await {
             Ok(Ok(tcp)) => tcp,
             Ok(Err(error)) => return Err(elsewhere(error.to_string())),
-            Err(_) => return Err(elsewhere(format!("it does not answer within {CONNECT_LIMIT_MS} ms"))),
+            Err(_) => return Err(elsewhere(format!("the connection attempt timed out after {CONNECT_LIMIT_MS} ms"))),
         };
         let _ = tcp.set_nodelay(true);
         let shaken = tls.connect(tcp, self.peer, Duration::from_millis(HANDSHAKE_LIMIT_MS)).await;
         let (stream, server) = shaken.map_err(|error| Missed {
             why: chain(&error),
-            // Somebody is there and says nothing: the node itself, most likely, which hangs.
+            // The address accepts connections but stays silent. It is probably the right node, and hung.
             next: if matches!(error, bascule_pki::Error::HandshakeTimeout { .. }) {
                 Next::Nothing
             } else {
@@ -225,15 +225,15 @@ impl Link {
         Ok(Dialed { wire, drive, cut, server })
     }
 
-    /// Drives a connection to its end: its own, its certificate's, or the peer's membership's.
+    /// Drives a connection until it closes, its certificate becomes invalid, or the peer is removed.
     async fn live(&self, drive: Drive, cut: &Cut, server: &Peer, since: BootMillis) {
         let why = tokio::select! {
             ended = drive => match ended {
-                Ok(()) => "its connection ended".to_owned(),
-                Err(error) => format!("its connection broke: {}", chain(&error)),
+                Ok(()) => "the connection was closed".to_owned(),
+                Err(error) => format!("the connection failed: {}", chain(&error)),
             },
             why = self.judged(server) => {
-                tracing::warn!(peer = self.peer.0, why, "a connection to a peer is cut");
+                tracing::warn!(peer = self.peer.0, why, "closing connection to peer");
                 cut.now();
                 why
             }
@@ -244,7 +244,7 @@ impl Link {
         if now.since(since) < STEADY_MS {
             self.failed(&mut state, now, why);
         } else {
-            tracing::info!(peer = self.peer.0, why, "a peer is gone");
+            tracing::info!(peer = self.peer.0, why, "lost connection to peer");
             (state.failures, state.not_before, state.why) = (0, BootMillis(0), why);
         }
     }
@@ -256,14 +256,14 @@ impl Link {
                 return chain(&error);
             }
             if self.means.directory.addresses(self.peer).is_empty() {
-                return "it is no member any more".to_owned();
+                return "it is no longer a cluster member".to_owned();
             }
         }
     }
 
     fn failed(&self, state: &mut State, now: BootMillis, why: String) {
         let mut chance = [0; 2];
-        // Without chance there is no jitter, which is no reason not to wait.
+        // If randomness is unavailable, back off without jitter.
         let _ = self.means.entropy.fill(&mut chance);
         let pause_ms = pause_ms(state.failures, u16::from_be_bytes(chance));
         state.failures = state.failures.saturating_add(1);
@@ -272,7 +272,7 @@ impl Link {
     }
 }
 
-/// The pause after `failures` earlier ones: from a half of what has doubled so often to all of it, as `chance` says.
+/// Returns the exponential backoff after `failures` failures, with jitter between half and all of it.
 fn pause_ms(failures: u32, chance: u16) -> u64 {
     let whole = BACKOFF_FIRST_MS.saturating_mul(1 << failures.min(16)).min(BACKOFF_LIMIT_MS);
     whole / 2 + (whole - whole / 2) * u64::from(chance) / u64::from(u16::MAX)

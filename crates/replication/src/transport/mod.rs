@@ -1,9 +1,10 @@
-//! What carries the port between nodes: gRPC over one mutual TLS connection for each pair, direction and purpose.
+//! The transport between nodes: gRPC over one mutual TLS connection per node pair, direction and purpose.
 //!
-//! In: a bound socket, the node's certificates, the node's own `Peers` and `Admission`, where its peers are and who is a member.
-//! Out: what comes in, handed on with the caller that its certificate names; `Connections`, the port for what goes out.
-//! Never: a caller taken from a message, a node's call on a joiner's connection or the reverse, a wait for a peer that is gone, or a
-//! connection that outlives its certificate or its node's membership.
+//! In: a bound socket, the node's certificates, the local `Peers` and `Admission` handlers, peer addresses and
+//! membership.
+//! Out: incoming calls, attributed to the node in the certificate; `Connections` for outgoing calls.
+//! Never: trusts a caller id from a message, mixes member and join calls on a connection, waits for a failed peer, or
+//! keeps a connection beyond its certificate or membership.
 
 pub mod admission;
 pub mod connections;
@@ -19,7 +20,7 @@ mod severed;
 mod wire;
 mod work;
 
-/// Formats of logs, tables and commands that this build reads and writes; nodes with different ones do not speak.
+/// The format version of logs, tables and commands in this build. Nodes with different versions reject each other.
 pub const FORMAT: u32 = 1;
 
 #[cfg(test)]

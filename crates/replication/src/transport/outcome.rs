@@ -1,4 +1,4 @@
-//! Errors of the port on the wire, and back: whether a call has certainly done nothing must survive both ways.
+//! Maps peer errors to and from gRPC statuses, preserving whether the call may have had an effect.
 
 use std::error::Error;
 
@@ -9,17 +9,17 @@ use bascule_model::uid::NodeId;
 use crate::peers::PeerError;
 use crate::transport::limits::REASON_LIMIT_BYTES;
 
-/// A call that its connection never took.
+/// The request was never written to the connection.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub(super) struct Unsent(pub(super) String);
 
-/// What a node is told that was removed. No other answer has this code.
+/// Returns the status for a removed node. No other response uses this code.
 pub(super) fn removed() -> Status {
     Status::unauthenticated("this node was removed from the cluster")
 }
 
-/// What a caller is told of an error on this side.
+/// Converts a local error to the status sent to the caller.
 pub(super) fn status(error: &PeerError) -> Status {
     if matches!(error, PeerError::Removed { .. }) {
         return removed();
@@ -28,7 +28,7 @@ pub(super) fn status(error: &PeerError) -> Status {
     if error.nothing_done() { Status::failed_precondition(reason) } else { Status::unavailable(reason) }
 }
 
-/// What became of a call to `peer` that ended with this status.
+/// Converts the status of a failed call to `peer` into an error.
 pub(super) fn error(peer: NodeId, status: &Status) -> PeerError {
     let source = status.source();
     let why = match source {
@@ -38,7 +38,7 @@ pub(super) fn error(peer: NodeId, status: &Status) -> PeerError {
     if source.is_some_and(|source| source.is::<Unsent>()) {
         return PeerError::Unreachable { peer, why };
     }
-    // A status that this side made of an error of the connection may have any of these codes, and says nothing of the peer.
+    // A status with a source was generated locally from a connection error, so its code does not come from the peer.
     match (source.is_some(), status.code()) {
         (false, Code::PermissionDenied | Code::InvalidArgument | Code::FailedPrecondition) => {
             PeerError::Refused { peer, why }
@@ -48,7 +48,7 @@ pub(super) fn error(peer: NodeId, status: &Status) -> PeerError {
     }
 }
 
-/// An error with everything that led to it, on one line.
+/// Formats an error and its sources on one line.
 pub(super) fn chain(error: &(dyn Error + 'static)) -> String {
     let mut text = error.to_string();
     let mut next = error.source();

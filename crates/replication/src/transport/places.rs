@@ -1,6 +1,6 @@
-//! How many connections there are at the peers' port, and whose.
+//! Enforces the connection limits of the peer listener.
 //!
-//! A stranger can take a part of the handshakes and none of the nodes' places; a node can take its own places and no other's.
+//! Unauthenticated clients can use only some handshake slots, and each node has its own connection limit.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -16,7 +16,7 @@ use crate::transport::limits::{
     LISTENER_LIMIT_CONNECTIONS, LISTENER_LIMIT_HANDSHAKES, NODE_LIMIT_CONNECTIONS,
 };
 
-/// All places of a listener.
+/// The connection slots of a listener.
 #[derive(Debug, Default)]
 pub(super) struct Places(Mutex<Taken>);
 
@@ -27,11 +27,11 @@ struct Taken {
     addresses: BTreeMap<IpAddr, usize>,
     nodes: BTreeMap<NodeId, usize>,
     joining: usize,
-    /// When the rate of joins is at rest again.
+    /// When the join rate limit's full burst is available again.
     joins_rest_at: BootMillis,
 }
 
-/// The place of one connection, until it is dropped.
+/// One connection's slot, released on drop.
 #[derive(Debug)]
 pub(super) struct Place {
     places: Arc<Places>,
@@ -45,12 +45,12 @@ enum Holder {
     Nobody,
 }
 
-/// The place of a node that joins, beside its connection's.
+/// The additional slot held by a joining node.
 #[derive(Debug)]
 pub(super) struct JoinPlace(Arc<Places>);
 
 impl Places {
-    /// A place for a handshake from there.
+    /// Reserves a slot for a handshake from the given address.
     pub(super) fn shake(self: &Arc<Self>, from: IpAddr) -> Option<Place> {
         let from = network(from);
         let mut taken = self.0.lock();
@@ -67,7 +67,7 @@ impl Places {
         Some(Place { places: Arc::clone(self), holder: Holder::Shaking(from) })
     }
 
-    /// A place for a node that joins. Refused ones do not count against the rate.
+    /// Reserves a join slot. Rejected attempts do not count against the rate limit.
     pub(super) fn join(self: &Arc<Self>, now: BootMillis) -> Option<JoinPlace> {
         let mut taken = self.0.lock();
         let rest_at = taken.joins_rest_at.max(now);
@@ -83,7 +83,7 @@ impl Places {
 }
 
 impl Place {
-    /// The handshake is done, and it was this node. `false` if the node has as many connections as it may.
+    /// Assigns the slot to `node` after the handshake. Returns false if that node is at its connection limit.
     pub(super) fn settle(&mut self, node: NodeId) -> bool {
         let places = Arc::clone(&self.places);
         let mut taken = places.0.lock();
@@ -98,7 +98,7 @@ impl Place {
         true
     }
 
-    /// The handshake is done, and it was somebody who joins.
+    /// Marks the handshake of a joining node as complete.
     pub(super) fn settle_joining(&mut self) {
         let places = Arc::clone(&self.places);
         places.0.lock().shaken(&self.holder);
@@ -132,7 +132,8 @@ impl Drop for JoinPlace {
     }
 }
 
-/// What counts as one address: whoever has one of IPv6 has 2^64 of them.
+/// Returns the key for per-address limits. IPv6 addresses are grouped by /64, because one client usually controls a
+/// whole /64.
 fn network(address: IpAddr) -> IpAddr {
     match address.to_canonical() {
         IpAddr::V6(six) => IpAddr::V6((six.to_bits() & !u128::from(u64::MAX)).into()),

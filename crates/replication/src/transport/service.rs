@@ -1,4 +1,5 @@
-//! The peers' listener: handshakes side by side, then each connection is served to its end or its certificate's.
+//! The peer listener: runs handshakes concurrently and serves each connection until it closes or its certificate
+//! becomes invalid.
 
 use std::net::IpAddr;
 use std::pin::pin;
@@ -32,21 +33,21 @@ use crate::transport::work::Work;
 /// Whether a node is a member.
 pub type Membership = Arc<dyn Fn(NodeId) -> bool + Send + Sync>;
 
-/// What the listener serves.
+/// The listener's configuration and handlers.
 pub struct Options {
-    /// Its socket, bound.
+    /// The bound socket.
     pub socket: TcpListener,
     /// The node's certificates.
     pub tls: Arc<PeerTls>,
-    /// Who answers nodes.
+    /// Handles calls from members.
     pub peers: Arc<dyn Peers>,
-    /// Who answers those that want to be one.
+    /// Handles join requests.
     pub admission: Arc<dyn Admission>,
-    /// Whether a node is a member; one that is none is told so, and whatever it had open is cut.
+    /// Checks membership. A non-member gets a "removed" error, and its connections are closed.
     pub is_member: Membership,
-    /// Tasks.
+    /// Spawns tasks.
     pub spawn: Arc<dyn Spawn>,
-    /// Time.
+    /// The clock.
     pub clock: Arc<dyn Clock>,
 }
 
@@ -56,7 +57,7 @@ pub struct Service {
     door: Arc<Door>,
 }
 
-/// What each connection needs.
+/// State shared by all connections.
 struct Door {
     tls: Arc<PeerTls>,
     peers: Arc<dyn Peers>,
@@ -71,7 +72,7 @@ struct Door {
 type Stop = watch::Receiver<bool>;
 
 impl Service {
-    /// A listener that has yet to run.
+    /// Creates a listener without starting it.
     #[must_use]
     pub fn new(options: Options) -> Self {
         let Options { socket, tls, peers, admission, is_member, spawn, clock } = options;
@@ -79,7 +80,7 @@ impl Service {
         Self { socket, door: Arc::new(Door { tls, peers, admission, is_member, spawn, clock, places, arriving }) }
     }
 
-    /// Serves until `stop` says so; returns when every connection has ended, which takes a second at most.
+    /// Serves until `stop` is set, then waits up to one second for connections to close.
     pub async fn run(self, mut stop: Stop) {
         let Self { socket, door } = self;
         let (alive, mut ended) = mpsc::channel::<()>(1);
@@ -92,7 +93,7 @@ impl Service {
                 Ok((tcp, from)) => {
                     let from = from.ip();
                     let Some(place) = door.places.shake(from) else {
-                        tracing::debug!(%from, "a peer's connection was closed: there are as many as may be");
+                        tracing::debug!(%from, "rejected a peer connection: the connection limit is reached");
                         continue;
                     };
                     let (door, stop, alive) = (Arc::clone(&door), stop.clone(), alive.clone());
@@ -104,7 +105,7 @@ impl Service {
                     spawn.spawn(TaskKind::Call, Box::pin(talk));
                 }
                 Err(error) => {
-                    tracing::warn!(%error, "a peer's connection was not accepted");
+                    tracing::warn!(%error, "failed to accept a peer connection");
                     tokio::time::sleep(Duration::from_millis(ACCEPT_PAUSE_MS)).await;
                 }
             }
@@ -116,7 +117,7 @@ impl Service {
 
 impl Door {
     async fn talk(&self, tcp: TcpStream, from: IpAddr, mut place: Place, mut stop: Stop) {
-        // Heartbeats are small and must not wait for more of them.
+        // Disable Nagle's algorithm, which would delay heartbeats.
         let _ = tcp.set_nodelay(true);
         let limit = Duration::from_millis(HANDSHAKE_LIMIT_MS);
         let arrival = tokio::select! {
@@ -126,20 +127,22 @@ impl Door {
         match arrival {
             Ok(Arrival::Node { node, stream, peer }) => {
                 if !place.settle(node) {
-                    tracing::warn!(peer = node.0, %from, "a peer's connection was closed: the node has as many as it may");
+                    tracing::warn!(peer = node.0, %from, "rejected a peer connection: that node has too many open connections");
                 } else if (self.is_member)(node) {
                     self.serve_node(node, stream, &peer, stop).await;
                 } else {
-                    tracing::info!(peer = node.0, %from, "a node that is no member is told so");
+                    tracing::info!(peer = node.0, %from, "rejecting calls from a node that is not a cluster member");
                     self.serve_removed(stream, stop).await;
                 }
             }
             Ok(Arrival::Joining { stream, guard }) => {
                 place.settle_joining();
-                tracing::info!(%from, "a node asks to join");
+                tracing::info!(%from, "received a connection from a joining node");
                 self.serve_joining(stream, guard, stop).await;
             }
-            Err(error) => tracing::info!(error = chain(&error), %from, "a peer's connection was refused"),
+            Err(error) => {
+                tracing::info!(error = chain(&error), %from, "rejected a peer connection: the TLS handshake failed")
+            }
         }
     }
 
@@ -155,13 +158,18 @@ impl Door {
             loop {
                 tokio::time::sleep(Duration::from_millis(LOOK_INTERVAL_MS)).await;
                 if let Err(error) = self.tls.recheck(peer) {
-                    tracing::warn!(peer = node.0, error = chain(&error), "a peer's connection is cut");
+                    tracing::warn!(
+                        peer = node.0,
+                        error = chain(&error),
+                        "closing a peer connection: its certificate is no longer valid"
+                    );
                     return;
                 }
                 if !(self.is_member)(node) {
-                    // Told by its next greeting, it ends in order, and what it has sent on for its callers is answered first.
+                    // Give the node time to learn of its removal from a heartbeat, finish forwarded requests and stop
+                    // cleanly.
                     tokio::time::sleep(Duration::from_millis(REMOVED_GRACE_MS)).await;
-                    tracing::warn!(peer = node.0, "a peer's connection is cut: the node is no member any more");
+                    tracing::warn!(peer = node.0, "closing a peer connection: the node is no longer a cluster member");
                     return;
                 }
             }
@@ -169,7 +177,7 @@ impl Door {
         serve(&builder, stream, doors, cut, stop).await;
     }
 
-    /// Its certificate is good until its end, so that it can be told why nobody answers it, and nothing else.
+    /// Serves a removed node whose certificate is still valid, only to tell it that it was removed.
     async fn serve_removed(&self, stream: TlsStream, stop: Stop) {
         let mut builder = self.builder();
         builder
@@ -204,7 +212,7 @@ impl Door {
     }
 }
 
-/// Serves one connection until it ends, `cut` does, or the node stops.
+/// Serves one connection until it closes, the abort future completes, or the node stops.
 async fn serve(
     builder: &http2::Builder<Work>,
     stream: TlsStream,
@@ -219,11 +227,11 @@ async fn serve(
     tokio::select! {
         done = connection.as_mut() => {
             if let Err(error) = done {
-                tracing::debug!(error = chain(&error), "a peer's connection ended");
+                tracing::debug!(error = chain(&error), "peer connection closed with an error");
             }
             return;
         }
-        // Dropped with all its calls: whoever waits for an answer hears that there is none.
+        // Dropping the connection fails all of its open calls.
         () = cut => return,
         () = stopped => {}
     }

@@ -1,4 +1,5 @@
-//! A stream that can be cut from outside: the HTTP library keeps its own connection alive for as long as a call goes on.
+//! A stream that can be aborted from outside, because the HTTP library keeps a connection open while any call is
+//! active.
 
 use std::io;
 use std::pin::Pin;
@@ -11,28 +12,28 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use bascule_pki::stream::TlsStream;
 
-/// The switch of one stream.
+/// Aborts one stream.
 #[derive(Debug, Default)]
 pub(super) struct Cut {
     off: AtomicBool,
     reader: AtomicWaker,
 }
 
-/// A stream with its switch; one task reads and writes it.
+/// A stream with an abort handle. A single task reads and writes it.
 pub(super) struct Severed {
     stream: TlsStream,
     cut: Arc<Cut>,
 }
 
 impl Cut {
-    /// Ends the stream: whoever reads or writes it is told that it is gone.
+    /// Aborts the stream. All further reads and writes fail.
     pub(super) fn now(&self) {
         self.off.store(true, Ordering::Release);
         self.reader.wake();
     }
 
     fn check(&self, cx: &Context<'_>) -> io::Result<()> {
-        // Before the look, so that a cut after it wakes the reader.
+        // Register before checking, so that a later abort wakes the reader.
         self.reader.register(cx.waker());
         if self.off.load(Ordering::Acquire) { Err(io::ErrorKind::ConnectionAborted.into()) } else { Ok(()) }
     }

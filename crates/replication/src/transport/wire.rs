@@ -1,4 +1,4 @@
-//! One HTTP/2 connection to a peer as the gRPC stubs take it; what it did not take it says so.
+//! Adapts an HTTP/2 connection for the gRPC clients, and reports which requests were never sent.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -29,21 +29,21 @@ use crate::transport::outcome::Unsent;
 use crate::transport::severed::{Cut, Severed};
 use crate::transport::work::Work;
 
-/// What a request's URI says beside its path; the connection is what counts.
+/// A placeholder origin for request URIs. The connection determines the destination.
 const ORIGIN: &str = "https://peer.bascule.internal";
 
-/// A connection's calling end.
+/// The client side of a connection.
 #[derive(Clone)]
 pub(super) struct Wire(SendRequest<Body>);
 
-/// A call and its end.
+/// A call in progress.
 pub(super) type Calling<T> = Pending<'static, Result<Response<T>, Status>>;
 
-/// What drives the connection, and ends with it.
+/// The future that drives the connection until it closes.
 pub(super) type Drive = Connection<TokioIo<Severed>, Body, Work>;
 
 impl Wire {
-    /// Speaks HTTP/2 on a stream, which the switch ends whatever goes on in it.
+    /// Starts HTTP/2 on a stream. The returned handle aborts it even while calls are active.
     pub(super) async fn over(
         stream: TlsStream,
         spawn: Arc<dyn Spawn>,
@@ -55,7 +55,7 @@ impl Wire {
             .initial_stream_window_size(STREAM_WINDOW_BYTES)
             .max_send_buf_size(SEND_BUFFER_BYTES)
             .max_header_list_size(HEADERS_LIMIT_BYTES)
-            // A peer that is gone without a word is found by this alone.
+            // Pings are the only way to detect a peer that vanished without closing the connection.
             .keep_alive_interval(Duration::from_millis(KEEPALIVE_INTERVAL_MS))
             .keep_alive_timeout(Duration::from_millis(KEEPALIVE_LIMIT_MS))
             .keep_alive_while_idle(true);
@@ -64,38 +64,38 @@ impl Wire {
         Ok((Self(sender), drive, cut))
     }
 
-    /// Whether it has ended.
+    /// Whether the connection is closed.
     pub(super) fn is_closed(&self) -> bool {
         self.0.is_closed()
     }
 
-    /// The groups' calls.
+    /// Returns a client for the Raft RPCs.
     pub(super) fn raft(self) -> RaftClient<Self> {
         RaftClient::with_origin(self, http::Uri::from_static(ORIGIN))
             .max_decoding_message_size(MESSAGE_LIMIT_BYTES)
             .max_encoding_message_size(MESSAGE_LIMIT_BYTES)
     }
 
-    /// Appends, of which there is a stream in each direction.
+    /// Opens a bidirectional append stream.
     pub(super) fn append(self, requests: Flow<AppendRequest>) -> Calling<Streaming<AppendAnswer>> {
         let mut raft = self.raft();
         Box::pin(async move { raft.append(Named(requests)).await })
     }
 
-    /// The parts of a snapshot, all of them whole.
+    /// Streams the parts of a snapshot.
     pub(super) fn snapshot(self, parts: Flow<SnapshotPart>) -> Calling<SnapshotAnswer> {
         let mut raft = self.raft();
         Box::pin(async move { raft.snapshot(Named(parts)).await })
     }
 
-    /// The others.
+    /// Returns a client for the peer RPCs other than Raft's.
     pub(super) fn backbone(self) -> BackboneClient<Self> {
         BackboneClient::with_origin(self, http::Uri::from_static(ORIGIN))
             .max_decoding_message_size(MESSAGE_LIMIT_BYTES)
             .max_encoding_message_size(MESSAGE_LIMIT_BYTES)
     }
 
-    /// The call of a node that joins.
+    /// Returns a client for the join call.
     pub(super) fn join(self) -> JoinClient<Self> {
         JoinClient::with_origin(self, http::Uri::from_static(ORIGIN))
             .max_decoding_message_size(MESSAGE_LIMIT_BYTES)
@@ -103,7 +103,7 @@ impl Wire {
     }
 }
 
-/// A stream under a name of its own: the compiler cannot see that a future which holds a nameless one may change threads.
+/// Wraps a boxed stream in a named type. Otherwise the compiler cannot prove that a future holding it is `Send`.
 struct Named<T>(Flow<T>);
 
 impl<T> Stream for Named<T> {
@@ -120,7 +120,7 @@ impl Service<http::Request<Body>> for Wire {
     type Future = Pin<Box<dyn Future<Output = Result<Self::Response, StdError>> + Send>>;
 
     fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), StdError>> {
-        // A connection that has ended says so to the call, which keeps its reason; here it would be lost.
+        // Report a closed connection from `call`, where the error keeps its cause.
         Poll::Ready(Ok(()))
     }
 
@@ -128,7 +128,7 @@ impl Service<http::Request<Body>> for Wire {
         let sending = self.0.try_send_request(request);
         Box::pin(async move {
             sending.await.map_err(|mut failed| -> StdError {
-                // A request that is handed back was never written.
+                // If hyper returns the request, it was never written.
                 match failed.take_message() {
                     Some(_) => Box::new(Unsent(failed.into_error().to_string())),
                     None => Box::new(failed.into_error()),

@@ -1,10 +1,10 @@
-//! Tasks of the HTTP library, on the house's port for tasks.
+//! Runs the HTTP library's tasks through the `Spawn` port.
 
 use std::sync::Arc;
 
 use bascule_model::ambient::{Spawn, TaskKind};
 
-/// Starts what the library wants to run beside a connection.
+/// Spawns hyper's background tasks.
 #[derive(Clone)]
 pub(super) struct Work(pub(super) Arc<dyn Spawn>);
 

@@ -1,4 +1,4 @@
-//! Keys as they are drawn, sealed and opened, and that a sealed secret opens in its own row alone.
+//! Tests access key generation, and that an encrypted secret can be decrypted only for its own row.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -20,7 +20,7 @@ use super::*;
 
 const ACCOUNT: u64 = 111_122_223_333;
 
-/// Chance that counts, until it is dry.
+/// A counter-based entropy source that can be made to fail.
 #[derive(Default)]
 struct Counted {
     next: AtomicU64,
@@ -52,7 +52,7 @@ impl Clock for Still {
     }
 }
 
-/// Works where it is asked to.
+/// Runs work on the calling thread.
 struct Here;
 
 impl Spawn for Here {
@@ -65,7 +65,7 @@ impl Spawn for Here {
     }
 }
 
-/// A vault, what its chance is, and the state of a cluster with a default bus and no user.
+/// A fixture with a `Vault`, its entropy source, and a cluster with a default bus and no users.
 struct World {
     vault: Arc<Vault>,
     chance: Arc<Counted>,
@@ -98,7 +98,7 @@ impl World {
         Self { vault, chance, state }
     }
 
-    /// The view of it with these users.
+    /// Returns a view with these users.
     fn with(&self, users: &[UserRow]) -> View {
         let mut state = self.state.clone();
         state.users.extend(users.iter().map(|user| (Uid(user.uid), user.clone())));
@@ -143,7 +143,7 @@ async fn a_key_is_drawn_as_iam_draws_them_and_shows_its_secret_to_nobody() {
 
 #[test]
 fn letters_are_those_of_base32_and_base64() {
-    // RFC 4648, section 10, where there is no padding.
+    // The unpadded test vectors from RFC 4648, section 10.
     assert_eq!(spelt(b"fooba", LETTERS_OF_IDS), "MZXW6YTB");
     assert_eq!(spelt(b"foobar", LETTERS_OF_SECRETS), "Zm9vYmFy");
     assert_eq!(spelt(&[0xff; 10], LETTERS_OF_IDS), "7".repeat(16));
@@ -186,7 +186,7 @@ async fn a_sealed_secret_opens_in_its_own_row_alone() {
         let why = open(&world.vault, &view, of).await.unwrap_err();
         assert_eq!(why, SealError::Open(OpenError::Unauthentic), "{what}");
     }
-    // No kind of frame is taken for another.
+    // The frame cannot be decrypted as another record kind.
     let view = world.with(&[user(5, ACCOUNT, vec![held(id, &key.sealed, true)])]);
     let place = Place::of_access_key(account(), Uid(5), id);
     let event = Place { kind: RecordKind::Event, ..place };
@@ -199,7 +199,7 @@ async fn without_a_key_or_chance_nothing_is_drawn() {
     let world = World::begun().await;
     let view = world.with(&[user(5, ACCOUNT, Vec::new()), user(6, ACCOUNT + 1, Vec::new())]);
     let other = view.realm.user(AccountId::from_number(ACCOUNT + 1).unwrap(), "u6").unwrap();
-    // An account without a default bus has no key to seal with; another account's is not taken.
+    // An account without a default bus has no data key, and another account's key must not be used.
     assert_eq!(draw(&world.vault, &view, other).await.unwrap_err(), SealError::NoKey);
     let own = view.realm.user(account(), "u5").unwrap();
     world.chance.dry.store(true, Ordering::Relaxed);

@@ -200,7 +200,7 @@ impl Grants {
 pub struct Role {
     /// Its uid.
     pub uid: Uid,
-    /// The account that owns it.
+    /// The owning account.
     pub account: AccountId,
     /// Its ARN.
     pub arn: String,
@@ -255,7 +255,7 @@ impl Role {
 pub struct User {
     /// Its uid.
     pub uid: Uid,
-    /// The account that owns it.
+    /// The owning account.
     pub account: AccountId,
     /// Its ARN.
     pub arn: String,
@@ -350,7 +350,7 @@ impl Version {
 /// A managed policy that is not built in.
 #[derive(Debug, Clone)]
 pub struct Managed {
-    /// The account that owns it.
+    /// The owning account.
     pub account: AccountId,
     /// Its ARN.
     pub arn: PolicyArn,
@@ -411,7 +411,7 @@ fn document(versions: &[Version], number: u32) -> &str {
     versions.iter().find(|version| version.number == number).map_or("", |version| &version.document)
 }
 
-/// What a user's certificate says; `None` for what this build cannot read.
+/// Parses a stored identity. Returns `None` if this build cannot read it.
 fn identity(identity: &wire::Identity) -> Option<Identity> {
     let kind = match identity.kind() {
         wire::IdentityKind::Spiffe => IdentityKind::Spiffe,

@@ -1,4 +1,4 @@
-//! What is found after changes is what is found in a realm that begins with their outcome; and what cannot be read denies.
+//! Tests that incremental updates match an index built from scratch, and that unreadable policies deny.
 
 use std::collections::BTreeMap;
 
@@ -61,7 +61,7 @@ fn accounts_stand_in_the_tree() {
         (1, Some("o-aaaaaaaaaa/r-aaaa/"), None),
         (2, Some("o-aaaaaaaaaa/r-aaaa/ou-aaaa-1/"), Some(3)),
         (3, Some("o-aaaaaaaaaa/r-aaaa/ou-aaaa-1/ou-aaaa-2/"), Some(4)),
-        // One whose parent nobody knows, and one that nobody knows, have a level that allows nothing.
+        // An unknown account, and one with an unknown parent, get a level that allows nothing.
         (4, None, Some(3)),
         (5, None, Some(3)),
     ] {
@@ -106,18 +106,18 @@ fn what_this_build_cannot_read_denies() {
     assert!(allowed(&levels(&realm), &good, None));
     assert!(!allowed(&levels(&realm), &[compile_policy(Document::Identity, "own", "{}")], None));
     assert!(!allowed(&levels(&realm), &[good[0].clone(), compile_policy(Document::Identity, "own", "")], None));
-    // A boundary that is not there limits to nothing, and a policy that is not there is no less.
+    // A missing boundary denies everything, and so does a missing attached policy.
     for gone in ["arn:aws:iam::000000000003:policy/gone", "arn:aws:iam::aws:policy/BasculeOfLater", "nothing"] {
         let gone = Attached::of(gone);
         assert!(!allowed(&levels(&realm), &good, Some(&realm.compiled(&gone, Document::Boundary))));
         assert!(!allowed(&levels(&realm), &[good[0].clone(), realm.compiled(&gone, Document::Identity)], None));
     }
-    // Nor a control policy, whichever kind it would have been.
+    // A missing control policy also denies, whatever its kind.
     for attached in ["arn:aws:organizations::aws:policy/service_control_policy/p-OfLater", "nothing"] {
         realm.put_unit(unit(1, "ou-aaaa-1", "r-aaaa", [full(), vec![attached.to_owned()]].concat()));
         assert!(!allowed(&levels(&realm), &good, None), "{attached}");
     }
-    // One of the other kind does not matter.
+    // A control policy of the other kind has no effect.
     realm.put_unit(unit(1, "ou-aaaa-1", "r-aaaa", full()));
     assert!(allowed(&levels(&realm), &good, None));
     realm.put_unit(unit(1, "ou-aaaa-1", "r-aaaa", vec![FULL_RCP.to_owned()]));
@@ -186,7 +186,7 @@ fn user(uid: u64, name: u8, identities: &[u8], keys: &[u8]) -> UserRow {
 }
 
 proptest! {
-    /// As apply makes them: a name, an identity and an access key are one user's at most, and a user keeps its name.
+    /// Follows the state machine's rules: names, identities and access keys are unique, and users are never renamed.
     #[test]
     fn changes_lead_where_a_beginning_does(changes in changes()) {
         let mut realm = Realm::default();

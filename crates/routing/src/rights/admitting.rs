@@ -1,9 +1,9 @@
-//! Why a principal of another account is refused, or let in, at a resource: for the account that owns the resource. Pure.
+//! Explains to a resource's owner why a principal of another account is allowed or denied.
 //!
-//! In: a view, the principal's ARN, what the owner says of it, and an action on the owner's resource.
-//! Out: what became of the owner's own statements, and whether the other account allows the action.
-//! Never: a policy, a tag or a place in the organisation of the other account; of a principal that the resource does not admit, not even
-//! whether it exists.
+//! In: a view, the principal's ARN, attributes supplied by the owner, and an action on the owner's resource.
+//! Out: the outcome of the owner's own statements, and whether the other account allows the action.
+//! Never: revealing the other account's policies, tags or organization path, or whether a principal exists that the
+//! resource does not allow.
 
 use std::sync::{Arc, LazyLock};
 
@@ -24,23 +24,23 @@ pub const SIMULATED_SESSION: &str = "simulation";
 #[derive(Debug)]
 pub struct Outsider {
     account: AccountId,
-    /// What the owner of the resource knows: the ARN, and what it says itself.
+    /// The principal as the resource's owner knows it: the ARN and the supplied attributes.
     known: Caller,
-    /// What its own account knows; none if there is no such principal.
+    /// The real principal, if it exists.
     real: Option<Caller>,
 }
 
-/// What the owner says of a principal, since it is not told.
+/// Principal attributes supplied by the resource's owner, who cannot see the real ones.
 #[derive(Debug, Clone, Default)]
 pub struct Said {
     /// `aws:PrincipalTag/…`, by the tag's key.
     pub tags: Vec<(String, String)>,
-    /// `aws:PrincipalOrgPaths`; empty for nothing.
+    /// `aws:PrincipalOrgPaths`; empty if not supplied.
     pub path: String,
 }
 
 impl Outsider {
-    /// The user or role of this ARN; `None` if it is none of these.
+    /// Returns `None` unless `arn` is a user or role ARN.
     #[must_use]
     pub fn of(view: &View, arn: &str, said: Said, now: Millis) -> Option<Self> {
         let parsed = Arn::parse("PolicySourceArn", arn).ok().filter(|parsed| parsed.service() == "iam")?;
@@ -63,7 +63,7 @@ impl Outsider {
             }
             _ => return None,
         };
-        // All accounts of a cluster are of its organisation, those that are not there as well, as far as the owner is told.
+        // Treat every account as a member of the organization, so that its existence is not revealed.
         let place = realm.organization().map(|all| Place { organization: all.id.clone(), path: said.path });
         let known = Caller {
             who,
@@ -76,14 +76,14 @@ impl Outsider {
         Some(Self { account, known, real })
     }
 
-    /// What the owner of the resource may know of the decision; `tell` makes of it what is kept.
+    /// Explains the parts of the decision that the owner may see. `tell` converts the explanation into the result.
     pub fn why<T>(
         &self,
         view: &View,
         question: &Question<'_>,
         tell: impl FnOnce(&Explanation<'_>, Result<String, Refused>) -> T,
     ) -> T {
-        // The keys are the asker's own: with them it could find out what the other account's conditions are.
+        // Drop the supplied keys, which could be used to probe the other account's conditions.
         let plain = Question { keys: &[], tags: &[], ..*question };
         let (account, is_let) = (self.account, self.real.as_ref().is_some_and(|real| is_let(view, real, &plain)));
         with(view, &self.known, question, |request, layers| {
@@ -106,7 +106,7 @@ impl Outsider {
     }
 }
 
-/// Whether the principal's own account lets it do this, if the resource admits everybody.
+/// Whether the principal's own account allows the request, assuming that the resource does.
 fn is_let(view: &View, real: &Caller, question: &Question<'_>) -> bool {
     static OPEN: LazyLock<Arc<Policy>> = LazyLock::new(|| {
         let text =

@@ -1,12 +1,12 @@
-//! Whether a rule's target may be invoked: who asks for the rule, and what the target's account says to that. Pure.
+//! Decides whether a rule may invoke its target.
 //!
-//! In: a view, a target's lane, the action that its kind of target asks for, and where it matters the event.
-//! Out: leave, or why not, for people.
-//! Never: a right of the account that wrote the rule where another's resource does not grant it.
+//! In: a view, a target's lane, the action that the target kind requires, and optionally the event.
+//! Out: success, or a human-readable reason for the denial.
+//! Never: allowing delivery to another account's resource unless that resource grants it.
 //!
-//! The semantics are ADR 6's: a role's session is asked as any caller; without a role the events service asks for itself, in the
-//! rule's own account wherever nobody denies it, since whoever put the target had the right, and elsewhere by the resource's policy
-//! alone.
+//! With a role, its session is authorized like any other caller. Without one, the events service acts as itself. It may
+//! then invoke targets in the rule's account unless explicitly denied, because the target's creator had that
+//! permission. In other accounts the resource policy must allow it.
 
 use std::sync::Arc;
 
@@ -27,23 +27,23 @@ use crate::view::{self, Lane, View};
 
 /// The action of delivering to a queue.
 pub const SEND_MESSAGE: &str = "sqs:SendMessage";
-/// The action of delivering to an event bus. Requests for it say what the event is.
+/// The action of delivering to an event bus. Its requests carry the event's source and detail type.
 pub const PUT_EVENTS: &str = "events:PutEvents";
 /// The action of delivering to a target that has no AWS service with an action of its own.
 pub const INVOKE_TARGET: &str = "bascule:InvokeTarget";
 
-/// What may be delivered to a target.
+/// Which events may be delivered to a target.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Leave {
     /// Every event.
     Every,
-    /// Some events: a policy looks at them, so that each is asked about.
+    /// A policy depends on the event, so each event must be authorized separately.
     Each,
     /// No event, for this reason.
     Never(Refused),
 }
 
-/// What policies may ask of an event that goes to another bus.
+/// The event fields that policies can test when an event is forwarded to another bus.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 pub struct About {
     /// `events:source`.
@@ -54,27 +54,27 @@ pub struct About {
 }
 
 impl About {
-    /// Of an event as JSON text.
+    /// Extracts the fields from an event's JSON text.
     #[must_use]
     pub fn of(event: &str) -> Option<Self> {
         serde_json::from_str(event).ok()
     }
 }
 
-/// What decisions about a lane read, but for the time: while it holds, they are the same.
+/// The inputs to a lane's authorization, other than the time. A decision stays valid while they are unchanged.
 #[derive(Debug, Clone)]
 pub struct Footing {
-    /// The lane as it was: another one of the same uid is another question.
+    /// The lane at the time of the decision, compared by pointer because an update keeps the uid.
     lane: Arc<Lane>,
     /// The rule's role.
     role: Option<Arn>,
-    /// Epochs of the rule's account, in which its role is, and of the target's.
+    /// The epochs of the rule's account, which owns the role, and of the target's account.
     accounts: [(AccountId, u64); 2],
     organization: u64,
 }
 
 impl Footing {
-    /// Of a lane of this rule.
+    /// Captures the inputs for one of the rule's lanes.
     #[must_use]
     pub fn of(view: &View, rule: &view::Rule, lane: &Arc<Lane>) -> Self {
         let own = rule.account;
@@ -87,7 +87,7 @@ impl Footing {
         }
     }
 
-    /// Whether this view shows the same.
+    /// Whether the inputs are unchanged in this view.
     #[must_use]
     pub fn holds(&self, view: &View, rule: &view::Rule, lane: &Arc<Lane>) -> bool {
         let same = Arc::ptr_eq(&self.lane, lane) && self.role == rule.settings.role;
@@ -96,7 +96,7 @@ impl Footing {
     }
 }
 
-/// What may be delivered to the lane's target now, whose kind asks for `action`.
+/// Returns which events may currently be delivered to the lane's target with `action`.
 #[must_use]
 pub fn leave(view: &View, lane: &Lane, action: &str, now: Millis) -> Leave {
     leave_of(Rule::of(view, lane).and_then(|rule| rule.invokes(view, (action, &lane.target.arn), None, now)))
@@ -110,34 +110,35 @@ fn leave_of(asked: Result<(), No>) -> Leave {
     }
 }
 
-/// Whether this event may be delivered to the lane's target now; without one, whether every event may.
+/// Authorizes delivering one event to the lane's target, or all events if `about` is `None`.
 ///
 /// # Errors
-/// [`Refused`].
+/// Fails if the delivery is denied.
 pub fn deliverable(view: &View, lane: &Lane, action: &str, about: Option<&About>, now: Millis) -> Result<(), Refused> {
     let rule = Rule::of(view, lane).map_err(|no| no.refused)?;
     rule.invokes(view, (action, &lane.target.arn), about, now).map_err(|no| no.refused)
 }
 
-/// Whether dead letters of the lane may be laid into this queue: they are the service's, whatever role the target has.
+/// Authorizes sending the lane's dead letters to `queue`. They are always sent as the service, not with the target's
+/// role.
 ///
 /// # Errors
-/// [`Refused`].
+/// Fails if the service may not send to the queue.
 pub fn buriable(view: &View, lane: &Lane, queue: &Arn, now: Millis) -> Result<(), Refused> {
     let rule = Rule { role: None, ..Rule::of(view, lane).map_err(|no| no.refused)? };
     rule.invokes(view, (SEND_MESSAGE, queue), None, now).map_err(|no| no.refused)
 }
 
-/// Whether the service may take this role to invoke targets of this rule, which is yet to be put or to be given it.
+/// Checks that the events service may assume `role` for a rule, which need not exist yet.
 ///
 /// # Errors
-/// [`Refused`].
+/// Fails if the role cannot be assumed.
 pub fn assumable(view: &View, rule: &Arn, role: &Arn, now: Millis) -> Result<(), Refused> {
     let rule = Rule::new(view, rule, Some(role.to_string()));
     rule.asks(view, now).map(drop).map_err(|no| no.refused)
 }
 
-/// The same as [`leave`] of a target that need not be there: a rule's, invoked in `role` or, without one, by the service itself.
+/// Like [`leave`], for a target that need not exist yet. Without a `role`, the events service acts as itself.
 #[must_use]
 pub fn foresee(view: &View, rule: &Arn, role: Option<&str>, (action, target): (&str, &Arn), now: Millis) -> Leave {
     let rule = Rule::new(view, rule, role.filter(|role| !role.is_empty()).map(str::to_owned));
@@ -158,17 +159,17 @@ fn role_of(view: &View, lane: &Lane) -> Option<String> {
     lane.target.role.as_ref().or_else(of_rule).map(ToString::to_string)
 }
 
-/// A rule as its targets' accounts see it.
+/// The rule on whose behalf a target is invoked.
 struct Rule {
     arn: String,
     /// Account of its bus.
     account: AccountId,
-    /// Where that account stands in the organisation.
+    /// The account's position in the organization.
     place: Option<Place>,
     role: Option<String>,
 }
 
-/// A refusal, and whether another event would be refused as well.
+/// A denial, and whether it applies to every event.
 struct No {
     refused: Refused,
     of_every_event: bool,
@@ -182,7 +183,7 @@ impl No {
 
 impl Rule {
     fn of(view: &View, lane: &Lane) -> Result<Self, No> {
-        let gone = || No::of_every_event("the rule is not there".to_owned());
+        let gone = || No::of_every_event("the rule no longer exists".to_owned());
         let arn = rule_arn(view, lane).ok_or_else(gone)?;
         Ok(Self::new(view, &arn, role_of(view, lane)))
     }
@@ -192,7 +193,7 @@ impl Rule {
         Self { arn: arn.to_string(), account, place: place(&view.realm, account), role }
     }
 
-    /// Which rule a request comes from, in a role or without one: policies can admit one rule, one account or one organisation.
+    /// Returns the `aws:Source…` condition keys, with which policies can allow one rule, account or organization.
     fn source(&self) -> Vec<Entry<'_>> {
         let text = |text| Values::One(Value::Text(text));
         let mut keys = Vec::with_capacity(7);
@@ -205,13 +206,13 @@ impl Rule {
         keys
     }
 
-    /// Who asks for its targets.
+    /// Returns the principal that invokes the rule's targets.
     fn asks(&self, view: &View, now: Millis) -> Result<Caller, No> {
         is_open(&view.realm, self.account)?;
         let Some(role) = &self.role else { return Ok(Caller::events()) };
-        // Of another account's role nothing is told, not even that it is there.
+        // Do not reveal whether another account's role exists.
         if Arn::parse("RoleArn", role).ok().and_then(|arn| arn.account()) != Some(self.account) {
-            return Err(No::of_every_event(format!("the role `{role}` is not of the rule's account")));
+            return Err(No::of_every_event(format!("the role `{role}` is not in the rule's account")));
         }
         Caller::delivering(view, role, &self.source(), now).map_err(|refused| No { refused, of_every_event: true })
     }
@@ -224,10 +225,10 @@ impl Rule {
         now: Millis,
     ) -> Result<(), No> {
         let caller = self.asks(view, now)?;
-        let no_target = || No::of_every_event(format!("`{target}` is no target"));
+        let no_target = || No::of_every_event(format!("`{target}` is not a valid target ARN"));
         let owner = target.scope().ok_or_else(no_target)?.account();
         is_open(&view.realm, owner).map_err(|mut no| {
-            // Of another account nothing is told that its policies do not say.
+            // Do not reveal that another account is closed.
             if owner != self.account {
                 no.refused.told = format!("`{target}`: {NOT_ADMITTED}");
             }
@@ -256,7 +257,7 @@ impl Rule {
     }
 
     fn no(&self, question: &Question<'_>, request: &Request<'_>, layers: &Layers<'_>, denial: &Denial<'_>) -> No {
-        // In its own account nothing is hidden from whoever may look at a rule.
+        // Within the rule's own account, the full reason is shown.
         let Refused { told, why } = refused(denial, question.owner == self.account || admits(request, layers));
         let who = match &self.role {
             Some(role) => format!("the role `{role}`"),
@@ -268,12 +269,12 @@ impl Rule {
     }
 }
 
-/// Whether nobody says anything: no policy of the resource allows, and none of any layer denies.
+/// Whether the only reason for the denial is that no resource policy allows the request.
 const fn is_silence(denial: &Denial<'_>) -> bool {
     matches!(denial, Denial::Implicit { layer: Layer::Resource, level: None })
 }
 
-/// Whether no event changes a denial that was given without one, when what looks at the event could not be evaluated.
+/// Whether a denial made without an event would apply to every event.
 fn is_of_every_event<'a>(denial: &Denial<'_>, statements: impl FnOnce() -> Vec<Considered<'a>>) -> bool {
     match *denial {
         Denial::Explicit(_) | Denial::Unusable { .. } => true,
@@ -296,8 +297,8 @@ fn might_allow(one: &Considered<'_>) -> bool {
         }
 }
 
-/// What the event says. Without one each key stands there twice: what looks at it cannot be evaluated then, so that no event is
-/// allowed that its own values would not.
+/// Returns the event's condition keys. Without an event each key is listed twice, so that conditions on it cannot be
+/// evaluated and never allow too much.
 fn of_event(about: Option<&About>) -> Vec<Entry<'_>> {
     let (source, detail_type, times) =
         about.map_or(("", "", 2), |about| (about.source.as_str(), about.detail_type.as_str(), 1));

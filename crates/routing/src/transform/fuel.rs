@@ -1,15 +1,15 @@
-//! How much one transformation may still read.
+//! Limits how many bytes one transformation may read.
 
 use std::cell::Cell;
 
 use crate::limits::{TRANSFORM_READ_LEAST_BYTES, TRANSFORM_READ_LIMIT_TIMES};
 
-/// Bytes that are left to read; once there were too few, there are none.
+/// The remaining bytes. Once exceeded, the budget stays exhausted.
 #[derive(Debug)]
 pub struct Fuel(Cell<Option<usize>>);
 
 impl Fuel {
-    /// As much as an event of this length may cost.
+    /// Returns the budget for an event of this size.
     pub(super) const fn of(event: &str) -> Self {
         Self::new(event.len().saturating_mul(TRANSFORM_READ_LIMIT_TIMES).saturating_add(TRANSFORM_READ_LEAST_BYTES))
     }
@@ -18,7 +18,7 @@ impl Fuel {
         Self(Cell::new(Some(bytes)))
     }
 
-    /// `None` if there is not as much.
+    /// Deducts `bytes`. Returns `None` if that exceeds the budget.
     pub(super) fn burn(&self, bytes: usize) -> Option<()> {
         self.0.set(self.0.get().and_then(|left| left.checked_sub(bytes)));
         self.0.get().map(drop)

@@ -1,4 +1,4 @@
-//! JSON as text: fields in their order, and whether a text is made of whole values. Nothing is recursed into.
+//! Lists an object's fields and validates JSON text, without recursion.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -28,15 +28,15 @@ impl<'json> Visitor<'json> for Fields {
 #[derive(serde::Deserialize)]
 struct Key<'json>(#[serde(borrow)] Cow<'json, str>);
 
-/// The fields of an object with the texts of their values, in order; `None` for what is no object.
+/// Returns an object's keys and raw values in order, or `None` if the text is not an object.
 pub(super) fn fields(text: &str) -> Option<Vec<(Cow<'_, str>, &str)>> {
     serde_json::Deserializer::from_str(text).deserialize_map(Fields).ok()
 }
 
-/// Whether the text is one JSON value and nothing else, or, line by line, strings.
+/// Checks that the text is one JSON value or a sequence of JSON strings.
 ///
 /// # Errors
-/// The first thing that is wrong.
+/// Fails with a description of the first problem.
 pub(super) fn whole(text: &str) -> Result<(), String> {
     let values = serde_json::Deserializer::from_str(text).into_iter::<&RawValue>();
     let (mut count, mut strings) = (0_usize, true);
@@ -48,6 +48,6 @@ pub(super) fn whole(text: &str) -> Result<(), String> {
         0 => Err("there is no value".to_owned()),
         1 => Ok(()),
         _ if strings => Ok(()),
-        _ => Err("more than one value stands there, and not all are strings".to_owned()),
+        _ => Err("multiple values are allowed only if all of them are strings".to_owned()),
     }
 }

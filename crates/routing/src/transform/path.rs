@@ -1,13 +1,13 @@
-//! Paths into an event, as input paths have them: dots, indexes and wildcards. Pure.
+//! Parses and evaluates input paths, which consist of field names, indexes and wildcards.
 //!
-//! What the service takes: <https://docs.aws.amazon.com/eventbridge/latest/userguide/eb-transform-target-input.html>.
+//! EventBridge's syntax: <https://docs.aws.amazon.com/eventbridge/latest/userguide/eb-transform-target-input.html>.
 
 use serde_json::value::RawValue;
 
 use super::fuel::Fuel;
 use super::json;
 
-/// A path that begins at the event.
+/// A path from the root of an event.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Path(Vec<Step>);
 
@@ -22,15 +22,15 @@ impl Path {
     /// Reads `$`, `$.detail.a-b_c`, `$.resources[0]`, `$.detail.items[*].id`.
     ///
     /// # Errors
-    /// What is wrong with it.
+    /// Fails with a description of the syntax error.
     pub fn parse(text: &str) -> Result<Self, String> {
-        let mut rest = text.strip_prefix('$').ok_or("a path begins with `$`")?;
+        let mut rest = text.strip_prefix('$').ok_or("a path must begin with `$`")?;
         let mut steps = Vec::new();
         while let Some(first) = rest.chars().next() {
             let (step, behind) = match first {
                 '.' => field(&rest[1..])?,
                 '[' => index(&rest[1..])?,
-                other => return Err(format!("`{other}` stands where `.` or `[` is expected")),
+                other => return Err(format!("expected `.` or `[`, found `{other}`")),
             };
             steps.push(step);
             rest = behind;
@@ -38,13 +38,13 @@ impl Path {
         Ok(Self(steps))
     }
 
-    /// The JSON text of what stands there in a JSON text; with a wildcard, an array of all that stands there. `None` if
-    /// nothing does, or if the search would read more than `fuel` allows.
+    /// Returns the JSON text at the path, or an array of all matches if it has a wildcard. Returns `None` if there is
+    /// no value or the read budget runs out.
     #[must_use]
     pub fn find(&self, event: &str, fuel: &Fuel) -> Option<String> {
         let mut found: Vec<&str> = vec![event.trim()];
         for step in &self.0 {
-            // What was found last is read once more, whole.
+            // Each step rereads the previous step's results in full.
             fuel.burn(found.iter().map(|value| value.len()).sum())?;
             found = found.into_iter().flat_map(|value| step.of(value)).collect();
         }
@@ -60,7 +60,7 @@ impl Step {
         let object = || json::fields(value).unwrap_or_default();
         let array = || serde_json::from_str::<Vec<&RawValue>>(value).unwrap_or_default();
         match self {
-            // The last of fields with one name counts, as where a pattern looks.
+            // For duplicate keys the last one wins, as in pattern matching.
             Self::Field(name) => {
                 object().into_iter().rev().find(|(key, _)| key == name).map(|(_, raw)| raw).into_iter().collect()
             }
@@ -79,7 +79,7 @@ fn field(text: &str) -> Result<(Step, &str), String> {
     let (name, rest) = text.split_at(end);
     let plain = |letter: char| letter.is_alphanumeric() || matches!(letter, '-' | '_' | '/');
     match name.chars().find(|letter| !plain(*letter)) {
-        Some(other) => Err(format!("`{other}` may not stand in a field's name")),
+        Some(other) => Err(format!("`{other}` is not allowed in a field name")),
         None if name.is_empty() => Err("a field has no name".to_owned()),
         None => Ok((Step::Field(name.to_owned()), rest)),
     }
@@ -92,7 +92,7 @@ fn index(text: &str) -> Result<(Step, &str), String> {
     }
     let digits = !inner.is_empty() && inner.bytes().all(|byte| byte.is_ascii_digit());
     let at = inner.parse().ok().filter(|_| digits);
-    let at = at.ok_or_else(|| format!("`[{inner}]` is no index; fields are named behind dots"))?;
+    let at = at.ok_or_else(|| format!("`[{inner}]` is not an array index; write field names as `.name`"))?;
     Ok((Step::Index(at), rest))
 }
 

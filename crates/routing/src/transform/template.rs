@@ -1,4 +1,4 @@
-//! Input templates: text with `<variables>`, inside of JSON strings and outside. Pure.
+//! Parses and renders input templates, which have `<variables>` inside or outside JSON strings.
 //!
 //! <https://docs.aws.amazon.com/eventbridge/latest/userguide/eb-transform-target-input.html>,
 //! <https://docs.aws.amazon.com/eventbridge/latest/APIReference/API_InputTransformer.html>.
@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use super::json;
 use crate::limits::TRANSFORMED_LIMIT_BYTES;
 
-/// A template that was read.
+/// A parsed template.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Template(Vec<Part>);
 
@@ -18,38 +18,38 @@ enum Part {
     Variable { name: String, quoted: bool },
 }
 
-/// What is wrong with a template.
+/// Why a template is invalid.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Wrong {
-    /// It names a variable that is not there.
+    /// The template uses an undefined variable.
     Placeholder(String),
     /// An object's key would come from the event.
     Key(String),
-    /// With every variable null it is no JSON.
+    /// The template is not valid JSON when every variable is null.
     Json(String),
 }
 
-/// What came of a template.
+/// Why a template could not be rendered.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Unfit {
-    /// The result is no JSON.
+    /// The result is not valid JSON.
     NotJson(String),
-    /// The result is longer than may be sent.
+    /// The result exceeds the size limit.
     TooLong,
 }
 
 impl Template {
-    /// Reads a template whose variables are those that `known` says.
+    /// Parses a template. `known` tells whether a variable is defined.
     ///
     /// # Errors
-    /// [`Wrong`].
+    /// Fails if a variable is undefined or used as a key, or the template is not valid JSON.
     pub fn parse(text: &str, known: impl Fn(&str) -> bool) -> Result<Self, Wrong> {
         let mut scan = Scan::default();
         let mut rest = text;
         while let Some(first) = rest.chars().next() {
             match variable(rest) {
-                // What follows would be part of the escape, or none.
-                Some(name) if scan.escaped => return Err(Wrong::Json(format!("`\\` stands before <{name}>"))),
+                // The variable's value would become part of the escape sequence.
+                Some(name) if scan.escaped => return Err(Wrong::Json(format!("`\\` is not allowed before <{name}>"))),
                 Some(name) if known(name) => {
                     scan.variable(name);
                     rest = &rest[name.len() + 2..];
@@ -65,7 +65,7 @@ impl Template {
             return Err(Wrong::Key(key));
         }
         let template = Self(scan.parts);
-        // What every event's values would break is told at once, and not by a dead letter.
+        // Reject a template that can never be valid now, instead of producing dead letters later.
         template
             .filled(&|_| Some("null".to_owned()))
             .map_or_else(|_| Ok(()), |text| json::whole(&text))
@@ -73,10 +73,10 @@ impl Template {
         Ok(template)
     }
 
-    /// The template with its values: JSON texts by variable. A variable without a value leaves nothing behind.
+    /// Renders the template. `value` returns each variable's JSON text; a missing value renders as nothing.
     ///
     /// # Errors
-    /// [`Unfit`].
+    /// Fails if the result is not valid JSON or is too large.
     pub fn render(&self, value: &dyn Fn(&str) -> Option<String>) -> Result<String, Unfit> {
         let text = self.filled(value)?;
         json::whole(&text).map_err(Unfit::NotJson)?;
@@ -106,7 +106,7 @@ impl Template {
     }
 }
 
-/// A value inside of a string: a string's letters, unescaped; of anything else its JSON without the quotes.
+/// Formats a value for use inside a string: strings are unescaped, and other values lose their quotes.
 fn in_string(raw: &str) -> String {
     match serde_json::from_str::<String>(raw) {
         Ok(text) => text,
@@ -121,13 +121,13 @@ fn variable(text: &str) -> Option<&str> {
     (!name.is_empty() && name.bytes().all(plain)).then_some(name)
 }
 
-/// What was seen of a template so far.
+/// The template parser's state.
 #[derive(Default)]
 struct Scan {
     parts: Vec<Part>,
     quoted: bool,
     escaped: bool,
-    /// A variable since the last value began: a key, if a colon follows.
+    /// The latest variable in the current value. If a colon follows, it was used as a key.
     last: Option<String>,
     key: Option<String>,
 }

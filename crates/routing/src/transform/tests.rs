@@ -1,4 +1,4 @@
-//! Rows of the service's own pages, and what it says no word about.
+//! Tests EventBridge's documented transformations, and cases that it does not document.
 
 use super::*;
 
@@ -46,9 +46,9 @@ fn templates_give_what_the_page_says() {
             r#"{"instance" : <instance>, "state": [ 9, <state>, true ], "Transformed" : "Yes"}"#,
             r#"{"instance" : "i-0123456789", "state": [ 9, "RUNNING", true ], "Transformed" : "Yes"}"#,
         ),
-        // Numbers keep their letters; objects, arrays and null stand as they are.
+        // Numbers keep their spelling. Objects, arrays and null are inserted unchanged.
         (r#"[<count>,<tags>,<list>,<none>,<resources>]"#, r#"[1.10,{"a":"b"},["x",2],null,["arn:one","arn:two"]]"#),
-        // In a string the quotes of what is no string are left out, and a path without a value leaves nothing.
+        // Inside a string, non-string values lose their quotes and a missing value renders as nothing.
         (r#""<count> <tags> <list> <none>:<missing>.""#, r#""1.10 {a:b} [x,2] null:.""#),
         (
             r#""one <state>"
@@ -81,13 +81,13 @@ fn what_no_event_can_make_right_is_refused_at_once() {
         (r#"{"a": <state>"#, "Invalid InputTemplate for target t : "),
         (r#"{"a": "<state>}"#, "Invalid InputTemplate for target t : "),
         (r#""\<state>""#, "stands before <state>"),
-        (r#"{"a":<state>}{"b":1}"#, "not all are strings"),
-        ("1 2", "not all are strings"),
+        (r#"{"a":<state>}{"b":1}"#, "only if all of them are strings"),
+        ("1 2", "only if all of them are strings"),
     ] {
         let refusal = made(&input(template)).unwrap_err();
         assert!(refusal.contains(told), "{template}: {refusal}");
     }
-    // A colon behind a value is not a key's.
+    // A colon inside a value does not make the variable a key.
     for good in [r#"{"a": "<state>: b", "c": <state>, "d": 1}"#, r#"{"a":[<state>],"b":1}"#] {
         assert!(made(&input(good)).is_ok(), "{good}");
     }

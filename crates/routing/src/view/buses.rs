@@ -28,7 +28,7 @@ use crate::wanted::Wanted;
 pub struct Bus {
     /// Its uid.
     pub uid: Uid,
-    /// The account that owns it.
+    /// The owning account.
     pub account: AccountId,
     /// Its name.
     pub name: BusName,
@@ -158,7 +158,7 @@ impl Rule {
     }
 }
 
-/// A target, whose uid names its lane.
+/// A target. Its uid identifies its delivery lane.
 #[derive(Debug, Clone)]
 pub struct Lane {
     /// Its uid.
@@ -167,7 +167,7 @@ pub struct Lane {
     pub rule: Uid,
     /// Its rule's bus's.
     pub bus: Uid,
-    /// Control index at which it was minted.
+    /// Control index at which the target was created.
     pub minted: ControlIndex,
     /// The target.
     pub target: Target,
@@ -175,7 +175,7 @@ pub struct Lane {
     pub transform: Transform,
 }
 
-/// A pattern that this build does not understand matches nothing, and says so once.
+/// Compiles a pattern. An invalid pattern is logged once and matches nothing.
 fn compile(uid: Uid, pattern: &str) -> Option<Arc<Pattern>> {
     match Pattern::parse(pattern) {
         Ok(pattern) => Some(Arc::new(pattern)),
@@ -186,12 +186,12 @@ fn compile(uid: Uid, pattern: &str) -> Option<Arc<Pattern>> {
     }
 }
 
-/// A schedule that this build does not understand is never due, and says so once.
+/// Parses a schedule. An invalid schedule is logged once and never fires.
 fn calendar(uid: Uid, schedule: &str) -> Option<Arc<Schedule>> {
     match Schedule::parse(schedule) {
         Ok(schedule) => Some(Arc::new(schedule)),
         Err(why) => {
-            tracing::error!(rule = %uid, %why, "the schedule of a rule cannot be read, so it is never due");
+            tracing::error!(rule = %uid, %why, "cannot parse a rule's schedule, so it will never fire");
             None
         }
     }
@@ -201,10 +201,10 @@ fn pairs(pairs: &[wire::Pair]) -> Vec<(String, String)> {
     pairs.iter().map(|pair| (pair.name.clone(), pair.value.clone())).collect()
 }
 
-/// A target as its message holds it.
+/// Converts a stored target to the model type.
 ///
 /// # Errors
-/// [`Fault`] for what no target can be.
+/// Fails if a field is invalid.
 pub fn target_of(message: &wire::Target) -> Result<Target, Fault> {
     let input = match (&message.input, &message.input_path, &message.template) {
         (Some(input), _, _) => Input::Constant(input.clone()),

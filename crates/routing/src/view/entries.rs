@@ -18,7 +18,7 @@ use crate::stored_fields::resource_policy;
 pub struct Queue {
     /// Its uid.
     pub uid: Uid,
-    /// The account that owns it.
+    /// The owning account.
     pub account: AccountId,
     /// What its owner configured.
     pub settings: queue::Queue,
@@ -71,7 +71,7 @@ impl Queue {
 pub struct Connection {
     /// Its uid.
     pub uid: Uid,
-    /// The account that owns it.
+    /// The owning account.
     pub account: AccountId,
     /// Its name.
     pub name: ConnectionName,
@@ -113,7 +113,7 @@ impl Connection {
 pub struct Tombstone {
     /// Its uid.
     pub uid: Uid,
-    /// The account that owns it.
+    /// The owning account.
     pub account: AccountId,
     /// The groups that have not confirmed the deletion.
     pub waiting: Vec<GroupId>,

@@ -1,4 +1,4 @@
-//! What a view is asked for, by name, number or ARN.
+//! Looks up resources in a view by name, uid or ARN.
 
 use std::sync::Arc;
 
@@ -34,7 +34,7 @@ impl View {
         self.buses.values()
     }
 
-    /// Every rule that is on and has a schedule, with its bus.
+    /// Returns all enabled rules that have a schedule, with their buses.
     pub fn scheduled(&self) -> impl Iterator<Item = (&Arc<Bus>, &Arc<Rule>)> {
         let placed = self.scheduled.iter().filter_map(|(uid, ())| self.rules.get(uid));
         let rules = placed.filter_map(|(bus, name)| {
@@ -57,7 +57,7 @@ impl View {
         self.lanes.get(&uid)
     }
 
-    /// The targets of all rules whose uids are this one or higher, by uid.
+    /// Returns all targets from this uid upwards, in uid order.
     pub fn lanes_from(&self, uid: Uid) -> impl Iterator<Item = &Arc<Lane>> {
         self.lanes.range(uid..).map(|(_, lane)| lane)
     }
@@ -117,28 +117,28 @@ impl View {
         self.queues.values()
     }
 
-    /// The queue that an ARN of this cluster's region leads to.
+    /// Looks up a queue by ARN in this cluster's region.
     #[must_use]
     pub fn queue_of(&self, arn: &Arn) -> Option<&Arc<Queue>> {
         let name = arn.queue_name().ok()??;
         self.queue(self.account_here(arn)?, name.as_str())
     }
 
-    /// The event bus that an ARN of this cluster's region leads to.
+    /// Looks up an event bus by ARN in this cluster's region.
     #[must_use]
     pub fn bus_of(&self, arn: &Arn) -> Option<&Arc<Bus>> {
         let name = arn.bus_name().ok()??;
         self.bus(self.account_here(arn)?, name.as_str())
     }
 
-    /// The API destination that an ARN of this cluster's region leads to.
+    /// Looks up an API destination by ARN in this cluster's region.
     #[must_use]
     pub fn destination_of(&self, arn: &Arn) -> Option<&Arc<Resource>> {
         let name = arn.destination_name().ok()??;
         self.resource(destination::KIND, self.account_here(arn)?, name.as_str())
     }
 
-    /// The account of an ARN, if it is one of this cluster's partition and region.
+    /// Returns the ARN's account if the ARN is in this cluster's partition and region.
     #[must_use]
     pub fn account_here(&self, arn: &Arn) -> Option<AccountId> {
         let scope = &self.cluster.as_ref()?.scope;
@@ -152,7 +152,7 @@ impl View {
         self.data_keys.get(&key).map(AsRef::as_ref)
     }
 
-    /// What was deleted and is not confirmed by every group.
+    /// Returns the deletions that some shard group has not confirmed yet.
     pub fn unconfirmed(&self) -> impl Iterator<Item = &Arc<Tombstone>> {
         self.deleted.values().filter(|tombstone| !tombstone.waiting.is_empty())
     }

@@ -1,4 +1,4 @@
-//! Resources of the kinds that have one description, as a view has them.
+//! The view's generic resources, such as API destinations.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,26 +14,26 @@ use bascule_statemachine::codec::control::rows::ResourceRow;
 use crate::persistent::Map;
 use crate::stored_fields::{resource_policy, tags};
 
-/// A resource. What its owner says of it is read by whoever knows its kind.
+/// A generic resource. Its settings are opaque here and decoded by the code for its kind.
 #[derive(Debug, Clone)]
 pub struct Resource {
     /// Its uid.
     pub uid: Uid,
-    /// Whose it is.
+    /// The owning account.
     pub account: AccountId,
     /// Its kind, as in its ARN: `api-destination`.
     pub kind: String,
     /// Its name.
     pub name: String,
-    /// What its owner says of it: the public API's request to create it, encoded.
+    /// The settings, stored as the encoded API create request.
     pub spec: Bytes,
-    /// The resources that it cannot do without, by kind: name and uid.
+    /// The name and uid of each resource that it depends on, by kind.
     pub references: BTreeMap<String, (String, Uid)>,
     /// Its tags.
     pub tags: BTreeMap<String, String>,
-    /// Its own policy as it was given; empty for none.
+    /// The resource policy's text; empty if there is none.
     pub document: String,
-    /// The same, read.
+    /// The compiled resource policy.
     pub policy: Option<Arc<Policy>>,
     /// When it was created.
     pub created: Millis,
@@ -76,7 +76,7 @@ impl Resource {
     }
 }
 
-/// All of them.
+/// All generic resources, indexed by uid and name.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Resources {
     rows: Map<Uid, Arc<Resource>>,
@@ -104,14 +104,14 @@ impl Resources {
         self.rows.get(self.names.get(&(account, kind.to_owned(), name.to_owned()))?)
     }
 
-    /// Those of a kind and account, by name.
+    /// Returns an account's resources of one kind, ordered by name.
     pub(super) fn list(&self, kind: &str, account: AccountId) -> impl Iterator<Item = &Arc<Resource>> {
         let (from, kind) = ((account, kind.to_owned(), String::new()), kind.to_owned());
         let uids = self.names.range(from..).take_while(move |((of, other, _), _)| *of == account && *other == kind);
         uids.filter_map(|(_, uid)| self.rows.get(uid))
     }
 
-    /// Those of every kind in an account that refer to something.
+    /// Returns an account's resources that refer to `uid`.
     pub(super) fn users(&self, account: AccountId, uid: Uid) -> impl Iterator<Item = &Arc<Resource>> {
         let uids = self.names.range((account, String::new(), String::new())..);
         let uids = uids.take_while(move |((of, _, _), _)| *of == account);

@@ -1,5 +1,5 @@
-//! Questions on their way to the node that leads a group, and what it answers. Numbers are for good.
-//! An answer repeats nothing that its question says, so that the two cannot contradict each other.
+//! Wire format of queries to a group's leader and their responses. Field numbers must never change. A response does not
+//! repeat its query's fields, so the two cannot disagree.
 
 use bytes::Bytes;
 use prost::{Message, Oneof};
@@ -8,30 +8,30 @@ use crate::codec::Blank;
 use crate::codec::propose::ProposeError;
 use crate::codec::shard::{CountRow, DeadLetterRow, EventRow, RefRow, Why};
 
-/// A question.
+/// A query.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct Question {
-    /// Which one; a missing one is of a later build and not answered.
+    /// The query type. Missing if a newer build sent an unknown type, which is rejected.
     #[prost(oneof = "Asked", tags = "1, 2, 3, 4, 5, 6, 7")]
     pub asked: Option<Asked>,
 }
 
-/// The questions, by number.
+/// The query types.
 #[derive(Clone, PartialEq, Eq, Oneof)]
 pub enum Asked {
-    /// Which groups have something visible in a queue.
+    /// Lists the groups with visible messages in a queue.
     #[prost(message, tag = "1")]
     Hinted(Hinted),
-    /// The same once one has, or after a while.
+    /// Like `Hinted`, but waits for a visible message or a timeout.
     #[prost(message, tag = "2")]
     Visible(Visible),
-    /// What a queue holds in a group.
+    /// Counts a queue's messages in a group.
     #[prost(message, tag = "3")]
     Depth(DepthOf),
     /// Dead letters of a bus in a group.
     #[prost(message, tag = "4")]
     Letters(LettersOf),
-    /// How a target stands in a group.
+    /// Gets a target's delivery status in a group.
     #[prost(message, tag = "5")]
     Standing(StandingOf),
     /// An event by its id in a group.
@@ -42,7 +42,7 @@ pub enum Asked {
     Purge(Purge),
 }
 
-/// Which of the groups that the asked node leads have something visible.
+/// Asks which groups led by the receiver have visible messages.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct Hinted {
     /// The queue's uid.
@@ -50,21 +50,21 @@ pub struct Hinted {
     pub queue: u64,
 }
 
-/// Waits until something is visible in a group that the asked node leads.
+/// Waits for a visible message in any group led by the receiver.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct Visible {
     /// The queue's uid.
     #[prost(uint64, tag = "1")]
     pub queue: u64,
-    /// At most so long.
+    /// Maximum time to wait.
     #[prost(uint64, tag = "2")]
     pub limit_ms: u64,
 }
 
-/// What a queue holds.
+/// Asks for a queue's message counts.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct DepthOf {
-    /// In which group.
+    /// The shard group.
     #[prost(uint32, tag = "1")]
     pub group: u32,
     /// The queue's uid.
@@ -72,30 +72,30 @@ pub struct DepthOf {
     pub queue: u64,
 }
 
-/// Dead letters of a bus's own table.
+/// Asks for rows of a bus's dead-letter table.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct LettersOf {
-    /// In which group.
+    /// The shard group.
     #[prost(uint32, tag = "1")]
     pub group: u32,
     /// The bus's uid.
     #[prost(uint64, tag = "2")]
     pub bus: u64,
-    /// Behind this sequence and
+    /// The sequence number of the position to continue after.
     #[prost(uint64, tag = "3")]
     pub after_sequence: u64,
-    /// this target.
+    /// The target uid of the position to continue after.
     #[prost(uint64, tag = "4")]
     pub after_target: u64,
-    /// At most so many, and one at least.
+    /// Maximum rows to return. Must be at least one.
     #[prost(uint32, tag = "5")]
     pub limit_rows: u32,
 }
 
-/// How a target stands.
+/// Asks for a target's delivery status.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct StandingOf {
-    /// In which group.
+    /// The shard group.
     #[prost(uint32, tag = "1")]
     pub group: u32,
     /// The target's uid.
@@ -104,15 +104,15 @@ pub struct StandingOf {
     /// Its rule's uid.
     #[prost(uint64, tag = "3")]
     pub rule: u64,
-    /// Control index at which the target was minted.
+    /// The control index at which the target was created.
     #[prost(uint64, tag = "4")]
     pub minted: u64,
 }
 
-/// An event of a bus.
+/// Asks for an event by id.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct EventOf {
-    /// In which group.
+    /// The shard group.
     #[prost(uint32, tag = "1")]
     pub group: u32,
     /// The bus's uid.
@@ -126,86 +126,86 @@ pub struct EventOf {
 /// A step of a purge.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct Purge {
-    /// In which group.
+    /// The shard group.
     #[prost(uint32, tag = "1")]
     pub group: u32,
     /// The queue's uid.
     #[prost(uint64, tag = "2")]
     pub queue: u64,
-    /// How far it has come; absent at its beginning.
+    /// The progress so far. Absent in the first step.
     #[prost(message, optional, tag = "3")]
     pub mark: Option<PurgeMark>,
 }
 
-/// How far a purge has come.
+/// The progress of a purge.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct PurgeMark {
-    /// The first sequence that stays.
+    /// The first sequence number that is not purged.
     #[prost(uint64, tag = "1")]
     pub end: u64,
-    /// Messages due before are looked at.
+    /// Messages due before this time have already been examined.
     #[prost(uint64, tag = "2")]
     pub due_ms: u64,
 }
 
-/// An answer.
+/// A response to a query.
 #[derive(Clone, PartialEq, Message)]
 pub struct Answer {
-    /// Which one; a missing one is of a later build and no answer.
+    /// The response type. Missing if a newer build sent an unknown type, which counts as a failure.
     #[prost(oneof = "Answered", tags = "1, 2, 3, 4, 5, 6, 7")]
     pub answered: Option<Answered>,
 }
 
-/// The answers, by number.
+/// The response types.
 #[derive(Clone, PartialEq, Oneof)]
 pub enum Answered {
-    /// There is none, and why.
+    /// The query failed.
     #[prost(message, tag = "1")]
     Failed(Failure),
-    /// To `Hinted` and `Visible`.
+    /// The response to `Hinted` and `Visible`.
     #[prost(message, tag = "2")]
     Groups(Groups),
-    /// To `DepthOf`.
+    /// The response to `DepthOf`.
     #[prost(message, tag = "3")]
     Depth(Depth),
-    /// To `LettersOf`.
+    /// The response to `LettersOf`.
     #[prost(message, tag = "4")]
     Letters(Letters),
-    /// To `StandingOf`.
+    /// The response to `StandingOf`.
     #[prost(message, tag = "5")]
     Standing(Standing),
-    /// To `EventOf`.
+    /// The response to `EventOf`.
     #[prost(message, tag = "6")]
     Event(Found),
-    /// To `Purge`.
+    /// The response to `Purge`.
     #[prost(message, tag = "7")]
     Purged(Purged),
 }
 
-/// Why a question has no answer.
+/// Why a query failed.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct Failure {
-    /// Which one; a missing one is of a later build, and leaves open whether something was written.
+    /// The reason. Missing if a newer build sent an unknown one; the query may then have written data.
     #[prost(oneof = "Reason", tags = "1, 2, 3, 4, 5")]
     pub reason: Option<Reason>,
 }
 
-/// The reasons, by number.
+/// The failure reasons.
 #[derive(Clone, PartialEq, Eq, Oneof)]
 pub enum Reason {
-    /// It became a command, and that has no answer.
+    /// The query proposed a command, which failed.
     #[prost(message, tag = "1")]
     Propose(ProposeError),
-    /// The asked node does not lead the group.
+    /// The receiver does not lead the group.
     #[prost(message, tag = "2")]
     NoLeader(Blank),
     /// The queue was deleted.
     #[prost(message, tag = "3")]
     NoQueue(Blank),
-    /// The control index that the asked node's view has not reached.
+    /// The receiver's view has not reached this control index.
     #[prost(uint64, tag = "4")]
     Behind(u64),
-    /// The rows could not be read or contradict themselves, in at most 256 characters.
+    /// The rows are unreadable or inconsistent. The text has at most 256 characters.
     #[prost(string, tag = "5")]
     Rows(String),
 }
@@ -213,12 +213,12 @@ pub enum Reason {
 /// Shard groups.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct Groups {
-    /// Those with the oldest message first.
+    /// Group ids, starting with the group that has the oldest message.
     #[prost(uint32, repeated, tag = "1")]
     pub groups: Vec<u32>,
 }
 
-/// What a queue holds in one group.
+/// A queue's message counts in one group.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct Depth {
     /// Messages that can be received now.
@@ -227,24 +227,24 @@ pub struct Depth {
     /// Messages that are received and neither deleted nor visible again.
     #[prost(uint64, tag = "2")]
     pub in_flight: u64,
-    /// When the oldest of them was laid there, group time.
+    /// When the oldest message was enqueued, in group time.
     #[prost(uint64, tag = "3")]
     pub oldest_ms: u64,
     /// Whether there are more than were counted.
     #[prost(bool, tag = "4")]
     pub more: bool,
-    /// How much it holds in all, if that is kept. Since feature level 1.
+    /// The queue's total size, if tracked. Since feature level 1.
     #[prost(message, optional, tag = "20")]
     pub size: Option<QueueSize>,
 }
 
-/// How much a queue holds in one group.
+/// A queue's size in one group.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct QueueSize {
     /// Messages.
     #[prost(uint64, tag = "1")]
     pub messages: u64,
-    /// Bytes of their sealed bodies.
+    /// Total bytes of the encrypted bodies.
     #[prost(uint64, tag = "2")]
     pub bytes: u64,
 }
@@ -252,15 +252,15 @@ pub struct QueueSize {
 /// Dead letters of one group.
 #[derive(Clone, PartialEq, Message)]
 pub struct Letters {
-    /// In order.
+    /// The dead letters, in order.
     #[prost(message, repeated, tag = "1")]
     pub letters: Vec<Letter>,
-    /// Whether there are more than an answer has room for.
+    /// Whether more exist than fit into the response.
     #[prost(bool, tag = "2")]
     pub more: bool,
 }
 
-/// A dead letter in its place.
+/// A dead letter with its position.
 #[derive(Clone, PartialEq, Message)]
 pub struct Letter {
     /// The event's sequence.
@@ -271,13 +271,13 @@ pub struct Letter {
     pub row: Option<DeadLetterRow>,
 }
 
-/// What is owed to a target in one group, and how the rest ended.
+/// A target's pending and finished deliveries in one group.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct Standing {
-    /// Ended deliveries.
+    /// Counts of finished deliveries.
     #[prost(message, optional, tag = "1")]
     pub counts: Option<CountRow>,
-    /// Deliveries that have not ended.
+    /// Number of pending deliveries.
     #[prost(uint64, tag = "2")]
     pub pending: u64,
     /// When the oldest pending event was accepted, group time.
@@ -311,15 +311,15 @@ pub struct LastAttempts {
     pub error_message: String,
 }
 
-/// An event, if the group holds one that somebody is owed.
+/// The result of looking up an event.
 #[derive(Clone, PartialEq, Message)]
 pub struct Found {
-    /// It, if there is one.
+    /// The event, if it is stored and has pending deliveries.
     #[prost(message, optional, tag = "1")]
     pub tracked: Option<Tracked>,
 }
 
-/// An event that somebody is owed.
+/// An event with pending deliveries.
 #[derive(Clone, PartialEq, Message)]
 pub struct Tracked {
     /// Its row.
@@ -336,32 +336,32 @@ pub struct Delivery {
     /// The target's uid.
     #[prost(uint64, tag = "1")]
     pub target: u64,
-    /// How it stands.
+    /// The delivery's status.
     #[prost(oneof = "Stands", tags = "2, 3, 4")]
     pub stands: Option<Stands>,
 }
 
-/// How a delivery stands, by number.
+/// The status of a delivery.
 #[derive(Clone, PartialEq, Oneof)]
 pub enum Stands {
-    /// It has ended.
+    /// Finished.
     #[prost(message, tag = "2")]
     Ended(Blank),
-    /// It is owed, and was never parked.
+    /// Pending, and never parked.
     #[prost(message, tag = "3")]
     Waits(Blank),
-    /// It is owed, and this is written down of it.
+    /// Pending, with its stored retry state.
     #[prost(message, tag = "4")]
     Parked(RefRow),
 }
 
-/// What a step of a purge did.
+/// The result of one purge step.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct Purged {
     /// Messages deleted.
     #[prost(uint64, tag = "1")]
     pub count: u64,
-    /// Where to go on, if there may be more.
+    /// Where to continue, if more messages may remain.
     #[prost(message, optional, tag = "2")]
     pub mark: Option<PurgeMark>,
 }

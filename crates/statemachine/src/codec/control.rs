@@ -1,8 +1,8 @@
-//! Messages of the control machine: its commands and its reply. Field numbers are for good.
+//! Wire format of the control state machine's commands and replies. Field numbers must never change.
 //!
-//! In: nothing but prost.
-//! Out: messages here, rows in `rows`.
-//! Never: a map, a float, or a number that was once something else.
+//! In: only prost.
+//! Out: command and reply messages; row messages are in `rows`.
+//! Never: maps, floats, or reused field numbers.
 
 mod certificates;
 mod command;
@@ -40,67 +40,67 @@ pub use resources::{PutResource, ResourceKey};
 /// A wrapped data key.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct DataKey {
-    /// Sixteen bytes, drawn once and never used again.
+    /// Sixteen bytes, generated once and never reused.
     #[prost(bytes = "bytes", tag = "1")]
     pub key_id: Bytes,
-    /// What the key provider made of it.
+    /// The key as encrypted by the key provider.
     #[prost(bytes = "bytes", tag = "2")]
     pub wrapped: Bytes,
 }
 
-/// The quotas; all of `model::limits::Quotas`.
+/// The stored form of `model::limits::Quotas`.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct Quotas {
-    /// Buses of an account.
+    /// Maximum buses per account.
     #[prost(uint32, tag = "1")]
     pub account_buses: u32,
-    /// Rules of a bus.
+    /// Maximum rules per bus.
     #[prost(uint32, tag = "2")]
     pub bus_rules: u32,
-    /// Targets of a rule.
+    /// Maximum targets per rule.
     #[prost(uint32, tag = "3")]
     pub rule_targets: u32,
-    /// Connections of an account.
+    /// Maximum connections per account.
     #[prost(uint32, tag = "4")]
     pub account_connections: u32,
-    /// API destinations of an account.
+    /// Maximum API destinations per account.
     #[prost(uint32, tag = "5")]
     pub account_destinations: u32,
-    /// Queues of an account.
+    /// Maximum queues per account.
     #[prost(uint32, tag = "6")]
     pub account_queues: u32,
-    /// Characters of a pattern.
+    /// Maximum characters per pattern.
     #[prost(uint32, tag = "7")]
     pub pattern_chars: u32,
 }
 
-/// Other quotas; those that are absent stay.
+/// Changes quotas. Absent fields are left unchanged.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct UpdateQuotas {
-    /// Buses of an account.
+    /// Maximum buses per account.
     #[prost(uint32, optional, tag = "1")]
     pub account_buses: Option<u32>,
-    /// Rules of a bus.
+    /// Maximum rules per bus.
     #[prost(uint32, optional, tag = "2")]
     pub bus_rules: Option<u32>,
-    /// Targets of a rule.
+    /// Maximum targets per rule.
     #[prost(uint32, optional, tag = "3")]
     pub rule_targets: Option<u32>,
-    /// Connections of an account.
+    /// Maximum connections per account.
     #[prost(uint32, optional, tag = "4")]
     pub account_connections: Option<u32>,
-    /// API destinations of an account.
+    /// Maximum API destinations per account.
     #[prost(uint32, optional, tag = "5")]
     pub account_destinations: Option<u32>,
-    /// Queues of an account.
+    /// Maximum queues per account.
     #[prost(uint32, optional, tag = "6")]
     pub account_queues: Option<u32>,
-    /// Characters of a pattern.
+    /// Maximum characters per pattern.
     #[prost(uint32, optional, tag = "7")]
     pub pattern_chars: Option<u32>,
 }
 
-/// The cluster begins, with its default account's default bus.
+/// Initializes the cluster and creates the default account's default bus.
 #[derive(Clone, PartialEq, Message)]
 pub struct Init {
     /// Sixteen bytes.
@@ -118,35 +118,35 @@ pub struct Init {
     /// The shard groups, ascending; each confirms every tombstone.
     #[prost(uint32, repeated, tag = "5")]
     pub groups: Vec<u32>,
-    /// Absent: EventBridge's.
+    /// If absent, EventBridge's quotas apply.
     #[prost(message, optional, tag = "6")]
     pub quotas: Option<Quotas>,
-    /// Of the default bus.
+    /// The default bus's data key.
     #[prost(message, optional, tag = "7")]
     pub data_key: Option<DataKey>,
-    /// The organisation. Absent in what was proposed before there was one; then `Organize` makes it.
+    /// The organization. Absent in entries from builds without organizations; `Organize` then creates it.
     #[prost(message, optional, tag = "8")]
     pub organization: Option<Organize>,
-    /// The first node, which has every group. Absent in what was proposed before nodes were written down; then `AdmitFirst` makes
-    /// it.
+    /// The first node, which hosts all groups. Absent in entries from builds that did not record nodes; `AdmitFirst`
+    /// then creates it.
     #[prost(message, optional, boxed, tag = "9")]
     pub first: Option<Box<AdmitFirst>>,
-    /// The feature level that the cluster begins with. Zero in what builds without levels proposed.
+    /// The initial feature level. Zero in entries from builds without feature levels.
     #[prost(uint32, tag = "10")]
     pub level: u32,
 }
 
-/// From here on the cluster works at this feature level. Every build that is at a member supports it.
+/// Raises the cluster's feature level. Every member's build must support the new level.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct RaiseLevel {
-    /// The level; never below the one before.
+    /// The new level. Never lower than the current one.
     #[prost(uint32, tag = "1")]
     pub level: u32,
-    /// The build that proposed it, for the message of an older one that can no longer start.
+    /// The proposing build. Older builds name it in their error when they can no longer start.
     #[prost(string, tag = "2")]
     pub build: String,
-    /// Control index of the last change of nodes when the members were asked which levels they support. The command is refused if
-    /// another node has come since.
+    /// The control index of the last node change when the members' levels were checked. The command is rejected if a
+    /// node has joined since.
     #[prost(uint64, tag = "3")]
     pub placement_at: u64,
 }
@@ -182,7 +182,7 @@ pub struct Bus {
     pub tags: Vec<Pair>,
 }
 
-/// New settings of a bus; what is absent stays.
+/// Updates a bus. Absent fields are left unchanged.
 #[derive(Clone, PartialEq, Message)]
 pub struct UpdateBus {
     /// The name.
@@ -197,26 +197,26 @@ pub struct UpdateBus {
     /// ARN of its dead-letter queue, or empty for none.
     #[prost(string, optional, tag = "4")]
     pub dead_letter: Option<String>,
-    /// A new data key; the ones before stay for what they sealed.
+    /// A new data key. Earlier keys are kept to decrypt existing data.
     #[prost(message, optional, tag = "5")]
     pub data_key: Option<DataKey>,
 }
 
-/// Whether a rule is on, as `model::rule::RuleState`.
+/// The stored form of `model::rule::RuleState`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Enumeration)]
 #[repr(i32)]
 pub enum RuleState {
     /// Never written.
     Unspecified = 0,
-    /// On.
+    /// Enabled.
     Enabled = 1,
-    /// Off.
+    /// Disabled.
     Disabled = 2,
-    /// On, for read-only management events too.
+    /// Enabled, including for read-only management events.
     EnabledWithAllManagementEvents = 3,
 }
 
-/// A rule as a whole.
+/// A complete rule definition.
 #[derive(Clone, PartialEq, Message)]
 pub struct Rule {
     /// Name of its bus.
@@ -225,13 +225,13 @@ pub struct Rule {
     /// Its name.
     #[prost(string, tag = "2")]
     pub name: String,
-    /// Event pattern, JSON, already compiled once; or empty.
+    /// The validated event pattern as JSON, or empty.
     #[prost(string, tag = "3")]
     pub pattern: String,
-    /// Schedule, already parsed once; or empty.
+    /// The validated schedule expression, or empty.
     #[prost(string, tag = "4")]
     pub schedule: String,
-    /// Whether it is on.
+    /// Whether the rule is enabled.
     #[prost(enumeration = "RuleState", tag = "5")]
     pub state: i32,
     /// Free text.
@@ -240,28 +240,28 @@ pub struct Rule {
     /// ARN of its role, or empty.
     #[prost(string, tag = "7")]
     pub role: String,
-    /// Tags of a new rule, ascending by key; one that is there keeps its own.
+    /// Tags for a new rule, sorted by key. An existing rule keeps its tags.
     #[prost(message, repeated, tag = "8")]
     pub tags: Vec<Pair>,
-    /// Number of the account that creates a new rule, if it is another than the bus's; one that is there keeps its own. Since feature
+    /// The account creating the rule, if it does not own the bus. An existing rule keeps its creator. Since feature
     /// level 1.
     #[prost(uint64, optional, tag = "9")]
     pub creator: Option<u64>,
 }
 
-/// Tags of a bus, or of a rule on it.
+/// Changes the tags of a bus or rule.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct Tag {
     /// The bus's name.
     #[prost(string, tag = "1")]
     pub bus: String,
-    /// The rule's, or empty for the bus itself.
+    /// The rule's name, or empty to tag the bus.
     #[prost(string, tag = "2")]
     pub rule: String,
     /// Tags that are set, ascending by key.
     #[prost(message, repeated, tag = "3")]
     pub set: Vec<Pair>,
-    /// Keys of tags that go.
+    /// Keys of the tags to remove.
     #[prost(string, repeated, tag = "4")]
     pub remove: Vec<String>,
 }
@@ -288,7 +288,7 @@ pub struct Pair {
     pub value: String,
 }
 
-/// A target as its owner describes it.
+/// A target definition.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct Target {
     /// Its id.
@@ -315,13 +315,13 @@ pub struct Target {
     /// Retries, 0 to 185.
     #[prost(uint32, tag = "8")]
     pub retry_attempts: u32,
-    /// Seconds, 60 to 86,400.
+    /// Maximum event age in seconds, 60 to 86,400.
     #[prost(uint32, tag = "9")]
     pub retry_age_s: u32,
     /// ARN of its dead-letter queue, or empty.
     #[prost(string, tag = "10")]
     pub dead_letter: String,
-    /// For the `*`s of an endpoint.
+    /// Values for the `*` wildcards in the endpoint's path.
     #[prost(string, repeated, tag = "11")]
     pub path_values: Vec<String>,
     /// Added headers.
@@ -338,18 +338,18 @@ pub struct PutTargets {
     /// The rule.
     #[prost(message, optional, tag = "1")]
     pub rule: Option<RuleName>,
-    /// The targets, ids distinct, 1 to 10.
+    /// 1 to 10 targets with distinct ids.
     #[prost(message, repeated, tag = "2")]
     pub targets: Vec<Target>,
 }
 
-/// Takes targets from a rule.
+/// Removes targets from a rule.
 #[derive(Clone, PartialEq, Message)]
 pub struct RemoveTargets {
     /// The rule.
     #[prost(message, optional, tag = "1")]
     pub rule: Option<RuleName>,
-    /// The ids, distinct, 1 to 10.
+    /// 1 to 10 distinct target ids.
     #[prost(string, repeated, tag = "2")]
     pub ids: Vec<String>,
 }
@@ -370,17 +370,17 @@ pub enum AuthKind {
     Signing = 4,
 }
 
-/// What a connection authenticates with.
+/// A connection's credentials.
 #[derive(Clone, PartialEq, Eq, Message)]
 #[prost(skip_debug)]
 pub struct Auth {
-    /// How.
+    /// The authentication method.
     #[prost(enumeration = "AuthKind", tag = "1")]
     pub kind: i32,
-    /// What may be shown to who describes the connection: [`credentials::Credentials`] without secrets, encoded.
+    /// Encoded [`credentials::Credentials`] without secrets, returned when the connection is described.
     #[prost(bytes = "bytes", tag = "2")]
     pub shown: Bytes,
-    /// The same with them, encoded: nothing here looks inside, and it is never shown.
+    /// Encoded credentials including secrets. Opaque to the state machine, and never shown.
     #[prost(bytes = "bytes", tag = "3")]
     pub secret: Bytes,
 }
@@ -400,12 +400,12 @@ pub struct Connection {
     /// Free text.
     #[prost(string, tag = "2")]
     pub description: String,
-    /// What it authenticates with.
+    /// The credentials.
     #[prost(message, optional, tag = "3")]
     pub auth: Option<Auth>,
 }
 
-/// New settings of a connection; what is absent stays.
+/// Updates a connection. Absent fields are left unchanged.
 #[derive(Clone, PartialEq, Message)]
 pub struct UpdateConnection {
     /// Its name.
@@ -414,7 +414,7 @@ pub struct UpdateConnection {
     /// Free text.
     #[prost(string, optional, tag = "2")]
     pub description: Option<String>,
-    /// What it authenticates with; authorises it again.
+    /// New credentials. Setting them reauthorizes the connection.
     #[prost(message, optional, tag = "3")]
     pub auth: Option<Auth>,
 }
@@ -422,21 +422,21 @@ pub struct UpdateConnection {
 /// A group has applied a tombstone.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct ConfirmTombstone {
-    /// Of what.
+    /// The uid of the deleted resource.
     #[prost(uint64, tag = "1")]
     pub uid: u64,
-    /// Which group.
+    /// The confirming shard group.
     #[prost(uint32, tag = "2")]
     pub group: u32,
 }
 
-/// A scheduled rule's event of one due time is put, or nothing wanted it.
+/// Records that a scheduled rule has fired for one due time, even if no target needed the event.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct Fired {
     /// The rule's name.
     #[prost(message, optional, tag = "1")]
     pub rule: Option<RuleName>,
-    /// Its uid: a rule that came since under the same name has its own times.
+    /// The rule's uid, which distinguishes it from a later rule with the same name.
     #[prost(uint64, tag = "2")]
     pub uid: u64,
     /// When it was due, milliseconds.
@@ -444,13 +444,13 @@ pub struct Fired {
     pub due_ms: u64,
 }
 
-/// A fault: a number of `control::reply`'s register, and its texts and numbers in order.
+/// An encoded fault: its type number from `control::reply`, and its text and number fields in order.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct Fault {
-    /// Which.
+    /// The fault's type number.
     #[prost(uint32, tag = "1")]
     pub number: u32,
-    /// Number of its kind, or zero.
+    /// The number of the resource kind, or zero.
     #[prost(uint32, tag = "2")]
     pub kind: u32,
     /// Its texts.
@@ -461,33 +461,33 @@ pub struct Fault {
     pub numbers: Vec<u64>,
 }
 
-/// A target that was refused while others of its call went on.
+/// A rejected target in a call whose other targets may have succeeded.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct Failed {
     /// Its id.
     #[prost(string, tag = "1")]
     pub id: String,
-    /// Why.
+    /// The reason.
     #[prost(message, optional, tag = "2")]
     pub fault: Option<Fault>,
 }
 
-/// The answer to a command.
+/// The reply to a command.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct Reply {
-    /// Where the change, or the refusal, stands.
+    /// The control index of the change or rejection.
     #[prost(uint64, tag = "1")]
     pub index: u64,
-    /// Uid of what the command is about; zero if there is none.
+    /// The uid of the affected resource, or zero.
     #[prost(uint64, tag = "2")]
     pub uid: u64,
     /// Refused targets.
     #[prost(message, repeated, tag = "3")]
     pub failed: Vec<Failed>,
-    /// Present: refused as a whole.
+    /// Set if the whole command was rejected.
     #[prost(message, optional, tag = "4")]
     pub fault: Option<Fault>,
-    /// The entry was another term's and dropped: nothing is known of its outcome but that it changed nothing.
+    /// Whether the entry was dropped without effect because it was meant for another term.
     #[prost(bool, tag = "5")]
     pub dropped: bool,
 }

@@ -1,4 +1,4 @@
-//! What a message of another node must be beyond parsing, and what is wrong with one that is not.
+//! Validates decoded messages from other nodes.
 
 use bytes::Bytes;
 use prost::Message;
@@ -8,120 +8,120 @@ use bascule_model::uid::{GroupId, Uid};
 use crate::codec::{self, CodecError};
 use crate::limits::WHY_LIMIT_CHARS;
 
-/// Why a message of another node says nothing to this one.
+/// Why a message from another node is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum FormError {
-    /// The bytes are no message of this build.
+    /// This build cannot decode the bytes.
     #[error(transparent)]
     Codec(#[from] CodecError),
-    /// A part that is always there is not.
-    #[error("the message lacks {what}")]
+    /// A required field is missing.
+    #[error("the message is missing {what}")]
     Missing {
-        /// The part.
+        /// The missing field.
         what: &'static str,
     },
-    /// A number that this build has no meaning for.
-    #[error("{what} `{number}` is none that this build knows")]
+    /// An enum value is unknown to this build.
+    #[error("{what} `{number}` is unknown to this build")]
     Unknown {
-        /// What it numbers.
+        /// The field's name.
         what: &'static str,
         /// The number.
         number: i64,
     },
-    /// A command, or a value in one, that would stop whoever applies it.
-    #[error("the command is one of a later build")]
+    /// The command, or a value in it, is from a newer build. Applying it would stop the group.
+    #[error("the command requires a newer build")]
     Later,
-    /// An id or hash of another length.
+    /// An id or hash has the wrong length.
     #[error("{what} has `{bytes}` bytes instead of `{expected}`")]
     Length {
-        /// Which.
+        /// The field's name.
         what: &'static str,
-        /// How many it has.
+        /// The actual length.
         bytes: usize,
-        /// How many it must have.
+        /// The required length.
         expected: usize,
     },
-    /// More than one message may have.
-    #[error("there are `{count}` {what}, the limit is {limit}")]
+    /// A count exceeds its limit.
+    #[error("too many {what}: {count} (the limit is {limit})")]
     TooMany {
-        /// Of what, with its unit.
+        /// The items being counted.
         what: &'static str,
-        /// How many; where they are not counted to their end, one more than the limit.
+        /// The count, or the limit plus one if counting stopped early.
         count: u64,
-        /// How many there may be.
+        /// The limit.
         limit: u64,
     },
-    /// It is the answer to something else.
-    #[error("the message answers another question: {why}")]
+    /// The response does not match the request.
+    #[error("the response does not match the request: {why}")]
     Mismatch {
-        /// What tells.
+        /// The mismatch.
         why: &'static str,
     },
 }
 
-/// The part that must be there.
+/// Unwraps a required field.
 pub(crate) fn need<T>(what: &'static str, part: Option<T>) -> Result<T, FormError> {
     part.ok_or(FormError::Missing { what })
 }
 
-/// A number of which zero is nobody's.
+/// Checks that a number is not zero.
 pub(crate) const fn number(what: &'static str, number: u64) -> Result<u64, FormError> {
     if number == 0 { Err(FormError::Missing { what }) } else { Ok(number) }
 }
 
-/// A uid, which is never zero.
+/// Converts a uid, rejecting zero.
 pub(crate) fn uid(what: &'static str, uid: u64) -> Result<Uid, FormError> {
     number(what, uid).map(Uid)
 }
 
-/// A shard group, which is never zero.
+/// Converts a shard group id, rejecting zero.
 pub(crate) const fn shard_group(group: u32) -> Result<GroupId, FormError> {
     if group == 0 { Err(FormError::Missing { what: "its group" }) } else { Ok(GroupId(group)) }
 }
 
-/// Sixteen bytes.
+/// Checks that a field is exactly 16 bytes long.
 pub(crate) fn sixteen(what: &'static str, bytes: &[u8]) -> Result<[u8; 16], FormError> {
     bytes.try_into().map_err(|_| FormError::Length { what, bytes: bytes.len(), expected: 16 })
 }
 
-/// Nothing, if there are not too many.
+/// Checks that `count` does not exceed `limit`.
 pub(crate) fn most(what: &'static str, count: u64, limit: u64) -> Result<(), FormError> {
     if count > limit { Err(FormError::TooMany { what, count, limit }) } else { Ok(()) }
 }
 
-/// A count of bytes as this node holds them.
+/// Converts a byte count to `usize`.
 pub(crate) fn bytes_count(what: &'static str, count: u64) -> Result<usize, FormError> {
     usize::try_from(count).map_err(|_| FormError::TooMany { what, count, limit: usize::MAX as u64 })
 }
 
-/// As much of a text as one node says to another.
+/// Truncates an error text to the length allowed between nodes.
 pub(crate) fn cut(text: &str) -> String {
     text.chars().take(WHY_LIMIT_CHARS).collect()
 }
 
-/// A text that [`cut`] wrote.
+/// Checks that a text is no longer than [`cut`] allows.
 pub(crate) fn short(text: String) -> Result<String, FormError> {
-    most("characters of a reason", text.chars().count() as u64, WHY_LIMIT_CHARS as u64)?;
+    most("characters in an error text", text.chars().count() as u64, WHY_LIMIT_CHARS as u64)?;
     Ok(text)
 }
 
 /// Reads a message of at most `limit_bytes`.
 pub(crate) fn read<M: Message + Default>(bytes: &Bytes, limit_bytes: usize) -> Result<M, FormError> {
-    most("bytes of a message", bytes.len() as u64, limit_bytes as u64)?;
+    most("bytes in a message", bytes.len() as u64, limit_bytes as u64)?;
     Ok(codec::decode_foreign(bytes)?)
 }
 
-/// Reads a message whose one field, number 1, is a list of messages. They are counted before there is room made for them: an
-/// empty one takes two bytes here and a hundred in memory.
+/// Decodes a message whose only field, number 1, is a list of messages. Counts the items before allocating, because an
+/// empty one takes two bytes on the wire but a hundred in memory.
 pub(crate) fn read_list<M: Message + Default>(
     what: &'static str,
     bytes: &Bytes,
     limit_bytes: usize,
     limit_count: usize,
 ) -> Result<M, FormError> {
-    /// Field 1 with a length before it.
+    /// The protobuf key of length-delimited field 1.
     const ITEM: u8 = 1 << 3 | 2;
-    most("bytes of a message", bytes.len() as u64, limit_bytes as u64)?;
+    most("bytes in a message", bytes.len() as u64, limit_bytes as u64)?;
     let malformed = |why: &str| FormError::Codec(CodecError::Malformed(why.to_owned()));
     let mut rest = bytes.get(1..).unwrap_or_default();
     let mut count = 0;
@@ -150,7 +150,7 @@ mod tests {
         assert_eq!(read(&list(0)), Ok(0));
         assert_eq!(read(&list(3)), Ok(3));
         assert_eq!(read(&list(4)), Err(FormError::TooMany { what: "commands", count: 4, limit: 3 }));
-        assert_eq!(read(&list(5)), Err(FormError::TooMany { what: "bytes of a message", count: 11, limit: 9 }));
+        assert_eq!(read(&list(5)), Err(FormError::TooMany { what: "bytes in a message", count: 11, limit: 9 }));
         let bytes = |bytes: &'static [u8]| read(&Bytes::from_static(bytes));
         assert_eq!(bytes(&[]), Err(CodecError::Empty.into()));
         assert_eq!(bytes(&[9]), Err(CodecError::Newer(9).into()));
@@ -158,7 +158,7 @@ mod tests {
         assert!(matches!(bytes(&[1, 0x0a]), Err(FormError::Codec(CodecError::Malformed(_)))));
         assert!(matches!(bytes(&[1, 0x0a, 1]), Err(FormError::Codec(CodecError::Malformed(_)))));
         assert!(matches!(bytes(&[1, 0x0a, 0xff, 0xff, 3]), Err(FormError::Codec(CodecError::Malformed(_)))));
-        // A length that is written longer than it need be.
+        // A length with a non-minimal encoding.
         assert_eq!(bytes(&[1, 0x0a, 0x80, 0]), Err(CodecError::NotCanonical.into()));
     }
 

@@ -1,8 +1,9 @@
-//! Canonical bytes of commands and rows: a version byte, then a hand-declared prost message without maps or floats.
+//! The canonical encoding of commands and rows: a version byte, then a hand-written prost message without maps or
+//! floats.
 //!
-//! In: messages of this folder.
-//! Out: bytes that are equal on every replica, and back.
-//! Never: openraft's types, or a field number that was once something else.
+//! In: the messages defined in this module.
+//! Out: bytes that are identical on every replica, and decoded messages.
+//! Never: openraft's types, or reused field numbers.
 
 pub mod ask;
 pub mod control;
@@ -19,47 +20,48 @@ use prost::Message;
 /// The version that this build writes.
 pub const VERSION: u8 = 1;
 
-/// Why bytes are no message of this build.
+/// An error in decoding a record.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CodecError {
-    /// There is not even a version byte.
+    /// The input is empty.
     #[error("the record is empty")]
     Empty,
-    /// A later build wrote it.
+    /// A newer build wrote the record.
     #[error("the record has version {0}, newer than this build's {VERSION}")]
     Newer(u8),
     /// The bytes do not parse.
-    #[error("the record does not parse: {0}")]
+    #[error("cannot parse the record: {0}")]
     Malformed(String),
-    /// It parses, yet writing it again gives other bytes: an unknown field, or another encoder's habits.
+    /// The record parses but re-encodes differently, because of an unknown field or a different encoder.
     #[error("the record is not in canonical form")]
     NotCanonical,
 }
 
-/// Version byte and message.
+/// Encodes the version byte followed by the message.
 #[must_use]
 pub fn encode<M: Message>(message: &M) -> Bytes {
     let mut bytes = BytesMut::with_capacity(1 + message.encoded_len());
     bytes.put_u8(VERSION);
-    // A BytesMut grows as needed, so that there is no lack of room to report.
+    // `BytesMut` grows as needed, so this cannot fail.
     message.encode_raw(&mut bytes);
     bytes.freeze()
 }
 
-/// A message that says all it has to say by being there.
+/// An empty message, whose presence is its only information.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct Blank {}
 
-/// How many bytes a message takes within another, its own prefix not counted.
+/// Returns a message's encoded size, without its key and length prefix.
 #[must_use]
 pub fn size<M: Message>(message: &M) -> usize {
     message.encoded_len()
 }
 
-/// Reads what [`encode`] wrote. An unknown field in a known version is refused: prost drops it, so that the length differs.
+/// Decodes the output of [`encode`]. Rejects unknown fields, which show up as a length difference because prost drops
+/// them.
 ///
 /// # Errors
-/// [`CodecError`].
+/// Fails if the record is empty, malformed, not canonical or from a newer build.
 pub fn decode<M: Message + Default>(bytes: &Bytes) -> Result<M, CodecError> {
     let Some(&version) = bytes.first() else {
         return Err(CodecError::Empty);
@@ -74,11 +76,11 @@ pub fn decode<M: Message + Default>(bytes: &Bytes) -> Result<M, CodecError> {
     Ok(message)
 }
 
-/// Reads what another node's [`encode`] wrote. Equal length is not enough there: swapped fields, or a number written longer than it
-/// need be beside one left out, would pass. The message is written again and compared, which rows of our own do not pay for.
+/// Decodes bytes from another node, then re-encodes and compares them. A length check alone would miss reordered fields
+/// or padded numbers. Local rows skip this extra cost.
 ///
 /// # Errors
-/// [`CodecError`].
+/// Fails if the record is empty, malformed, not canonical or from a newer build.
 pub fn decode_foreign<M: Message + Default>(bytes: &Bytes) -> Result<M, CodecError> {
     let message = decode(bytes)?;
     if encode(&message) != bytes { Err(CodecError::NotCanonical) } else { Ok(message) }
@@ -101,7 +103,7 @@ mod tests {
         };
         assert_eq!(with(Vec::clear), Err(CodecError::Empty));
         assert_eq!(with(|b| b[0] = 9), Err(CodecError::Newer(9)));
-        // Field 1000 as a varint is none of a stamp's.
+        // Append field 1000, a varint that `Stamp` does not have.
         assert_eq!(with(|b| b.extend([0xc0, 0x3e, 1])), Err(CodecError::NotCanonical));
         assert!(matches!(with(|b| b.truncate(4)), Err(CodecError::Malformed(_))));
     }

@@ -1,23 +1,23 @@
-//! What a frame seals: the bytes of a delivery, and what travels with them.
+//! The plaintext inside an encrypted frame: the body and its metadata.
 
 use std::fmt;
 
 use bytes::Bytes;
 use prost::Message;
 
-/// The plain text of a frame, as [`encode`](crate::codec::encode) writes it. No machine ever reads one.
+/// A frame's plaintext, encoded with [`encode`](crate::codec::encode). State machines never read it.
 #[derive(Clone, PartialEq, Eq, Message)]
 #[prost(skip_debug)]
 pub struct Payload {
-    /// The event as JSON text, or what a transformation made of it.
+    /// The event as JSON, or the result of an input transformation.
     #[prost(bytes = "bytes", tag = "1")]
     pub body: Bytes,
-    /// The entry's trace header, or empty; queues hand it on as `AWSTraceHeader`.
+    /// The event's trace header, or empty. Queues expose it as `AWSTraceHeader`.
     #[prost(string, tag = "2")]
     pub trace_header: String,
 }
 
-/// What is sealed on disk does not appear in a log either.
+/// Prints only the size, so that payloads never reach a log.
 impl fmt::Debug for Payload {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Payload({} bytes)", self.body.len())

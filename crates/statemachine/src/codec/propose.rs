@@ -1,4 +1,4 @@
-//! A change of the control group on its way to the node that leads it, and why a proposal has no answer. Numbers are for good.
+//! Wire format of forwarded control changes and proposal errors. Field numbers must never change.
 
 use bytes::Bytes;
 use prost::{Message, Oneof};
@@ -11,49 +11,49 @@ pub struct Change {
     /// The command.
     #[prost(message, optional, tag = "1")]
     pub command: Option<Command>,
-    /// Its sealed audit record; empty for none.
+    /// The encrypted audit record, or empty.
     #[prost(bytes = "bytes", tag = "2")]
     pub record: Bytes,
-    /// Present: dropped by every term but this one, which is not zero.
+    /// If set, the change is dropped in any other term. Never zero.
     #[prost(uint64, optional, tag = "3")]
     pub only_in_term: Option<u64>,
 }
 
-/// Why a proposal has no answer. Its group is the one that was asked.
+/// Why a forwarded proposal failed. The group is implied by the request.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct ProposeError {
-    /// Which one; a missing one is of a later build, and leaves open whether something was written.
+    /// The reason. Missing if a newer build sent an unknown one; the proposal may then have been written.
     #[prost(oneof = "Reason", tags = "1, 2, 3, 4, 5")]
     pub reason: Option<Reason>,
 }
 
-/// The reasons, by number.
+/// The failure reasons.
 #[derive(Clone, PartialEq, Eq, Oneof)]
 pub enum Reason {
-    /// Nothing was written: another leads.
+    /// Not written: the receiver is not the leader.
     #[prost(message, tag = "1")]
     NotLeading(NotLeading),
-    /// Nothing was written: too much waits.
+    /// Not written: too many proposals are pending.
     #[prost(message, tag = "2")]
     Busy(Exceeded),
-    /// Nothing was written: a command is larger than an entry.
+    /// Not written: a command exceeds the entry size limit.
     #[prost(message, tag = "3")]
     TooLarge(Exceeded),
-    /// It may have been written or not, and this is known of it, in at most 256 characters.
+    /// The outcome is unknown. The text has at most 256 characters.
     #[prost(string, tag = "4")]
     Unknown(String),
-    /// Nothing was written: the feature level is below what a command needs.
+    /// Not written: a command needs a higher feature level.
     #[prost(message, tag = "5")]
     FeatureNotReady(FeatureNotReady),
 }
 
-/// A feature level beside the one that a command needs.
+/// The current and the required feature level.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct FeatureNotReady {
-    /// The cluster's.
+    /// The cluster's level.
     #[prost(uint32, tag = "1")]
     pub level: u32,
-    /// What the command needs.
+    /// The level that the command needs.
     #[prost(uint32, tag = "2")]
     pub needed: u32,
     /// Nodes that run an older build.
@@ -61,7 +61,7 @@ pub struct FeatureNotReady {
     pub older: Vec<u64>,
 }
 
-/// Who leads instead.
+/// A hint about the current leader.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct NotLeading {
     /// The node, if it is known.
@@ -69,13 +69,13 @@ pub struct NotLeading {
     pub leader: Option<u64>,
 }
 
-/// A number of bytes beside its limit.
+/// A byte count and the limit that it exceeds.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct Exceeded {
-    /// What waits, or the command's size.
+    /// The pending bytes, or the command's size.
     #[prost(uint64, tag = "1")]
     pub bytes: u64,
-    /// How many there may be.
+    /// The limit.
     #[prost(uint64, tag = "2")]
     pub limit_bytes: u64,
 }

@@ -1,8 +1,8 @@
-//! Messages of the shard machine: its commands, its rows and its replies. Field numbers are for good.
+//! Wire format of the shard state machine's commands, rows and replies. Field numbers must never change.
 //!
-//! In: nothing but prost.
+//! In: only prost.
 //! Out: messages.
-//! Never: a map, a float, or a number that was once something else.
+//! Never: maps, floats, or reused field numbers.
 
 mod removal;
 pub mod reply;
@@ -20,18 +20,18 @@ pub use removal::{Expire, Item, Tombstone, TombstoneRow};
 pub use size::{Measure, SizeRow};
 pub use token::{Token, TokenRow};
 
-/// [`MessageRow::kind`]: the frame is the event's own.
+/// [`MessageRow::kind`]: the frame holds the original event.
 pub const KIND_EVENT: u32 = 1;
-/// [`MessageRow::kind`]: the frame is a body that a transformation made.
+/// [`MessageRow::kind`]: the frame holds a transformed body.
 pub const KIND_BODY: u32 = 2;
 
-/// What every row with a frame keeps of the stamp that the frame is bound to.
+/// Hashes a match stamp. Encrypted frames are bound to this hash, so rows store it with the frame.
 #[must_use]
 pub fn stamp_hash(stamp: &Stamp) -> [u8; 16] {
     id::hash("stamp", &[&codec::encode(stamp)])
 }
 
-/// What one Raft entry of a shard group carries: many commands under one leader's stamp.
+/// The payload of a shard group log entry: a batch of commands with one timestamp.
 #[derive(Clone, PartialEq, Message)]
 pub struct Entry {
     /// Group time in milliseconds since the Unix epoch, stamped by the leader; never less than the entry before.
@@ -45,10 +45,10 @@ pub struct Entry {
     pub commands: Vec<Command>,
 }
 
-/// Commands on their way to the node that leads their group.
+/// Commands forwarded to a group's leader.
 #[derive(Clone, PartialEq, Message)]
 pub struct Commands {
-    /// In order.
+    /// The commands, in order.
     #[prost(message, repeated, tag = "1")]
     pub commands: Vec<Command>,
 }
@@ -56,30 +56,30 @@ pub struct Commands {
 /// One command.
 #[derive(Clone, PartialEq, Message)]
 pub struct Command {
-    /// Which one; a missing one is a command of a later build and refused.
+    /// The command. Missing if a newer build wrote an unknown kind, which is an error.
     #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 20")]
     pub kind: Option<Kind>,
 }
 
-/// The kinds of command, by number.
+/// The command kinds.
 #[derive(Clone, PartialEq, Oneof)]
 pub enum Kind {
-    /// New events.
+    /// Stores new events.
     #[prost(message, tag = "1")]
     Append(Append),
-    /// What the leader has seen to their end.
+    /// Records finished deliveries and advances the watermark.
     #[prost(message, tag = "2")]
     Checkpoint(Checkpoint),
-    /// Lets the watermark go on without a lane, or without single deliveries of it.
+    /// Stores a lane's deliveries, or some of them, as references so that the watermark can advance.
     #[prost(message, tag = "3")]
     Detach(Detach),
-    /// Later appends no longer write references for a lane.
+    /// Reattaches a lane, so that new events no longer get references for it.
     #[prost(message, tag = "4")]
     Attach(Attach),
-    /// A delivery ended in a dead letter.
+    /// Finishes a delivery with a dead letter.
     #[prost(message, tag = "5")]
     DeadLetter(DeadLetter),
-    /// A transformed delivery became a message.
+    /// Stores a transformed event as a queue message.
     #[prost(message, tag = "6")]
     Enqueue(Enqueue),
     /// Hands messages of a queue to a consumer.
@@ -88,75 +88,75 @@ pub enum Kind {
     /// Deletes messages, or changes when they become visible, by receipt.
     #[prost(message, tag = "8")]
     Settle(Settle),
-    /// Something was deleted that stamps may still name.
+    /// Marks a bus or queue as deleted. Match stamps may still refer to it.
     #[prost(message, tag = "9")]
     Tombstone(Tombstone),
-    /// Messages or dead letters have lain longer than they are kept.
+    /// Deletes messages or dead letters past their retention period.
     #[prost(message, tag = "10")]
     Expire(Expire),
-    /// From now on the messages of a queue are counted. Since feature level 1.
+    /// Starts tracking a queue's size. Since feature level 1.
     #[prost(message, tag = "20")]
     Measure(Measure),
 }
 
-/// Which rules and queues want an event, decided once at ingress.
+/// The match stamp: the rules and queues that an event matched when it was accepted.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct Stamp {
-    /// Control index of the view that decided.
+    /// Control index of the view used for matching.
     #[prost(uint64, tag = "1")]
     pub control_index: u64,
     /// Uids of matched rules, ascending.
     #[prost(uint64, repeated, tag = "2")]
     pub rules: Vec<u64>,
-    /// Untransformed queue targets, which become messages in the same apply; ascending by target.
+    /// Queue targets without a transformation, sorted by uid. Their messages are created together with the event.
     #[prost(message, repeated, tag = "3")]
     pub direct: Vec<Direct>,
-    /// How often the event went from bus to bus.
+    /// The number of bus-to-bus hops so far.
     #[prost(uint32, tag = "4")]
     pub hops: u32,
 }
 
-/// A queue target that becomes a message in the apply of its event.
+/// A queue target whose message is created when the event is applied.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct Direct {
-    /// The target's uid: follow passes it over, its delivery id is the message's.
+    /// The target's uid, from which the message's delivery id is derived. The dispatcher skips this target.
     #[prost(uint64, tag = "1")]
     pub target: u64,
     /// The queue's uid.
     #[prost(uint64, tag = "2")]
     pub queue: u64,
-    /// The uid of the rule that wanted it.
+    /// The uid of the matching rule.
     #[prost(uint64, tag = "3")]
     pub rule: u64,
 }
 
-/// New events of one call or of several.
+/// Stores new events from one or more calls.
 #[derive(Clone, PartialEq, Message)]
 pub struct Append {
     /// The events, in order.
     #[prost(message, repeated, tag = "1")]
     pub events: Vec<Event>,
-    /// With one event at most: what makes a repeat of this append one.
+    /// The client token for deduplication. Allowed only with at most one event.
     #[prost(message, optional, tag = "2")]
     pub token: Option<Token>,
 }
 
-/// A matched, sealed event.
+/// A matched, encrypted event.
 #[derive(Clone, PartialEq, Message)]
 pub struct Event {
     /// Sixteen bytes.
     #[prost(bytes = "bytes", tag = "1")]
     pub event_id: Bytes,
-    /// Sixteen bytes: the event id for a put.
+    /// A 16-byte id for this arrival on a bus. For a put, it equals the event id.
     #[prost(bytes = "bytes", tag = "2")]
     pub arrival_id: Bytes,
     /// Uid of the bus.
     #[prost(uint64, tag = "3")]
     pub bus: u64,
-    /// Who wants it.
+    /// The matched rules and queues.
     #[prost(message, optional, tag = "4")]
     pub stamp: Option<Stamp>,
-    /// The envelope as JSON, sealed under the bus's data key.
+    /// The JSON envelope, encrypted with the bus's data key.
     #[prost(bytes = "bytes", tag = "5")]
     pub frame: Bytes,
 }
@@ -170,22 +170,22 @@ pub struct EventRow {
     /// Group time of its entry.
     #[prost(uint64, tag = "2")]
     pub accepted_ms: u64,
-    /// How many references own the row beyond the watermark.
+    /// The number of references that keep this row after the watermark has passed it.
     #[prost(uint32, tag = "3")]
     pub owners: u32,
 }
 
-/// How a delivery ended.
+/// The final status of a delivery.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Enumeration)]
 #[repr(i32)]
 pub enum Terminal {
     /// Never written.
     Unspecified = 0,
-    /// The target took it.
+    /// The target accepted the event.
     Delivered = 1,
-    /// It lies in a dead-letter queue or in the bus's own table.
+    /// The event is in a dead-letter queue or the bus's dead-letter table.
     DeadLettered = 2,
-    /// Its rule, target, queue or bus is gone.
+    /// The rule, target, queue or bus was deleted.
     Cancelled = 3,
     /// Its key was destroyed, or its frame fails authentication.
     Undecryptable = 4,
@@ -193,7 +193,7 @@ pub enum Terminal {
     Expired = 5,
 }
 
-/// The end of one delivery.
+/// The final outcome of one delivery.
 #[derive(Clone, PartialEq, Message)]
 pub struct Outcome {
     /// The event's sequence.
@@ -205,39 +205,39 @@ pub struct Outcome {
     /// How it ended.
     #[prost(enumeration = "Terminal", tag = "3")]
     pub terminal: i32,
-    /// Why, as a short fixed word such as `rule-gone`; empty when delivered.
+    /// A short reason code such as `rule-gone`. Empty if delivered.
     #[prost(string, tag = "4")]
     pub reason: String,
 }
 
-/// What a leader has seen to its end since the last one.
+/// The deliveries finished since the previous checkpoint.
 #[derive(Clone, PartialEq, Message)]
 pub struct Checkpoint {
-    /// Every event below this sequence is settled but for its references.
+    /// All deliveries of events below this sequence number are finished or stored as references.
     #[prost(uint64, tag = "1")]
     pub watermark: u64,
-    /// Ends of deliveries, of events above the watermark and of references.
+    /// Outcomes for events above the watermark and for references.
     #[prost(message, repeated, tag = "2")]
     pub outcomes: Vec<Outcome>,
 }
 
-/// Why a lane or delivery waits outside the watermark.
+/// Why a lane is detached or a delivery is parked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Enumeration)]
 #[repr(i32)]
 pub enum Why {
     /// Never written.
     Unspecified = 0,
-    /// More than the lane's bound of events or of time behind.
+    /// The lane lags by too many events or too much time.
     Slow = 1,
     /// The target fails.
     Failing = 2,
-    /// The role was refused.
+    /// A policy denies delivery.
     Forbidden = 3,
-    /// The bus's key is not to be had for now.
+    /// The bus's key is currently unavailable.
     Key = 4,
 }
 
-/// Something owed that outlives the watermark.
+/// A pending delivery to store as a reference.
 #[derive(Clone, PartialEq, Message)]
 pub struct Owed {
     /// The event's sequence.
@@ -260,22 +260,22 @@ pub struct Detach {
     /// The target's uid.
     #[prost(uint64, tag = "1")]
     pub target: u64,
-    /// The uid of its rule, by which apply finds later events of the lane.
+    /// The rule's uid, used to find the lane's later events.
     #[prost(uint64, tag = "2")]
     pub rule: u64,
-    /// What is owed among the events that the leader has followed, at most 4,096.
+    /// The pending deliveries among the events that the leader has read. At most 4,096.
     #[prost(message, repeated, tag = "3")]
     pub owed: Vec<Owed>,
-    /// The highest sequence that the leader has followed.
+    /// The highest sequence number that the leader has read.
     #[prost(uint64, tag = "4")]
     pub followed: u64,
-    /// Whether the whole lane is detached from here on (else only `owed` is parked).
+    /// Whether to detach the whole lane. If false, only the listed deliveries are parked.
     #[prost(bool, tag = "5")]
     pub lane: bool,
-    /// Why.
+    /// The reason.
     #[prost(enumeration = "Why", tag = "6")]
     pub why: i32,
-    /// Control index at which the target was minted: an event with an earlier stamp does not owe it.
+    /// Control index at which the target was created. Events stamped earlier are not delivered to it.
     #[prost(uint64, tag = "7")]
     pub minted: u64,
 }
@@ -297,10 +297,10 @@ pub struct LaneRow {
     /// Why it is detached.
     #[prost(enumeration = "Why", tag = "2")]
     pub why: i32,
-    /// Since when, group time.
+    /// When the lane was detached, in group time.
     #[prost(uint64, tag = "3")]
     pub since_ms: u64,
-    /// Control index at which the target was minted: an event with an earlier stamp does not owe it.
+    /// Control index at which the target was created. Events stamped earlier are not delivered to it.
     #[prost(uint64, tag = "4")]
     pub minted: u64,
 }
@@ -322,41 +322,41 @@ pub struct RefRow {
 /// Row of `Exceptions`.
 #[derive(Clone, PartialEq, Message)]
 pub struct ExceptionRow {
-    /// Targets that are done though the event is above the watermark, ascending.
+    /// The finished targets of an event above the watermark, sorted by uid.
     #[prost(uint64, repeated, tag = "1")]
     pub done: Vec<u64>,
 }
 
-/// Row of `Counts`, of a target, or (only `held`) of a bus, or (only `due_from_ms` and `size`) of a queue.
+/// Row of `Counts`. A bus uses only `held`, a queue only `due_from_ms` and `size`, and a target the other fields.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct CountRow {
-    /// Deliveries that the target took.
+    /// Successful deliveries.
     #[prost(uint64, tag = "1")]
     pub delivered: u64,
     /// Dead letters.
     #[prost(uint64, tag = "2")]
     pub dead_lettered: u64,
-    /// Cancelled ones.
+    /// Cancelled deliveries.
     #[prost(uint64, tag = "3")]
     pub cancelled: u64,
-    /// Undecryptable ones.
+    /// Deliveries whose event could not be decrypted.
     #[prost(uint64, tag = "4")]
     pub undecryptable: u64,
-    /// Expired ones.
+    /// Deliveries dropped because the bus's dead-letter table was full.
     #[prost(uint64, tag = "5")]
     pub expired: u64,
-    /// Under the uid of a bus: how many dead letters lie in its own table.
+    /// For a bus: the number of rows in its dead-letter table.
     #[prost(uint64, tag = "6")]
     pub held: u64,
-    /// Under the uid of a queue: none of its messages is due before this, in Unix milliseconds.
+    /// For a queue: no message is due before this time, in Unix milliseconds.
     #[prost(uint64, tag = "7")]
     pub due_from_ms: u64,
-    /// Under the uid of a queue whose messages are counted: how many there are, and their size. Since feature level 1.
+    /// For a queue whose size is tracked: its message count and bytes. Since feature level 1.
     #[prost(message, optional, tag = "20")]
     pub size: Option<SizeRow>,
 }
 
-/// One attribute of a message or dead letter, as SQS has them.
+/// An SQS-style attribute of a message or dead letter.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct Attribute {
     /// For example `ERROR_CODE`.
@@ -367,7 +367,7 @@ pub struct Attribute {
     pub value: String,
 }
 
-/// A delivery's end in a dead letter: it is the outcome too.
+/// Stores a dead letter and records it as the delivery's outcome.
 #[derive(Clone, PartialEq, Message)]
 pub struct DeadLetter {
     /// The event's sequence.
@@ -376,21 +376,21 @@ pub struct DeadLetter {
     /// The target's uid.
     #[prost(uint64, tag = "2")]
     pub target: u64,
-    /// Uid of the queue that takes it; zero for the bus's own table.
+    /// The dead-letter queue's uid, or zero for the bus's dead-letter table.
     #[prost(uint64, tag = "3")]
     pub queue: u64,
     /// RULE_ARN, TARGET_ARN, ERROR_CODE, ERROR_MESSAGE, EXHAUSTED_RETRY_CONDITION, RETRY_ATTEMPTS.
     #[prost(message, repeated, tag = "4")]
     pub attributes: Vec<Attribute>,
-    /// What was attempted, sealed again, if it was not the event itself; else empty.
+    /// An encrypted body to store instead of the original event, or empty.
     #[prost(bytes = "bytes", tag = "5")]
     pub frame: Bytes,
-    /// Whether the event could not be opened, so that it lies there as it was sealed.
+    /// Whether the event could not be decrypted. Its frame is then stored unchanged.
     #[prost(bool, tag = "6")]
     pub undecryptable: bool,
 }
 
-/// A transformed delivery to a queue: it is the outcome too.
+/// Stores a transformed event in a queue and records the delivery's outcome.
 #[derive(Clone, PartialEq, Message)]
 pub struct Enqueue {
     /// The event's sequence.
@@ -402,7 +402,7 @@ pub struct Enqueue {
     /// The queue's uid.
     #[prost(uint64, tag = "3")]
     pub queue: u64,
-    /// The transformed body, sealed.
+    /// The encrypted, transformed body.
     #[prost(bytes = "bytes", tag = "4")]
     pub frame: Bytes,
 }
@@ -422,10 +422,10 @@ pub struct MessageRow {
     /// Hash of the stamp that the frame is bound to, sixteen bytes.
     #[prost(bytes = "bytes", tag = "4")]
     pub stamp_hash: Bytes,
-    /// The sealed body.
+    /// The encrypted body.
     #[prost(bytes = "bytes", tag = "5")]
     pub frame: Bytes,
-    /// Since when it lies here, group time.
+    /// When the message was enqueued, in group time.
     #[prost(uint64, tag = "6")]
     pub enqueued_ms: u64,
     /// When it is visible next, group time.
@@ -437,7 +437,7 @@ pub struct MessageRow {
     /// Attributes of a dead letter.
     #[prost(message, repeated, tag = "9")]
     pub attributes: Vec<Attribute>,
-    /// What the frame holds, by `keyring`'s register of record kinds.
+    /// The frame's record kind, as numbered by `keyring`.
     #[prost(uint32, tag = "10")]
     pub kind: u32,
     /// When it was first received, group time; zero before that.
@@ -448,7 +448,7 @@ pub struct MessageRow {
 /// Row of `DeadLetters`.
 #[derive(Clone, PartialEq, Message)]
 pub struct DeadLetterRow {
-    /// The message as it would lie in a queue.
+    /// The dead letter, in the format of a queue message.
     #[prost(message, optional, tag = "1")]
     pub message: Option<MessageRow>,
     /// The rule's target.
@@ -462,32 +462,32 @@ pub struct Receive {
     /// The queue's uid.
     #[prost(uint64, tag = "1")]
     pub queue: u64,
-    /// At most this many, 1 to 10.
+    /// Maximum number of messages, 1 to 10.
     #[prost(uint32, tag = "2")]
     pub limit: u32,
-    /// For how long they are hidden then.
+    /// The visibility timeout.
     #[prost(uint64, tag = "3")]
     pub visibility_ms: u64,
-    /// Where those go that were received too often.
+    /// Where to move messages that were received too often.
     #[prost(message, optional, tag = "4")]
     pub redrive: Option<Redrive>,
 }
 
-/// Another queue for messages that nobody could handle.
+/// A queue's redrive policy.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct Redrive {
-    /// Its uid.
+    /// The dead-letter queue's uid.
     #[prost(uint64, tag = "1")]
     pub queue: u64,
-    /// How often a message may be received before.
+    /// Maximum receives before a message is moved.
     #[prost(uint32, tag = "2")]
     pub after: u32,
-    /// ARN of the queue that it came from, which it carries along.
+    /// The source queue's ARN, which is attached to the moved message.
     #[prost(string, tag = "3")]
     pub source: String,
 }
 
-/// Names one receipt of one message.
+/// Identifies one receive of one message.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct Receipt {
     /// The queue's uid.
@@ -496,7 +496,7 @@ pub struct Receipt {
     /// The message's sequence.
     #[prost(uint64, tag = "2")]
     pub sequence: u64,
-    /// The target's uid, which tells apart messages that one event became in one queue.
+    /// The target's uid, which distinguishes messages from the same event in one queue.
     #[prost(uint64, tag = "3")]
     pub target: u64,
     /// The receive count that the handle was made for.
@@ -504,24 +504,24 @@ pub struct Receipt {
     pub received: u32,
 }
 
-/// Settles one receipt.
+/// Deletes one received message or changes its visibility.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct Settlement {
-    /// Whose.
+    /// The message's receipt.
     #[prost(message, optional, tag = "1")]
     pub receipt: Option<Receipt>,
-    /// Absent: delete. Present: visible again after this many milliseconds of group time.
+    /// Milliseconds of group time until the message is visible again. If absent, the message is deleted.
     #[prost(uint64, optional, tag = "2")]
     pub visible_in_ms: Option<u64>,
-    /// Nobody got to see the message: this receive does not count.
+    /// The message never reached a consumer, so this receive is not counted.
     #[prost(bool, tag = "3")]
     pub unseen: bool,
 }
 
-/// Settles receipts.
+/// Deletes received messages or changes their visibility.
 #[derive(Clone, PartialEq, Message)]
 pub struct Settle {
-    /// Each on its own.
+    /// The settlements, applied independently.
     #[prost(message, repeated, tag = "1")]
     pub settlements: Vec<Settlement>,
 }
@@ -532,10 +532,10 @@ pub struct OutcomeRow {
     /// How the delivery ended.
     #[prost(enumeration = "Terminal", tag = "1")]
     pub terminal: i32,
-    /// Why, as a short fixed word.
+    /// A short reason code.
     #[prost(string, tag = "2")]
     pub reason: String,
-    /// When, group time.
+    /// When the delivery finished, in group time.
     #[prost(uint64, tag = "3")]
     pub at_ms: u64,
 }
@@ -546,19 +546,19 @@ pub struct MetaRow {
     /// The sequence that the next event gets; the first is 1.
     #[prost(uint64, tag = "1")]
     pub next_sequence: u64,
-    /// Every event below is settled but for its references.
+    /// All deliveries of events below this sequence number are finished or stored as references.
     #[prost(uint64, tag = "2")]
     pub watermark: u64,
     /// Group time of the last entry.
     #[prost(uint64, tag = "3")]
     pub time_ms: u64,
-    /// How many rows `Lanes` has, so that an append looks there only if there is something to find.
+    /// The number of rows in `Lanes`, so that appends can skip the table when it is empty.
     #[prost(uint64, tag = "4")]
     pub lanes: u64,
-    /// How many rows `Outcomes` has, for its cap.
+    /// The number of rows in `Outcomes`, used to enforce its limit.
     #[prost(uint64, tag = "5")]
     pub outcomes: u64,
-    /// How many rows `Tokens` has, for its cap.
+    /// The number of rows in `Tokens`, used to enforce its limit.
     #[prost(uint64, tag = "6")]
     pub tokens: u64,
 }

@@ -1,4 +1,4 @@
-//! What no node of ours wrote: random and mutated bytes through every reader of another node's messages.
+//! Feeds random and mutated bytes to every decoder of peer messages.
 
 use std::collections::BTreeMap;
 
@@ -21,7 +21,7 @@ use crate::shard::forward::tests::commands;
 use crate::shard::forward::{read_commands, read_replies, write_commands, write_replies};
 use crate::shard::reply::wire::tests::every;
 
-/// Inputs of this test, each for every reader.
+/// The number of generated inputs.
 const INPUTS_COUNT: u64 = 30_000;
 const SEED: u64 = 0x5eed;
 
@@ -51,7 +51,7 @@ impl Chance {
     }
 }
 
-/// A sound message with a few changes; now and then nothing but chance behind a sound version.
+/// Returns a valid message with a few mutations, or sometimes random bytes after a valid version byte.
 fn input(corpus: &[Bytes], chance: &mut Chance) -> Bytes {
     if chance.below(8) == 0 {
         let noise = (0..chance.below(40)).map(|_| chance.byte()).collect::<Vec<_>>();
@@ -80,7 +80,7 @@ fn input(corpus: &[Bytes], chance: &mut Chance) -> Bytes {
     Bytes::from(bytes)
 }
 
-/// Every sound message, by its reader.
+/// Returns valid sample messages for each decoder.
 fn corpus() -> BTreeMap<&'static str, Vec<Bytes>> {
     let mut answered: Vec<Bytes> = answers().into_iter().map(|(_, answer)| write_answer(&Ok(answer))).collect();
     answered.extend(failures().into_iter().map(|failure| write_answer(&Err(failure))));
@@ -89,7 +89,7 @@ fn corpus() -> BTreeMap<&'static str, Vec<Bytes>> {
     forwarded.push(write_commands(commands));
     let mut replies: Vec<Bytes> = every().iter().map(|reply| write_replies(std::slice::from_ref(reply))).collect();
     replies.push(write_replies(&every()));
-    // The longest rows of limits are of no use here: almost every change to one lands in its middle.
+    // Skip very long samples: almost every mutation would hit only their filler.
     let short = |all: Vec<Bytes>| all.into_iter().filter(|bytes| bytes.len() < 2_000).collect();
     BTreeMap::from([
         ("answers", short(answered)),
@@ -101,7 +101,7 @@ fn corpus() -> BTreeMap<&'static str, Vec<Bytes>> {
     ])
 }
 
-/// A cluster that has begun, to apply changes to.
+/// Returns the rows of an initialized cluster.
 fn begun() -> InMemory {
     let groups = vec![1];
     let init = Init {
@@ -122,7 +122,7 @@ fn begun() -> InMemory {
     rows
 }
 
-/// Nothing that is let through stops the group that applies it.
+/// Checks that commands which pass validation never stop the group.
 fn apply_commands(input: &Bytes) -> Option<Bytes> {
     let commands = read_commands(input).ok()?;
     let rows = InMemory::default();
@@ -143,7 +143,7 @@ fn answer(question: Question, input: &Bytes) -> Option<Bytes> {
     let group = question.group().unwrap_or(GroupId::CONTROL);
     let read = question.answered(group, input);
     match question.read_answer(input) {
-        // What is no answer says that nothing is known; no error that can be read says so wrongly.
+        // An undecodable response must be reported as an unknown outcome.
         Err(error) if read.is_err() => {
             let AskError::Propose(error) = error else { panic!("`{error}` for what cannot be read") };
             assert!(!error.nothing_written(), "{error}");
@@ -183,6 +183,6 @@ fn strangers_are_read_to_the_byte_or_refused() {
             *read.entry(name).or_default() += 1;
         }
     }
-    // Changes that leave a message sound are rare, but not so rare that nothing was looked at.
+    // Check that enough mutated inputs stayed valid for the test to be meaningful.
     assert!(corpus.keys().all(|name| read.get(name).is_some_and(|count| *count > 100)), "{read:?}");
 }

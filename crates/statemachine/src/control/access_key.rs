@@ -1,4 +1,4 @@
-//! Commands about access keys, which stand in the rows of their users. Secrets come sealed, and nothing here opens them.
+//! Applies access key commands. Keys are stored in their user's row, and secrets are never decrypted here.
 
 use bascule_model::fault::{Fault, Kind};
 use bascule_model::limits::USER_ACCESS_KEYS_LIMIT_COUNT;
@@ -12,13 +12,13 @@ use crate::control::{account, user};
 use crate::key::{Key, Part};
 use crate::register::Table;
 
-/// Done is about the key, by whose uid a repeated request finds it.
+/// Creates a key and returns its uid, so that a repeated request can find it.
 ///
-/// INVARIANT CO-8: an access key's id belongs to at most one user of the cluster, by its row in `AccessKeys`.
+/// INVARIANT CO-8: an access key id belongs to at most one user in the cluster, enforced by the `AccessKeys` table.
 pub(super) fn create(desk: &mut Desk<'_, '_>, create: &wire::CreateAccessKey) -> Result<Done, Stop> {
     account::open(desk)?;
     let mut row = user::need(desk, &create.user)?;
-    // The secret is sealed to that other user, so that nobody could open it here.
+    // The secret is bound to an earlier user with this name, so it could never be decrypted.
     if row.uid != create.user_uid {
         return Err(Fault::ConcurrentModification { kind: Kind::User, name: create.user.clone() }.into());
     }
@@ -46,7 +46,7 @@ pub(super) fn create(desk: &mut Desk<'_, '_>, create: &wire::CreateAccessKey) ->
     Ok(Done::about(uid))
 }
 
-/// In a closed account a key may be taken out of force, and none put into it.
+/// In a closed account, keys can be deactivated but not activated.
 pub(super) fn update(desk: &mut Desk<'_, '_>, update: &wire::UpdateAccessKey) -> Result<Done, Stop> {
     if update.active {
         account::open(desk)?;
@@ -68,7 +68,7 @@ pub(super) fn delete(desk: &mut Desk<'_, '_>, name: &wire::AccessKeyName) -> Res
     Ok(Done::about(gone.uid))
 }
 
-/// Whose key it is otherwise is not told: for this user it is not there.
+/// Finds a key in the user's row. Another user's key is reported as not found.
 fn place(row: &UserRow, id: &str) -> Result<usize, Stop> {
     let found = row.access_keys.iter().position(|key| key.id == id);
     Ok(found.ok_or_else(|| Fault::not_found(Kind::AccessKey, id))?)

@@ -1,4 +1,4 @@
-//! Commands about accounts, and whether the account of a command may have anything new.
+//! Applies account commands, and checks whether an account is open.
 
 use bascule_model::fault::{Fault, Kind};
 use bascule_model::limits::ORGANIZATION_ACCOUNTS_LIMIT_COUNT;
@@ -14,7 +14,7 @@ use crate::control::state::account_key;
 use crate::control::{bus, principal, role};
 use crate::register::Table;
 
-/// A new account, with its default bus if a data key for it comes along, and its first role.
+/// Creates an account, with a default bus if a data key is given, and its first role.
 pub(super) fn create(desk: &mut Desk<'_, '_>, create: &wire::CreateAccount) -> Result<Done, Stop> {
     let mut organization = organization::managed(desk)?;
     let name = digits(create.number);
@@ -53,7 +53,7 @@ pub(super) fn create(desk: &mut Desk<'_, '_>, create: &wire::CreateAccount) -> R
     Ok(Done::default())
 }
 
-/// Accounts had buses before they had rows: one that is there stays.
+/// Creates the default bus unless it exists. In older clusters, buses can predate their account's row.
 fn default_bus(desk: &mut Desk<'_, '_>, create: &wire::CreateAccount) -> Result<(), Stop> {
     if desk.get::<BusRow>(&named(Table::Buses, create.number, BusName::DEFAULT))?.is_some() {
         return Ok(());
@@ -110,19 +110,19 @@ fn changed(desk: &mut Desk<'_, '_>, mut row: AccountRow) -> Done {
     Done::default()
 }
 
-/// The account of this number, unless the caller saw another state of it.
+/// Returns the account, failing if it changed since the caller read it.
 fn expected(desk: &Desk<'_, '_>, number: u64) -> Result<AccountRow, Stop> {
     let row = need(desk, number)?;
     desk.unless_changed(Kind::Account, &digits(number), row.changed_at)?;
     Ok(row)
 }
 
-/// The account of this number.
+/// Returns the account, or a not-found fault.
 pub(super) fn need(desk: &Desk<'_, '_>, number: u64) -> Result<AccountRow, Stop> {
     Ok(desk.get(&account_key(number))?.ok_or_else(|| Fault::not_found(Kind::Account, digits(number)))?)
 }
 
-/// The command's account, if it is not closed: in a closed one things only go.
+/// Returns the command's account, failing if it is closed. A closed account allows only removals.
 pub(super) fn open(desk: &Desk<'_, '_>) -> Result<AccountRow, Stop> {
     let row = need(desk, desk.account)?;
     if row.closed {

@@ -1,4 +1,4 @@
-//! Assignments: which nodes are to have which group. The groups themselves follow, step by step.
+//! Stores which nodes should host each group. Group leaders then move their replicas to match.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +15,7 @@ use crate::control::state::assignment_key;
 use crate::control::{cluster, membership};
 use crate::register::Table;
 
-/// All of them or none. A plan that was made of other nodes or other assignments is refused.
+/// Stores all assignments or none. Rejects a plan that is based on outdated nodes or assignments.
 pub(super) fn assign(desk: &mut Desk<'_, '_>, assign: &wire::Assign) -> Result<Done, Stop> {
     membership::of_cluster(desk)?;
     if desk.if_changed_at != desk.meta.placement_at {
@@ -38,12 +38,12 @@ pub(super) fn assign(desk: &mut Desk<'_, '_>, assign: &wire::Assign) -> Result<D
     Ok(Done::default())
 }
 
-/// Every group, ascending; the control group first.
+/// Returns all group ids in order, starting with the control group.
 pub(super) fn groups(desk: &Desk<'_, '_>) -> Vec<u32> {
     [GroupId::CONTROL.0].into_iter().chain(desk.meta.groups.iter().copied()).collect()
 }
 
-/// Refuses to let a node go that is to have a group.
+/// Rejects the removal of a node that is still assigned to a group.
 pub(super) fn unless_assigned(desk: &Desk<'_, '_>, row: &NodeRow) -> Result<(), Stop> {
     let rows = desk.list::<AssignmentRow>(Table::Assignments)?;
     let has =
@@ -86,7 +86,7 @@ fn check(
     }
     for node in &assignment.voters {
         let state = nodes.get(node).copied();
-        // Who is to leave votes until somebody else does.
+        // A leaving node may remain a voter until it is replaced.
         let stays = state == Some(NodeState::Leaving) && old.voters.contains(node);
         if !stays && !matches!(state, Some(NodeState::Active | NodeState::Draining)) {
             return refused("Voters", format!("{group} can't have this node vote"), *node);

@@ -1,4 +1,4 @@
-//! Managed policies that are attached to principals or bound them, by ARN, and how often each is.
+//! Counts how many principals use each managed policy, as an attachment or a permissions boundary.
 
 use bascule_model::fault::{Fault, Kind};
 use bascule_model::policy::{PolicyArn, PolicyKind, PolicyOwner};
@@ -9,34 +9,34 @@ use crate::control::desk::{Desk, Stop};
 use crate::control::organization::digits;
 use crate::control::state::policy_key;
 
-/// How a principal holds a policy.
+/// How a principal uses a policy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Hold {
-    /// It is attached, and allows or denies.
+    /// As an attached policy.
     Attached,
-    /// It is the permissions boundary.
+    /// As its permissions boundary.
     Bounds,
 }
 
-/// Counts one holder more; the policy must be there.
+/// Increments the policy's usage count. Fails if the policy does not exist.
 ///
-/// INVARIANT CO-4: a policy's counts are those of the rows that name it.
+/// INVARIANT CO-4: a policy's counts equal the number of rows that refer to it.
 pub(super) fn take(desk: &mut Desk<'_, '_>, field: &str, arn: &str, hold: Hold) -> Result<(), Stop> {
     count(desk, field, arn, hold, 1)
 }
 
-/// Counts one holder less.
+/// Decrements the policy's usage count.
 pub(super) fn release(desk: &mut Desk<'_, '_>, arn: &str, hold: Hold) -> Result<(), Stop> {
     count(desk, "PolicyArn", arn, hold, -1)
 }
 
-/// Counts one holder less of all that a principal holds.
+/// Decrements the usage counts of all of a principal's policies.
 pub(super) fn release_all(desk: &mut Desk<'_, '_>, grants: &Grants) -> Result<(), Stop> {
     rebound(desk, &grants.boundary, "")?;
     grants.attached.iter().try_for_each(|arn| release(desk, arn, Hold::Attached))
 }
 
-/// Another permissions boundary in place of the one before; empty for none.
+/// Updates the usage counts for a change of permissions boundary. An empty ARN means no boundary.
 pub(super) fn rebound(desk: &mut Desk<'_, '_>, old: &str, new: &str) -> Result<(), Stop> {
     if !new.is_empty() {
         take(desk, "PermissionsBoundary", new, Hold::Bounds)?;
@@ -60,7 +60,7 @@ fn count(desk: &mut Desk<'_, '_>, field: &str, arn: &str, hold: Hold, by: i32) -
     Ok(())
 }
 
-/// The row of an ARN; `None` for a shipped one, of which whoever proposed the command knows that its build has it.
+/// Returns the policy's row, or `None` for a built-in policy, which the proposer has already validated.
 fn own(desk: &Desk<'_, '_>, field: &str, text: &str) -> Result<Option<PolicyRow>, Stop> {
     let arn = PolicyArn::parse(field, text)?;
     let missing = || Fault::not_found(Kind::Policy, text);

@@ -1,4 +1,4 @@
-//! Commands about buses.
+//! Applies bus commands.
 
 use bascule_model::fault::{Fault, Kind};
 use bascule_model::name::BusName;
@@ -46,7 +46,7 @@ pub(super) fn update(desk: &mut Desk<'_, '_>, update: &wire::UpdateBus) -> Resul
         row.dead_letter.clone_from(dead_letter);
     }
     if let Some(key_identifier) = &update.key_identifier {
-        // The data key in use is wrapped by the key before, so that a change of key without a new data key changes nothing.
+        // The current data key is wrapped by the old key, so changing keys requires a new data key.
         if *key_identifier != row.key_identifier && update.data_key.is_none() {
             let reason = "another key needs a new data key";
             return Err(Fault::invalid("KmsKeyIdentifier", reason, key_identifier).into());
@@ -63,7 +63,7 @@ pub(super) fn update(desk: &mut Desk<'_, '_>, update: &wire::UpdateBus) -> Resul
     Ok(Done::about(uid))
 }
 
-/// A bus that is not there is as good as deleted, as in EventBridge.
+/// Deleting a bus that does not exist succeeds, as in EventBridge.
 pub(super) fn delete(desk: &mut Desk<'_, '_>, name: &str) -> Result<Done, Stop> {
     if name == BusName::DEFAULT {
         return Err(Fault::invalid("Name", "Cannot delete event bus default.", name).into());

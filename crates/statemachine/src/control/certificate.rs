@@ -1,4 +1,4 @@
-//! Certificates of the cluster's own authority that every node refuses.
+//! Records revocations of certificates issued by the cluster's CA.
 
 use bascule_model::fault::Fault;
 
@@ -10,7 +10,7 @@ use crate::control::membership;
 use crate::control::reply::Done;
 use crate::control::state::revoked_key;
 
-/// Revokes all of them or none. One that is revoked already stays as it is, so that a repetition is harmless.
+/// Revokes all listed certificates or none. Skips those already revoked, so the command is idempotent.
 pub(super) fn revoke(desk: &mut Desk<'_, '_>, revoke: &wire::RevokeCertificates) -> Result<Done, Stop> {
     membership::of_cluster(desk)?;
     if revoke.certificates.is_empty() {

@@ -1,4 +1,4 @@
-//! `Init`, which begins the cluster, and the groups' word that they know of something deleted.
+//! Applies cluster-wide commands: initialization, tombstone confirmations, feature levels and quotas.
 
 use bascule_model::arn::Scope;
 use bascule_model::fault::{Fault, Kind};
@@ -67,7 +67,7 @@ pub(super) fn id(desk: &Desk<'_, '_>) -> String {
 pub(super) fn confirm(desk: &mut Desk<'_, '_>, confirm: &wire::ConfirmTombstone) -> Result<Done, Stop> {
     let found = desk.get::<DeletedRow>(&Key::new(Table::Deleted, [Part::Number(confirm.uid)]))?;
     let mut row = found.ok_or_else(|| Fault::not_found(Kind::Tombstone, Uid(confirm.uid).to_string()))?;
-    // A second word of the same group is as good as the first: the leader asks again when it does not know.
+    // Ignore a duplicate confirmation: the leader retries when the outcome is unknown.
     if let Ok(place) = row.waiting.binary_search(&confirm.group) {
         row.waiting.remove(place);
         desk.put(row);
@@ -75,7 +75,7 @@ pub(super) fn confirm(desk: &mut Desk<'_, '_>, confirm: &wire::ConfirmTombstone)
     Ok(Done::about(confirm.uid))
 }
 
-/// Levels only rise: rows of the present one may be in the tables already.
+/// Raises the feature level. It cannot be lowered, because rows that need it may already exist.
 pub(super) fn raise_level(desk: &mut Desk<'_, '_>, raise: &wire::RaiseLevel) -> Result<Done, Stop> {
     if raise.level > level::HIGHEST {
         return Err(Error::NewerLevel { level: raise.level, build: raise.build.clone() }.into());
@@ -97,7 +97,7 @@ pub(super) fn raise_level(desk: &mut Desk<'_, '_>, raise: &wire::RaiseLevel) -> 
     Ok(Done::default())
 }
 
-/// Quotas that are below what is there forbid more of it, and take nothing away.
+/// Updates the quotas. A quota below current usage blocks new resources but deletes nothing.
 pub(super) fn update_quotas(desk: &mut Desk<'_, '_>, update: &wire::UpdateQuotas) -> Result<Done, Stop> {
     let quotas = updated(desk.quotas(), update);
     quotas.check()?;

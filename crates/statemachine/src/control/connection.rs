@@ -1,4 +1,4 @@
-//! Commands about connections.
+//! Applies connection commands.
 
 use bytes::Bytes;
 
@@ -50,7 +50,7 @@ pub(super) fn update(desk: &mut Desk<'_, '_>, update: &wire::UpdateConnection) -
     Ok(changed(desk, row))
 }
 
-/// Wipes the secrets, and what is shown of them; the connection stays.
+/// Erases the credentials, including the redacted copy, but keeps the connection.
 pub(super) fn deauthorize(desk: &mut Desk<'_, '_>, name: &str) -> Result<Done, Stop> {
     let mut row = need(desk, name)?;
     if let Some(auth) = &mut row.auth {
@@ -61,8 +61,8 @@ pub(super) fn deauthorize(desk: &mut Desk<'_, '_>, name: &str) -> Result<Done, S
     Ok(changed(desk, row))
 }
 
-/// Refused while an API destination is called by it. Before feature level 1 only the API looks for one, so that a destination that is
-/// created at the same moment stays and cannot be called.
+/// Deletes a connection unless an API destination uses it. Below feature level 1 only the API checks this, so a
+/// concurrently created destination can be left without a connection.
 pub(super) fn delete(desk: &mut Desk<'_, '_>, name: &str) -> Result<Done, Stop> {
     let row = need(desk, name)?;
     if desk.level() >= 1

@@ -1,4 +1,4 @@
-//! Where one command works: its rows, the cluster's row, its index and time, and the effects it leaves.
+//! The context in which one control command runs: its rows, cluster metadata, index, time and effects.
 
 use std::collections::BTreeMap;
 
@@ -22,9 +22,9 @@ use crate::register::Table;
 /// Why a command ends early.
 #[derive(Debug)]
 pub(super) enum Stop {
-    /// It is refused.
+    /// The command is rejected. The fault's text can be stored in `Requests`, so it must be identical in all builds.
     Fault(Fault),
-    /// The group cannot go on.
+    /// A fatal error that stops the group.
     Broken(Error),
 }
 
@@ -46,26 +46,26 @@ impl From<TableError> for Stop {
     }
 }
 
-/// One command's desk.
+/// The state of one command being applied.
 pub(super) struct Desk<'desk, 'rows> {
     before: &'desk dyn Read,
     rows: &'desk mut Overlay<'rows>,
     effects: Vec<Effect>,
-    /// Rows that were put or deleted and of which decisions read something.
+    /// Changed rows that can affect authorization, each with its fingerprint function.
     weighed: BTreeMap<Key, Weigh>,
-    /// The cluster's row, put back when the command is done.
+    /// The cluster's metadata row, written back when the command finishes.
     pub(super) meta: state::Meta,
-    /// Where the command stands.
+    /// The command's control index.
     pub(super) index: ControlIndex,
     /// Group time.
     pub(super) now_ms: u64,
-    /// Whose resources.
+    /// The account that the command acts on.
     pub(super) account: u64,
     pub(super) if_changed_at: u64,
 }
 
 impl<'desk, 'rows> Desk<'desk, 'rows> {
-    /// A desk over `rows`, which so far are as in `before`.
+    /// Creates a context. `rows` must initially have the same content as `before`.
     pub(super) fn new(
         before: &'desk dyn Read,
         rows: &'desk mut Overlay<'rows>,
@@ -86,7 +86,7 @@ impl<'desk, 'rows> Desk<'desk, 'rows> {
         }
     }
 
-    /// Moves the epochs of what changed, and puts the cluster's row back; gives the effects.
+    /// Advances the affected epochs, writes the metadata row and returns the effects.
     pub(super) fn finish(mut self) -> Result<Vec<Effect>, Error> {
         self.effects.extend(epoch::advance(self.before, self.rows, &self.weighed, self.index)?);
         state::put_meta(self.rows, &self.meta);
@@ -98,12 +98,12 @@ impl<'desk, 'rows> Desk<'desk, 'rows> {
         Ok(state::read(self.rows, key)?)
     }
 
-    /// All rows of a table, which something bounds.
+    /// Returns all rows of a table. Use only for tables of bounded size.
     pub(super) fn list<M: Message + Default>(&self, table: Table) -> Result<Vec<M>, Stop> {
         self.scan(&Range::all(table, []))
     }
 
-    /// The rows that an account has in a table, which a quota bounds.
+    /// Returns an account's rows in a table. A quota must bound their number.
     pub(super) fn list_of<M: Message + Default>(&self, table: Table, account: u64) -> Result<Vec<M>, Stop> {
         self.scan(&Range::all(table, [account]))
     }
@@ -114,7 +114,7 @@ impl<'desk, 'rows> Desk<'desk, 'rows> {
         Ok(rows.collect::<Result<_, _>>()?)
     }
 
-    /// A row of this account, or the fault that says it is not there.
+    /// Returns a row of this account, or a not-found fault.
     pub(super) fn need<R: Stored>(&self, table: Table, kind: Kind, name: &str) -> Result<R, Stop> {
         Ok(self.get(&named(table, self.account, name))?.ok_or_else(|| Fault::not_found(kind, name))?)
     }
@@ -137,7 +137,7 @@ impl<'desk, 'rows> Desk<'desk, 'rows> {
         }
     }
 
-    /// Puts a row by which another is found; no view needs it.
+    /// Writes a secondary index row, which is not published to views.
     pub(super) fn put_index<M: Message>(&mut self, key: Key, row: &M) {
         self.rows.put(key, codec::encode(row));
     }
@@ -146,7 +146,7 @@ impl<'desk, 'rows> Desk<'desk, 'rows> {
         self.rows.delete(key);
     }
 
-    /// A uid that never was.
+    /// Allocates a new uid.
     pub(super) fn mint(&mut self) -> Result<u64, Stop> {
         let counter = self.meta.next_uid.max(1);
         let uid = Uid::new(self.index.incarnation(), counter).ok_or(Error::Exhausted)?;
@@ -154,7 +154,7 @@ impl<'desk, 'rows> Desk<'desk, 'rows> {
         Ok(uid.0)
     }
 
-    /// The cluster's feature level: what apply does beyond an older build's only where this says so.
+    /// Returns the cluster's feature level. Any behavior that differs from an older build must depend on it.
     pub(super) const fn level(&self) -> u32 {
         self.meta.level
     }
@@ -163,7 +163,7 @@ impl<'desk, 'rows> Desk<'desk, 'rows> {
         self.meta.quotas.map_or_else(Quotas::default, state::quotas)
     }
 
-    /// Refuses the command if the caller saw another state of the resource.
+    /// Rejects the command if the resource changed since the caller read it.
     pub(super) fn unless_changed(&self, kind: Kind, name: &str, changed_at: u64) -> Result<(), Stop> {
         if self.if_changed_at == 0 || self.if_changed_at == changed_at {
             return Ok(());
@@ -171,7 +171,7 @@ impl<'desk, 'rows> Desk<'desk, 'rows> {
         Err(Fault::ConcurrentModification { kind, name: name.to_owned() }.into())
     }
 
-    /// The same for something that is not there: whoever saw it saw another state.
+    /// For a missing resource: rejects the command if the caller expected the resource to exist.
     pub(super) fn unless_expected(&self, kind: Kind, name: &str) -> Result<(), Stop> {
         self.unless_changed(kind, name, 0)
     }
@@ -190,7 +190,7 @@ impl<'desk, 'rows> Desk<'desk, 'rows> {
         &mut accounts[place]
     }
 
-    /// Puts a new data key of a bus; gives its id.
+    /// Stores a new data key for a bus and returns its id.
     pub(super) fn put_data_key(
         &mut self,
         data_key: Option<&DataKey>,
@@ -215,7 +215,7 @@ impl<'desk, 'rows> Desk<'desk, 'rows> {
         Ok(data_key.key_id.clone())
     }
 
-    /// Writes down that something is gone, until every shard group knows.
+    /// Records a deletion that every shard group must confirm.
     pub(super) fn bury(&mut self, kind: DeletedKind, uid: u64, name: &str) {
         let row = DeletedRow {
             uid,
@@ -229,17 +229,17 @@ impl<'desk, 'rows> Desk<'desk, 'rows> {
     }
 }
 
-/// (number, name), the key of most tables: an account's or parent's number, and a name.
+/// Builds the key used by most tables: an account or parent number, and a name.
 pub(super) fn named(table: Table, number: u64, name: &str) -> Key {
     Key::new(table, [Part::Number(number), Part::from(name)])
 }
 
-/// The same for IAM's names, which are unique whatever their case (`reference_iam-quotas`).
+/// Builds a key for an IAM name, which is case-insensitive (`reference_iam-quotas`).
 pub(super) fn folded(table: Table, number: u64, name: &str) -> Key {
     named(table, number, &name.to_ascii_lowercase())
 }
 
-/// Refuses one more than `max`.
+/// Fails if adding one more item would exceed `max`.
 pub(super) fn room(limit: &str, count: u32, max: u32) -> Result<(), Stop> {
     if count >= max {
         return Err(Fault::limit(limit, u64::from(count) + 1, max).into());

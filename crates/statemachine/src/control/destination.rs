@@ -1,5 +1,5 @@
-//! API destinations before feature level 1, when they had a table and commands of their own. Since then they are resources like others:
-//! the rows are moved when the level rises, and until then a view shows them as what they will be.
+//! Handles API destinations below feature level 1, where they have their own table and commands. Raising the level
+//! converts them to generic resources; views always present them in that form.
 
 use bytes::Bytes;
 use prost::Message;
@@ -14,13 +14,13 @@ use crate::control::reply::Done;
 use crate::control::resource;
 use crate::register::Table;
 
-/// The kind of API destinations among resources.
+/// The generic resource kind of API destinations.
 pub const KIND: &str = "api-destination";
 
-/// The public API's methods, by their numbers there.
+/// HTTP methods, indexed by their number in the public API.
 const METHODS: [&str; 8] = ["", "POST", "GET", "HEAD", "OPTIONS", "PUT", "PATCH", "DELETE"];
 
-/// What the public API's request to create an API destination has, under the same numbers.
+/// Mirrors the public API's request to create an API destination, with the same field numbers.
 #[derive(Clone, PartialEq, Eq, Message)]
 struct Spec {
     #[prost(string, tag = "1")]
@@ -37,7 +37,7 @@ struct Spec {
     invocation_rate_limit_per_second: u32,
 }
 
-/// The row as it is among resources; `partition` and `region` are the cluster's.
+/// Converts the row to a generic resource, using the cluster's `partition` and `region`.
 #[must_use]
 pub fn as_resource(row: &DestinationRow, partition: &str, region: &str) -> ResourceRow {
     let destination = row.destination.clone().unwrap_or_default();
@@ -67,7 +67,7 @@ pub fn as_resource(row: &DestinationRow, partition: &str, region: &str) -> Resou
     }
 }
 
-/// The command that does the same in a cluster below feature level 1; `None` for what such a cluster does not have.
+/// Returns the equivalent command for feature level 0, or `None` if there is none.
 #[must_use]
 pub fn before_level_1(kind: &wire::Kind) -> Option<wire::Kind> {
     match kind {
@@ -114,7 +114,7 @@ pub(super) fn move_all(desk: &mut Desk<'_, '_>) -> Result<(), Stop> {
         let moved = as_resource(&row, &desk.meta.partition, &desk.meta.region);
         desk.delete(&row, Kind::Destination, row.uid);
         desk.put(moved);
-        // Counts are of the account whose command it is.
+        // The counters are selected by the context's account.
         desk.account = row.account;
         desk.counts().destinations -= 1;
         *resource::count(desk, KIND) += 1;
@@ -123,7 +123,7 @@ pub(super) fn move_all(desk: &mut Desk<'_, '_>) -> Result<(), Stop> {
     Ok(())
 }
 
-/// A command that was proposed before the level rose and stands behind that in the log. Callers try it again.
+/// Rejects a level 0 command that was committed after the level was raised. The caller retries it.
 fn unless_moved(desk: &Desk<'_, '_>, name: &str) -> Result<(), Stop> {
     if desk.level() == 0 {
         return Ok(());

@@ -1,26 +1,27 @@
-//! How long documents may be. They are text here: whoever proposes them has read them.
+//! Checks the size of policy documents. The proposer has already parsed them.
 
 use bascule_model::fault::Fault;
 use bascule_model::limits::DOCUMENT_LIMIT_BYTES;
 
 use crate::control::desk::Stop;
 
-/// Characters that IAM counts: all but white space. The four are JSON's, so that no table of a later Unicode moves the count.
+/// Counts characters as IAM does, ignoring whitespace. Uses JSON's four whitespace characters, so the count does not
+/// depend on the Unicode version.
 pub(super) fn counted(text: &str) -> usize {
     text.chars().filter(|letter| !matches!(letter, ' ' | '\t' | '\n' | '\r')).count()
 }
 
-/// Refuses a document that is empty, or has more than `max` of the characters that IAM counts.
+/// Rejects a document that is empty or has more than `max` non-whitespace characters.
 pub(super) fn check(field: &str, text: &str, limit: &str, max: usize) -> Result<(), Stop> {
     measured(field, text, limit, counted(text), max)
 }
 
-/// The same where white space counts.
+/// Like `check`, but also counts whitespace.
 pub(super) fn check_whole(field: &str, text: &str, limit: &str, max: usize) -> Result<(), Stop> {
     measured(field, text, limit, text.chars().count(), max)
 }
 
-/// The same for several documents together.
+/// Checks the combined size of several documents.
 pub(super) fn check_all<'a>(texts: impl Iterator<Item = &'a str> + Clone, limit: &str, max: usize) -> Result<(), Stop> {
     within(limit, texts.clone().map(counted).sum(), max)?;
     within("bytes of all inline policies", texts.map(str::len).sum(), DOCUMENT_LIMIT_BYTES)

@@ -1,4 +1,5 @@
-//! Epochs: for each account and for the organisation, the control index of the last change to what a decision reads.
+//! Maintains the epoch of each account and the organization: the control index of the last change that can affect
+//! authorization.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,26 +23,27 @@ use crate::key::Key;
 use crate::overlay::Overlay;
 use crate::ports::tables::Read;
 
-/// Whose epoch.
+/// The owner of an epoch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Whose {
-    /// That of the account of this number.
+    /// The account with this number.
     Account(u64),
-    /// The organisation's.
+    /// The organization.
     Organization,
 }
 
-/// What decisions read of a row, as bytes that are equal if and only if it is; nothing of it, if it is not here.
+/// The encoded fields of a row that affect authorization, per epoch owner. Owners that the row does not affect are
+/// absent.
 pub(super) type Weights = BTreeMap<Whose, Bytes>;
 
-/// Weighs an encoded row.
+/// Computes the authorization fingerprint of an encoded row.
 pub(super) type Weigh = fn(&Bytes) -> Result<Weights, Error>;
 
 pub(super) fn weigh<R: Stored>(bytes: &Bytes) -> Result<Weights, Error> {
     Ok(codec::decode::<R>(bytes)?.weights())
 }
 
-/// Refuses a command whose permit was given by what has changed since.
+/// Rejects a command if an epoch has changed since it was authorized.
 pub(super) fn unless_moved(desk: &Desk<'_, '_>, command: &Command) -> Result<(), Stop> {
     let Some(seen) = &command.epochs else {
         return Ok(());
@@ -56,14 +58,14 @@ pub(super) fn unless_moved(desk: &Desk<'_, '_>, command: &Command) -> Result<(),
         let row = desk.get::<AccountRow>(&account_key(account.account))?;
         moved |= row.map_or(0, |row| row.epoch) != account.epoch;
     }
-    // Whoever has seen this command's own index has seen all that moved before it.
+    // A view at this command's index includes every change that caused the conflict.
     if moved { Err(Fault::Conflict { index: desk.index }.into()) } else { Ok(()) }
 }
 
-/// Moves epochs to `index` by what a command has changed: its `weighed` rows as they were `before` and are in `rows`.
+/// Advances to `index` each epoch for which a changed row's fingerprint differs between `before` and `rows`.
 ///
-/// INVARIANT CO-1: an epoch moves with a command if and only if the command changes what a decision reads there. That is found
-/// here, by comparing; no command says it of itself, so that none can forget to.
+/// INVARIANT CO-1: a command advances an epoch if and only if it changes data that authorization reads. This is
+/// detected by comparing rows, so no command can forget to do it.
 pub(super) fn advance(
     before: &dyn Read,
     rows: &mut Overlay<'_>,
@@ -78,7 +80,7 @@ pub(super) fn advance(
     }
     let mut effects = Vec::new();
     for whose in whose {
-        // An account that the organisation does not have has no principals, and nowhere to write an epoch.
+        // An account outside the organization has no principals and no row for an epoch.
         match whose {
             Whose::Account(number) => {
                 if let Some(row) = state::read::<AccountRow>(rows, &account_key(number))? {
@@ -104,7 +106,7 @@ fn one<M: Message>(whose: Whose, read: &M) -> Weights {
     Weights::from([(whose, codec::encode(read))])
 }
 
-/// Tags and policy; a bus without them weighs as much as none.
+/// Fingerprints a bus's tags and policy. Empty if it has neither.
 pub(super) fn bus(row: &BusRow) -> Weights {
     let BusRow { account, name, tags, policy, .. } = row.clone();
     if tags.is_empty() && policy.is_empty() {
@@ -113,7 +115,7 @@ pub(super) fn bus(row: &BusRow) -> Weights {
     one(Whose::Account(account), &BusRow { account, name, tags, policy, ..BusRow::default() })
 }
 
-/// Its tags, and who created it if that is another account.
+/// Fingerprints a rule's tags, and its creator if that is another account.
 pub(super) fn rule(row: &RuleRow) -> Weights {
     let RuleRow { uid, account, tags, .. } = row.clone();
     let creator = row.rule.as_ref().and_then(|rule| rule.creator);
@@ -124,7 +126,7 @@ pub(super) fn rule(row: &RuleRow) -> Weights {
     one(Whose::Account(account), &RuleRow { uid, account, tags, rule, ..RuleRow::default() })
 }
 
-/// Its policy.
+/// Fingerprints a queue's policy.
 pub(super) fn queue(row: &QueueRow) -> Weights {
     let QueueRow { uid, account, policy, .. } = row.clone();
     if policy.is_empty() {
@@ -133,7 +135,7 @@ pub(super) fn queue(row: &QueueRow) -> Weights {
     one(Whose::Account(account), &QueueRow { uid, account, policy, ..QueueRow::default() })
 }
 
-/// Tags and policy; a resource without them weighs as much as none.
+/// Fingerprints a resource's tags and policy. Empty if it has neither.
 pub(super) fn resource(row: &ResourceRow) -> Weights {
     let ResourceRow { account, kind, name, tags, policy, .. } = row.clone();
     if tags.is_empty() && policy.is_empty() {
@@ -142,19 +144,19 @@ pub(super) fn resource(row: &ResourceRow) -> Weights {
     one(Whose::Account(account), &ResourceRow { account, kind, name, tags, policy, ..ResourceRow::default() })
 }
 
-/// Its ids and what is attached to the root.
+/// Fingerprints the organization's ids and the root's policies.
 pub(super) fn organization(row: &OrganizationRow) -> Weights {
     let OrganizationRow { id, root, management, attached, .. } = row.clone();
     one(Whose::Organization, &OrganizationRow { id, root, management, attached, ..OrganizationRow::default() })
 }
 
-/// Its place and what is attached.
+/// Fingerprints a unit's parent and policies.
 pub(super) fn unit(row: &UnitRow) -> Weights {
     let UnitRow { uid, id, parent, attached, .. } = row.clone();
     one(Whose::Organization, &UnitRow { uid, id, parent, attached, ..UnitRow::default() })
 }
 
-/// Its place and what is attached, for the organisation; whether it is closed, for itself.
+/// Fingerprints an account: parent and policies for the organization's epoch, and the closed flag for its own.
 pub(super) fn account(row: &AccountRow) -> Weights {
     let AccountRow { number, parent, closed, attached, .. } = row.clone();
     let mut weights = one(Whose::Organization, &AccountRow { number, parent, attached, ..AccountRow::default() });
@@ -162,7 +164,7 @@ pub(super) fn account(row: &AccountRow) -> Weights {
     weights
 }
 
-/// All but its description and dates.
+/// Fingerprints a role, except for its description and timestamps.
 pub(super) fn role(row: &RoleRow) -> Weights {
     let mut read = row.clone();
     read.description.clear();
@@ -170,7 +172,7 @@ pub(super) fn role(row: &RoleRow) -> Weights {
     one(Whose::Account(row.account), &read)
 }
 
-/// All but its description and dates. Of its access keys those in force, which say who calls, as certificate identities do.
+/// Fingerprints a user, except for the description and timestamps. Of the access keys, only the active ids count.
 pub(super) fn user(row: &UserRow) -> Weights {
     let mut read = row.clone();
     read.description.clear();
@@ -182,7 +184,7 @@ pub(super) fn user(row: &UserRow) -> Weights {
     one(Whose::Account(row.account), &read)
 }
 
-/// The version in force, while it is attached or bounds somebody; of control policies for the organisation.
+/// Fingerprints the default version of a policy that is in use. Control policies affect the organization's epoch.
 pub(super) fn policy(row: &PolicyRow) -> Weights {
     if row.attachments == 0 && row.bounded == 0 {
         return Weights::new();

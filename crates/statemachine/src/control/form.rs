@@ -1,14 +1,15 @@
-//! Whether this build knows a command and every word in it, looked at before it is proposed for another node.
+//! Checks that this build understands a forwarded control command before proposing it.
 
 use crate::codec::control::{
     Auth, AuthKind, Command, CreateUser, Identity, IdentityKind, Kind, NodeState, Organize, PolicyKind, PolicyName,
     Principal, PrincipalKind, ResourceKind, ResourceName, RuleState,
 };
 
-/// Whether apply would not stop the group at this command as one of a later build. A word that is missing is refused there.
+/// Whether this build knows the command and all its enum values. Unknown ones would stop the group; missing ones are
+/// merely rejected by apply.
 pub(crate) fn is_known(command: &Command) -> bool {
     let Some(kind) = &command.kind else { return false };
-    // Each kind by its name, so that nobody adds one without asking whether it has words of its own.
+    // No wildcard arm, so that each new kind must be checked for enum fields.
     match kind {
         Kind::Init(init) => init.organization.as_ref().is_none_or(organization),
         Kind::Organize(organize) => organization(organize),

@@ -1,4 +1,4 @@
-//! Join tokens: made, taken back, and traded for a node's id once.
+//! Creates and deletes join tokens, and exchanges each for one node id.
 
 use sha2::{Digest, Sha256};
 
@@ -16,7 +16,7 @@ use crate::control::reply::Done;
 use crate::control::state::{join_token_key, node_key};
 use crate::register::Table;
 
-/// What the cluster keeps of a join token's secret.
+/// Hashes a join token's secret. Only the hash is stored.
 #[must_use]
 pub fn secret_hash(secret: &[u8; 32]) -> [u8; 32] {
     let mut hash = Sha256::new();
@@ -25,7 +25,7 @@ pub fn secret_hash(secret: &[u8; 32]) -> [u8; 32] {
     hash.finalize().into()
 }
 
-/// Bytes of SHA-256.
+/// The length of a SHA-256 hash.
 const HASH_BYTES: usize = 32;
 
 pub(super) fn create(desk: &mut Desk<'_, '_>, create: &wire::CreateJoinToken) -> Result<Done, Stop> {
@@ -49,7 +49,7 @@ pub(super) fn create(desk: &mut Desk<'_, '_>, create: &wire::CreateJoinToken) ->
     Ok(Done::about(uid))
 }
 
-/// A node that it admitted stays.
+/// Deletes a token. A node that already used it is not affected.
 pub(super) fn delete(desk: &mut Desk<'_, '_>, id: &str) -> Result<Done, Stop> {
     membership::of_cluster(desk)?;
     let row = desk.get::<JoinTokenRow>(&join_token_key(id))?;
@@ -58,10 +58,10 @@ pub(super) fn delete(desk: &mut Desk<'_, '_>, id: &str) -> Result<Done, Stop> {
     Ok(Done::about(row.uid))
 }
 
-/// A token is good for one node: it may ask again while it joins, from the same place.
+/// Admits one node per token. While still joining, that node may repeat the request with the same zone and address.
 pub(super) fn admit(desk: &mut Desk<'_, '_>, admit: &wire::AdmitNode) -> Result<Done, Stop> {
     membership::of_cluster(desk)?;
-    // Whoever has no good token learns neither why nor whether there is one.
+    // Use one error for all cases, so that callers cannot learn whether a token exists.
     let denied = || Fault::AccessDenied { reason: "the join token is not good for this node".to_owned() };
     let row = desk.get::<JoinTokenRow>(&join_token_key(&admit.token))?.unwrap_or_default();
     let good = is_equal(&row.secret_hash, &admit.secret_hash)
@@ -89,7 +89,7 @@ fn asks_again(node: &NodeRow, admit: &wire::AdmitNode) -> bool {
     node.zone == admit.zone && address(&node.facts) == address(&admit.facts)
 }
 
-/// Takes away what is good for nothing any more; gives how many are open.
+/// Deletes tokens that can no longer be used, and returns the number of unused ones.
 fn sweep(desk: &mut Desk<'_, '_>) -> Result<u32, Stop> {
     let mut open = 0;
     for row in desk.list::<JoinTokenRow>(Table::JoinTokens)? {
@@ -125,7 +125,7 @@ fn checked(create: &wire::CreateJoinToken) -> Result<(), Stop> {
     Ok(())
 }
 
-/// Looks at every byte whatever the first ones are. Two hashes that are not there are not equal.
+/// Compares two hashes in constant time. Empty hashes are never equal.
 fn is_equal(stored: &[u8], shown: &[u8]) -> bool {
     let differ = stored.iter().zip(shown).fold(0, |differ, (a, b)| differ | (a ^ b));
     stored.len() == HASH_BYTES && shown.len() == HASH_BYTES && differ == 0

@@ -1,4 +1,4 @@
-//! Commands about the cluster's nodes: the first, what they say of themselves, and the states of their lives.
+//! Applies node commands: admission, reported details and lifecycle changes.
 
 use bascule_model::fault::{Fault, Kind};
 use bascule_model::limits::{CLUSTER_NODES_LIMIT_COUNT, NODE_ADDRESS_LIMIT_CHARS, NODE_NAMES_LIMIT_COUNT};
@@ -15,7 +15,7 @@ use crate::control::state::node_key;
 use crate::control::{Error, assignment};
 use crate::register::Table;
 
-/// The first node has every group. Whoever comes later comes by a token.
+/// Records the first node and assigns all groups to it. Later nodes join with a token.
 pub(super) fn first(desk: &mut Desk<'_, '_>, first: &wire::AdmitFirst) -> Result<Done, Stop> {
     of_cluster(desk)?;
     if let Some(row) = desk.list::<NodeRow>(Table::Nodes)?.first() {
@@ -32,9 +32,9 @@ pub(super) fn first(desk: &mut Desk<'_, '_>, first: &wire::AdmitFirst) -> Result
     Ok(Done::about(first.node))
 }
 
-/// A node that never was; gives its id.
+/// Adds a joining node and returns its new id.
 ///
-/// INVARIANT CO-11: an id of a node is never used again, since rows of nodes stay.
+/// INVARIANT CO-11: a node id is never reused, because node rows are never deleted.
 pub(super) fn joins(desk: &mut Desk<'_, '_>, zone: &str, facts: Option<&NodeFacts>) -> Result<u64, Stop> {
     let nodes = desk.list::<NodeRow>(Table::Nodes)?;
     let there = nodes.iter().filter(|row| row.state() != NodeState::Gone).count();
@@ -58,7 +58,7 @@ fn admitted(
     Ok(())
 }
 
-/// What a node says of itself moves nothing that a plan is made of.
+/// Updates a node's details. This does not invalidate placement plans.
 pub(super) fn announce(desk: &mut Desk<'_, '_>, announce: &wire::AnnounceNode) -> Result<Done, Stop> {
     of_cluster(desk)?;
     let row = need(desk, announce.node)?;
@@ -76,7 +76,7 @@ pub(super) fn announce(desk: &mut Desk<'_, '_>, announce: &wire::AnnounceNode) -
     Ok(Done::about(announce.node))
 }
 
-/// The state that it has already is as good as reached.
+/// Changes a node's state. Succeeds without effect if the node is already in that state.
 pub(super) fn change(desk: &mut Desk<'_, '_>, change: &wire::ChangeNode) -> Result<Done, Stop> {
     of_cluster(desk)?;
     let to = NodeState::try_from(change.state).map_err(|_| Error::NewerCommand)?;
@@ -101,7 +101,7 @@ pub(super) fn change(desk: &mut Desk<'_, '_>, change: &wire::ChangeNode) -> Resu
     Ok(Done::about(change.node))
 }
 
-/// Which state may come after which. A node that joins and never comes up leaves as well.
+/// Whether a state transition is allowed. A node that never finishes joining can also leave.
 const fn follows(from: NodeState, to: NodeState) -> bool {
     use NodeState::{Active, Draining, Gone, Joining, Leaving};
     matches!(
@@ -110,7 +110,7 @@ const fn follows(from: NodeState, to: NodeState) -> bool {
     )
 }
 
-/// INVARIANT CO-12: once a node is active, one always is.
+/// INVARIANT CO-12: once a cluster has an active node, it always has at least one.
 fn another_leads(desk: &Desk<'_, '_>, row: &NodeRow, to: NodeState) -> Result<(), Stop> {
     let nodes = desk.list::<NodeRow>(Table::Nodes)?;
     if nodes.iter().any(|other| other.id != row.id && other.state() == NodeState::Active) {
@@ -119,7 +119,7 @@ fn another_leads(desk: &Desk<'_, '_>, row: &NodeRow, to: NodeState) -> Result<()
     Err(stands(row, format!("can't become `{}` since no other node is active.", word(to))))
 }
 
-/// INVARIANT CO-13: a cluster that once had nodes for three voters keeps as many.
+/// INVARIANT CO-13: once a cluster has three usable nodes, it keeps at least three.
 fn enough_are_left(desk: &Desk<'_, '_>, row: &NodeRow) -> Result<(), Stop> {
     let now = usable(desk)?;
     let left = now.saturating_sub(1);
@@ -133,7 +133,7 @@ fn enough_are_left(desk: &Desk<'_, '_>, row: &NodeRow) -> Result<(), Stop> {
     Err(stands(row, reason))
 }
 
-/// Nodes that replicas may be on.
+/// Counts the nodes that can host replicas.
 pub(super) fn usable(desk: &Desk<'_, '_>) -> Result<usize, Stop> {
     Ok(desk.list::<NodeRow>(Table::Nodes)?.iter().filter(|row| is_usable(row)).count())
 }
@@ -142,7 +142,7 @@ fn is_usable(row: &NodeRow) -> bool {
     matches!(row.state(), NodeState::Active | NodeState::Draining)
 }
 
-/// The word of a state in messages.
+/// Returns a state's name for error messages.
 const fn word(state: NodeState) -> &'static str {
     match state {
         NodeState::Unspecified => "unspecified",
@@ -154,12 +154,12 @@ const fn word(state: NodeState) -> &'static str {
     }
 }
 
-/// The node of this id.
+/// Returns the node, or a not-found fault.
 pub(super) fn need(desk: &Desk<'_, '_>, id: u64) -> Result<NodeRow, Stop> {
     Ok(desk.get(&node_key(id))?.ok_or_else(|| Fault::not_found(Kind::Node, id.to_string()))?)
 }
 
-/// Nodes are the cluster's, and so its first account's.
+/// Requires the command to act on the default account, which owns the cluster.
 pub(super) fn of_cluster(desk: &Desk<'_, '_>) -> Result<(), Stop> {
     if desk.account == desk.meta.account {
         return Ok(());
@@ -177,7 +177,7 @@ fn put(desk: &mut Desk<'_, '_>, row: NodeRow) {
     desk.put(NodeRow { changed_ms: desk.now_ms, changed_at: desk.index.0, ..row });
 }
 
-/// Counts and sizes; whoever proposed it knows that addresses are addresses.
+/// Checks counts and sizes. The proposer has already validated the address syntax.
 fn checked(facts: Option<&NodeFacts>) -> Result<&NodeFacts, Stop> {
     let facts = facts.ok_or_else(|| Fault::invalid("Address", "it must be there", ""))?;
     for (field, address) in [("Address", &facts.address), ("ApiAddress", &facts.api_address)] {

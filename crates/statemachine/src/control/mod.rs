@@ -1,9 +1,9 @@
-//! The control machine: buses, rules, targets, connections, API destinations and queues, the organisation, its principals and
-//! their policies, the cluster's nodes, which groups they are to have, which certificates are refused, one command at a time.
+//! The control state machine, which stores resources, the organization, principals, policies, nodes, assignments and
+//! revoked certificates.
 //!
-//! In: committed entries with their place in the log, and the control group's rows.
-//! Out: a reply, and whole changed rows as effects, by which a view is kept without reading the tables again.
-//! Never: patterns compiled, policies decided or secrets opened; what needs validation came validated.
+//! In: committed entries with their log position, and the control group's rows.
+//! Out: a reply, and the changed rows as effects, so that views can be updated without rereading the tables.
+//! Never: compiles patterns, evaluates policies or decrypts secrets. The proposer validates these inputs.
 
 mod access_key;
 mod account;
@@ -56,7 +56,7 @@ use crate::control::state::Effect;
 use crate::overlay::Overlay;
 use crate::ports::tables::{Read, TableError};
 
-/// Where an entry stands in the control group's log.
+/// An entry's position in the control group's log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Place {
     /// Its index.
@@ -65,22 +65,22 @@ pub struct Place {
     pub term: u64,
 }
 
-/// Why an entry could not be applied. The group stops; a refusal is a [`Fault`] in the reply instead.
+/// A fatal error in applying an entry, which stops the group. An ordinary rejection is a [`Fault`] in the reply.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    /// The rows failed.
+    /// Reading the tables failed.
     #[error(transparent)]
     Tables(#[from] TableError),
-    /// A row of the control group is none of this build's.
-    #[error("a row of the control group cannot be read")]
+    /// This build cannot decode a row.
+    #[error("cannot decode a row of the control group")]
     Row(#[from] CodecError),
-    /// The command is of a later build.
-    #[error("the command is one of a later build")]
+    /// A newer build wrote the command.
+    #[error("the command was written by a newer build; upgrade this node")]
     NewerCommand,
-    /// The cluster works at a feature level that this build does not have.
+    /// This build does not support the cluster's feature level.
     #[error(
-        "the cluster works at feature level {level}, and this build supports levels up to {highest}: start build `{build}` or a later one \
-         here",
+        "the cluster is at feature level {level}, but this build supports only levels up to {highest}; \
+         upgrade this node to build `{build}` or later",
         highest = crate::level::HIGHEST
     )]
     NewerLevel {
@@ -89,15 +89,15 @@ pub enum Error {
         /// The build that raised the cluster to it.
         build: String,
     },
-    /// The log has had more entries, or the cluster more uids, than 48 bits count.
-    #[error("a counter of the control group has run out")]
+    /// The log index or the uid counter exceeds 48 bits.
+    #[error("the control group's log index or uid counter has overflowed")]
     Exhausted,
 }
 
-/// Applies one entry. A refused command changes nothing but the time and the remembered answer.
+/// Applies one entry. A rejected command changes only the group time and the stored reply.
 ///
 /// # Errors
-/// [`Error`]; then nothing was put into `overlay`.
+/// Fails with [`Error`], leaving `overlay` unchanged.
 pub fn apply(overlay: &mut Overlay<'_>, place: Place, entry: &Entry) -> Result<(Reply, Vec<Effect>), Error> {
     let meta = state::meta(overlay)?;
     let command = entry.command.as_ref().ok_or(Error::NewerCommand)?;
@@ -131,7 +131,7 @@ pub fn apply(overlay: &mut Overlay<'_>, place: Place, entry: &Entry) -> Result<(
             Err(fault) => refused(fault),
         };
     }
-    // The command works on a layer of its own, so that a fault behind its first put leaves nothing behind.
+    // Use a separate layer, so that a rejected command leaves no partial writes.
     let mut layer = Overlay::over(&*overlay);
     let mut desk = Desk::new(&*overlay, &mut layer, meta.clone(), index, command);
     let performed = epoch::unless_moved(&desk, command).and_then(|()| perform(&mut desk, kind, initialised));
@@ -157,10 +157,10 @@ pub fn apply(overlay: &mut Overlay<'_>, place: Place, entry: &Entry) -> Result<(
     Ok((reply, effects))
 }
 
-/// The control index of the log's `index`, with the incarnation that the rows are in; 0 before `Init`.
+/// Converts a log index to a control index, using the stored incarnation (0 before `Init`).
 ///
 /// # Errors
-/// [`Error`].
+/// Fails if a row is unreadable or corrupt.
 pub fn index_of(read: &dyn Read, index: u64) -> Result<ControlIndex, Error> {
     let incarnation = state::meta(read)?.map_or(0, |meta| meta.incarnation);
     ControlIndex::new(u16::try_from(incarnation).unwrap_or_default(), index).ok_or(Error::Exhausted)

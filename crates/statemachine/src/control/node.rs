@@ -1,4 +1,4 @@
-//! Control policies that are attached to the root, to units and to accounts.
+//! Attaches control policies to the root, units and accounts, and detaches them.
 
 use bascule_model::fault::{Fault, Kind};
 use bascule_model::limits::NODE_ATTACHED_LIMIT_COUNT;
@@ -12,7 +12,7 @@ use crate::control::reply::Done;
 use crate::control::state::policy_key;
 use crate::control::{account, organization, policy};
 
-/// Attached already is as good as attached.
+/// Attaches a policy. Succeeds without effect if it is already attached.
 pub(super) fn attach(desk: &mut Desk<'_, '_>, attach: &wire::AttachControlPolicy) -> Result<Done, Stop> {
     let organization = organization::managed(desk)?;
     let arn = control(&attach.policy)?;
@@ -37,8 +37,8 @@ pub(super) fn attach(desk: &mut Desk<'_, '_>, attach: &wire::AttachControlPolicy
     Ok(Done::default())
 }
 
-/// The last one of its type stays: a node without one would deny everything, and a rule that it denies nothing would open what
-/// was meant to be closed.
+/// Detaches a policy, unless it is the last of its type. Having none would deny everything, and treating that as "allow
+/// all" would be unsafe.
 pub(super) fn detach(desk: &mut Desk<'_, '_>, detach: &wire::AttachControlPolicy) -> Result<Done, Stop> {
     let organization = organization::managed(desk)?;
     let arn = control(&detach.policy)?;
@@ -62,7 +62,7 @@ pub(super) fn detach(desk: &mut Desk<'_, '_>, detach: &wire::AttachControlPolicy
     Ok(Done::default())
 }
 
-/// Counts one attachment less, of a policy that has a row.
+/// Decrements the attachment count of a policy that is not built in.
 pub(super) fn release(desk: &mut Desk<'_, '_>, arn: &str) -> Result<(), Stop> {
     if let Some(mut row) = own(desk, &control(arn)?)? {
         row.attachments = row.attachments.saturating_sub(1);
@@ -71,7 +71,7 @@ pub(super) fn release(desk: &mut Desk<'_, '_>, arn: &str) -> Result<(), Stop> {
     Ok(())
 }
 
-/// Changes the list of what is attached to a node, unless the caller saw another state of it; whether there was a change.
+/// Edits the policies of a root, unit or account, and returns whether they changed. Fails on a concurrent modification.
 fn change(
     desk: &mut Desk<'_, '_>,
     mut organization: OrganizationRow,
@@ -122,7 +122,7 @@ fn control(text: &str) -> Result<PolicyArn, Stop> {
     Ok(arn)
 }
 
-/// The row of an ARN; `None` for a shipped one, of which whoever proposed the command knows that its build has it.
+/// Returns the policy's row, or `None` for a built-in policy, which the proposer has already validated.
 fn own(desk: &Desk<'_, '_>, arn: &PolicyArn) -> Result<Option<PolicyRow>, Stop> {
     let missing = || Fault::not_found(Kind::Policy, arn.to_string());
     let organization = organization::need(desk)?;

@@ -1,4 +1,4 @@
-//! The organisation: how it begins, and where something stands in its tree.
+//! Creates the organization and maintains its tree.
 
 use bascule_model::fault::{Fault, Kind};
 use bascule_model::name::AccountId;
@@ -13,7 +13,8 @@ use crate::control::reply::Done;
 use crate::control::state::{organization_key, unit_key};
 use crate::control::{principal, user};
 
-/// A second beginning changes nothing: every node of an old cluster may propose one, with ids of its own.
+/// Creates the organization. Repeats are ignored, because every node of an older cluster may propose this with
+/// different ids.
 pub(super) fn organize(desk: &mut Desk<'_, '_>, organize: &wire::Organize) -> Result<Done, Stop> {
     if desk.get::<OrganizationRow>(&organization_key())?.is_some() {
         return Ok(Done::default());
@@ -51,14 +52,14 @@ pub(super) fn organize(desk: &mut Desk<'_, '_>, organize: &wire::Organize) -> Re
     Ok(Done::default())
 }
 
-/// The organisation, for a command of its management account.
+/// Returns the organization, requiring the command to act on its management account.
 pub(super) fn managed(desk: &Desk<'_, '_>) -> Result<OrganizationRow, Stop> {
     let row = need(desk)?;
     only(desk, row.management)?;
     Ok(row)
 }
 
-/// The organisation.
+/// Returns the organization, failing if there is none.
 pub(super) fn need(desk: &Desk<'_, '_>) -> Result<OrganizationRow, Stop> {
     let none = || Fault::Unavailable { reason: "the cluster has no organization yet".to_owned() };
     Ok(desk.get(&organization_key())?.ok_or_else(none)?)
@@ -72,7 +73,8 @@ fn only(desk: &Desk<'_, '_>, management: u64) -> Result<(), Stop> {
     Err(Fault::invalid("Account", reason, &digits(desk.account)).into())
 }
 
-/// What a new root, unit or account has attached, ascending: every level must allow, so that each begins by allowing all.
+/// Returns the sorted policies of a new root, unit or account. Every level of the tree must allow an action, so each
+/// starts with full access.
 pub(super) fn born_with(desk: &Desk<'_, '_>) -> Vec<String> {
     let kinds = PolicyKind::ALL.into_iter();
     let arns = kinds.filter_map(|kind| PolicyArn::full_access(&desk.meta.partition, kind));
@@ -81,7 +83,7 @@ pub(super) fn born_with(desk: &Desk<'_, '_>) -> Vec<String> {
     arns
 }
 
-/// How deep the root or unit of this id stands; 0 for the root.
+/// Returns the depth of a root or unit. The root has depth 0.
 pub(super) fn depth(desk: &Desk<'_, '_>, organization: &OrganizationRow, parent: &str) -> Result<u32, Stop> {
     match Node::parse("ParentId", parent)? {
         Node::Root(id) if id.as_str() == organization.root => Ok(0),
@@ -91,14 +93,14 @@ pub(super) fn depth(desk: &Desk<'_, '_>, organization: &OrganizationRow, parent:
     }
 }
 
-/// The unit of this id.
+/// Returns the unit, or a not-found fault.
 pub(super) fn unit(desk: &Desk<'_, '_>, id: &str) -> Result<UnitRow, Stop> {
     Ok(desk.get(&unit_key(id))?.ok_or_else(|| Fault::not_found(Kind::Unit, id))?)
 }
 
-/// Counts what stands right below a root or unit; `organization` is put by whoever called.
+/// Adjusts the child counts of a root or unit. The caller must store `organization`.
 ///
-/// INVARIANT CO-2: counts of the tree are those of its rows.
+/// INVARIANT CO-2: the tree's counts match its rows.
 pub(super) fn count_below(
     desk: &mut Desk<'_, '_>,
     organization: &mut OrganizationRow,
@@ -118,7 +120,7 @@ pub(super) fn count_below(
     Ok(())
 }
 
-/// Twelve digits.
+/// Formats an account number as twelve digits.
 pub(super) fn digits(account: u64) -> String {
     AccountId::from_number(account).map_or_else(|| account.to_string(), |account| account.to_string())
 }

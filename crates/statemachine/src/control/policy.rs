@@ -1,4 +1,4 @@
-//! Commands about managed policies and their versions.
+//! Applies commands for managed policies and their versions.
 
 use bascule_model::fault::{Fault, Kind};
 use bascule_model::limits::{
@@ -16,7 +16,7 @@ use crate::control::reply::Done;
 use crate::control::state::policy_key;
 use crate::control::{Error, account, document, organization};
 
-/// The number of a kind in rows and keys.
+/// Returns the number that represents a policy kind in rows and keys.
 pub(super) const fn number(kind: policy::PolicyKind) -> i32 {
     match kind {
         policy::PolicyKind::Identity => PolicyKind::Identity as i32,
@@ -25,7 +25,7 @@ pub(super) const fn number(kind: policy::PolicyKind) -> i32 {
     }
 }
 
-/// A policy with version 1, in force.
+/// Creates a policy with version 1 as its default.
 pub(super) fn create(desk: &mut Desk<'_, '_>, create: &wire::CreatePolicy) -> Result<Done, Stop> {
     let kind = known(create.kind)?;
     account::open(desk)?;
@@ -60,7 +60,7 @@ pub(super) fn create(desk: &mut Desk<'_, '_>, create: &wire::CreatePolicy) -> Re
     Ok(Done::about(uid))
 }
 
-/// What somebody holds stays; all versions go with it.
+/// Deletes a policy and all its versions, unless it is in use.
 pub(super) fn delete(desk: &mut Desk<'_, '_>, name: &wire::PolicyName) -> Result<Done, Stop> {
     let row = need(desk, Some(name))?;
     for (count, how) in [(row.attachments, "is attached"), (row.bounded, "is a permissions boundary")] {
@@ -112,7 +112,7 @@ pub(super) fn set_in_force(desk: &mut Desk<'_, '_>, set: &wire::PolicyVersion) -
     Ok(changed(desk, row))
 }
 
-/// The policy of that name in that case, unless the caller saw another state of it.
+/// Returns the policy with exactly this name and path, failing if it changed since the caller read it.
 fn need(desk: &Desk<'_, '_>, policy: Option<&wire::PolicyName>) -> Result<PolicyRow, Stop> {
     let policy = policy.cloned().unwrap_or_default();
     known(policy.kind)?;
@@ -131,7 +131,7 @@ fn changed(desk: &mut Desk<'_, '_>, mut row: PolicyRow) -> Done {
     Done::about(uid)
 }
 
-/// One policy more or less of the account, or of the organisation.
+/// Adjusts the account's or organization's policy count, enforcing its limit.
 fn count(desk: &mut Desk<'_, '_>, kind: PolicyKind, by: i32) -> Result<(), Stop> {
     let step = |limit: &str, count: &mut u32, max: u32| {
         if by > 0 {

@@ -1,4 +1,4 @@
-//! What roles and users share: inline policies, attached policies and tags.
+//! Applies the commands common to roles and users: inline policies, attached policies and tags.
 
 use bascule_model::fault::{Fault, Kind};
 use bascule_model::limits::{PRINCIPAL_ATTACHED_LIMIT_COUNT, ROLE_INLINE_LIMIT_CHARS, USER_INLINE_LIMIT_CHARS};
@@ -18,10 +18,11 @@ enum Holder {
 }
 
 impl Holder {
-    /// The principal of that name, unless the caller saw another state of it.
+    /// Returns the principal, failing if it changed since the caller read it.
     fn find(desk: &Desk<'_, '_>, principal: Option<&wire::Principal>) -> Result<Self, Stop> {
         let principal = principal.cloned().unwrap_or_default();
-        // A kind that this build does not know is a later build's command; to refuse it would be to differ from that build.
+        // An unknown kind comes from a newer build. Stop the group, because rejecting the command would diverge from
+        // that build.
         match PrincipalKind::try_from(principal.kind).map_err(|_| Error::NewerCommand)? {
             PrincipalKind::Role => Ok(Self::Role(role::need(desk, &principal.name)?)),
             PrincipalKind::User => Ok(Self::User(user::need(desk, &principal.name)?)),
@@ -81,7 +82,7 @@ pub(super) fn delete_inline(desk: &mut Desk<'_, '_>, delete: &wire::DeleteInline
     Ok(holder.changed(desk))
 }
 
-/// Attached already is as good as attached.
+/// Attaches a policy. Succeeds without effect if it is already attached.
 pub(super) fn attach(desk: &mut Desk<'_, '_>, attach: &wire::AttachPolicy) -> Result<Done, Stop> {
     account::open(desk)?;
     let mut holder = Holder::find(desk, attach.principal.as_ref())?;

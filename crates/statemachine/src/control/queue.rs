@@ -1,4 +1,4 @@
-//! Commands about built-in queues.
+//! Applies queue commands.
 
 use bascule_model::fault::{Fault, Kind};
 
@@ -8,7 +8,7 @@ use crate::control::desk::{Desk, Stop, named, room};
 use crate::control::reply::Done;
 use crate::register::Table;
 
-/// A queue of the same name and settings is answered as if it were new, as SQS does.
+/// Creates a queue. As in SQS, this also succeeds if one exists with the same name and settings.
 pub(super) fn create(desk: &mut Desk<'_, '_>, queue: &wire::Queue) -> Result<Done, Stop> {
     if let Some(old) = desk.get::<QueueRow>(&named(Table::Queues, desk.account, &queue.name))? {
         if old.queue.as_ref() == Some(queue) {
@@ -31,7 +31,7 @@ pub(super) fn create(desk: &mut Desk<'_, '_>, queue: &wire::Queue) -> Result<Don
     Ok(Done::about(uid))
 }
 
-/// Other settings of a queue that is there. Its messages stay, also where there are more than it takes from now on.
+/// Updates a queue's settings. Existing messages are kept even if they exceed a new size limit.
 pub(super) fn update(desk: &mut Desk<'_, '_>, update: &wire::UpdateQueue) -> Result<Done, Stop> {
     let mut row: QueueRow = desk.need(Table::Queues, Kind::Queue, &update.name)?;
     desk.unless_changed(Kind::Queue, &update.name, row.changed_at)?;

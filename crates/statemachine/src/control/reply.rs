@@ -1,41 +1,41 @@
-//! What a command is answered, and its form on the wire and in `Requests`.
+//! The reply to a control command, and its encoding for peers and the `Requests` table.
 
 use bascule_model::fault::{Fault, Kind};
 use bascule_model::uid::{ControlIndex, Uid};
 
 use crate::codec::control as wire;
 
-/// The answer to a command.
+/// The reply to a control command.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Reply {
-    /// Where the change, or the refusal, stands; a repeated request gets the first one's.
+    /// The control index of the change or rejection. A repeated request gets the original index.
     pub index: ControlIndex,
-    /// How it went.
+    /// The outcome.
     pub outcome: Outcome,
 }
 
-/// How a command went.
+/// The outcome of a control command.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Outcome {
     /// Applied.
     Done(Done),
-    /// Nothing of it was applied.
+    /// Rejected without effect.
     Refused(Fault),
-    /// It was proposed for another term; nothing of it was applied.
+    /// Dropped without effect, because it was proposed for another term.
     Dropped,
 }
 
-/// What an applied command gives back.
+/// The result of a successful command.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Done {
-    /// Uid of what it is about, a node's own id for a node; zero if there is none.
+    /// The affected resource's uid, a node's id, or zero.
     pub uid: Uid,
     /// Ids of refused targets, each with its fault, in the order of the call.
     pub failed: Vec<(String, Fault)>,
 }
 
 impl Done {
-    /// Done, about `uid`.
+    /// Creates a result for the resource with this uid.
     #[must_use]
     pub const fn about(uid: u64) -> Self {
         Self { uid: Uid(uid), failed: Vec::new() }
@@ -43,7 +43,7 @@ impl Done {
 }
 
 impl Reply {
-    /// Its message.
+    /// Converts the reply to its wire format.
     #[must_use]
     pub fn to_wire(&self) -> wire::Reply {
         let empty = wire::Reply { index: self.index.0, ..wire::Reply::default() };
@@ -59,7 +59,7 @@ impl Reply {
         }
     }
 
-    /// Reads its message. A fault that this build does not know becomes [`Fault::Internal`].
+    /// Converts from the wire format. An unknown fault type becomes [`Fault::Internal`].
     #[must_use]
     pub fn from_wire(message: &wire::Reply) -> Self {
         let outcome = if message.dropped {
@@ -145,7 +145,7 @@ fn fault_from_wire(message: &wire::Fault) -> Fault {
         (11, _) => Fault::Throttled { retry_after_ms: number(0) },
         (12, _) => Fault::Unavailable { reason: text(0) },
         (13, _) => Fault::Internal { reason: text(0) },
-        _ => Fault::Internal { reason: "a fault of a later build".to_owned() },
+        _ => Fault::Internal { reason: "unknown error type from a newer build".to_owned() },
     }
 }
 

@@ -1,4 +1,4 @@
-//! Remembered answers: a request that comes again within a day gets the first answer and changes nothing.
+//! Deduplicates control requests: a repeat within a day gets the stored reply and changes nothing.
 
 use bascule_model::fault::Fault;
 use bascule_model::id;
@@ -15,10 +15,10 @@ use crate::overlay::Overlay;
 use crate::ports::tables::Read;
 use crate::register::Table;
 
-/// No account has this number. Behind it stand the places of all answers, by time, so that old ones are found without a walk.
+/// A reserved account number. Its rows index all replies by time, so that expired ones are found without a full scan.
 const BY_AGE: u64 = u64::MAX;
 
-/// The first answer to this request, or the fault of a request id with other content; `None` for a new request.
+/// Returns the stored reply, a fault if the request id was used with different content, or `None` for a new request.
 pub(super) fn find(
     rows: &Overlay<'_>,
     command: &Command,
@@ -40,7 +40,7 @@ pub(super) fn find(
     Ok(row.reply.as_ref().map(|reply| Ok(Reply::from_wire(reply))))
 }
 
-/// Keeps an answer, and takes away some that are over age.
+/// Stores a reply and deletes some expired ones.
 pub(super) fn remember(
     rows: &mut Overlay<'_>,
     command: &Command,
@@ -49,7 +49,7 @@ pub(super) fn remember(
     reply: &Reply,
 ) -> Result<(), Error> {
     sweep(rows, now_ms)?;
-    // The retry of a conflict is the same request, decided anew.
+    // Do not store a conflict: its retry uses the same request id and must be evaluated again.
     if command.request_id.is_empty() || matches!(reply.outcome, Outcome::Refused(Fault::Conflict { .. })) {
         return Ok(());
     }
@@ -102,7 +102,7 @@ fn request(command: &Command, kind: &Kind) -> [u8; 16] {
 
 fn content(command: &Command) -> Bytes {
     if command.content.is_empty() {
-        // A retry was permitted anew, by other epochs; what is asked for is the same.
+        // Exclude the epochs, because a retry of the same request is authorized again and may have newer ones.
         let asked = Command { epochs: None, ..command.clone() };
         return Bytes::copy_from_slice(&id::hash("content", &[&codec::encode(&asked)]));
     }

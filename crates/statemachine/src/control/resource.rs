@@ -1,5 +1,5 @@
-//! Commands about resources of every kind that has one description. Apply looks at names, references and numbers alone; what a resource
-//! says was checked before it was proposed.
+//! Applies commands for generic resources. Only names, references and limits are checked; the proposer validates the
+//! spec.
 
 use bascule_model::fault::{Fault, Kind};
 use bascule_model::limits::{RESOURCE_POLICY_LIMIT_CHARS, RESOURCE_SPEC_LIMIT_BYTES, TAGS_LIMIT_COUNT};
@@ -12,7 +12,7 @@ use crate::control::reply::Done;
 use crate::control::state::resource_key;
 use crate::register::Table;
 
-/// The kind of connections, which have a table of their own.
+/// The kind name of connections, which are stored in their own table.
 pub(super) const CONNECTION: &str = "connection";
 
 pub(super) fn put(desk: &mut Desk<'_, '_>, put: &PutResource) -> Result<Done, Stop> {
@@ -58,7 +58,7 @@ pub(super) fn put(desk: &mut Desk<'_, '_>, put: &PutResource) -> Result<Done, St
     Ok(Done::about(uid))
 }
 
-/// Refused while another resource refers to it.
+/// Deletes a resource, unless another one refers to it.
 pub(super) fn delete(desk: &mut Desk<'_, '_>, key: &ResourceKey) -> Result<Done, Stop> {
     let ResourceKey { kind, name } = key;
     let row: Option<ResourceRow> = desk.get(&resource_key(desk.account, kind, name))?;
@@ -73,13 +73,13 @@ pub(super) fn delete(desk: &mut Desk<'_, '_>, key: &ResourceKey) -> Result<Done,
     Ok(Done::about(row.uid))
 }
 
-/// A resource of this account that refers to the one with this uid.
+/// Finds a resource in this account that refers to `uid`.
 pub(super) fn user_of(desk: &Desk<'_, '_>, uid: u64) -> Result<Option<ResourceRow>, Stop> {
     let rows: Vec<ResourceRow> = desk.list_of(Table::Resources, desk.account)?;
     Ok(rows.into_iter().find(|row| row.references.iter().any(|reference| reference.uid == uid)))
 }
 
-/// How faults name a resource.
+/// Formats a resource's name for faults.
 fn text(kind: &str, name: &str) -> String {
     format!("{kind}/{name}")
 }
@@ -95,7 +95,7 @@ fn referred(desk: &Desk<'_, '_>, key: &ResourceKey) -> Result<Reference, Stop> {
     Ok(Reference { key: Some(key.clone()), uid })
 }
 
-/// How many of a kind this account has.
+/// Returns this account's counter for a resource kind.
 pub(super) fn count<'desk>(desk: &'desk mut Desk<'_, '_>, kind: &str) -> &'desk mut u32 {
     let counts = &mut desk.counts().resources;
     let place = match counts.binary_search_by(|count| count.kind.as_str().cmp(kind)) {

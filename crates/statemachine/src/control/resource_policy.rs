@@ -1,4 +1,4 @@
-//! Commands about the policies that buses and queues have of their own.
+//! Applies commands for the resource policies of buses and queues.
 
 use bascule_model::fault::{Fault, Kind};
 use bascule_model::limits::RESOURCE_POLICY_LIMIT_CHARS;
@@ -18,7 +18,7 @@ pub(super) fn put(desk: &mut Desk<'_, '_>, put: &wire::PutResourcePolicy) -> Res
     set(desk, put.resource.as_ref(), &put.document)
 }
 
-/// A policy that is not there is as good as deleted; its resource must be there.
+/// Deletes a resource's policy, if it has one. The resource must exist.
 pub(super) fn delete(desk: &mut Desk<'_, '_>, resource: &wire::ResourceName) -> Result<Done, Stop> {
     set(desk, Some(resource), "")
 }

@@ -1,4 +1,4 @@
-//! Commands about roles.
+//! Applies role commands.
 
 use bascule_model::fault::{Fault, Kind};
 use bascule_model::limits::{ACCOUNT_ROLES_LIMIT_COUNT, TRUST_LIMIT_CHARS};
@@ -64,13 +64,13 @@ pub(super) fn update(desk: &mut Desk<'_, '_>, update: &wire::UpdateRole) -> Resu
             let reason = format!("group time is `{}`", desk.now_ms);
             return Err(Fault::invalid("SessionsRevokedBefore", reason, &before_ms.to_string()).into());
         }
-        // INVARIANT CO-6: a session that was revoked stays so.
+        // INVARIANT CO-6: a revoked session never becomes valid again.
         row.sessions_revoked_before_ms = row.sessions_revoked_before_ms.max(before_ms);
     }
     Ok(changed(desk, row))
 }
 
-/// What it holds goes with it, and is held by one less.
+/// Deletes a role and releases its attached policies and boundary.
 pub(super) fn delete(desk: &mut Desk<'_, '_>, name: &str) -> Result<Done, Stop> {
     let row = need(desk, name)?;
     let mut account = account::need(desk, desk.account)?;
@@ -81,7 +81,7 @@ pub(super) fn delete(desk: &mut Desk<'_, '_>, name: &str) -> Result<Done, Stop> 
     Ok(Done::about(row.uid))
 }
 
-/// The role of that name in that case, unless the caller saw another state of it.
+/// Returns the role with exactly this name, failing if it changed since the caller read it.
 pub(super) fn need(desk: &Desk<'_, '_>, name: &str) -> Result<RoleRow, Stop> {
     let row = desk.get::<RoleRow>(&folded(Table::Roles, desk.account, name))?.filter(|row| row.name == name);
     let row = row.ok_or_else(|| Fault::not_found(Kind::Role, name))?;

@@ -1,4 +1,4 @@
-//! Commands about rules.
+//! Applies rule commands.
 
 use bascule_model::fault::{Fault, Kind};
 
@@ -11,10 +11,11 @@ use crate::control::limits::FIRED_AHEAD_LIMIT_MS;
 use crate::control::reply::Done;
 use crate::register::Table;
 
-/// A new rule, or all of a rule but its uid and targets replaced.
+/// Creates or replaces a rule. An existing rule keeps its uid and targets.
 pub(super) fn put(desk: &mut Desk<'_, '_>, rule: &wire::Rule) -> Result<Done, Stop> {
     let mut bus: BusRow = desk.need(Table::Buses, Kind::Bus, &rule.bus)?;
-    // A state that this build does not know is a later build's command; to refuse it would be to differ from that build.
+    // An unknown state comes from a newer build. Stop the group, because rejecting the command would diverge from that
+    // build.
     let state = RuleState::try_from(rule.state).map_err(|_| Error::NewerCommand)?;
     if state == RuleState::Unspecified {
         return Err(Fault::invalid("State", "it must be there", "").into());
@@ -36,9 +37,9 @@ pub(super) fn put(desk: &mut Desk<'_, '_>, rule: &wire::Rule) -> Result<Done, St
     if !kept {
         row.anchored_ms = desk.now_ms;
     }
-    // Whoever changes a rule later has not created it.
+    // An update keeps the original creator.
     let creator = row.rule.as_ref().map_or(rule.creator, |old| old.creator);
-    // Tags are the row's: a later put of the rule leaves them as they are.
+    // Tags are stored separately in the row, and an update does not change them.
     row.rule = Some(wire::Rule { tags: Vec::new(), creator, ..rule.clone() });
     row.changed_at = desk.index.0;
     let uid = row.uid;
@@ -48,7 +49,7 @@ pub(super) fn put(desk: &mut Desk<'_, '_>, rule: &wire::Rule) -> Result<Done, St
 
 pub(super) fn enable(desk: &mut Desk<'_, '_>, name: &wire::RuleName) -> Result<Done, Stop> {
     turn(desk, name, |rule| {
-        // EnableRule leaves the third state, which is on too, as it is.
+        // Keep `EnabledWithAllManagementEvents`, which already counts as enabled.
         if is_on(rule) { rule.state } else { RuleState::Enabled as i32 }
     })
 }
@@ -57,7 +58,7 @@ pub(super) fn disable(desk: &mut Desk<'_, '_>, name: &wire::RuleName) -> Result<
     turn(desk, name, |_| RuleState::Disabled as i32)
 }
 
-/// A rule that is not there is as good as deleted, as in EventBridge; its bus must be there.
+/// Deleting a rule that does not exist succeeds, as in EventBridge. The bus must exist.
 pub(super) fn delete(desk: &mut Desk<'_, '_>, name: &wire::RuleName) -> Result<Done, Stop> {
     let mut bus: BusRow = desk.need(Table::Buses, Kind::Bus, &name.bus)?;
     let Some(row) = desk.get::<RuleRow>(&named(Table::Rules, bus.uid, &name.name))? else {
@@ -75,19 +76,19 @@ pub(super) fn delete(desk: &mut Desk<'_, '_>, name: &wire::RuleName) -> Result<D
     Ok(Done::about(row.uid))
 }
 
-/// A due time is over. It is no change of the rule: whoever edits it sees the same one as before.
+/// Records that a schedule has fired. This does not count as a modification of the rule.
 pub(super) fn fired(desk: &mut Desk<'_, '_>, fired: &wire::Fired) -> Result<Done, Stop> {
     let name = fired.rule.clone().unwrap_or_default();
     let bus: BusRow = desk.need(Table::Buses, Kind::Bus, &name.bus)?;
     let row = desk.get::<RuleRow>(&named(Table::Rules, bus.uid, &name.name))?;
-    // Deleted since, or made anew: the time that was due is nobody's.
+    // Reject the firing if the rule has since been deleted or recreated.
     let mut row = row.filter(|row| row.uid == fired.uid).ok_or_else(|| Fault::not_found(Kind::Rule, &name.name))?;
-    // A clock that ran ahead must not silence the rule until that time has come.
+    // A due time from a fast clock would suppress the rule until that time.
     if fired.due_ms > desk.now_ms.saturating_add(FIRED_AHEAD_LIMIT_MS) {
         let reason = format!("group time is `{}`", desk.now_ms);
         return Err(Fault::invalid("due time", reason, &fired.due_ms.to_string()).into());
     }
-    // INVARIANT SH-10: due times go forward only.
+    // INVARIANT SH-10: the recorded due time never decreases.
     if fired.due_ms > row.fired_ms {
         row.fired_ms = fired.due_ms;
         desk.put(row);
@@ -95,7 +96,7 @@ pub(super) fn fired(desk: &mut Desk<'_, '_>, fired: &wire::Fired) -> Result<Done
     Ok(Done::about(fired.uid))
 }
 
-/// The rule of that name, unless the caller saw another state of it.
+/// Returns the rule, failing if it changed since the caller read it.
 pub(super) fn need(desk: &Desk<'_, '_>, name: &wire::RuleName) -> Result<RuleRow, Stop> {
     let bus: BusRow = desk.need(Table::Buses, Kind::Bus, &name.bus)?;
     let row = desk.get::<RuleRow>(&named(Table::Rules, bus.uid, &name.name))?;

@@ -1,4 +1,4 @@
-//! All that the control group agrees on, in memory: read whole from the rows, or kept by effects.
+//! The complete control state in memory, loaded from the rows or updated by effects.
 
 use std::collections::BTreeMap;
 
@@ -29,10 +29,10 @@ use crate::register::Table;
 
 pub(super) type Meta = MetaRow;
 
-/// A whole row.
+/// A row of any control table.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Row {
-    /// The cluster's.
+    /// The cluster's metadata.
     Cluster(MetaRow),
     /// A bus.
     Bus(BusRow),
@@ -66,30 +66,29 @@ pub enum Row {
     Node(NodeRow),
     /// A join token.
     JoinToken(JoinTokenRow),
-    /// Which nodes are to have a group.
+    /// A group's assignment to nodes.
     Assignment(AssignmentRow),
     /// A revoked certificate.
     RevokedCertificate(RevokedCertificateRow),
-    /// A resource of a kind that has one description.
+    /// A generic resource.
     Resource(ResourceRow),
 }
 
-/// What a command changed, for the view.
+/// A row change, used to update views.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Effect {
     /// The row is new, or replaces the one with the same uid.
     Upsert(Box<Row>),
-    /// The row of that kind and uid is gone.
+    /// The row with this kind and uid was deleted.
     Delete {
-        /// What it was.
+        /// The resource kind.
         kind: Kind,
         /// Its uid.
         uid: Uid,
     },
 }
 
-/// Everything, by uid (data keys by key id, accounts by number, nodes by their id, assignments by group, revoked certificates by serial
-/// number).
+/// All control rows, indexed by uid or by their natural id.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct State {
     /// Absent before `Init`.
@@ -106,13 +105,13 @@ pub struct State {
     pub destinations: BTreeMap<Uid, DestinationRow>,
     /// Queues.
     pub queues: BTreeMap<Uid, QueueRow>,
-    /// Resources of the kinds that have one description.
+    /// Generic resources.
     pub resources: BTreeMap<Uid, ResourceRow>,
     /// Tombstones.
     pub deleted: BTreeMap<Uid, DeletedRow>,
     /// Data keys.
     pub data_keys: BTreeMap<Bytes, DataKeyRow>,
-    /// Absent in a cluster that was founded before there were organisations, until `Organize`.
+    /// Absent until `Organize` in a cluster initialized by a build without organizations.
     pub organization: Option<OrganizationRow>,
     /// Organisational units.
     pub units: BTreeMap<Uid, UnitRow>,
@@ -122,20 +121,20 @@ pub struct State {
     pub roles: BTreeMap<Uid, RoleRow>,
     /// Users.
     pub users: BTreeMap<Uid, UserRow>,
-    /// Managed policies of accounts and of the organisation; shipped ones have no row.
+    /// Managed policies of accounts and the organization. Built-in policies have no row.
     pub policies: BTreeMap<Uid, PolicyRow>,
-    /// Nodes, those that are gone too. None in a cluster that was founded before they were written down, until `AdmitFirst`.
+    /// All nodes, including removed ones. Empty until `AdmitFirst` in a cluster initialized without node rows.
     pub nodes: BTreeMap<NodeId, NodeRow>,
     /// Join tokens.
     pub join_tokens: BTreeMap<Uid, JoinTokenRow>,
-    /// Which nodes are to have a group.
+    /// The assignment of each group.
     pub assignments: BTreeMap<GroupId, AssignmentRow>,
     /// Revoked certificates, by serial number.
     pub revoked: BTreeMap<Bytes, RevokedCertificateRow>,
 }
 
 impl State {
-    /// Takes one effect in.
+    /// Applies one effect.
     pub fn absorb(&mut self, effect: Effect) {
         match effect {
             Effect::Upsert(row) => self.upsert(*row),
@@ -152,7 +151,7 @@ impl State {
                 Kind::User => drop(self.users.remove(&uid)),
                 Kind::Policy => drop(self.policies.remove(&uid)),
                 Kind::JoinToken => drop(self.join_tokens.remove(&uid)),
-                // None of these is ever deleted, or has a row of its own here.
+                // These kinds are never deleted or have no row of their own.
                 Kind::Cluster
                 | Kind::Event
                 | Kind::DataKey
@@ -197,10 +196,10 @@ impl State {
     }
 }
 
-/// Reads everything from the rows, for a start or an installed snapshot.
+/// Loads the complete state, at startup or after installing a snapshot.
 ///
 /// # Errors
-/// [`Error`] for a row that cannot be read.
+/// Fails if a row is unreadable or corrupt.
 pub fn all(read: &dyn Read) -> Result<State, Error> {
     let mut state = State { cluster: meta(read)?, ..State::default() };
     each::<BusRow>(read, Table::Buses, &mut state)?;
@@ -226,25 +225,25 @@ pub fn all(read: &dyn Read) -> Result<State, Error> {
 }
 
 fn each<R: Stored>(read: &dyn Read, table: Table, state: &mut State) -> Result<(), Error> {
-    // Keys hold names as MACs, so that a table cannot be paged through; quotas bound it.
+    // Names in keys are MACs, so these tables cannot be paginated. Quotas bound their size.
     for (_, bytes) in read.scan(&Range::all(table, []), usize::MAX)? {
         state.upsert(codec::decode::<R>(&bytes)?.wrap());
     }
     Ok(())
 }
 
-/// Every node there ever was, ascending by id.
+/// Returns all nodes, including removed ones, sorted by id.
 ///
 /// # Errors
-/// [`Error`].
+/// Fails if a row is unreadable or corrupt.
 pub(crate) fn nodes(read: &dyn Read) -> Result<Vec<NodeRow>, Error> {
     rows(read, Table::Nodes)
 }
 
-/// Which nodes are to have which group, ascending by group.
+/// Returns all assignments, sorted by group.
 ///
 /// # Errors
-/// [`Error`].
+/// Fails if a row is unreadable or corrupt.
 pub(crate) fn assignments(read: &dyn Read) -> Result<Vec<AssignmentRow>, Error> {
     rows(read, Table::Assignments)
 }
@@ -254,9 +253,9 @@ fn rows<M: Message + Default>(read: &dyn Read, table: Table) -> Result<Vec<M>, E
     rows.iter().map(|(_, bytes)| Ok(codec::decode(bytes)?)).collect()
 }
 
-/// A row that knows its key, and what of it decisions read.
+/// A control row with a key and an authorization fingerprint.
 pub(super) trait Stored: Message + Default {
-    /// Whether decisions read anything of such rows at all.
+    /// Whether rows of this type can affect authorization.
     const WEIGHED: bool = false;
 
     fn key(&self) -> Key;
@@ -364,7 +363,7 @@ pub(super) fn account_key(number: u64) -> Key {
     Key::new(Table::Accounts, [Part::Number(number)])
 }
 
-/// IAM tells names apart by more than case only in ARNs: what differs in case alone cannot exist side by side.
+/// Builds a policy's key. Names are lowercased, because IAM forbids names that differ only in case.
 pub(super) fn policy_key(account: u64, kind: i32, name: &str) -> Key {
     let kind = u64::try_from(kind).unwrap_or_default();
     Key::new(Table::Policies, [Part::Number(account), Part::Number(kind), Part::Name(name.to_ascii_lowercase())])
@@ -374,19 +373,19 @@ fn meta_key() -> Key {
     Key::new(Table::Meta, [])
 }
 
-/// The cluster, and what the machine counts; `None` before `Init`.
+/// Returns the cluster's metadata row, or `None` before `Init`.
 ///
 /// # Errors
-/// [`Error`].
+/// Fails if a row is unreadable or corrupt.
 pub(crate) fn meta(rows: &dyn Read) -> Result<Option<MetaRow>, Error> {
     read(rows, &meta_key())
 }
 
-/// Refuses rows of a feature level that this build does not have. The cluster's row may hold fields of later builds then, so they are
-/// passed over here, and here alone.
+/// Checks that this build supports the stored feature level. Only this function ignores unknown fields, since a newer
+/// build may have added some.
 ///
 /// # Errors
-/// [`Error::NewerLevel`], and others.
+/// Fails with [`Error::NewerLevel`] if the level is too high, or with another error if the row is unreadable.
 pub fn unless_newer(rows: &dyn Read) -> Result<(), Error> {
     let Some(bytes) = rows.get(&meta_key())? else { return Ok(()) };
     let malformed = |error: prost::DecodeError| CodecError::Malformed(error.to_string());
@@ -412,8 +411,7 @@ pub(super) fn upsert_meta(meta: MetaRow) -> Effect {
     Effect::Upsert(Box::new(Row::Cluster(meta)))
 }
 
-/// The quotas of their message. One that is missing has its default: what was stored before there was such a quota has none, and zero is
-/// no quota.
+/// Converts stored quotas. Zero means that the row predates that quota, so the default applies.
 #[must_use]
 pub fn quotas(message: control::Quotas) -> Quotas {
     let default = Quotas::default();
@@ -429,7 +427,7 @@ pub fn quotas(message: control::Quotas) -> Quotas {
     }
 }
 
-/// The message of quotas.
+/// Converts quotas to their stored form.
 #[must_use]
 pub fn quotas_message(quotas: &Quotas) -> control::Quotas {
     control::Quotas {

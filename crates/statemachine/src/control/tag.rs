@@ -1,4 +1,4 @@
-//! Commands about tags of buses and rules.
+//! Applies tag commands for buses and rules.
 
 use bascule_model::fault::{Fault, Kind};
 use bascule_model::limits::TAGS_LIMIT_COUNT;
@@ -11,7 +11,7 @@ use crate::control::reply::Done;
 use crate::control::rule;
 use crate::register::Table;
 
-/// Sets and removes; all of it or nothing.
+/// Sets and removes tags atomically.
 pub(super) fn tag(desk: &mut Desk<'_, '_>, tag: &wire::Tag) -> Result<Done, Stop> {
     if tag.rule.is_empty() {
         let mut bus: BusRow = desk.need(Table::Buses, Kind::Bus, &tag.bus)?;

@@ -1,4 +1,4 @@
-//! Commands about targets.
+//! Applies target commands.
 
 use std::collections::BTreeSet;
 
@@ -16,7 +16,7 @@ use crate::control::rule;
 use crate::control::state::resource_key;
 use crate::register::Table;
 
-/// Adds or replaces targets. One that cannot be is refused by itself; too many refuse the call.
+/// Adds or replaces targets. An invalid target fails individually; exceeding the quota fails the whole call.
 pub(super) fn put(desk: &mut Desk<'_, '_>, put: &wire::PutTargets) -> Result<Done, Stop> {
     distinct("Targets", put.targets.iter().map(|target| target.id.as_str()))?;
     let mut row = rule::need(desk, &put.rule.clone().unwrap_or_default())?;
@@ -33,7 +33,7 @@ pub(super) fn put(desk: &mut Desk<'_, '_>, put: &wire::PutTargets) -> Result<Don
         rows.push((old, target.clone()));
     }
     let (count, max) = (row.targets.saturating_add(new), desk.quotas().rule_targets);
-    // Replacing stays possible for a rule that has more than a quota lowered since.
+    // Allow replacements even if the rule exceeds a quota that was lowered.
     if new > 0 && count > max {
         return Err(Fault::limit("targets per rule", count, max).into());
     }
@@ -62,7 +62,7 @@ pub(super) fn remove(desk: &mut Desk<'_, '_>, remove: &wire::RemoveTargets) -> R
     Ok(done)
 }
 
-/// The same id and ARN keep the uid, so that what is owed stays owed; anything else is another lane.
+/// Stores a target. With the same id and ARN it keeps its uid and pending deliveries; otherwise it gets a new lane.
 fn place(desk: &mut Desk<'_, '_>, rule_uid: u64, old: Option<TargetRow>, target: wire::Target) -> Result<(), Stop> {
     let same = |old: &TargetRow| old.target.as_ref().is_some_and(|before| before.arn == target.arn);
     let (uid, minted_at) = match old {
@@ -77,7 +77,7 @@ fn place(desk: &mut Desk<'_, '_>, rule_uid: u64, old: Option<TargetRow>, target:
     Ok(())
 }
 
-/// What may be wrong with one target alone: its id, its ARN, or an API destination that is not there.
+/// Validates one target's id and ARN, and checks that its API destination exists.
 fn check(desk: &Desk<'_, '_>, target: &wire::Target) -> Result<Result<(), Fault>, Stop> {
     let level = desk.level();
     let arn = TargetId::parse(&target.id).and_then(|_| Arn::parse("Arn", &target.arn)).and_then(|arn| {
@@ -100,9 +100,9 @@ fn check(desk: &Desk<'_, '_>, target: &wire::Target) -> Result<Result<(), Fault>
     Ok(if here && found { Ok(()) } else { Err(Fault::not_found(Kind::Destination, target.arn.clone())) })
 }
 
-/// Whether a target may have this ARN. Every replica has to decide the same, whatever build it runs. So below feature level 1 a target has
-/// one of the forms that builds without levels accept. From level 1 on apply accepts other forms too: which kinds of targets there are is
-/// checked before a target is proposed, and a kind that is added later changes nothing here.
+/// Validates a target's ARN. All builds must agree, so level 0 accepts only the forms known to builds without feature
+/// levels. From level 1, other forms are accepted too: the proposer checks the target type, so adding a type needs no
+/// change here.
 fn check_arn(arn: &Arn, level: u32) -> Result<(), Fault> {
     let refused = |reason: &str| Err(Fault::invalid("Arn", reason, &arn.to_string()));
     if arn.scope().is_none() {
@@ -139,7 +139,7 @@ fn distinct<'id>(field: &str, ids: impl ExactSizeIterator<Item = &'id str>) -> R
 mod tests {
     use super::*;
 
-    /// What is accepted below level 1 may never change: replicas of earlier builds store the same rows.
+    /// The ARNs accepted at level 0 must never change, because older builds must store the same rows.
     #[test]
     fn arns_are_accepted_by_the_feature_level() {
         let at = "us-east-1:000000000000";

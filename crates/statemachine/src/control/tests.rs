@@ -1,4 +1,4 @@
-//! Tests of the control machine: one script for each feature, and a naive model beside random commands.
+//! Tests the control state machine with one script per feature, and with random commands against a reference model.
 
 mod certificates;
 mod codec_refusals;
@@ -26,7 +26,7 @@ use crate::overlay::InMemory;
 
 const DAY_MS: u64 = 86_400_000;
 
-/// Rows, the state that effects keep, and a clock.
+/// The rows, the state built from effects, and a clock.
 #[derive(Default)]
 struct World {
     rows: InMemory,
@@ -37,14 +37,14 @@ struct World {
 }
 
 impl World {
-    /// A cluster with a default bus (uid 1) and room for three buses and two of everything else.
+    /// Creates a cluster with a default bus (uid 1) and quotas of three buses and two of everything else.
     fn begun() -> Self {
         let mut world = Self { now_ms: 1_000, ..Self::default() };
         assert_eq!(world.run(init()), done(1));
         world
     }
 
-    /// One that begins at this feature level.
+    /// Creates a cluster at this feature level.
     fn of_level(level: u32) -> Self {
         let mut world = Self { now_ms: 1_000, ..Self::default() };
         let Kind::Init(begins) = init() else { panic!() };
@@ -85,7 +85,7 @@ impl World {
         self.run_with(kind, |entry| entry.command.as_mut().unwrap().account = account)
     }
 
-    /// Commands of an account, each with the start of what it is refused with; done for an empty text.
+    /// Runs commands as an account. Each must fail with the given message prefix, or succeed if the prefix is empty.
     fn check_said(&mut self, account: u64, steps: Vec<(Kind, &str)>) {
         for (kind, said) in steps {
             let what = format!("{kind:?}");
@@ -126,7 +126,7 @@ fn uid(counter: u64) -> u64 {
     Uid::new(7, counter).unwrap().0
 }
 
-/// Done, about the uid with this counter; zero for none.
+/// Returns a success for the uid with this counter. Zero means no uid.
 fn done(counter: u64) -> Outcome {
     Outcome::Done(Done::about(if counter == 0 { 0 } else { uid(counter) }))
 }

@@ -14,12 +14,12 @@ use crate::control::{Error, state};
 use crate::ports::cluster::Assignment;
 use crate::ports::tables::Read;
 
-/// What the whole cluster has.
+/// Cluster-wide settings.
 #[derive(Debug, Clone)]
 pub struct Cluster {
     /// Its id.
     pub id: ClusterId,
-    /// Where its default account's resources stand.
+    /// The partition, region and default account.
     pub scope: Scope,
     /// Its shard groups, ascending.
     pub groups: Vec<GroupId>,
@@ -27,9 +27,9 @@ pub struct Cluster {
     pub quotas: Quotas,
     /// Group time of the last control entry.
     pub time_ms: u64,
-    /// Control index of the last change of which nodes there are, of a node's state, or of an assignment: a plan names it.
+    /// Control index of the last change to nodes, node states or assignments. Plans refer to it.
     pub placement: ControlIndex,
-    /// The feature level that it works at: `statemachine::level`.
+    /// The cluster's feature level; see `statemachine::level`.
     pub level: u32,
     /// The build that last raised the feature level.
     pub level_build: String,

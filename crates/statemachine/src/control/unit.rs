@@ -1,4 +1,4 @@
-//! Commands about organisational units.
+//! Applies commands for organizational units.
 
 use bascule_model::fault::{Fault, Kind};
 use bascule_model::limits::{ORGANIZATION_UNITS_LIMIT_COUNT, UNIT_LIMIT_DEPTH};
@@ -13,7 +13,7 @@ use crate::control::{node, organization};
 use crate::key::{Key, Part};
 use crate::register::Table;
 
-/// A unit never moves, and its parent is there before it: the tree has no cycles.
+/// Creates a unit. The tree cannot have cycles, because the parent must exist and units never move.
 pub(super) fn create(desk: &mut Desk<'_, '_>, create: &wire::CreateUnit) -> Result<Done, Stop> {
     let mut organization = organization::managed(desk)?;
     let id = UnitId::parse(&create.id)?;
@@ -67,7 +67,7 @@ pub(super) fn rename(desk: &mut Desk<'_, '_>, rename: &wire::RenameUnit) -> Resu
     Ok(Done::about(uid))
 }
 
-/// A unit goes empty; what is attached to it is attached to one node less.
+/// Deletes an empty unit and releases its control policies.
 pub(super) fn delete(desk: &mut Desk<'_, '_>, id: &str) -> Result<Done, Stop> {
     let mut organization = organization::managed(desk)?;
     let row = organization::unit(desk, id)?;
@@ -89,7 +89,7 @@ pub(super) fn delete(desk: &mut Desk<'_, '_>, id: &str) -> Result<Done, Stop> {
     Ok(Done::about(row.uid))
 }
 
-/// INVARIANT CO-3: a name stands once below a parent, in `UnitNames`.
+/// INVARIANT CO-3: unit names are unique within a parent, enforced by the `UnitNames` table.
 fn name(desk: &mut Desk<'_, '_>, parent: &str, name: &str, id: &str) -> Result<(), Stop> {
     let key = name_key(parent, name);
     if desk.get::<UnitNameRow>(&key)?.is_some() {

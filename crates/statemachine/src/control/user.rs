@@ -1,4 +1,4 @@
-//! Commands about users, which are services with certificates.
+//! Applies commands for users, which represent services that authenticate with certificates.
 
 use std::collections::BTreeSet;
 
@@ -65,7 +65,7 @@ pub(super) fn set_identities(desk: &mut Desk<'_, '_>, set: &wire::SetIdentities)
     Ok(changed(desk, row))
 }
 
-/// Its identities are anybody's again; what it holds is held by one less. Access keys go first: somebody has them (`API_DeleteUser`).
+/// Deletes a user, releasing its identities and policies. Its access keys must be deleted first (`API_DeleteUser`).
 pub(super) fn delete(desk: &mut Desk<'_, '_>, name: &str) -> Result<Done, Stop> {
     let row = need(desk, name)?;
     if !row.access_keys.is_empty() {
@@ -81,7 +81,7 @@ pub(super) fn delete(desk: &mut Desk<'_, '_>, name: &str) -> Result<Done, Stop> 
     Ok(Done::about(row.uid))
 }
 
-/// The user of that name in that case, unless the caller saw another state of it.
+/// Returns the user with exactly this name, failing if it changed since the caller read it.
 pub(super) fn need(desk: &Desk<'_, '_>, name: &str) -> Result<UserRow, Stop> {
     let row = desk.get::<UserRow>(&folded(Table::Users, desk.account, name))?.filter(|row| row.name == name);
     let row = row.ok_or_else(|| Fault::not_found(Kind::User, name))?;
@@ -97,9 +97,10 @@ pub(super) fn changed(desk: &mut Desk<'_, '_>, mut row: UserRow) -> Done {
     Done::about(uid)
 }
 
-/// Takes `new` for the user in place of `old`; gives them in order.
+/// Replaces the user's `old` identities with `new` in the index, and returns them sorted.
 ///
-/// INVARIANT CO-5: a certificate identity belongs to at most one user of the cluster, by its row in `Identities`.
+/// INVARIANT CO-5: a certificate identity belongs to at most one user in the cluster, enforced by the `Identities`
+/// table.
 fn claim(
     desk: &mut Desk<'_, '_>,
     user: u64,
@@ -130,7 +131,7 @@ fn claim(
     Ok(taken.into_iter().collect())
 }
 
-/// The one text of an identity, as `model::identity` has it.
+/// Returns an identity's canonical text, as defined by `model::identity`.
 fn text(identity: &wire::Identity) -> Result<String, Stop> {
     let value = &identity.value;
     match IdentityKind::try_from(identity.kind).map_err(|_| Error::NewerCommand)? {

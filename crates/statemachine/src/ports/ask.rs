@@ -1,8 +1,8 @@
-//! The port for what only a group's leader can answer: reads that must be linearizable, and the calls of queues.
+//! The port for operations that need a group's leader: linearizable reads and queue calls.
 //!
-//! In: questions, of this node or of another.
-//! Out: answers as plain values, and the form of both between nodes.
-//! Never: an answer made of a message that leaves something open.
+//! In: queries from this node or a peer.
+//! Out: results as plain values, and the wire format of queries and responses.
+//! Never: builds a result from an incomplete message.
 
 pub mod question;
 pub mod wire;
@@ -19,80 +19,80 @@ use crate::shard;
 use crate::shard::reply::{Received, Settled};
 use crate::shard::stored::{StoredEvent, StoredMessage};
 
-/// Why a question has no answer.
+/// Why a query failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum AskError {
-    /// It became a command, and that has no answer.
+    /// The query proposed a command, which failed.
     #[error(transparent)]
     Propose(#[from] ProposeError),
     /// The rows could not be read.
     #[error(transparent)]
     Tables(#[from] TableError),
-    /// A row is none of this build's, or contradicts another.
-    #[error("the rows of {group} contradict themselves")]
+    /// A row cannot be decoded or is inconsistent with another.
+    #[error("the stored data of {group} is inconsistent")]
     Rows {
         /// The group.
         group: GroupId,
-        /// What is wrong.
+        /// The cause.
         #[source]
         source: shard::Error,
     },
     /// The queue was deleted.
-    #[error("the queue is gone")]
+    #[error("the queue was deleted")]
     NoQueue,
-    /// This node neither leads the group nor knows who does.
-    #[error("{group} has no leader now")]
+    /// No leader of the group is available to this node.
+    #[error("{group} currently has no leader")]
     NoLeader {
         /// The group.
         group: GroupId,
     },
-    /// Who answers does not know the rules and targets of then yet.
-    #[error("the view of {group}'s leader is behind control index {index}")]
+    /// The leader's view does not yet include the event's rules and targets.
+    #[error("the leader of {group} has not caught up to control index {index}; try again")]
     Behind {
         /// The group.
         group: GroupId,
-        /// What its view has not reached.
+        /// The control index that the view must reach.
         index: ControlIndex,
     },
 }
 
-/// What a queue holds in one group.
+/// A queue's message counts in one group.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Depth {
     /// Messages that can be received now.
     pub visible: u64,
     /// Messages that are received and neither deleted nor visible again.
     pub in_flight: u64,
-    /// When the oldest of them was laid there, group time; zero if there is none.
+    /// When the oldest message was enqueued, in group time. Zero if there is none.
     pub oldest_ms: u64,
     /// Whether there are more than were counted.
     pub more: bool,
-    /// How many messages there are in all, and the bytes of their bodies, if that is kept: for a queue with a limit it is.
+    /// The total message count and bytes. Tracked for queues with a size limit.
     pub size: Option<QueueSize>,
 }
 
-/// How much a queue holds.
+/// A queue's size.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct QueueSize {
     /// Messages.
     pub messages: u64,
-    /// Bytes of their sealed bodies.
+    /// Total bytes of the encrypted bodies.
     pub bytes: u64,
 }
 
-/// How far a purge has come in one group.
+/// The progress of a purge in one group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PurgeMark {
-    /// The first sequence that stays.
+    /// The first sequence number that is not purged.
     pub end: Sequence,
-    /// Messages due before are looked at.
+    /// Messages due before this time have already been examined.
     pub due_ms: u64,
 }
 
-/// A dead letter of a bus's own table, in its place.
+/// A row of a bus's dead-letter table, with its position.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Letter {
-    /// The group that has it.
+    /// The group that stores the row.
     pub group: GroupId,
     /// The event's sequence in that group.
     pub sequence: Sequence,
@@ -108,12 +108,12 @@ impl Letter {
     }
 }
 
-/// What is owed to a target in one group, and how the rest ended.
+/// A target's pending and finished deliveries in one group.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Standing {
-    /// Ended deliveries.
+    /// Counts of finished deliveries.
     pub counts: CountRow,
-    /// Deliveries that have not ended.
+    /// Number of pending deliveries.
     pub pending: u64,
     /// When the oldest pending event was accepted, group time; zero if there is none.
     pub oldest_ms: u64,
@@ -125,40 +125,40 @@ pub struct Standing {
     pub last_attempts: Option<LastAttempts>,
 }
 
-/// How one delivery of an event stands.
+/// The status of one delivery of an event.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Delivery {
-    /// It has ended.
+    /// Finished.
     Ended,
-    /// It is owed, and was never parked.
+    /// Pending, and never parked.
     Waits,
-    /// It is owed, and this is written down of it.
+    /// Pending, with its stored retry state.
     Parked(RefRow),
 }
 
-/// An event that somebody is owed.
+/// An event with pending deliveries.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Tracked {
     /// The event.
     pub event: StoredEvent,
-    /// By target, every delivery that there ever was to those that still are; direct messages are none.
+    /// The delivery status for each target that still exists, excluding direct queue deliveries.
     pub deliveries: Vec<(Uid, Delivery)>,
 }
 
-/// Asks leaders, wherever they are.
+/// Queries group leaders, local or remote.
 pub trait Ask: Send + Sync {
-    /// Waits until everything committed in the control group before the call is applied here; gives the index.
+    /// Waits until all control entries committed before this call are applied locally. Returns the control index.
     fn barrier(&self) -> Pending<'_, Result<ControlIndex, AskError>>;
 
-    /// The groups in which the queue may have visible messages now, those with the oldest first. Groups whose leader does not
-    /// say in time are left out.
+    /// Returns the groups that may have visible messages for the queue, oldest message first. Omits groups whose leader
+    /// does not respond in time.
     fn hinted(&self, queue: Uid) -> Pending<'_, Vec<GroupId>>;
 
-    /// Returns when the queue may have something visible, or after `limit_ms` milliseconds.
+    /// Waits until the queue may have a visible message, or for at most `limit_ms`.
     fn visible(&self, queue: Uid, limit_ms: u64) -> Pending<'_, ()>;
 
-    /// Hands out at most `limit` visible messages of a group, hidden from then on for `visibility_ms`. What was received too
-    /// often goes to the queue of `redrive` instead.
+    /// Receives up to `limit` messages from a group and hides them for `visibility_ms`. Messages received too often are
+    /// moved to the `redrive` queue instead.
     fn receive(
         &self,
         group: GroupId,
@@ -168,11 +168,11 @@ pub trait Ask: Send + Sync {
         redrive: Option<Redrive>,
     ) -> Pending<'_, Result<Vec<Received>, AskError>>;
 
-    /// Settles receipts of one group, in order.
+    /// Deletes received messages in one group or changes their visibility, in order.
     fn settle(&self, group: GroupId, settlements: Vec<Settlement>) -> Pending<'_, Result<Vec<Settled>, AskError>>;
 
-    /// Deletes what lies in a queue in one group, a bounded number of it; says how many, and where to go on, if there may be more.
-    /// What is appended after the first call, the one without a mark, stays.
+    /// Deletes one chunk of a queue's messages in a group. Returns the count, and a mark to continue from if more may
+    /// remain. Events appended after the first call are kept.
     fn purge(
         &self,
         group: GroupId,
@@ -180,13 +180,14 @@ pub trait Ask: Send + Sync {
         mark: Option<PurgeMark>,
     ) -> Pending<'_, Result<(u64, Option<PurgeMark>), AskError>>;
 
-    /// Every shard group there is, ascending.
+    /// Returns all shard groups, sorted by id.
     fn groups(&self) -> Vec<GroupId>;
 
-    /// What a queue holds in a group.
+    /// Counts a queue's messages in a group.
     fn depth(&self, group: GroupId, queue: Uid) -> Pending<'_, Result<Depth, AskError>>;
 
-    /// At most `limit_rows` dead letters of a bus in a group, those behind `after` (sequence and target), in order.
+    /// Returns up to `limit_rows` of a bus's dead letters in a group, in order, following the sequence number and
+    /// target in `after`.
     fn letters(
         &self,
         group: GroupId,
@@ -195,7 +196,7 @@ pub trait Ask: Send + Sync {
         limit_rows: usize,
     ) -> Pending<'_, Result<Vec<Letter>, AskError>>;
 
-    /// How a target stands in a group; `rule` and `minted` say which events owe it.
+    /// Returns a target's delivery status in a group. `rule` and `minted` determine which events apply to it.
     fn standing(
         &self,
         group: GroupId,
@@ -204,6 +205,6 @@ pub trait Ask: Send + Sync {
         minted: ControlIndex,
     ) -> Pending<'_, Result<Standing, AskError>>;
 
-    /// The event of this id on a bus, if the group holds one that somebody is owed; the first, if it came there twice.
+    /// Returns the first event with this id on the bus that has pending deliveries in the group.
     fn event(&self, group: GroupId, bus: Uid, id: EventId) -> Pending<'_, Result<Option<Tracked>, AskError>>;
 }

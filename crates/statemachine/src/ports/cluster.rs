@@ -1,4 +1,4 @@
-//! The port to the cluster as operators see it: how groups and nodes stand, and what a change of nodes would move.
+//! The port for cluster operations: the status of groups and nodes, and plans for node changes.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -12,19 +12,19 @@ use crate::codec::control::NodeState;
 use crate::ports::ask::AskError;
 use crate::ports::space::Space;
 
-/// Which nodes a group is to have.
+/// The nodes that should host a group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Assignment {
     /// The group.
     pub group: GroupId,
-    /// Who votes: 1, 3 or 5 nodes. The first is to lead.
+    /// The 1, 3 or 5 voters. The first is the preferred leader.
     pub voters: Vec<NodeId>,
-    /// Who only follows.
+    /// Members that do not vote.
     pub learners: BTreeSet<NodeId>,
 }
 
 impl Assignment {
-    /// Reads its message.
+    /// Converts from the wire format.
     #[must_use]
     pub fn of(message: &wire::Assignment) -> Self {
         Self {
@@ -34,7 +34,7 @@ impl Assignment {
         }
     }
 
-    /// Its message.
+    /// Converts to the wire format.
     #[must_use]
     pub fn to_wire(&self) -> wire::Assignment {
         wire::Assignment {
@@ -44,23 +44,23 @@ impl Assignment {
         }
     }
 
-    /// Whether the node is to have a replica.
+    /// Whether the node is assigned a replica.
     #[must_use]
     pub fn names(&self, node: NodeId) -> bool {
         self.voters.contains(&node) || self.learners.contains(&node)
     }
 }
 
-/// One thing to do with one group, and then to look again.
+/// One change to a group's membership or leader.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Action {
-    /// The node begins to follow, without a vote.
+    /// Adds the node as a learner.
     AddLearner(NodeId),
-    /// These vote, by joint consensus; who voted before and is not among them follows on.
+    /// Replaces the voters by joint consensus. Removed voters become learners.
     ChangeVoters(BTreeSet<NodeId>),
-    /// The node, which has no vote, follows no more.
+    /// Removes a learner.
     RemoveLearner(NodeId),
-    /// The node, which votes, is to lead.
+    /// Transfers leadership to this voter.
     TransferLeader(NodeId),
 }
 
@@ -73,21 +73,21 @@ pub struct Step {
     pub action: Action,
 }
 
-/// What is to change, and how. Empty if everything is as it should be.
+/// A rebalancing plan. Empty if no change is needed.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Plan {
-    /// Assignments of the groups that get another one, ascending by group.
+    /// The changed assignments, sorted by group.
     pub assignments: Vec<Assignment>,
-    /// What is to be done, those of one group in order.
+    /// The steps, in execution order within each group.
     pub steps: Vec<Step>,
 }
 
-/// What a plan is asked about.
+/// The scenario to plan for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Change {
-    /// The nodes as they are.
+    /// The current node states.
     Nothing,
-    /// The nodes as they would be with one of them in another state.
+    /// One node changes its state.
     State {
         /// The node.
         node: NodeId,
@@ -99,20 +99,20 @@ pub enum Change {
 /// A replica of a group, as the group's leader sees it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Replica {
-    /// The node that has it.
+    /// The node that hosts the replica.
     pub node: NodeId,
     /// Whether it votes.
     pub votes: bool,
-    /// Entries of the leader's log that it has not confirmed; `None` if the leader has heard nothing of it.
+    /// Number of entries not yet acknowledged, or `None` if the replica has never responded to this leader.
     pub lag_entries: Option<u64>,
-    /// Whether it answers, and lags by no more than what is on its way.
+    /// Whether the replica responds and lacks only entries that may still be in flight.
     pub caught_up: bool,
 }
 
-/// A group.
+/// The status of a group.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct GroupStatus {
-    /// Who leads; `None` if nobody who was asked knows. Then the rest is of whoever knew last, or empty.
+    /// The leader, if known. Without one, the other fields come from the latest report or are empty.
     pub leader: Option<NodeId>,
     /// The term.
     pub term: u64,
@@ -120,54 +120,54 @@ pub struct GroupStatus {
     pub committed: u64,
     /// The last index that the leader has applied.
     pub applied: u64,
-    /// The replicas there are, ascending by node.
+    /// The current replicas, sorted by node id.
     pub replicas: Vec<Replica>,
 }
 
-/// A node, as seen from the node that was asked.
+/// A node's status, as seen by the reporting node.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct NodeStatus {
-    /// Whether it can be reached now; the node that was asked reaches itself.
+    /// Whether the node is reachable. Always true for the reporting node.
     pub reachable: bool,
-    /// For how long nothing was heard of it, milliseconds; `None` if nothing ever was.
+    /// Milliseconds since the last heartbeat, or `None` if there was none.
     pub silent_ms: Option<u64>,
-    /// By how much its clock is ahead of this node's, milliseconds; `None` if it never said.
+    /// Milliseconds by which its clock is ahead of the reporting node's, if known.
     pub clock_ahead_ms: Option<i64>,
-    /// Its build, as it last said; empty if it never did.
+    /// The last reported build, or empty if unknown.
     pub build: String,
-    /// When its process began, by its own clock, as it last said.
+    /// The last reported process start time, by that node's clock.
     pub began: Option<Millis>,
-    /// The disk that holds its data, as it last said.
+    /// The last reported space on the data disk.
     pub space: Option<Space>,
 }
 
-/// How the upgrade to a higher feature level stands ([`crate::level`]).
+/// The status of the upgrade to a higher feature level ([`crate::level`]).
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Upgrade {
-    /// The level that the cluster works at.
+    /// The cluster's current level.
     pub level: u32,
-    /// The highest level that every node heard of supports; the same as `level` if there is nothing to raise.
+    /// The highest level supported by all nodes that have reported. Equals `level` if no raise is possible.
     pub next: u32,
-    /// The highest level that the build of the node that was asked supports.
+    /// The highest level that the reporting node supports.
     pub highest: u32,
-    /// Nodes whose build does not support that, ascending.
+    /// The nodes that do not support `highest`, sorted by id.
     pub older: Vec<NodeId>,
-    /// Nodes that do not answer now, ascending: nobody knows which build they will come back with.
+    /// The unresponsive nodes, sorted by id. They could come back with any build.
     pub silent: Vec<NodeId>,
-    /// Whether an operator keeps the level from rising by itself.
+    /// Whether an operator has put the automatic raise on hold.
     pub held: bool,
-    /// When the level rises by itself; `None` if it does not.
+    /// When the level will be raised automatically, if scheduled.
     pub raises_at: Option<Millis>,
 }
 
-/// Everything, as far as the node that was asked could find out.
+/// The cluster's status, as seen by one node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Status {
-    /// The node that was asked.
+    /// The reporting node.
     pub seen_from: NodeId,
     /// Every group, ascending.
     pub groups: Vec<(GroupId, GroupStatus)>,
-    /// Every node that is not gone, ascending.
+    /// All nodes except removed ones, sorted by id.
     pub nodes: Vec<(NodeId, NodeStatus)>,
     /// The feature level.
     pub upgrade: Upgrade,
@@ -176,7 +176,7 @@ pub struct Status {
 /// Why a node should not be stopped now.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Obstacle {
-    /// A group has no leader already.
+    /// A group currently has no leader.
     NoLeader(GroupId),
     /// The node leads a group: it should be drained first.
     Leads(GroupId),
@@ -184,9 +184,9 @@ pub enum Obstacle {
     NoQuorum {
         /// The group.
         group: GroupId,
-        /// Voters that would be left and have what the leader has.
+        /// The number of caught-up voters that would remain.
         left: usize,
-        /// Voters that it needs.
+        /// The number of voters needed for a majority.
         needed: usize,
     },
 }
@@ -197,7 +197,7 @@ impl fmt::Display for Obstacle {
             Self::NoLeader(group) => write!(out, "{group} has no leader"),
             Self::Leads(group) => write!(out, "it leads {group}"),
             Self::NoQuorum { group, left, needed } => {
-                write!(out, "{group} would be left with `{left}` voters that are caught up, and needs {needed}")
+                write!(out, "{group} needs {needed} caught-up voters for a majority, but only {left} would remain")
             }
         }
     }
@@ -214,7 +214,7 @@ impl GroupStatus {
         self.voters().count() / 2 + 1
     }
 
-    /// How many of the voters that are caught up may fail before the group stops. Negative, if it stands already.
+    /// Returns how many more caught-up voters can fail without losing the majority. Negative if it is already lost.
     #[must_use]
     pub fn margin(&self) -> i64 {
         let whole = self.voters().filter(|replica| replica.caught_up).count();
@@ -250,19 +250,19 @@ impl Status {
     }
 }
 
-/// Sees and moves groups over all nodes.
+/// Inspects and moves groups across the cluster.
 pub trait Cluster: Send + Sync {
-    /// How everything stands. Nodes that do not answer are in it as such; that is no error.
+    /// Returns the cluster's status. Unresponsive nodes are reported in it and do not cause an error.
     fn status(&self) -> Pending<'_, Result<Status, AskError>>;
 
-    /// What a change would move, by the control group as it is now. Nothing is written.
+    /// Computes the plan for a scenario from the current control state, without writing anything.
     fn plan(&self, change: Change) -> Pending<'_, Result<Plan, AskError>>;
 
-    /// Asks a group's leader to let `to` lead, and returns when that has begun. Whoever is to lead by the group's assignment may
-    /// get it back later.
+    /// Starts transferring a group's leadership to `to`. The rebalancer may later return it to the preferred leader.
     fn hand_over(&self, group: GroupId, to: NodeId) -> Pending<'_, Result<(), AskError>>;
 
-    /// Keeps the feature level from rising by itself, or lets it rise again. Every node that answers knows it when this returns.
+    /// Holds or resumes the automatic raise of the feature level. All reachable nodes know the setting when this
+    /// returns.
     fn hold_upgrade(&self, held: bool) -> Pending<'_, ()>;
 }
 

@@ -1,17 +1,17 @@
-//! The port through which a shard group tells delivery that it leads, and what its apply left to do.
+//! The port through which shard groups report leadership changes and effects to delivery.
 
 use bascule_model::uid::GroupId;
 
 use crate::shard::reply::Effect;
 
-/// Carries out what only a leader may. Calls come from the group's apply, so they must return at once.
+/// Receives a shard group's leadership changes and effects. Called from apply, so methods must not block.
 pub trait Follow: Send + Sync {
-    /// An entry of this node's own `term` is applied: what was committed before it is readable.
+    /// This node leads the group in `term`, and all earlier commits are readable.
     fn leading(&self, group: GroupId, term: u64);
 
-    /// This node no longer leads the group, or the group stops here.
+    /// This node lost leadership, or the group stopped.
     fn stopped(&self, group: GroupId);
 
-    /// Entries up to `index` are readable, and did this.
+    /// Entries up to `index` were applied with these effects, and are readable.
     fn applied(&self, group: GroupId, index: u64, effects: Vec<Effect>);
 }

@@ -1,9 +1,10 @@
-//! The port to the Raft logs: one append-only log a group, one sync for all of them.
+//! The port to Raft log storage: one append-only log per group, with a shared sync.
 
 use bascule_model::uid::GroupId;
 use bytes::Bytes;
 
-/// Why a log could not be read or written. After a failed sync every later call fails: what the page cache then holds is unknown.
+/// An error in reading or writing a log. After a failed sync all later calls fail, because the page cache can no longer
+/// be trusted.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum LogError {
     /// The disk or the database below it failed.
@@ -11,41 +12,41 @@ pub enum LogError {
     Disk {
         /// The group.
         group: GroupId,
-        /// The database's own words.
+        /// The database's error message.
         why: String,
     },
-    /// A record is not what was written.
+    /// A record is corrupt.
     #[error("record {index} in the log of {group} is damaged: {why}")]
     Damaged {
         /// The group.
         group: GroupId,
         /// The record's index.
         index: u64,
-        /// What is wrong with it.
+        /// The details.
         why: String,
     },
     /// A sync failed earlier, so nothing more is written or acknowledged.
-    #[error("the logs are closed since a sync failed: {why}")]
+    #[error("the Raft logs accept no more writes because a disk sync failed: {why}")]
     Poisoned {
         /// The first failure.
         why: String,
     },
 }
 
-/// One entry of a log. What `id` and `payload` say is the replication room's business.
+/// One log entry. `id` and `payload` are opaque to storage.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Record {
-    /// Place in the log; appended without gaps.
+    /// The position in the log. Indexes have no gaps.
     pub index: u64,
-    /// The encoded log id, kept clear.
+    /// The encoded log id, stored unencrypted.
     pub id: Bytes,
     /// The encoded entry.
     pub payload: Bytes,
-    /// Whether the payload holds nothing but uids, integers, MACs and sealed frames; else storage seals it.
+    /// Whether the payload contains only uids, integers, MACs and encrypted frames. If not, storage encrypts it.
     pub clear: bool,
 }
 
-/// What a log knows about itself when it is opened.
+/// A log's persistent metadata.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct State {
     /// The encoded vote that was last saved.
@@ -58,50 +59,51 @@ pub struct State {
     pub committed: Option<Bytes>,
 }
 
-/// Called once: when what it was handed in with is on disk, or when it never will be. Calls come in the order of submission.
+/// Called once when a write is on disk or has failed. Callbacks run in submission order.
 pub type Synced = Box<dyn FnOnce(Result<(), LogError>) + Send>;
 
 /// The logs of all groups of this node.
 pub trait Log: Send + Sync {
-    /// What the group's log holds.
+    /// Returns the metadata of a group's log.
     ///
     /// # Errors
-    /// [`LogError`].
+    /// Fails if the log is unreadable or corrupt.
     fn state(&self, group: GroupId) -> Result<State, LogError>;
 
-    /// Records with `from <= index < to`, in order; stops before `limit_bytes` are exceeded, yet returns at least one if there is one.
+    /// Reads records with `from <= index < to` in order, up to `limit_bytes`. The first record is returned regardless
+    /// of its size.
     ///
     /// # Errors
-    /// [`LogError`].
+    /// Fails if the log is unreadable or corrupt.
     fn read(&self, group: GroupId, from: u64, to: u64, limit_bytes: usize) -> Result<Vec<Record>, LogError>;
 
-    /// Appends records: readable on return, `synced` called when they are on disk.
+    /// Appends records. They are readable on return, and `synced` is called once they are on disk.
     ///
     /// # Errors
-    /// [`LogError`]; `synced` is then not called.
+    /// Fails if the log cannot be written. The callback is then not called.
     fn append(&self, group: GroupId, records: Vec<Record>, synced: Synced) -> Result<(), LogError>;
 
-    /// Saves the vote, in one order with appends; `synced` called when it is on disk.
+    /// Saves the vote, ordered with appends. `synced` is called once it is on disk.
     ///
     /// # Errors
-    /// [`LogError`]; `synced` is then not called.
+    /// Fails if the log cannot be written. The callback is then not called.
     fn save_vote(&self, group: GroupId, vote: Bytes, synced: Synced) -> Result<(), LogError>;
 
     /// Saves the committed id without waiting for the disk.
     ///
     /// # Errors
-    /// [`LogError`].
+    /// Fails if the log cannot be written.
     fn save_committed(&self, group: GroupId, committed: Option<Bytes>) -> Result<(), LogError>;
 
-    /// Drops every record with `index >= from`. The `synced` marker is lowered on disk before.
+    /// Deletes all records with `index >= from`, after first lowering the `synced` marker on disk.
     ///
     /// # Errors
-    /// [`LogError`].
+    /// Fails if the log cannot be written.
     fn truncate(&self, group: GroupId, from: u64) -> Result<(), LogError>;
 
     /// Drops every record with `index <= through`; `id` is the encoded id of that record.
     ///
     /// # Errors
-    /// [`LogError`].
+    /// Fails if the log cannot be written.
     fn purge(&self, group: GroupId, through: u64, id: Bytes) -> Result<(), LogError>;
 }

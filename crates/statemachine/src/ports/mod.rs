@@ -1,8 +1,8 @@
-//! The ports: what the machines and the rooms around them ask of each other, as traits that the daemon introduces.
+//! The traits through which the state machines and surrounding crates call each other. The daemon wires them together.
 //!
 //! In: nothing.
 //! Out: traits and the plain values that cross them.
-//! Never: a word of RocksDB, openraft or tonic.
+//! Never: types from RocksDB, openraft or tonic.
 
 pub mod ask;
 pub mod cluster;

@@ -1,8 +1,8 @@
 //! The port through which commands enter a group's log.
 //!
 //! In: commands.
-//! Out: the machines' replies, or why there are none; the form of changes and errors between nodes.
-//! Never: an error that says that nothing was written, made of one that does not.
+//! Out: replies or errors, and the wire format of forwarded changes and errors.
+//! Never: reports "nothing was written" when the outcome is unknown.
 
 pub(crate) mod wire;
 
@@ -16,50 +16,50 @@ use crate::control::reply::Reply as ControlReply;
 use crate::ports::space::Shortage;
 use crate::shard::reply::Reply as ShardReply;
 
-/// Why a proposal has no answer.
+/// Why a proposal failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ProposeError {
-    /// Nothing was written: another node leads, or another term than was asked for.
-    #[error("{group} is not led here{}", leader.map(|NodeId(id)| format!(", but by node {id}")).unwrap_or_default())]
+    /// Not written: this node is not the leader, or not in the requested term.
+    #[error("this node is not the leader of {group}{}", leader.map(|NodeId(id)| format!("; the leader is node {id}")).unwrap_or_default())]
     NotLeading {
         /// The group.
         group: GroupId,
-        /// Who leads, if that is known.
+        /// The leader, if known.
         leader: Option<NodeId>,
     },
-    /// Nothing was written: the group has as many bytes waiting as it may.
-    #[error("{group} has {waiting_bytes} bytes waiting, the limit is {limit_bytes}")]
+    /// Not written: too many proposals are pending.
+    #[error("{group} is overloaded: {waiting_bytes} bytes are pending and the limit is {limit_bytes}")]
     Busy {
         /// The group.
         group: GroupId,
-        /// What waits already.
+        /// The pending bytes.
         waiting_bytes: usize,
-        /// What may wait.
+        /// The limit for pending bytes.
         limit_bytes: usize,
     },
-    /// Nothing was written: the disk of the node that leads the group is so full that it writes nothing more.
-    #[error("{group} takes nothing now: {shortage}")]
+    /// Not written: the leader has paused writes because its disk is nearly full.
+    #[error("{group} is not accepting writes: {shortage}")]
     NoSpace {
         /// The group.
         group: GroupId,
-        /// Whose disk, and how full.
+        /// The affected node and its disk space.
         shortage: Shortage,
     },
-    /// Nothing was written: one command alone is larger than an entry may be.
-    #[error("a command of {bytes} bytes for {group} is larger than {limit_bytes}")]
+    /// Not written: a command exceeds the entry size limit.
+    #[error("a command for {group} is {bytes} bytes; the limit is {limit_bytes}")]
     TooLarge {
         /// The group.
         group: GroupId,
-        /// Its size.
+        /// The command's size.
         bytes: usize,
-        /// The size of an entry.
+        /// The maximum entry size.
         limit_bytes: usize,
     },
-    /// Nothing was written: some replicas may have a build that does not know the command.
+    /// Not written: some replicas may run a build that does not support the command.
     #[error(
-        "this needs feature level {needed}, and the cluster works at level {level}: {}",
+        "this operation needs feature level {needed}, but the cluster is at level {level}: {}",
         if older.is_empty() {
-            "run `bascule cluster upgrade finish`, or wait until the level rises by itself".to_owned()
+            "run `bascule cluster upgrade finish`, or wait until the level is raised automatically".to_owned()
         } else {
             format!("upgrade the nodes that run an older build first: {}", listed(older))
         }
@@ -69,15 +69,15 @@ pub enum ProposeError {
         level: u32,
         /// The level that the command needs.
         needed: u32,
-        /// Nodes that run an older build, as far as is known.
+        /// The nodes known to run an older build.
         older: Vec<NodeId>,
     },
-    /// It may have been written or not. It must not be written again without a way to tell.
-    #[error("whether {group} took the proposal is unknown: {why}")]
+    /// The proposal may or may not have been written. Retry only if duplicates can be detected.
+    #[error("the request to {group} was not confirmed and may or may not have taken effect: {why}")]
     Unknown {
         /// The group.
         group: GroupId,
-        /// What is known.
+        /// The reason.
         why: String,
     },
 }
@@ -99,28 +99,27 @@ impl ProposeError {
 pub struct Led {
     /// The group.
     pub group: GroupId,
-    /// The term of its lead.
+    /// The leadership term.
     pub term: u64,
-    /// Bytes of commands that wait for their entry.
+    /// Bytes of pending commands.
     pub waiting_bytes: usize,
-    /// Bytes that may wait.
+    /// The limit for pending bytes.
     pub limit_bytes: usize,
 }
 
-/// Writes commands to the logs of groups and gives the machines' answers, once they are durable and applied at their leader,
-/// wherever that is. Nothing is written twice: where it is unknown whether something was, the answer says so.
+/// Proposes commands to a group's leader, local or remote, and returns the replies once they are durable and applied
+/// there. Never writes a command twice: an unknown outcome is reported as an error.
 ///
-/// Commands to one group by one caller are applied in the order of the calls; those of several callers share entries.
+/// One caller's commands to a group are applied in call order. Commands from several callers may share an entry.
 pub trait Propose: Send + Sync {
-    /// Proposes a change of the control group. While nobody leads it, this waits for an election.
+    /// Proposes a change to the control group, waiting for an election if necessary.
     fn control(&self, change: Change) -> Pending<'_, Result<ControlReply, ProposeError>>;
 
-    /// What a change of the control group would be answered now, after everything that was committed before the call. Nothing
-    /// is written.
+    /// Returns the reply that a control change would get after all earlier commits, without writing anything.
     fn rehearse(&self, change: Change) -> Pending<'_, Result<ControlReply, ProposeError>>;
 
-    /// Proposes commands to a shard group, all in one entry; one answer each. It waits for no election: another group may have a
-    /// leader now.
+    /// Proposes commands to a shard group in one entry and returns one reply each. Does not wait for an election, so
+    /// the caller can try another group.
     fn shard(
         &self,
         group: GroupId,
@@ -131,32 +130,31 @@ pub trait Propose: Send + Sync {
     /// The shard groups that this node leads now, ascending.
     fn led(&self) -> Vec<Led>;
 
-    /// The shard groups that another node is known to lead: a proposal to one of them goes there. Those whose leader owes answers come
-    /// last; else ascending.
+    /// Returns the shard groups led by other nodes, sorted by id, but with those of unresponsive leaders last.
     fn elsewhere(&self) -> Vec<GroupId>;
 
-    /// Whether this node leads the group in that term and a quorum confirmed it within the lease, so that nobody else leads it now.
+    /// Whether this node holds the group's leader lease for `term`, so that no other node can be its leader.
     fn holds(&self, group: GroupId, term: u64) -> bool;
 
-    /// Why a shard group takes no new events now: the disk of its leader, or of too many of its nodes, is nearly full. What is not a new
-    /// event may be proposed all the same.
+    /// Returns the disk shortage, on the leader or too many replicas, that prevents a group from accepting events.
+    /// Other commands may still be proposed.
     fn short(&self, _: GroupId) -> Option<Shortage> {
         None
     }
 
-    /// Whether this node writes nothing more to shard groups until its disk has room, so that no delivery could be noted as made.
+    /// Whether this node has paused shard writes for lack of disk space, so that delivery outcomes cannot be recorded.
     fn is_paused(&self) -> bool {
         false
     }
 
-    /// Group time: what this node, leading the group in that term, would stamp on an entry now. Whatever is due in a group is due by it:
-    /// it never goes back, no clock that is set wrong moves it, and the next leader's goes on from it.
+    /// Returns the group time: the timestamp that this node would give an entry in `term` now. All deadlines in a group
+    /// use it, because it never goes back, resists wrong clocks and continues across leaders.
     fn time(&self, group: GroupId, term: u64) -> Millis;
 
     /// The term in which this node leads the control group, if it does.
     fn control_term(&self) -> Option<u64>;
 
-    /// Waits until everything committed in the control group before the call is applied here; gives the index of its log.
+    /// Waits until all control entries committed before this call are applied locally. Returns the log index.
     fn control_barrier(&self) -> Pending<'_, Result<u64, ProposeError>>;
 }
 
@@ -165,8 +163,8 @@ pub trait Propose: Send + Sync {
 pub struct Change {
     /// The command.
     pub command: control::Command,
-    /// Its sealed audit record; empty until there is an audit.
+    /// The encrypted audit record. Currently always empty.
     pub record: bytes::Bytes,
-    /// Present: dropped by every term but this one.
+    /// If set, the change is dropped in any other term.
     pub only_in_term: Option<u64>,
 }

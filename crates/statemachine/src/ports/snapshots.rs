@@ -1,4 +1,4 @@
-//! The port to snapshots: a group's rows pinned at exactly one applied id, and their installation as a new generation.
+//! The port for exporting a group's rows at one applied log id, and installing them as a new generation.
 
 use std::sync::Arc;
 
@@ -8,63 +8,64 @@ use bytes::Bytes;
 
 use crate::ports::tables::{Applied, TableError};
 
-/// A piece of a snapshot: some rows in storage's own form, with a checksum inside.
+/// A piece of a snapshot: rows in storage's own format, with a checksum.
 pub type Chunk = Bytes;
 
-/// How far an installation has come, in storage's own form: its rows go on behind it. Empty before the first chunk.
+/// An opaque position in a snapshot from which to continue. Empty before the first chunk.
 pub type Cursor = Bytes;
 
 /// Rows of one group pinned at [`Pinned::applied`], until this is dropped.
 pub trait Pinned: Send + Sync {
-    /// What is applied in these rows, exactly.
+    /// Returns the exact applied state of these rows.
     fn applied(&self) -> &Applied;
 
-    /// The chunk behind `cursor`, at most 1 MiB, and the cursor behind it; `None` behind the last. The same again for the same cursor.
+    /// Returns the chunk after `cursor` (at most 1 MiB) and the next cursor, or `None` at the end. The same cursor
+    /// always gives the same chunk.
     ///
     /// # Errors
-    /// [`TableError`]; [`TableError::Damaged`] for a cursor that is none.
+    /// Fails if the rows cannot be read, or with [`TableError::Damaged`] if the cursor is invalid.
     fn chunk(&self, cursor: &Cursor) -> Result<Option<(Chunk, Cursor)>, TableError>;
 }
 
-/// Receives a snapshot into a generation that nobody reads yet; dropped unfinished, it leaves nothing behind.
+/// Receives a snapshot into a generation that is not yet in use. Dropping it early discards the data.
 pub trait Install: Send {
-    /// Takes the next chunk.
+    /// Writes the next chunk.
     ///
     /// # Errors
-    /// [`TableError`]; [`TableError::Damaged`] for a chunk that is not what was sent, or not the next one. It has then not come, and
-    /// may come again.
+    /// Fails if the write fails, or with [`TableError::Damaged`] if the chunk is corrupt or out of order. The chunk can
+    /// then be sent again.
     fn chunk(&mut self, chunk: Chunk) -> Result<(), TableError>;
 
-    /// Behind which rows the next chunk goes on.
+    /// Returns the position at which the next chunk must start.
     fn cursor(&self) -> Cursor;
 
-    /// Whether the last chunk has come.
+    /// Whether the last chunk has arrived.
     fn is_whole(&self) -> bool;
 
-    /// Flushes the new generation, switches to it by one synced row, and drops the old one.
+    /// Flushes the new generation, switches to it with one synced write, and deletes the old one.
     ///
     /// # Errors
-    /// [`TableError`]; the old generation then stands.
+    /// Fails with [`TableError`], leaving the old generation in use.
     fn finish(self: Box<Self>, applied: Applied) -> Result<(), TableError>;
 }
 
 /// The snapshots of every group on this node.
 pub trait Snapshots: Send + Sync {
-    /// Reads the applied id, flushes the group's rows to disk, and returns that id: the log may be purged through it.
+    /// Flushes the group's rows and returns the applied id from before the flush. The log can be purged up to that id.
     ///
     /// # Errors
-    /// [`TableError`].
+    /// Fails on a storage error.
     fn flush(&self, group: GroupId) -> Result<Applied, TableError>;
 
-    /// Pins the group's rows for sending. A store that cannot keep them otherwise keeps them on a thread of `spawn`.
+    /// Pins the group's rows for sending. The store may use a thread from `spawn` to hold them.
     ///
     /// # Errors
-    /// [`TableError`].
+    /// Fails on a storage error.
     fn pin(self: Arc<Self>, group: GroupId, spawn: &dyn Spawn) -> Result<Box<dyn Pinned>, TableError>;
 
-    /// Begins the installation of a snapshot. One at a time a group: each is its next generation.
+    /// Starts installing a snapshot. Only one per group is allowed at a time, because it becomes the next generation.
     ///
     /// # Errors
-    /// [`TableError`].
+    /// Fails on a storage error.
     fn install(self: Arc<Self>, group: GroupId) -> Result<Box<dyn Install>, TableError>;
 }

@@ -1,35 +1,35 @@
-//! How much room a node's disk has, what the node still writes because of that, and why a group takes no new events.
+//! Describes a node's free disk space and the write restrictions that follow from it.
 
 use std::fmt;
 
 use bascule_model::size;
 use bascule_model::uid::NodeId;
 
-/// What a node still writes, by the free space of the disk that holds its data. Each stage includes the one before.
+/// The pressure on a node's data disk. Each stage keeps the restrictions of the previous one.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Stage {
-    /// Everything.
+    /// All writes are allowed.
     #[default]
     Ample,
-    /// Everything, and it warns.
+    /// All writes are allowed, but the node warns.
     Low,
-    /// No new events; deliveries, deletes and reads go on.
+    /// New events are rejected. Deliveries, deletes and reads continue.
     Refusing,
-    /// Nothing but the control group's log, so that the node stays up until there is room.
+    /// Only the control group's log is written, so that the node stays up until space is freed.
     Paused,
 }
 
 impl Stage {
-    /// Every stage, from plenty of room to none.
+    /// All stages, from most to least free space.
     pub const ALL: [Self; 4] = [Self::Ample, Self::Low, Self::Refusing, Self::Paused];
 
-    /// Its number between nodes and in metrics, from 0.
+    /// Returns the number used in heartbeats and metrics, starting at 0.
     #[must_use]
     pub const fn number(self) -> u32 {
         self as u32
     }
 
-    /// The stage with this number; for one of a later build, the worst that is known here.
+    /// Converts a number to a stage. An unknown number is treated as the most severe stage.
     #[must_use]
     pub fn of_number(number: u32) -> Self {
         Self::ALL.into_iter().find(|stage| stage.number() == number).unwrap_or(Self::Paused)
@@ -43,9 +43,9 @@ pub struct Space {
     pub free_bytes: u64,
     /// Bytes of the whole disk.
     pub total_bytes: u64,
-    /// With less free space than this the node takes no new events.
+    /// The node rejects new events when free space is below this.
     pub refuse_below_bytes: u64,
-    /// What the node still writes.
+    /// The current pressure stage.
     pub stage: Stage,
 }
 

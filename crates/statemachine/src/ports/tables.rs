@@ -1,11 +1,11 @@
-//! The port to a group's rows: point reads, bounded scans, and one atomic batch per applied stretch of the log.
+//! The port to a group's rows: point reads, bounded scans and atomic batch writes.
 
 use bascule_model::uid::GroupId;
 use bytes::Bytes;
 
 use crate::key::{Key, Range};
 
-/// Why rows could not be read or written. None of them may be answered by going on without the row.
+/// An error in reading or writing rows. Callers must never treat it as a missing row.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum TableError {
     /// The disk or the database below it failed.
@@ -15,21 +15,21 @@ pub enum TableError {
         group: GroupId,
         /// `read` or `written`.
         verb: &'static str,
-        /// The database's own words, free of row contents.
+        /// The database's error message, without row contents.
         why: String,
     },
-    /// A row is not what was written: its checksum, its seal or its form is wrong.
+    /// A row is corrupt: it fails its checksum, decryption or decoding.
     #[error("a row of {group} in table {table} is damaged: {why}")]
     Damaged {
         /// The group.
         group: GroupId,
         /// The table's number.
         table: u8,
-        /// What is wrong with it.
+        /// The details.
         why: String,
     },
     /// A row has a format that this build does not know.
-    #[error("a row of {group} in table {table} has format {format}, newer than this build")]
+    #[error("a row of {group} in table {table} has format {format}, which needs a newer build")]
     Newer {
         /// The group.
         group: GroupId,
@@ -40,7 +40,7 @@ pub enum TableError {
     },
 }
 
-/// Rows of one group as they stood at one applied index.
+/// One group's rows as of one applied index.
 pub trait Read: Send + Sync {
     /// The row at `key`.
     ///
@@ -48,8 +48,8 @@ pub trait Read: Send + Sync {
     /// [`TableError`]; a damaged row is an error, never `None`.
     fn get(&self, key: &Key) -> Result<Option<Bytes>, TableError>;
 
-    /// At most `limit_rows` rows of `range`, in the order of their numbers. Where names or ids stand behind the numbers, rows
-    /// come in an order that is stable but means nothing.
+    /// Returns up to `limit_rows` rows of `range`, sorted by their numeric key parts. The order of names and ids is
+    /// stable but arbitrary.
     ///
     /// # Errors
     /// [`TableError`] as for [`Read::get`].
@@ -63,7 +63,7 @@ pub struct Batch {
     pub changes: Vec<(Key, Option<Bytes>)>,
 }
 
-/// How far a group has applied, as `replication` encodes it: opaque here.
+/// A group's last applied log id and membership, encoded by `replication` and opaque here.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Applied {
     /// The last applied log id.
@@ -77,18 +77,19 @@ pub trait Tables: Send + Sync {
     /// A consistent view of a group's rows as of now.
     ///
     /// # Errors
-    /// [`TableError::Disk`].
+    /// Fails on a storage error.
     fn view(&self, group: GroupId) -> Result<Box<dyn Read + '_>, TableError>;
 
-    /// What is applied, read from the same place that [`Tables::commit`] wrote; the default for a new group.
+    /// Returns the applied state last written by [`Tables::commit`], or the default for a new group.
     ///
     /// # Errors
-    /// [`TableError`].
+    /// Fails on a storage error.
     fn applied(&self, group: GroupId) -> Result<Applied, TableError>;
 
-    /// Writes `batch` and `applied` as one; readable on return, on disk only after the group's next flush.
+    /// Writes `batch` and `applied` atomically. They are readable on return, but durable only after the group's next
+    /// flush.
     ///
     /// # Errors
-    /// [`TableError::Disk`]; then nothing of it is visible.
+    /// Fails with [`TableError::Disk`], leaving the rows unchanged.
     fn commit(&self, group: GroupId, batch: Batch, applied: Applied) -> Result<(), TableError>;
 }

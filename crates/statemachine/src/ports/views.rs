@@ -1,14 +1,14 @@
-//! The port through which the control group keeps a node's view: effects as they are applied, or everything anew.
+//! The port through which the control group updates or rebuilds a node's view.
 
 use bascule_model::uid::ControlIndex;
 
 use crate::control::state::{Effect, State};
 
-/// Holds the view. Calls come from the group's apply in order of index, so they must return at once.
+/// Maintains the view. Called from apply in index order, so methods must not block.
 pub trait Views: Send + Sync {
-    /// Everything as of `index`: after a start or an installed snapshot.
+    /// Replaces the view with the state at `index`, at startup or after installing a snapshot.
     fn rebuild(&self, index: ControlIndex, state: State);
 
-    /// What the entries up to `index` changed.
+    /// Applies the effects of the entries up to `index`.
     fn applied(&self, index: ControlIndex, effects: Vec<Effect>);
 }

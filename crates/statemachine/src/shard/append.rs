@@ -1,4 +1,4 @@
-//! Append: sequences for new events, their rows, their direct messages, and references for lanes that are detached.
+//! Appends events: assigns sequence numbers and writes event rows, direct messages and references for detached lanes.
 
 use bascule_model::uid::{Sequence, Uid};
 
@@ -37,7 +37,7 @@ fn one(ledger: &mut Ledger<'_, '_>, event: &Event) -> Result<u64, Error> {
     Ok(sequence)
 }
 
-// INVARIANT SH-8: while a lane is detached, every later event that owes its target has a reference from its own apply on.
+// INVARIANT SH-8: while a lane is detached, each new event for its target gets a reference when it is applied.
 fn reference(ledger: &mut Ledger<'_, '_>, sequence: u64, stamp: &Stamp) -> Result<u32, Error> {
     let mut targets = Vec::new();
     for rule in &stamp.rules {
@@ -56,7 +56,7 @@ fn reference(ledger: &mut Ledger<'_, '_>, sequence: u64, stamp: &Stamp) -> Resul
 
 fn direct(ledger: &mut Ledger<'_, '_>, sequence: u64, event: &Event, stamp: &Stamp) -> Result<(), Error> {
     for direct in &stamp.direct {
-        // INVARIANT SH-5: nothing is laid under a buried uid.
+        // INVARIANT SH-5: nothing is stored under a uid that has a tombstone.
         let gone = if ledger.is_buried(event.bus)? {
             Some("bus-gone")
         } else if ledger.is_buried(direct.queue)? {

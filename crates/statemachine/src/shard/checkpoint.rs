@@ -1,4 +1,4 @@
-//! Checkpoint: ends of deliveries, and the watermark moved on over events that nothing owns.
+//! Applies checkpoints: records finished deliveries, advances the watermark and deletes unreferenced events.
 
 use bascule_model::uid::Sequence;
 
@@ -11,10 +11,11 @@ use crate::shard::ledger::Ledger;
 use crate::shard::reply::Reply;
 use crate::shard::{Error, kept, rows};
 
-/// First the ends, by the old watermark: behind the new one nobody could tell which of them are repeats.
+/// Records the outcomes before moving the watermark. Below the watermark, they could not be distinguished from
+/// duplicates.
 pub(super) fn checkpoint(ledger: &mut Ledger<'_, '_>, checkpoint: &Checkpoint) -> Result<Reply, Error> {
     ledger.sweeps = true;
-    // Below the watermark nobody asks for them.
+    // Prefetch finished targets, which are only needed at or above the watermark.
     let followed = || checkpoint.outcomes.iter().map(|outcome| outcome.sequence);
     let above = followed().filter(|sequence| *sequence >= ledger.meta.watermark);
     if let (Some(first), Some(last)) = (above.min(), followed().max()) {
@@ -31,12 +32,12 @@ pub(super) fn checkpoint(ledger: &mut Ledger<'_, '_>, checkpoint: &Checkpoint) -
     let before = ledger.meta.watermark;
     let asked = checkpoint.watermark.clamp(before, ledger.meta.next_sequence);
     ledger.meta.watermark = drop_unowned(ledger, before, asked)?;
-    // Each row of done targets belongs to an event that was just walked over, so this many are enough.
+    // Each such row belongs to an event that was just scanned, so this limit is sufficient.
     ledger.drop_done(before, CHECKPOINT_STEP_LIMIT_ROWS + SCAN_CHUNK_ROWS)?;
     Ok(Reply::Checkpointed { watermark: Sequence(ledger.meta.watermark), ended })
 }
 
-/// Deletes the events of `from..to` that no reference owns, and gives the watermark that this allows.
+/// Deletes the unreferenced events in `from..to` and returns how far the watermark can advance.
 fn drop_unowned(ledger: &mut Ledger<'_, '_>, mut from: u64, to: u64) -> Result<u64, Error> {
     let mut walked = 0;
     while from < to {
@@ -50,7 +51,7 @@ fn drop_unowned(ledger: &mut Ledger<'_, '_>, mut from: u64, to: u64) -> Result<u
         for (key, bytes) in events {
             let sequence = rows::number(&key, 0)?;
             let row: EventRow = codec::decode(&bytes)?;
-            // INVARIANT SH-2: a row goes only when it is below the watermark and no reference owns it.
+            // INVARIANT SH-2: an event row is deleted only when it is below the watermark and has no references.
             if row.owners == 0 {
                 kept::drop(ledger, sequence, &row);
             }

@@ -1,4 +1,4 @@
-//! Expire: messages and dead letters that have lain longer than they are kept, named by the leader, judged by group time.
+//! Deletes the messages and dead letters that the leader lists as expired, after checking them against group time.
 
 use crate::codec::shard::{DeadLetterRow, Expire, Item, MessageRow};
 use crate::register::Table;
@@ -6,11 +6,11 @@ use crate::shard::ledger::Ledger;
 use crate::shard::reply::Reply;
 use crate::shard::{Error, rows, size};
 
-/// Deletes what is old enough; the rest is not touched, for a leader's clock alone deletes nothing.
+/// Deletes the listed rows that are expired in group time. The leader's claim is not sufficient.
 pub(super) fn expire(ledger: &mut Ledger<'_, '_>, expire: &Expire) -> Result<Reply, Error> {
     let mut deleted = 0;
     for item in &expire.items {
-        // A uid is a queue's or a bus's, and nobody here knows which: the other look finds nothing.
+        // The uid can be a queue's or a bus's, so try both tables.
         deleted += u32::from(message(ledger, expire, *item)? || dead_letter(ledger, expire, *item)?);
     }
     Ok(Reply::Expired(deleted))
@@ -25,7 +25,7 @@ fn message(ledger: &mut Ledger<'_, '_>, expire: &Expire, item: Item) -> Result<b
     let Some(row) = ledger.fetch::<MessageRow>(&key)?.filter(|row| is_old(ledger, expire, row.enqueued_ms)) else {
         return Ok(false);
     };
-    // INVARIANT SH-4: the row in `Visible` goes with its message.
+    // INVARIANT SH-4: the `Visible` row is deleted with its message.
     ledger.delete(rows::visible(expire.uid, row.due_ms, item.sequence, item.target));
     size::gone(ledger, (expire.uid, item.sequence, item.target), &row)?;
     ledger.delete(key);
@@ -40,7 +40,7 @@ fn dead_letter(ledger: &mut Ledger<'_, '_>, expire: &Expire, item: Item) -> Resu
         return Ok(false);
     }
     ledger.delete(key);
-    // INVARIANT SH-6: the bus's count row says how many of its dead letters there are.
+    // INVARIANT SH-6: the bus's count row matches the number of its dead letters.
     let held = &mut ledger.count(expire.uid)?.held;
     *held = held.checked_sub(1).ok_or(Error::Torn { table: Table::Counts, invariant: "SH-6" })?;
     Ok(true)

@@ -1,4 +1,4 @@
-//! The form of an entry, looked at before anything is touched.
+//! Validates an entry's commands before they change any rows.
 
 use crate::codec::shard::{Append, Command, Entry, Event, Kind, Settle, Stamp, Terminal, Why};
 use crate::limits::{
@@ -8,13 +8,13 @@ use crate::limits::{
 use crate::shard::Error;
 use crate::shard::reply::Refusal;
 
-/// The commands, if this build knows each of them and every word in it. Passing over what only a later build understands would
-/// let replicas of two builds drift apart.
+/// Returns the commands, failing if any has a kind or value unknown to this build. Skipping it would make replicas
+/// diverge.
 pub(super) fn known(entry: &Entry) -> Result<Vec<&Kind>, Error> {
     entry.commands.iter().map(|command| kind(command).ok_or(Error::Later)).collect()
 }
 
-/// What a command is, if this build knows it and every word in it.
+/// Returns the command's kind if this build knows it and all its enum values.
 pub(super) fn kind(command: &Command) -> Option<&Kind> {
     command.kind.as_ref().filter(|kind| match kind {
         Kind::Checkpoint(checkpoint) => checkpoint.outcomes.iter().all(|outcome| {
@@ -25,7 +25,8 @@ pub(super) fn kind(command: &Command) -> Option<&Kind> {
     })
 }
 
-/// Why a command is not tried. An error instead would stop every replica of the group at this entry for good.
+/// Returns why a command is invalid, if it is. This is a reply rather than an error, which would permanently stop every
+/// replica.
 pub(super) fn refusal(kind: &Kind) -> Option<Refusal> {
     let uid = |uid: u64| (uid == 0).then_some(Refusal::NoUid);
     let most = |count: usize, limit: usize| (count > limit).then_some(Refusal::TooMany);

@@ -1,4 +1,4 @@
-//! Commands on their way to the node that leads their group, and its replies on their way back.
+//! Encodes and decodes shard commands forwarded to a leader, and their replies.
 
 use bytes::Bytes;
 
@@ -10,17 +10,17 @@ use crate::limits::{ANSWER_LIMIT_BYTES, COMMANDS_LIMIT_BYTES, COMMANDS_LIMIT_COU
 use crate::shard;
 use crate::shard::reply::Reply;
 
-/// The bytes of `commands`, in order.
+/// Encodes `commands` in order.
 #[must_use]
 pub fn write_commands(commands: Vec<Command>) -> Bytes {
     codec::encode(&Commands { commands })
 }
 
-/// Reads what [`write_commands`] of another node wrote: at most 1,024 commands in 2 MiB, all of which this build knows. What it
-/// does not know would stop every replica of the group once it is committed.
+/// Decodes at most 1,024 commands and 2 MiB from [`write_commands`]. Rejects unknown commands, which would stop every
+/// replica once committed.
 ///
 /// # Errors
-/// [`FormError`]; then nothing of them may be proposed.
+/// Fails if the message is invalid. None of its commands may then be proposed.
 pub fn read_commands(bytes: &Bytes) -> Result<Vec<Command>, FormError> {
     let Commands { commands } =
         form::read_list("forwarded commands", bytes, COMMANDS_LIMIT_BYTES, COMMANDS_LIMIT_COUNT)?;
@@ -30,16 +30,16 @@ pub fn read_commands(bytes: &Bytes) -> Result<Vec<Command>, FormError> {
     Ok(commands)
 }
 
-/// The bytes of the replies to all commands of a call, in order.
+/// Encodes the replies to a call's commands, in order.
 #[must_use]
 pub fn write_replies(replies: &[Reply]) -> Bytes {
     codec::encode(&Replies { replies: replies.iter().map(Reply::to_wire).collect() })
 }
 
-/// Reads what [`write_replies`] of another node wrote: one reply for each of `commands` commands.
+/// Decodes exactly `commands` replies from [`write_replies`].
 ///
 /// # Errors
-/// [`FormError`]; the commands may have been applied all the same, so that the outcome of each is unknown.
+/// Fails if the message is invalid. The commands may still have been applied.
 pub fn read_replies(bytes: &Bytes, commands: usize) -> Result<Vec<Reply>, FormError> {
     let Replies { replies } = form::read_list("replies", bytes, ANSWER_LIMIT_BYTES, commands)?;
     if replies.len() < commands {
@@ -106,7 +106,7 @@ pub(crate) mod tests {
         let check = |commands: Vec<Command>, said: &str| {
             assert_eq!(read_commands(&write_commands(commands)).unwrap_err().to_string(), said);
         };
-        let later = "the command is one of a later build";
+        let later = "the command requires a newer build";
         let outcome = |terminal| {
             let outcomes = vec![Outcome { sequence: 1, target: 1, terminal, reason: String::new() }];
             command(Kind::Checkpoint(Checkpoint { watermark: 1, outcomes }))
@@ -116,12 +116,12 @@ pub(crate) mod tests {
         check(vec![outcome(0)], later);
         check(vec![command(Kind::Detach(Detach { target: 1, rule: 1, why: 9, ..Detach::default() }))], later);
         let attach = command(Kind::Attach(Attach { target: 1 }));
-        check(vec![attach; COMMANDS_LIMIT_COUNT + 1], "there are `1025` forwarded commands, the limit is 1024");
-        // Two bytes each, so that the count is what is refused.
-        check(vec![Command::default(); 5_000], "there are `1025` forwarded commands, the limit is 1024");
+        check(vec![attach; COMMANDS_LIMIT_COUNT + 1], "too many forwarded commands: 1025 (the limit is 1024)");
+        // Each command takes two bytes, so only the count limit is exceeded.
+        check(vec![Command::default(); 5_000], "too many forwarded commands: 1025 (the limit is 1024)");
         let frame = Bytes::from(vec![0; COMMANDS_LIMIT_BYTES]);
         let large = command(Kind::Enqueue(Enqueue { frame, ..Enqueue::default() }));
-        check(vec![large], "there are `2097168` bytes of a message, the limit is 2097152");
+        check(vec![large], "too many bytes in a message: 2097168 (the limit is 2097152)");
         let newer = Bytes::from_static(&[1, 0x0a, 2, 0x5a, 0]);
         assert_eq!(read_commands(&newer), Err(CodecError::NotCanonical.into()), "kind 11 is a later build's");
     }

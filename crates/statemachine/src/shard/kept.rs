@@ -1,4 +1,4 @@
-//! Events' rows as they come and go, each with its row in the index by id: the one place where both are written and deleted.
+//! Inserts and deletes event rows together with their entries in the event id index.
 
 use bascule_model::id::EventId;
 
@@ -7,11 +7,11 @@ use crate::key::Key;
 use crate::shard::ledger::Ledger;
 use crate::shard::rows;
 
-// INVARIANT SH-11: the index holds exactly one row for each event's row, under the event's bus, id and sequence. The sequence is
-// part of the key because an id can come to a bus twice (a hop whose answer was lost is made again): each arrival then has a row
-// of its own, and the end of one takes nothing from the other.
+// INVARIANT SH-11: the index has exactly one row per event row, keyed by bus, id and sequence number. The sequence
+// number is needed because a retried bus-to-bus delivery can store the same id twice, and each copy is deleted
+// independently.
 
-/// Writes the row of a new event. Later changes of the row leave bus and id as they are, and so need no word here.
+/// Writes a new event's row and index entry. Later updates keep the bus and id, so they need no index change.
 pub(super) fn keep(ledger: &mut Ledger<'_, '_>, sequence: u64, row: &EventRow) {
     ledger.put(rows::event(sequence), row);
     if let Some(key) = index(sequence, row) {
@@ -19,7 +19,7 @@ pub(super) fn keep(ledger: &mut Ledger<'_, '_>, sequence: u64, row: &EventRow) {
     }
 }
 
-/// Deletes an event's row. One that a build before the index wrote has none in there, and the delete then finds nothing.
+/// Deletes an event's row and index entry. Events written before the index existed have no entry, which is harmless.
 pub(super) fn drop(ledger: &mut Ledger<'_, '_>, sequence: u64, row: &EventRow) {
     ledger.delete(rows::event(sequence));
     if let Some(key) = index(sequence, row) {
@@ -27,7 +27,7 @@ pub(super) fn drop(ledger: &mut Ledger<'_, '_>, sequence: u64, row: &EventRow) {
     }
 }
 
-/// Nobody can ask for an id that is none, so that such an event stands in no index; no put of this house makes one.
+/// Returns an event's index key, or `None` for a malformed id, which no put produces.
 fn index(sequence: u64, row: &EventRow) -> Option<Key> {
     let event = row.event.as_ref()?;
     Some(rows::event_id(event.bus, EventId::from_slice(&event.event_id)?, sequence))

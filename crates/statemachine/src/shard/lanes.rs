@@ -1,4 +1,4 @@
-//! Detach, park and attach: what is owed of a lane outside the watermark.
+//! Applies detach, park and attach commands, which store pending deliveries as references.
 
 use bascule_model::uid::{Sequence, Uid};
 use prost::Message;
@@ -12,15 +12,16 @@ use crate::shard::ledger::{Ledger, Standing, stamp};
 use crate::shard::reply::{Effect, Reply};
 use crate::shard::{Error, rows};
 
-/// How much a command may still write again.
+/// The bytes that a command may still rewrite, and the references written so far.
 struct Budget {
     bytes: usize,
     refs: u32,
 }
 
-/// References for what is owed and, for a lane, for everything above what the leader has followed; then the lane itself.
+/// Writes references for the listed deliveries. For a whole lane, also writes them for events that the leader has not
+/// read, then marks the lane as detached.
 ///
-/// References alone are the same as a park, so that a command which stops halfway leaves nothing wrong behind.
+/// Stopping halfway is safe, because the references written so far act as parked deliveries.
 pub(super) fn detach(ledger: &mut Ledger<'_, '_>, detach: &Detach) -> Result<Reply, Error> {
     let mut budget = Budget { bytes: DETACH_REWRITE_LIMIT_BYTES, refs: 0 };
     let mut taken = 0;
@@ -46,7 +47,7 @@ pub(super) fn detach(ledger: &mut Ledger<'_, '_>, detach: &Detach) -> Result<Rep
     Ok(Reply::Detached { taken, refs: budget.refs, reached: Sequence(reached), more })
 }
 
-/// Later appends write no more references for the lane; those that stand are served first.
+/// Attaches a lane, so that new events get no references. Existing references are delivered first.
 pub(super) fn attach(ledger: &mut Ledger<'_, '_>, target: u64) -> Result<Reply, Error> {
     let key = rows::lane(target);
     let was = ledger.fetch::<LaneRow>(&key)?.is_some();
@@ -78,7 +79,7 @@ fn park(ledger: &mut Ledger<'_, '_>, detach: &Detach, owed: &Owed, budget: &mut 
     match ledger.standing(owed.sequence, detach.target)? {
         Standing::Ended => {}
         Standing::Referenced(_, before) => {
-            // A repeat that comes late must not take attempts back.
+            // A late duplicate must not lower the attempt count.
             if row.attempts >= before.attempts {
                 ledger.put(rows::reference(detach.target, owed.sequence), &row);
                 budget.refs += 1;
@@ -93,12 +94,12 @@ fn park(ledger: &mut Ledger<'_, '_>, detach: &Detach, owed: &Owed, budget: &mut 
     Ok(())
 }
 
-/// Whether the event is owed to the lane at all: its rule matched, and the target was there already.
+/// Whether the event applies to the lane: its rule matched and the target already existed.
 fn owes(stamp: &Stamp, detach: &Detach) -> bool {
     stamp.control_index >= detach.minted && stamp.rules.binary_search(&detach.rule).is_ok()
 }
 
-/// References for events above what is followed; gives the sequence up to which there are none left to write.
+/// Writes references for events that the leader has not read. Returns the last sequence number covered.
 fn above(ledger: &mut Ledger<'_, '_>, detach: &Detach, budget: &mut Budget) -> Result<u64, Error> {
     let next = ledger.meta.next_sequence;
     let mut from = detach.followed.saturating_add(1).max(ledger.meta.watermark);
@@ -141,7 +142,7 @@ fn add(
     row: &RefRow,
     budget: &mut Budget,
 ) {
-    // INVARIANT SH-2: one owner more, as there is one reference more.
+    // INVARIANT SH-2: the owner count grows with each reference.
     event.owners += 1;
     budget.bytes = budget.bytes.saturating_sub(event.encoded_len());
     budget.refs += 1;

@@ -1,4 +1,4 @@
-//! The state of one entry being applied: rows, group time, counts, and the one place that ends a delivery.
+//! The context of one shard entry being applied, and the only code that marks a delivery as finished.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops;
@@ -22,21 +22,21 @@ use crate::register::Table;
 use crate::shard::reply::Effect;
 use crate::shard::{Error, kept, read, rows};
 
-/// Whether a delivery has ended.
+/// The stored status of a delivery.
 pub(super) enum Standing {
-    /// It has, or was never owed.
+    /// Finished, or never pending.
     Ended,
-    /// The watermark waits for it.
+    /// Pending, and holding back the watermark.
     Open(EventRow),
-    /// It waits outside the watermark.
+    /// Pending, and stored as a reference.
     Referenced(EventRow, RefRow),
 }
 
-/// A detached lane, as an append looks for it.
+/// The data about a detached lane that appends need.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Lane {
     pub(super) target: u64,
-    /// Control index at which the target was minted.
+    /// Control index at which the target was created.
     pub(super) minted: u64,
 }
 
@@ -45,27 +45,27 @@ struct Done {
     changed: bool,
 }
 
-/// What is read once an entry and written at its end, over the rows that are written at once.
+/// Wraps the overlay, and caches rows that are read once per entry and written back at its end.
 pub(super) struct Ledger<'entry, 'rows> {
     overlay: &'entry mut Overlay<'rows>,
     pub(super) meta: MetaRow,
     counts: BTreeMap<u64, CountRow>,
     done: BTreeMap<u64, Done>,
-    /// Sequences of which every row of done targets is in `done`.
+    /// The range of sequence numbers whose finished targets are all loaded into `done`.
     done_read: ops::Range<u64>,
     buried: BTreeMap<u64, bool>,
     /// Queues whose messages are not counted.
     uncounted: BTreeSet<u64>,
     lanes: Option<BTreeMap<u64, Vec<Lane>>>,
     effects: BTreeSet<Effect>,
-    /// Whether old outcome rows are looked for at the end.
+    /// Whether to delete old outcome rows at the end of the entry.
     pub(super) sweeps: bool,
 }
 
 impl<'entry, 'rows> Ledger<'entry, 'rows> {
     pub(super) fn open(overlay: &'entry mut Overlay<'rows>, time_ms: u64) -> Result<Self, Error> {
         let mut meta = read::meta(overlay)?;
-        // INVARIANT SH-3: group time never goes back, whatever a leader stamps.
+        // INVARIANT SH-3: group time never goes back, regardless of the entry's timestamp.
         meta.time_ms = meta.time_ms.max(time_ms);
         Ok(Self {
             overlay,
@@ -81,7 +81,7 @@ impl<'entry, 'rows> Ledger<'entry, 'rows> {
         })
     }
 
-    /// Writes what was gathered and gives the effects.
+    /// Writes the cached rows and returns the effects.
     pub(super) fn close(mut self) -> Result<Vec<Effect>, Error> {
         if self.sweeps {
             self.sweep()?;
@@ -106,7 +106,7 @@ impl<'entry, 'rows> Ledger<'entry, 'rows> {
         self.overlay.put(key, codec::encode(row));
     }
 
-    /// A row that says all by its key.
+    /// Writes an index row with an empty value.
     pub(super) fn mark(&mut self, key: Key) {
         self.overlay.put(key, Bytes::new());
     }
@@ -123,7 +123,7 @@ impl<'entry, 'rows> Ledger<'entry, 'rows> {
         self.effects.insert(effect);
     }
 
-    /// Whether a queue or bus was deleted. After its last row went, SH-5 says that no other comes.
+    /// Whether a queue or bus was deleted. By SH-5, no new rows are stored for it.
     pub(super) fn is_buried(&mut self, uid: u64) -> Result<bool, Error> {
         if let Some(known) = self.buried.get(&uid) {
             return Ok(*known);
@@ -145,7 +145,7 @@ impl<'entry, 'rows> Ledger<'entry, 'rows> {
         Ok(self.counts.entry(uid).or_default())
     }
 
-    /// The size of a queue, if its messages are counted. For one whose are not, no row is made.
+    /// Returns a queue's size if it is tracked. Creates no row for an untracked queue.
     pub(super) fn size(&mut self, queue: u64) -> Result<Option<&mut SizeRow>, Error> {
         if self.uncounted.contains(&queue) {
             return Ok(None);
@@ -161,14 +161,14 @@ impl<'entry, 'rows> Ledger<'entry, 'rows> {
         Ok(self.counts.get_mut(&queue).and_then(|row| row.size.as_mut()))
     }
 
-    /// From now on the messages of a queue are counted, and this is how many there are.
+    /// Sets a queue's size and starts tracking it.
     pub(super) fn set_size(&mut self, queue: u64, size: SizeRow) -> Result<(), Error> {
         self.uncounted.remove(&queue);
         self.count(queue)?.size = Some(size);
         Ok(())
     }
 
-    /// The detached lanes of `rule`. All lanes are read once an entry, and none while the meta row counts none.
+    /// Returns the detached lanes of `rule`. The table is read at most once per entry, and not at all if it is empty.
     pub(super) fn lanes_of(&mut self, rule: u64) -> Result<&[Lane], Error> {
         if self.meta.lanes == 0 {
             return Ok(&[]);
@@ -189,10 +189,10 @@ impl<'entry, 'rows> Ledger<'entry, 'rows> {
         self.lanes = None;
     }
 
-    // INVARIANT SH-1: a delivery ends at most once. It has not ended while it has a reference, or while its event is at or above
-    // the watermark, has a row, and neither the done targets nor the stamp's direct ones name it.
+    // INVARIANT SH-1: a delivery finishes at most once. It is pending if it has a reference, or if its event is stored
+    // at or above the watermark and the target is neither finished nor direct.
     pub(super) fn standing(&mut self, sequence: u64, target: u64) -> Result<Standing, Error> {
-        // INVARIANT SH-2: without the event's row there is no reference to it either.
+        // INVARIANT SH-2: an event without a row has no references.
         let Some(event) = self.fetch::<EventRow>(&rows::event(sequence))? else {
             return Ok(Standing::Ended);
         };
@@ -207,14 +207,14 @@ impl<'entry, 'rows> Ledger<'entry, 'rows> {
         Ok(if ended { Standing::Ended } else { Standing::Open(event) })
     }
 
-    /// Ends a delivery and gives its event; `None`, and nothing changed, if it had ended before.
+    /// Finishes a delivery and returns its event. Returns `None` and changes nothing if it was already finished.
     pub(super) fn end(&mut self, sequence: u64, target: u64, end: &OutcomeRow) -> Result<Option<EventRow>, Error> {
         let event = match self.standing(sequence, target)? {
             Standing::Ended => return Ok(None),
             Standing::Open(event) => event,
             Standing::Referenced(mut event, _) => {
                 self.delete(rows::reference(target, sequence));
-                // INVARIANT SH-2: one owner fewer, as there is one reference fewer.
+                // INVARIANT SH-2: the owner count shrinks with each deleted reference.
                 let owners = event.owners.checked_sub(1);
                 event.owners = owners.ok_or(Error::Torn { table: Table::Events, invariant: "SH-2" })?;
                 if event.owners == 0 && sequence < self.meta.watermark {
@@ -236,7 +236,7 @@ impl<'entry, 'rows> Ledger<'entry, 'rows> {
         Ok(Some(event))
     }
 
-    /// Counts an end, and keeps a row of it if the delivery was not made.
+    /// Counts an outcome, and stores it as a row unless the delivery succeeded.
     pub(super) fn tally(&mut self, sequence: u64, target: u64, end: &OutcomeRow) -> Result<(), Error> {
         let count = self.count(target)?;
         match end.terminal() {
@@ -249,7 +249,7 @@ impl<'entry, 'rows> Ledger<'entry, 'rows> {
         }
         if end.terminal() != Terminal::Delivered {
             self.put(rows::outcome(sequence, target), end);
-            // INVARIANT SH-6: by SH-1 no such row stood there, so there is one more.
+            // INVARIANT SH-6: by SH-1 this row is new, so the count grows by one.
             self.meta.outcomes += 1;
             self.sweeps = true;
         }
@@ -257,12 +257,12 @@ impl<'entry, 'rows> Ledger<'entry, 'rows> {
         Ok(())
     }
 
-    /// An outcome row of now.
+    /// Builds an outcome row at the current group time.
     pub(super) fn now(&self, terminal: Terminal, reason: &str) -> OutcomeRow {
         OutcomeRow { terminal: terminal as i32, reason: reason.to_owned(), at_ms: self.meta.time_ms }
     }
 
-    /// A message of now; the frame is the event's own until somebody sets another.
+    /// Builds a message with the event's frame at the current group time.
     pub(super) fn message(&self, event: &Event, target: u64) -> Result<MessageRow, Error> {
         let torn = Error::Torn { table: Table::Events, invariant: "SH-7" };
         let arrival = ArrivalId::from_slice(&event.arrival_id).ok_or_else(|| torn.clone())?;
@@ -282,15 +282,16 @@ impl<'entry, 'rows> Ledger<'entry, 'rows> {
         })
     }
 
-    /// Lays a message into a queue that is not buried.
+    /// Stores a message in a queue. The queue must not have a tombstone.
     pub(super) fn lay(&mut self, queue: u64, sequence: u64, target: u64, row: &MessageRow) {
-        // INVARIANT SH-4: a message has one row in `Visible`, at its due.
+        // INVARIANT SH-4: a message has exactly one `Visible` row, at its due time.
         self.put(rows::message(queue, sequence, target), row);
         self.overlay.put(rows::visible(queue, row.due_ms, sequence, target), Bytes::new());
         self.effect(Effect::MessagesVisible { queue: Uid(queue), at_ms: row.due_ms });
     }
 
-    /// Reads the done targets of these sequences at once, up to `limit_rows`: mostly there are none, and to ask for each by itself is dear.
+    /// Prefetches the finished targets of these events, up to `limit_rows`. Most have none, so one scan is cheaper than
+    /// point reads.
     pub(super) fn read_done(&mut self, sequences: ops::Range<u64>, limit_rows: usize) -> Result<(), Error> {
         let (from, to) = (Some(sequences.start), Some(sequences.end));
         let found = self.scan(&Range { from, to, ..Range::all(Table::Exceptions, []) }, limit_rows)?;
@@ -306,7 +307,7 @@ impl<'entry, 'rows> Ledger<'entry, 'rows> {
         Ok(())
     }
 
-    /// Drops the done targets below the watermark, `rows` of which are at most `limit_rows`.
+    /// Deletes up to `limit_rows` rows of finished targets below the watermark.
     pub(super) fn drop_done(&mut self, from: u64, limit_rows: usize) -> Result<(), Error> {
         let below = Range { from: Some(from), to: Some(self.meta.watermark), ..Range::all(Table::Exceptions, []) };
         for (key, _) in self.scan(&below, limit_rows)? {
@@ -325,8 +326,8 @@ impl<'entry, 'rows> Ledger<'entry, 'rows> {
         Ok(self.done.entry(sequence).or_insert(Done { targets: Vec::new(), changed: false }))
     }
 
-    /// Outcome rows over the cap, and the first few that are too old. A late end of an old event can stand before older ends of
-    /// newer events and keep them a while; the cap holds all the same.
+    /// Deletes outcome rows over the limit, and some expired ones. Rows are ordered by event, so an expired row can
+    /// stay behind a newer outcome for a while. The limit still holds.
     fn sweep(&mut self) -> Result<(), Error> {
         let over = self.meta.outcomes.saturating_sub(OUTCOMES_LIMIT_ROWS);
         let over = usize::try_from(over).unwrap_or(usize::MAX);
@@ -342,10 +343,10 @@ impl<'entry, 'rows> Ledger<'entry, 'rows> {
     }
 }
 
-/// The stamp of an event's row.
+/// Returns an event's match stamp.
 pub(super) fn stamp(row: &EventRow) -> Result<&Stamp, Error> {
     let stamp = row.event.as_ref().and_then(|event| event.stamp.as_ref());
-    // INVARIANT SH-7: append wrote no event without a stamp.
+    // INVARIANT SH-7: every stored event has a match stamp.
     stamp.ok_or(Error::Torn { table: Table::Events, invariant: "SH-7" })
 }
 

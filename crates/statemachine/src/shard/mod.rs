@@ -1,8 +1,8 @@
-//! The shard machine: events, what is owed of them, and the queues, changed by one committed entry at a time.
+//! The shard state machine, which stores events, their pending deliveries and queue messages.
 //!
 //! In: an entry, the term it was committed in, and the group's rows.
-//! Out: changed rows in the overlay, one reply a command, and effects that only a leader carries out.
-//! Never: a clock, chance, a name, or a frame's contents.
+//! Out: changed rows in the overlay, one reply per command, and effects for the leader to act on.
+//! Never: clocks, randomness, resource names or decrypted payloads.
 
 mod append;
 mod checkpoint;
@@ -32,42 +32,42 @@ use crate::register::Table;
 use crate::shard::ledger::Ledger;
 use crate::shard::reply::{Effect, Reply};
 
-/// Why an entry could not be applied. The overlay is then half changed and must be dropped, and the replica stops.
+/// A fatal error in applying an entry. The partly changed overlay must be discarded, and the replica stops.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     /// A row could not be read.
     #[error("a row could not be read")]
     Table(#[from] TableError),
-    /// A row is none of this build's.
-    #[error("a row does not decode")]
+    /// This build cannot decode a row.
+    #[error("cannot decode a row")]
     Codec(#[from] CodecError),
-    /// The entry holds a command, terminal state or reason of a later build.
-    #[error("the entry holds a command or value that this build does not know")]
+    /// The entry has a command or enum value from a newer build.
+    #[error("the entry contains a command or value that this build does not support; upgrade this node")]
     Later,
-    /// Two rows that always stand together do not.
-    #[error("a row of table `{}` contradicts {invariant}", *table as u8)]
+    /// Related rows are inconsistent.
+    #[error("a row of table `{}` violates invariant {invariant}", *table as u8)]
     Torn {
         /// The table where a row is missing or wrong.
         table: Table,
-        /// The id of what should have held.
+        /// The id of the violated invariant.
         invariant: &'static str,
     },
 }
 
-/// What one entry did beside its rows.
+/// The replies and effects of one entry.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Applied {
     /// One for each command, in order.
     pub replies: Vec<Reply>,
-    /// In a fixed order, each once.
+    /// The effects, sorted and without duplicates.
     pub effects: Vec<Effect>,
 }
 
-/// Applies `entry`, committed in `term`, to the rows of `overlay`. The same rows and entry give the same changes and replies
-/// everywhere. Group time becomes the greater of what it was and what the entry says.
+/// Applies `entry`, committed in `term`, to `overlay`. The result is deterministic. Group time advances to the entry's
+/// timestamp if that is later.
 ///
 /// # Errors
-/// [`Error`]: damage, or a later build's entry; nothing that a client or an old leader can cause.
+/// Fails if rows are corrupt or the entry is from a newer build. A client or former leader cannot cause an error.
 pub fn apply(overlay: &mut Overlay<'_>, term: u64, entry: &Entry) -> Result<Applied, Error> {
     if entry.only_in_term != 0 && entry.only_in_term != term {
         return Ok(Applied { replies: vec![Reply::Deposed; entry.commands.len()], effects: Vec::new() });

@@ -1,4 +1,4 @@
-//! Dead letters and transformed messages: commands that are a delivery's end themselves.
+//! Applies the commands that finish a delivery by storing a dead letter or a transformed message.
 
 use bascule_model::uid::Uid;
 
@@ -9,7 +9,8 @@ use crate::shard::ledger::{Ledger, Standing};
 use crate::shard::reply::{Place, Reply};
 use crate::shard::{Error, rows, size};
 
-/// Into the queue named; if there is none, or it was deleted, into the bus's own table, as long as that has room.
+/// Stores a dead letter in its queue. Without a queue, or if it was deleted, uses the bus's dead-letter table unless
+/// that is full.
 pub(super) fn dead_letter(ledger: &mut Ledger<'_, '_>, letter: &DeadLetter) -> Result<Reply, Error> {
     let Some(event) = owed(ledger, letter.sequence, letter.target)? else {
         return Ok(Reply::Placed(Place::Ended));
@@ -37,7 +38,7 @@ pub(super) fn dead_letter(ledger: &mut Ledger<'_, '_>, letter: &DeadLetter) -> R
     Ok(Reply::Placed(place))
 }
 
-/// Into the queue; if it was deleted, the delivery is cancelled.
+/// Stores a message in its queue, or cancels the delivery if the queue was deleted.
 pub(super) fn enqueue(ledger: &mut Ledger<'_, '_>, enqueue: &Enqueue) -> Result<Reply, Error> {
     let Some(event) = owed(ledger, enqueue.sequence, enqueue.target)? else {
         return Ok(Reply::Placed(Place::Ended));
@@ -59,14 +60,14 @@ fn owed(ledger: &mut Ledger<'_, '_>, sequence: u64, target: u64) -> Result<Optio
     match ledger.standing(sequence, target)? {
         Standing::Ended => Ok(None),
         Standing::Open(row) | Standing::Referenced(row, _) => {
-            // INVARIANT SH-7: append wrote no row without its event.
+            // INVARIANT SH-7: every event row contains its event.
             row.event.map(Some).ok_or(Error::Torn { table: Table::Events, invariant: "SH-7" })
         }
     }
 }
 
 fn own_table(ledger: &mut Ledger<'_, '_>, letter: &DeadLetter, bus: u64, message: MessageRow) -> Result<Place, Error> {
-    // INVARIANT SH-5: nothing is laid under a buried uid.
+    // INVARIANT SH-5: nothing is stored under a uid that has a tombstone.
     if ledger.is_buried(bus)? {
         return Ok(Place::Gone);
     }
@@ -74,14 +75,14 @@ fn own_table(ledger: &mut Ledger<'_, '_>, letter: &DeadLetter, bus: u64, message
     if count.held >= BUS_DEAD_LETTERS_LIMIT_ROWS {
         return Ok(Place::Full(Uid(bus)));
     }
-    // INVARIANT SH-6: the bus's count row says how many of its dead letters there are.
+    // INVARIANT SH-6: the bus's count row matches the number of its dead letters.
     count.held += 1;
     let row = DeadLetterRow { message: Some(message), target: letter.target };
     ledger.put(rows::dead_letter(bus, letter.sequence, letter.target), &row);
     Ok(Place::Bus(Uid(bus)))
 }
 
-/// The error code, which is a fixed word of EventBridge's; anything longer is none.
+/// Returns the dead letter's EventBridge error code, or a default if it is missing or too long.
 fn reason(letter: &DeadLetter) -> &str {
     let code = letter.attributes.iter().find(|attribute| attribute.name == "ERROR_CODE");
     code.map(|attribute| attribute.value.as_str())

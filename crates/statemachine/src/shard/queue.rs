@@ -1,4 +1,4 @@
-//! Receive and settle: messages handed out in (due, sequence) order, deleted or moved by the latest receipt alone.
+//! Receives queue messages in (due, sequence) order, and deletes or delays them given their latest receipt.
 
 use crate::codec::shard::{Attribute, MessageRow, Receipt, Receive, Redrive, Settle};
 use crate::key::Range;
@@ -9,11 +9,11 @@ use crate::shard::reply::{Received, Reply, Settled};
 use crate::shard::stored::StoredMessage;
 use crate::shard::{Error, rows, size};
 
-/// Attribute of a message that was received too often elsewhere, as SQS calls it
+/// The SQS attribute that names a redriven message's source queue
 /// (<https://docs.aws.amazon.com/AWSSimpleQueueService/latest/APIReference/API_ReceiveMessage.html>).
 const REDRIVE_SOURCE: &str = "DeadLetterQueueSourceArn";
 
-/// Hands out what is visible at group time.
+/// Receives the messages that are visible at the current group time.
 pub(super) fn receive(ledger: &mut Ledger<'_, '_>, receive: &Receive) -> Result<Reply, Error> {
     if ledger.is_buried(receive.queue)? {
         return Ok(Reply::NoQueue);
@@ -22,7 +22,7 @@ pub(super) fn receive(ledger: &mut Ledger<'_, '_>, receive: &Receive) -> Result<
     let visible = Range { from: Some(from), to: Some(to), ..Range::all(Table::Visible, [receive.queue]) };
     let limit_rows = usize::try_from(receive.limit).unwrap_or(usize::MAX);
     let due_ms = later(ledger, receive.visibility_ms);
-    // INVARIANT SH-5: a queue that was deleted takes nothing; the message stays with those who cannot handle it.
+    // INVARIANT SH-5: a deleted dead-letter queue accepts nothing, so the message stays in its source queue.
     let redrive = match &receive.redrive {
         Some(redrive) if redrive.queue != receive.queue && !ledger.is_buried(redrive.queue)? => Some(redrive),
         _ => None,
@@ -30,7 +30,7 @@ pub(super) fn receive(ledger: &mut Ledger<'_, '_>, receive: &Receive) -> Result<
     let mut received = Vec::new();
     let mut bytes = 0;
     let found = ledger.scan(&visible, limit_rows)?;
-    // INVARIANT SH-12: what was found leaves its place, and whatever is laid from now on is due now at the earliest.
+    // INVARIANT SH-12: the messages found get a new due time, and no later message can be due before now.
     let mut due_from_ms = match found.last() {
         Some((last, _)) if found.len() >= limit_rows => rows::number(last, 1)?,
         None if limit_rows == 0 => from,
@@ -62,7 +62,7 @@ pub(super) fn receive(ledger: &mut Ledger<'_, '_>, receive: &Receive) -> Result<
     Ok(Reply::Received(received))
 }
 
-/// Lays a message into the queue for those that were received too often: as new there, but as old as it is.
+/// Moves a message to the dead-letter queue, resetting its receive count but keeping its age.
 fn send_on(
     ledger: &mut Ledger<'_, '_>,
     (queue, sequence, target): (u64, u64, u64),
@@ -70,7 +70,7 @@ fn send_on(
     to: &Redrive,
 ) -> Result<(), Error> {
     size::gone(ledger, (queue, sequence, target), &row)?;
-    // INVARIANT SH-4: the row in `Visible` goes with its message.
+    // INVARIANT SH-4: the `Visible` row is deleted with its message.
     ledger.delete(rows::visible(queue, row.due_ms, sequence, target));
     ledger.delete(rows::message(queue, sequence, target));
     let mut row = MessageRow { received: 0, first_received_ms: 0, due_ms: ledger.meta.time_ms, ..row };
@@ -80,7 +80,7 @@ fn send_on(
     size::laid(ledger, (to.queue, sequence, target), &row)
 }
 
-/// Each receipt on its own.
+/// Applies each settlement independently.
 pub(super) fn settle(ledger: &mut Ledger<'_, '_>, settle: &Settle) -> Result<Reply, Error> {
     let mut settled = Vec::with_capacity(settle.settlements.len());
     for settlement in &settle.settlements {
@@ -88,7 +88,7 @@ pub(super) fn settle(ledger: &mut Ledger<'_, '_>, settle: &Settle) -> Result<Rep
         let key = rows::message(receipt.queue, receipt.sequence, receipt.target);
         settled.push(match ledger.fetch::<MessageRow>(&key)? {
             None => Settled::Gone,
-            // The handle of a message that nobody received cannot exist.
+            // A message that was never received has no valid receipt.
             Some(row) if row.received != receipt.received || row.received == 0 => Settled::Stale,
             Some(mut row) => match settlement.visible_in_ms {
                 None => {
@@ -117,7 +117,7 @@ fn later(ledger: &Ledger<'_, '_>, more_ms: u64) -> u64 {
 
 fn shift(ledger: &mut Ledger<'_, '_>, receipt: Receipt, row: &mut MessageRow, due_ms: u64) {
     let Receipt { queue, sequence, target, .. } = receipt;
-    // INVARIANT SH-4: the row in `Visible` moves with the message's due.
+    // INVARIANT SH-4: the `Visible` row moves with the message's due time.
     ledger.delete(rows::visible(queue, row.due_ms, sequence, target));
     row.due_ms = due_ms;
     ledger.lay(queue, sequence, target, row);

@@ -1,4 +1,4 @@
-//! What a leader reads of a shard's rows: events owed above a sequence, references of a lane, counts.
+//! Reads a shard's rows for its leader: pending events, references, messages and counts.
 
 use std::collections::BTreeMap;
 
@@ -23,24 +23,24 @@ pub struct OwedEvent {
     pub sequence: Sequence,
     /// The event.
     pub stored: StoredEvent,
-    /// Targets that have ended, ascending: those of the stamp's direct messages among them.
+    /// The finished targets, including direct ones, sorted by uid.
     pub done: Vec<Uid>,
 }
 
-/// The group's own row: the first sequence and watermark are 1.
+/// Returns the group's metadata. In a new group, the next sequence number and the watermark are 1.
 ///
 /// # Errors
-/// [`Error`] for damage.
+/// Fails if a row is unreadable or corrupt.
 pub fn meta(read: &dyn Read) -> Result<MetaRow, Error> {
     let row = rows::fetch(read, &rows::meta())?;
     Ok(row.unwrap_or(MetaRow { next_sequence: 1, watermark: 1, ..MetaRow::default() }))
 }
 
-/// At most `limit_rows` events whose sequence is at least `from` and the watermark, in order. Ask again from the last one's
-/// successor; fewer than the limit means that there are no more. Rows hold frames: keep the limit small.
+/// Returns up to `limit_rows` events in order, starting at `from` or the watermark, whichever is higher. A short result
+/// means that there are no more. Rows include payloads, so keep the limit small.
 ///
 /// # Errors
-/// [`Error`] for damage.
+/// Fails if a row is unreadable or corrupt.
 pub fn owed_above(read: &dyn Read, from: Sequence, limit_rows: usize) -> Result<Vec<OwedEvent>, Error> {
     let from = from.0.max(meta(read)?.watermark);
     let range = Range { from: Some(from), ..Range::all(Table::Events, []) };
@@ -59,7 +59,7 @@ fn stored_event(row: EventRow) -> Result<StoredEvent, Error> {
     StoredEvent::from_row(row).ok_or(Error::Torn { table: Table::Events, invariant: "SH-7" })
 }
 
-/// Targets of an event at or above the watermark that have ended, ascending.
+/// Returns the sorted finished targets of an event at or above the watermark.
 fn done(read: &dyn Read, sequence: u64, event: &StoredEvent) -> Result<Vec<Uid>, Error> {
     let exception: Option<ExceptionRow> = rows::fetch(read, &rows::exception(sequence))?;
     let direct = event.stamp.direct.iter().map(|direct| direct.target);
@@ -68,28 +68,27 @@ fn done(read: &dyn Read, sequence: u64, event: &StoredEvent) -> Result<Vec<Uid>,
     Ok(done)
 }
 
-/// At most `limit_rows` sequences of the events that a bus has under this id, in order: more than one if it came there twice.
-/// What a build before the index appended is not among them.
+/// Returns up to `limit_rows` sequence numbers of events with this id on the bus, in order. Events stored before the
+/// index existed are not found.
 ///
 /// # Errors
-/// [`Error`] for damage.
+/// Fails if a row is unreadable or corrupt.
 pub fn sequences_of(read: &dyn Read, bus: Uid, id: EventId, limit_rows: usize) -> Result<Vec<Sequence>, Error> {
     let found = read.scan(&rows::event_ids(bus, id), limit_rows)?.into_iter();
     found.map(|(key, _)| Ok(Sequence(rows::number(&key, 3)?))).collect()
 }
 
-/// Which of `targets`, all owed the event at `sequence`, still are, with their references: none for one that the watermark waits
-/// for and that was never parked.
+/// Returns those of the event's `targets` that are still pending, each with its reference if it has one.
 ///
 /// # Errors
-/// [`Error`] for damage.
+/// Fails if a row is unreadable or corrupt.
 pub fn open(
     read: &dyn Read,
     sequence: Sequence,
     event: &StoredEvent,
     targets: &[Uid],
 ) -> Result<BTreeMap<Uid, Option<RefRow>>, Error> {
-    // INVARIANT SH-1: what is below the watermark and has no reference has ended.
+    // INVARIANT SH-1: a delivery below the watermark without a reference is finished.
     let ended = if sequence.0 < meta(read)?.watermark { None } else { Some(done(read, sequence.0, event)?) };
     let mut open = BTreeMap::new();
     for target in targets {
@@ -102,18 +101,18 @@ pub fn open(
     Ok(open)
 }
 
-/// The row of one event, above the watermark or owned by a reference.
+/// Returns an event's row, which exists while it is above the watermark or has references.
 ///
 /// # Errors
-/// [`Error`] for damage.
+/// Fails if a row is unreadable or corrupt.
 pub fn event(read: &dyn Read, sequence: Sequence) -> Result<Option<StoredEvent>, Error> {
     rows::fetch(read, &rows::event(sequence.0))?.map(stored_event).transpose()
 }
 
-/// The reference of one delivery, if it waits outside the watermark.
+/// Returns a delivery's reference, if it has one.
 ///
 /// # Errors
-/// [`Error`] for damage.
+/// Fails if a row is unreadable or corrupt.
 pub fn reference(read: &dyn Read, target: Uid, sequence: Sequence) -> Result<Option<RefRow>, Error> {
     rows::fetch(read, &rows::reference(target.0, sequence.0))
 }
@@ -121,7 +120,7 @@ pub fn reference(read: &dyn Read, target: Uid, sequence: Sequence) -> Result<Opt
 /// At most `limit_rows` references of a target whose sequence is at least `from`, in order.
 ///
 /// # Errors
-/// [`Error`] for damage.
+/// Fails if a row is unreadable or corrupt.
 pub fn refs_of(
     read: &dyn Read,
     target: Uid,
@@ -133,35 +132,35 @@ pub fn refs_of(
     found.map(|(key, bytes)| Ok((Sequence(rows::number(&key, 1)?), codec::decode(&bytes)?))).collect()
 }
 
-/// The least target that is at least `from` and has a reference.
+/// Returns the lowest target uid, starting at `from`, that has a reference.
 ///
 /// # Errors
-/// [`Error`] for damage.
+/// Fails if a row is unreadable or corrupt.
 pub fn referenced(read: &dyn Read, from: Uid) -> Result<Option<Uid>, Error> {
     let range = Range { from: Some(from.0), ..Range::all(Table::Refs, []) };
     let found = read.scan(&range, 1)?;
     found.first().map(|(key, _)| rows::number(key, 0).map(Uid)).transpose()
 }
 
-/// At most `limit_rows` messages of a queue in order of when they are visible, each with that time.
+/// Returns up to `limit_rows` of a queue's messages with their due times, earliest first.
 ///
 /// # Errors
-/// [`Error`] for damage.
+/// Fails if a row is unreadable or corrupt.
 pub fn visible(read: &dyn Read, queue: Uid, limit_rows: usize) -> Result<Vec<(u64, Sequence, Uid)>, Error> {
     visible_from(read, queue, 0, limit_rows)
 }
 
-/// As [`visible`], those due at `from_ms` or later.
+/// Like [`visible`], but starts at due time `from_ms`.
 ///
 /// # Errors
-/// [`Error`] for damage.
+/// Fails if a row is unreadable or corrupt.
 pub fn visible_from(
     read: &dyn Read,
     queue: Uid,
     from_ms: u64,
     limit_rows: usize,
 ) -> Result<Vec<(u64, Sequence, Uid)>, Error> {
-    // What was received since the last compaction still stands before the first message, and a scan walks over all of it.
+    // Start at the known lower bound, or the scan would step over all keys deleted since the last compaction.
     let from_ms = counts(read, queue)?.due_from_ms.max(from_ms);
     let range = Range { from: Some(from_ms), ..Range::all(Table::Visible, [queue.0]) };
     let found = read.scan(&range, limit_rows)?.into_iter();
@@ -170,10 +169,11 @@ pub fn visible_from(
         .collect()
 }
 
-/// The message of a queue whose event came first: the oldest, but for dead letters, which come later than others of younger events.
+/// Returns the queue's message with the lowest sequence number. It is the oldest, unless dead letters arrived out of
+/// order.
 ///
 /// # Errors
-/// [`Error`] for damage.
+/// Fails if a row is unreadable or corrupt.
 pub fn first_message(read: &dyn Read, queue: Uid) -> Result<Option<StoredMessage>, Error> {
     let found = read.scan(&Range::all(Table::Messages, [queue.0]), 1)?;
     found.first().map(|(_, bytes)| Ok(StoredMessage(codec::decode(bytes)?))).transpose()
@@ -182,15 +182,15 @@ pub fn first_message(read: &dyn Read, queue: Uid) -> Result<Option<StoredMessage
 /// One message of a queue.
 ///
 /// # Errors
-/// [`Error`] for damage.
+/// Fails if a row is unreadable or corrupt.
 pub fn message(read: &dyn Read, queue: Uid, sequence: Sequence, target: Uid) -> Result<Option<StoredMessage>, Error> {
     Ok(rows::fetch(read, &rows::message(queue.0, sequence.0, target.0))?.map(StoredMessage))
 }
 
-/// At most `limit_rows` dead letters of a bus's own table behind `after`, in order.
+/// Returns up to `limit_rows` rows of a bus's dead-letter table that follow `after`, in order.
 ///
 /// # Errors
-/// [`Error`] for damage.
+/// Fails if a row is unreadable or corrupt.
 pub fn letters(
     read: &dyn Read,
     bus: Uid,
@@ -198,7 +198,7 @@ pub fn letters(
     limit_rows: usize,
 ) -> Result<Vec<(Sequence, Uid, StoredMessage)>, Error> {
     let mut found = Vec::new();
-    // A sequence has as many letters as its event had targets, so that one more than those passed over is enough.
+    // The scan also returns earlier targets of the same event, so grow the limit until enough new rows are found.
     let mut limit = limit_rows.saturating_add(1);
     loop {
         let range = Range { from: Some(after.0.0), ..Range::all(Table::DeadLetters, [bus.0]) };
@@ -219,11 +219,11 @@ pub fn letters(
     }
 }
 
-/// Which of the first messages of a queue, or dead letters of a bus's own table, have lain since before `before_ms`: at most `limit_rows`, and
-/// none behind a chunk with younger ones, so that a look at a queue of young messages reads a few.
+/// Returns up to `limit_rows` messages or dead letters stored before `before_ms`. Stops after the first chunk with a
+/// newer row, so that checking a fresh queue is cheap.
 ///
 /// # Errors
-/// [`Error`] for damage.
+/// Fails if a row is unreadable or corrupt.
 pub fn laid_before(read: &dyn Read, uid: Uid, before_ms: u64, limit_rows: usize) -> Result<Vec<Item>, Error> {
     let mut old = Vec::new();
     for table in [Table::Messages, Table::DeadLetters] {
@@ -254,7 +254,7 @@ pub fn laid_before(read: &dyn Read, uid: Uid, before_ms: u64, limit_rows: usize)
 /// At most `limit_rows` detached lanes whose target is at least `from`, in order.
 ///
 /// # Errors
-/// [`Error`] for damage.
+/// Fails if a row is unreadable or corrupt.
 pub fn lanes(read: &dyn Read, from: Uid, limit_rows: usize) -> Result<Vec<(Uid, LaneRow)>, Error> {
     let range = Range { from: Some(from.0), ..Range::all(Table::Lanes, []) };
     let found = read.scan(&range, limit_rows)?.into_iter();
@@ -264,15 +264,15 @@ pub fn lanes(read: &dyn Read, from: Uid, limit_rows: usize) -> Result<Vec<(Uid, 
 /// The lane of a target, if it is detached.
 ///
 /// # Errors
-/// [`Error`] for damage.
+/// Fails if a row is unreadable or corrupt.
 pub fn lane(read: &dyn Read, target: Uid) -> Result<Option<LaneRow>, Error> {
     rows::fetch(read, &rows::lane(target.0))
 }
 
-/// How the deliveries of a target ended so far; under a bus's uid, how many dead letters its own table holds.
+/// Returns a target's outcome counts, or a bus's dead-letter count.
 ///
 /// # Errors
-/// [`Error`] for damage.
+/// Fails if a row is unreadable or corrupt.
 pub fn counts(read: &dyn Read, uid: Uid) -> Result<CountRow, Error> {
     Ok(rows::fetch(read, &rows::count(uid.0))?.unwrap_or_default())
 }

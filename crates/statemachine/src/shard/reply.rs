@@ -1,8 +1,8 @@
-//! What a command is answered, and what the leader is to do about it.
+//! The replies and effects of shard commands.
 //!
 //! In: nothing.
-//! Out: replies, their form between nodes, and effects.
-//! Never: a reply made of a message that leaves something open.
+//! Out: replies, their wire format, and effects.
+//! Never: builds a reply from an incomplete message.
 
 pub mod wire;
 
@@ -11,130 +11,130 @@ use bascule_model::uid::{Sequence, Uid};
 use crate::codec::shard::{Receipt, Why};
 use crate::shard::stored::StoredMessage;
 
-/// The answer to one command.
+/// The reply to one command.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Reply {
     /// The entry was proposed for another term: nothing was changed.
     Deposed,
-    /// The command has a form that no leader proposes: nothing was changed.
+    /// The command is invalid, and nothing was changed.
     Refused(Refusal),
-    /// To an append: each event's sequence in order, zero where nothing wanted the event.
+    /// The sequence number of each appended event, or zero for one that matched nothing.
     Appended(Vec<Sequence>),
-    /// To an append with a token that is remembered: the event that was put with it first. Nothing was appended.
+    /// The client token is known, so nothing was appended. Holds the original event's id.
     Repeated([u8; 16]),
-    /// To an append with a token that is remembered with other content: nothing was appended.
+    /// The client token was used with different content. Nothing was appended.
     TokenReused,
-    /// To an append with a token: the group remembers as many as it may. Nothing was appended.
+    /// The client token table is full. Nothing was appended.
     TokensFull,
-    /// To a checkpoint.
+    /// The reply to a checkpoint.
     Checkpointed {
-        /// Where the watermark stands now: less than asked for if the step was too long, then propose the rest again.
+        /// The new watermark. If the step limit kept it below the requested value, propose it again.
         watermark: Sequence,
-        /// Outcomes that ended a delivery; the others had ended before.
+        /// The number of deliveries finished, excluding duplicates.
         ended: u32,
     },
-    /// To a detach or park.
+    /// The reply to a detach or park.
     Detached {
-        /// How many of `owed` were looked at, from the first on; propose the rest again if it is not all.
+        /// The number of listed deliveries that were processed. Propose any remaining ones again.
         taken: u32,
         /// References written or updated.
         refs: u32,
-        /// For a lane: events up to here are followed or referenced; `followed` of the next proposal if there is more.
+        /// For a lane: the last sequence number covered. Use it as `followed` in the next proposal if work remains.
         reached: Sequence,
         /// Whether work is left, so that the lane is *not yet* detached.
         more: bool,
     },
-    /// To an attach: whether the lane was detached.
+    /// The reply to an attach: whether the lane had been detached.
     Attached(bool),
-    /// To a dead letter or a transformed delivery.
+    /// Where a dead letter or transformed message was stored.
     Placed(Place),
-    /// To a receive, in (due, sequence) order.
+    /// The received messages, in (due, sequence) order.
     Received(Vec<Received>),
-    /// To a receive: the queue was deleted.
+    /// The receive failed because the queue was deleted.
     NoQueue,
-    /// To a settle, in order.
+    /// The result of each settlement, in order.
     Settled(Vec<Settled>),
-    /// To a tombstone: whether rows are left to delete, so that the same command is proposed again.
+    /// The reply to a tombstone command.
     Buried {
-        /// Rows deleted now.
+        /// The number of rows deleted by this command.
         rows: u32,
-        /// Whether there are more.
+        /// Whether rows remain. If so, propose the command again.
         more: bool,
     },
-    /// To an expire: how many were older by group time and are deleted.
+    /// The number of expired rows that were deleted.
     Expired(u32),
-    /// To a measure: whether messages are left to count, so that the same command is proposed again.
+    /// The reply to a measure command.
     Measured {
-        /// Whether there are more.
+        /// Whether uncounted messages remain. If so, propose the command again.
         more: bool,
     },
 }
 
-/// Why a command was not even tried.
+/// Why a command is invalid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Refusal {
-    /// A field of the event, stamp, receipt or id is missing or has another length.
+    /// A field is missing or has the wrong length.
     Incomplete,
-    /// Rules or direct targets of a stamp do not ascend.
+    /// A match stamp's rules or direct targets are not sorted.
     Unsorted,
     /// More items than one command may have.
     TooMany,
-    /// The uid zero, which nothing has.
+    /// A uid is zero.
     NoUid,
 }
 
-/// Where a delivery went that ended by a command of its own.
+/// Where a dead letter or transformed message was stored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Place {
-    /// Into this queue.
+    /// Stored in this queue.
     Queue(Uid),
-    /// Into the own table of this bus.
+    /// Stored in this bus's dead-letter table.
     Bus(Uid),
-    /// Nowhere: the table of this bus is full.
+    /// Dropped, because this bus's dead-letter table is full.
     Full(Uid),
-    /// Nowhere: queue or bus was deleted.
+    /// Dropped, because the queue or bus was deleted.
     Gone,
-    /// Nowhere: it had ended before, nothing was changed.
+    /// Not stored, because the delivery had already finished.
     Ended,
 }
 
-/// One message handed out.
+/// A received message.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Received {
-    /// Names this very receive.
+    /// Identifies this receive.
     pub receipt: Receipt,
-    /// The message as it lies there now.
+    /// The message's updated row.
     pub message: StoredMessage,
 }
 
-/// What became of one settlement.
+/// The result of one settlement.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Settled {
     /// The message is deleted.
     Deleted,
-    /// The message is visible again at another time.
+    /// The visibility timeout was changed.
     Moved,
-    /// A later receive hands the message to somebody else: nothing was changed.
+    /// The message has been received again since, so nothing was changed.
     Stale,
     /// There is no such message.
     Gone,
 }
 
-/// Something to do after apply, by the leader alone.
+/// A change that the leader must act on after apply.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Effect {
-    /// Follow has new events to look at.
+    /// New events are ready for delivery.
     Appended {
         /// The first new sequence.
         first: Sequence,
-        /// The last.
+        /// The last new sequence.
         last: Sequence,
     },
     /// A message of this queue is, or will be, visible.
     MessagesVisible {
         /// The queue.
         queue: Uid,
-        /// From this group time on, milliseconds.
+        /// When the message becomes visible, in group time.
         at_ms: u64,
     },
     /// A lane was detached for this reason, or attached again.
@@ -144,7 +144,7 @@ pub enum Effect {
         /// Why it is detached; `None` if it is attached.
         detached: Option<Why>,
     },
-    /// A lane has references that it did not have.
+    /// A lane has new references.
     RefsAdded {
         /// The target.
         target: Uid,

@@ -1,4 +1,4 @@
-//! The shard's rows by typed keys: where each stands, and reading one.
+//! Builds the keys of shard rows and reads single rows.
 
 use bascule_model::id::EventId;
 use bascule_model::uid::Uid;
@@ -66,13 +66,13 @@ pub(super) fn token_age(until_ms: u64, bus: u64, mac: [u8; 16]) -> Key {
     Key::new(Table::TokenAges, [Part::Number(until_ms), Part::Number(bus), Part::Bytes(mac)])
 }
 
-/// The halves of an event's id are two numbers, so that a scan finds every sequence of one id.
+/// Builds an event id index key. The id is split into two numbers, so that a prefix scan finds all its rows.
 pub(super) fn event_id(bus: u64, id: EventId, sequence: u64) -> Key {
     let [first, second] = halves(id);
     key(Table::EventIds, [bus, first, second, sequence])
 }
 
-/// Every row of an id on a bus.
+/// Returns the range of index rows for an event id on a bus.
 pub(super) fn event_ids(bus: Uid, id: EventId) -> Range {
     let [first, second] = halves(id);
     Range::all(Table::EventIds, [bus.0, first, second])
@@ -91,7 +91,7 @@ pub(super) fn fetch<M: Message + Default>(read: &dyn Read, key: &Key) -> Result<
     }
 }
 
-/// The number at `place` of a key that a scan of `key.table` gave.
+/// Returns a scanned key's numeric part at the given position.
 pub(super) fn number(key: &Key, place: usize) -> Result<u64, Error> {
     match key.parts.get(place) {
         Some(Part::Number(number)) => Ok(*number),

@@ -1,6 +1,6 @@
-//! The size of queues: counted from when a `Measure` says so, and kept with every message that comes or goes.
+//! Tracks queue sizes: `Measure` counts existing messages, and each insert or delete updates the total.
 //!
-//! Rows that say a queue's size are there for queues with a limit alone, so that for all others nothing changes.
+//! Only queues with a size limit are tracked, so other queues are unaffected.
 
 use crate::codec;
 use crate::codec::shard::{Measure, MessageRow, SizeRow};
@@ -23,7 +23,7 @@ pub(super) fn measure(ledger: &mut Ledger<'_, '_>, measure: Measure) -> Result<R
     }
     let mut limit_rows = MEASURE_LIMIT_ROWS;
     loop {
-        // The first sequence may have targets that are counted already: an event has as many messages as it had queues.
+        // An event can have several messages, and some of those at the first sequence number may already be counted.
         let range = Range { from: Some(size.sequence), ..Range::all(Table::Messages, [queue]) };
         let found = ledger.scan(&range, limit_rows)?;
         let all = found.len() < limit_rows;
@@ -47,12 +47,12 @@ pub(super) fn measure(ledger: &mut Ledger<'_, '_>, measure: Measure) -> Result<R
     Ok(Reply::Measured { more: !size.whole })
 }
 
-/// Whether a message at this place is among those that were counted.
+/// Whether the count already covers the message at this position.
 const fn is_counted(size: &SizeRow, sequence: u64, target: u64) -> bool {
     size.whole || sequence < size.sequence || (sequence == size.sequence && target <= size.target)
 }
 
-/// Notes that a message was laid into a queue.
+/// Updates the size for an added message.
 pub(super) fn laid(
     ledger: &mut Ledger<'_, '_>,
     (queue, sequence, target): (u64, u64, u64),
@@ -65,14 +65,14 @@ pub(super) fn laid(
     Ok(())
 }
 
-/// Notes that a message has gone from a queue.
+/// Updates the size for a removed message.
 pub(super) fn gone(
     ledger: &mut Ledger<'_, '_>,
     (queue, sequence, target): (u64, u64, u64),
     row: &MessageRow,
 ) -> Result<(), Error> {
     if let Some(size) = ledger.size(queue)?.filter(|size| is_counted(size, sequence, target)) {
-        // INVARIANT SH-13: what is counted of a queue is what lies there.
+        // INVARIANT SH-13: a queue's tracked size matches its stored messages.
         let less = (size.messages.checked_sub(1), size.bytes.checked_sub(row.frame.len() as u64));
         let (Some(messages), Some(bytes)) = less else {
             return Err(Error::Torn { table: Table::Counts, invariant: "SH-13" });

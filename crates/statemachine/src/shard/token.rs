@@ -1,4 +1,4 @@
-//! Puts with a client token: the first is written, a repeat is answered with what the first one was.
+//! Deduplicates puts by client token: a repeat gets the original event's id.
 
 use crate::codec::shard::{Append, Token, TokenRow};
 use crate::key::{Part, Range};
@@ -8,7 +8,7 @@ use crate::shard::ledger::Ledger;
 use crate::shard::reply::{Refusal, Reply};
 use crate::shard::{Error, append, rows};
 
-/// Appends once for each token. The row comes even if nothing wants the event: the answer to a repeat is the same then.
+/// Appends at most once per token. The token is stored even for an unmatched event, so that a repeat gets the same id.
 pub(super) fn append(ledger: &mut Ledger<'_, '_>, append: &Append, token: &Token) -> Result<Reply, Error> {
     forget(ledger)?;
     let Ok(mac) = token.mac.as_ref().try_into() else {
@@ -36,14 +36,14 @@ pub(super) fn append(ledger: &mut Ledger<'_, '_>, append: &Append, token: &Token
         return Ok(Reply::TokensFull);
     }
     let until_ms = ledger.meta.time_ms.saturating_add(token.kept_ms);
-    // INVARIANT SH-9: a token has one row in `TokenAges`, at its end, and the meta row says how many there are.
+    // INVARIANT SH-9: each token has one `TokenAges` row at its expiry time, and the meta row counts the tokens.
     ledger.put(key, &TokenRow { event_id: token.event_id.clone(), content: token.content.clone(), until_ms });
     ledger.mark(rows::token_age(until_ms, token.bus, mac));
     ledger.meta.tokens += 1;
     append::append(ledger, append)
 }
 
-/// The oldest tokens that are past their end, a few.
+/// Deletes a few of the oldest expired tokens.
 fn forget(ledger: &mut Ledger<'_, '_>) -> Result<(), Error> {
     let over = Range { to: Some(ledger.meta.time_ms.saturating_add(1)), ..Range::all(Table::TokenAges, []) };
     for (key, _) in ledger.scan(&over, TOKEN_SWEEP_LIMIT_ROWS)? {
@@ -123,10 +123,10 @@ mod tests {
         assert_eq!(put(&mut rows, 1_099, 1, 8, true), Reply::TokenReused);
         assert_eq!(put(&mut rows, 1_099, 2, 8, true), told(2));
         assert_eq!(tokens(&rows), (2, 2, 2));
-        // Its time is over: the token is as new.
+        // An expired token can be used again.
         assert_eq!(put(&mut rows, 1_100, 1, 9, true), told(3));
         assert_eq!(put(&mut rows, 1_100, 1, 9, true), Reply::Repeated([9; 16]));
-        // What nothing wants is remembered too.
+        // The token of an unmatched event is stored too.
         assert_eq!(put(&mut rows, 1_100, 3, 4, false), Reply::Appended(Vec::new()));
         assert_eq!(put(&mut rows, 1_100, 3, 4, false), Reply::Repeated([4; 16]));
         assert_eq!(tokens(&rows), (3, 3, 3));
@@ -141,7 +141,7 @@ mod tests {
             assert_eq!(put_over(&mut rows, 1_000, (mac, Some(mac)), mac, true), Reply::Repeated([mac; 16]));
             assert_eq!(tokens(&rows), (1, 1, 1));
         }
-        // One that is not there is passed over.
+        // Replacing an unknown token has no effect.
         put_over(&mut rows, 1_000, (60, Some(59)), 60, true);
         assert_eq!(tokens(&rows), (2, 2, 2));
     }

@@ -1,4 +1,4 @@
-//! Tombstone: a deleted queue or bus, kept for good, and its rows deleted a bounded number at a time.
+//! Permanently marks a queue or bus as deleted, and removes its rows in bounded steps.
 
 use crate::codec::shard::{Tombstone, TombstoneRow};
 use crate::key::Range;
@@ -8,7 +8,7 @@ use crate::shard::ledger::Ledger;
 use crate::shard::reply::Reply;
 use crate::shard::{Error, rows};
 
-/// Writes the row at once, so that nothing new is laid under the uid (SH-5), and deletes what lies there.
+/// Writes the tombstone first, so that nothing new is stored under the uid (SH-5), then deletes existing rows.
 pub(super) fn bury(ledger: &mut Ledger<'_, '_>, tombstone: Tombstone) -> Result<Reply, Error> {
     if !ledger.is_buried(tombstone.uid)? {
         let row = TombstoneRow { since_ms: ledger.meta.time_ms };
@@ -16,7 +16,7 @@ pub(super) fn bury(ledger: &mut Ledger<'_, '_>, tombstone: Tombstone) -> Result<
         ledger.bury(tombstone.uid);
     }
     let mut left = TOMBSTONE_LIMIT_ROWS;
-    // A uid is a queue's or a bus's, and nobody here knows which: the other walk finds nothing.
+    // The uid can be a queue's or a bus's, so try both tables.
     messages(ledger, tombstone.uid, &mut left)?;
     dead_letters(ledger, tombstone.uid, &mut left)?;
     let mut more = false;
@@ -27,7 +27,7 @@ pub(super) fn bury(ledger: &mut Ledger<'_, '_>, tombstone: Tombstone) -> Result<
     Ok(Reply::Buried { rows, more })
 }
 
-/// By way of `Visible`, whose rows are small: SH-4 says that it names every message.
+/// Deletes messages by scanning `Visible`, whose rows are small and list every message (SH-4).
 fn messages(ledger: &mut Ledger<'_, '_>, queue: u64, left: &mut usize) -> Result<(), Error> {
     for (key, _) in ledger.scan(&Range::all(Table::Visible, [queue]), *left / 2)? {
         ledger.delete(rows::message(queue, rows::number(&key, 2)?, rows::number(&key, 3)?));
@@ -46,10 +46,10 @@ fn dead_letters(ledger: &mut Ledger<'_, '_>, bus: u64, left: &mut usize) -> Resu
             break;
         }
         for (key, _) in letters {
-            // Letters of one sequence may be in two chunks, so the next one begins with it again.
+            // One event's dead letters can span two chunks, so start the next chunk at the same sequence number.
             from = rows::number(&key, 1)?;
             ledger.delete(key);
-            // INVARIANT SH-6: the bus's count row says how many of its dead letters there are.
+            // INVARIANT SH-6: the bus's count row matches the number of its dead letters.
             let held = &mut ledger.count(bus)?.held;
             *held = held.checked_sub(1).ok_or(Error::Torn { table: Table::Counts, invariant: "SH-6" })?;
             *left -= 1;

@@ -1,18 +1,18 @@
 //! Reads RocksDB's log format, in which both its write-ahead logs and its manifests are written, up to the first damage.
 //!
-//! A file is a row of blocks of 32 KiB. A record is one fragment, or several if it crosses the end of a block; each fragment has a
-//! checksum, its length and its kind in front. RocksDB itself skips a block that begins with zeros without a word, and so loses
-//! records in the middle; here that is damage like any other.
+//! A file is a sequence of 32 KiB blocks. A record is split into fragments at block boundaries, and each fragment
+//! starts with a checksum, length and type. RocksDB silently skips a block that starts with zeros and so loses records;
+//! this reader reports it as damage.
 
 use std::io::{self, Read};
 
-/// RocksDB's block.
+/// RocksDB's log block size.
 const BLOCK_BYTES: usize = 32 * 1024;
-/// Checksum, length and kind.
+/// Size of a fragment header: checksum, length and type.
 const HEAD_BYTES: usize = 4 + 2 + 1;
-/// As much of a record is kept as is looked at by anybody here.
+/// Only this prefix of each record is kept, because callers need no more.
 const KEPT_BYTES: usize = 512;
-/// What RocksDB adds to a checksum, so that one over bytes that hold checksums means something.
+/// RocksDB's CRC mask, which keeps checksums effective for data that itself contains checksums.
 const MASK: u32 = 0xa282_ead8;
 
 const FULL: u8 = 1;
@@ -20,30 +20,30 @@ const FIRST: u8 = 2;
 const MIDDLE: u8 = 3;
 const LAST: u8 = 4;
 
-/// Where a file stops making sense.
+/// The position and kind of damage in a file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Damage {
-    /// The byte at which the first record begins that is not whole.
+    /// The offset of the first incomplete or corrupt record.
     pub position: u64,
-    /// What is wrong there.
+    /// The kind of damage.
     pub why: &'static str,
 }
 
-/// What comes next in a file.
+/// The result of reading the next record.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Next {
-    /// A whole record.
+    /// An intact record.
     Record {
-        /// The byte behind it.
+        /// The offset just after the record.
         end: u64,
-        /// Its first bytes.
+        /// The record's first bytes.
         start: Vec<u8>,
     },
-    /// The file ends behind a whole record.
+    /// The file ends at a record boundary.
     End,
-    /// Something is not whole.
+    /// The record is incomplete or corrupt.
     Damaged(Damage),
-    /// A fragment is whole, but of a kind that this build does not read: nothing can be said about what follows.
+    /// An intact fragment has a type unknown to this build, so the rest of the file cannot be checked.
     Unknown,
 }
 
@@ -66,7 +66,7 @@ impl<R: Read> Frames<R> {
         self.base + self.at as u64
     }
 
-    /// Whether there is a further block; one that is short is the last.
+    /// Reads the next block and returns `false` at the end of the file. A short block is the last one.
     fn fill(&mut self) -> io::Result<bool> {
         self.base += self.block.len() as u64;
         self.at = 0;
@@ -75,10 +75,10 @@ impl<R: Read> Frames<R> {
         Ok((&mut self.file).take(limit).read_to_end(&mut self.block)? > 0)
     }
 
-    /// The next record, or why there is none. Behind damage [`Frames::resume`] finds the next one.
+    /// Reads the next record. After damage, call [`Frames::resume`] to continue.
     ///
     /// # Errors
-    /// The system's.
+    /// Fails on an I/O error.
     pub fn record(&mut self) -> io::Result<Next> {
         let mut began = None;
         let mut start = Vec::new();
@@ -119,14 +119,15 @@ impl<R: Read> Frames<R> {
         }
     }
 
-    /// Goes on at the next whole record behind the damage that [`Frames::record`] has just told; `false` if there is none.
+    /// Skips to the next intact record after the damage that [`Frames::record`] reported. Returns `false` if there is
+    /// none.
     ///
     /// # Errors
-    /// The system's.
+    /// Fails on an I/O error.
     pub fn resume(&mut self) -> io::Result<bool> {
         let mut from = self.at + 1;
         loop {
-            // The kind first: a checksum at every byte would take minutes.
+            // Check the type first, because computing a checksum at every offset would take minutes.
             let begins = |at: &usize| {
                 let kind = self.block.get(at + HEAD_BYTES - 1);
                 matches!(kind, Some(&(FULL | FIRST))) && fragment(&self.block, *at).is_ok()
@@ -143,7 +144,7 @@ impl<R: Read> Frames<R> {
     }
 }
 
-/// Kind and place of the fragment that begins at `at`, if it is whole.
+/// Returns the type and byte range of the fragment at `at`, if it is intact.
 fn fragment(block: &[u8], at: usize) -> Result<(u8, std::ops::Range<usize>), &'static str> {
     let head = block.get(at..).and_then(|rest| rest.first_chunk::<HEAD_BYTES>());
     let Some(&[a, b, c, d, low, high, kind]) = head else {
@@ -165,10 +166,10 @@ fn fragment(block: &[u8], at: usize) -> Result<(u8, std::ops::Range<usize>), &'s
     Ok((kind, body))
 }
 
-/// Writes records as RocksDB does: for disks in memory.
+/// Writes records in RocksDB's log format, for simulated disks.
 #[derive(Debug, Clone, Default)]
 pub struct Writer {
-    /// What is written so far.
+    /// The bytes written so far.
     pub bytes: Vec<u8>,
 }
 
@@ -217,7 +218,7 @@ mod tests {
         (writer.bytes, ends)
     }
 
-    /// Ends of the whole records, and what stands behind them.
+    /// Returns the end offsets of the intact records, and the result that follows them.
     fn read(bytes: &[u8]) -> (Vec<u64>, Next) {
         let (mut frames, mut ends) = (Frames::new(bytes), Vec::new());
         loop {
@@ -245,7 +246,7 @@ mod tests {
             let whole = ends[1..].iter().filter(|end| **end <= length as u64).count();
             assert_eq!(found, ends[1..=whole], "length {length}");
             let last = ends[whole];
-            // Zeros that fill a block up are no record.
+            // Zero padding at the end of a block is not a record.
             let is_filling = length as u64 - last < 7 && bytes[last as usize..length].iter().all(|byte| *byte == 0);
             match next {
                 Next::End => assert!(last == length as u64 || is_filling, "length {length}"),

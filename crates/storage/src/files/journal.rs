@@ -1,8 +1,8 @@
-//! The write-ahead log of the log database, file by file: how far it can be read without a gap, and what is wrong behind that.
+//! Scans the log database's write-ahead log to find how far it is readable without a gap.
 //!
-//! Every record says the number of its first change and how many there are, so that a gap is seen even where each file ends with
-//! a whole record: an older file that was cut short, one that is missing, a block of zeros between two records. It also says up to
-//! which change the log was synced when it was written, which tells damage to synced records from what a power cut may leave.
+//! Each record has its first sequence number and a count, which reveals gaps even at record boundaries: a truncated
+//! older file, a missing file, or a zeroed block. Each record also notes the last sequence number synced before it,
+//! which distinguishes damage to synced data from a torn write.
 
 use std::fs::{self, File};
 use std::io::{self, Read};
@@ -12,28 +12,28 @@ use crate::error::Error;
 use crate::files::frames::{Frames, Next};
 use crate::files::{Place, failed};
 
-/// Begins bytes in a record that are no change: RocksDB keeps them in its log alone, and reads past them.
+/// RocksDB's tag for log data: bytes that are stored only in the write-ahead log and skipped on replay.
 const NOTE: u8 = 3;
 
 /// How far a write-ahead log can be read.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Extent {
-    /// Behind the last record before which nothing is missing; none if there is no file.
+    /// The end of the last record before any gap, or `None` if there are no files.
     pub end: Option<Place>,
-    /// The number that the next change has; none if there was no record.
+    /// The next sequence number, or `None` if there are no records.
     pub next: Option<u64>,
-    /// The number of the first change.
+    /// The first sequence number.
     pub first: Option<u64>,
-    /// What is wrong behind the end; none: everything is whole.
+    /// The damage that follows `end`, if any.
     pub damage: Option<(Place, &'static str)>,
-    /// The last change that was synced, as far as any record says, also one behind the damage.
+    /// The highest synced sequence number noted in any record, including those after the damage.
     pub synced: u64,
 }
 
-/// The log files of `folder` that are still needed, in their order.
+/// Lists the write-ahead log files in `folder` that are still needed, oldest first.
 ///
 /// # Errors
-/// [`Error::Open`].
+/// Fails on an I/O error.
 pub fn files(folder: &Path, least: u64) -> Result<Vec<(u64, PathBuf)>, Error> {
     let mut found = Vec::new();
     for entry in fs::read_dir(folder).map_err(failed(folder))? {
@@ -50,7 +50,7 @@ pub fn files(folder: &Path, least: u64) -> Result<Vec<(u64, PathBuf)>, Error> {
 /// Reads the log files of `folder` whose number is `least` or more.
 ///
 /// # Errors
-/// [`Error::Open`].
+/// Fails on an I/O error.
 pub fn read(folder: &Path, least: u64) -> Result<Extent, Error> {
     let opened = files(folder, least)?.into_iter().map(|(_, path)| {
         let file = File::open(&path).map_err(failed(&path))?;
@@ -60,10 +60,10 @@ pub fn read(folder: &Path, least: u64) -> Result<Extent, Error> {
     extent(opened).map_err(failed(folder))
 }
 
-/// Reads files one behind the other, up to the first damage or gap, and the notes of what is whole behind that.
+/// Reads the files in order up to the first damage or gap, then collects the sync notes of later intact records.
 ///
 /// # Errors
-/// The system's.
+/// Fails on an I/O error.
 pub fn extent<R: Read>(files: Vec<(PathBuf, R)>) -> io::Result<Extent> {
     let mut extent = Extent { end: None, next: None, first: None, damage: None, synced: 0 };
     for (path, file) in files {
@@ -74,7 +74,7 @@ pub fn extent<R: Read>(files: Vec<(PathBuf, R)>) -> io::Result<Extent> {
         loop {
             let (end, start) = match frames.record()? {
                 Next::Record { end, start } => (end, start),
-                // RocksDB knows more than this reader, and judges by itself.
+                // Leave unknown record types to RocksDB.
                 Next::Unknown if extent.damage.is_none() => return Ok(extent),
                 Next::End | Next::Unknown => break,
                 Next::Damaged(damage) => {
@@ -95,10 +95,10 @@ pub fn extent<R: Read>(files: Vec<(PathBuf, R)>) -> io::Result<Extent> {
             }
             if !follows {
                 let place = extent.end.clone().unwrap_or_else(|| begin.clone());
-                extent.damage = Some((place, "records that stood behind this are missing"));
+                extent.damage = Some((place, "later records are missing"));
                 continue;
             }
-            // What follows without a gap was written after the damage was left behind, so that nothing is missing.
+            // The sequence continues without a gap, so any earlier damage was an abandoned write and nothing is lost.
             extent.damage = None;
             extent.end = Some(Place { position: end, ..begin.clone() });
             extent.first.get_or_insert(head.first);
@@ -108,7 +108,7 @@ pub fn extent<R: Read>(files: Vec<(PathBuf, R)>) -> io::Result<Extent> {
     Ok(extent)
 }
 
-/// What a record says of itself.
+/// The header of a write batch record.
 struct Head {
     first: u64,
     count: u32,
@@ -116,18 +116,18 @@ struct Head {
 }
 
 impl Head {
-    /// `None` for a record that is too short to be one.
+    /// Parses the header, or returns `None` if the record is too short.
     fn read(start: &[u8]) -> Option<Self> {
         let (first, rest) = start.split_first_chunk::<8>()?;
         let (count, rest) = rest.split_first_chunk::<4>()?;
-        // Commit 0de5cab writes no notes.
+        // The first release (commit 0de5cab) writes no sync notes.
         let note = rest.strip_prefix(&[NOTE, 8]).and_then(|note| note.first_chunk::<8>());
         let synced = note.map_or(0, |note| u64::from_be_bytes(*note));
         Some(Self { first: u64::from_le_bytes(*first), count: u32::from_le_bytes(*count), synced })
     }
 }
 
-/// What a record has to begin with, so that it says up to which change the log was synced.
+/// Encodes the note that starts each record and gives the last synced sequence number.
 #[must_use]
 pub const fn note(synced: u64) -> [u8; 8] {
     synced.to_be_bytes()
@@ -138,7 +138,7 @@ mod tests {
     use super::*;
     use crate::files::frames::Writer;
 
-    /// A file of records, each with so many changes, the first with the number `next`.
+    /// Builds a file with one record per entry of `counts`, starting at sequence number `next`.
     fn file(next: &mut u64, counts: &[u32]) -> Writer {
         let mut writer = Writer::default();
         for count in counts {
@@ -171,7 +171,7 @@ mod tests {
         let cut = read(&[&short, &second]);
         assert_eq!((cut.next, cut.end), (Some(9), Some(place("0", short.len()))));
         assert_eq!(cut.damage.unwrap().0, place("0", short.len()));
-        // One in the middle is missing.
+        // A file in the middle is missing.
         let third = file(&mut next, &[1]).bytes;
         let cut = read(&[&first, &third]);
         assert_eq!((cut.next, cut.damage.unwrap().0), (Some(11), place("0", first.len())));
@@ -187,7 +187,7 @@ mod tests {
         let cut = read(&[&hurt, &second]);
         assert_eq!((cut.next, cut.end), (Some(2), Some(place("0", third))));
         assert_eq!(cut.damage.unwrap().0, place("0", third));
-        // A record that was begun, and after a restart all of it again in the next file.
+        // A torn record is written again in full in the next file after a restart.
         let torn = [&first[..], &second[..10]].concat();
         let whole = read(&[&torn, &second]);
         assert_eq!((whole.next, whole.damage), (Some(5), None));

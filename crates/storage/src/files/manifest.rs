@@ -1,7 +1,7 @@
-//! A database's manifest: which log files it still needs, and whether the manifest itself is whole.
+//! Reads a RocksDB manifest to check its integrity and find which log files are still needed.
 //!
-//! RocksDB syncs each record of a manifest before it writes the next one. So a damaged record with others behind it was synced, and
-//! nothing can be done about it here; a damaged last one may be what a power cut left of a write that never was synced.
+//! RocksDB syncs each manifest record before writing the next. Damage that is followed by more records therefore hit
+//! synced data and cannot be repaired, while a damaged last record may be a torn write.
 
 use std::fs::{self, File};
 use std::io;
@@ -12,7 +12,7 @@ use crate::files::frames::{Damage, Frames, Next};
 use crate::files::{Place, failed};
 
 const CURRENT: &str = "CURRENT";
-/// `MANIFEST-`, a number and the end of the line.
+/// Maximum size of the `CURRENT` file, which contains `MANIFEST-`, a number and a newline.
 const CURRENT_LIMIT_BYTES: u64 = 64;
 
 const COMPARATOR: u64 = 1;
@@ -24,23 +24,23 @@ const LEAST_LOG_NUMBER: u64 = 10;
 const GREATEST_COLUMN_FAMILY: u64 = 203;
 const DATABASE_ID: u64 = (1 << 13) + 1;
 
-/// What a manifest says.
+/// The values read from a manifest.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Manifest {
-    /// Its file.
+    /// The manifest's path.
     pub path: PathBuf,
     /// Log files with a lower number are not needed any more.
     pub log_number: u64,
-    /// The number of the last change that is in a sorted file.
+    /// The last sequence number stored in an SST file.
     pub last_sequence: u64,
-    /// Where its last record is damaged, if it is.
+    /// The damage in the last record, if any.
     pub damage: Option<Damage>,
 }
 
 /// Reads the manifest of the database in `folder`; `None` if there is no database yet.
 ///
 /// # Errors
-/// [`Error::Damaged`] where it was synced and is not whole, [`Error::Open`].
+/// Fails with [`Error::Damaged`] if synced data is corrupt, or with [`Error::Open`].
 pub fn read(folder: &Path) -> Result<Option<Manifest>, Error> {
     let current = folder.join(CURRENT);
     let name = match fs::metadata(&current) {
@@ -51,7 +51,7 @@ pub fn read(folder: &Path) -> Result<Option<Manifest>, Error> {
     };
     let name = str::from_utf8(&name).ok().and_then(|name| name.strip_suffix('\n'));
     let Some(name) = name.filter(|name| name.starts_with("MANIFEST-") && !name.contains('/')) else {
-        return Err(Place { file: current, position: 0 }.damaged("it names no manifest"));
+        return Err(Place { file: current, position: 0 }.damaged("it does not contain a manifest name"));
     };
     let path = folder.join(name);
     let file = match File::open(&path) {
@@ -72,7 +72,7 @@ pub fn read(folder: &Path) -> Result<Option<Manifest>, Error> {
             }
             Next::End if records > 0 => return Ok(Some(manifest)),
             Next::End => return Err(Place { file: manifest.path, position: 0 }.damaged("the file is empty")),
-            // RocksDB knows more than this reader, and judges by itself.
+            // Leave unknown record types to RocksDB.
             Next::Unknown => return Ok(Some(manifest)),
             Next::Damaged(damage) => {
                 if records == 0 || frames.resume().map_err(failed(&manifest.path))? {
@@ -85,7 +85,7 @@ pub fn read(folder: &Path) -> Result<Option<Manifest>, Error> {
     }
 }
 
-/// Takes the numbers out of a record; they stand before everything that has another form.
+/// Extracts the log and sequence numbers from a record. They precede all fields that this parser cannot skip.
 fn take(manifest: &mut Manifest, mut record: &[u8]) {
     while let Some((tag, rest)) = number(record) {
         let value = match tag {
@@ -112,7 +112,7 @@ fn take(manifest: &mut Manifest, mut record: &[u8]) {
     }
 }
 
-/// Seven bits a byte, the lowest first.
+/// Decodes a little-endian base-128 varint.
 fn number(bytes: &[u8]) -> Option<(u64, &[u8])> {
     let length = bytes.iter().take(10).position(|byte| byte & 0x80 == 0)? + 1;
     let value = bytes[..length].iter().rev().fold(0_u64, |value, byte| value << 7 | u64::from(byte & 0x7f));

@@ -1,14 +1,14 @@
-//! Which sorted file RocksDB speaks of when it finds one damaged, and where in it.
+//! Extracts the damaged SST file and offset from a RocksDB error message.
 
 use std::fs;
 use std::path::PathBuf;
 
 use crate::files::Place;
 
-/// What stands at the end of every sorted file, by which it is known.
+/// Size of the magic number at the end of every SST file.
 const MAGIC_BYTES: u64 = 8;
 
-/// Reads file, byte and reason out of the database's words; `None` if they name no sorted file.
+/// Parses the file, offset and reason from a RocksDB error. Returns `None` if it mentions no SST file.
 #[must_use]
 pub fn named_in(words: &str) -> Option<(Place, &'static str)> {
     let end = words.find(".sst")? + ".sst".len();
@@ -18,11 +18,11 @@ pub fn named_in(words: &str) -> Option<(Place, &'static str)> {
     let offset = offset.and_then(|word| word.trim_end_matches(|c: char| !c.is_ascii_digit()).parse().ok());
     let (position, why) = match (length, offset) {
         (Err(_), _) => (0, "the file is missing or cannot be read"),
-        (Ok(_), Some(offset)) => (offset, "a block is not what was written"),
+        (Ok(_), Some(offset)) => (offset, "a block is corrupt"),
         (Ok(length), None) if words.contains("size mismatch") || words.contains("too short") => {
-            (length, "the file has another length than it was written with")
+            (length, "the file has the wrong size")
         }
-        (Ok(length), None) => (length.saturating_sub(MAGIC_BYTES), "it does not end as a sorted file does"),
+        (Ok(length), None) => (length.saturating_sub(MAGIC_BYTES), "the SST file footer is invalid"),
     };
     Some((Place { file, position }, why))
 }

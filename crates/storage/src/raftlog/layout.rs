@@ -1,16 +1,16 @@
-//! Keys of the log database, append-only: group as u64, kind, index, all big endian.
+//! Keys of the log database: group as u64, kind and index, all big-endian. The format may only be extended.
 
 use bascule_model::uid::GroupId;
 
-/// How many votes were saved, and the last.
+/// Key kind for the vote count and latest vote.
 pub const VOTE: u8 = 0;
-/// One entry.
+/// Key kind for a log entry.
 pub const ENTRY: u8 = 1;
-/// The purged id.
+/// Key kind for the last purged log id.
 pub const PURGED: u8 = 2;
-/// The committed id, a hint.
+/// Key kind for the committed log id, which is only a hint.
 pub const COMMITTED: u8 = 3;
-/// The generation of the group's tables that is in force.
+/// Key kind for the active generation of the group's tables.
 pub const GENERATION: u8 = 4;
 
 /// The key of `kind` at `index`; every kind but [`ENTRY`] has only index 0.
@@ -19,13 +19,13 @@ pub fn key(group: GroupId, kind: u8, index: u64) -> Vec<u8> {
     [&u64::from(group.0).to_be_bytes()[..], &[kind], &index.to_be_bytes()].concat()
 }
 
-/// The first key behind all entries of a group.
+/// Returns the exclusive upper bound of a group's entry keys.
 #[must_use]
 pub fn entries_end(group: GroupId) -> Vec<u8> {
     [&u64::from(group.0).to_be_bytes()[..], &[ENTRY + 1]].concat()
 }
 
-/// Group, kind and index of a key; `None` if this build could not have written it.
+/// Parses a key into group, kind and index. Returns `None` if it is malformed.
 #[must_use]
 pub fn parse(key: &[u8]) -> Option<(GroupId, u8, u64)> {
     let (group, rest) = key.split_first_chunk::<8>()?;
@@ -34,7 +34,7 @@ pub fn parse(key: &[u8]) -> Option<(GroupId, u8, u64)> {
     Some((GroupId(group), kind, u64::from_be_bytes(index.try_into().ok()?)))
 }
 
-/// Where the log database says which generation of a group's tables is in force.
+/// Returns the key that stores the active generation of a group's tables.
 #[must_use]
 pub fn generation_key(group: GroupId) -> Vec<u8> {
     key(group, GENERATION, 0)

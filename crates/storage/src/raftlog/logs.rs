@@ -1,4 +1,5 @@
-//! The port `Log` over a [`Disk`]: writes inside each call, and hands what waits for the disk to the sync thread.
+//! Implements the `Log` port on a [`Disk`]. Each call writes immediately, and the sync thread acknowledges the write
+//! later.
 
 use std::collections::BTreeMap;
 use std::sync::mpsc::{Receiver, sync_channel};
@@ -22,40 +23,40 @@ use crate::record::{self, BODY_SEALED, Fault};
 use crate::seal::Seal;
 use crate::stamp::Stamp;
 
-/// What an acknowledgement is worth.
+/// When writes are acknowledged.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Sync {
-    /// It comes after the disk's own.
+    /// After the sync thread has synced the disk.
     #[default]
     Real,
-    /// The same, before the call returns and without a thread: for simulations, whose order must not follow from whose turn comes first.
+    /// After a sync on the calling thread. Keeps simulations independent of thread scheduling.
     InStep,
-    /// It comes without a sync: a fault planted to see that tests find it.
+    /// Without a sync. This is an injected fault that tests must detect.
     #[cfg(feature = "planted-faults")]
     Skipped,
 }
 
-/// What the logs are opened with.
+/// Options for opening the logs.
 pub struct Options {
     /// The log database.
     pub disk: Arc<dyn Disk>,
     /// The marker file; [`crate::marker::MarkerFile`] in production.
     pub marker: Box<dyn SlotFile>,
-    /// Seals what is not clear.
+    /// Encrypts records that are not marked `clear`.
     pub seal: Arc<dyn Seal>,
-    /// Dates the marker's syncs.
+    /// The clock that schedules marker syncs.
     pub clock: Arc<dyn Clock>,
-    /// What the marker says from now on of whose it is; none: nothing.
+    /// The owner stamp to write to the marker, if any.
     pub stamp: Option<Stamp>,
-    /// Go on where the log is behind its marker, and lower the marker to it.
+    /// If the log is behind the marker, lower the marker instead of failing.
     pub accept_loss: bool,
     /// Whether acknowledgements wait for the disk.
     pub sync: Sync,
-    /// Gets `bascule_disk_fsync_duration_seconds`.
+    /// The meter for `bascule_disk_fsync_duration_seconds`.
     pub meter: Option<Meter>,
 }
 
-/// What is remembered of a group between calls, under the lock that puts its submissions in order.
+/// A group's cached log state. Its lock also orders the group's submissions.
 #[derive(Default)]
 struct Tail {
     last: Option<u64>,
@@ -63,7 +64,7 @@ struct Tail {
     lowered: u64,
 }
 
-/// The logs of all groups. Dropped, it waits until what was submitted is synced and the marker with it.
+/// The Raft logs of all groups. Dropping this value waits until pending writes and the marker are synced.
 pub struct Logs {
     disk: Arc<dyn Disk>,
     seal: Arc<dyn Seal>,
@@ -79,12 +80,12 @@ impl Logs {
     /// Compares the marker with the logs and starts the sync thread.
     ///
     /// # Errors
-    /// [`Error`]; nothing was then changed.
+    /// Fails if the logs or marker are unreadable or inconsistent, without changing them.
     pub fn open(options: Options, spawn: &dyn Spawn) -> Result<Self, Error> {
         let Options { disk, marker, seal, clock, stamp, accept_loss, sync, meter } = options;
         let mut marker = open_marker(&*disk, marker, &*clock, accept_loss)?;
         if let Some(stamp) = stamp {
-            // The log's own stamp was synced, and everything else with it.
+            // Writing the log database's stamp has already synced all earlier writes.
             marker.set_stamp(stamp, disk.written(), clock.boot())?;
         }
         let marker = Arc::new(Mutex::new(marker));
@@ -100,7 +101,9 @@ impl Logs {
             sync,
             durations: meter.map(|meter| {
                 let durations = meter.f64_histogram("bascule_disk_fsync_duration_seconds");
-                durations.with_description("Time of one sync of the logs, with the marker's part.").build()
+                durations
+                    .with_description("Duration of one Raft log sync, including the update of the synced marker.")
+                    .build()
             }),
             ended: end,
         };
@@ -114,16 +117,16 @@ impl Logs {
         Ok(Self { disk, seal, clock, marker, poison, tails, queue: Some(queue), ended: Mutex::new(ended) })
     }
 
-    /// The first write or sync that failed, in the system's own words: from then on nothing is written any more.
+    /// Returns the error of the first failed write or sync. No writes are accepted after such a failure.
     #[must_use]
     pub fn failure(&self) -> Option<String> {
         self.poison.get().cloned()
     }
 
-    /// Gives back room that purged records still take, as far as that needs no more than `spare_bytes` meanwhile.
+    /// Frees the disk space of purged records, using at most `spare_bytes` of temporary space.
     ///
     /// # Errors
-    /// The disk's.
+    /// Fails on a disk error.
     pub fn reclaim(&self, spare_bytes: u64) -> Result<(), DiskError> {
         self.disk.reclaim(spare_bytes)
     }
@@ -132,7 +135,7 @@ impl Logs {
         if self.poison.get().is_some() { Err(poisoned(&self.poison)) } else { Ok(()) }
     }
 
-    /// A failed write leaves the write-ahead log unknown, as a failed sync does.
+    /// Writes a batch. A failure poisons the logs, because the state of the write-ahead log is then unknown.
     fn write(&self, group: GroupId, changes: Vec<Change>) -> Result<(), LogError> {
         self.disk.write(changes).map_err(|error| {
             let _ = self.poison.set(error.to_string());
@@ -163,7 +166,7 @@ impl Logs {
             return Err(poisoned(&self.poison));
         };
         queue.submit(job).map_err(|mut job| {
-            // The error is the answer, so that the callback must not be called as well.
+            // The error is returned directly, so the callback must not also be called.
             drop(job.synced.take());
             poisoned(&self.poison)
         })
@@ -204,7 +207,7 @@ impl Drop for Logs {
         if let Some(queue) = self.queue.take() {
             queue.close();
         }
-        // The worker never sends: this returns when its end of the channel is gone.
+        // The worker never sends, so this returns when it exits and drops the sender.
         let _ = self.ended.lock().recv();
     }
 }
@@ -239,7 +242,7 @@ impl Log for Logs {
         }
         if let Some(gap) = records.windows(2).find(|pair| pair[0].index + 1 != pair[1].index) {
             let index = gap[0].index + 1;
-            return Err(LogError::Damaged { group, index, why: "it is missing between others".into() });
+            return Err(LogError::Damaged { group, index, why: "it is missing from the middle of the log".into() });
         }
         Ok(records)
     }
@@ -323,7 +326,8 @@ impl Log for Logs {
     }
 }
 
-/// Opens the marker, if the log holds all that it says; with `accept_loss` it says then what the log holds.
+/// Opens the marker and checks that the log contains everything it records. With `accept_loss`, resets the marker to
+/// match the log instead of failing.
 fn open_marker(
     disk: &dyn Disk,
     mut file: Box<dyn SlotFile>,
@@ -347,7 +351,7 @@ fn open_marker(
             Err(gone) => file = gone,
         },
         Some(loss) if !accept_loss => return Err(loss),
-        Some(loss) => tracing::warn!(%loss, "starting nevertheless, as it was asked for"),
+        Some(loss) => tracing::warn!(%loss, "starting despite data loss because of --accept-loss"),
     }
     let marks = contents.marks.keys().map(|group| Ok((*group, held(disk, *group)?)));
     Marker::create(file, marks.collect::<Result<_, Error>>()?, now)

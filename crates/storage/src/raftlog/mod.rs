@@ -1,8 +1,8 @@
-//! The Raft logs of all groups on one disk: appended at once, synced together, acknowledged in order.
+//! Stores the Raft logs of all groups on one disk, with shared syncs and in-order acknowledgements.
 //!
 //! In: records and votes from `replication`, through the port `Log`.
-//! Out: what was written, and a callback once it is on disk.
-//! Never: a log id, vote or entry taken apart; a second try after a failed sync.
+//! Out: stored records and votes, and a callback when each write is durable.
+//! Never: parses a log id, vote or entry, or retries a failed sync.
 
 mod layout;
 mod logs;
@@ -19,18 +19,18 @@ use bytes::Bytes;
 pub use layout::generation_key;
 pub use logs::{Logs, Options, Sync};
 
-/// A change of a [`Disk`].
+/// One write operation on a [`Disk`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Change {
     /// Puts a value at a key.
     Put(Vec<u8>, Vec<u8>),
-    /// Takes the value at a key away.
+    /// Deletes a key.
     Delete(Vec<u8>),
-    /// Takes away all values from the first key up to, and without, the second.
+    /// Deletes the keys from the first (inclusive) to the second (exclusive).
     DeleteRange(Vec<u8>, Vec<u8>),
 }
 
-/// Why a disk did not do it, in the database's own words.
+/// A database error message.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct DiskError(pub String);
@@ -40,10 +40,10 @@ pub trait Disk: Send + std::marker::Sync {
     /// Writes all changes or none. They can be read on return and are on disk after the next [`Disk::sync`].
     ///
     /// # Errors
-    /// [`DiskError`].
+    /// Fails on a disk error.
     fn write(&self, changes: Vec<Change>) -> Result<(), DiskError>;
 
-    /// The number of the last change that was written; 0 where changes are not counted.
+    /// Returns the last written sequence number, or 0 if the implementation has no sequence numbers.
     fn written(&self) -> u64 {
         0
     }
@@ -51,14 +51,13 @@ pub trait Disk: Send + std::marker::Sync {
     /// Returns when everything written before the call is on disk.
     ///
     /// # Errors
-    /// [`DiskError`]; it must not be called again after one.
+    /// Fails on a disk error. Do not retry after a failure.
     fn sync(&self) -> Result<(), DiskError>;
 
-    /// Gives back room that deleted values still take, as far as that needs no more than `spare_bytes` of free space meanwhile. It may take
-    /// minutes.
+    /// Frees the disk space of deleted values, using at most `spare_bytes` of temporary space. This may take minutes.
     ///
     /// # Errors
-    /// [`DiskError`].
+    /// Fails on a disk error.
     fn reclaim(&self, spare_bytes: u64) -> Result<(), DiskError> {
         let _ = spare_bytes;
         Ok(())
@@ -67,18 +66,18 @@ pub trait Disk: Send + std::marker::Sync {
     /// The value at `key`.
     ///
     /// # Errors
-    /// [`DiskError`].
+    /// Fails on a disk error.
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, DiskError>;
 
-    /// Shows every pair with `from <= key < to` in order, until `visit` says `false`.
+    /// Calls `visit` for each pair with `from <= key < to`, in order, until it returns `false`.
     ///
     /// # Errors
-    /// [`DiskError`].
+    /// Fails on a disk error.
     fn scan(&self, from: &[u8], to: &[u8], visit: &mut dyn FnMut(&[u8], &[u8]) -> bool) -> Result<(), DiskError>;
 
     /// The pair with the greatest key in `from <= key < to`.
     ///
     /// # Errors
-    /// [`DiskError`].
+    /// Fails on a disk error.
     fn last(&self, from: &[u8], to: &[u8]) -> Result<Option<(Bytes, Bytes)>, DiskError>;
 }

@@ -18,30 +18,30 @@ use crate::raftlog::{Change, Disk, DiskError};
 pub struct Rocks {
     db: DB,
     damage: Witness,
-    /// The last change of which a sync has said that it is on disk.
+    /// The last sequence number known to be synced.
     synced: AtomicU64,
     sync_failed: OnceLock<String>,
 }
 
 impl Rocks {
-    /// Opens or makes the database in `folder`.
+    /// Opens or creates the database in `folder`.
     ///
-    /// What was not synced may come back from a power cut torn, as zeros or not at all, and must not keep the node down. So the
-    /// write-ahead log is read up to the first record that is not whole, and what stood behind it is gone. Whether any of that
-    /// was acknowledged must be known before: [`crate::recovery::open`] looks.
+    /// After a power failure, unsynced writes may be torn, zeroed or missing, and that must not prevent a start. The
+    /// write-ahead log is therefore replayed up to the first damaged record, and the rest is discarded.
+    /// [`crate::recovery::open`] checks beforehand that none of it was acknowledged.
     ///
     /// # Errors
-    /// [`Error::Open`], [`Error::Corrupt`].
+    /// Fails with [`Error::Open`] or [`Error::Corrupt`].
     pub fn open(folder: &Path) -> Result<Self, Error> {
         Self::with(DB::open(&options(), folder))
     }
 
-    /// Opens the database in `folder` to read what a start would find. Nothing in the folder changes.
+    /// Opens the database in `folder` read-only, without modifying any file.
     ///
     /// # Errors
-    /// As [`Rocks::open`].
+    /// Fails like [`Rocks::open`].
     pub fn open_to_read(folder: &Path) -> Result<Self, Error> {
-        // By name: without one, RocksDB may open a reader that cannot iterate.
+        // Name the column family; otherwise RocksDB may choose a read-only mode that cannot iterate.
         Self::with(DB::open_cf_for_read_only(&options(), folder, ["default"], false))
     }
 
@@ -50,7 +50,7 @@ impl Rocks {
         Ok(Self { db, damage: Witness::default(), synced: AtomicU64::new(0), sync_failed: OnceLock::new() })
     }
 
-    /// Tells of the first damage that was met.
+    /// Returns the tracker that records the first corruption error.
     #[must_use]
     pub const fn damage(&self) -> &Witness {
         &self.damage
@@ -71,7 +71,7 @@ fn options() -> Options {
     options.set_write_buffer_size(LOG_MEMTABLE_BYTES);
     options.set_max_write_buffer_number(LOG_MEMTABLES_COUNT);
     options.set_avoid_unnecessary_blocking_io(true);
-    // Payloads are sealed or compressed frames: nothing is left to squeeze.
+    // Payloads are already encrypted or compressed, so compression would gain nothing.
     options.set_compression_type(DBCompressionType::None);
     options.set_paranoid_checks(true);
     options.set_keep_log_file_num(4);
@@ -97,7 +97,7 @@ impl Disk for Rocks {
     }
 
     fn sync(&self) -> Result<(), DiskError> {
-        // After a failed fsync the kernel may call dirty pages clean, so that a second one would lie.
+        // After a failed fsync the kernel may mark dirty pages clean, so a retry could falsely succeed.
         if let Some(why) = self.sync_failed.get() {
             return Err(DiskError(why.clone()));
         }
@@ -113,8 +113,8 @@ impl Disk for Rocks {
     fn reclaim(&self, spare_bytes: u64) -> Result<(), DiskError> {
         let property =
             |name: &PropName| Ok(self.db.property_int_value(name).map_err(self.failed())?.unwrap_or_default());
-        // With the memtable goes the write-ahead log behind it; what was purged is not written out. A flush that fails for want of room would
-        // end the node.
+        // A flush frees the write-ahead log and skips purged entries. Do not attempt it without enough space, because a
+        // failed flush stops the node.
         if property(CUR_SIZE_ALL_MEM_TABLES)? > spare_bytes {
             return Ok(());
         }

@@ -1,4 +1,4 @@
-//! A disk in memory that keeps apart what is synced from what a power cut may take: for tests and the simulation.
+//! An in-memory disk for tests and the simulation that tracks which writes would survive a power failure.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -28,17 +28,18 @@ pub struct Simulated {
 }
 
 impl Simulated {
-    /// What is left when the power goes now and finds what was not synced torn, short, or with zeros in place of pages.
+    /// Simulates a power failure that randomly tears, truncates or zeroes unsynced writes, and returns the surviving
+    /// disk.
     ///
     /// # Errors
-    /// As [`wreck::survivors`].
+    /// Fails like [`wreck::survivors`].
     pub fn cut_by_chance(&self, below: &mut dyn FnMut(u64) -> u64) -> io::Result<Self> {
         let lengths: Vec<usize> = self.state.lock().unsynced.iter().map(|batch| length(batch)).collect();
         Ok(self.cut(wreck::survivors(&lengths, below, &mut |_| ())?))
     }
 
-    /// What is left when the power goes now and the first `kept` unsynced batches had reached the disk by chance. A batch
-    /// torn in the middle has a wrong checksum in the write-ahead log, so that it and all behind it are gone.
+    /// Simulates a power failure in which only the first `kept` unsynced batches survive. On a real disk, a torn batch
+    /// fails its checksum and is lost along with all later ones.
     #[must_use]
     pub fn cut(&self, kept: usize) -> Self {
         let state = self.state.lock();
@@ -49,19 +50,19 @@ impl Simulated {
         Self { state: Arc::new(Mutex::new(State { synced: left.clone(), now: left, ..State::default() })) }
     }
 
-    /// Batches that are not synced.
+    /// Returns the number of unsynced batches.
     #[must_use]
     pub fn unsynced(&self) -> usize {
         self.state.lock().unsynced.len()
     }
 
-    /// Lets every sync fail from now on.
+    /// Makes all later syncs fail.
     pub fn fail_sync(&self) {
         self.state.lock().fail_sync = true;
     }
 }
 
-/// The bytes that a batch takes in a write-ahead log, about.
+/// Returns the approximate size of a batch in a write-ahead log.
 #[must_use]
 pub fn length(batch: &[Change]) -> usize {
     let lengths = batch.iter().map(|change| match change {
@@ -141,7 +142,7 @@ pub struct SimulatedMarker {
 }
 
 impl SimulatedMarker {
-    /// What is left when the power goes now: with `written`, all that was written, else only what was synced.
+    /// Simulates a power failure. Unsynced writes survive only if `written` is true.
     #[must_use]
     pub fn cut(&self, written: bool) -> Self {
         let slots = self.slots.lock();

@@ -1,4 +1,4 @@
-//! What a group's log says of itself, and whether that is all it must hold: by the marker, and by the rows that came of it.
+//! Reads a group's log state and checks it against the marker and the applied tables.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use crate::raftlog::{Disk, DiskError};
 use crate::record::{self, BODY_SEALED, Fault};
 use crate::seal::Seal;
 
-/// What record and seal are bound to; rows of the tables begin otherwise.
+/// Returns the context that a record's checksum and encryption are bound to. Table rows use a different prefix.
 pub(super) fn place(key: &[u8]) -> Vec<u8> {
     [b"log\x01", key].concat()
 }
@@ -52,7 +52,7 @@ pub(super) fn read_state(disk: &dyn Disk, group: GroupId) -> Result<Raw, LogErro
     Ok(Raw { vote: half(VOTE)?, purged: half(PURGED)?, last, committed: body(COMMITTED)? })
 }
 
-/// Index and id of an entry, whose payload stays sealed.
+/// Returns an entry's index and id without decrypting its payload.
 fn id_of(group: GroupId, key: &[u8], value: &[u8]) -> Result<(u64, Bytes), LogError> {
     let index = layout::parse(key).map_or(0, |(_, _, index)| index);
     let fault = |fault: Fault| damaged(group, index, fault);
@@ -72,12 +72,12 @@ pub(crate) fn is_empty(disk: &dyn Disk) -> Result<bool, Error> {
     Ok(last.is_none())
 }
 
-/// Whether the first sealed entry, if there is one, opens under this seal.
+/// Returns whether the first encrypted entry, if any, can be decrypted.
 pub(crate) fn opens(disk: &dyn Disk, seal: &dyn Seal) -> Result<bool, Error> {
     let mut is_opened = true;
     let mut visit = |key: &[u8], value: &[u8]| {
         let place = place(key);
-        // What is damaged is told by whoever reads it.
+        // Skip damaged records; normal reads report them.
         let (Some((_, ENTRY, _)), Ok((flags, body))) = (layout::parse(key), record::read(&place, value)) else {
             return true;
         };
@@ -92,13 +92,13 @@ pub(crate) fn opens(disk: &dyn Disk, seal: &dyn Seal) -> Result<bool, Error> {
     Ok(is_opened)
 }
 
-/// The mark that a group's log deserves.
+/// Returns the mark that matches the current contents of a group's log.
 pub(crate) fn held(disk: &dyn Disk, group: GroupId) -> Result<Mark, Error> {
     let raw = read_state(disk, group)?;
     Ok(Mark { vote: raw.vote, last: raw.last.or(raw.purged) })
 }
 
-/// The first thing that a log lacks of what these marks say was synced.
+/// Returns the first loss found when comparing the logs with `marks`.
 pub(crate) fn lacks(disk: &dyn Disk, marks: &BTreeMap<GroupId, Mark>) -> Result<Option<Error>, Error> {
     for (&group, mark) in marks {
         let raw = read_state(disk, group)?;
@@ -109,7 +109,7 @@ pub(crate) fn lacks(disk: &dyn Disk, marks: &BTreeMap<GroupId, Mark>) -> Result<
     Ok(None)
 }
 
-/// Whether a log holds all that its mark says was synced. It may hold more: the marker's own sync is up to a second late.
+/// Checks that a log contains everything in its mark. It may contain more, because the marker lags by up to a second.
 fn compare(disk: &dyn Disk, group: GroupId, mark: &Mark, raw: &Raw) -> Result<(), Error> {
     let at = |half: &Half| half.as_ref().map(|(index, _)| *index);
     if at(&raw.vote) < at(&mark.vote) || (at(&raw.vote) == at(&mark.vote) && raw.vote != mark.vote) {
@@ -133,8 +133,8 @@ fn compare(disk: &dyn Disk, group: GroupId, mark: &Mark, raw: &Raw) -> Result<()
     Ok(())
 }
 
-/// Whether a group's log and its rows can be of one folder: what is applied reaches to where the log begins, and, unless other nodes
-/// `may_know_more`, not behind its end. One that may can have applied what others had synced before itself.
+/// Checks that the applied index lies between the log's purge point and its end. With `may_know_more`, it may exceed
+/// the end, because a replica can apply entries that only its peers have synced.
 pub(crate) fn reaches(disk: &dyn Disk, group: GroupId, applied: Option<u64>, may_know_more: bool) -> Result<(), Error> {
     let raw = read_state(disk, group)?;
     let purged = raw.purged.map(|(index, _)| index);
@@ -150,7 +150,7 @@ pub(crate) fn reaches(disk: &dyn Disk, group: GroupId, applied: Option<u64>, may
     }
 }
 
-/// Whether no entry is missing before or between others. Reads the whole log.
+/// Checks that the log has no gaps. Reads the whole log.
 pub(crate) fn is_unbroken(disk: &dyn Disk, group: GroupId) -> Result<(), Error> {
     let mut next = read_state(disk, group)?.purged.map_or(0, |(index, _)| index + 1);
     let mut missing = None;
@@ -164,7 +164,7 @@ pub(crate) fn is_unbroken(disk: &dyn Disk, group: GroupId) -> Result<(), Error> 
     match missing {
         None => Ok(()),
         Some(index) => {
-            Err(LogError::Damaged { group, index, why: "it is missing, and others behind it are there".to_owned() }
+            Err(LogError::Damaged { group, index, why: "it is missing, although later entries exist".to_owned() }
                 .into())
         }
     }

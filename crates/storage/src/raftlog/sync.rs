@@ -1,4 +1,5 @@
-//! The one thread that syncs: it takes all that waits, syncs once, and acknowledges in the order of submission. In a simulation, no thread.
+//! The group commit thread: it collects pending writes, syncs once, and acknowledges them in submission order.
+//! Simulations run it inline.
 
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender};
 use std::sync::{Arc, OnceLock};
@@ -14,14 +15,14 @@ use crate::limits::{SYNC_ROUND_JOBS, SYNC_WAIT_MS};
 use crate::marker::{Mark, Marker};
 use crate::raftlog::{Disk, Sync};
 
-/// The first failure, once there was one.
+/// The first write or sync error, after which the logs reject all operations.
 pub(super) type Poison = Arc<OnceLock<String>>;
 
 pub(super) fn poisoned(poison: &Poison) -> LogError {
-    LogError::Poisoned { why: poison.get().cloned().unwrap_or_else(|| "the sync thread has ended".into()) }
+    LogError::Poisoned { why: poison.get().cloned().unwrap_or_else(|| "the sync thread has exited".into()) }
 }
 
-/// One submission. Dropped without an answer, it answers that it never will be on disk.
+/// A write that is waiting for a sync. If dropped unacknowledged, it reports an error to its callback.
 pub(super) struct Job {
     pub(super) group: GroupId,
     pub(super) lowered: u64,
@@ -46,16 +47,16 @@ impl Drop for Job {
     }
 }
 
-/// Where submissions go.
+/// How submitted jobs reach the worker.
 pub(super) enum Queue {
-    /// To the sync thread.
+    /// Through a channel to the sync thread.
     Thread(SyncSender<Job>),
-    /// Nowhere: each is synced before its call returns.
+    /// Directly: each job is synced before the call returns.
     InStep(Mutex<Worker>),
 }
 
 impl Queue {
-    /// Hands the job back, if the thread has ended.
+    /// Submits a job, or returns it if the sync thread has exited.
     pub(super) fn submit(&self, job: Job) -> Result<(), Job> {
         match self {
             Self::Thread(queue) => queue.send(job).map_err(|refused| refused.0),
@@ -66,7 +67,7 @@ impl Queue {
         }
     }
 
-    /// Nothing is submitted any more.
+    /// Closes the queue, which stops the worker.
     pub(super) fn close(self) {
         if let Self::InStep(worker) = self {
             let worker = worker.into_inner();
@@ -83,7 +84,7 @@ pub(super) struct Worker {
     pub(super) clock: Arc<dyn Clock>,
     pub(super) sync: Sync,
     pub(super) durations: Option<Histogram<f64>>,
-    /// Dropped with the worker, which tells the one who waits for its end.
+    /// Dropping this sender signals that the worker has exited.
     pub(super) ended: SyncSender<()>,
 }
 
@@ -106,20 +107,20 @@ impl Worker {
         self.told(result);
         let Self { disk, marker, queue, ended, .. } = self;
         drop(queue);
-        // Whoever waits for the end may open both again.
+        // Release both before signaling the exit, because the waiter may reopen them.
         drop((disk, marker));
         drop(ended);
     }
 
-    /// One submission, which nobody's turn comes before.
+    /// Syncs one job inline.
     fn turn(&self, job: Job) {
         self.told(self.round(job));
     }
 
     fn told(&self, result: Result<(), String>) {
         if let Err(why) = result {
-            tracing::error!(%why, "the logs are closed since a sync failed");
-            // Whoever submits from here on sees this; what is queued is answered as the queue is dropped.
+            tracing::error!(%why, "a disk sync failed; the Raft logs accept no more writes");
+            // Later submissions see this error, and queued jobs receive it when the queue is dropped.
             let _ = self.poison.set(why);
         }
     }
@@ -143,7 +144,7 @@ impl Worker {
             durations.record(millis_as_seconds(self.clock.boot().since(begun)), &[]);
         }
         if let Err(why) = &synced {
-            // Before the first answer, so that whoever hears of it cannot submit once more.
+            // Poison the logs before any callback runs, so that a callback cannot submit another write.
             let _ = self.poison.set(why.clone());
         }
         for job in jobs {

@@ -1,4 +1,4 @@
-//! The logs over a simulated disk and over RocksDB.
+//! Tests the logs on a simulated disk and on RocksDB.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -55,7 +55,7 @@ fn in_step_what_is_submitted_is_synced_before_the_call_returns() {
         assert_eq!((answers.try_recv(), disk.unsynced()), (Ok((index, Ok(()))), 0));
     }
     drop(logs);
-    // The marker says the same as behind a thread.
+    // Inline syncs leave a marker that is also valid with the sync thread.
     assert_eq!(indexes(&open(Sync::Real), usize::MAX), [0, 1, 2]);
     let logs = open(Sync::InStep);
     disk.fail_sync();
@@ -123,7 +123,7 @@ fn what_is_appended_is_read_truncated_and_purged() {
         assert_eq!(logs.state(ONE).unwrap().last, Some((20, record(20).id)));
         append(&logs, [21]).recv().unwrap().1.unwrap();
         drop(logs);
-        // RocksDB aborts a process that ends while a thread still closes it.
+        // RocksDB aborts if the process exits while another thread is still closing it.
         while Arc::strong_count(&disk) > 1 {
             std::thread::yield_now();
         }
@@ -204,7 +204,7 @@ fn what_was_acknowledged_a_second_ago_is_missed_after_a_power_cut() {
     let options =
         Options { disk: at, marker: file, seal, clock, stamp: None, accept_loss: false, sync: Sync::Real, meter: None };
     let logs = Logs::open(options, &Threads).unwrap();
-    // At moments in which the marker was synced just before, and long before.
+    // Append both shortly and long after the previous marker sync.
     for (index, pause) in [(0, 0), (1, 10), (2, 300), (3, 700)] {
         std::thread::sleep(Duration::from_millis(pause));
         append(&logs, [index]).recv().unwrap().1.unwrap();

@@ -1,5 +1,5 @@
-//! What a power cut leaves of a write-ahead log's end, for simulated disks: its last files are written as RocksDB writes them, hurt by
-//! chance where they were not synced, and read as a start reads them.
+//! Simulates a power failure on a write-ahead log: writes files in RocksDB's format, randomly damages the unsynced
+//! part, and reads them back as recovery does.
 
 use std::path::PathBuf;
 
@@ -7,35 +7,35 @@ use crate::files::frames::Writer;
 use crate::files::journal;
 
 const PAGE_BYTES: u64 = 4_096;
-/// One in so many records begins a new file.
+/// The average number of records per simulated file.
 const RECORDS_A_FILE: u64 = 24;
 
 /// What a power cut does to a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Harm {
-    /// Everything had reached the disk by chance.
+    /// All writes happened to reach the disk.
     Nothing,
-    /// The file ends earlier, within a record or between two.
+    /// The file is truncated, within a record or at a boundary.
     Short,
-    /// Pages had not reached the disk, while later ones had: there are zeros in their place.
+    /// Some pages did not reach the disk and read as zeros, although later pages did.
     ZeroedPages,
-    /// A record is half of the new and half of whatever was there.
+    /// A record is a mix of new data and garbage.
     Torn,
 }
 
 const HARMS: [Harm; 4] = [Harm::Nothing, Harm::Short, Harm::ZeroedPages, Harm::Torn];
 
-/// How many of the last writes a start still reads, if they have these lengths and none of them was synced. `below` gives a number by
-/// chance below another; `harmed` is told what was done to each file.
+/// Returns how many unsynced writes of the given lengths survive. `below(n)` returns a random number less than `n`, and
+/// `harmed` receives the damage done to each file.
 ///
 /// # Errors
-/// None: what is read lies in memory.
+/// Never fails in practice, because the files are in memory.
 pub fn survivors(
     lengths: &[usize],
     below: &mut dyn FnMut(u64) -> u64,
     harmed: &mut dyn FnMut(Harm),
 ) -> std::io::Result<usize> {
-    // What was synced before shares its last page with what was not.
+    // Synced data shares its last page with the unsynced data.
     let mut first = Writer::default();
     first.append(&record(0, usize::try_from(below(PAGE_BYTES)).unwrap_or_default()));
     let mut files = vec![(first.bytes.len(), first)];
@@ -78,7 +78,7 @@ fn hurt(bytes: &mut Vec<u8>, synced: usize, harm: Harm, below: &mut dyn FnMut(u6
         }
         Harm::ZeroedPages => {
             let page = usize::try_from(PAGE_BYTES).unwrap_or(usize::MAX);
-            // One at least.
+            // Zero at least one page.
             let sure = at() / page;
             for number in synced / page..=(bytes.len() - 1) / page {
                 if number == sure || below(3) == 0 {

@@ -1,4 +1,4 @@
-//! Data folders on RocksDB after power cuts, damage and mistaken copies: what starts, what is refused, and what the refusal names.
+//! Tests recovery on RocksDB after power failures, corruption and mismatched copies, including the error messages.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -28,7 +28,7 @@ use crate::tests::Threads;
 const ONE: GroupId = GroupId(1);
 const OWNER: Owner = Owner { cluster: ClusterId([7; 16]), node: NodeId(1) };
 
-/// A clock in which no time passes but what it is told to.
+/// A clock that advances only when the test sets it.
 #[derive(Default)]
 struct Still(AtomicU64);
 
@@ -41,7 +41,7 @@ impl Clock for Still {
     }
 }
 
-/// The log database, whose syncs can be held up and then fail: what is written meanwhile is on no disk.
+/// A log database whose syncs can be blocked and then failed, leaving writes unsynced.
 struct Held {
     rocks: Arc<Rocks>,
     is_held: Arc<AtomicBool>,
@@ -79,7 +79,7 @@ fn places(folder: &Path) -> Places {
     Places { log, tables, marker, trial }
 }
 
-/// Ids are the index alone here.
+/// In these tests a log id is just its index.
 fn index_of(id: &Bytes) -> Option<u64> {
     id.first_chunk::<8>().map(|bytes| u64::from_be_bytes(*bytes))
 }
@@ -129,7 +129,7 @@ fn record(index: u64) -> Record {
 
 impl Drop for Node {
     fn drop(&mut self) {
-        // A test that fails must not wait for a sync that is held up.
+        // Release any blocked sync so that a failing test does not hang.
         self.is_held.store(false, Ordering::Release);
     }
 }
@@ -150,7 +150,7 @@ impl Node {
         self.logs.read(ONE, 0, u64::MAX, usize::MAX).unwrap().iter().map(|record| record.index).collect()
     }
 
-    /// Applies an entry, and has its rows on disk.
+    /// Applies an entry and flushes its rows.
     fn apply(&self, index: u64) {
         let key = Key::new(Table::Events, [Part::Number(index)]);
         let applied = Applied { log_id: record(index).id, membership: Bytes::new() };
@@ -167,7 +167,7 @@ fn copy(from: &Path, to: &Path) {
         if entry.path().is_dir() {
             copy(&entry.path(), &to);
         } else {
-            // A database that runs removes in the background what it does not need any more.
+            // A running database deletes obsolete files in the background.
             match fs::copy(entry.path(), to) {
                 Err(error) if error.kind() == ErrorKind::NotFound => {}
                 copied => assert!(copied.is_ok(), "{copied:?}"),
@@ -186,7 +186,7 @@ fn last_log(folder: &Path) -> PathBuf {
     log_files(folder).into_iter().rfind(|(_, length)| *length > 0).unwrap().0
 }
 
-/// Numbers by chance, the same each time.
+/// A deterministic random number generator.
 struct Dice(u64);
 
 impl Dice {
@@ -196,14 +196,14 @@ impl Dice {
     }
 }
 
-/// Hurts a file from `from` on, as a power cut hurts what was not synced.
+/// Damages a file after offset `from`, as a power failure damages unsynced data.
 fn hurt(path: &Path, from: u64, dice: &mut Dice) -> &'static str {
     const PAGE: usize = 4_096;
     let (mut bytes, from) = (fs::read(path).unwrap(), usize::try_from(from).unwrap());
     let page = from + dice.below((bytes.len() - from) as u64) as usize;
     let what = match dice.below(4) {
         0 => {
-            // Pages reach the disk in any order: this one did not, and the file is as long as it was.
+            // Pages reach the disk in any order, so zero one page and keep the file length.
             let begins = (page / PAGE * PAGE).max(from);
             let ends = ((page / PAGE + 1) * PAGE).min(bytes.len());
             bytes[begins..ends].fill(0);
@@ -261,7 +261,7 @@ fn fifty_power_cuts_with_damage_in_what_was_not_synced_lose_nothing_acknowledged
     assert!(acknowledged > 500);
 }
 
-/// A folder in which everything was acknowledged, and the marker synced, before its node ended.
+/// Creates the data folder of a node that stopped with all writes and the marker synced.
 fn settled(entries: u64) -> TempDir {
     let folder = tempfile::tempdir().unwrap();
     let node = start(folder.path()).unwrap();
@@ -290,7 +290,7 @@ fn damage_to_what_was_synced_is_named_with_its_file_and_byte_and_nothing_is_chan
         }
         assert_eq!(fs::read(&path).unwrap(), before, "{what}");
         assert!(!folder.path().join("trial").exists());
-        // Whoever is alone may go on with what is there.
+        // A single node can accept the loss and continue.
         let node = start_as(folder.path(), OWNER, true, false).unwrap();
         let left = node.indexes().len() as u64;
         assert!(left < 300, "{what}");
@@ -311,7 +311,7 @@ fn damage_of_the_last_second_is_told_by_what_was_written_after_it() {
         node.append(index..index + 1);
     }
     drop(node);
-    // As a power cut leaves it, if the marker was not synced since.
+    // Restore the old marker, as if the power had failed before its next sync.
     fs::write(folder.path().join("synced"), marker).unwrap();
     let path = last_log(folder.path());
     let whole = fs::read(&path).unwrap();
@@ -327,13 +327,13 @@ fn damage_of_the_last_second_is_told_by_what_was_written_after_it() {
                 assert!(is_told && matches!(*missing, Error::SyncedDamaged { .. }), "{part} %: {missing}");
             }
             Err(other) => panic!("{part} %: {other}"),
-            // Nothing lies behind the last record.
+            // No later record proves that the last one was synced.
             Ok(node) => assert!(!is_told && node.indexes().len() == 149, "{part} %"),
         }
     }
 }
 
-/// Spreads the records of the last log file over two.
+/// Splits the last log file into two files.
 fn split(folder: &Path, at: usize) -> [PathBuf; 2] {
     let path = last_log(folder);
     let bytes = fs::read(&path).unwrap();
@@ -369,7 +369,7 @@ fn an_older_log_file_cut_short_leaves_no_hole() {
         fs::write(&older, &bytes[..bytes.len() - cut]).unwrap();
         let error = start(folder.path()).err().unwrap();
         assert!(matches!(&error, Error::MissingBehind { place, .. } if place.file == older), "{error}");
-        // What was synced of it is less than what is left: then the newer file is worth nothing, and all is well.
+        // If no synced data is known to be missing, recovery discards the newer file and leaves no gap.
         fs::remove_file(folder.path().join("synced")).unwrap();
         let node = start_as(folder.path(), OWNER, true, false).unwrap();
         let left = node.indexes();
@@ -419,7 +419,7 @@ fn an_older_log_beside_newer_tables_is_named() {
     node.append(10..20);
     node.apply(15);
     drop(node);
-    // With the older marker nothing but the tables knows of what is missing.
+    // With the older marker, only the tables reveal the loss.
     for (part, is_of_several) in [("synced", false), ("synced", true), ("", false), ("", true)] {
         let mixed = tempfile::tempdir().unwrap();
         copy(folder.path(), mixed.path());
@@ -442,7 +442,7 @@ fn tables_ahead_of_their_log_are_a_loss_unless_others_may_have_synced_first() {
     drop(node);
     let error = start(folder.path()).err().unwrap();
     assert!(
-        error.to_string().contains("the tables of shard-1 hold what entry 12 did, but its log ends at entry 9"),
+        error.to_string().contains("the tables of shard-1 have applied entry 12, but its log ends at entry 9"),
         "{error}"
     );
     assert!(error.is_loss());
@@ -465,7 +465,7 @@ fn tables_behind_what_the_log_still_has_are_named() {
     assert!(matches!(error, Error::TablesBehind { group: ONE, applied: None, purged: 6 }), "{error}");
 }
 
-/// The one file of a folder whose name begins or ends so.
+/// Finds a file in `folder` whose name contains `part`.
 fn file(folder: &Path, part: &str) -> PathBuf {
     let files = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
     let mut files: Vec<_> = files.filter(|path| path.file_name().unwrap().to_str().unwrap().contains(part)).collect();
@@ -481,7 +481,7 @@ fn damage_in_sorted_files_and_manifests_is_named() {
     let node = start(whole.path()).unwrap();
     node.apply(8);
     drop(node);
-    // A second start flushes the log's rows to a sorted file.
+    // A second start flushes the log's rows to an SST file.
     drop(start(whole.path()).unwrap());
     for (folder, part) in
         [("log", ".sst"), ("tables", ".sst"), ("log", "MANIFEST"), ("tables", "MANIFEST"), ("log", "CURRENT")]
@@ -502,7 +502,7 @@ fn damage_in_sorted_files_and_manifests_is_named() {
             let path = file(&hurt.path().join(folder), part);
             harm(&path);
             if way == "missing" && part == "CURRENT" {
-                // Then there is no database: whoever knows that there was one says so.
+                // This looks like a database that does not exist, which the daemon detects.
                 continue;
             }
             let error = start(hurt.path()).err().unwrap_or_else(|| panic!("{folder}/{part} {way} was not seen"));

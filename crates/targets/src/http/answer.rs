@@ -1,6 +1,6 @@
-//! What an HTTP answer means for a delivery. Pure.
+//! Maps an HTTP response to a delivery outcome.
 //!
-//! As EventBridge's API destinations, deliveries over HTTP retry 401, 407, 409, 429 and 5xx, follow no redirect, and take nothing else again
+//! As with EventBridge's API destinations, only 401, 407, 409, 429 and 5xx are retried, and redirects are not followed
 //! (<https://docs.aws.amazon.com/eventbridge/latest/userguide/eb-api-destinations.html>).
 
 use std::time::{Duration, UNIX_EPOCH};
@@ -12,7 +12,7 @@ use bascule_model::time::Millis;
 use crate::attempted::Attempted;
 use crate::code::Code;
 
-/// What came back.
+/// An HTTP response.
 #[derive(Debug)]
 pub struct Answer {
     /// The status.
@@ -24,7 +24,7 @@ pub struct Answer {
 }
 
 impl Answer {
-    /// What it means for the delivery at `now`.
+    /// Returns the delivery outcome. `now` is used to interpret a `Retry-After` date.
     #[must_use]
     pub fn meaning(&self, now: Millis) -> Attempted {
         meaning(self.status, self.retry_after.as_deref(), now)
@@ -34,11 +34,11 @@ impl Answer {
 fn meaning(status: u16, retry_after: Option<&str>, now: Millis) -> Attempted {
     let message = format!("the endpoint answered {status}");
     if retry_after.is_some_and(is_negative) && !(200..=299).contains(&status) {
-        // The service's own word for `never again`.
+        // In EventBridge, a negative `Retry-After` means "do not retry".
         return Attempted::Refused { code: Code::ErrorFromTarget, message };
     }
     let retry_after_ms = retry_after.and_then(|text| wait_ms(text, now));
-    // Fewer calls are asked for, whatever they carry; a failure of one event says nothing about the next.
+    // 429 and 503 ask for fewer requests overall. Other failures concern only this event.
     let quiet_ms = if matches!(status, 429 | 503) { retry_after_ms.unwrap_or(0) } else { 0 };
     match status {
         200..=299 => Attempted::Taken,
@@ -51,7 +51,7 @@ fn meaning(status: u16, retry_after: Option<&str>, now: Millis) -> Attempted {
     }
 }
 
-/// Whether it is a number below zero, after which nothing is tried again.
+/// Whether a `Retry-After` value is negative, which stops retries.
 fn is_negative(text: &str) -> bool {
     text.trim().parse::<i64>().is_ok_and(|seconds| seconds < 0)
 }

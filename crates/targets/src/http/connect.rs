@@ -1,4 +1,4 @@
-//! The connector: HTTPS alone, names resolved and their addresses looked at where the connection is made.
+//! Builds the HTTPS-only connector, which checks resolved addresses before connecting.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -28,19 +28,19 @@ use crate::limits::{
     HTTP_IDLE_LIMIT_CONNECTIONS, HTTP_IDLE_LIMIT_MS, HTTP_LIMIT_MS, LOOKUPS_LIMIT_COUNT, LOOKUPS_OF_NAME_LIMIT_COUNT,
 };
 
-/// A client over the operator's egress.
+/// An HTTP client that enforces the egress policy.
 pub(super) type HttpClient = Client<HttpsConnector<HttpConnector<Resolver>>, Full<Bytes>>;
 
-/// Why no answer came back.
+/// Why no response was received.
 #[derive(Debug)]
 pub enum Failure {
     /// The address may not be called.
     Forbidden(String),
     /// The endpoint is a literal private address that is not allowed.
     PrivateAddress(IpAddr),
-    /// No connection, or one that broke.
+    /// The connection failed or broke.
     Connection(String),
-    /// No answer in time.
+    /// The request timed out.
     Timeout,
 }
 
@@ -54,7 +54,8 @@ pub(super) fn client(outbound: OutboundConfig, egress: Egress, spawn: Arc<dyn Sp
     let connector = HttpsConnectorBuilder::new()
         .with_tls_config((*outbound).clone())
         .https_only()
-        // One call a connection: over HTTP/2 all calls of a host share one, its bound of streams, and its silent end.
+        // Use HTTP/1.1. With HTTP/2 all calls to a host would share one connection and its stream limit, and would
+        // stall together if it died.
         .enable_http1()
         .wrap_connector(connector);
     Client::builder(Tasks(spawn))
@@ -64,14 +65,14 @@ pub(super) fn client(outbound: OutboundConfig, egress: Egress, spawn: Arc<dyn Sp
         .build(connector)
 }
 
-/// The address, if the host is one and no name.
+/// Returns the host's address if it is an IP literal.
 pub(super) fn literal(uri: &http::Uri) -> Option<IpAddr> {
     let host = uri.host()?;
     let host = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
     host.parse().ok()
 }
 
-/// What a failed call was.
+/// Classifies a client error.
 pub(super) fn failure(error: &Error) -> Failure {
     let mut why = error.to_string();
     let mut source = std::error::Error::source(error);
@@ -93,7 +94,7 @@ pub(super) fn failure(error: &Error) -> Failure {
     Failure::Connection(format!("the connection failed: {why}"))
 }
 
-/// Resolves by the system, and lets nothing through that the operator does not allow.
+/// Wraps the system resolver and rejects addresses that the egress policy forbids.
 #[derive(Clone)]
 pub(super) struct Resolver {
     egress: Arc<Egress>,
@@ -101,18 +102,18 @@ pub(super) struct Resolver {
     spawn: Arc<dyn Spawn>,
 }
 
-/// Look-ups that are going on, by name. The system's own have no deadline: one that no call waits for any more still counts.
+/// In-flight DNS lookups by name. System lookups have no timeout, so abandoned ones still count.
 #[derive(Default)]
 struct Lookups(Mutex<BTreeMap<String, usize>>);
 
 impl Lookups {
-    /// A place for one more of this name.
+    /// Reserves a slot for one lookup of this name.
     fn begin(self: &Arc<Self>, name: &str) -> io::Result<Going> {
         let mut going = self.0.lock();
         let all: usize = going.values().sum();
         let of_name = going.get(name).copied().unwrap_or(0);
         if all >= LOOKUPS_LIMIT_COUNT || of_name >= LOOKUPS_OF_NAME_LIMIT_COUNT {
-            return Err(io::Error::other("too many names are being looked up"));
+            return Err(io::Error::other("too many DNS lookups are in progress"));
         }
         going.insert(name.to_owned(), of_name + 1);
         Ok(Going { lookups: Arc::clone(self), name: name.to_owned() })
@@ -157,7 +158,7 @@ impl Service<Name> for Resolver {
                 let _ = done.send(found);
             };
             spawn.block(TaskKind::Call, Box::new(look));
-            let found = found.await.map_err(|_| io::Error::other("the look-up ended early"))??;
+            let found = found.await.map_err(|_| io::Error::other("the DNS lookup was interrupted"))??;
             for address in &found {
                 egress.check(address.ip()).map_err(io::Error::other)?;
             }

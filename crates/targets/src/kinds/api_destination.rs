@@ -1,8 +1,8 @@
-//! API destinations: one HTTPS call each, by their connection.
+//! Delivers to API destinations with one HTTPS request per event, authenticated by their connection.
 //!
 //! In: a delivery, the API destination and its connection as the view has them.
-//! Out: what the answer means.
-//! Never: a secret in a message, or a token used again that the endpoint refused.
+//! Out: the delivery outcome.
+//! Never: a secret in a message, or reuse of a token that the endpoint rejected.
 
 mod request;
 mod tokens;
@@ -28,7 +28,7 @@ use crate::kinds::api_destination::request::Parts;
 use crate::kinds::api_destination::tokens::Tokens;
 use crate::limits::{HTTP_ANSWER_LIMIT_BYTES, TOKEN_ANSWER_LIMIT_BYTES};
 
-/// The kind.
+/// The API destination target kind.
 pub(super) struct ApiDestination;
 
 impl TargetKind for ApiDestination {
@@ -63,8 +63,8 @@ impl TargetKind for ApiDestination {
         }
         let name = &row.name;
         let why =
-            format!("API destination `{name}` is inactive, since its connection `{connection}` is not authorised");
-        Some(Obstacle::Inactive { why, until: "you authorise the connection again" })
+            format!("API destination `{name}` is inactive, since its connection `{connection}` is not authorized");
+        Some(Obstacle::Inactive { why, until: "you authorize the connection again" })
     }
 
     fn rate(&self, view: &View, arn: &Arn) -> Option<Rate> {
@@ -94,20 +94,20 @@ impl Caller for Calls {
     }
 }
 
-/// What its owner said of an API destination; `None` if a later build wrote it in another way.
+/// Decodes a destination's settings. Returns `None` if a newer build wrote them in an unknown format.
 fn settings(row: &Resource) -> Option<CreateApiDestinationRequest> {
     fields::decode(&row.spec).ok()
 }
 
-/// An API destination with what it is called by.
+/// An API destination with its connection.
 struct Resolved {
     destination: Destination,
     connection: Connection,
-    /// Uid of the connection and when it was changed last, which its tokens belong to.
+    /// The connection's uid and last change index, which key the token cache.
     connection_uid: (Uid, u64),
 }
 
-/// What the view says of the target, or how the attempt ends without a call.
+/// Looks up the destination and its connection. The error is the outcome of the attempt.
 fn resolve(view: &View, arn: &Arn) -> Result<Resolved, Attempted> {
     let name = arn.destination_name().ok().flatten().map(|name| name.to_string()).unwrap_or_default();
     let row = view
@@ -117,20 +117,26 @@ fn resolve(view: &View, arn: &Arn) -> Result<Resolved, Attempted> {
     let connection =
         connection.ok_or_else(|| Attempted::missing(&format!("the connection of API destination `{name}`")))?;
     let opened = credentials::connection(connection).ok_or_else(|| {
-        Attempted::failed(Code::NoPermissions, format!("connection `{}` is not authorised", connection.name))
+        Attempted::failed(
+            Code::NoPermissions,
+            format!("connection `{}` is not authorized; update it with new credentials", connection.name),
+        )
     })?;
     let destination = settings(row).and_then(|settings| {
         let method = method::read(settings.http_method())?;
         Some(Destination { endpoint: settings.invocation_endpoint, method })
     });
     let destination = destination.ok_or_else(|| {
-        Attempted::failed(Code::InternalError, format!("API destination `{name}` is of a later build"))
+        Attempted::failed(
+            Code::InternalError,
+            format!("API destination `{name}` was written by a newer version; upgrade this node"),
+        )
     })?;
     Ok(Resolved { destination, connection: opened, connection_uid: (connection.uid, connection.changed_at.0) })
 }
 
 impl Calls {
-    /// One call. A token that is refused is not used again.
+    /// Sends one request. An OAuth token that gets a 401 is dropped from the cache.
     async fn deliver(&self, to: &Resolved, order: &Order<'_>) -> Result<Attempted, Attempted> {
         let Resolved { destination, connection, connection_uid } = to;
         let token = match &connection.auth {
@@ -164,10 +170,11 @@ impl Calls {
         let refused = |message: String| Attempted::failed(Code::SdkClientError, message);
         let answer = self.ports.http.call(tokens::request(auth)?, TOKEN_ANSWER_LIMIT_BYTES).await?;
         if !(200..300).contains(&answer.status) {
-            return Err(refused(format!("the authorisation endpoint answered {}", answer.status)));
+            return Err(refused(format!("the OAuth authorization endpoint answered {}", answer.status)));
         }
         let token = tokens::read(&answer.body);
-        let token = token.ok_or_else(|| refused("the authorisation endpoint gave no bearer token".to_owned()))?;
+        let token =
+            token.ok_or_else(|| refused("the OAuth authorization endpoint returned no bearer token".to_owned()))?;
         self.tokens.keep(connection_uid, &token, self.ports.clock.boot());
         Ok(token.text)
     }

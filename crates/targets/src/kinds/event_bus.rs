@@ -1,4 +1,4 @@
-//! Another bus as a target: the event goes there as it is, once more matched, and no further than that.
+//! Forwards events unchanged to another bus, where they are matched again but cannot be forwarded further.
 //!
 //! <https://docs.aws.amazon.com/eventbridge/latest/userguide/eb-bus-to-bus.html>.
 
@@ -19,7 +19,7 @@ use crate::code::Code;
 use crate::kind::{Caller, Obstacle, Order, Ports, RulePlace, TargetKind};
 use crate::limits::HOPS_LIMIT_COUNT;
 
-/// The kind.
+/// The event bus target kind.
 pub(super) struct EventBus;
 
 impl TargetKind for EventBus {
@@ -50,14 +50,15 @@ impl TargetKind for EventBus {
             return Err(Fault::invalid("RoleArn", reason, ""));
         }
         if target.input != Input::Event {
-            let reason = "a target that is an event bus takes the whole event";
+            let reason =
+                "an event bus target always receives the whole event; remove Input, InputPath and InputTransformer";
             return Err(Fault::invalid("Input", reason, target.id.as_str()));
         }
         Ok(())
     }
 
     fn refuses_retry_policy(&self) -> Option<&'static str> {
-        Some("a target that is an event bus has none")
+        Some("an event bus target cannot have a retry policy")
     }
 
     fn check_place(&self, arn: &Arn, rule: &RulePlace<'_>) -> Result<(), Fault> {
@@ -92,7 +93,7 @@ impl Caller for Hops {
                 Ok(hops) => hops,
                 Err(refused) => return refused,
             };
-            // The same arrival at each try: what comes of it has the same delivery ids.
+            // Use the same arrival id on every retry, so that downstream delivery ids stay the same.
             let arrival = ArrivalId(order.delivery.0);
             let hop = Hop { bus, event: order.place.event, arrival, hops, payload: order.payload };
             ended(self.0.put.hop(&order.view, hop).await)
@@ -100,22 +101,23 @@ impl Caller for Hops {
     }
 }
 
-/// How many buses an event was on after the next hop, if it may make one.
+/// Returns the new hop count, or the outcome if the hop limit is reached.
 fn next(hops: u32) -> Result<u32, Attempted> {
     if hops < HOPS_LIMIT_COUNT {
         return Ok(hops + 1);
     }
-    let message = format!("the event came from another bus already ({hops} of {HOPS_LIMIT_COUNT} hops)");
+    let message =
+        format!("the event came from another bus and cannot be forwarded again ({hops} of {HOPS_LIMIT_COUNT} hops)");
     Err(Attempted::Refused { code: Code::ThirdAccountHopDetected, message })
 }
 
-/// What became of the attempt, by what became of the hop.
+/// Maps the result of a hop to a delivery outcome.
 fn ended(hop: Result<(), EntryError>) -> Attempted {
     match hop {
         Ok(()) => Attempted::Taken,
         Err(EntryError::NoBus(_)) => Attempted::missing("the bus"),
         Err(EntryError::Key(_)) => {
-            Attempted::NoKey { message: "the key of the other bus cannot be used now".to_owned() }
+            Attempted::NoKey { message: "the data key of the target bus is currently unavailable".to_owned() }
         }
         Err(error @ (EntryError::NoLeader | EntryError::Busy | EntryError::Unknown | EntryError::StorageFull(_))) => {
             Attempted::internal(error)
@@ -169,7 +171,7 @@ mod tests {
         }
     }
 
-    /// `eb-bus-to-bus`: an event goes from a bus to another, and what comes from another bus goes to no third one.
+    /// `eb-bus-to-bus`: an event can be forwarded to a second bus, but not to a third.
     #[test]
     fn an_event_makes_one_hop() {
         for (hops, expected) in [(0, Ok(1)), (1, Err("1 of 1")), (2, Err("2 of 1")), (u32::MAX, Err("of 1 hops"))] {
@@ -187,12 +189,12 @@ mod tests {
     #[test]
     fn what_a_hop_ends_with() {
         for (hop, expected) in [
-            (Ok(()), "Taken"),
+            (Ok(()), "Accepted"),
             (Err(EntryError::NoBus("b".to_owned())), "Refused { code: NoResource"),
-            (Err(EntryError::NoLeader), "Held"),
-            (Err(EntryError::Busy), "Held"),
-            // It may be there: the next try is the same arrival.
-            (Err(EntryError::Unknown), "Held"),
+            (Err(EntryError::NoLeader), "Postponed"),
+            (Err(EntryError::Busy), "Postponed"),
+            // The event may be stored. The retry uses the same arrival id.
+            (Err(EntryError::Unknown), "Postponed"),
             (Err(EntryError::TooManyCombinations), "Failed { code: ErrorFromTarget"),
             (Err(EntryError::TooManyMatches { count: 70_000, limit: 65_536 }), "Failed { code: ErrorFromTarget"),
         ] {

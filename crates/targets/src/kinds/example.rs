@@ -35,7 +35,7 @@ impl Caller for Posts {
             let host = own_name(&target.arn, "host").unwrap_or_default();
             let request = http::Request::post(format!("https://{host}/")).body(Full::new(order.payload.body));
             let Ok(request) = request else {
-                return Attempted::Refused { code: Code::InvalidParameter, message: format!("`{host}` is no host") };
+                return Attempted::Refused { code: Code::InvalidParameter, message: format!("`{host}` is not a host") };
             };
             match self.0.http.call(request, HTTP_ANSWER_LIMIT_BYTES).await {
                 Ok(answer) => answer.meaning(self.0.clock.wall()),

@@ -1,4 +1,4 @@
-//! Log groups: one line for each delivery, to wherever the daemon keeps logs.
+//! Delivers to log groups by writing one line per event to the daemon's log sink.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use crate::code::Code;
 use crate::kind::{Caller, Order, Ports, RulePlace, TargetKind};
 use crate::log::{Line, Sink};
 
-/// The kind.
+/// The log group target kind.
 pub(super) struct LogGroup;
 
 impl TargetKind for LogGroup {
@@ -39,7 +39,7 @@ impl TargetKind for LogGroup {
         "logs:PutLogEvents"
     }
 
-    /// A log group is known by its name alone, so its lines come whatever region its ARN names.
+    /// Log groups are identified only by name, so any region is accepted.
     fn check_place(&self, _: &Arn, _: &RulePlace<'_>) -> Result<(), Fault> {
         Ok(())
     }
@@ -49,7 +49,7 @@ impl TargetKind for LogGroup {
     }
 }
 
-/// The group's name. AWS writes `:*` behind it for its streams.
+/// Returns the group's name, without the `:*` suffix that AWS adds for its streams.
 fn group(arn: &Arn) -> &str {
     let name = arn.resource_of("logs", "log-group").unwrap_or_default();
     name.strip_suffix(":*").unwrap_or(name)
@@ -61,7 +61,10 @@ impl Caller for Lines {
     fn call<'a>(&'a self, target: &'a Target, order: Order<'a>) -> Pending<'a, Attempted> {
         Box::pin(async move {
             let Ok(event) = std::str::from_utf8(&order.payload.body) else {
-                return Attempted::Refused { code: Code::InvalidJson, message: "the event is no UTF-8".to_owned() };
+                return Attempted::Refused {
+                    code: Code::InvalidJson,
+                    message: "the event is not valid UTF-8".to_owned(),
+                };
             };
             match self.0.write(Line { group: group(&target.arn), event, delivery_id: order.delivery }) {
                 Ok(()) => Attempted::Taken,

@@ -1,6 +1,7 @@
-//! Built-in queues: the message is sealed and stored by a command of its own.
+//! Delivers to built-in queues by encrypting the message and storing it with a separate command.
 //!
-//! In: a delivery to a queue that the event did not enter when it was stored: its input is changed, or the queue has a limit.
+//! In: a delivery that could not be enqueued at publish time, because its input is transformed or the queue has a size
+//! limit.
 //! Out: the message in the queue.
 //! Never: more messages than the queue's limit allows.
 
@@ -28,7 +29,7 @@ use crate::kind::{Caller, Obstacle, Order, Ports, TargetKind};
 use crate::kinds::queue::space::{QueueSpaces, Reserved};
 use crate::limits::QUEUE_SPACE_WAIT_LIMIT_MS;
 
-/// The kind.
+/// The queue target kind.
 pub(super) struct Queue;
 
 impl TargetKind for Queue {
@@ -40,7 +41,7 @@ impl TargetKind for Queue {
         "queue"
     }
 
-    /// No other target is in this service: one with a name that no queue can have is refused for that.
+    /// Claims every `sqs` ARN, so that a bad name is reported as an invalid queue name.
     fn owns(&self, arn: &Arn) -> bool {
         arn.service() == "sqs"
     }
@@ -48,7 +49,7 @@ impl TargetKind for Queue {
     fn check_arn(&self, arn: &Arn) -> Result<(), Fault> {
         match arn.queue_name()? {
             Some(_) => Ok(()),
-            None => Err(Fault::invalid("Arn", "no queue can have this name", &arn.to_string())),
+            None => Err(Fault::invalid("Arn", "the queue name is invalid", &arn.to_string())),
         }
     }
 
@@ -105,10 +106,10 @@ impl Messages {
         let enqueue = Enqueue { sequence, target, queue: queue.0, frame };
         let command = Command { kind: Some(Kind::Enqueue(enqueue)) };
         match self.ports.propose.shard(order.group, Some(order.term), vec![command]).await {
-            // Wherever it went, the command was its end.
+            // The command completes the delivery, whatever its outcome.
             Ok(replies) if matches!(replies.as_slice(), [Reply::Placed(_)]) => Ok(Attempted::Settled),
-            Ok(replies) => Err(Attempted::internal(format!("the machine answered `{replies:?}`"))),
-            // Said again, the command finds that the delivery has ended.
+            Ok(replies) => Err(Attempted::internal(format!("unexpected reply from the state machine: `{replies:?}`"))),
+            // Retrying is safe: a repeated command finds the delivery already complete.
             Err(error) => Err(Attempted::internal(error)),
         }
     }
@@ -116,7 +117,8 @@ impl Messages {
     async fn reserve(&self, view: &View, queue: (Uid, &Settings), bytes: u64) -> Result<Reserved, Attempted> {
         let nodes = view.members.nodes().filter(|node| node.state == NodeState::Active).count() as u64;
         let reserved = self.spaces.reserve(&self.ports, queue, nodes, bytes);
-        // Counting a large queue for the first time takes long, goes on from where it was, and must not hold the event's memory meanwhile.
+        // The first count of a large queue is slow. Time out to release the event's memory; the count resumes on the
+        // next attempt.
         let reserved = tokio::time::timeout(Duration::from_millis(QUEUE_SPACE_WAIT_LIMIT_MS), reserved).await;
         reserved.unwrap_or_else(|_| Err(Attempted::internal("the messages of the queue are still being counted")))
     }

@@ -1,4 +1,4 @@
-//! Access keys of a user who has one already, since the cluster draws their ids.
+//! Permission test rows for access keys, which use an existing key because the cluster generates the ids.
 
 use anyhow::{Context as _, ensure};
 use bascule_api::iam::v1::{
@@ -17,7 +17,7 @@ fn name() -> String {
     text("signer")
 }
 
-/// A user `signer` with an access key; gives its id.
+/// Creates the user `signer` with an access key and returns the key's id.
 pub async fn set_up(operator: &Client) -> Outcome<String> {
     let request = CreateUserRequest { user_name: name(), ..CreateUserRequest::default() };
     operator.session().users().create_user(request).await?;
@@ -26,7 +26,7 @@ pub async fn set_up(operator: &Client) -> Outcome<String> {
     Ok(made.access_key.context("an answer without the key")?.access_key_id)
 }
 
-/// The user gets another key, and this one is taken out of force and deleted.
+/// Rows that create a second key, then deactivate and delete `key`.
 pub fn rows(key: &str) -> Vec<Row> {
     vec![
         row(

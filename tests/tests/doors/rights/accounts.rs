@@ -1,4 +1,4 @@
-//! The organisation's accounts and control policies. What is on two of its resources takes the right on each.
+//! Permission test rows for accounts and control policies. An operation on two resources needs permission on both.
 
 use bascule_api::iam::v1::{
     AttachControlPolicyRequest, CloseAccountRequest, ControlPolicyType, CreateAccountRequest,
@@ -14,7 +14,7 @@ use super::{Row, full, row, text};
 const NUMBER: &str = "444455556666";
 const ACCOUNT: &str = "organizations:account/444455556666";
 
-/// An account is made, moved, limited and closed.
+/// Rows that create, move, restrict and close an account.
 pub fn rows(tree: &Tree) -> Vec<Row> {
     let mut rows = made(tree);
     rows.push(moved(&tree.unit, &tree.at_unit()));
@@ -98,7 +98,7 @@ fn control_policies(tree: &Tree) -> Vec<Row> {
     ]
 }
 
-/// The account has another policy of the type, so that this one may go from it.
+/// The account has another policy of this type, so this one can be detached.
 fn attached(tree: &Tree) -> Vec<Row> {
     let on = control_policy(tree);
     vec![

@@ -1,4 +1,4 @@
-//! Events and buses.
+//! Permission test rows for events and buses.
 
 use anyhow::ensure;
 use bascule_api::v1::{
@@ -14,10 +14,10 @@ use prost::Message as _;
 use super::{Row, Shape, row, text};
 
 const BUS: &str = "events:event-bus/orders";
-/// Nobody listens there, so that an event stays owed.
+/// An endpoint with no listener, so that deliveries stay pending.
 const NOWHERE: &str = "https://127.0.0.1:9/";
 
-/// An event that is owed for longer than the test; gives its id.
+/// Puts an event that stays pending throughout the test, and returns its id.
 pub async fn set_up(operator: &Client) -> Outcome<String> {
     let destination = operator.destination("nowhere", NOWHERE, signing()).await?;
     operator.rule("", "owed", r#"{"source":["owed"]}"#).await?;
@@ -31,7 +31,7 @@ pub async fn set_up(operator: &Client) -> Outcome<String> {
     Ok(id)
 }
 
-/// The bus `orders` is made and used; of the event `owed` there is more to read.
+/// Rows that create and use the bus `orders`, and read the given pending event.
 pub fn made(owed: &str) -> Vec<Row> {
     let mut rows = vec![
         row(
@@ -126,7 +126,7 @@ fn events(owed: &str) -> Vec<Row> {
     ]
 }
 
-/// The bus goes again, once its rules have gone.
+/// The row that deletes the bus. Runs after its rules are deleted.
 pub fn gone() -> Vec<Row> {
     vec![row(
         "bascule.v1.EventBuses/DeleteEventBus",

@@ -1,4 +1,4 @@
-//! Connections and API destinations: who gives a destination a connection must have the right on both.
+//! Permission test rows for connections and API destinations. Linking the two needs permission on both.
 
 use bascule_api::v1::{
     ConnectionAuthorization, CreateApiDestinationRequest, CreateConnectionRequest, DeauthorizeConnectionRequest,
@@ -15,12 +15,12 @@ const CONNECTION: &str = "events:connection/own";
 const GIVEN: &str = "events:connection/given";
 const DESTINATION: &str = "events:api-destination/crm";
 
-/// A connection `given`; its ARN, which has more behind the name.
+/// Creates the connection `given` and returns its ARN, which has a suffix after the name.
 pub async fn set_up(operator: &Client) -> Outcome<String> {
     operator.connection("given", signing()).await
 }
 
-/// The connection `own` is made, the destination `crm` over the one that is given, and both go again.
+/// Rows that create and delete the connection `own`, and the destination `crm` that uses `given`.
 pub fn rows(given: &str) -> Vec<Row> {
     let mut rows = connections();
     rows.extend(destinations(given));

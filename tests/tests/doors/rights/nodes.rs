@@ -1,5 +1,5 @@
-//! The cluster's nodes and the tokens by which they join, at a daemon that is alone: who may gets so far as to hear that there is no
-//! such node.
+//! Permission test rows for nodes and join tokens. On a single daemon, an authorized call gets as far as a not-found
+//! error.
 
 use bascule_api::admin::v1::{
     CanStopNodeRequest, CreateJoinTokenRequest, DeleteJoinTokenRequest, DescribeClusterRequest, DrainNodeRequest,
@@ -11,10 +11,10 @@ use bascule_tests::client::Client;
 
 use super::{Row, row, text};
 
-/// A node that never was.
+/// The id of a node that does not exist.
 const NOBODY: u64 = 99;
 const NODE: &str = "bascule:node/99";
-/// What is said of it.
+/// The error reason for that node.
 const MISSING: &str = "RESOURCE_NOT_FOUND";
 
 /// The cluster's id.
@@ -34,7 +34,7 @@ pub fn rows(id: &str) -> Vec<Row> {
             &[("bascule:DescribeCluster", cluster)],
         ),
         row("bascule.admin.v1.Cluster/ListNodes", &ListNodesRequest::default(), &[("bascule:ListNodes", cluster)]),
-        // Nobody listens for peers here, so that nobody could join.
+        // This daemon has no peer listener, so no node could join.
         row(
             "bascule.admin.v1.Cluster/CreateJoinToken",
             &CreateJoinTokenRequest::default(),
@@ -87,7 +87,7 @@ pub fn rows(id: &str) -> Vec<Row> {
     nodes.into_iter().chain(certificates(cluster)).collect()
 }
 
-/// The same for certificates of the cluster's own authority.
+/// Rows for certificates issued by the cluster's CA.
 fn certificates(cluster: &str) -> [Row; 2] {
     [
         row(

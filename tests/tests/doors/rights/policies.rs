@@ -1,4 +1,4 @@
-//! Managed policies.
+//! Permission test rows for managed policies.
 
 use bascule_api::iam::v1::{
     CreatePolicyRequest, CreatePolicyVersionRequest, DeletePolicyRequest, DeletePolicyVersionRequest, GetPolicyRequest,
@@ -11,7 +11,7 @@ use super::{Row, full, row, text};
 const POLICY: &str = "iam:policy/team/Own";
 const SHIPPED: &str = "arn:aws:iam::aws:policy/BasculePublisher";
 
-/// The policy `Own` is made, gets a second version, and goes again.
+/// Rows that create the policy `Own`, add a version, and delete it.
 pub fn rows() -> Vec<Row> {
     let mut rows = made();
     rows.extend(versions());
@@ -32,7 +32,7 @@ fn made() -> Vec<Row> {
             &[("iam:CreatePolicy", POLICY)],
         ),
         row("bascule.iam.v1.Policies/GetPolicy", &get(POLICY), &[("iam:GetPolicy", POLICY)]),
-        // What comes with the build is everybody's, and is asked about all the same.
+        // Built-in policies are shared by all accounts, but reading them still needs permission.
         row("bascule.iam.v1.Policies/GetPolicy", &get(SHIPPED), &[("iam:GetPolicy", SHIPPED)]),
         row("bascule.iam.v1.Policies/ListPolicies", &ListPoliciesRequest::default(), &[("iam:ListPolicies", "*")]),
     ]

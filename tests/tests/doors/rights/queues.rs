@@ -1,4 +1,4 @@
-//! Queues and their messages; and the cluster's quotas.
+//! Permission test rows for queues, messages and quotas.
 
 use anyhow::ensure;
 use bascule_api::admin::v1::{DescribeQuotasRequest, UpdateQuotasRequest};
@@ -17,12 +17,12 @@ use super::{Row, Shape, full, row, text};
 
 const INBOX: &str = "sqs:inbox";
 const MADE: &str = "sqs:made";
-/// Longer than the test, in seconds.
+/// A visibility timeout that outlasts the test, in seconds.
 const HIDDEN_S: u32 = 600;
-/// What another account may do on the queue `made`.
+/// A policy that lets another account send to the test queue.
 const POLICY: &str = r#"{"Version":"2012-10-17","Statement":[{"Sid":"theirs","Effect":"Allow","Principal":{"AWS":"444455556666"},"Action":"sqs:SendMessage","Resource":"arn:aws:sqs:us-east-1:000000000000:made"}]}"#;
 
-/// A queue `inbox` of three messages, of which one is received; gives its receipt.
+/// Creates the queue `inbox` with three messages, receives one, and returns its receipt handle.
 pub async fn set_up(operator: &Client) -> Outcome<String> {
     operator.queued("inbox", r#"{"source":["test"]}"#).await?;
     operator.put_one(entry("test", "t", "{}")).await?;
@@ -33,7 +33,7 @@ pub async fn set_up(operator: &Client) -> Outcome<String> {
     Ok(receipt)
 }
 
-/// The queue `made` is made and goes again; messages are those of `inbox`.
+/// Rows that create and delete a queue, and operate on the messages of `inbox`.
 pub fn rows(receipt: &str) -> Vec<Row> {
     let mut rows = queues();
     rows.extend(messages(receipt));
@@ -97,7 +97,7 @@ fn messages(receipt: &str) -> Vec<Row> {
         )
         .good(|answer| {
             let answer = ReceiveMessageResponse::decode(answer.clone())?;
-            // Had a refused call taken it, it would have been received before.
+            // The receive count would be higher if a denied call had received the message.
             ensure!(answer.messages.len() == 1 && answer.messages[0].receive_count == 1, "{answer:?}");
             Ok(())
         }),
@@ -107,7 +107,7 @@ fn messages(receipt: &str) -> Vec<Row> {
             &[("sqs:ReceiveMessage", INBOX)],
         )
         .shaped(Shape::Open),
-        // Of a message that a refused deletion had deleted it would fail.
+        // This would fail if a denied call had deleted the message.
         row(
             "bascule.v1.Queues/ChangeMessageVisibility",
             &ChangeMessageVisibilityRequest {
@@ -150,7 +150,7 @@ fn gone() -> Vec<Row> {
     ]
 }
 
-/// Quotas are the cluster's, which is no single resource.
+/// Rows for quotas, which are cluster-wide and have no resource ARN.
 pub fn quotas() -> Vec<Row> {
     vec![
         row(

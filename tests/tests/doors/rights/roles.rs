@@ -1,4 +1,4 @@
-//! Roles. As users, they are named without their path.
+//! Permission test rows for roles. Like users, roles are named without their path.
 
 use bascule_api::iam::v1::{
     AttachRolePolicyRequest, CreateRoleRequest, DeleteRolePolicyRequest, DeleteRoleRequest, DetachRolePolicyRequest,
@@ -16,7 +16,7 @@ fn name() -> String {
     text("hauler")
 }
 
-/// The role `hauler` is made, gets and loses everything that roles have, and goes again.
+/// Rows that create the role `hauler`, set and remove each of its attributes, and delete it.
 pub fn rows() -> Vec<Row> {
     let mut rows = made();
     rows.extend(updated());
@@ -47,7 +47,7 @@ fn made() -> Vec<Row> {
     ]
 }
 
-/// A boundary takes a right of its own.
+/// Setting a permissions boundary needs a separate permission.
 fn updated() -> Vec<Row> {
     let update = |boundary: Option<&str>| UpdateRoleRequest {
         role_name: name(),

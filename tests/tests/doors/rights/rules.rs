@@ -1,4 +1,4 @@
-//! Rules, targets, tags, and what operators see of deliveries, on the bus `orders`.
+//! Permission test rows for rules, targets, tags and delivery status on the bus `orders`.
 
 use anyhow::ensure;
 use bascule_api::admin::v1::{DescribeDeliveryRequest, ListDeadLettersRequest};
@@ -24,7 +24,7 @@ const INBOX: &str = "sqs:inbox";
 const LETTERS: &str = "sqs:letters";
 const PATTERN: &str = r#"{"source":["shop"]}"#;
 
-/// Queues `inbox` and `letters`, and a role `carry` that the service may take.
+/// Creates the queues `inbox` and `letters`, and a role `carry` that the service may assume.
 pub async fn set_up(operator: &Client) -> Outcome {
     operator.queue("inbox").await?;
     operator.queue("letters").await?;
@@ -32,7 +32,7 @@ pub async fn set_up(operator: &Client) -> Outcome {
     Ok(())
 }
 
-/// The rule `ship` is made, gets targets and tags, and goes again.
+/// Rows that create the rule `ship`, add targets and tags, and delete it.
 pub fn rows() -> Vec<Row> {
     let mut rows = made();
     rows.extend(targets());
@@ -85,7 +85,8 @@ fn made() -> Vec<Row> {
 
 const EVENT: &str = r#"{"id":"1","detail-type":"t","source":"shop","account":"000000000000","time":"2026-01-01T00:00:00Z","region":"us-east-1","resources":[],"detail":{}}"#;
 
-/// Without a role the caller must be able to do what the service is to do; dead letters are the service's in any case.
+/// Without a role, the caller needs permission to invoke the target. Dead letters never use a role, so they always need
+/// the caller's permission.
 fn targets() -> Vec<Row> {
     let put = |target: Target| PutTargetsRequest {
         rule: text("ship"),
@@ -104,7 +105,7 @@ fn targets() -> Vec<Row> {
         row(
             "bascule.v1.Targets/PutTargets",
             &put(Target { dead_letter_config: letters.clone(), ..inbox() }),
-            // The rule has a role, in which a target without one is invoked.
+            // A target without a role uses the rule's role.
             &[
                 ("events:PutTargets", RULE),
                 ("sqs:SendMessage", INBOX),

@@ -1,4 +1,5 @@
-//! Sessions, and what would be decided. Who calls is told to everybody: `super::super::sessions`.
+//! Permission test rows for sessions and policy simulation. GetCallerIdentity needs no permission and is tested in
+//! `super::super::sessions`.
 
 use anyhow::ensure;
 use bascule_api::iam::v1::{AssumeRoleRequest, AssumeRoleResponse, SimulatePrincipalPolicyRequest};
@@ -12,13 +13,13 @@ use super::{Row, full, row, text};
 
 const ROLE: &str = "iam:role/shipper";
 
-/// A role `shipper` that lets in whoever the account lets: its trust names the account, so that the caller's own policy decides.
+/// Creates a role `shipper` that trusts the whole account, so the caller's own policy decides.
 pub async fn set_up(operator: &Client) -> Outcome {
     operator.role("shipper", &trust(r#"{"AWS":"000000000000"}"#), "").await?;
     Ok(())
 }
 
-/// What a session brings along takes rights of its own.
+/// Optional session attributes need separate permissions.
 pub fn rows() -> Vec<Row> {
     let mut rows = assumed();
     rows.extend(asked());

@@ -1,4 +1,4 @@
-//! What a client does on an open stream takes the right of the call that does the same, however the stream was opened.
+//! Tests that each action on an open stream needs the same permission as the equivalent unary call.
 
 use anyhow::{Context as _, bail, ensure};
 use bascule_api::status::Refusal;
@@ -19,10 +19,10 @@ use super::full;
 const RECEIVE: &str = "sqs:ReceiveMessage";
 const DELETE: &str = "sqs:DeleteMessage";
 const CHANGE: &str = "sqs:ChangeMessageVisibility";
-/// Longer than the test, in seconds.
+/// A visibility timeout that outlasts the test, in seconds.
 const HIDDEN_S: u32 = 600;
 
-/// Opens a stream, does this on it, and keeps it open.
+/// Opens a stream, sends `action`, and keeps the stream open.
 async fn doing(client: &Client, action: Action) -> Result<Streaming<SubscribeResponse>, Status> {
     let start = SubscribeStart { queue_name: "inbox".to_owned(), credits: 1, ..SubscribeStart::default() };
     let said = [Action::Start(start), action].map(|action| SubscribeRequest { action: Some(action) });
@@ -30,7 +30,7 @@ async fn doing(client: &Client, action: Action) -> Result<Streaming<SubscribeRes
     Ok(client.session().queues().subscribe(requests).await?.into_inner())
 }
 
-/// What became of the receipt: how it was settled, or by what the stream ended.
+/// Returns the settled receipt, or the error that ended the stream.
 async fn outcome(client: &Client, action: Action) -> Outcome<Result<SettledReceipt, Status>> {
     let mut answers = match doing(client, action).await {
         Ok(answers) => answers,

@@ -1,4 +1,4 @@
-//! The organisation's tree of units.
+//! Permission test rows for organizational units.
 
 use anyhow::Context as _;
 use bascule_api::iam::v1::{
@@ -10,7 +10,7 @@ use bascule_tests::client::Client;
 
 use super::{Row, row, text};
 
-/// Ids that are drawn when an organisation and a unit are made.
+/// The generated ids of the organization and a unit.
 #[derive(Debug, Default)]
 pub struct Tree {
     /// The organisation.
@@ -33,7 +33,7 @@ impl Tree {
     }
 }
 
-/// A unit `first`.
+/// Creates the unit `first`.
 pub async fn set_up(operator: &Client) -> Outcome<Tree> {
     let organizations = operator.session().organizations();
     let answer = organizations.clone().describe_organization(DescribeOrganizationRequest::default()).await?;
@@ -48,7 +48,7 @@ pub async fn set_up(operator: &Client) -> Outcome<Tree> {
     Ok(Tree { organization: all.id, root: all.root_id, unit })
 }
 
-/// The unit `second` is made, and the first has another name.
+/// Rows that create the unit `second` and rename the first.
 pub fn made(tree: &Tree) -> Vec<Row> {
     vec![
         row(
@@ -82,7 +82,7 @@ pub fn made(tree: &Tree) -> Vec<Row> {
     ]
 }
 
-/// The first unit goes, once no account is in it.
+/// The row that deletes the first unit. Runs once the unit has no accounts.
 pub fn gone(tree: &Tree) -> Vec<Row> {
     vec![row(
         "bascule.iam.v1.Organizations/DeleteOrganizationalUnit",

@@ -1,4 +1,5 @@
-//! Users. Each is named without its path, which is `/` here, so that the ARN that is asked about is the user's own.
+//! Permission test rows for users. Requests omit the path, which is `/` here, so the authorized ARN equals the user's
+//! ARN.
 
 use bascule_api::iam::v1::{
     AttachUserPolicyRequest, CreateUserRequest, DeleteUserPolicyRequest, DeleteUserRequest, DetachUserPolicyRequest,
@@ -16,7 +17,7 @@ fn name() -> String {
     text("maker")
 }
 
-/// The user `maker` is made, gets and loses everything that users have, and goes again.
+/// Rows that create the user `maker`, set and remove each of its attributes, and delete it.
 pub fn rows() -> Vec<Row> {
     let mut rows = made();
     rows.extend(updated());
@@ -56,7 +57,7 @@ fn made() -> Vec<Row> {
     ]
 }
 
-/// A boundary takes a right of its own.
+/// Setting a permissions boundary needs a separate permission.
 fn updated() -> Vec<Row> {
     let update = |boundary: Option<&str>| UpdateUserRequest {
         user_name: name(),

@@ -1,4 +1,4 @@
-//! Deliveries that were pending when the folder was written, new events by the old rules, and what each old pattern matches.
+//! Checks the fixture's pending deliveries, and that its stored rules match and deliver new events.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -15,13 +15,13 @@ use serde_json::{Value, json};
 
 use super::{Fixture, Opened, TARGETS};
 
-/// The longest that a retry may be away, and some time for a slow machine.
+/// The maximum retry delay, plus a margin for a slow machine.
 const PENDING_LIMIT: Duration = Duration::from_secs(150);
 const NEW_LIMIT: Duration = Duration::from_secs(60);
-/// Targets, each with a connection of its own kind. The path of each is its name.
+/// One target per authorization type. Each name is also the URL path.
 const KINDS: [&str; 4] = ["api-key", "basic", "oauth", "signing"];
 
-/// One event that one target had not got.
+/// An event that was pending for one target.
 #[derive(Debug, Deserialize)]
 pub(super) struct Pending {
     event: String,
@@ -29,7 +29,7 @@ pub(super) struct Pending {
     target_id: String,
 }
 
-/// What the connections were made with.
+/// The secrets of the stored connections.
 #[derive(Debug, Deserialize)]
 pub(super) struct Secrets {
     api_key: String,
@@ -38,12 +38,12 @@ pub(super) struct Secrets {
     signing: Vec<String>,
 }
 
-/// Adds what is not delivered as it was stored.
+/// Runs the delivery checks and adds any differences to `wrong`.
 pub(super) async fn compare(said: &Fixture, wrong: &mut Vec<String>) -> Outcome {
     let mut receiver = None;
     let listen = |home: &Path| {
         let secrets: Vec<&str> = said.secrets.signing.iter().map(String::as_str).collect();
-        // The stored certificate, since the daemon finds the receiver there when it starts.
+        // Use the stored certificate, because the receiver must be running before the daemon starts.
         receiver = Some(Receiver::within_at(&home.join("receiver"), &home.join("pki"), &secrets, Some(TARGETS))?);
         Ok(())
     };
@@ -59,7 +59,8 @@ pub(super) async fn compare(said: &Fixture, wrong: &mut Vec<String>) -> Outcome 
     opened.daemon.end()
 }
 
-/// Each pending event arrives, and is authorised as its connection says. What lived for a minute is a dead letter instead.
+/// Checks that each pending event arrives with its connection's credentials. Events with a one-minute age limit are
+/// dead-lettered instead.
 async fn pending(api: &Caller, receiver: &Receiver, said: &Fixture, wrong: &mut Vec<String>) -> Outcome {
     let key = |pending: &Pending| (pending.target_id.clone(), pending.event_id.clone());
     let mut owed: BTreeMap<(String, String), &Pending> = said.pending.iter().map(|it| (key(it), it)).collect();
@@ -80,7 +81,7 @@ async fn pending(api: &Caller, receiver: &Receiver, said: &Fixture, wrong: &mut 
         }
         for letter in api.all("ListDeadLetters", json!({})).await? {
             let part = |name: &str| letter[name].as_str().unwrap_or_default().to_owned();
-            // Only what could not be delivered in its minute may be here.
+            // Only events that exceeded their one-minute age limit may be dead letters.
             if part("target_id") == "short"
                 && let Some(pending) = owed.remove(&(part("target_id"), part("event_id")))
                 && part("event") != pending.event
@@ -113,7 +114,7 @@ async fn new_event(api: &Caller, receiver: &Receiver, said: &Fixture, wrong: &mu
     .await
 }
 
-/// Each rule of the bus `orders` matches the entry that it matched.
+/// Checks that each rule of the bus `orders` still matches its entry.
 async fn matching(api: &Caller, said: &Fixture) -> Outcome {
     let entries = said.matching.as_object().context("entries by rule")?;
     let taken = async || {
@@ -144,7 +145,7 @@ async fn matching(api: &Caller, said: &Fixture) -> Outcome {
     all.with_context(|| format!("these rules did not: {unmatched:?}"))
 }
 
-/// Adds a request that does not have the authorisation of its connection.
+/// Adds an error to `wrong` if the request lacks its connection's credentials.
 fn authorised(name: &str, record: &Record, secrets: &Secrets, wrong: &mut Vec<String>) {
     if !is_authorised(record, secrets) {
         wrong.push(format!("{name}: it is not authorised as its connection says: {:?}", record.headers));

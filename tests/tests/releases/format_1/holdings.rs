@@ -1,4 +1,4 @@
-//! Every list and description of a cluster, and every message of its queues, against what was written down.
+//! Compares all list and describe responses, and all queue messages, with the fixture's expected values.
 
 use std::fs;
 
@@ -9,15 +9,15 @@ use serde_json::{Map, Value, json};
 
 use super::{Fixture, Opened};
 
-/// Accounts of the fixture, each with the role by which it is looked into; none: as the operator.
+/// The fixture's accounts, each with the role used to inspect it. `None` means the operator.
 const ACCOUNTS: [(&str, Option<&str>); 2] =
     [("management", None), ("111122223333", Some("arn:aws:iam::111122223333:role/OrganizationAccountAccessRole"))];
-/// A target whose events live for a minute: pending when the folder was copied, dead letters since.
+/// A target with a one-minute age limit. Its events were pending in the fixture and are now dead letters.
 const SHORT: &str = "short";
 /// Longer than the whole test, so that no message is received twice.
 const HIDDEN_SECONDS: u32 = 600;
 
-/// Adds what differs.
+/// Adds all differences to `wrong`.
 pub(super) async fn compare(opened: &Opened, said: &Fixture, form: &str, wrong: &mut Vec<String>) -> Outcome {
     let mut found = everything(&opened.caller).await?;
     found["export"] = export(opened)?;
@@ -27,7 +27,7 @@ pub(super) async fn compare(opened: &Opened, said: &Fixture, form: &str, wrong: 
     Ok(())
 }
 
-/// What the cluster holds, as lists and descriptions say it, without what changes by itself.
+/// Collects the cluster's state from list and describe calls, omitting volatile fields.
 async fn everything(api: &Caller) -> Outcome<Value> {
     let cluster = api.ask("DescribeCluster", json!({})).await?;
     let groups: Vec<&Value> = cluster["groups"].as_array().context("no groups")?.iter().map(|it| &it["name"]).collect();
@@ -71,7 +71,7 @@ async fn everything(api: &Caller) -> Outcome<Value> {
     Ok(found)
 }
 
-/// What the caller's account holds.
+/// Collects the resources of the caller's account.
 async fn account(api: &Caller) -> Outcome<Value> {
     let buses = api.all("ListEventBuses", json!({})).await?;
     let (mut described, mut rules, mut dead_letters) = (Vec::new(), Vec::new(), Vec::new());
@@ -104,7 +104,7 @@ async fn account(api: &Caller) -> Outcome<Value> {
         "queues": queues,
         "users": users,
         "roles": each(api, "ListRoles", ("role_name", "role_name"), ("GetRole", "role")).await?,
-        // The customers' own.
+        // Customer-managed policies only.
         "policies": policies(api).await?,
         "dead_letters": dead_letters,
     }))
@@ -137,7 +137,7 @@ async fn tags(api: &Caller, resource: &Value) -> Outcome<Value> {
     Ok(answer.get("tags").cloned().unwrap_or_else(|| json!({})))
 }
 
-/// Describes every item of a list by its name; `part` of the answer, all of it if that is empty.
+/// Describes each item of a list by name. Keeps the field `part` of each response, or all of it if `part` is empty.
 async fn each(
     api: &Caller,
     list: &str,
@@ -171,7 +171,7 @@ fn export(opened: &Opened) -> Outcome<Value> {
     Ok(files.into())
 }
 
-/// Every message of every queue of the operator's account. Those in flight are given back by the receipts of that day first.
+/// Receives all messages in the operator's account, after releasing in-flight ones with their stored receipts.
 async fn messages(api: &Caller, said: &Fixture) -> Outcome<Value> {
     for (queue, receipts) in said.in_flight.as_object().context("receipts by queue")? {
         for receipt in receipts.as_array().into_iter().flatten() {
@@ -195,7 +195,7 @@ async fn messages(api: &Caller, said: &Fixture) -> Outcome<Value> {
     Ok(found.into())
 }
 
-/// Messages without what each receive changes.
+/// Removes the fields that change with each receive.
 fn without_receipts(messages: &Value) -> Outcome<Value> {
     let mut messages = messages.clone();
     for queue in messages.as_object_mut().context("messages by queue")?.values_mut() {
@@ -206,7 +206,7 @@ fn without_receipts(messages: &Value) -> Outcome<Value> {
     Ok(messages)
 }
 
-/// Without what became of events that lived for a minute: pending deliveries of them are dead letters by now.
+/// Removes the state of events with a one-minute age limit, which have since become dead letters.
 fn settled(holds: &Value) -> Outcome<Value> {
     let mut holds = holds.clone();
     let accounts = holds.as_object_mut().context("what is held, by its kind")?.iter_mut();
@@ -231,7 +231,7 @@ fn remove(object: &mut Value, names: &[&str]) {
     }
 }
 
-/// Adds one line for each place where the two differ.
+/// Adds one line to `wrong` for each difference.
 fn differences(was: &Value, is: &Value, at: &str, wrong: &mut Vec<String>) {
     match (was, is) {
         (Value::Object(was), Value::Object(is)) => {

@@ -1,4 +1,4 @@
-//! I1: every acknowledged event was delivered to each of its targets, lies among the dead letters, or is still owed.
+//! I1: for each of its targets, every acknowledged event is delivered, dead-lettered or still pending.
 
 use std::collections::BTreeSet;
 
@@ -19,7 +19,7 @@ const TARGETS: [u64; 3] = [11, 12, 21];
 pub(super) fn check(scene: &Scene) -> Vec<String> {
     let came = scene.receiver.all();
     let mut ended: BTreeSet<([u8; 16], u64)> = came.iter().map(|came| (came.event, came.target)).collect();
-    // Of a put whose outcome nobody knows one delivery says that it was written, and all the others are owed as well.
+    // If a put's outcome is unknown, one delivery proves that it was stored, so its other deliveries are required too.
     let written: BTreeSet<[u8; 16]> = came.iter().map(|came| came.event).collect();
     let mut pending = BTreeSet::new();
     for group in &scene.ground.shards {

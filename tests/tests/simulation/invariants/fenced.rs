@@ -9,7 +9,7 @@ pub(super) fn check(scene: &Scene) -> Vec<String> {
     late(&scene.receiver.all())
 }
 
-/// In the order in which targets were called.
+/// Finds deliveries from outdated terms. `all` is in delivery order.
 fn late(all: &[Came]) -> Vec<String> {
     let mut latest = BTreeMap::new();
     let mut wrong = Vec::new();

@@ -1,4 +1,4 @@
-//! I2: nothing is delivered that was not put, nor to a target that did not match, nor what was certainly not written.
+//! I2: events are delivered only if they were put and not definitively rejected, and only to matching targets.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! A term has one leader, and a voter one vote in it.
+//! Each term has at most one leader, and each voter votes at most once per term.
 
 use super::super::run::Scene;
 

@@ -1,6 +1,6 @@
-//! I3: a sequence is given once, and what was acknowledged before another put began comes before it in its group.
+//! I3: sequence numbers are unique in a group, and a put that is acknowledged before another starts has the lower one.
 //!
-//! Ordered lanes, to which the invariant is stated, are not built yet: this is what they will stand on.
+//! The invariant is stated for ordered lanes, which are not implemented yet. They will rely on this property.
 
 use std::collections::BTreeMap;
 
@@ -26,7 +26,7 @@ pub(super) fn check(scene: &Scene) -> Vec<String> {
         }
         let mut latest_began = 0;
         for (sequence, put) in puts.iter() {
-            // What has a lower sequence must not have begun after this one ended.
+            // No put with a lower sequence may have started after this one ended.
             if put.ended < latest_began {
                 wrong.push(format!("sequence {sequence} was acknowledged before an earlier one was put: {put:?}"));
             }

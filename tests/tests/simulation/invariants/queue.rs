@@ -1,4 +1,4 @@
-//! A message that was acknowledged is handed out, and one whose deletion was confirmed never again.
+//! Every acknowledged message is received, and none is received after its deletion was confirmed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +9,7 @@ pub(super) fn check(scene: &Scene) -> Vec<String> {
     let seen = scene.history.seen();
     let mut wrong = Vec::new();
     let received: BTreeSet<[u8; 16]> = seen.iter().map(|(event, _)| *event).collect();
-    // The message is made by the entry that owes the deliveries.
+    // The same log entry creates the message and the deliveries, so a delivery proves that the message exists.
     let written: BTreeSet<[u8; 16]> = scene.receiver.all().iter().map(|came| came.event).collect();
     let is_owed = |put: &&Put| put.queued && (matches!(put.acked, Acked::Yes(..)) || written.contains(&put.event));
     for put in scene.history.puts().iter().filter(is_owed) {

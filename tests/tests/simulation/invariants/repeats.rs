@@ -1,4 +1,4 @@
-//! I4: a change of leaders repeats at most as many deliveries as may be unconfirmed, and nothing else repeats any.
+//! I4: only leader changes cause duplicate deliveries, and each causes at most the limit of unconfirmed deliveries.
 
 use std::collections::BTreeMap;
 

@@ -7,7 +7,7 @@ use bascule_model::uid::GroupId;
 use super::super::nemesis::groups;
 use super::super::run::Scene;
 
-/// Rows of one group: what is applied in them, and their hash; each with the nodes that have them.
+/// Maps each (applied position, row hash) of a group to the nodes that have it.
 type Kinds = BTreeMap<(Vec<u8>, String), Vec<u64>>;
 
 fn kinds(scene: &Scene, group: GroupId) -> Result<Kinds, String> {
@@ -35,7 +35,7 @@ fn told(kinds: &Kinds) -> String {
     kinds.iter().map(one).collect::<Vec<String>>().join(", ")
 }
 
-/// Replicas that have yet to apply what others have: an entry may always be on its way, as that of a lead that was just won.
+/// Reports replicas that lag behind. An entry may be in flight at any time, such as a new leader's first one.
 pub(crate) fn behind(scene: &Scene) -> Option<String> {
     groups(&scene.ground.shards).into_iter().find_map(|group| match kinds(scene, group) {
         Ok(kinds) => {

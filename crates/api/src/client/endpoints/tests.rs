@@ -1,4 +1,4 @@
-//! Endpoints over servers in this process that answer by script.
+//! Tests of failover against scripted in-process servers.
 
 use bascule_model::ambient::NoEntropy;
 use bascule_model::time::Millis;
@@ -20,7 +20,7 @@ impl Entropy for Zeroes {
     }
 }
 
-/// Time stands still, so that who rests rests on.
+/// A frozen clock, so that backoffs never expire.
 struct Still;
 
 impl Clock for Still {
@@ -33,22 +33,22 @@ impl Clock for Still {
     }
 }
 
-/// How one server takes puts.
+/// How a server handles PutEvents.
 #[derive(Clone, Copy)]
 pub(in crate::client) enum Way {
-    /// Nobody listens.
+    /// The port is closed.
     Closed,
-    /// Whoever connects hears nothing.
+    /// Accepts connections but sends nothing.
     Silent,
-    /// No call is answered.
+    /// Never responds to calls.
     Stalls,
     /// Every call is refused.
     Refuses(Reason),
     /// Calls with an entry of this source are refused.
     Dislikes(usize),
-    /// Every entry but the first is told this, the first is taken.
+    /// Accepts the first entry and fails the others with this reason.
     Partly(Reason),
-    /// All are taken.
+    /// Accepts all entries.
     Takes,
 }
 
@@ -130,21 +130,21 @@ fn request(entries: usize) -> PutEventsRequest {
     PutEventsRequest { entries: (0..entries).map(entry).collect(), ..PutEventsRequest::default() }
 }
 
-/// What each entry was told: its id, or the reason.
+/// Publishes entries and returns each one's event id or error code.
 async fn put(world: &World, entries: usize) -> Result<Vec<String>, Error> {
     let answer = world.endpoints.put_events(&request(entries)).await?;
     let told = |entry: &PutEventsResultEntry| format!("{}{}", entry.event_id, entry.error_code);
     Ok(answer.entries.iter().map(told).collect())
 }
 
-/// Ways, what three entries are told, and who was asked with how many.
+/// Server behaviours, the expected results of three entries, and the expected (node, entry count) calls.
 type Row = (&'static [Way], Option<&'static [&'static str]>, &'static [(usize, usize)]);
 
 #[tokio::test]
 async fn what_was_not_written_goes_to_the_next_node_and_nothing_else_does() {
     use Way::{Closed, Partly, Refuses, Silent, Stalls, Takes};
     let taken_by_1: &[&str] = &["0@1", "1@1", "2@1"];
-    // Ways → what three entries are told (none: an error for all), and who was asked with how many.
+    // `None` as the expected result means that the whole call fails.
     let rows: &[Row] = &[
         (&[Takes, Takes], Some(&["0@0", "1@0", "2@0"]), &[(0, 3)]),
         (&[Closed, Takes], Some(taken_by_1), &[(1, 3)]),
@@ -161,7 +161,7 @@ async fn what_was_not_written_goes_to_the_next_node_and_nothing_else_does() {
             Some(&["0@0", "DEADLINE_EXCEEDED", "DEADLINE_EXCEEDED"]),
             &[(0, 3), (1, 2)],
         ),
-        // Nobody answers the handshake of HTTP/2, which the client does not wait for: what it sent may have been read.
+        // The client does not wait for the HTTP/2 handshake, so a silent server may have read the request.
         (&[Silent, Takes], None, &[]),
     ];
     for (nth, (ways, told, asked)) in rows.iter().enumerate() {

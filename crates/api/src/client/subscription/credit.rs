@@ -1,18 +1,18 @@
-//! How much credit a server has, and when it gets more: not for each message, and before it has none.
+//! Tracks flow-control credit and replenishes it in batches, before the server runs out.
 
 /// The credit of one subscription, over all its streams.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Credit {
-    /// Messages that may be held or on their way at the same time.
+    /// The maximum number of messages buffered or in transit.
     limit: u32,
-    /// Messages that are still to be taken, all in all.
+    /// The total number of messages that the caller still wants.
     left: u64,
     /// Messages that the server may send on this stream.
     lent: u32,
 }
 
 impl Credit {
-    /// Credit without an end.
+    /// Creates credit with no limit on the total number of messages.
     pub(super) const fn new(limit: u32) -> Self {
         Self { limit, left: u64::MAX, lent: 0 }
     }
@@ -21,41 +21,41 @@ impl Credit {
         self.limit
     }
 
-    /// No more than so many messages are to be taken from now on.
+    /// Limits the subscription to `count` more messages.
     pub(super) const fn at_most(&mut self, count: u64) {
         self.left = count;
     }
 
-    /// Messages that may be held or on their way now.
+    /// The number of messages that may currently be buffered or in transit.
     pub(super) fn room(&self) -> u32 {
         u32::try_from(self.left).unwrap_or(u32::MAX).min(self.limit)
     }
 
-    /// A message came.
+    /// Records that a message arrived.
     pub(super) const fn came(&mut self) {
         self.lent = self.lent.saturating_sub(1);
     }
 
-    /// A message was taken.
+    /// Records that the caller took a message.
     pub(super) const fn taken(&mut self) {
         self.left = self.left.saturating_sub(1);
     }
 
-    /// What a new stream begins with, while so many messages are held. A stream cannot begin with none, so that it may be one more
-    /// than there is room for: if that one comes, it is not held.
+    /// Returns a new stream's initial credit, given the number of buffered messages. It must be at least 1, so one
+    /// excess message may arrive, which is not buffered.
     pub(super) fn anew(&mut self, held: u32) -> u32 {
         self.lent = self.room().saturating_sub(held).max(1);
         self.lent
     }
 
-    /// Credit that is to be given now, while so many messages are held: half of all at once.
+    /// Returns the credit to grant, once at least half of the window is free.
     pub(super) fn due(&self, held: u32) -> Option<u32> {
         let room = self.room();
         let due = room.saturating_sub(held.saturating_add(self.lent));
         (due > 0 && due >= room.div_ceil(2)).then_some(due)
     }
 
-    /// It was given.
+    /// Records credit granted to the server.
     pub(super) const fn given(&mut self, credits: u32) {
         self.lent = self.lent.saturating_add(credits);
     }
@@ -73,7 +73,7 @@ mod tests {
             let (mut server, mut held, mut taken) = (credit.anew(0), 0_u32, 0_u64);
             let mut given = 0;
             for turn in 0..5_000_u32 {
-                // The server sends what it may, in bursts; the client takes one.
+                // The server sends bursts within its credit; the client takes one message per turn.
                 for _ in 0..server.min(turn % 7) {
                     server -= 1;
                     held += 1;

@@ -1,8 +1,8 @@
-//! What a subscription holds: things that were heard and not told yet, and receipts without an answer.
+//! A subscription's buffer of unread items and unconfirmed requests.
 //!
-//! In: what a server says, what was sent.
-//! Out: things to tell in their order, what to send again on another stream.
-//! Never: more messages than there is room for, or a state or an end beside a later one.
+//! In: the server's responses and the requests sent.
+//! Out: items in order, and the requests to resend after reconnecting.
+//! Never: buffers more messages than the window allows, or keeps a superseded state change or disconnect.
 
 use std::collections::VecDeque;
 
@@ -11,16 +11,16 @@ use super::credit::Credit;
 use crate::v1::subscribe_request::Action;
 use crate::v1::{QueueMessage, SettledReceipt};
 
-/// What is held.
+/// The buffered state of a subscription.
 #[derive(Debug)]
 pub(super) struct Held {
     pub(super) credit: Credit,
     inbox: VecDeque<Heard>,
-    /// In the order in which they were sent.
+    /// Unconfirmed requests, oldest first.
     unanswered: VecDeque<Sent>,
 }
 
-/// An ack, nack or extend without an answer.
+/// An unconfirmed ack, nack or extend.
 #[derive(Debug)]
 struct Sent {
     action: Action,
@@ -28,10 +28,10 @@ struct Sent {
     by: By,
 }
 
-/// Who asked.
+/// The origin of a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum By {
-    /// The caller, who hears of the answer, from another stream if need be.
+    /// The caller, who receives the result even after a reconnect.
     Caller,
     /// The subscription itself.
     Itself,
@@ -42,7 +42,7 @@ impl Held {
         Self { credit: Credit::new(limit), inbox: VecDeque::new(), unanswered: VecDeque::new() }
     }
 
-    /// The next thing to tell.
+    /// Takes the next unread item.
     pub(super) fn next(&mut self) -> Option<Heard> {
         let heard = self.inbox.pop_front()?;
         if matches!(heard, Heard::Message(_)) {
@@ -51,7 +51,7 @@ impl Held {
         Some(heard)
     }
 
-    /// Everything that was not told.
+    /// Returns all unread items.
     pub(super) fn rest(self) -> Vec<Heard> {
         self.inbox.into()
     }
@@ -60,13 +60,13 @@ impl Held {
         self.inbox.len()
     }
 
-    /// Messages that are held.
+    /// The number of buffered messages.
     pub(super) fn message_count(&self) -> u32 {
         let count = self.inbox.iter().filter(|heard| matches!(heard, Heard::Message(_))).count();
         u32::try_from(count).unwrap_or(u32::MAX)
     }
 
-    /// Messages came. Gives the handles of those for which there is no room.
+    /// Buffers messages and returns the receipt handles of those that do not fit.
     pub(super) fn messages(&mut self, messages: Vec<QueueMessage>) -> Vec<String> {
         let mut room = self.credit.room().saturating_sub(self.message_count());
         let mut refused = Vec::new();
@@ -82,14 +82,14 @@ impl Held {
         refused
     }
 
-    /// A state or an end: an earlier one that was not told yet says nothing any more.
+    /// Queues a state change or disconnect, replacing any unread item of the same kind.
     pub(super) fn news(&mut self, news: Heard) {
         let kind = std::mem::discriminant(&news);
         self.inbox.retain(|heard| std::mem::discriminant(heard) != kind);
         self.inbox.push_back(news);
     }
 
-    /// The first receipts without an answer have one.
+    /// Records the results of the oldest unconfirmed request.
     pub(super) fn settled(&mut self, results: Vec<SettledReceipt>) {
         let sent = self.unanswered.pop_front();
         if sent.is_none_or(|sent| sent.by == By::Caller) {
@@ -97,7 +97,7 @@ impl Held {
         }
     }
 
-    /// Receipts were sent.
+    /// Records a request that awaits confirmation.
     pub(super) fn sent(&mut self, action: Action, by: By) {
         self.unanswered.push_back(Sent { action, by });
     }
@@ -106,13 +106,14 @@ impl Held {
         self.unanswered.len()
     }
 
-    /// The stream ended. What the subscription itself gave back comes again by itself.
+    /// Handles the end of a stream. Internal nacks are dropped, since their messages reappear after the visibility
+    /// timeout.
     pub(super) fn ended(&mut self, news: Heard) {
         self.unanswered.retain(|sent| sent.by == By::Caller);
         self.news(news);
     }
 
-    /// What is sent on a new stream after its start.
+    /// Returns the requests to resend on a new stream.
     pub(super) fn again(&self) -> impl Iterator<Item = Action> {
         self.unanswered.iter().map(|sent| sent.action.clone())
     }
@@ -147,7 +148,7 @@ mod tests {
         for turn in 0..1_000 {
             let credits = held.credit.anew(held.message_count());
             held.news(state(turn));
-            // The server uses all that it was lent.
+            // The server uses all of its credit.
             let refused = held.messages((0..credits).map(message).collect());
             refused_count += refused.len();
             if !refused.is_empty() {
@@ -158,7 +159,7 @@ mod tests {
             assert_eq!(held.again().collect::<Vec<_>>(), [ack("a")]);
         }
         assert_eq!(refused_count, 999);
-        // The last of each, in the order in which they came.
+        // Only the latest state change and disconnect remain, in arrival order.
         let mut told: Vec<_> = std::iter::from_fn(|| held.next()).collect();
         assert_eq!(told.split_off(3), [state(999), end(999)]);
     }

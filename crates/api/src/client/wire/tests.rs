@@ -1,4 +1,4 @@
-//! Every call that the client library can make, against a server in this process that notes who calls and answers nothing.
+//! Checks that every client call carries the session token, using an in-process server that records headers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -25,7 +25,7 @@ use crate::client::subscription::Following;
 use crate::client::tests::Zeroes;
 use crate::v1::{PutEventsRequest, PutEventsRequestEntry, SubscribeRequest, TailEventsRequest};
 
-/// Whom the server takes for the caller of each path: the session's header, and whether there was a deadline.
+/// For each method path, the authorization headers seen and whether a deadline was set.
 type Callers = BTreeMap<String, BTreeSet<(String, bool)>>;
 
 #[derive(Clone, Default)]
@@ -49,13 +49,13 @@ impl Service<http::Request<Body>> for Recorder {
 }
 
 impl Recorder {
-    /// What was heard since the last time.
+    /// Takes the calls recorded so far.
     fn heard(&self) -> Callers {
         std::mem::take(&mut *self.0.lock().unwrap())
     }
 }
 
-/// A server that ends with the set, and where it is.
+/// Starts a server that runs until the returned `JoinSet` is dropped.
 async fn recorder() -> (Recorder, Endpoint, JoinSet<()>) {
     let (recorder, listener) = (Recorder::default(), TcpListener::bind("127.0.0.1:0").await.unwrap());
     let endpoint = Endpoint::from_shared(format!("http://{}", listener.local_addr().unwrap())).unwrap();
@@ -66,7 +66,7 @@ async fn recorder() -> (Recorder, Endpoint, JoinSet<()>) {
     (recorder, endpoint, servers)
 }
 
-/// Paths of all methods of the contract; what nodes say to each other is no part of it.
+/// The paths of all public API methods.
 fn contract() -> BTreeSet<String> {
     let files = prost_types::FileDescriptorSet::decode(crate::FILE_DESCRIPTOR_SET).unwrap().file;
     let ours =
@@ -127,7 +127,7 @@ async fn call_everything(session: &Session) {
     assert!(session.queues().subscribe(requests).await.is_err());
 }
 
-/// Every path, each called once: as the role of the session `token`, or as the certificate's user if it is empty.
+/// The expected record when every path is called with `token`; empty means no session.
 fn by(token: &str, has_deadline: bool, paths: impl IntoIterator<Item = String>) -> Callers {
     paths.into_iter().map(|path| (path, BTreeSet::from([(token.to_owned(), has_deadline)]))).collect()
 }
@@ -161,7 +161,7 @@ async fn subscriptions_and_tails_carry_the_session_and_have_no_deadline() {
     }
 }
 
-/// Time stands still.
+/// A frozen clock.
 struct Still;
 
 impl Clock for Still {
@@ -180,7 +180,7 @@ async fn several_nodes_are_called_as_the_session_too() {
     let user = Endpoints::over(vec![endpoint], Arc::new(Still), Arc::new(Zeroes));
     let role = user.clone().with_session_token("of-the-role").unwrap();
     assert!(matches!(user.clone().with_session_token("a\nb"), Err(Error::Token)));
-    // They share a connection, and not who calls.
+    // Clones share the connection but not the token.
     for (endpoints, token) in [(&role, "Bearer of-the-role"), (&user, ""), (&role, "Bearer of-the-role")] {
         let path = "/bascule.v1.Events/PutEvents".to_owned();
         let request =

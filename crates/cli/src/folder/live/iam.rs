@@ -1,4 +1,4 @@
-//! Managed policies, users and roles of a cluster, each whole.
+//! Reads the full definitions of managed policies, users and roles.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +16,7 @@ use crate::verbs::held;
 /// The account's own managed policies.
 ///
 /// # Errors
-/// Why they could not be read.
+/// Fails if an API call fails.
 pub async fn policies(Cluster { link, ids, .. }: &Cluster) -> Result<BTreeMap<String, Policy>, Error> {
     let scope = PolicyScope::Own.into();
     let listed =
@@ -32,7 +32,7 @@ pub async fn policies(Cluster { link, ids, .. }: &Cluster) -> Result<BTreeMap<St
 /// The account's users.
 ///
 /// # Errors
-/// Why they could not be read.
+/// Fails if an API call fails.
 pub async fn users(Cluster { link, ids, .. }: &Cluster) -> Result<BTreeMap<String, User>, Error> {
     let path_prefix = String::new();
     let listed = listed!(
@@ -50,7 +50,7 @@ pub async fn users(Cluster { link, ids, .. }: &Cluster) -> Result<BTreeMap<Strin
 /// The account's roles.
 ///
 /// # Errors
-/// Why they could not be read.
+/// Fails if an API call fails.
 pub async fn roles(Cluster { link, ids, .. }: &Cluster) -> Result<BTreeMap<String, Role>, Error> {
     let path_prefix = String::new();
     let listed = listed!(
@@ -68,7 +68,7 @@ pub async fn roles(Cluster { link, ids, .. }: &Cluster) -> Result<BTreeMap<Strin
 /// How many access keys a user has.
 ///
 /// # Errors
-/// Why they could not be read.
+/// Fails if an API call fails.
 pub async fn access_key_count(link: &Link, user_name: &str) -> Result<usize, Error> {
     let keys = listed!(
         *link,

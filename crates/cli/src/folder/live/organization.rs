@@ -1,4 +1,4 @@
-//! The organisation of a cluster: its tree, its control policies, and the ids that stand in policies of all accounts.
+//! Reads the organization's tree, its control policies, and the ids that policies can refer to.
 
 use std::collections::BTreeMap;
 
@@ -15,25 +15,25 @@ use crate::limits::TREE_MAX_DEPTH;
 use crate::link::{Link, ask, listed};
 use crate::verbs::held;
 
-/// The root with what is attached to it, and the units.
+/// The root with its attached policies, and the units.
 pub type Tree = (Organization, Vec<OrganizationalUnit>);
 
-/// Everything of an organisation.
+/// All resources of an organization.
 pub struct All {
-    /// What is attached to the root.
+    /// The policies attached to the root.
     pub organization: BTreeMap<String, Organization>,
     /// Units by path.
     pub units: BTreeMap<String, OrganizationalUnit>,
-    /// Accounts by number, closed ones too.
+    /// Accounts by id, including closed ones.
     pub accounts: BTreeMap<String, Account>,
-    /// The organisation's own control policies of both types.
+    /// The organization's own control policies of both types.
     pub control_policies: BTreeMap<String, ControlPolicy>,
 }
 
-/// The organisation's tree. Its ids are added to `ids`, also if not all of it can be read.
+/// Reads the organization's tree. Adds the ids found to `ids`, even if a later call fails.
 ///
 /// # Errors
-/// Why it could not be read.
+/// Fails if an API call fails.
 pub async fn tree(link: &Link, ids: &mut Ids) -> Result<Tree, Error> {
     let request = DescribeOrganizationRequest { allow_stale: false };
     let answer = ask!(*link, organizations.describe_organization, request).await?;
@@ -57,10 +57,10 @@ pub async fn tree(link: &Link, ids: &mut Ids) -> Result<Tree, Error> {
     Ok((organization, units))
 }
 
-/// The rest of an organisation.
+/// Reads the accounts and control policies, and combines them with the tree.
 ///
 /// # Errors
-/// Why it could not be read.
+/// Fails if an API call fails.
 pub async fn all((organization, units): Tree, Cluster { link, ids, .. }: &Cluster) -> Result<All, Error> {
     let parent = String::new();
     let accounts = listed!(

@@ -1,4 +1,4 @@
-//! The parts of a setup that a folder need not have: quotas, the organisation, policies, roles and users.
+//! Reads the optional sections of a setup: quotas, the organization, policies, roles and users.
 
 use bascule_api::admin::v1::DescribeQuotasRequest;
 use bascule_api::iam::v1::GetCallerIdentityRequest;
@@ -14,26 +14,26 @@ use crate::folder::words::PatternText;
 use crate::link::ask;
 
 /// Why access keys are never exported.
-const KEYS_LEFT_OUT: &str = "their secrets cannot be read; `bascule key create` makes new ones";
+const KEYS_LEFT_OUT: &str = "their secrets cannot be read; create new keys with `bascule key create`";
 
-/// How things begin that can be left out for many names.
+/// Prefixes of the omission messages that can list several names.
 const KEYS_OF: &str = "access keys of ";
 const OF_BUS: &str = "the policy of bus ";
 const OF_QUEUE: &str = "the policy of queue ";
 
-/// Something that an export lacks.
+/// An item omitted from an export.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LeftOut {
-    /// What, for people.
+    /// A description of the item.
     pub what: String,
-    /// Why.
+    /// The reason for omitting it.
     pub why: String,
 }
 
-/// Adds the parts to what was read of a cluster. `folder` is what it is read for; none for an export.
+/// Adds the optional sections to `live`. `folder` is the setup to compare with, or `None` for an export.
 ///
 /// # Errors
-/// [`Error::PartDenied`] for a part of the folder that the caller may not read; why a list could not be read.
+/// Fails if a call fails, or with [`Error::PartDenied`] if the caller may not read a section that the folder defines.
 pub(super) async fn read(live: Live, folder: Option<&Setup>) -> Result<Live, Error> {
     let mut reader = Reader { live, folder };
     if reader.needs(Setup::has_more) {
@@ -51,12 +51,13 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    /// Whether something is read: all for an export, else what the folder has.
+    /// Whether to read a section: always for an export, otherwise only if the folder defines it.
     fn needs(&self, is_there: impl Fn(&Setup) -> bool) -> bool {
         self.folder.is_none_or(is_there)
     }
 
-    /// What was read; none of what an export lacks, since the caller may not read it or the cluster is too old to have it.
+    /// Handles the result of a read. During an export, a section that is denied or that an older cluster lacks is
+    /// recorded as omitted and yields `None`.
     fn found<T>(&mut self, what: &str, read: Result<T, Error>) -> Result<Option<T>, Error> {
         let error = match read {
             Ok(found) => return Ok(Some(found)),
@@ -74,7 +75,7 @@ impl Reader<'_> {
         }
     }
 
-    /// As whom it is read, and the ids that texts of any account can name.
+    /// Reads the caller's identity and the cluster id.
     async fn ids(&mut self) -> Result<(), Error> {
         let cluster = &mut self.live.cluster;
         let answer = ask!(cluster.link, sessions.get_caller_identity, GetCallerIdentityRequest {}).await?;
@@ -87,7 +88,7 @@ impl Reader<'_> {
 
     async fn organization(&mut self) -> Result<(), Error> {
         let cluster = &mut self.live.cluster;
-        // Of an organisation that the caller may not read, texts keep the ids.
+        // If the caller may not read the organization, its ids are not replaced with placeholders.
         let tree = organization::tree(&cluster.link, &mut cluster.ids).await;
         if self.needs(Setup::has_organization) {
             let all = match tree {
@@ -99,7 +100,7 @@ impl Reader<'_> {
                 (setup.organization, setup.units) = (Some(all.organization), Some(all.units));
                 (setup.accounts, setup.control_policies) = (Some(all.accounts), Some(all.control_policies));
             } else {
-                // They are the cluster's, and its management account alone can change them.
+                // Quotas are cluster-wide, and only the management account can change them.
                 self.live
                     .left_out
                     .push(LeftOut { what: "quotas".to_owned(), why: "they belong to the organization".to_owned() });
@@ -133,7 +134,7 @@ impl Reader<'_> {
         Ok(())
     }
 
-    /// Access keys cannot be created with the id and secret that they had.
+    /// Reports access keys as omitted, because they cannot be recreated with the same id and secret.
     async fn access_keys(&mut self) -> Result<(), Error> {
         let users: Vec<String> = self.live.setup.users.iter().flatten().map(|(name, _)| name.clone()).collect();
         let from = self.live.left_out.len();
@@ -148,8 +149,8 @@ impl Reader<'_> {
         Ok(())
     }
 
-    /// Makes one of all that was left out since there were `from`, with this beginning. Refusals differ by what they name alone: the first is
-    /// told.
+    /// Merges the omissions from index `from` onwards, which share the prefix `begin`. Denials differ only in the
+    /// resource name, so only the first reason is kept.
     fn gather(&mut self, from: usize, begin: &str) {
         let mut gathered: Vec<LeftOut> = Vec::new();
         let is_refused = |it: &LeftOut| it.why != KEYS_LEFT_OUT;
@@ -162,7 +163,7 @@ impl Reader<'_> {
         self.live.left_out.extend(gathered);
     }
 
-    /// The policies of buses and queues, which lists do not have.
+    /// Reads the policies of buses and queues, which list calls do not return.
     async fn policies_of_resources(&mut self) -> Result<(), Error> {
         let from = self.live.left_out.len();
         for name in self.live.setup.buses.keys().cloned().collect::<Vec<_>>() {

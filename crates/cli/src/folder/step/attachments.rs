@@ -1,6 +1,6 @@
-//! From the policies that something has attached to those that it should have, in steps that are each allowed.
+//! Orders attach and detach calls so that the limit on attached policies is never exceeded.
 
-/// One call.
+/// An attach or detach call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Swap<'a> {
     /// Attach this policy.
@@ -9,8 +9,8 @@ pub enum Swap<'a> {
     Detach(&'a str),
 }
 
-/// The calls from `before` to `wanted`. What is new is attached first, so that nothing is open or closed in between that should not be;
-/// only where `max_count` are attached already, one is detached before.
+/// Returns the calls that turn `before` into `wanted`. New policies are attached first, to avoid briefly granting or
+/// denying the wrong access. A detach comes first only when `max_count` policies are attached.
 pub fn swaps<'a>(before: &'a [String], wanted: &'a [String], max_count: usize) -> Vec<Swap<'a>> {
     let mut new = wanted.iter().filter(|arn| !before.contains(arn));
     let mut old = before.iter().filter(|arn| !wanted.contains(arn));
@@ -24,7 +24,7 @@ pub fn swaps<'a>(before: &'a [String], wanted: &'a [String], max_count: usize) -
             count = count.saturating_sub(1);
             swaps.push(Swap::Detach(arn));
         } else {
-            // More than may be attached: the cluster says so.
+            // `wanted` exceeds the limit; let the cluster report that.
             swaps.extend(new.map(|arn| Swap::Attach(arn)));
             return swaps;
         }

@@ -1,4 +1,4 @@
-//! Steps about connections, whose secrets come from where the folder says.
+//! Creates, updates and deletes connections, using the secrets that the folder refers to.
 
 use bascule_api::v1::connection_authorization::Method;
 use bascule_api::v1::connection_parameter::Value;
@@ -15,7 +15,7 @@ use crate::folder::secret::Secrets;
 use crate::link::{Link, change};
 use crate::verbs::Writing;
 
-/// Takes a step about a connection.
+/// Executes a step on a connection.
 pub(super) async fn take(
     step: &Step,
     it: &Connection,
@@ -65,14 +65,14 @@ pub(super) async fn take(
     Ok(())
 }
 
-/// What a connection is created with that has no secrets: they are destroyed right after that.
+/// Dummy credentials for creating a connection that is deauthorized immediately afterwards.
 fn unusable() -> ConnectionAuthorization {
     let value = Some(Secret { value: "deauthorized".to_owned() });
     let api_key = ApiKeyAuthorization { api_key_name: "x-deauthorized".to_owned(), api_key_value: value };
     ConnectionAuthorization { method: Some(Method::ApiKey(api_key)), invocation_parameters: Vec::new() }
 }
 
-/// Of several ways the first is taken, which the cluster checks as a whole.
+/// Builds the API credentials from the first method that is set. The cluster validates the result.
 fn authorization(auth: &Auth, secrets: &Secrets) -> ConnectionAuthorization {
     let method = if let Some(it) = &auth.api_key_auth_parameters {
         let api_key_value = secrets.get(&it.api_key_value);

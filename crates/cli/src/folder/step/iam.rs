@@ -1,4 +1,4 @@
-//! Steps about managed policies, users and roles.
+//! Applies changes to managed policies, users and roles.
 
 use std::collections::BTreeMap;
 
@@ -20,7 +20,7 @@ use crate::link::{ask, change};
 use crate::verbs::principal::calls::Principal;
 use crate::verbs::{Writing, held};
 
-/// Creates a managed policy, or makes what it says the version in force.
+/// Creates a managed policy, or adds the desired document as its new default version.
 pub(super) async fn put_policy(
     it: &Change<Policy>,
     writing: &Writing,
@@ -44,7 +44,7 @@ pub(super) async fn put_policy(
         let (policy_arn, version_id) = (policy_arn.clone(), oldest.version_id);
         change!(*link, *writing, policies.delete_policy_version(DeletePolicyVersionRequest { policy_arn, version_id }));
         if writing.validate_only {
-            // The cluster would refuse a version more while the oldest is there.
+            // Validation did not delete the oldest version, so the cluster would reject a new one.
             return Ok(Vec::new());
         }
     }
@@ -186,7 +186,7 @@ pub(super) async fn delete_role(it: &Role, writing: &Writing, cluster: &Cluster)
     Ok(change!(cluster.link, *writing, roles.delete_role(DeleteRoleRequest { role_name })).warnings)
 }
 
-/// What users and roles have by calls of its own.
+/// The policies and tags of a user or role, which are set through separate calls.
 struct Grants {
     inline: Vec<InlinePolicy>,
     attached: Vec<String>,
@@ -194,7 +194,8 @@ struct Grants {
 }
 
 impl Grants {
-    /// Gives a principal just this. One that was created a moment ago, `before` being none, has its tags already.
+    /// Gives a principal exactly these policies and tags. `before` is `None` for a new principal, which already has its
+    /// tags.
     async fn give(
         &self,
         to: Principal,
@@ -205,7 +206,7 @@ impl Grants {
     ) -> Result<Vec<Warning>, Error> {
         let (link, mut warnings) = (&cluster.link, Vec::new());
         let none = Self { inline: Vec::new(), attached: Vec::new(), tags: self.tags.clone() };
-        // A principal that is only planned can be given nothing yet.
+        // During validation a new principal does not exist yet, so it cannot receive policies.
         let is_planned = before.is_none() && writing.validate_only;
         let before = before.unwrap_or(&none);
         let has = |all: &[InlinePolicy], it: &InlinePolicy| {

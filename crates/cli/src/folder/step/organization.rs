@@ -1,4 +1,4 @@
-//! Steps about the organisation: its quotas, units, accounts and control policies, and what is attached to them.
+//! Applies changes to quotas, units, accounts, control policies and their attachments.
 
 use bascule_api::admin::v1::{QuotaValues, UpdateQuotasRequest};
 use bascule_api::iam::v1::{
@@ -38,7 +38,7 @@ pub(super) async fn set_quotas(quotas: &QuotaValues, writing: &Writing, link: &L
     Ok(())
 }
 
-/// Creates a control policy, or replaces what it says.
+/// Creates a control policy, or replaces its content.
 pub(super) async fn put_policy(
     it: &Change<ControlPolicy>,
     writing: &Writing,
@@ -70,12 +70,12 @@ pub(super) async fn delete_policy(it: &ControlPolicy, writing: &Writing, cluster
     Ok(())
 }
 
-/// The id of the root or unit that something stands below.
+/// Resolves a parent id; empty means the root.
 fn parent(text: &str, cluster: &Cluster) -> Result<String, Error> {
     cluster.ids.resolved(if text.is_empty() { ROOT } else { text })
 }
 
-/// Creates a unit, whose id is known from then on, or changes what is attached to it.
+/// Creates a unit and records its id, or updates its attached policies.
 pub(super) async fn put_unit(
     it: &Change<OrganizationalUnit>,
     writing: &Writing,
@@ -112,7 +112,7 @@ pub(super) async fn delete_unit(word: &str, writing: &Writing, cluster: &Cluster
     Ok(())
 }
 
-/// Creates an account, or changes where it stands, what is attached to it and whether it is open.
+/// Creates an account, or updates its parent, attached policies and state.
 pub(super) async fn put_account(it: &Change<Account>, writing: &Writing, cluster: &Cluster) -> Result<(), Error> {
     let (link, account) = (&cluster.link, &it.wanted);
     let (account_id, parent_id) = (account.id.clone(), parent(&account.parent_id, cluster)?);
@@ -150,7 +150,7 @@ pub(super) async fn put_account(it: &Change<Account>, writing: &Writing, cluster
     Ok(())
 }
 
-/// Changes what is attached to the root.
+/// Updates the policies attached to the root.
 pub(super) async fn put_root(it: &Change<Organization>, writing: &Writing, cluster: &Cluster) -> Result<(), Error> {
     let before = it.before.as_ref().map(|before| before.attached_policy_arns.as_slice()).unwrap_or_default();
     let root = cluster.ids.resolved(ROOT)?;
@@ -164,7 +164,7 @@ async fn demand(policies: &[String], cluster: &Cluster) -> Result<(), Error> {
     Ok(())
 }
 
-/// Attaches to a root, unit or account what it should have, and detaches the rest, each type of policy by itself.
+/// Attaches the desired policies to a root, unit or account and detaches the rest, one policy type at a time.
 async fn attach(
     (before, wanted): (&[String], &[String]),
     target: &str,
@@ -174,11 +174,11 @@ async fn attach(
     let full = cluster.shipped(FULL_ACCESS)?;
     for kind in ["/service_control_policy/", "/resource_control_policy/"] {
         let of_kind = |all: &[String]| {
-            // Nothing at all is what it begins with.
+            // An empty list means the default full-access policy.
             let all = if all.is_empty() { std::slice::from_ref(&full) } else { all };
             all.iter().filter(|arn| arn.contains(kind)).cloned().collect::<Vec<_>>()
         };
-        // The shipped resource control policy is not among them and stays.
+        // The built-in resource control policy is always attached and takes one slot.
         let max_count = NODE_ATTACHED_LIMIT_COUNT - usize::from(kind.starts_with("/resource"));
         for swap in swaps(&of_kind(before), &of_kind(wanted), max_count) {
             let target_id = target.to_owned();

@@ -1,4 +1,4 @@
-//! Steps about the policies that buses and queues have of their own.
+//! Applies changes to the resource policies of buses and queues.
 
 use bascule_api::v1::{
     DeleteQueuePolicyRequest, PutPermissionRequest, PutQueuePolicyRequest, RemovePermissionRequest, Warning,
@@ -11,7 +11,7 @@ use crate::folder::step::warned;
 use crate::link::{change, tell};
 use crate::verbs::Writing;
 
-/// Gives a bus or queue the policy that the folder says for it, if that differs.
+/// Updates the policy of a bus or queue if it differs from the folder's.
 pub(super) async fn settle(step: &Step, writing: &Writing, cluster: &Cluster) -> Result<Vec<Warning>, Error> {
     let (name, policy) = match &step.thing {
         Thing::Bus(bus) => (&bus.name, &bus.policy),
@@ -20,7 +20,7 @@ pub(super) async fn settle(step: &Step, writing: &Writing, cluster: &Cluster) ->
     };
     let Some(policy) = policy else { return Ok(Vec::new()) };
     let differs = match step.action {
-        // What is only planned can be given nothing yet.
+        // During validation a new resource does not exist yet, so it cannot receive a policy.
         Action::Create => !policy.0.is_empty() && !writing.validate_only,
         Action::Update => step.changes.iter().any(|field| field == POLICY),
         Action::Delete => false,

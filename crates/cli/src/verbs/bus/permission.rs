@@ -8,10 +8,10 @@ use crate::link::change;
 use crate::output::record::Record;
 use crate::verbs::{Desk, Outcome, Writing, said};
 
-/// What to do with single statements of a bus's policy.
+/// The subcommands for single statements of a bus's policy.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
-    /// Allow an account or everybody to put events; replaces the statement of the same id
+    /// Allow one account, or all accounts, to publish events; replaces any statement with the same id
     Add(Add),
     /// Remove one statement
     Remove(Remove),
@@ -22,16 +22,16 @@ pub enum Verb {
 pub struct Add {
     /// Name or ARN of the bus
     name: String,
-    /// Id of the statement, 1 to 64 of `A-Za-z0-9_-`
+    /// Id of the statement, 1 to 64 characters from `A-Za-z0-9_-`
     #[arg(long, value_name = "ID")]
     statement_id: String,
-    /// Twelve digits of an account, or `*` for everybody, best limited by `--organization`
+    /// 12-digit account id, or `*` for all accounts (consider restricting this with `--organization`)
     #[arg(long, value_name = "ACCOUNT")]
     principal: String,
     /// Action that is allowed
     #[arg(long, default_value = "events:PutEvents")]
     action: String,
-    /// Only callers of this organisation: `o-` and ten of `a-z0-9`
+    /// Allow only callers in this organization; the id is `o-` followed by 10 characters from `a-z0-9`
     #[arg(long, value_name = "ID")]
     organization: Option<String>,
     #[command(flatten)]
@@ -50,10 +50,10 @@ pub struct Remove {
     writing: Writing,
 }
 
-/// Does it.
+/// Runs the subcommand.
 ///
 /// # Errors
-/// Why it could not.
+/// Fails if the input is invalid or an API call fails.
 pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
     let link = desk.dial.link().await?;
     match verb {

@@ -12,30 +12,30 @@ use crate::output::policy;
 use crate::output::record::Record;
 use crate::verbs::{Desk, Outcome, Reading, Writing, held, said};
 
-/// What to do with the resource policy of a bus.
+/// The subcommands for the resource policy of a bus.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
     /// Replace the policy of a bus
     Put(Put),
     /// Show the policy of a bus; exits with 1 if it has none
     Show(Show),
-    /// Delete the policy of a bus; one that is not there is as good as deleted
+    /// Delete the policy of a bus; succeeds even if there is none
     Delete(Delete),
 }
 
-/// The policy that a bus has from now on.
+/// The bus and its new policy.
 #[derive(Debug, Args)]
 pub struct Put {
     /// Name or ARN of the bus
     name: String,
-    /// File with the policy, at most 10,240 characters, `-` for the standard input
+    /// File with the policy, at most 10,240 characters, or `-` for stdin
     #[arg(long, value_name = "FILE")]
     document: PathBuf,
     #[command(flatten)]
     writing: Writing,
 }
 
-/// The bus whose policy to look at.
+/// The bus whose policy is shown.
 #[derive(Debug, Args)]
 pub struct Show {
     /// Name or ARN of the bus
@@ -44,7 +44,7 @@ pub struct Show {
     reading: Reading,
 }
 
-/// The bus whose policy goes.
+/// The bus whose policy is deleted.
 #[derive(Debug, Args)]
 pub struct Delete {
     /// Name or ARN of the bus
@@ -53,10 +53,10 @@ pub struct Delete {
     writing: Writing,
 }
 
-/// Does it.
+/// Runs the subcommand.
 ///
 /// # Errors
-/// Why it could not.
+/// Fails if the input is invalid or an API call fails.
 pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
     match verb {
         Verb::Put(it) => put(it, desk).await,
@@ -89,7 +89,7 @@ pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
 async fn put(put: Put, desk: &mut Desk) -> Result<Outcome, Error> {
     let document = desk.inputs.policy("--document", &put.document)?;
     if document.is_empty() {
-        // The shorthand would be meant then, and its absence be complained of.
+        // The cluster would treat an empty document as the single-statement form and return a confusing error.
         let problem = "the document is empty; `bascule bus policy delete` deletes a policy".to_owned();
         return Err(Error::Argument { flag: "--document", problem });
     }

@@ -1,4 +1,4 @@
-//! `bascule cluster init` and `join`: made on the machine itself, so that the daemon's own program does it in this one's place.
+//! `bascule cluster init` and `join`, which run locally by executing `basculed`.
 
 use std::env;
 use std::ffi::{OsStr, OsString};
@@ -12,26 +12,26 @@ use crate::context::Variable;
 use crate::error::Error;
 use crate::quote;
 
-/// The daemon's program.
+/// The name of the daemon's executable.
 const DAEMON: &str = "basculed";
 
-/// Which configuration to make a cluster by.
+/// The configuration of the new node.
 #[derive(Debug, Args)]
 pub struct Init {
     /// The configuration file of the node
     #[arg(long, value_name = "FILE")]
     config: PathBuf,
-    /// One setting, above file and environment; may be given several times
+    /// Override a setting from the file or environment; may be repeated
     #[arg(long, value_name = "SECTION.KEY=VALUE")]
     set: Vec<String>,
 }
 
-/// Which cluster to join, and by which configuration.
+/// The join token and the new node's configuration.
 #[derive(Debug, Args)]
 pub struct Join {
     #[command(flatten)]
     node: Init,
-    /// The token that a member made (`bascule cluster token create`); `-` to read it from the standard input
+    /// Join token from `bascule cluster token create`, or `-` to read it from stdin
     #[arg(long, value_name = "TOKEN")]
     token: String,
 }
@@ -46,12 +46,12 @@ impl Init {
     }
 }
 
-/// Becomes `basculed init`. Returns only if it cannot.
+/// Replaces this process with `basculed init`. Returns only on failure.
 pub fn init(it: &Init, variable: &Variable) -> Error {
     become_daemon(it.words("init"), &[], variable)
 }
 
-/// Becomes `basculed join`. Returns only if it cannot.
+/// Replaces this process with `basculed join`. Returns only on failure.
 pub fn join(it: &Join, variable: &Variable) -> Error {
     become_daemon(it.node.words("join"), &[OsString::from("--token"), OsString::from(&it.token)], variable)
 }
@@ -66,16 +66,16 @@ fn become_daemon(words: Vec<OsString>, secret: &[OsString], variable: &Variable)
     Error::DaemonNotRun { path: program, source }
 }
 
-/// The daemon beside this program, else the first on the path.
+/// Looks for the daemon next to this executable, then on the `PATH`.
 fn find(own: Option<&Path>, path: Option<&OsStr>, is_file: impl Fn(&Path) -> bool) -> Option<PathBuf> {
     let beside = own.map(|own| own.with_file_name(DAEMON));
     let folders = path.map(env::split_paths).into_iter().flatten();
-    // A relative folder of the path would make it depend on where the command is run.
+    // Skip relative `PATH` entries, which depend on the working directory.
     let on_path = folders.filter(|folder| folder.is_absolute()).map(|folder| folder.join(DAEMON));
     beside.into_iter().chain(on_path).find(|candidate| is_file(candidate))
 }
 
-/// The command to run where the daemon is, without the token.
+/// Formats the daemon's command line for display, with the token redacted.
 fn told(words: &[OsString], secret: &[OsString]) -> String {
     let words = words.iter().map(|word| quote::word(&word.to_string_lossy()));
     let hidden = secret.chunks(2).map(|pair| format!("{} TOKEN", pair[0].to_string_lossy()));

@@ -1,6 +1,6 @@
-//! `bascule cluster replace`: another node in a node's place, watched until nothing is left to move.
+//! `bascule cluster replace`: replaces a node and waits until its replicas have moved.
 //!
-//! What moves and in which order the cluster decides: whoever comes has everything before whoever goes is let go.
+//! The cluster plans the moves. A new replica catches up before the old one is removed.
 
 use std::time::Duration;
 
@@ -21,12 +21,12 @@ use super::{Members, kept, moved, nodes};
 /// The node to replace.
 #[derive(Debug, Args)]
 pub struct Replace {
-    /// Its id
+    /// Node id
     node: u64,
-    /// Do it, and not only show what would move; without another node yet, wait until one has joined
+    /// Replace the node instead of only showing the plan; waits for a new node to join if one is needed
     #[arg(long)]
     yes: bool,
-    /// For how long to wait until all is done, 0 to 86400 seconds
+    /// Maximum time to wait for completion, 0 to 86400 seconds
     #[arg(long, value_name = "SECONDS", default_value_t = 1_800,
           value_parser = clap::value_parser!(u64).range(0..=REPLACE_WAIT_MAX_SECONDS))]
     wait: u64,
@@ -34,29 +34,29 @@ pub struct Replace {
     writing: Writing,
 }
 
-/// How far it is.
+/// The progress of a replacement.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Stage {
-    /// Each of so many nodes is needed: another must join first.
+    /// All `count` nodes are needed, so another must join first.
     Needed { zone: String, count: usize },
-    /// These have been admitted, and do not count before they have caught up.
+    /// These nodes were admitted but have not caught up yet.
     Joining(Vec<u64>),
-    /// These groups cannot change who votes, since nobody leads them.
+    /// These groups have no leader, so their membership cannot change.
     Standing(Vec<String>),
-    /// It can be let go.
+    /// The node can be removed.
     Ready,
-    /// It still has a replica of these groups, or votes in none and is not written down as gone yet.
+    /// The node still has replicas in these groups. If the list is empty, it is about to be marked as removed.
     Leaving(Vec<String>),
-    /// It is gone.
+    /// The node was removed.
     Gone,
 }
 
 impl Stage {
-    /// `asked`: whether the cluster was asked to let it go, so that one that is not listed is gone.
+    /// Determines the stage. `asked` means that removal was requested, so an unlisted node counts as removed.
     fn of(old: u64, asked: bool, all: &[Node], status: &DescribeClusterResponse) -> Self {
         let counts = |node: &&Node| matches!(node.state(), NodeState::Active | NodeState::Draining);
         let Some(node) = all.iter().find(|node| node.id == old) else {
-            // Of one that never was the cluster says so itself.
+            // If the node never existed, let the removal call report that.
             return if asked { Self::Gone } else { Self::Ready };
         };
         let standing = status.groups.iter().filter(|group| group.leader_node_id == 0);
@@ -79,28 +79,31 @@ impl Stage {
         }
     }
 
-    /// For people, a line at most where it is told again and again.
+    /// Formats the stage as progress lines.
     fn lines(&self, old: u64) -> Vec<String> {
         let listed = |ids: &[u64]| ids.iter().map(u64::to_string).collect::<Vec<String>>().join(", ");
         match self {
             Self::Needed { zone, count } => vec![
-                format!("node {old} cannot go yet: {count} nodes are there, and each is needed"),
-                "first another has to join:".to_owned(),
+                format!("node {old} cannot be removed yet: the cluster needs all {count} of its nodes"),
+                "add another node first:".to_owned(),
                 format!("  1. `bascule cluster token create --zone {zone}`"),
-                "  2. on the new machine, `basculed join --config FILE --token TOKEN`, and start it".to_owned(),
+                "  2. on the new machine, run `basculed join --config FILE --token TOKEN`, then start the node"
+                    .to_owned(),
             ],
             Self::Joining(ids) => vec![format!(
-                "node {old} cannot go yet: node {} has been admitted and has not caught up; is it started?",
+                "node {old} cannot be removed yet: node {} has been admitted but has not caught up; check \
+                 that it is running",
                 listed(ids)
             )],
             Self::Standing(groups) => vec![format!(
-                "node {old} cannot go yet: nobody leads {}, so that nothing can move: bring back a majority",
+                "node {old} cannot be removed yet: there is no leader for {}, so replicas cannot move; bring \
+                 back a majority",
                 groups.join(", ")
             )],
-            Self::Ready => vec![format!("node {old} can go")],
-            Self::Leaving(groups) if groups.is_empty() => vec![format!("node {old} has no replica any more")],
+            Self::Ready => vec![format!("node {old} can be removed")],
+            Self::Leaving(groups) if groups.is_empty() => vec![format!("node {old} has no replicas left")],
             Self::Leaving(groups) => vec![format!("node {old} still has a replica of {}", groups.join(", "))],
-            Self::Gone => vec![format!("node {old} is gone, and every group has its voters without it")],
+            Self::Gone => vec![format!("node {old} was removed, and every group has its voters on other nodes")],
         }
     }
 
@@ -121,10 +124,10 @@ impl Stage {
     }
 }
 
-/// Does it, and watches it.
+/// Replaces the node and reports progress.
 ///
 /// # Errors
-/// Why it could not.
+/// Fails if the input is invalid or an API call fails.
 pub(super) async fn run(it: Replace, link: &Link, desk: &mut Desk) -> Result<Outcome, Error> {
     let only_shown = !it.yes || it.writing.validate_only;
     let writing = Writing { validate_only: only_shown, ..it.writing.clone() };
@@ -142,7 +145,7 @@ pub(super) async fn run(it: Replace, link: &Link, desk: &mut Desk) -> Result<Out
                     return Ok(with_hint(outcome, it.yes));
                 }
                 asked = true;
-                // Nothing is waited for before the first look at what it came to.
+                // Check the result immediately, without sleeping first.
                 continue;
             }
             Stage::Gone => {
@@ -157,7 +160,7 @@ pub(super) async fn run(it: Replace, link: &Link, desk: &mut Desk) -> Result<Out
         if told != stage.lines(it.node) {
             told = stage.lines(it.node);
             if desk.format.is_for_people() {
-                // Whoever does not read it hears the end.
+                // Continue even if stderr is closed; the final result goes to stdout.
                 show(&mut desk.aside, format!("{}\n", told.join("\n")).as_bytes()).await?;
             }
         }
@@ -167,11 +170,11 @@ pub(super) async fn run(it: Replace, link: &Link, desk: &mut Desk) -> Result<Out
     }
 }
 
-const LATER: &str = "nothing was changed: add `--yes` to wait for that and do it";
+const LATER: &str = "nothing was changed: add `--yes` to wait until the node can be removed and then replace it";
 const OVER: &str =
-    "that is waited for no longer; the same command goes on where it is, and `bascule cluster status` shows it";
+    "timed out waiting; run the same command to continue, or check progress with `bascule cluster status`";
 
-/// One look. A group may be without a leader for a moment, and a node that is asked may be the one that goes: the link tries again.
+/// Polls the stage once. The client retries if a leader is briefly missing or the queried node is leaving.
 async fn look(link: &Link, old: u64, asked: bool) -> Result<Stage, Error> {
     let all = nodes(link, &Members::default()).await?;
     let status = ask!(link, cluster.describe_cluster, DescribeClusterRequest {}).await?;
@@ -185,7 +188,7 @@ fn shown(stage: &Stage, old: u64, hint: &str) -> Outcome {
 
 fn with_hint(mut outcome: Outcome, yes: bool) -> Outcome {
     if !yes {
-        outcome.view.add(Part::Line("nothing was changed: add `--yes` to do it, it cannot be taken back".to_owned()));
+        outcome.view.add(Part::Line("nothing was changed: add `--yes` to proceed; this cannot be undone".to_owned()));
     }
     outcome
 }

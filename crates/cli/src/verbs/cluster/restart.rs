@@ -1,8 +1,9 @@
-//! `bascule cluster restart`: a rolling restart. One node after the other is drained, restarted by whoever can, waited for, and resumed.
+//! `bascule cluster restart`: drains, restarts and resumes the nodes one at a time.
 //!
-//! In: how nodes are restarted: a command that is run for each, or hands that do it when they are told to.
-//! Out: a line for each thing that happened, at once; where it stopped, and how it goes on.
-//! Never: a second node while one is away or behind, a wait without an end, or words of the cluster in a shell's command line.
+//! In: a shell command that restarts a node, or `--by-hand`.
+//! Out: a progress line for each step and, on failure, how to resume.
+//! Never: restarts a node while another is down or lagging, waits without a limit, or puts strings from the cluster
+//! into a shell command.
 
 mod order;
 mod shell;
@@ -27,39 +28,39 @@ use crate::verbs::follow::{Stop, show};
 use crate::verbs::{Desk, Outcome};
 use order::Turn;
 
-/// How to restart which nodes.
+/// The options of a rolling restart.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Without --command and --by-hand it only shows the order. Before each node it waits until the node can be stopped, \
-                        and behind it until the node is back with everything that it missed."
+    after_help = "Without --command or --by-hand, only the restart order is shown. Before each restart, the command waits \
+         until the node can be stopped safely. Afterwards, it waits until the node has caught up."
 )]
 pub struct Restart {
-    /// What restarts a node, and ends once it has: run by `sh -c`, with `{node}` replaced by the node's id, and `BASCULE_NODE`,
-    /// `BASCULE_NODE_ZONE`, `BASCULE_NODE_ADDRESS`, `BASCULE_NODE_API_ADDRESS` in its environment
+    /// Command that restarts one node and then exits. Runs with `sh -c`, with `{node}` replaced by the node id, and
+    /// with `BASCULE_NODE`, `BASCULE_NODE_ZONE`, `BASCULE_NODE_ADDRESS` and `BASCULE_NODE_API_ADDRESS` set
     #[arg(long, value_name = "COMMAND", conflicts_with = "by_hand")]
     command: Option<String>,
-    /// Say when each node is to be restarted, and wait until somebody has
+    /// Report when each node is ready, and wait for you to restart it
     #[arg(long)]
     by_hand: bool,
-    /// Only these nodes, in this order; those that are drained already are resumed at the end [default: all, the control group's
-    /// leader last; who was drained before stays so]
+    /// Restart only these nodes, in this order, and resume each even if it was already drained [default: all nodes, the
+    /// control group's leader last; already drained nodes stay drained]
     #[arg(long, value_name = "IDS", value_delimiter = ',')]
     nodes: Vec<u64>,
-    /// How long each wait for one node may take
+    /// Time limit for each step on each node
     #[arg(long, value_name = "SECONDS", default_value_t = RESTART_LIMIT_SECONDS, value_parser = clap::value_parser!(u64).range(5..=86_400))]
     limit: u64,
 }
 
-/// Who restarts.
+/// How nodes are restarted.
 enum Hands {
     Command(String),
     Somebody,
 }
 
-/// Restarts the nodes, or shows in which order it would.
+/// Restarts the nodes, or only shows the order.
 ///
 /// # Errors
-/// Why it could not begin, or where it stopped.
+/// Fails if the restart cannot start or stops early.
 pub async fn run(it: Restart, desk: &mut Desk) -> Result<Outcome, Error> {
     let link = desk.dial.link().await?;
     let seen = ask!(link, cluster.describe_cluster, DescribeClusterRequest {}).await?;
@@ -74,7 +75,7 @@ pub async fn run(it: Restart, desk: &mut Desk) -> Result<Outcome, Error> {
     let mut rolling = Rolling { link: &link, desk, hands, limit: Duration::from_secs(it.limit), count: turns.len() };
     let halted = tokio::select! {
         biased;
-        () = stop.asked() => Some("it was told to stop".to_owned()),
+        () = stop.asked() => Some("interrupted by a signal".to_owned()),
         halted = rolling.all(&turns, &at) => halted.err(),
     };
     let Some(why) = halted else { return Ok(Outcome::done(View::written())) };
@@ -90,18 +91,18 @@ fn planned(turns: &[Turn]) -> View {
         let drained = if turn.resumes { "" } else { ", and stays drained" };
         format!("{}. node {} in zone `{}`{drained}", at + 1, turn.node, turn.zone)
     });
-    let mut all = vec!["one node after the other would be drained, restarted and resumed:".to_owned()];
+    let mut all = vec!["these nodes would be drained, restarted and resumed, one at a time:".to_owned()];
     all.extend(lines);
     let hint = "nothing was changed: add `--command 'ssh {node}.example systemctl restart basculed'`, or `--by-hand`";
     let json = Record::new().items("Nodes", turns.iter().map(record).map(Item::Record).collect());
     View::new(vec![Part::Block(all), Part::Line(hint.to_owned())], json).of_items("Nodes")
 }
 
-/// What a call gives besides an answer.
+/// Why an attempt failed.
 enum Miss {
-    /// The same may succeed in a moment: the node that is asked may be the one that restarts.
+    /// A retry may succeed; for example, the queried node may be restarting.
     Yet(String),
-    /// It never will.
+    /// A retry cannot succeed.
     Ever(String),
 }
 
@@ -128,7 +129,7 @@ fn passes(failed: &FailedCall) -> bool {
     }
 }
 
-/// A restart that goes on.
+/// A rolling restart in progress.
 struct Rolling<'a> {
     link: &'a Link,
     desk: &'a mut Desk,
@@ -154,12 +155,12 @@ impl Rolling<'_> {
         self.drain(node).await?;
         self.event(turn, nth, "Draining", "is drained").await?;
         self.until_it_can_stop(node).await?;
-        self.event(turn, nth, "Restarting", "leads nothing, and can be restarted now").await?;
+        self.event(turn, nth, "Restarting", "leads no groups and can be restarted now").await?;
         if let Hands::Command(command) = &self.hands {
             shell::run(command, turn, self.limit).await?;
         }
         self.describe_until(|seen| order::is_back(seen, node, before)).await?;
-        self.event(turn, nth, "Back", "is back, and has what it missed").await?;
+        self.event(turn, nth, "Back", "is back and has caught up").await?;
         if turn.resumes {
             self.resume(node).await?;
             self.event(turn, nth, "Resumed", "may lead again").await?;
@@ -167,7 +168,7 @@ impl Rolling<'_> {
         Ok(())
     }
 
-    /// Looks at the cluster until there is what is looked for.
+    /// Polls the cluster's status until `found` succeeds.
     async fn describe_until<T>(
         &self,
         found: impl Fn(&DescribeClusterResponse) -> Result<T, String>,
@@ -184,7 +185,7 @@ impl Rolling<'_> {
         let link = self.link;
         self.until(async || {
             let answer = ask!(*link, cluster.can_stop_node, CanStopNodeRequest { node_id: node }).await?;
-            let obstacles = || Miss::Yet(format!("it should not be stopped: {}", answer.obstacles.join("; ")));
+            let obstacles = || Miss::Yet(format!("it is not safe to stop: {}", answer.obstacles.join("; ")));
             answer.can_stop.then_some(()).ok_or_else(obstacles)
         })
         .await
@@ -192,7 +193,7 @@ impl Rolling<'_> {
 
     async fn drain(&self, node: u64) -> Result<(), String> {
         let link = self.link;
-        // One name for all tries: what happened already happens once.
+        // Use one request id for all attempts, so that the change is applied once.
         let request_id = link.request_id(None).map_err(|error| explain(&error).what)?;
         self.until(async || {
             let request = DrainNodeRequest { node_id: node, request_id: request_id.clone(), validate_only: false };
@@ -213,7 +214,7 @@ impl Rolling<'_> {
         .await
     }
 
-    /// Tries until it succeeds, cannot, or the limit has passed.
+    /// Retries until success, a permanent error or the time limit.
     async fn until<T>(&self, mut attempt: impl AsyncFnMut() -> Result<T, Miss>) -> Result<T, String> {
         let mut last = String::new();
         let trying = async {
@@ -228,8 +229,8 @@ impl Rolling<'_> {
         };
         match tokio::time::timeout(self.limit, trying).await {
             Ok(ended) => ended,
-            Err(_) if last.is_empty() => Err(format!("there was no answer within {} s", self.limit.as_secs())),
-            Err(_) => Err(format!("not within {} s: {last}", self.limit.as_secs())),
+            Err(_) if last.is_empty() => Err(format!("no response within {} s", self.limit.as_secs())),
+            Err(_) => Err(format!("timed out after {} s: {last}", self.limit.as_secs())),
         }
     }
 
@@ -247,7 +248,7 @@ impl Rolling<'_> {
                 line.extend_from_slice(format!("{}\n", visible(text)).as_bytes());
                 Ok(())
             }
-            // A line for each event: they come one by one.
+            // Progress is streamed, so use one line per event.
             Format::Json | Format::Jsonl => program(&record, Format::Jsonl, &mut line),
             Format::Yaml => {
                 line.extend_from_slice(b"---\n");
@@ -255,7 +256,7 @@ impl Rolling<'_> {
             }
         };
         written.map_err(|error| error.to_string())?;
-        // Nobody has to read: the restart goes on.
+        // Continue the restart even if stdout is closed.
         show(&mut self.desk.out, &line).await.map(drop).map_err(|error| error.to_string())
     }
 }

@@ -9,24 +9,24 @@ use crate::output::record::Record;
 use crate::output::{Part, cluster};
 use crate::verbs::{Outcome, Reading, Writing, said, shown};
 
-/// What to do with join tokens.
+/// The subcommands for join tokens.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
-    /// Create a token by which one node may join, once; it is shown now and never again
+    /// Create a single-use token that lets one node join; the token is shown only once
     Create(Create),
     /// List join tokens, without their secrets
     List(Reading),
-    /// Revoke a join token; a node that joined by it stays
+    /// Revoke a join token; a node that already used it is not affected
     Revoke(Revoke),
 }
 
 /// The token to create.
 #[derive(Debug, Args)]
 pub struct Create {
-    /// The only zone in which its node may stand [default: any]
+    /// Allow only a node in this zone to join [default: any zone]
     #[arg(long, default_value = "", hide_default_value = true)]
     zone: String,
-    /// For how long it is good, 60 to 86400 seconds
+    /// Lifetime of the token, 60 to 86400 seconds
     #[arg(long, value_name = "SECONDS", default_value_t = 3_600)]
     ttl: u32,
     #[command(flatten)]
@@ -36,16 +36,16 @@ pub struct Create {
 /// The token to revoke.
 #[derive(Debug, Args)]
 pub struct Revoke {
-    /// Its id, as `list` shows it
+    /// Token id, as shown by `list`
     id: String,
     #[command(flatten)]
     writing: Writing,
 }
 
-/// Does it.
+/// Runs the subcommand.
 ///
 /// # Errors
-/// Why it could not.
+/// Fails if the input is invalid or an API call fails.
 pub async fn run(verb: Verb, link: &Link) -> Result<Outcome, Error> {
     match verb {
         Verb::Create(it) => {
@@ -66,10 +66,12 @@ pub async fn run(verb: Verb, link: &Link) -> Result<Outcome, Error> {
             let mut outcome = Outcome::changed(text, json, answer.control_index);
             if !answer.token.is_empty() {
                 outcome.view.add(Part::Raw(format!("{}\n", answer.token)));
-                let hint = "whoever has this may join one node: `basculed join --config FILE --token TOKEN`; it is not shown again";
+                let hint = "anyone with this token can add one node: `basculed join --config FILE --token TOKEN`; it is \
+                     not shown again";
                 outcome.view.add(Part::Line(hint.to_owned()));
             } else if !it.writing.validate_only {
-                let hint = "it was shown when this request was first answered, and is not shown again: revoke it and create another";
+                let hint = "this request was a retry, and the token is only shown the first time: revoke it and create \
+                     another";
                 outcome.view.add(Part::Line(hint.to_owned()));
             }
             Ok(outcome.undone_by(&it.writing, format!("bascule cluster token revoke {id}")))

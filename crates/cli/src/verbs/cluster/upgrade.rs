@@ -1,4 +1,4 @@
-//! `bascule cluster upgrade`: how the upgrade to a new build stands, and how it is finished or held.
+//! `bascule cluster upgrade`: shows, finishes, holds or resumes an upgrade.
 
 use bascule_api::admin::v1::{
     DescribeClusterRequest, FinishUpgradeRequest, HoldUpgradeRequest, ResumeUpgradeRequest, Upgrade,
@@ -11,24 +11,24 @@ use crate::output::record::Record;
 use crate::output::{Part, View, cluster};
 use crate::verbs::{Outcome, Writing};
 
-/// What to do with the upgrade.
+/// The subcommands for the upgrade.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
-    /// Show the feature level, and what keeps it from rising
+    /// Show the feature level and anything that blocks raising it
     Status,
-    /// Allow the new build's commands and settings now instead of a day after the last node was upgraded; the older build cannot be put
-    /// back after that
+    /// Enable the new build's features now instead of one day after the last node was upgraded; you cannot roll back
+    /// afterwards
     Finish(Writing),
-    /// Keep the feature level from rising by itself, so that the older build can be put back for longer than a day
+    /// Stop the feature level from rising automatically, to allow a rollback for longer than one day
     Hold,
-    /// Let the feature level rise by itself again
+    /// Let the feature level rise automatically again
     Resume,
 }
 
-/// Does it.
+/// Runs the subcommand.
 ///
 /// # Errors
-/// Why it could not.
+/// Fails if the input is invalid or an API call fails.
 pub async fn run(verb: Verb, link: &Link) -> Result<Outcome, Error> {
     let upgrade = match verb {
         Verb::Status => {
@@ -38,7 +38,7 @@ pub async fn run(verb: Verb, link: &Link) -> Result<Outcome, Error> {
         Verb::Finish(writing) => {
             let answer = change!(link, writing, cluster.finish_upgrade(FinishUpgradeRequest {}));
             let text = match writing.validate_only {
-                true => "nothing keeps the upgrade from being finished".to_owned(),
+                true => "the upgrade can be finished".to_owned(),
                 false => format!("the upgrade is finished: the cluster works at feature level {}", answer.level),
             };
             let json = Record::new().number("Level", u64::from(answer.level));

@@ -1,4 +1,4 @@
-//! How requests are authorised, as arguments: names and places are said, secrets are read from files or the standard input.
+//! The arguments for a connection's credentials, whose secrets come from files or stdin.
 
 use std::path::{Path, PathBuf};
 
@@ -14,7 +14,7 @@ use crate::error::Error;
 use crate::inputs::Inputs;
 use crate::verbs::pairs::placed;
 
-/// The arguments of which each names one way.
+/// The arguments that each select one authorization method.
 pub const WAYS: [&str; 4] = ["api_key_name", "basic_user", "oauth_client_id", "signing_secret_file"];
 
 /// Method of the token request.
@@ -29,26 +29,26 @@ pub enum TokenMethod {
     Put,
 }
 
-/// How requests are authorised: one of four ways, and what is added to each request.
+/// One of four authorization methods, and the parameters added to each request.
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("authorization").args(WAYS))]
 pub struct Authorization {
     /// Header that holds an API key
     #[arg(long, value_name = "NAME", requires = "api_key_value_file")]
     api_key_name: Option<String>,
-    /// File with the API key, `-` for the standard input
+    /// File with the API key, or `-` for stdin
     #[arg(long, value_name = "FILE", requires = "api_key_name")]
     api_key_value_file: Option<PathBuf>,
     /// User name of HTTP basic authentication
     #[arg(long, value_name = "NAME", requires = "basic_password_file")]
     basic_user: Option<String>,
-    /// File with the password, `-` for the standard input
+    /// File with the password, or `-` for stdin
     #[arg(long, value_name = "FILE", requires = "basic_user")]
     basic_password_file: Option<PathBuf>,
     /// Client id of OAuth client credentials
     #[arg(long, value_name = "ID", requires_all = ["oauth_client_secret_file", "oauth_endpoint"])]
     oauth_client_id: Option<String>,
-    /// File with the client secret, `-` for the standard input
+    /// File with the client secret, or `-` for stdin
     #[arg(long, value_name = "FILE", requires = "oauth_client_id")]
     oauth_client_secret_file: Option<PathBuf>,
     /// HTTPS address of the token endpoint
@@ -64,28 +64,29 @@ pub struct Authorization {
         requires = "oauth_client_id"
     )]
     oauth_method: TokenMethod,
-    /// What to add to the token request, PLACE is `header`, `query` or `body`; may be repeated
+    /// Parameter to add to the token request; PLACE is `header`, `query` or `body`; may be repeated
     #[arg(long = "oauth-parameter", value_name = "PLACE:NAME=VALUE", requires = "oauth_client_id")]
     oauth_parameters: Vec<String>,
-    /// The same with a secret value, from a file; may be repeated
+    /// Like `--oauth-parameter`, but reads a secret value from a file; may be repeated
     #[arg(long = "oauth-secret-parameter", value_name = "PLACE:NAME=FILE", requires = "oauth_client_id")]
     oauth_secret_parameters: Vec<String>,
-    /// File with a signing secret `whsec_…`, `-` for the standard input; twice to change from an old to a new one
+    /// File with a signing secret (`whsec_…`), or `-` for stdin; pass it twice to rotate from an old secret to a new
+    /// one
     #[arg(long, value_name = "FILE")]
     signing_secret_file: Vec<PathBuf>,
-    /// What to add to each request, PLACE is `header`, `query` or `body`; may be repeated
+    /// Parameter to add to each request; PLACE is `header`, `query` or `body`; may be repeated
     #[arg(long = "parameter", value_name = "PLACE:NAME=VALUE", requires = "authorization")]
     parameters: Vec<String>,
-    /// The same with a secret value, from a file; may be repeated
+    /// Like `--parameter`, but reads a secret value from a file; may be repeated
     #[arg(long = "secret-parameter", value_name = "PLACE:NAME=FILE", requires = "authorization")]
     secret_parameters: Vec<String>,
 }
 
 impl Authorization {
-    /// The wire's form, secrets read; none when no way is named.
+    /// Reads the secrets and builds the API message. Returns `None` if no method was selected.
     ///
     /// # Errors
-    /// What is wrong with an argument or a file; never what it holds.
+    /// Fails if an argument or file is invalid. Errors never contain a secret.
     pub fn read(&self, inputs: &mut Inputs) -> Result<Option<ConnectionAuthorization>, Error> {
         let Some(method) = self.method(inputs)? else {
             return Ok(None);
@@ -95,7 +96,7 @@ impl Authorization {
         Ok(Some(ConnectionAuthorization { method: Some(method), invocation_parameters }))
     }
 
-    // The parser demands each way whole, and one at most.
+    // clap ensures that at most one method is given, with all its arguments.
     fn method(&self, inputs: &mut Inputs) -> Result<Option<Method>, Error> {
         if let (Some(name), Some(file)) = (&self.api_key_name, &self.api_key_value_file) {
             let api_key_value = Some(inputs.credential("--api-key-value-file", file)?);

@@ -1,4 +1,4 @@
-//! Each verb over a folder of settings of its own.
+//! Tests of the context commands, each in a temporary configuration folder.
 
 use std::ffi::OsString;
 use std::fs;
@@ -48,33 +48,33 @@ async fn contexts_are_kept_used_and_struck_out() {
     let files = format!("--ca {at}/ca.pem --certificate {at}/c.pem --key {at}/k.pem");
     let rows = [
         ("context list".to_owned(), 0, "no contexts; `bascule context add NAME --file PATH` adds one\n"),
-        ("context show".to_owned(), 2, "error: there is no context file, so it is not known where the cluster is"),
-        (format!("context add dev --file {at}/dev.toml"), 0, "context `dev` written down\n"),
+        ("context show".to_owned(), 2, "error: no context file found, so the cluster's address is unknown"),
+        (format!("context add dev --file {at}/dev.toml"), 0, "context `dev` saved\n"),
         (
             format!("context add dev --file {at}/dev.toml"),
             2,
-            "error: `NAME`: there is a context `dev`; `--replace` replaces it",
+            "error: `NAME`: context `dev` already exists; use `--replace` to overwrite it",
         ),
-        (format!("context add a.b --file {at}/dev.toml"), 2, "error: `NAME`: `a.b` is no name"),
-        (format!("context add prod --endpoint https://bus:6470 {files}"), 0, "context `prod` written down\n"),
-        (format!("context add gone --file {at}/gone.toml"), 2, "error: the context file `"),
+        (format!("context add a.b --file {at}/dev.toml"), 2, "error: `NAME`: `a.b` is not a valid name"),
+        (format!("context add prod --endpoint https://bus:6470 {files}"), 0, "context `prod` saved\n"),
+        (format!("context add gone --file {at}/gone.toml"), 2, "error: cannot read the context file `"),
         (
             "context list".to_owned(),
             0,
             "NAME  IN USE  ENDPOINT                FILE\ndev   yes     https://localhost:6470  ",
         ),
-        ("context use prod".to_owned(), 0, "context `prod` is the one in use\n"),
+        ("context use prod".to_owned(), 0, "context `prod` is now the current context\n"),
         (
             "context use prd".to_owned(),
             2,
-            "error: there is no context `prd` (CONTEXT_NOT_FOUND)\n  why: the names are `dev` and `prod`\n  hint: did you mean `prod`?",
+            "error: context `prd` does not exist (CONTEXT_NOT_FOUND)\n  why: saved contexts: `dev` and `prod`\n  hint: did you mean `prod`?",
         ),
         ("context show".to_owned(), 0, "Name:         prod\nEndpoint:     https://bus:6470\n"),
         ("context show dev".to_owned(), 0, "Name:         dev\nFile:         "),
         ("--context dev context show -o jsonl".to_owned(), 0, "{\"Name\":\"dev\",\"File\":"),
         (format!("context show {at}/dev.toml -o yaml"), 0, "File: "),
-        ("context remove prod".to_owned(), 0, "context `prod` struck out\n"),
-        ("context remove prod".to_owned(), 2, "error: there is no context `prod`"),
+        ("context remove prod".to_owned(), 0, "context `prod` removed\n"),
+        ("context remove prod".to_owned(), 2, "error: context `prod` does not exist"),
         ("context list -o json".to_owned(), 0, "{\n  \"Contexts\": [\n    {\n      \"Name\": \"dev\",\n"),
     ];
     for (words, exit, begin) in rows {

@@ -1,4 +1,4 @@
-//! `bascule event get`: an event that is still owed, and how each of its deliveries stands.
+//! `bascule event get`: shows a pending event and the status of its deliveries.
 
 use bascule_api::v1::GetEventRequest;
 use clap::Args;
@@ -8,7 +8,7 @@ use crate::link::ask;
 use crate::output::owed;
 use crate::verbs::{Desk, Outcome};
 
-/// The event to look at.
+/// The event to show.
 #[derive(Debug, Args)]
 pub struct Arguments {
     /// Id of the event, as `bascule event put` printed it
@@ -19,10 +19,10 @@ pub struct Arguments {
     bus: String,
 }
 
-/// Does it.
+/// Runs the subcommand.
 ///
 /// # Errors
-/// Why it could not.
+/// Fails if the input is invalid or an API call fails.
 pub async fn run(get: Arguments, desk: &mut Desk) -> Result<Outcome, Error> {
     let link = desk.dial.link().await?;
     let request = GetEventRequest { event_id: get.id, event_bus_name: get.bus };

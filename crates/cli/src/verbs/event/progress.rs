@@ -1,24 +1,24 @@
-//! Progress of a file on the standard error, for whoever watches.
+//! The progress bar shown on stderr while a file is published.
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
 use crate::output::event::Report;
 
-/// A bar where the file's size is known, else counts alone.
+/// The templates: a bar if the file's size is known, otherwise a spinner with counts.
 const SIZED: &str = "{bar:30} {percent:>3} %, {msg}, {eta} left";
 const ENDLESS: &str = "{spinner} {msg}, {elapsed} so far";
 
-/// What is shown while a file is published; it leaves no trace.
+/// A progress bar that is erased when publishing ends.
 #[derive(Debug)]
 pub struct Progress(ProgressBar);
 
 impl Progress {
-    /// Nothing is shown.
+    /// A progress bar that draws nothing.
     pub fn hidden() -> Self {
         Self(ProgressBar::hidden())
     }
 
-    /// Progress on the standard error.
+    /// Progress on stderr.
     pub fn on_stderr(size_bytes: Option<u64>) -> Self {
         Self::new(size_bytes, ProgressDrawTarget::stderr())
     }
@@ -27,12 +27,12 @@ impl Progress {
         let bar = ProgressBar::with_draw_target(size_bytes, target);
         match ProgressStyle::with_template(if size_bytes.is_some() { SIZED } else { ENDLESS }) {
             Ok(style) => Self(bar.with_style(style)),
-            // Only a template that is wrong in itself is refused, and then there is the library's own.
+            // Only an invalid template fails; fall back to the default style.
             Err(_) => Self(bar),
         }
     }
 
-    /// So much was read of the file, and this became of its entries.
+    /// Updates the bar with the bytes read and the results so far.
     pub fn show(&self, read_bytes: u64, report: &Report) {
         if !self.0.is_hidden() {
             self.0.set_message(report.summary());
@@ -40,7 +40,7 @@ impl Progress {
         }
     }
 
-    /// The end: what was shown is taken away.
+    /// Erases the bar.
     pub fn clear(&self) {
         self.0.finish_and_clear();
     }

@@ -1,4 +1,4 @@
-//! Puts on their way: several lanes draw from one feed, and each outcome is written down by line.
+//! Publishes batches concurrently and records the result of each entry.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -24,20 +24,20 @@ use crate::output::event::{Fate, Report};
 use crate::verbs::Outcome;
 use crate::verbs::event::progress::Progress;
 
-/// How to publish.
+/// The options for publishing.
 #[derive(Debug, Clone, Copy)]
 pub struct Plan {
-    /// Puts on their way at the same time.
+    /// The number of concurrent requests.
     pub in_flight_count: u8,
-    /// Check only.
+    /// Validate without publishing.
     pub validate_only: bool,
-    /// Index that the deciding view must have reached.
+    /// The minimum control index of the view that routes the events.
     pub min_control_index: u64,
     /// Keep the ids of accepted entries.
     pub keep_ids: bool,
 }
 
-/// Entries of a file, gathered into puts as they are asked for.
+/// Reads a file's entries on demand and groups them into batches.
 pub struct Feed {
     path: PathBuf,
     events: events::Events,
@@ -49,7 +49,7 @@ pub struct Feed {
 }
 
 impl Feed {
-    /// The entries of these lines; the path is for messages.
+    /// Reads entries from `lines`. `path` is used in error messages.
     pub fn new(path: PathBuf, lines: Box<dyn BufRead>) -> Self {
         Self {
             path,
@@ -90,7 +90,7 @@ impl Feed {
 /// Publishes one entry.
 ///
 /// # Errors
-/// Why the call as a whole failed.
+/// Fails if the whole request fails.
 pub async fn one(link: &Link, wire: PutEventsRequestEntry, plan: Plan) -> Result<Outcome, Error> {
     let answer = put(link, vec![wire.clone()], plan).await?;
     let mut report = plan.report();
@@ -98,8 +98,8 @@ pub async fn one(link: &Link, wire: PutEventsRequestEntry, plan: Plan) -> Result
     Ok(outcome(report, None))
 }
 
-/// Publishes a feed's entries. A call that fails as a whole, other than for one of its entries, ends it, and so does
-/// `stop`; what was on its way by then is still waited for.
+/// Publishes all entries. Stops early on `stop`, or when a request fails for a reason other than its entries. Always
+/// waits for the requests in flight.
 pub async fn all(link: &Link, feed: Feed, plan: Plan, progress: &Progress, stop: impl Future<Output = ()>) -> Outcome {
     let desk = RefCell::new((feed, plan.report(), None::<Error>));
     let lanes = (0..plan.in_flight_count).map(|_| lane(link, &desk, plan, progress)).collect::<Vec<_>>();
@@ -146,14 +146,14 @@ async fn lane(link: &Link, desk: &RefCell<(Feed, Report, Option<Error>)>, plan: 
         let answer = put(link, wires, plan).await;
         let (feed, report, trouble) = &mut *desk.borrow_mut();
         if let Some(error) = record(report, &entries, answer) {
-            // The first failure is the cause; those of puts beside it mostly follow from it.
+            // Keep the first error; concurrent failures usually have the same cause.
             trouble.get_or_insert(error);
         }
         progress.show(feed.events.read_bytes, report);
     }
 }
 
-/// Waits for all of them, in this task: nothing runs on when the command ends.
+/// Polls all futures on the current task, so that none outlives the command.
 async fn together<F: Future<Output = ()>>(lanes: Vec<F>) {
     let mut open: Vec<Pin<Box<F>>> = lanes.into_iter().map(Box::pin).collect();
     poll_fn(|context| {
@@ -170,7 +170,7 @@ async fn put(link: &Link, entries: Vec<PutEventsRequestEntry>, plan: Plan) -> Re
         request_id: link.request_id(None)?,
         validate_only: plan.validate_only,
     };
-    // A repeated put publishes twice, so it is repeated only after an answer that says that nothing was done.
+    // A retry could publish duplicates, so retry only when the response confirms that nothing was stored.
     let intent = if plan.validate_only { Intent::Read } else { Intent::Write };
     let manner = Manner { function: "put_events", intent, repeat: Repeat::IfRefused, request_id: None };
     let send = |request| {
@@ -180,7 +180,7 @@ async fn put(link: &Link, entries: Vec<PutEventsRequestEntry>, plan: Plan) -> Re
     link.call(manner, request, send).await
 }
 
-/// Writes down what became of the entries of one put; answers the error that ends it all.
+/// Records the results of one batch. Returns the error if publishing must stop.
 fn record(report: &mut Report, entries: &[Entry], answer: Result<PutEventsResponse, Error>) -> Option<Error> {
     let error = match answer {
         Ok(answer) => {
@@ -223,7 +223,7 @@ fn failed(code: String, mut message: String, entry: &PutEventsRequestEntry) -> F
     Fate::Failed { code, message }
 }
 
-/// Whether another put may go better: this one was refused for what its entries say.
+/// Whether the batch was refused because of its entries, so that other batches may still succeed.
 fn is_about_entries(error: &Error) -> bool {
     match error {
         Error::Call(failed) => match &failed.source {
@@ -236,7 +236,7 @@ fn is_about_entries(error: &Error) -> bool {
 
 fn outcome(report: Report, trouble: Option<Error>) -> Outcome {
     let exit = match &trouble {
-        // The worst that can be said of all puts, not of the first that failed.
+        // Use the worst result of all batches, not the first failure.
         _ if report.unknown_count > 0 => Exit::Unknown,
         Some(error) => explain(error).exit,
         None if report.failed_count > 0 => Exit::Negative,

@@ -1,8 +1,8 @@
 //! `bascule event tail`: shows events as they are accepted.
 //!
 //! In: a bus, a pattern.
-//! Out: an event on a line at once; on the standard error what was not shown.
-//! Never: an event that is taken from anybody, or a gap that is not told.
+//! Out: one line per event, unbuffered; counts of skipped events on stderr.
+//! Never: consumes an event, or skips events silently.
 
 use bascule_api::client::tail::Tail;
 use bascule_api::v1::tail_events_response::Says;
@@ -15,27 +15,27 @@ use crate::output::{View, visible};
 use crate::verbs::follow::{Reader, Stop, show};
 use crate::verbs::{Desk, Outcome};
 
-/// What to show.
+/// The options of `event tail`.
 #[derive(Debug, Args)]
 pub struct Arguments {
     /// Name or ARN of the bus [default: default]
     #[arg(long)]
     bus: Option<String>,
-    /// Show only what matches this event pattern: JSON, `@FILE`, or `-` for the standard input
+    /// Show only events that match this pattern: JSON, `@FILE`, or `-` for stdin
     #[arg(long, value_name = "JSON")]
     pattern: Option<String>,
-    /// Most events shown in a second, 1 to 1,000; others are counted on the standard error
+    /// Maximum events shown per second, 1 to 1,000; the number skipped is reported on stderr
     #[arg(long, value_name = "COUNT", default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=1_000))]
     max_rate: u32,
-    /// End after so many events [default: when it is stopped]
+    /// Exit after this many events [default: run until interrupted]
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u64).range(1..))]
     count: Option<u64>,
 }
 
-/// Shows events until it is stopped.
+/// Streams events until interrupted.
 ///
 /// # Errors
-/// Why it could not, or could not go on.
+/// Fails if the stream cannot be opened or breaks.
 pub async fn run(asked: Arguments, desk: &mut Desk) -> Result<Outcome, Error> {
     let event_pattern = match &asked.pattern {
         Some(pattern) => desk.inputs.document("--pattern", pattern)?,
@@ -63,7 +63,7 @@ async fn follow(tail: &mut Tail, desk: &mut Desk, mut left: u64) -> Result<(), E
     while let Some(says) = tail.next().await.map_err(failed)? {
         match says {
             Says::Started(started) => {
-                let text = format!("events of {} from now on; Ctrl-C ends", visible(&started.event_bus_arn));
+                let text = format!("showing new events of {}; press Ctrl-C to stop", visible(&started.event_bus_arn));
                 aside(desk, &text).await;
             }
             Says::Skipped(skipped) => {
@@ -84,16 +84,16 @@ async fn follow(tail: &mut Tail, desk: &mut Desk, mut left: u64) -> Result<(), E
     Ok(())
 }
 
-/// A line on the standard error. Where nobody can be told, the events still come.
+/// Writes a line to stderr, ignoring errors so that events keep flowing.
 async fn aside(desk: &mut Desk, text: &str) {
     let _ = show(&mut desk.aside, format!("{text}\n").as_bytes()).await;
 }
 
 fn said(skipped: &TailSkipped) -> String {
     let counts = [
-        (skipped.rate_limited_count, "beyond the rate (raise --max-rate or narrow --pattern)"),
-        (skipped.overrun_count, "that came faster than they could be looked at"),
-        (skipped.undecided_count, "of which the pattern cannot be decided"),
+        (skipped.rate_limited_count, "over the rate limit (raise --max-rate or narrow --pattern)"),
+        (skipped.overrun_count, "that arrived too fast to process"),
+        (skipped.undecided_count, "for which the pattern could not be evaluated"),
     ];
     let counts = counts.into_iter().filter(|(count, _)| *count > 0);
     let counts: Vec<_> = counts.map(|(count, what)| format!("{count} {what}")).collect();
@@ -118,7 +118,8 @@ mod tests {
     #[test]
     fn what_is_not_shown_is_said() {
         let skipped = TailSkipped { rate_limited_count: 40, overrun_count: 0, undecided_count: 1 };
-        let text = "not shown: 40 beyond the rate (raise --max-rate or narrow --pattern), 1 of which the pattern cannot be decided";
+        let text = "not shown: 40 over the rate limit (raise --max-rate or narrow --pattern), 1 for which the pattern \
+             could not be evaluated";
         assert_eq!(said(&skipped), text);
     }
 }

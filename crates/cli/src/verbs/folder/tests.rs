@@ -1,4 +1,4 @@
-//! Folders against a cluster in this process: what is written, planned and done.
+//! Tests of `export`, `plan` and `apply` against an in-process mock cluster.
 
 use std::fs;
 
@@ -15,7 +15,10 @@ async fn an_export_has_nothing_to_do_and_less_of_it_leaves_the_rest_alone() {
     assert_eq!((out.as_str(), code), ("nothing to do\n", 0));
     fs::remove_file(folder.path().join("queues.yaml")).unwrap();
     let (out, code, _) = run_line(&format!("plan {at}"), "").await;
-    assert_eq!((out.as_str(), code), ("nothing to do\n2 not in the folder and left alone; `--prune` deletes\n", 0));
+    assert_eq!(
+        (out.as_str(), code),
+        ("nothing to do\nresources kept that are not in the folder: 2; use `--prune` to delete them\n", 0)
+    );
     let (out, code, seen) = run_line(&format!("plan {at} --prune --detailed-exitcode -o jsonl"), "").await;
     assert_eq!(code, 2, "{out}");
     let first = "{\"Action\":\"delete\",\"Kind\":\"queue\",\"Name\":\"two\",\"State\":\"planned\"}";
@@ -33,7 +36,7 @@ async fn a_step_that_fails_ends_it_and_what_was_done_is_told() {
     assert_eq!(code, 0, "{out}");
     let made: Vec<&str> = seen.iter().map(|asked| asked.split(' ').next().unwrap_or_default()).collect();
     assert!(made.ends_with(&["CreateQueueRequest", "CreateEventBusRequest", "PutRuleRequest"]), "{made:?}");
-    // The cluster of these tests fails each removal of targets.
+    // The mock cluster fails every RemoveTargets call.
     fs::write(folder.path().join("a.yaml"), "EventBus: {Name: one}\n").unwrap();
     let (out, code, _) = run_line(&format!("apply {at} --prune"), "").await;
     assert_eq!(code, 3, "{out}");

@@ -14,27 +14,27 @@ use crate::output::policy;
 use crate::output::record::Record;
 use crate::verbs::{Desk, Outcome, Reading, Writing, held, said, shown};
 
-/// What to do with control policies.
+/// The subcommands for control policies.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
     /// Create a control policy
     Create(Create),
-    /// Replace what a control policy says, wherever it is attached, at once
+    /// Replace a control policy's document; takes effect immediately wherever the policy is attached
     Update(Update),
-    /// Show what a control policy says
+    /// Show a control policy and its document
     Show(Show),
-    /// List control policies, the shipped ones first
+    /// List control policies, built-in ones first
     List(List),
     /// Delete a control policy that is not attached
     Delete(Delete),
 }
 
-/// What a control policy limits.
+/// The type of a control policy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Limits {
-    /// What principals of accounts may do.
+    /// Service control policy: limits what an account's users and roles can do.
     Scp,
-    /// What may be done to resources of accounts.
+    /// Resource control policy: limits access to an account's resources.
     Rcp,
 }
 
@@ -50,34 +50,34 @@ impl Limits {
 /// The control policy to create.
 #[derive(Debug, Args)]
 pub struct Create {
-    /// Name, 1 to 128 of `A-Za-z0-9_+=,.@-`
+    /// Name, 1 to 128 characters from `A-Za-z0-9_+=,.@-`
     name: String,
-    /// What it limits: `scp` principals, `rcp` resources
+    /// Policy type: `scp` restricts principals, `rcp` restricts resources
     #[arg(long = "type", value_name = "TYPE")]
     limits: Limits,
-    /// File with the policy, at most 5,120 characters, `-` for the standard input
+    /// File with the policy, at most 5,120 characters, or `-` for stdin
     #[arg(long, value_name = "FILE")]
     document: PathBuf,
-    /// Description, at most 1,000 characters; it never changes
+    /// Description, at most 1,000 characters; cannot be changed later
     #[arg(long, default_value = "", hide_default_value = true)]
     description: String,
     #[command(flatten)]
     writing: Writing,
 }
 
-/// What a control policy says from now on.
+/// The control policy to update and its new document.
 #[derive(Debug, Args)]
 pub struct Update {
     /// ARN
     arn: String,
-    /// File with the policy, at most 5,120 characters, `-` for the standard input
+    /// File with the policy, at most 5,120 characters, or `-` for stdin
     #[arg(long, value_name = "FILE")]
     document: PathBuf,
     #[command(flatten)]
     writing: Writing,
 }
 
-/// The control policy to look at.
+/// The control policy to show.
 #[derive(Debug, Args)]
 pub struct Show {
     /// ARN
@@ -89,7 +89,7 @@ pub struct Show {
 /// Which control policies to list.
 #[derive(Debug, Args)]
 pub struct List {
-    /// Only those that limit principals (`scp`) or resources (`rcp`)
+    /// List only policies of this type
     #[arg(long = "type", value_name = "TYPE")]
     limits: Option<Limits>,
     #[command(flatten)]
@@ -105,10 +105,10 @@ pub struct Delete {
     writing: Writing,
 }
 
-/// Does it.
+/// Runs the subcommand.
 ///
 /// # Errors
-/// Why it could not.
+/// Fails if the input is invalid or an API call fails.
 pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
     match verb {
         Verb::Create(it) => create(it, desk).await,

@@ -12,16 +12,16 @@ use crate::output::organization;
 use crate::output::record::Record;
 use crate::verbs::{Desk, Outcome, Reading, Writing, said, shown};
 
-/// What to do with units.
+/// The subcommands for units.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
-    /// Create a unit below the root or another unit, for good
+    /// Create a unit under the root or another unit; it cannot be moved later
     Create(Create),
     /// List units
     List(List),
-    /// Give a unit another name
+    /// Rename a unit
     Rename(Rename),
-    /// Delete a unit that has nothing below it
+    /// Delete an empty unit
     Delete(Delete),
 }
 
@@ -40,7 +40,7 @@ pub struct Create {
 /// Which units to list.
 #[derive(Debug, Args)]
 pub struct List {
-    /// Only those right below the root or unit of this id
+    /// List only the direct children of this root or unit
     #[arg(long, value_name = "ID", default_value = "", hide_default_value = true)]
     parent: String,
     #[command(flatten)]
@@ -67,10 +67,10 @@ pub struct Delete {
     writing: Writing,
 }
 
-/// Does it.
+/// Runs the subcommand.
 ///
 /// # Errors
-/// Why it could not.
+/// Fails if the input is invalid or an API call fails.
 pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
     let link = desk.dial.link().await?;
     match verb {

@@ -1,4 +1,4 @@
-//! `bascule pattern lint`: what a pattern, or any rule of a bus, says that its writer hardly means.
+//! `bascule pattern lint`: finds likely mistakes in a pattern or a bus's rules.
 
 use bascule_model::limits::PATTERN_LIMIT_CHARS;
 use bascule_pattern::lint::{Finding, Severity, lint as find};
@@ -10,20 +10,19 @@ use crate::output::pattern;
 use crate::verbs::pattern::{refused, rules_of};
 use crate::verbs::{Desk, Outcome};
 
-/// What exit codes mean.
-pub const AFTER: &str = "Errors and warnings are certain for every event that a bus can have; hints are guesses, or something to know. \
-Codes never change.
+/// The text shown after the help.
+pub const AFTER: &str = "Errors and warnings hold for every possible event. Hints are heuristic or informational. Finding codes are \
+     stable.\n\nExit codes: 0 no findings; 1 there are findings; 2 a pattern or file is invalid. With --bus, the \
+     general exit codes also apply.";
 
-Exit codes: 0 nothing was found; 1 something was; 2 a pattern would be refused, or a file is wrong. With --bus also those of every command.";
-
-/// From which severity on findings are told.
+/// The minimum severity to report.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Least {
-    /// Everything.
+    /// All findings.
     Hint,
-    /// What is certain.
+    /// Warnings and errors.
     Warning,
-    /// What is certain and never meant.
+    /// Only definite mistakes.
     Error,
 }
 
@@ -40,21 +39,21 @@ impl Least {
 /// A pattern, or a bus.
 #[derive(Debug, Args)]
 pub struct Lint {
-    /// Pattern: JSON, `@FILE`, or `-` for the standard input
+    /// Pattern: JSON, `@FILE`, or `-` for stdin
     #[arg(long, value_name = "JSON", required_unless_present = "bus", conflicts_with = "bus")]
     pattern: Option<String>,
-    /// Name or ARN of a bus: look at all of its rules
+    /// Name or ARN of a bus whose rules to lint
     #[arg(long)]
     bus: Option<String>,
-    /// Tell only what is at least so bad
+    /// Minimum severity to report
     #[arg(long, value_name = "SEVERITY", default_value = "hint")]
     least: Least,
 }
 
-/// Looks at one pattern or at those of a bus.
+/// Lints one pattern, or the patterns of a bus's rules.
 ///
 /// # Errors
-/// Why it could not; a pattern that would be refused.
+/// Fails if the pattern is unreadable or invalid, or if the rules cannot be listed.
 pub async fn lint(lint: &Lint, desk: &mut Desk) -> Result<Outcome, Error> {
     let told = |finding: &Finding| finding.code.severity() >= lint.least.severity();
     let Some(bus) = &lint.bus else {

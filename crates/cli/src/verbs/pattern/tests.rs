@@ -1,4 +1,4 @@
-//! Verdicts, as people read them and as the process ends.
+//! Tests of the output and exit codes of the pattern commands.
 
 use std::io::Write;
 
@@ -18,7 +18,8 @@ async fn a_verdict_is_a_word_a_reason_and_an_exit_code() {
         (
             "pattern test --pattern {\"$or\":[{\"a\":[1]},{\"b\":[1]}]} --event {\"a\":2}",
             1,
-            "no match\nnone of the 2 alternatives held:\n`a`: expected [1], found 2\n`b`: expected [1], found no value\n",
+            "no match\nnone of the 2 alternatives matched:\n`a`: expected [1], found 2\n`b`: expected [1], \
+             found no value\n",
         ),
         (
             "pattern test --pattern {\"a\":[1]} --event {\"a\":1} --event {\"a\":2}",
@@ -36,7 +37,7 @@ async fn a_verdict_is_a_word_a_reason_and_an_exit_code() {
             "error: the pattern is invalid: \"a\" must be an object or an array",
         ),
         ("pattern test --pattern {\"a\":[1]} --event [", 2, "error\n"),
-        ("pattern test --pattern {\"a\":[1]} --events /nowhere", 2, "error: the file `/nowhere` cannot be read"),
+        ("pattern test --pattern {\"a\":[1]} --events /nowhere", 2, "error: cannot read the file `/nowhere`"),
         ("pattern test --pattern {} --event {} --remote", 0, "match\n"),
         ("pattern test --pattern {} --event [] --remote", 1, "no match\n"),
     ];
@@ -74,22 +75,22 @@ async fn an_event_is_tested_against_the_rules_of_a_bus() {
 #[tokio::test]
 async fn findings_are_rows_and_an_exit_code() {
     let rows = [
-        ("pattern lint --pattern {\"source\":[\"shop\"]}", 0, "nothing found\n"),
+        ("pattern lint --pattern {\"source\":[\"shop\"]}", 0, "no problems found\n"),
         ("pattern lint --pattern {\"source\":[\"shop\"]} -o json", 0, "{\n  \"Findings\": []\n}\n"),
         (
             "pattern lint --pattern {\"source\":[{\"prefix\":\"\"}]}",
             1,
             "SEVERITY  CODE                PATH  FINDING\nwarning   MATCHES_EVERYTHING  -     every event of the bus matches;",
         ),
-        ("pattern lint --pattern {\"source\":[{\"prefix\":\"\"}]} --least error", 0, "nothing found\n"),
+        ("pattern lint --pattern {\"source\":[{\"prefix\":\"\"}]} --least error", 0, "no problems found\n"),
         (
             "pattern lint --pattern {\"account\":[1]} -o jsonl",
             1,
             "{\"Severity\":\"error\",\"Code\":\"MATCHES_NOTHING\",\"Message\":\"no event of a bus can match;",
         ),
         ("pattern lint --pattern {\"a\":1}", 2, "error: the pattern is invalid: \"a\" must be an object or an array"),
-        ("pattern lint --pattern @/nowhere", 2, "error: the file `/nowhere` cannot be read"),
-        ("pattern lint --bus b", 0, "nothing found\n"),
+        ("pattern lint --pattern @/nowhere", 2, "error: cannot read the file `/nowhere`"),
+        ("pattern lint --bus b", 0, "no problems found\n"),
     ];
     for (line, exit, begin) in rows {
         let (out, code, _) = run_line(line, "").await;

@@ -1,4 +1,4 @@
-//! `bascule policy lint`: whether a document is a policy of its kind, and if not, the place, the value and the limit.
+//! `bascule policy lint`: validates a policy document offline and reports where it is invalid.
 
 use std::path::PathBuf;
 
@@ -12,29 +12,29 @@ use crate::inputs::Inputs;
 use crate::output::{policy, policy_warning};
 use crate::verbs::Outcome;
 
-/// What exit codes mean.
-pub const AFTER: &str = "Warnings are about what can never apply: actions that there are not, ARNs that no resource can have, conditions on \
-what no request has. The cluster takes such a policy all the same.
+/// The text shown after the help.
+pub const AFTER: &str = "Warnings flag parts that can never apply: unknown actions, ARNs that match no possible resource, and \
+     condition keys that no request has. The cluster still accepts such a policy.\n\nExit codes: 0 the policy is \
+     valid; 1 there are warnings and --strict is set; 2 the policy is invalid or the file cannot be read. This \
+     offline check does not cover raised quotas, the shared size limit of inline policies, or whether the named \
+     resources exist.";
 
-Exit codes: 0 it is a policy of its kind; 1 with --strict, there are warnings; 2 it would be refused, or the file cannot be read. What only the \
-cluster knows is not checked: raised quotas, the limit that inline policies share, and whether what is named exists.";
-
-/// What a policy is attached to.
+/// The kind of policy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Attached {
-    /// Users and roles.
+    /// An identity policy of a user or role.
     Identity,
-    /// A bus or queue.
+    /// The resource policy of a bus or queue.
     Resource,
-    /// A role: who may assume it.
+    /// A role's trust policy, which says who may assume the role.
     Trust,
-    /// Roots, units and accounts: what their principals may do at most.
+    /// A service control policy, which limits an account's principals.
     Scp,
-    /// Roots, units and accounts: what may be done to their resources at most.
+    /// A resource control policy, which limits access to an account's resources.
     Rcp,
-    /// A user or role: what it may do at most.
+    /// The permissions boundary of a user or role.
     Boundary,
-    /// A session.
+    /// A session policy.
     Session,
 }
 
@@ -55,9 +55,9 @@ impl Attached {
 /// The document to check.
 #[derive(Debug, Args)]
 pub struct Lint {
-    /// File with the document, `-` for the standard input
+    /// File with the document, or `-` for stdin
     file: PathBuf,
-    /// What the policy is attached to
+    /// Kind of policy
     #[arg(long, value_name = "KIND", default_value = "identity")]
     kind: Attached,
     /// Exit with 1 if there are warnings; notes do not count
@@ -68,7 +68,7 @@ pub struct Lint {
 /// Checks a document.
 ///
 /// # Errors
-/// What is wrong with the file, but not with what it says.
+/// Fails if the file cannot be read. An invalid policy is reported in the outcome instead.
 pub fn lint(lint: &Lint, inputs: &mut Inputs) -> Result<Outcome, Error> {
     let text = inputs.policy("FILE", &lint.file)?;
     let kind = lint.kind.kind();

@@ -11,14 +11,14 @@ use crate::output::record::Record;
 use crate::verbs::principal::policy_arn;
 use crate::verbs::{Desk, Outcome, Writing, said, shown};
 
-/// What to do with versions of a policy.
+/// The subcommands for versions of a policy.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
     /// Add a version; a policy has at most 5
     Create(Create),
-    /// Delete a version that is not in force
+    /// Delete a version other than the default
     Delete(Version),
-    /// Put a version in force wherever the policy is attached
+    /// Make a version the default, which applies wherever the policy is attached
     SetDefault(Version),
 }
 
@@ -27,10 +27,10 @@ pub enum Verb {
 pub struct Create {
     /// ARN of the policy
     arn: String,
-    /// File with an identity policy, `-` for the standard input
+    /// File with an identity policy, or `-` for stdin
     #[arg(long, value_name = "FILE")]
     document: PathBuf,
-    /// Put it in force at once
+    /// Make the new version the default
     #[arg(long)]
     set_default: bool,
     #[command(flatten)]
@@ -42,16 +42,16 @@ pub struct Create {
 pub struct Version {
     /// ARN of the policy
     arn: String,
-    /// Version: `v` and a number
+    /// Version id, such as `v2`
     version: String,
     #[command(flatten)]
     writing: Writing,
 }
 
-/// Does it.
+/// Runs the subcommand.
 ///
 /// # Errors
-/// Why it could not.
+/// Fails if the input is invalid or an API call fails.
 pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
     match verb {
         Verb::Create(it) => create(it, desk).await,
@@ -81,7 +81,7 @@ pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
                 })
             );
             let thing = format!("version `{}` of policy", it.version);
-            let text = said(&it.writing, &thing, &arn, "put in force");
+            let text = said(&it.writing, &thing, &arn, "set as default");
             Ok(Outcome::changed(text, Record::new(), answer.control_index))
         }
     }
@@ -102,11 +102,11 @@ async fn create(create: Create, desk: &mut Desk) -> Result<Outcome, Error> {
     );
     let made = answer.policy_version.as_ref();
     let json = shown(&create.writing, made.map(Record::of), "CreatePolicyVersion", "policy_version")?;
-    // What is only validated has no version yet.
+    // A validate-only call returns no version.
     let thing =
         made.map_or_else(|| "a version of policy".to_owned(), |it| format!("version `{}` of policy", it.version_id));
     let text =
-        said(&create.writing, &thing, &arn, if create.set_default { "created and put in force" } else { "created" });
+        said(&create.writing, &thing, &arn, if create.set_default { "created and set as default" } else { "created" });
     let outcome = Outcome::changed(text, json, answer.control_index).warned(answer.warnings);
     Ok(match made.filter(|_| !create.set_default) {
         Some(it) => {

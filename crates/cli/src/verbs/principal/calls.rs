@@ -1,4 +1,4 @@
-//! The changes that the contract has twice, for users and for roles, each as one function.
+//! Wraps the API calls that exist for both users and roles.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use crate::error::Error;
 use crate::link::{Link, change};
 use crate::verbs::Writing;
 
-/// What a policy, a tag or a session can belong to.
+/// The kind of principal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Principal {
     /// A user.
@@ -22,7 +22,7 @@ pub enum Principal {
     Role,
 }
 
-/// The answer to the call for a user or to that for a role, reduced to what both have.
+/// Makes the user or role variant of a call and extracts the response fields that both share.
 macro_rules! either {
     ($principal:expr, $link:expr, $writing:expr, $name:expr, |$answer:ident| $reduced:expr,
         $user:ident($of_user:ident), $role:ident($of_role:ident), { $($field:ident: $value:expr),* }) => {
@@ -42,7 +42,7 @@ macro_rules! either {
 }
 
 impl Principal {
-    /// The word for people, which is also the noun of the command line.
+    /// Returns `user` or `role`, as used in messages and commands.
     pub const fn word(self) -> &'static str {
         match self {
             Self::User => "user",
@@ -50,10 +50,10 @@ impl Principal {
         }
     }
 
-    /// Attaches a managed policy; answers the control index of the change, as the others do.
+    /// Attaches a managed policy and returns the change's control index.
     ///
     /// # Errors
-    /// The refusal.
+    /// Fails if the API call fails.
     pub async fn attach(self, link: &Link, writing: &Writing, name: &str, policy: &str) -> Result<u64, Error> {
         either!(self, link, writing, name, |answer| answer.control_index,
             attach_user_policy(AttachUserPolicyRequest), attach_role_policy(AttachRolePolicyRequest),
@@ -63,17 +63,17 @@ impl Principal {
     /// Detaches a managed policy.
     ///
     /// # Errors
-    /// The refusal.
+    /// Fails if the API call fails.
     pub async fn detach(self, link: &Link, writing: &Writing, name: &str, policy: &str) -> Result<u64, Error> {
         either!(self, link, writing, name, |answer| answer.control_index,
             detach_user_policy(DetachUserPolicyRequest), detach_role_policy(DetachRolePolicyRequest),
             { policy_arn: policy.to_owned() })
     }
 
-    /// Sets an inline policy; answers also what it says without effect.
+    /// Sets an inline policy and returns its warnings and the control index.
     ///
     /// # Errors
-    /// The refusal.
+    /// Fails if the API call fails.
     pub async fn put_policy(
         self,
         link: &Link,
@@ -89,17 +89,17 @@ impl Principal {
     /// Deletes an inline policy.
     ///
     /// # Errors
-    /// The refusal.
+    /// Fails if the API call fails.
     pub async fn delete_policy(self, link: &Link, writing: &Writing, name: &str, policy: &str) -> Result<u64, Error> {
         either!(self, link, writing, name, |answer| answer.control_index,
             delete_user_policy(DeleteUserPolicyRequest), delete_role_policy(DeleteRolePolicyRequest),
             { policy_name: policy.to_owned() })
     }
 
-    /// Sets tags; those with other keys stay.
+    /// Adds or updates tags, keeping the others.
     ///
     /// # Errors
-    /// The refusal.
+    /// Fails if the API call fails.
     pub async fn tag(
         self,
         link: &Link,
@@ -114,7 +114,7 @@ impl Principal {
     /// Removes tags.
     ///
     /// # Errors
-    /// The refusal.
+    /// Fails if the API call fails.
     pub async fn untag(self, link: &Link, writing: &Writing, name: &str, keys: Vec<String>) -> Result<u64, Error> {
         either!(self, link, writing, name, |answer| answer.control_index,
             untag_user(UntagUserRequest), untag_role(UntagRoleRequest), { tag_keys: keys })

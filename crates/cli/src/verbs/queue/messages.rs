@@ -23,7 +23,7 @@ use crate::verbs::{Desk, Outcome};
 pub struct Purge {
     /// Name or ARN
     name: String,
-    /// Decide and check everything, delete nothing
+    /// Run all checks without deleting anything
     #[arg(long)]
     validate_only: bool,
 }
@@ -31,7 +31,7 @@ pub struct Purge {
 /// Deletes every message of a queue.
 ///
 /// # Errors
-/// Why it could not.
+/// Fails if the input is invalid or an API call fails.
 pub async fn purge(purge: Purge, desk: &mut Desk) -> Result<Outcome, Error> {
     let link = desk.dial.link().await?;
     let request = PurgeQueueRequest {
@@ -40,7 +40,7 @@ pub async fn purge(purge: Purge, desk: &mut Desk) -> Result<Outcome, Error> {
         validate_only: purge.validate_only,
     };
     let intent = if purge.validate_only { Intent::Read } else { Intent::Write };
-    // A second purge would take messages too that came after the first.
+    // A repeated purge would also delete messages that arrived after the first.
     let manner = Manner { function: "purge_queue", intent, repeat: Repeat::IfRefused, request_id: None };
     let send = |request| {
         let mut stub = link.session.queues();
@@ -55,15 +55,15 @@ pub async fn purge(purge: Purge, desk: &mut Desk) -> Result<Outcome, Error> {
     Ok(Outcome::done(View::line(text, Record::new().number("DeletedMessageCount", count))))
 }
 
-/// How to receive.
+/// The options of `queue receive`.
 #[derive(Debug, Args)]
 pub struct Receive {
     /// Name or ARN
     name: String,
-    /// Most messages, 1 to 10
+    /// Maximum number of messages, 1 to 10
     #[arg(long, value_name = "COUNT", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=10))]
     max_messages: u32,
-    /// How long they are hidden, 0 to 43,200 seconds [default: the queue's own]
+    /// How long the messages stay hidden, 0 to 43,200 seconds [default: the queue's setting]
     #[arg(long, value_name = "SECONDS")]
     visibility_timeout: Option<u32>,
     /// How long to wait for a first message, 0 to 20 seconds
@@ -82,10 +82,10 @@ pub struct Delete {
     // A handle may begin with `-`.
     #[arg(long = "receipt-handle", value_name = "HANDLE", allow_hyphen_values = true)]
     receipt_handles: Vec<String>,
-    /// File with a receipt handle on each line, `-` for the standard input
+    /// File with a receipt handle on each line, or `-` for stdin
     #[arg(long, value_name = "FILE")]
     receipt_handle_file: Option<PathBuf>,
-    /// Decide and check everything, delete nothing
+    /// Run all checks without deleting anything
     #[arg(long)]
     validate_only: bool,
 }
@@ -98,10 +98,10 @@ pub struct Change {
     /// Receipt handle as received
     #[arg(long, value_name = "HANDLE", allow_hyphen_values = true)]
     receipt_handle: String,
-    /// How long it is hidden from now, 0 to 43,200 seconds; 0 gives it back at once
+    /// New timeout, counted from now, 0 to 43,200 seconds; 0 makes the message visible immediately
     #[arg(long, value_name = "SECONDS")]
     visibility_timeout: u32,
-    /// Decide and check everything, change nothing
+    /// Run all checks without making the change
     #[arg(long)]
     validate_only: bool,
 }
@@ -109,7 +109,7 @@ pub struct Change {
 /// Receives messages.
 ///
 /// # Errors
-/// Why it could not.
+/// Fails if the input is invalid or an API call fails.
 pub async fn receive(receive: Receive, desk: &mut Desk) -> Result<Outcome, Error> {
     let link = desk.dial.link().await?.patient(u64::from(receive.wait) * 1_000 + RECEIVE_MARGIN_MS);
     let request = ReceiveMessageRequest {
@@ -118,7 +118,7 @@ pub async fn receive(receive: Receive, desk: &mut Desk) -> Result<Outcome, Error
         visibility_timeout: receive.visibility_timeout,
         wait_seconds: receive.wait,
     };
-    // A lost answer's messages come back by themselves, but a second receive would hide others as well.
+    // Do not retry after a lost response: its messages reappear anyway, and a retry would hide more.
     let manner =
         Manner { function: "receive_message", intent: Intent::Read, repeat: Repeat::IfRefused, request_id: None };
     let send = |request| {
@@ -129,11 +129,10 @@ pub async fn receive(receive: Receive, desk: &mut Desk) -> Result<Outcome, Error
     Ok(Outcome::done(queue::messages(&answer.messages)))
 }
 
-/// Deletes messages, as many at a time as the contract takes. A call that fails as a whole ends it; what became of the
-/// handles before is told all the same.
+/// Deletes messages in batches. Stops if a whole call fails, but still reports the earlier results.
 ///
 /// # Errors
-/// Why it could not.
+/// Fails if the input is invalid or an API call fails.
 pub async fn delete(delete: Delete, desk: &mut Desk) -> Result<Outcome, Error> {
     let handles = delete.handles(&mut desk.inputs)?;
     let link = desk.dial.link().await?;
@@ -147,7 +146,7 @@ pub async fn delete(delete: Delete, desk: &mut Desk) -> Result<Outcome, Error> {
         };
         match settle(&link, request).await {
             Ok(answer) => results.extend(answer.results),
-            // Nothing to tell beside the error.
+            // There are no partial results to report.
             Err(error) if results.is_empty() => return Err(error),
             Err(error) => {
                 trouble = Some(error);
@@ -179,9 +178,10 @@ impl Delete {
             }
         }
         match handles.is_empty() {
-            true => {
-                Err(Error::Argument { flag: "--receipt-handle-file", problem: "there is no handle in it".to_owned() })
-            }
+            true => Err(Error::Argument {
+                flag: "--receipt-handle-file",
+                problem: "the file contains no receipt handles".to_owned(),
+            }),
             false => Ok(handles),
         }
     }
@@ -197,10 +197,10 @@ async fn settle(link: &Link, request: DeleteMessageRequest) -> Result<DeleteMess
     link.call(manner, request, send).await
 }
 
-/// Moves the end of a message's visibility timeout.
+/// Changes a message's visibility timeout.
 ///
 /// # Errors
-/// Why it could not.
+/// Fails if the input is invalid or an API call fails.
 pub async fn change(change: Change, desk: &mut Desk) -> Result<Outcome, Error> {
     let link = desk.dial.link().await?;
     let request = ChangeMessageVisibilityRequest {

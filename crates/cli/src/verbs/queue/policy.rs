@@ -13,30 +13,30 @@ use crate::output::record::Record;
 
 use crate::verbs::{Desk, Outcome, Reading, Writing, held, said, shown};
 
-/// What to do with the resource policy of a queue.
+/// The subcommands for the resource policy of a queue.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
     /// Replace the policy of a queue
     Put(Put),
     /// Show the policy of a queue; exits with 1 if it has none
     Show(Show),
-    /// Delete the policy of a queue; one that is not there is as good as deleted
+    /// Delete the policy of a queue; succeeds even if there is none
     Delete(Delete),
 }
 
-/// The policy that a queue has from now on.
+/// The queue and its new policy.
 #[derive(Debug, Args)]
 pub struct Put {
     /// Name or ARN of the queue
     name: String,
-    /// File with the policy, at most 10,240 characters, `-` for the standard input
+    /// File with the policy, at most 10,240 characters, or `-` for stdin
     #[arg(long, value_name = "FILE")]
     document: PathBuf,
     #[command(flatten)]
     writing: Writing,
 }
 
-/// The queue whose policy to look at.
+/// The queue whose policy is shown.
 #[derive(Debug, Args)]
 pub struct Show {
     /// Name or ARN of the queue
@@ -45,7 +45,7 @@ pub struct Show {
     reading: Reading,
 }
 
-/// The queue whose policy goes.
+/// The queue whose policy is deleted.
 #[derive(Debug, Args)]
 pub struct Delete {
     /// Name or ARN of the queue
@@ -54,10 +54,10 @@ pub struct Delete {
     writing: Writing,
 }
 
-/// Does it.
+/// Runs the subcommand.
 ///
 /// # Errors
-/// Why it could not.
+/// Fails if the input is invalid or an API call fails.
 pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
     match verb {
         Verb::Put(it) => put(it, desk).await,

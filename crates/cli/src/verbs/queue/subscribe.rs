@@ -1,4 +1,4 @@
-//! A queue that is followed: messages are written as they come, and deleted only where that was asked for.
+//! `bascule queue subscribe`: prints messages as they arrive and optionally deletes them.
 
 use std::collections::HashSet;
 use std::time::Duration;
@@ -21,7 +21,7 @@ use crate::verbs::follow::{Reader, Stop};
 use crate::verbs::queue::written::Written;
 use crate::verbs::{Desk, Outcome};
 
-/// What to follow.
+/// The options of `queue subscribe`.
 #[derive(Debug, Args)]
 pub struct Subscribe {
     /// Name or ARN
@@ -29,19 +29,19 @@ pub struct Subscribe {
     /// Delete each message once it is written and flushed; without this nothing is deleted, and each message is shown once
     #[arg(long)]
     delete: bool,
-    /// End after so many messages; no more are received [default: at Ctrl-C or SIGTERM]
+    /// Exit after receiving this many messages [default: run until Ctrl-C or SIGTERM]
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u64).range(1..))]
     count: Option<u64>,
     /// How long messages are hidden, 1 to 43,200 seconds [default: the queue's own]
     #[arg(long, value_name = "SECONDS",
         value_parser = clap::value_parser!(u32).range(1..=i64::from(VISIBILITY_MAX_SECONDS)))]
     visibility_timeout: Option<u32>,
-    /// Tell on the standard error how the stream stands, also where that is no terminal
+    /// Print the stream's status to stderr, even if stderr is not a terminal
     #[arg(long)]
     verbose: bool,
 }
 
-/// What became of messages so far.
+/// Message counts for the final summary.
 #[derive(Debug, Default)]
 struct Tally {
     written_count: u64,
@@ -50,27 +50,27 @@ struct Tally {
     kept_count: u64,
 }
 
-/// Why it ends: all that ends well has none.
+/// The error that ended the subscription, if any.
 type Trouble = Option<Error>;
 
 struct Run<'a> {
     subscribe: &'a Subscribe,
     page: Written<'a>,
     tally: Tally,
-    /// Came and were not written.
+    /// Messages received but not yet printed.
     unwritten: Vec<QueueMessage>,
-    /// Receipts of messages that were written, on their way to the stream.
+    /// Receipt handles of printed messages that are not yet acknowledged.
     unasked: Vec<String>,
-    /// Ids of what was looked at, where nothing is deleted.
+    /// Ids of the messages seen, tracked only without `--delete`.
     looked: HashSet<String>,
-    /// Came again although they were looked at, and are not wanted.
+    /// Repeats of messages already seen, to be released on exit.
     again: Vec<QueueMessage>,
 }
 
-/// Follows a queue.
+/// Subscribes to a queue.
 ///
 /// # Errors
-/// Why it could not begin. What ends it later stands in the outcome.
+/// Fails if the subscription cannot start. Later errors are returned in the outcome.
 pub async fn subscribe(subscribe: Subscribe, desk: &mut Desk) -> Result<Outcome, Error> {
     let link = desk.dial.link().await?;
     let most = subscribe.most();
@@ -103,7 +103,7 @@ pub async fn subscribe(subscribe: Subscribe, desk: &mut Desk) -> Result<Outcome,
 }
 
 impl Subscribe {
-    /// Most messages that are written.
+    /// The maximum number of messages to print.
     fn most(&self) -> u64 {
         let most = if self.delete { u64::MAX } else { SUBSCRIBE_LOOKED_MAX_COUNT };
         self.count.map_or(most, |count| count.min(most))
@@ -116,26 +116,28 @@ impl<'a> Run<'a> {
         Self { subscribe, page, tally, looked, unwritten: Vec::new(), unasked: Vec::new(), again: Vec::new() }
     }
 
-    /// Says before anything is received what looking does to messages.
+    /// Warns, before receiving anything, that viewing messages counts as receiving them.
     async fn caution(&mut self, link: &Link) {
-        self.page.tell("nothing is deleted", "what is written comes again when its visibility timeout ends").await;
+        self.page
+            .tell("nothing is deleted", "printed messages return to the queue when their visibility timeout expires")
+            .await;
         let request = DescribeQueueRequest { queue_name: self.subscribe.name.clone(), allow_stale: true };
         let policy = match ask!(link, queues.describe_queue, request).await {
             Ok(answer) => answer.queue.and_then(|queue| queue.redrive_policy),
-            // The stream says what is wrong, if it is wrong for it too.
+            // If this error also affects the subscription, the stream will report it.
             Err(_) => {
-                let text = "whether the queue has a redrive policy is not known; looking counts as receiving";
+                let text = "cannot check whether the queue has a redrive policy; viewing a message counts as a receive";
                 return self.page.warn(text).await;
             }
         };
         if let Some(policy) = policy {
             let (count, arn) = (policy.max_receive_count, &policy.dead_letter_target_arn);
-            let text = format!("looking counts as receiving: after {count} receives a message is moved to `{arn}`");
+            let text = format!("viewing a message counts as a receive: after {count} receives it is moved to `{arn}`");
             self.page.warn(&text).await;
         }
     }
 
-    /// Writes what comes, and deletes it if that is wanted, until there was enough or nobody reads any more.
+    /// Prints and optionally deletes messages until the limit is reached, a message repeats or stdout closes.
     async fn until_enough(&mut self, stream: &mut Subscription) -> Result<(), Error> {
         while self.left_count() > 0 && self.again.is_empty() {
             let ended = self.take(stream).await;
@@ -145,10 +147,11 @@ impl<'a> Run<'a> {
             ended?;
         }
         if let Some(message) = self.again.first() {
-            let text = format!("message `{}` comes again: looking ends when a message does", message.message_id);
+            let text = format!("stopping: message `{}` was received a second time", message.message_id);
             self.page.warn(&text).await;
         } else if self.subscribe.count != Some(self.tally.written_count) {
-            let text = format!("looking ends after {SUBSCRIBE_LOOKED_MAX_COUNT} messages; with `--delete` it goes on");
+            let text =
+                format!("stopping after {SUBSCRIBE_LOOKED_MAX_COUNT} messages; there is no such limit with `--delete`");
             self.page.warn(&text).await;
         }
         Ok(())
@@ -158,7 +161,7 @@ impl<'a> Run<'a> {
         self.subscribe.most().saturating_sub(self.tally.written_count)
     }
 
-    /// Waits for one thing, and takes the messages that are there with it.
+    /// Waits for the next stream item, then also takes any messages that are already available.
     async fn take(&mut self, stream: &mut Subscription) -> Result<(), Error> {
         let most = usize::try_from(self.left_count()).unwrap_or(usize::MAX).min(SUBSCRIBE_BATCH_COUNT);
         let mut next = Ok(stream.next().await);
@@ -166,7 +169,7 @@ impl<'a> Run<'a> {
             let heard = heard.map_err(failed)?;
             let is_message = matches!(heard, Heard::Message(_));
             self.hear(heard).await;
-            // Whoever does not wait opens no stream either.
+            // Stop after a non-message item: a zero-timeout poll could not reopen the stream.
             if !is_message || self.unwritten.len() >= most {
                 break;
             }
@@ -187,23 +190,23 @@ impl<'a> Run<'a> {
                 self.page.tell(name.strip_prefix("SUBSCRIPTION_STATE_").unwrap_or(name), &reason).await;
             }
             Heard::Ended { code, reason } => {
-                self.page.tell(&code, &format!("{reason}; another stream is opened")).await;
+                self.page.tell(&code, &format!("{reason}; reconnecting")).await;
             }
         }
     }
 
     async fn settled(&mut self, results: &[SettledReceipt]) {
-        // All is counted before anything is said, as saying may be given up.
+        // Update the counts before printing, because printing can be cancelled.
         let (deleted, kept): (Vec<_>, Vec<_>) = results.iter().partition(|result| result.error_code.is_empty());
         self.tally.deleted_count += deleted.len() as u64;
         self.tally.kept_count += kept.len() as u64;
         for result in kept {
             let (code, why) = (&result.error_code, &result.error_message);
-            self.page.warn(&format!("a message was not deleted and may come again: {code}: {why}")).await;
+            self.page.warn(&format!("a message was not deleted and may be received again: {code}: {why}")).await;
         }
     }
 
-    /// Writes the messages that came; only then they may be deleted.
+    /// Prints the received messages, and only then requests their deletion.
     async fn write(&mut self, stream: &mut Subscription) -> Result<Reader, Error> {
         let views: Vec<View> = self.unwritten.iter().map(queue::message).collect();
         if self.page.write(&views).await? == Reader::Left {
@@ -219,7 +222,7 @@ impl<'a> Run<'a> {
         Ok(Reader::Reads)
     }
 
-    /// Asks for the deletion of what was written. If the wait is given up, it was not asked for.
+    /// Acknowledges the printed messages. If the future is dropped, no acknowledgement was sent.
     async fn delete(&mut self, stream: &mut Subscription) -> Result<(), Error> {
         if !self.unasked.is_empty() {
             stream.ack(self.unasked.clone()).await.map_err(failed)?;
@@ -228,8 +231,8 @@ impl<'a> Run<'a> {
         Ok(())
     }
 
-    /// Hears what became of deletions, gives back what was not written, and says how it ended. Another signal ends the wait; what was
-    /// not heard of by then is not known.
+    /// Waits for delete confirmations, releases unprinted messages and prints a summary. A second signal ends the wait,
+    /// leaving unconfirmed deletions unknown.
     async fn end(
         mut self,
         stream: Subscription,
@@ -238,7 +241,7 @@ impl<'a> Run<'a> {
         trouble: Trouble,
     ) -> Result<Outcome, Error> {
         self.page.hurry();
-        // Only the stream makes calls here; trouble with the output is none of its.
+        // A call error means that the stream is broken. After an output error it can still be closed cleanly.
         let stream = Some(stream).filter(|_| !matches!(trouble, Some(Error::Call(_))));
         tokio::select! {
             biased;
@@ -250,7 +253,7 @@ impl<'a> Run<'a> {
         self.page.tell(&format!("{written_count} messages written, {deleted_count} deleted"), "").await;
         if unknown_count > 0 {
             let text =
-                format!("whether {unknown_count} messages were deleted is not known; those that were not come again");
+                format!("the deletion of {unknown_count} messages was not confirmed; they may be received again");
             self.page.warn(&text).await;
         }
         let exit = match &trouble {
@@ -262,7 +265,7 @@ impl<'a> Run<'a> {
         Ok(Outcome { exit, trouble, ..Outcome::done(View::written()) })
     }
 
-    /// Ends a stream that still goes on in order, and gives back what came ahead.
+    /// Closes the stream gracefully, if it is still open, and releases prefetched messages.
     async fn close(&mut self, stream: Option<Subscription>, link: &Link) {
         if let Some(mut stream) = stream {
             let answers = async {
@@ -279,7 +282,7 @@ impl<'a> Run<'a> {
         self.give_back(link).await;
     }
 
-    /// Whatever fails here comes again by itself, later.
+    /// Releases unprinted messages. Errors are ignored, since the messages reappear after their timeout anyway.
     async fn give_back(&mut self, link: &Link) {
         let unwritten = std::mem::take(&mut self.unwritten);
         for message in unwritten.into_iter().chain(std::mem::take(&mut self.again)) {
@@ -296,7 +299,7 @@ impl<'a> Run<'a> {
 fn failed(source: Failure) -> Error {
     Error::Call(Box::new(FailedCall {
         operation: "Subscribe".to_owned(),
-        // What was asked for without an answer is counted by itself.
+        // Unconfirmed deletions are counted separately.
         intent: Intent::Read,
         repeat: Repeat::Freely,
         request_id: None,

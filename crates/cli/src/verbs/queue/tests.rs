@@ -1,4 +1,4 @@
-//! A queue that is followed, against a cluster in this process.
+//! Tests of `queue subscribe` against an in-process mock cluster.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use clap::Parser;
 use crate::args::Arguments;
 use crate::verbs::tests::{Paper, run_line, run_on, told};
 
-/// Runs a command whose output has room for so many bytes: its exit code, what it wrote and what it told, and what it asked for.
+/// Runs a command with a size-limited stdout. Returns the exit code, stdout, stderr and the requests sent.
 async fn run_with_room(line: &str, room: usize) -> (u8, [String; 2], Vec<String>) {
     let (out, aside) = (Paper::of(room), Paper::default());
     let arguments = Arguments::try_parse_from(format!("bascule {line} -o jsonl").split(' ')).unwrap();
@@ -30,7 +30,7 @@ async fn what_is_written_is_deleted_only_if_that_is_asked_for() {
         "{out}"
     );
     assert!(!seen.iter().any(|asked| asked.contains("Ack")), "{seen:?}");
-    // The third does not come, so that nothing goes back.
+    // The third message is never received, so nothing is released.
     assert!(count(&seen, "credits: 2") == 1 && count(&seen, "Credit") == 0, "{seen:?}");
     assert_eq!(count(&seen, "ChangeMessageVisibility"), 0, "{seen:?}");
     let (out, exit, seen) = run_line("queue subscribe q --count 2 --delete --visibility-timeout 9 -o jsonl", "").await;
@@ -65,9 +65,9 @@ async fn a_queue_that_is_not_there_is_said() {
 async fn looking_ends_when_a_message_comes_again_and_gives_it_back() {
     let (exit, [out, aside], seen) = run_with_room("queue subscribe round", usize::MAX).await;
     assert_eq!((exit, out.lines().count()), (0, 3), "{out}{aside}");
-    assert_eq!(aside, "message `m1` comes again: looking ends when a message does\n");
+    assert_eq!(aside, "stopping: message `m1` was received a second time\n");
     assert_eq!(count(&seen, "ChangeMessageVisibility"), 3, "{seen:?}");
-    // Where it is deleted, it was put anew.
+    // With `--delete`, a repeated id does not end the command.
     let (exit, [out, aside], _) = run_with_room("queue subscribe round --delete --count 6", usize::MAX).await;
     assert_eq!((exit, out.lines().count(), aside.as_str()), (0, 6, ""), "{out}");
 }
@@ -76,8 +76,8 @@ async fn looking_ends_when_a_message_comes_again_and_gives_it_back() {
 async fn looking_says_first_what_it_does_to_messages() {
     for (queue, expected) in [
         ("q", ""),
-        ("redriven", "looking counts as receiving: after 3 receives a message is moved to `arn:dead`\n"),
-        ("hidden", "whether the queue has a redrive policy is not known; looking counts as receiving\n"),
+        ("redriven", "viewing a message counts as a receive: after 3 receives it is moved to `arn:dead`\n"),
+        ("hidden", "cannot check whether the queue has a redrive policy; viewing a message counts as a receive\n"),
     ] {
         let (exit, [_, aside], _) = run_with_room(&format!("queue subscribe {queue} --count 1"), usize::MAX).await;
         assert_eq!((exit, aside.as_str()), (0, expected), "{queue}");
@@ -92,7 +92,7 @@ async fn a_full_disk_deletes_nothing_and_gives_everything_back() {
     for words in ["--delete", "--count 3"] {
         let (exit, [out, aside], seen) = run_with_room(&format!("queue subscribe q {words}"), 50).await;
         assert_eq!((exit, out.as_str()), (2, ""), "{aside}");
-        assert!(aside.contains("OUTPUT_FAILED") && !aside.contains("not known"), "{aside}");
+        assert!(aside.contains("OUTPUT_FAILED") && !aside.contains("not confirmed"), "{aside}");
         assert_eq!(count(&seen, "Ack"), 0, "{seen:?}");
         assert_eq!(count(&seen, "ChangeMessageVisibility"), 3, "{seen:?}");
     }

@@ -1,4 +1,4 @@
-//! What a followed queue writes: messages as they come, and how the stream stands.
+//! The output of `queue subscribe`: messages and stream status.
 
 use std::io::{self, Write};
 use std::time::Duration;
@@ -9,8 +9,8 @@ use crate::output::{Format, View, visible};
 use crate::verbs::Desk;
 use crate::verbs::follow::{Outlet, Reader, show};
 
-/// The outputs: tables set apart by an empty line, in JSON an object on each line as nobody knows the last, YAML documents with `---`
-/// before each.
+/// Prints a stream of messages: tables separated by blank lines, JSON as one object per line, or YAML documents
+/// starting with `---`.
 pub struct Written<'a> {
     out: &'a mut Outlet,
     aside: &'a mut Outlet,
@@ -18,22 +18,22 @@ pub struct Written<'a> {
     tells: bool,
     begun: bool,
     told: String,
-    /// How long each word may wait for a reader; none while there is time.
+    /// The time limit for writing each status line; `None` until shutdown starts.
     words_max: Option<Duration>,
 }
 
 impl<'a> Written<'a> {
-    /// Writes to the desk's outputs; how the stream stands is told if somebody watches or asked for it.
+    /// Uses the command's outputs. Status is printed only if stderr is a terminal or `verbose` is set.
     pub fn on(desk: &'a mut Desk, verbose: bool) -> Self {
         let Desk { out, aside, format, watched, .. } = desk;
         let tells = *watched || verbose;
         Self { out, aside, format: *format, tells, begun: false, told: String::new(), words_max: None }
     }
 
-    /// Writes these views: only then they are written.
+    /// Writes and flushes the messages.
     ///
     /// # Errors
-    /// [`Error::Output`].
+    /// Fails with [`Error::Output`].
     pub async fn write(&mut self, views: &[View]) -> Result<Reader, Error> {
         let Self { out, format, begun, .. } = self;
         let mut text = Vec::new();
@@ -41,7 +41,7 @@ impl<'a> Written<'a> {
         show(out, &text).await
     }
 
-    /// Tells how the stream stands, by its name and in words; not twice in a row.
+    /// Prints a status line, unless it repeats the previous one.
     pub async fn tell(&mut self, name: &str, words: &str) {
         let text = if words.is_empty() { name.to_owned() } else { format!("{name}: {words}") };
         if self.tells && self.told != text {
@@ -50,7 +50,7 @@ impl<'a> Written<'a> {
         }
     }
 
-    /// Tells what must not be missed, whoever watches. Where the standard error is broken there is nobody to tell.
+    /// Prints a warning, even if stderr is not a terminal. Write errors are ignored.
     pub async fn warn(&mut self, text: &str) {
         let line = format!("{}\n", visible(text));
         let words = show(self.aside, line.as_bytes());
@@ -58,7 +58,7 @@ impl<'a> Written<'a> {
             None => drop(words.await),
             Some(Duration::ZERO) => {}
             Some(max) => {
-                // Who does not read this one reads none after it.
+                // After one timeout, assume that stderr is stalled and skip the remaining lines.
                 if tokio::time::timeout(max, words).await.is_err() {
                     self.words_max = Some(Duration::ZERO);
                 }
@@ -66,7 +66,7 @@ impl<'a> Written<'a> {
         }
     }
 
-    /// From now on words wait for a reader only for a moment.
+    /// Limits how long status lines may block from now on.
     pub fn hurry(&mut self) {
         self.words_max = Some(Duration::from_millis(SUBSCRIBE_WORDS_MAX_MS));
     }
@@ -127,7 +127,7 @@ mod tests {
 
     #[tokio::test]
     async fn last_words_do_not_wait_for_a_reader() {
-        // Nobody reads: it holds one byte.
+        // A one-byte pipe that is never read.
         let (_reader, writer) = tokio::io::duplex(1);
         let (mut out, mut aside): (Outlet, Outlet) = (Paper::default().outlet(), Box::new(writer));
         let mut written = on(&mut out, &mut aside, Format::Jsonl);

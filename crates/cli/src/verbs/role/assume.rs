@@ -1,4 +1,4 @@
-//! `bascule role assume`: a session of a role, whose token goes to programs or, if it is asked for, to a shell.
+//! `bascule role assume`: starts a role session and outputs its token as data or as a shell command.
 
 use std::path::PathBuf;
 
@@ -14,46 +14,50 @@ use crate::verbs::follow::show;
 use crate::verbs::pairs::named;
 use crate::verbs::{Desk, Outcome, whoami};
 
-/// What is said at the end of the help.
-pub const AFTER: &str = "`eval \"$(bascule role assume ROLE --export)\"` lets the commands that follow in this shell act as the role; \
-`unset BASCULE_SESSION_TOKEN` ends that. With `-o json`, `jsonl` or `yaml` the token is the field `SessionToken`. A session is \
-good together with the certificate that it was given to, and nothing without it.";
+/// The text shown after the help.
+pub const AFTER: &str = "Run `eval \"$(bascule role assume ROLE --export)\"` to act as the role in this shell, and `unset \
+     BASCULE_SESSION_TOKEN` to stop. With `-o json`, `jsonl` or `yaml`, the token is in the `SessionToken` field. \
+     A token works only with the client certificate that it was issued to.";
 
-/// The session to begin.
+/// The session to start.
 #[derive(Debug, Args)]
 pub struct Assume {
-    /// ARN of the role, with its path; or its name, if it is one of your own account
+    /// ARN of the role, including its path, or the name of a role in your own account
     role: String,
-    /// Name of the session, 2 to 64 of `A-Za-z0-9_+=,.@-`; logs show it
+    /// Session name, shown in logs; 2 to 64 characters from `A-Za-z0-9_+=,.@-`
     #[arg(long, value_name = "NAME", default_value = "bascule-cli")]
     session: String,
-    /// How long it lasts, 15m to 12h and at most what the role allows, such as `45m` or `1h30m` [default: 1h]
+    /// Session duration, such as `45m` or `1h30m`; 15m to 12h, up to the role's maximum [default: 1h]
     #[arg(long, value_name = "TIME", value_parser = seconds)]
     duration: Option<u32>,
-    /// File with a session policy, `-` for the standard input: the session may do what both it and the role allow
+    /// File with a session policy, or `-` for stdin; the session gets only the permissions that both this policy and
+    /// the role allow
     #[arg(long, value_name = "FILE")]
     policy: Option<PathBuf>,
-    /// What whoever set the role up told you to give
+    /// External id, if the role's trust policy requires one
     #[arg(long, value_name = "ID", default_value = "", hide_default_value = true)]
     external_id: String,
-    /// Who really acts; it stays in all sessions that are begun from this one
+    /// The person or service behind the session; inherited by sessions started from this one
     #[arg(long, value_name = "ID", default_value = "", hide_default_value = true)]
     source_identity: String,
     /// Session tag; may be repeated
     #[arg(long = "tag", value_name = "KEY=VALUE")]
     tags: Vec<String>,
-    /// Print the line that puts the token into a shell's environment, for `eval`
+    /// Print a shell command that exports the token, for use with `eval`
     #[arg(long)]
     export: bool,
 }
 
-/// Begins a session.
+/// Starts a session.
 ///
 /// # Errors
-/// Why it could not.
+/// Fails if the input is invalid or an API call fails.
 pub async fn assume(it: Assume, desk: &mut Desk) -> Result<Outcome, Error> {
     if it.export && !desk.format.is_for_people() {
-        let problem = "it prints a line for a shell; with `-o` the token is a field: leave one of them out".to_owned();
+        let problem =
+            "cannot be combined with `-o json`, `jsonl` or `yaml`, which already include the token; use one or \
+             the other"
+                .to_owned();
         return Err(Error::Argument { flag: "--export", problem });
     }
     let tags = named("--tag", &it.tags)?;
@@ -61,7 +65,7 @@ pub async fn assume(it: Assume, desk: &mut Desk) -> Result<Outcome, Error> {
     let link = desk.dial.link().await?;
     let role_arn = match it.role.starts_with("arn:") {
         true => it.role.clone(),
-        // As `bascule authz` names it, too.
+        // Also accept `role/NAME`, like `bascule authz`.
         false => whoami::own(&link, &format!("role/{}", it.role.strip_prefix("role/").unwrap_or(&it.role))).await?,
     };
     let same = again(&it, &role_arn);
@@ -74,14 +78,14 @@ pub async fn assume(it: Assume, desk: &mut Desk) -> Result<Outcome, Error> {
         source_identity: it.source_identity,
         tags,
     };
-    // A session that nobody heard of is nobody's: asking again does no harm.
+    // Retrying is safe: a token from a lost response is never used.
     let mut answer = ask!(link, sessions.assume_role, request).await?;
     if answer.session_token.is_empty() {
         return Err(Error::AnswerLacks { operation: "AssumeRole", field: "session_token" });
     }
     if it.export {
         let line = format!("export {VARIABLE}={}\n", quote::word(&answer.session_token));
-        // Past the answer's own text, where nothing that is made for people holds it.
+        // Write directly to stdout, so that the token never enters the human-readable result.
         show(&mut desk.out, line.as_bytes()).await?;
         return Ok(Outcome::done(View::written()).warned(answer.warnings));
     }
@@ -89,8 +93,8 @@ pub async fn assume(it: Assume, desk: &mut Desk) -> Result<Outcome, Error> {
     Ok(Outcome::done(session::begun(answer, how(&same))).warned(warnings))
 }
 
-/// The same command: without an option that narrows it, the session could do more. What is between the caller and whoever set the role
-/// up is not repeated.
+/// Rebuilds the command with all its options, since dropping one could widen the session's permissions. The external id
+/// is redacted.
 fn again(it: &Assume, role_arn: &str) -> String {
     let mut words = vec![quote::word(role_arn), "--session".to_owned(), quote::word(&it.session)];
     let mut option = |name: &str, value: &str| words.extend([name.to_owned(), quote::word(value)]);
@@ -112,18 +116,18 @@ fn again(it: &Assume, role_arn: &str) -> String {
     format!("bascule role assume {}", words.join(" "))
 }
 
-/// How to get at the token, which is not shown to who did not ask for it.
+/// Explains how to get the token, which is not printed by default.
 fn how(same: &str) -> Vec<String> {
     vec![
         "the token is not shown; the same command with `--export` puts it into this shell:".to_owned(),
         format!("  eval \"$({same} --export)\""),
-        format!("`unset {VARIABLE}` ends that"),
+        format!("run `unset {VARIABLE}` to stop using the role"),
     ]
 }
 
-/// Seconds of a text such as `1h30m`, `45m`, `900s` or `900`.
+/// Parses a duration such as `1h30m`, `45m`, `900s` or `900` into seconds.
 fn seconds(text: &str) -> Result<u32, String> {
-    let wrong = || "the form is `45m`, `1h30m` or `900s`".to_owned();
+    let wrong = || "expected a duration such as `45m`, `1h30m` or `900s`".to_owned();
     let (mut total, mut count) = (0_u32, None::<u32>);
     let mut below = u32::MAX;
     for c in text.chars() {
@@ -137,7 +141,7 @@ fn seconds(text: &str) -> Result<u32, String> {
             's' => 1,
             _ => return Err(wrong()),
         };
-        // Each unit once and from large to small, or `1m1h` would hide a slip.
+        // Require strictly descending units, to catch typos such as `1m1h`.
         if unit >= below {
             return Err(wrong());
         }
@@ -147,12 +151,12 @@ fn seconds(text: &str) -> Result<u32, String> {
     }
     match (count, below) {
         (None, below) if below < u32::MAX => {}
-        // A bare number counts seconds.
+        // A bare number is in seconds.
         (Some(count), u32::MAX) => total = count,
         _ => return Err(wrong()),
     }
-    // 0 would ask for the default.
-    if total == 0 { Err("a session lasts 15m at least".to_owned()) } else { Ok(total) }
+    // The API would treat 0 as the default duration.
+    if total == 0 { Err("a session must last at least 15m".to_owned()) } else { Ok(total) }
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Who may assume a role: a document, or the one that lets rules assume it, written here.
+//! Reads a role's trust policy from a file, or generates one that lets rules assume the role.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -11,27 +11,28 @@ use serde::Serialize;
 use crate::error::Error;
 use crate::inputs::Inputs;
 
-/// Who assumes roles for rules.
+/// The service principal that assumes roles on behalf of rules.
 const EVENTS: &str = "events.amazonaws.com";
 
 /// Where the trust policy comes from.
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("who").required(true).args(["trust", "for_rules"]))]
 pub struct Trust {
-    /// File with the trust policy, `-` for the standard input
+    /// File with the trust policy, or `-` for stdin
     #[arg(long, value_name = "FILE")]
     trust: Option<PathBuf>,
-    /// Let rules assume it: the trust policy names `events.amazonaws.com`, with `aws:SourceAccount` and `aws:SourceArn` as far as
-    /// they are given
+    /// Let rules assume the role: generates a trust policy for `events.amazonaws.com`, with `aws:SourceAccount` and
+    /// `aws:SourceArn` conditions if you give their values
     ///
-    /// The account is not asked of the cluster. Without `--rule` and `--source-account` the policy has no `aws:SourceAccount`, and so
-    /// does not keep the rules of other accounts out.
+    /// Your account is not filled in automatically. Without `--rule` or `--source-account`, the policy has no
+    /// `aws:SourceAccount` condition and does not exclude other accounts' rules.
     #[arg(long)]
     for_rules: bool,
-    /// ARN of the rule that may assume it, `*` and `?` as wildcards; its account is the source account
+    /// ARN of the rule that may assume the role, with `*` and `?` as wildcards; also sets the source account
     #[arg(long, value_name = "ARN", requires = "for_rules", conflicts_with = "trust")]
     rule: Option<String>,
-    /// Account whose rules may assume it: twelve digits [default: that of --rule; without it there is no such condition]
+    /// 12-digit id of the account whose rules may assume the role [default: the account in --rule, otherwise
+    /// unrestricted]
     #[arg(long, value_name = "ID", requires = "for_rules", conflicts_with = "trust")]
     source_account: Option<String>,
 }
@@ -40,7 +41,7 @@ impl Trust {
     /// The trust policy as JSON text.
     ///
     /// # Errors
-    /// What is wrong with the file; [`Error::Argument`].
+    /// Fails if the file is unreadable or an argument is invalid.
     pub fn document(&self, inputs: &mut Inputs) -> Result<String, Error> {
         match &self.trust {
             Some(path) => inputs.policy("--trust", path),
@@ -52,7 +53,7 @@ impl Trust {
 /// The trust policy that lets rules assume a role.
 fn for_rules(rule: Option<&str>, account: Option<&str>) -> Result<String, Error> {
     let given = account.map(|text| {
-        let problem = || format!("`{text}` is no account: it has twelve digits");
+        let problem = || format!("`{text}` is not a valid account id: expected 12 digits");
         AccountId::parse(text).map_err(|_| Error::Argument { flag: "--source-account", problem: problem() })
     });
     let given = given.transpose()?;
@@ -61,7 +62,7 @@ fn for_rules(rule: Option<&str>, account: Option<&str>) -> Result<String, Error>
         && given != of_rule
     {
         let problem =
-            format!("`{given}` is not the account of `--rule`, which is `{of_rule}`: nobody could assume the role");
+            format!("`{given}` differs from the account in `--rule` (`{of_rule}`), so no rule could assume the role");
         return Err(Error::Argument { flag: "--source-account", problem });
     }
     let mut condition = BTreeMap::new();
@@ -77,7 +78,7 @@ fn for_rules(rule: Option<&str>, account: Option<&str>) -> Result<String, Error>
     serde_json::to_string(&document).map_err(|error| Error::Output(error.into()))
 }
 
-/// A trust policy, in the order in which people read one.
+/// A trust policy, with its fields in the conventional order.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "PascalCase")]
 struct Document<'a> {
@@ -85,7 +86,7 @@ struct Document<'a> {
     statement: [Statement<'a>; 1],
 }
 
-/// Its statement.
+/// A trust policy statement.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "PascalCase")]
 struct Statement<'a> {
@@ -100,11 +101,10 @@ struct Statement<'a> {
 fn account_of(rule: &str) -> Result<AccountId, Error> {
     let arn =
         Arn::parse("Rule", rule).ok().filter(|arn| arn.service() == "events" && arn.resource().starts_with("rule/"));
-    // A variable would be filled in when the policy is evaluated.
+    // Reject `$`, which could be expanded as a policy variable.
     let account = arn.filter(|arn| !arn.resource().contains('$')).and_then(|arn| arn.account());
     account.ok_or_else(|| {
-        let problem =
-            format!("`{rule}` is no ARN of a rule: it has the form `arn:aws:events:REGION:ACCOUNT:rule/BUS/NAME`");
+        let problem = format!("`{rule}` is not a rule ARN: expected `arn:aws:events:REGION:ACCOUNT:rule/BUS/NAME`");
         Error::Argument { flag: "--rule", problem }
     })
 }
@@ -127,20 +127,17 @@ mod tests {
             (None, Some("000000000001"), Ok(account.to_owned())),
             (Some(rule), None, Ok(both.clone())),
             (Some(rule), Some("000000000001"), Ok(both)),
-            (None, Some("1"), Err("`--source-account`: `1` is no account: it has twelve digits")),
+            (None, Some("1"), Err("`--source-account`: `1` is not a valid account id: expected 12 digits")),
             (
                 Some(rule),
                 Some("000000000002"),
-                Err(
-                    "`--source-account`: `000000000002` is not the account of `--rule`, which is `000000000001`: nobody could assume the role",
-                ),
+                Err("`--source-account`: `000000000002` differs from the account in `--rule` \
+                     (`000000000001`), so no rule could assume the role"),
             ),
             (
                 Some("paid"),
                 None,
-                Err(
-                    "`--rule`: `paid` is no ARN of a rule: it has the form `arn:aws:events:REGION:ACCOUNT:rule/BUS/NAME`",
-                ),
+                Err("`--rule`: `paid` is not a rule ARN: expected `arn:aws:events:REGION:ACCOUNT:rule/BUS/NAME`"),
             ),
         ];
         for (rule, account, expected) in rows {

@@ -20,7 +20,7 @@ struct Whole {
     targets: Vec<One>,
 }
 
-/// A target as a file says it.
+/// A target as written in a file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "PascalCase")]
 pub struct One {
@@ -84,17 +84,17 @@ fn verbatim<S: Serializer>(text: &str, to: S) -> Result<S::Ok, S::Error> {
 }
 
 impl One {
-    /// What it invokes.
+    /// The target's ARN.
     pub fn arn(&self) -> &str {
         &self.arn
     }
 
-    /// ARN of the role in which it is invoked, or empty.
+    /// The ARN of the delivery role, or an empty string.
     pub fn role_arn(&self) -> &str {
         &self.role_arn
     }
 
-    /// ARN of its queue for dead letters, or empty.
+    /// The ARN of the dead-letter queue, or an empty string.
     pub fn dead_letters(&self) -> &str {
         self.dead_letter_config.as_ref().map_or("", |config| &config.arn)
     }
@@ -151,7 +151,7 @@ impl From<Target> for One {
 }
 
 impl One {
-    /// Takes out what is the service's default anyhow.
+    /// Removes values that equal the service's defaults.
     pub fn normalise(&mut self) {
         if let Some(retry) = &mut self.retry_policy {
             retry.maximum_retry_attempts.take_if(|attempts| *attempts == RETRY_DEFAULT_ATTEMPTS);
@@ -164,10 +164,10 @@ impl One {
     }
 }
 
-/// Reads the targets of a file, or of the standard input for `-`.
+/// Reads the targets of a file, or of stdin for `-`.
 ///
 /// # Errors
-/// What is wrong with the file, with its line; no value of it is repeated.
+/// Fails if the file is unreadable or invalid. Errors give the line but never quote a value.
 pub fn read(inputs: &mut Inputs, path: &Path) -> Result<Vec<Target>, Error> {
     let form = r#"give a list of targets in JSON or YAML, such as [{"Id":"a","Arn":"arn:..."}]"#;
     parse(&inputs.whole("--file", path)?).map_err(|problem| problem.in_file(path, form))

@@ -1,6 +1,6 @@
-//! A cluster in this process that notes what it is asked and answers what is made up here.
+//! An in-process mock cluster that records requests and returns canned responses.
 
-// Of some answers all fields are named, of others a few, by the same macro.
+// The same macro builds responses with all fields set and with only some.
 #![allow(clippy::needless_update)]
 
 use std::sync::{Arc, Mutex};
@@ -33,7 +33,7 @@ use tonic::transport::Server;
 use tonic::transport::server::Router;
 use tonic::{Request, Response, Status, Streaming};
 
-/// Notes each request and answers.
+/// Records each request and returns a canned response.
 #[derive(Clone, Default)]
 pub struct Fake {
     /// The debug text of each request.
@@ -46,7 +46,7 @@ impl Fake {
     }
 }
 
-/// A server of every service.
+/// Registers the mock for every service.
 pub fn served(mut server: Server, fake: &Fake) -> Router {
     server
         .add_service(EventsServer::new(fake.clone()))
@@ -71,7 +71,7 @@ pub fn served(mut server: Server, fake: &Fake) -> Router {
         .add_service(AuthorizationServer::new(fake.clone()))
 }
 
-/// The answers of a service: each method with a function from its request to its answer.
+/// Implements a service, given a request-to-response function for each method.
 macro_rules! answers {
     ($service:ident $({ $($whole:tt)* })?: $($method:ident($ask:ident) -> $tell:ident = $answer:expr;)+) => {
         #[tonic::async_trait]
@@ -87,7 +87,7 @@ macro_rules! answers {
     };
 }
 
-/// An answer with these fields.
+/// Builds a response with the given fields.
 macro_rules! with {
     ($tell:ident $($field:ident: $value:expr),*) => { Ok($tell { $($field: $value,)* ..Default::default() }) };
 }
@@ -97,7 +97,7 @@ mod nodes;
 mod session;
 mod stream;
 
-/// Two pages: the first names the second.
+/// Serves a list of two pages.
 fn page<T>(token: &str, item: impl Fn(&'static str) -> T) -> (Vec<T>, String) {
     match token {
         "" => (vec![item("one")], "more".into()),
@@ -105,7 +105,7 @@ fn page<T>(token: &str, item: impl Fn(&'static str) -> T) -> (Vec<T>, String) {
     }
 }
 
-/// The deletion of something that is not there if it is called `gone`.
+/// Fails with "not found" if the resource is named `gone`.
 fn gone<T>(kind: &str, name: &str, answer: T) -> Result<T, Status> {
     match name {
         "gone" => Err(Refusal::new(Reason::ResourceNotFound, format!("{kind} `{name}` does not exist"))
@@ -119,11 +119,11 @@ fn bus(name: impl Into<String>) -> EventBus {
     EventBus { name: name.into(), ..Default::default() }
 }
 
-/// What a resource policy says.
+/// A sample resource policy.
 const SAYS: &str =
     r#"{"Version":"2012-10-17","Statement":[{"Sid":"shop","Effect":"Allow","Principal":"*","Action":"*"}]}"#;
 
-/// A document that is refused if it says so.
+/// Rejects a document that contains the word `refused`.
 fn document<T>(field: &str, text: &str, answer: T) -> Result<T, Status> {
     match text.contains("refused") {
         true => Err(Refusal::new(Reason::PolicyInvalid, "Statement[0]: `Effect` is missing")
@@ -133,7 +133,7 @@ fn document<T>(field: &str, text: &str, answer: T) -> Result<T, Status> {
     }
 }
 
-/// What a document says in vain if it says so.
+/// Returns canned policy warnings if the document contains the marker for them.
 pub fn in_vain(text: &str) -> Vec<PolicyWarning> {
     let warning = |code: &str, place: &str| PolicyWarning {
         code: code.into(),

@@ -1,4 +1,4 @@
-//! What the verbs of users, roles, policies and the organisation ask for, and how they end.
+//! Tests of the requests and results of the user, role, policy and organization commands.
 
 use std::io::Write;
 
@@ -6,13 +6,13 @@ use super::*;
 
 const DOCUMENT: &str = r#"{"Version":"2012-10-17","Statement":[]}"#;
 
-/// As [`check`], with a document as the standard input.
+/// As [`check`], with a document as stdin.
 async fn check_document(rows: &[(&str, &[&str], &str)]) {
     for (line, asked, answer) in rows {
         let (out, exit, seen) = run_line(line, DOCUMENT).await;
         assert_eq!((exit, out.lines().next()), (0, Some(*answer)), "{line}: {out}");
         let last = seen.last().unwrap();
-        // The document goes as it stands.
+        // The document is sent unchanged.
         assert!(last.contains(&format!("{DOCUMENT:?}")), "{line}: {last}");
         assert!(asked.iter().all(|part| last.contains(part)), "{line}: {asked:?} {last}");
         assert!(!last.contains("request_id: \"\""), "{line}: {last}");
@@ -23,7 +23,8 @@ async fn check_document(rows: &[(&str, &[&str], &str)]) {
 async fn users_and_roles_are_asked_for_as_said() {
     check(&[
         ("user create u --path /a/ --description d --identity dns:a --identity dns:b --boundary BasculeAuditor --tag k=v", &["CreateUser", "user_name: \"u\"", "path: \"/a/\"", "description: \"d\"", "permissions_boundary: \"arn:aws:iam::aws:policy/BasculeAuditor\"", "tags: {\"k\": \"v\"}", "identities: [\"dns:a\", \"dns:b\"]"], "user `u` created"),
-        ("user create u --attach BasculePublisher --validate-only", &["CreateUser", "validate_only: true"], "user `u` would be created; whether policies can be attached to it is known only when it is there"),
+        ("user create u --attach BasculePublisher --validate-only", &["CreateUser", "validate_only: true"], "user `u` would be created; the policy attachments were not validated, because the user does not \
+             exist yet"),
         ("user list --path-prefix /a/ --allow-stale", &["path_prefix: \"/a/\"", "allow_stale: true", "page_token: \"more\"", "page_size: 100"], "NAME  PATH  IDENTITIES            POLICIES  CREATED"),
         ("user show u", &["GetUser", "user_name: \"u\""], "UserName:            u"),
         ("user update u --description=", &["description: Some(\"\")", "permissions_boundary: None"], "user `u` changed"),
@@ -100,7 +101,7 @@ async fn a_secret_is_shown_where_a_key_is_made_and_nowhere_else() {
         ("key create --user ci -o yaml", 1),
         ("key create --user ci --validate-only", 0),
         ("key create --user ci --validate-only -o json", 0),
-        // The cluster has shown it before.
+        // The secret was already returned for this request id.
         ("key create --user ci --request-id late", 0),
         ("key create --user ci --request-id late -o json", 0),
         ("key list --user ci -o json", 0),
@@ -114,11 +115,12 @@ async fn a_secret_is_shown_where_a_key_is_made_and_nowhere_else() {
         assert!(times == 1 || !out.contains("SecretAccessKey"), "{line}: {out}");
     }
     let (out, _, _) = run_line("key create --user ci", "").await;
-    assert!(out.contains("this is the only time that the secret is shown"), "{out}");
+    assert!(out.contains("the secret is shown only once"), "{out}");
     let (out, _, _) = run_line("key create --user ci --request-id late", "").await;
     assert_eq!(
         out,
-        "access key `AKIA234567ABCDEFGHIJ` of user `ci` created before; its secret was shown then, and is not shown again\n"
+        "access key `AKIA234567ABCDEFGHIJ` of user `ci` created by an earlier request; its secret was shown \
+         then and is not shown again\n"
     );
 }
 
@@ -140,7 +142,7 @@ async fn policies_and_units_are_asked_for_as_said() {
         (
             "policy version set-default arn:p v1",
             &["SetDefaultPolicyVersion", "version_id: \"v1\""],
-            "version `v1` of policy `arn:p` put in force",
+            "version `v1` of policy `arn:p` set as default",
         ),
         (
             "org unit create prod --parent r-root",
@@ -203,14 +205,14 @@ async fn accounts_and_resource_policies_are_asked_for_as_said() {
         (
             "account move 000000000002 --parent ou-1",
             &["MoveAccount", "parent_id: \"ou-1\""],
-            "account `000000000002` moved below `ou-1`",
+            "account `000000000002` moved to `ou-1`",
         ),
         (
             "account close 000000000002 --validate-only",
             &["CloseAccount", "validate_only: true"],
             "account `000000000002` would be closed",
         ),
-        ("account reopen 000000000002", &["ReopenAccount"], "account `000000000002` opened again"),
+        ("account reopen 000000000002", &["ReopenAccount"], "account `000000000002` reopened"),
         (
             "bus permission add b --statement-id s --principal 000000000002",
             &[
@@ -262,7 +264,7 @@ async fn documents_go_as_they_are_written() {
         (
             "policy version create arn:p --document - --set-default",
             &["set_as_default: true"],
-            "version `v3` of policy `arn:p` created and put in force",
+            "version `v3` of policy `arn:p` created and set as default",
         ),
         (
             "policy version create arn:p --document - --validate-only",
@@ -297,14 +299,15 @@ async fn what_is_created_but_not_attached_is_said() {
     let line = "user create u --attach BasculePublisher --attach BasculeAdministrator --attach BasculeConsumer -o json";
     let (out, exit, seen) = run_line(line, "").await;
     assert_eq!((exit, seen.len()), (3, 3), "what comes after a refusal is not tried: {seen:?}");
-    // What was attached before is told, with the index of the last change.
+    // The output lists the policies attached so far, and the index of the last change.
     assert!(
         out.contains("\"arn:aws:iam::aws:policy/BasculePublisher\"") && out.contains("\"ControlIndex\": 8"),
         "{out}"
     );
-    let hint = "user `u` is there without it; `bascule user attach u arn:aws:iam::aws:policy/BasculeAdministrator` attaches it; ask who";
+    let hint = "user `u` was created without the policy; attach it with `bascule user attach u \
+         arn:aws:iam::aws:policy/BasculeAdministrator`; ask the account's";
     assert!(out.contains(hint) && out.contains("\"ACCESS_DENIED\""), "{out}");
-    // A wrong name is known before anything is created.
+    // An invalid policy name is rejected before anything is created.
     let (out, exit, seen) = run_line("user create u --attach Administrator", "").await;
     assert_eq!((exit, seen.len()), (2, 0), "{out}");
 }
@@ -323,7 +326,7 @@ async fn documents_have_a_limit_and_must_be_text() {
             long.as_str(),
             "error: the policy document `-` is larger than `1048576` bytes (FILE_UNUSABLE)",
         ),
-        ("policy create P --document /nowhere/p", "", "error: the file `/nowhere/p` cannot be read (FILE_UNREADABLE)"),
+        ("policy create P --document /nowhere/p", "", "error: cannot read the file `/nowhere/p` (FILE_UNREADABLE)"),
         (
             "bus policy put b --document -",
             "",
@@ -368,7 +371,7 @@ async fn a_document_is_checked_here_with_place_value_and_limit() {
             r#"{"Version":"2012-10-17","Statement":{"Action":"*","Resource":"*"}}"#,
             "session",
             2,
-            "\"Limit\":\"`Effect` must be there\"}",
+            "\"Limit\":\"`Effect` is required\"}",
         ),
         (
             r#"{"Version":"2012-10-17","Statement":{"Effect":"Allow","Efect":1}}"#,
@@ -441,7 +444,7 @@ async fn lint_tells_what_a_policy_says_in_vain() {
     };
     let (bus, event) = ("arn:aws:events:eu-west-1:000000000001:event-bus/orders", r#""Action":"events:PutEvents""#);
     for (rest, strict, code, part) in [
-        (format!(r#"{event},"Resource":"{bus}""#), 0, "", "is sound: identity policy, 2 statements"),
+        (format!(r#"{event},"Resource":"{bus}""#), 0, "", "is valid: identity policy, 2 statements"),
         (
             format!(r#"{event},"Resource":"{bus} ""#),
             1,

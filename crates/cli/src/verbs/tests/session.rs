@@ -1,4 +1,4 @@
-//! Sessions, who calls and why: what is asked for, who sees the token, and how each of them ends.
+//! Tests of sessions, `whoami` and `authz`: requests, token redaction and exit codes.
 
 use std::ffi::OsString;
 use std::fs;
@@ -108,7 +108,7 @@ async fn the_token_goes_only_to_who_asked_for_it() {
         let (out, exit, seen) = run_line(&format!("role assume {ROLE} --export -o {format}"), "").await;
         assert_eq!((exit, seen.len()), (2, 0), "{out}");
     }
-    // Nor does the answer's own debug text.
+    // The result's `Debug` output does not contain the token either.
     let arguments = Arguments::try_parse_from(["bascule", "role", "assume", ROLE, "-o", "json"]).unwrap();
     let (ended, ..) = run_parsed(arguments, "", Arc::new(|_| None)).await;
     let view = format!("{:?}", ended.unwrap().view);
@@ -126,10 +126,10 @@ async fn a_token_is_sent_with_every_call_and_blamed_where_the_caller_is_not_know
     let (out, exit, _) = run_as("whoami", "expired").await;
     assert_eq!(exit, 3);
     assert!(out.starts_with("error: GetCallerIdentity was refused (UNAUTHENTICATED)"), "{out}");
-    let wanted = "the session has ended or was revoked, or was given to another certificate: `unset BASCULE_SESSION_TOKEN` to call as \
-                  yourself, then `bascule role assume ROLE` begins a new one";
+    let wanted = "the session has expired, was revoked, or belongs to another certificate; `unset BASCULE_SESSION_TOKEN` \
+         to act as yourself, then start a new session with `bascule role assume ROLE`";
     assert_eq!(hint(&out), wanted);
-    // A revoked one is refused under the certificate's name.
+    // For a revoked session, the denial names the certificate's identity.
     for line in ["whoami", "role assume deploy"] {
         let (out, exit, _) = run_as(line, "revoked").await;
         assert_eq!((exit, hint(&out)), (3, wanted), "{line}: {out}");
@@ -137,7 +137,7 @@ async fn a_token_is_sent_with_every_call_and_blamed_where_the_caller_is_not_know
     let (_folder, path) = token_file("expired");
     let (out, exit, _) = run_line(&format!("whoami --session-token-file {} -o json", path.display()), "").await;
     assert_eq!(exit, 3);
-    let leave = format!("leave `--session-token-file {}` out to call as yourself", path.display());
+    let leave = format!("omit `--session-token-file {}` to act as yourself", path.display());
     assert!(out.contains(&leave) && !out.contains("\"expired"), "{out}");
     for token in ["hunter2 hunter2", "hunter2\u{e4}"] {
         let (out, exit, seen) = run_as("whoami", token).await;
@@ -146,7 +146,7 @@ async fn a_token_is_sent_with_every_call_and_blamed_where_the_caller_is_not_know
     }
     let (out, exit, seen) = run_line("whoami --session-token-file /nowhere/t", "").await;
     assert_eq!((exit, seen.len()), (2, 0), "{out}");
-    assert!(out.starts_with("error: the session token file `/nowhere/t` cannot be read (FILE_UNREADABLE)"), "{out}");
+    assert!(out.starts_with("error: cannot read the session token file `/nowhere/t` (FILE_UNREADABLE)"), "{out}");
 }
 
 #[tokio::test]
@@ -155,7 +155,7 @@ async fn who_may_not_ask_is_told_who_calls_all_the_same() {
     let (out, exit, _) = run_as("whoami", "denied").await;
     assert_eq!(
         (exit, hint(&out)),
-        (3, format!("you call as `{me}`, and may not sts:GetCallerIdentity").as_str()),
+        (3, format!("you are `{me}`, which lacks the sts:GetCallerIdentity permission").as_str()),
         "{out}"
     );
     let rows = [
@@ -166,10 +166,12 @@ async fn who_may_not_ask_is_told_who_calls_all_the_same() {
     for (line, name) in rows {
         let (out, exit, seen) = run_as(line, "denied").await;
         assert_eq!((exit, seen.len()), (3, 1), "{out}");
-        assert_eq!(out.lines().next().unwrap(), format!("error: the account of `{name}` is not known (ACCESS_DENIED)"));
-        let likely = format!("give the ARN instead of `{name}`, likely `arn:aws:iam::000000000001:{name}`");
+        assert_eq!(
+            out.lines().next().unwrap(),
+            format!("error: cannot determine the account of `{name}` (ACCESS_DENIED)")
+        );
+        let likely = format!("use the full ARN instead of `{name}`, probably `arn:aws:iam::000000000001:{name}`");
         assert_eq!(hint(&out), likely, "{out}");
-        // Another refusal is told as what it is.
         let (out, exit, _) = run_as(line, "expired").await;
         assert_eq!((exit, hint(&out).contains("unset")), (3, true), "{out}");
     }
@@ -191,17 +193,17 @@ async fn decisions_have_exit_codes() {
         (
             "authz explain user/u events:Undecided",
             3,
-            "error: the answer to SimulatePrincipalPolicy lacks `decision` (ANSWER_INVALID)",
+            "error: the response to SimulatePrincipalPolicy is missing `decision` (ANSWER_INVALID)",
         ),
         (
             "authz explain user/short events:PutEvents",
             3,
-            "error: the answer to SimulatePrincipalPolicy lacks `results` (ANSWER_INVALID)",
+            "error: the response to SimulatePrincipalPolicy is missing `results` (ANSWER_INVALID)",
         ),
         (
             "authz simulate user/short --action events:PutEvents",
             3,
-            "error: the answer to SimulatePrincipalPolicy lacks `results` (ANSWER_INVALID)",
+            "error: the response to SimulatePrincipalPolicy is missing `results` (ANSWER_INVALID)",
         ),
         (
             "authz explain user/gone events:PutEvents",
@@ -217,23 +219,23 @@ async fn decisions_have_exit_codes() {
         (
             "authz simulate user/u --action a:b --key a",
             2,
-            "error: `--key`: the form is `KEY=VALUE[,VALUE]` (ARGUMENT_INVALID)",
+            "error: `--key`: expected `KEY=VALUE[,VALUE]` (ARGUMENT_INVALID)",
         ),
         (
             "authz simulate user/u --action a:b --policy /nowhere/p",
             2,
-            "error: the file `/nowhere/p` cannot be read (FILE_UNREADABLE)",
+            "error: cannot read the file `/nowhere/p` (FILE_UNREADABLE)",
         ),
         ("role assume arn:aws:iam::000000000001:role/gone", 3, "error: AssumeRole was refused (ACCESS_DENIED)"),
         (
             "role assume arn:aws:iam::000000000001:role/mute",
             3,
-            "error: the answer to AssumeRole lacks `session_token` (ANSWER_INVALID)",
+            "error: the response to AssumeRole is missing `session_token` (ANSWER_INVALID)",
         ),
         (
             "role assume arn:aws:iam::000000000001:role/r --tag a",
             2,
-            "error: `--tag`: the form is `NAME=VALUE` (ARGUMENT_INVALID)",
+            "error: `--tag`: expected `NAME=VALUE` (ARGUMENT_INVALID)",
         ),
     ];
     for (line, expected, first) in rows {
@@ -245,32 +247,22 @@ async fn decisions_have_exit_codes() {
 #[tokio::test]
 async fn a_decision_is_shown_with_all_that_was_looked_at() {
     let (out, ..) = run_line("authz explain user/u events:DeleteRule arn:r", "").await;
-    let wanted = "DENIED: no identity policy allows it\n\
-                  events:DeleteRule on arn:r\n\
-                  \n\
-                  LAYER                   LEVEL  POLICY                                          SID  EFFECT  APPLIES  WHY NOT\n\
-                  service control policy  0      arn:aws:organizations::aws:policy/p-FullAWSAccess  #1   Allow   yes      -\n\
-                  identity policy         -      own                                             #1   Allow   no       `aws:RequestTag/team` has no value\n\
-                  \n\
-                  these keys have no value here; a call may have one, and `--key` gives one:\n\
-                  \x20 --key aws:RequestTag/team=VALUE  asked for by Allow `#1` of `own`\n";
+    let wanted = "DENIED: no identity policy allows it\nevents:DeleteRule on arn:r\n\nLAYER                   LEVEL  POLICY                                          SID  EFFECT  APPLIES  WHY NOT\nservice control policy  0      arn:aws:organizations::aws:policy/p-FullAWSAccess  #1   Allow   yes      -\nidentity policy         -      own                                             #1   Allow   no       `aws:RequestTag/team` has no value\n\nthese condition keys have no value in this simulation, but may have one in a real call; set them with `--key`:\n\x20 --key aws:RequestTag/team=VALUE  used by Allow `#1` of `own`\n";
     let words = |text: &str| text.split_whitespace().map(str::to_owned).collect::<Vec<_>>();
     assert_eq!(words(&out), words(wanted), "{out}");
-    let note = "this is the role's; a policy or tags that only `arn:aws:sts::000000000001:assumed-role/r/s` has are not looked at";
+    let note = "this result is for the role; the session policy and tags of `arn:aws:sts::000000000001:assumed-role/r/s` \
+         were not evaluated";
     for line in ["explain {} events:PutEvents", "simulate {} --action events:PutEvents"] {
         let of = |principal: &str| format!("authz {}", line.replace("{}", principal));
         let (out, ..) = run_line(&of("arn:aws:sts::000000000001:assumed-role/r/s"), "").await;
         assert!(out.lines().any(|line| line == note), "{out}");
         let (out, ..) = run_line(&of("role/r"), "").await;
-        assert!(!out.contains("this is the role's"), "{out}");
+        assert!(!out.contains("this result is for the role"), "{out}");
     }
     let (out, ..) = run_line("authz explain user/u events:DeleteRule --key aws:requesttag/team=a", "").await;
-    assert!(
-        out.ends_with("  `aws:RequestTag/team` was given, and the cluster does not take it from `--key`\n"),
-        "{out}"
-    );
+    assert!(out.ends_with("  `aws:RequestTag/team` was ignored: this key cannot be set with `--key`\n"), "{out}");
     let (out, ..) = run_line("authz explain user/u events:Other", "").await;
-    assert!(out.ends_with("no statement of any policy is about the action\n"), "{out}");
+    assert!(out.ends_with("no policy statement covers this action\n"), "{out}");
     let (out, exit, _) =
         run_line("authz simulate user/u --action events:PutEvents --action events:DeleteRule -o jsonl", "").await;
     assert_eq!((exit, out.lines().count()), (1, 2), "{out}");
@@ -279,11 +271,15 @@ async fn a_decision_is_shown_with_all_that_was_looked_at() {
 
 #[tokio::test]
 async fn forbidden_targets_say_so_first() {
-    let why = "target `hook` is forbidden, its events wait: no identity policy allows it";
+    let why = "target `hook` is forbidden, so its events are waiting: no identity policy allows it";
     let rows = [
         ("shut", why),
         ("shutting", why),
-        ("opening", "target `hook` is forbidden, its events wait: until a moment ago; they are tried again"),
+        (
+            "opening",
+            "target `hook` is forbidden, so its events are waiting: the permission was just restored and delivery \
+             will be retried",
+        ),
         ("paid", "TARGET  STATE    DELIVERED  DEAD-LETTERED  CANCELLED  EXPIRED  UNDECRYPTABLE  PENDING  OLDEST S"),
     ];
     for (rule, first) in rows {

@@ -1,6 +1,6 @@
-//! Each verb as it looks: its table, its JSON and its most likely error, held against a file.
+//! Snapshot tests of each command's table, JSON and most likely error.
 //!
-//! `BASCULE_SNAPSHOTS=write` writes the file anew; the difference is then read like any other change.
+//! Set `BASCULE_SNAPSHOTS=write` to regenerate the snapshot file, then review the diff.
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
@@ -18,7 +18,7 @@ use crate::args::Arguments;
 mod iam;
 mod nodes;
 
-/// A verb's line that goes well, and one with its most likely mistake.
+/// For each command, a successful invocation and its most likely mistake.
 const LINES: [(&str, &str); 53] = [
     ("bus create orders --description d", "bus create"),
     ("bus list", "bus list orders"),
@@ -78,11 +78,11 @@ const LINES: [(&str, &str); 53] = [
     ("version", "version -o xml"),
 ];
 
-/// A document that is a policy.
+/// A valid policy document.
 const POLICY: &str =
     r#"{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"events:PutEvents","Resource":"*"}]}"#;
 
-/// Verbs that are shown elsewhere: what they print is a file of its own, or tells of a terminal or a folder of the test's.
+/// Commands tested elsewhere, because their output is a whole file or depends on the terminal or a temporary folder.
 const ELSEWHERE: [(&str, &str); 8] = [
     ("event put", "verbs::event::publish::tests and output::tests"),
     ("cluster init", "verbs::cluster::offline::tests, and tests/deploy"),
@@ -94,7 +94,7 @@ const ELSEWHERE: [(&str, &str); 8] = [
     ("context remove", "verbs::context::tests"),
 ];
 
-/// The verbs of a command, `noun verb` or the noun alone.
+/// Collects the full names of all leaf subcommands.
 fn verbs(command: &clap::Command, before: &str, all: &mut BTreeSet<String>) {
     for inner in command.get_subcommands() {
         let name = format!("{before}{}", inner.get_name());
@@ -149,7 +149,7 @@ async fn shown(line: &str, dir: &Path) -> String {
         }
     };
     let _ = writeln!(text, "[{code}]\n");
-    // Each call has a name of its own, which is chance.
+    // Mask the random request ids.
     let named = |word: &str| word.len() == 32 && word.bytes().all(|byte| byte.is_ascii_hexdigit());
     let words = text.split_inclusive(|c: char| !c.is_ascii_alphanumeric()).map(|word| {
         let bare = word.trim_end_matches(|c: char| !c.is_ascii_alphanumeric());

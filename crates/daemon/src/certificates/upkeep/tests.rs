@@ -1,4 +1,4 @@
-//! Years in which nobody runs a command, on a clock that the test sets.
+//! Tests automatic renewal over years of simulated time.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -46,7 +46,7 @@ struct Place {
 }
 
 impl Place {
-    /// A cluster that `init` has made on the first day.
+    /// Initializes a cluster on the first simulated day.
     fn founded() -> Self {
         let outer = tempfile::tempdir().unwrap();
         let path = |name: &str| outer.path().join(name).display().to_string();
@@ -81,7 +81,7 @@ impl Place {
         keeper.look(|serial| list.iter().any(|one| one == serial))
     }
 
-    /// Whether callers, peers and the operator would be let in now.
+    /// Asserts that the server, node and operator certificates are usable now.
     fn demand_open(&self, said: &str) {
         let clock: Arc<dyn Clock> = Arc::clone(&self.clock) as _;
         let cluster = folder::identity(&self.settings.node.data).unwrap().cluster;
@@ -97,7 +97,7 @@ impl Place {
         ClientTls::load(operator, clock).expect(said);
     }
 
-    /// As a start does, up to where disks would be opened.
+    /// Runs the startup sequence up to the point where the databases would be opened.
     fn start(&self) -> Result<(), Error> {
         let runtime = ambient::runtime("test", Some(1)).unwrap();
         let air = Air { clock: Arc::clone(&self.clock) as _, entropy: Arc::new(System) };
@@ -149,7 +149,7 @@ fn nine_years_without_a_command_lock_nobody_out() {
             assert!(list.until_unix_s > BEGAN + (day + 10) * DAY && list.revoked == [[0x4a, 1]], "day {day}");
         }
     }
-    // Each after two thirds of its year.
+    // Each renewal happens after two thirds of the one-year lifetime.
     assert_eq!(renewals, 13);
 }
 
@@ -162,7 +162,7 @@ fn a_node_that_was_off_for_years_starts() {
     assert!(ServerTls::load(ground::source(&place.settings.tls), Arc::clone(&place.clock) as _).is_err());
     place.start().unwrap();
     place.demand_open("after three years");
-    // A clock that was years ahead at the last start is right again.
+    // The clock was years ahead at the last start and has now been corrected.
     place.day(7);
     place.start().unwrap();
     place.demand_open("after the clock was set");
@@ -188,11 +188,11 @@ fn what_cannot_be_renewed_is_told_of_months_before_it_ends() {
 #[test]
 fn what_is_revoked_taken_elsewhere_or_of_another_authority_is_not_renewed() {
     let place = Place::founded();
-    // The operator's key is elsewhere, and the node's certificate is revoked.
+    // The operator key has been moved away, and the node certificate is revoked.
     fs::remove_file(place.at(OPERATOR_KEY)).unwrap();
     let which = Which::Serial(hex(&place.serial(NODE)));
     revoke::revoke(&place.settings, &which, &*place.clock, &System).unwrap();
-    // Somebody put a certificate of their own in the server's place.
+    // The server certificate has been replaced by one from another CA.
     let span = Validity { not_before_unix_s: BEGAN, not_after_unix_s: BEGAN + 300 * DAY };
     let other = Authority::create("other", span, [9; 16]).unwrap();
     let issued = other.issue(&Leaf::Server(vec!["localhost".to_owned()]), span, [8; 16]).unwrap();
@@ -213,7 +213,7 @@ fn a_renewal_that_was_cut_short_is_done_again() {
     let place = Place::founded();
     let identity = folder::identity(&place.settings.node.data).unwrap();
     let office = Office::open(&place.settings.tls.folder, &*place.clock, &System).unwrap();
-    // The new key is in its place, and the new certificate is not.
+    // The new key was installed, but the new certificate was not.
     let old = fs::read(place.at(NODE)).unwrap();
     office.node(identity.cluster, identity.node, Manner::Anew).unwrap();
     fs::write(place.at(NODE), old).unwrap();

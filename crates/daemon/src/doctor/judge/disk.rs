@@ -1,4 +1,4 @@
-//! The disk under the data folder: what it is, how long it takes to sync, how much of it is left.
+//! Checks the data disk: file system type, sync latency and free space.
 
 use bascule_statemachine::ports::space::Stage;
 
@@ -7,14 +7,14 @@ use crate::doctor::judge::bytes;
 use crate::doctor::readings::Disk;
 use crate::limits::{INODES_LEAST_COUNT, INODES_WANTED_COUNT, SYNC_BAD_US, SYNC_GOOD_US, SYNC_UNREAL_US};
 
-/// What a kind of file system is good for.
+/// The durability of a file system type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Worth {
-    /// It keeps what it synced.
+    /// Synced data is durable.
     Keeps,
-    /// It is gone with the power, or with the container.
+    /// Data is lost on power-off or when the container is removed.
     Forgets,
-    /// What a sync means there is another machine's affair.
+    /// Durability depends on another machine or process.
     Elsewhere,
 }
 
@@ -38,7 +38,7 @@ const KINDS: [(u64, &str, Worth); 16] = [
     (0x0BD0_0BD0, "lustre", Worth::Elsewhere),
 ];
 
-/// All checks of the disk.
+/// Runs all disk checks.
 pub fn all(disk: &Disk, election_min_ms: u64) -> [Finding; 4] {
     [kind(disk), syncs(disk, election_min_ms), space(disk), inodes(disk)]
 }
@@ -51,27 +51,28 @@ fn kind(disk: &Disk) -> Finding {
     };
     let at = disk.at.display();
     if disk.read_only {
-        let seen = format!("`{at}` is mounted for reading alone");
+        let seen = format!("`{at}` is mounted read-only");
         return Finding::fail(
             CHECK,
             seen,
-            "mount it for writing; if the kernel changed it, look for disk errors in its log",
+            "remount it read-write; if the kernel made it read-only, check the kernel log for disk errors",
         );
     }
     let Some((_, name, worth)) = KINDS.iter().find(|(number, ..)| *number == magic) else {
-        let seen = format!("`{at}` is of a kind that is not known here, {magic:#x}");
-        return Finding::warn(CHECK, seen, "use ext4 or xfs, on which this is tried");
+        let seen = format!("`{at}` has an unknown file system type ({magic:#x})");
+        return Finding::warn(CHECK, seen, "use ext4 or xfs");
     };
     let seen = format!("`{at}` is {name}");
     match worth {
         Worth::Keeps => Finding::ok(CHECK, seen),
         Worth::Forgets => {
-            let advice =
-                "put `node.data` on a disk of its own: what is here is gone with the power or with the container";
+            let advice = "put `node.data` on a persistent disk: data on this file system is lost on power-off or when \
+                 the container is removed";
             Finding::warn(CHECK, seen, advice)
         }
         Worth::Elsewhere => {
-            let advice = "put `node.data` on a local disk: here another machine or process says what a sync is worth";
+            let advice = "put `node.data` on a local disk: on this file system, durability depends on another machine or \
+                 process";
             Finding::warn(CHECK, seen, advice)
         }
     }
@@ -85,7 +86,7 @@ fn syncs(disk: &Disk, election_min_ms: u64) -> Finding {
     };
     syncs.sort_unstable();
     let (Some(median), Some(worst)) = (syncs.get(syncs.len() / 2).copied(), syncs.last().copied()) else {
-        return Finding::skipped(CHECK, "no sync ended in time");
+        return Finding::skipped(CHECK, "no sync completed in time");
     };
     let seen = format!(
         "{} syncs of 4 KiB in `{}`: median {}, worst {}",
@@ -96,24 +97,24 @@ fn syncs(disk: &Disk, election_min_ms: u64) -> Finding {
     );
     let election_us = election_min_ms.saturating_mul(1_000);
     if median > SYNC_BAD_US {
-        let advice = "put `node.data` on another disk: every acknowledgement waits at least so long";
+        let advice = "put `node.data` on a faster disk: every acknowledgement waits for at least one sync";
         return Finding::fail(CHECK, seen, advice);
     }
     if worst > election_us / 2 {
         let advice = format!(
-            "see what else writes to this disk, or raise `raft.election_min_ms` ({election_min_ms}) to more \
-                 than twice the worst"
+            "check for other heavy writers on this disk, or raise `raft.election_min_ms` ({election_min_ms}) \
+             to more than twice the worst sync time"
         );
         return Finding::warn(CHECK, seen, advice);
     }
     if median > SYNC_GOOD_US {
-        let advice = "put `node.data` on a disk that syncs within 10 ms: a server's SSD, or a controller \
-             whose cache has a battery";
+        let advice = "put `node.data` on a disk that syncs within 10 ms, such as a server SSD or one with a battery-backed \
+             cache";
         return Finding::warn(CHECK, seen, advice);
     }
     if median < SYNC_UNREAL_US {
-        let advice = "no disk is so quick: see that nothing on the way (a virtual disk's cache, a preloaded \
-             library) drops syncs";
+        let advice =
+            "syncs are implausibly fast: make sure that no virtual disk cache or preloaded library ignores them";
         return Finding::warn(CHECK, seen, advice);
     }
     Finding::ok(CHECK, seen)
@@ -125,7 +126,7 @@ fn millis(us: u64) -> String {
 
 fn space(disk: &Disk) -> Finding {
     const CHECK: Check = Check::DiskSpace;
-    const PAGE: &str = "free some or grow the disk: docs/runbooks/disk-full.md";
+    const PAGE: &str = "free up space or enlarge the disk: docs/troubleshooting.md#disk-full";
     let (free, all) = match &disk.bytes {
         Ok(counts) => *counts,
         Err(why) => return Finding::skipped(CHECK, why),
@@ -137,16 +138,18 @@ fn space(disk: &Disk) -> Finding {
         Stage::Ample => Finding::ok(CHECK, seen),
         Stage::Low => Finding::warn(CHECK, format!("{seen}; below {refuse} new events are refused"), PAGE),
         Stage::Refusing => Finding::fail(CHECK, format!("{seen}, less than {refuse}: new events are refused"), PAGE),
-        Stage::Paused => Finding::fail(CHECK, format!("{seen}, so little that a node writes nothing more"), PAGE),
+        Stage::Paused => {
+            Finding::fail(CHECK, format!("{seen}, which is below `storage.pause_free`: all writes are paused"), PAGE)
+        }
     }
 }
 
 fn inodes(disk: &Disk) -> Finding {
     const CHECK: Check = Check::Inodes;
-    let advice = "remove files that nobody needs, or make the file system anew with more inodes";
+    let advice = "delete unneeded files, or recreate the file system with more inodes";
     match &disk.inodes {
         Err(why) => Finding::skipped(CHECK, why),
-        Ok((_, 0)) => Finding::ok(CHECK, "this file system makes them as it needs them"),
+        Ok((_, 0)) => Finding::ok(CHECK, "this file system allocates inodes on demand"),
         Ok((free, all)) => {
             let seen = format!("{free} of {all} are free");
             match *free {

@@ -1,11 +1,11 @@
-//! The machine: what a process may have on it, its clock, and where its memory may end up.
+//! Checks the host: process limits, the clock, core dumps and swap.
 
 use crate::doctor::finding::{Check, Finding};
 use crate::doctor::judge::bytes;
 use crate::doctor::readings::{Host, Limit, Seen};
 use crate::limits::{CLOCK_LEAST_MS, CLOCK_MOST_MS, OPEN_FILES_SPARE_COUNT, OPEN_FILES_WANTED_COUNT};
 
-/// All checks of the machine, for a node of so many connections.
+/// Runs all host checks. `connections` is the configured connection limit.
 pub fn all(host: &Host, connections: Option<u64>) -> [Finding; 6] {
     [open_files(host, connections), clock(host), clock_sync(host), core_dumps(host), swap(host), memory(host)]
 }
@@ -17,9 +17,10 @@ fn open_files(host: &Host, connections: Option<u64>) -> Finding {
         Ok(None) => return Finding::ok(CHECK, "no limit"),
         Err(why) => return Finding::skipped(CHECK, why),
     };
-    let seen = format!("{limit} may be open");
+    let seen = format!("the limit is {limit} open files");
     let advice = format!(
-        "raise the limit to {OPEN_FILES_WANTED_COUNT}: `LimitNOFILE=` in the unit, `--ulimit nofile=` of a container"
+        "raise the limit to {OPEN_FILES_WANTED_COUNT} with `LimitNOFILE=` in the systemd unit, or `--ulimit \
+         nofile=` for a container"
     );
     match connections.map(|count| count.saturating_add(OPEN_FILES_SPARE_COUNT)) {
         Some(needed) if limit < needed => {
@@ -33,21 +34,21 @@ fn open_files(host: &Host, connections: Option<u64>) -> Finding {
 
 fn clock(host: &Host) -> Finding {
     const CHECK: Check = Check::Clock;
-    let seen = format!("it says {}", host.wall.rfc3339_seconds());
+    let seen = format!("the system time is {}", host.wall.rfc3339_seconds());
     if (CLOCK_LEAST_MS..CLOCK_MOST_MS).contains(&host.wall.0) {
         return Finding::ok(CHECK, seen);
     }
-    Finding::fail(CHECK, seen, "set the clock, and let a time service keep it: `timedatectl set-ntp true`")
+    Finding::fail(CHECK, seen, "set the clock and enable time synchronization: `timedatectl set-ntp true`")
 }
 
 fn clock_sync(host: &Host) -> Finding {
     const CHECK: Check = Check::ClockSync;
     match &host.synchronised {
-        Ok(true) => Finding::ok(CHECK, "systemd-timesyncd has set it since the machine started"),
+        Ok(true) => Finding::ok(CHECK, "systemd-timesyncd has synchronized the clock since boot"),
         Ok(false) => Finding::warn(
             CHECK,
-            "systemd-timesyncd runs and has not set it yet",
-            "see `timedatectl timesync-status`: its servers may be out of reach",
+            "systemd-timesyncd is running but has not synchronized the clock yet",
+            "run `timedatectl timesync-status`: the time servers may be unreachable",
         ),
         Err(why) => Finding::skipped(CHECK, why),
     }
@@ -59,18 +60,20 @@ fn core_dumps(host: &Host) -> Finding {
         (Ok(limit), Ok(pattern)) => (*limit, pattern.as_str()),
         (Err(why), _) | (_, Err(why)) => return Finding::skipped(CHECK, why),
     };
-    let advice = "set `LimitCORE=0` in the unit, or `ulimit -c 0` before the start";
+    let advice = "set `LimitCORE=0` in the systemd unit, or run `ulimit -c 0` before starting the daemon";
     match (limit, pattern.strip_prefix('|')) {
-        (Some(0), None) => Finding::ok(CHECK, "none are written"),
-        // It keeps to the limit of the process, though the kernel would not make it.
-        (Some(0), Some(program)) if program.contains("systemd-coredump") => Finding::ok(CHECK, "none are written"),
+        (Some(0), None) => Finding::ok(CHECK, "core dumps are disabled"),
+        // systemd-coredump honors the process limit, although the kernel does not enforce it for pipes.
+        (Some(0), Some(program)) if program.contains("systemd-coredump") => {
+            Finding::ok(CHECK, "core dumps are disabled")
+        }
         (Some(0), Some(_)) => Finding::warn(
             CHECK,
-            "the kernel hands them to a program, whatever the limit of the process is",
-            "see that the program named in /proc/sys/kernel/core_pattern keeps none of basculed",
+            "the kernel pipes core dumps to a program, regardless of the process limit",
+            "make sure that the program in /proc/sys/kernel/core_pattern discards core dumps of basculed",
         ),
-        (Some(limit), _) => Finding::warn(CHECK, format!("up to {} of one is written", bytes(limit)), advice),
-        (None, _) => Finding::warn(CHECK, "a crash writes all memory", advice),
+        (Some(limit), _) => Finding::warn(CHECK, format!("core dumps of up to {} are enabled", bytes(limit)), advice),
+        (None, _) => Finding::warn(CHECK, "core dumps are enabled, with no size limit", advice),
     }
 }
 
@@ -81,16 +84,16 @@ fn swap(host: &Host) -> Finding {
         Err(why) => return Finding::skipped(CHECK, why),
     };
     if swaps.is_empty() {
-        return Finding::ok(CHECK, "there is none");
+        return Finding::ok(CHECK, "no swap is configured");
     }
-    let seen = format!("pages may go to {}", swaps.join(", "));
+    let seen = format!("memory can be swapped to {}", swaps.join(", "));
     if host.swap_limit_bytes == Ok(Some(0)) {
-        return Finding::ok(CHECK, "there is some, which the control group keeps the daemon from");
+        return Finding::ok(CHECK, "swap is configured, but disabled for the daemon's cgroup");
     }
-    Finding::warn(CHECK, seen, "set `MemorySwapMax=0` in the unit, encrypt the swap, or turn it off")
+    Finding::warn(CHECK, seen, "set `MemorySwapMax=0` in the systemd unit, encrypt the swap, or turn it off")
 }
 
-/// Information, and never more: what is enough depends on what the node does.
+/// Informational only, because the memory needed depends on the workload.
 fn memory(host: &Host) -> Finding {
     const CHECK: Check = Check::MemoryLimit;
     let number =
@@ -98,14 +101,14 @@ fn memory(host: &Host) -> Finding {
     let machine = number(&host.memory_bytes);
     match &host.memory_limit_bytes {
         Ok(limit) => match limit_below(*limit, &host.memory_bytes) {
-            Some(limit) => Finding::ok(CHECK, format!("{}, of {machine} of the machine", bytes(limit))),
-            None => Finding::ok(CHECK, format!("none but the {machine} of the machine")),
+            Some(limit) => Finding::ok(CHECK, format!("the limit is {}; the machine has {machine}", bytes(limit))),
+            None => Finding::ok(CHECK, format!("no limit; the machine has {machine}")),
         },
         Err(why) => Finding::skipped(CHECK, why),
     }
 }
 
-/// A limit that the machine itself does not reach is none.
+/// Treats a limit at or above the machine's memory as no limit.
 fn limit_below(limit: Limit, machine: &Seen<u64>) -> Limit {
     limit.filter(|limit| machine.as_ref().map_or(true, |all| limit < all))
 }

@@ -1,4 +1,4 @@
-//! The data folder, the files with keys, and the two ports.
+//! Checks the data folder, the key files and the listen ports.
 
 use bascule_model::file_mode::is_systemd_credential;
 
@@ -7,12 +7,12 @@ use crate::doctor::judge::peers;
 use crate::doctor::judge::port::port;
 use crate::doctor::readings::{DataFolder, Holder, KeyFile, LogFolder, Node, Opened, Seen, State};
 
-/// What a key's file may allow.
+/// The most permissive mode allowed for a key file.
 const KEY_MODE: u32 = 0o600;
-/// What the data folder should allow.
+/// The recommended mode of the data folder.
 const FOLDER_MODE: u32 = 0o700;
 
-/// All checks of the node.
+/// Runs all node checks.
 pub fn all(node: &Node) -> Vec<Finding> {
     let made = matches!(node.folder.state, State::Made { .. });
     let owner = node.folder.access.as_ref().ok().map(|access| access.owner).filter(|_| made);
@@ -34,18 +34,23 @@ fn folder(folder: &DataFolder) -> Finding {
     const CHECK: Check = Check::DataFolder;
     let path = folder.path.display();
     match &folder.state {
-        State::Unmade => Finding::skipped(CHECK, format!("`{path}` holds nothing yet; `basculed init` makes it, once")),
+        State::Unmade => Finding::skipped(
+            CHECK,
+            format!("`{path}` is not initialized; for a new node, run `basculed init` or `basculed join`"),
+        ),
         State::Unseen(why) => Finding::skipped(CHECK, why),
-        State::Wrong(why) => {
-            Finding::fail(CHECK, why, "see docs/runbooks/node-does-not-start.md; never run `init` where data was")
-        }
+        State::Wrong(why) => Finding::fail(
+            CHECK,
+            why,
+            "see docs/troubleshooting.md#node-does-not-start; never run `init` on a node that had data",
+        ),
         State::Made { cluster } => {
             let user = match folder.holder {
-                Holder::Nobody => "no basculed runs on it".to_owned(),
-                Holder::Process(id) => format!("process {id} runs on it"),
-                Holder::Somebody => "a basculed runs on it".to_owned(),
+                Holder::Nobody => "no basculed is using it".to_owned(),
+                Holder::Process(id) => format!("process {id} is using it"),
+                Holder::Somebody => "a basculed process is using it".to_owned(),
             };
-            let seen = format!("`{path}` is of cluster {cluster}; {user}");
+            let seen = format!("`{path}` belongs to cluster {cluster}; {user}");
             match &folder.access {
                 Ok(access) if access.mode & !FOLDER_MODE != 0 => {
                     let seen = format!("{seen}; its mode is {:04o}", access.mode);
@@ -57,38 +62,43 @@ fn folder(folder: &DataFolder) -> Finding {
     }
 }
 
-/// Whether the folder of log targets can be written by the owner of the data folder.
+/// Checks that the owner of the data folder can write to the log target directory.
 fn log_folder(folder: Option<&LogFolder>, owner: Option<u32>) -> Finding {
     const CHECK: Check = Check::LogFolder;
     const OTHERS_WRITE: u32 = 0o002;
-    let Some(folder) = folder else { return Finding::ok(CHECK, "lines of log targets go to the daemon's own log") };
+    let Some(folder) = folder else { return Finding::ok(CHECK, "log targets write to the daemon's log") };
     let path = folder.path.display();
     if folder.inside {
-        let advice = "set `delivery.log_folder` to a place outside `node.data`: what log targets write is not sealed";
-        return Finding::fail(CHECK, format!("`{path}` lies in the data folder"), advice);
+        let advice = "set `delivery.log_folder` to a directory outside `node.data`: log target output is not encrypted";
+        return Finding::fail(CHECK, format!("`{path}` is inside the data folder"), advice);
     }
     let access = match &folder.access {
         Err(why) => return Finding::skipped(CHECK, why),
-        Ok(None) => return Finding::ok(CHECK, format!("`{path}` is made at the start")),
+        Ok(None) => return Finding::ok(CHECK, format!("`{path}` will be created at startup")),
         Ok(Some(access)) => access,
     };
     let foreign = owner.filter(|owner| *owner != 0 && *owner != access.owner && access.mode & OTHERS_WRITE == 0);
     match foreign {
-        None => Finding::ok(CHECK, format!("`{path}` is there")),
+        None => Finding::ok(CHECK, format!("`{path}` exists")),
         Some(owner) => {
-            let seen = format!("`{path}` belongs to user {}, the data folder to user {owner}", access.owner);
-            Finding::warn(CHECK, seen, format!("chown {owner} {path}, unless its group lets the daemon write there"))
+            let seen =
+                format!("`{path}` belongs to user {}, but the data folder belongs to user {owner}", access.owner);
+            Finding::warn(
+                CHECK,
+                seen,
+                format!("chown {owner} {path}, unless the daemon has write access through the group"),
+            )
         }
     }
 }
 
-/// What is wrong with one file, and the command that mends it.
+/// Returns the problem with a key file, if any, and how to fix it.
 fn complaint(file: &KeyFile, made: bool, owner: Option<u32>) -> Option<(String, String)> {
     let path = file.path.display();
     let Ok(Some(access)) = &file.access else {
         let missing = made && file.needed && file.access == Ok(None);
-        let advice = format!("bring {path} back from where its copy is kept: docs/runbooks/key-file.md");
-        return missing.then(|| (format!("`{path}` is not there"), advice));
+        let advice = format!("restore {path} from a backup: docs/troubleshooting.md#key-file");
+        return missing.then(|| (format!("`{path}` is missing"), advice));
     };
     if is_systemd_credential(access.mode, access.owner, access.group) {
         return None;
@@ -96,9 +106,9 @@ fn complaint(file: &KeyFile, made: bool, owner: Option<u32>) -> Option<(String, 
     if access.mode & !KEY_MODE != 0 {
         return Some((format!("`{path}` has mode {:04o}", access.mode), format!("chmod 0600 {path}")));
     }
-    // A daemon that runs as the folder's owner cannot read what it does not own, unless it is root.
+    // The daemon runs as the data folder's owner, so it cannot read another user's key unless it is root.
     let owner = owner.filter(|owner| file.needed && *owner != 0 && *owner != access.owner)?;
-    let seen = format!("`{path}` belongs to user {}, the data folder to user {owner}", access.owner);
+    let seen = format!("`{path}` belongs to user {}, but the data folder belongs to user {owner}", access.owner);
     Some((seen, format!("chown {owner} {path}")))
 }
 
@@ -113,19 +123,19 @@ fn keys(files: &[KeyFile], made: bool, owner: Option<u32>) -> Finding {
         return Finding::skipped(CHECK, why);
     }
     match files.iter().filter(|file| file.access != Ok(None)).count() {
-        0 => Finding::skipped(CHECK, "none is made yet"),
-        count => Finding::ok(CHECK, format!("{count} seen, each its owner's alone")),
+        0 => Finding::skipped(CHECK, "no key files exist yet"),
+        count => Finding::ok(CHECK, format!("{count} found, each readable only by its owner")),
     }
 }
 
 fn root_key(opened: &Seen<Opened>) -> Finding {
     const CHECK: Check = Check::RootKey;
     match opened {
-        Ok(Opened::Yes) => Finding::ok(CHECK, "it opens the keys of the data folder"),
+        Ok(Opened::Yes) => Finding::ok(CHECK, "the root key decrypts the keys in the data folder"),
         Ok(Opened::No(why)) => Finding::fail(
             CHECK,
             why,
-            "mend what is named, or put the key file in place that belongs to this data: docs/runbooks/key-file.md",
+            "fix this error, or restore the root key that belongs to this data: docs/troubleshooting.md#key-file",
         ),
         Err(why) => Finding::skipped(CHECK, why),
     }

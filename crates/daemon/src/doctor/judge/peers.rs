@@ -1,11 +1,11 @@
-//! The other nodes: whether they can reach this one, believe it, and agree with it about the time.
+//! Checks the peer port, the node certificate, and the peers' reachability and clocks.
 
 use crate::doctor::finding::{Check, Finding};
 use crate::doctor::judge::port::port;
 use crate::doctor::readings::{Answer, Holder, Peers, Seed};
 use crate::limits::{CLOCK_OFF_FAIL_MS, CLOCK_OFF_WARN_MS};
 
-/// All checks of the peers.
+/// Runs all peer checks.
 pub fn all(peers: &Peers, holder: Option<Holder>) -> [Finding; 4] {
     [listener(peers, holder), certificate(peers), reached(peers), clocks(peers)]
 }
@@ -14,16 +14,16 @@ fn listener(peers: &Peers, holder: Option<Holder>) -> Finding {
     const CHECK: Check = Check::PeerPort;
     match &peers.port {
         Some(tried) => port(CHECK, tried, holder),
-        None => Finding::ok(CHECK, "the node is alone: `listen.peer` is not set"),
+        None => Finding::ok(CHECK, "no peer listener: `listen.peer` is not set"),
     }
 }
 
 fn certificate(peers: &Peers) -> Finding {
     const CHECK: Check = Check::PeerCertificate;
     match &peers.certificate {
-        Ok(Ok(node)) => Finding::ok(CHECK, format!("peers take it as node {node}'s")),
+        Ok(Ok(node)) => Finding::ok(CHECK, format!("the certificate is valid for node {node}")),
         Ok(Err(why)) => {
-            let advice = "`basculed renew --config FILE` issues it anew: docs/runbooks/certificate-expired.md";
+            let advice = "reissue the certificate with `basculed renew --config FILE`: docs/troubleshooting.md#certificate-expired";
             Finding::fail(CHECK, why, advice)
         }
         Err(why) => Finding::skipped(CHECK, why),
@@ -45,15 +45,15 @@ fn reached(peers: &Peers) -> Finding {
     };
     let away: Vec<String> = seeds.iter().filter_map(away).collect();
     if !away.is_empty() {
-        let advice = "see that they run, that `peers.seeds` is right, and that nothing between closes the peers' port; a node \
-                      starts without them, and serves once a majority is there";
+        let advice = "check that these nodes are running, that `peers.seeds` is correct, and that no firewall blocks the \
+             peer port; this node can start without them, but needs a majority to serve requests";
         return Finding::warn(CHECK, away.join("; "), advice);
     }
     let there = seeds.iter().filter_map(|seed| {
         let Answer { build, .. } = seed.answer.as_ref().ok()?;
         Some(format!("node {} ({build})", seed.node))
     });
-    Finding::ok(CHECK, format!("these answer: {}", there.collect::<Vec<_>>().join(", ")))
+    Finding::ok(CHECK, format!("responding: {}", there.collect::<Vec<_>>().join(", ")))
 }
 
 fn clocks(peers: &Peers) -> Finding {
@@ -61,10 +61,10 @@ fn clocks(peers: &Peers) -> Finding {
     let seeds = peers.seeds.as_deref().unwrap_or_default();
     let heard = seeds.iter().filter_map(|seed| Some((seed.node, seed.answer.as_ref().ok()?.clock_ahead_ms)));
     let Some((node, ahead_ms)) = heard.max_by_key(|(_, ahead_ms)| ahead_ms.unsigned_abs()) else {
-        return Finding::skipped(CHECK, "no peer said what time it is");
+        return Finding::skipped(CHECK, "no peer reported its time");
     };
-    let seen = format!("the clock of node {node} is ahead by {ahead_ms} ms, and no other differs more");
-    let advice = "see which of the two is wrong, and mend its time service: chrony or systemd-timesyncd";
+    let seen = format!("largest difference: the clock of node {node} is ahead by {ahead_ms} ms");
+    let advice = "find out which clock is wrong and fix its time service (chrony or systemd-timesyncd)";
     match ahead_ms.unsigned_abs() {
         off if off > CLOCK_OFF_FAIL_MS => Finding::fail(CHECK, seen, advice),
         off if off > CLOCK_OFF_WARN_MS => Finding::warn(CHECK, seen, advice),

@@ -1,4 +1,4 @@
-//! Certificates: whether the listener takes them, when they end, and what a client would say of them.
+//! Checks that the certificates load, are not close to expiry, and pass client verification.
 
 use bascule_model::time::Millis;
 use bascule_pki::inventory::Facts;
@@ -8,10 +8,10 @@ use crate::doctor::judge::Asked;
 use crate::doctor::readings::{CLIENTS, OWN_AUTHORITY, Trust};
 use crate::limits::{AUTHORITY_ALARM_SECONDS, EXPIRY_WARN_SECONDS};
 
-const RENEW: &str = "`basculed renew --config FILE`: docs/runbooks/certificate-expired.md";
-const RENEW_ELSEWHERE: &str = "have them issued anew where they come from: docs/runbooks/certificate-expired.md";
+const RENEW: &str = "run `basculed renew --config FILE`: docs/troubleshooting.md#certificate-expired";
+const RENEW_ELSEWHERE: &str = "get new certificates from your external CA: docs/troubleshooting.md#certificate-expired";
 
-/// All checks of the certificates.
+/// Runs all certificate checks.
 pub fn all(trust: &Trust, now: Millis, asked: Asked) -> [Finding; 5] {
     [listener(trust), expiry(trust, now, asked), renewal(trust), handshake(trust), targets(trust)]
 }
@@ -23,7 +23,7 @@ const fn renew(trust: &Trust) -> &'static str {
 fn listener(trust: &Trust) -> Finding {
     const CHECK: Check = Check::Certificates;
     match &trust.listener {
-        Ok(Ok(())) => Finding::ok(CHECK, "the listener takes chain, key, authorities and lists"),
+        Ok(Ok(())) => Finding::ok(CHECK, "the certificate chain, key, client CAs and revocation lists are usable"),
         Ok(Err(why)) => Finding::fail(CHECK, why, renew(trust)),
         Err(why) => Finding::skipped(CHECK, why),
     }
@@ -36,7 +36,7 @@ fn expiry(trust: &Trust, now: Millis, asked: Asked) -> Finding {
         let name = format!("{} in `{}`", file.purpose, file.path.display());
         file.facts.iter().flatten().map(move |facts| Ending {
             status: match ends(facts, now_unix_s, asked, early(trust, file.purpose)) {
-                // If none is left the listener says so, or the calls to targets do.
+                // If a bundle has no valid certificate left, the listener or target trust check fails instead.
                 Status::Fail if file.bundle => Status::Warn,
                 status => status,
             },
@@ -46,29 +46,32 @@ fn expiry(trust: &Trust, now: Millis, asked: Asked) -> Finding {
     });
     let lists = trust.lists_until_unix_s.map(|until_unix_s| {
         let left = until_unix_s.saturating_sub(now_unix_s);
-        // A list lives for days at most, so only what was asked for is a warning.
+        // Revocation lists are short-lived, so warn only if `--cert-expiry` was given.
         let soon = asked.expiry_seconds.is_some_and(|asked| left < asked);
         Ending { status: status(left, soon), until_unix_s, name: "a revocation list".to_owned() }
     });
     let mut all: Vec<Ending> = certificates.chain(lists).collect();
     all.sort_by_key(|ending| (std::cmp::Reverse(ending.status), ending.until_unix_s));
     let Some(worst) = all.first() else {
-        return Finding::skipped(CHECK, trust.listener.as_ref().err().map_or("there are none yet", String::as_str));
+        return Finding::skipped(
+            CHECK,
+            trust.listener.as_ref().err().map_or("no certificates exist yet", String::as_str),
+        );
     };
     if worst.status == Status::Ok {
-        return Finding::ok(CHECK, format!("of {}, the first to end is {}", all.len(), worst.told()));
+        return Finding::ok(CHECK, format!("{} checked; the first to expire is {}", all.len(), worst.told()));
     }
     let bad = all.iter().filter(|ending| ending.status != Status::Ok);
     let seen: Vec<String> = bad
         .map(|ending| match ending.status {
-            Status::Fail => format!("is over or has not begun: {}", ending.told()),
-            _ => format!("ends soon, or is left out: {}", ending.told()),
+            Status::Fail => format!("expired or not yet valid: {}", ending.told()),
+            _ => format!("expires soon, or is ignored as out of date: {}", ending.told()),
         })
         .collect();
     Finding { check: CHECK, status: worst.status, seen: seen.join("; "), advice: renew(trust).to_owned() }
 }
 
-/// When one certificate or list ends, and what that means.
+/// The expiry time and status of one certificate or revocation list.
 struct Ending {
     status: Status,
     until_unix_s: i64,
@@ -78,12 +81,12 @@ struct Ending {
 impl Ending {
     fn told(&self) -> String {
         let until = Millis(u64::try_from(self.until_unix_s).unwrap_or_default().saturating_mul(1_000));
-        format!("{}, until {}", self.name, until.rfc3339_seconds())
+        format!("{}, valid until {}", self.name, until.rfc3339_seconds())
     }
 }
 
-/// How long before its end a certificate is a warning, if nobody says otherwise. Nobody can renew the cluster's own authority, and
-/// what takes its place takes long to prepare.
+/// Returns the default warning period before expiry. It is longer for the cluster CA, which cannot be renewed and takes
+/// time to replace.
 fn early(trust: &Trust, purpose: &str) -> i64 {
     let own = purpose == OWN_AUTHORITY || (purpose == CLIENTS && !trust.foreign);
     if own { AUTHORITY_ALARM_SECONDS } else { EXPIRY_WARN_SECONDS }
@@ -108,11 +111,11 @@ fn renewal(trust: &Trust) -> Finding {
     const CHECK: Check = Check::CertificateRenewal;
     match &trust.renewal {
         Ok(Ok(())) => {
-            Finding::ok(CHECK, "the node renews what its cluster's own authority issued, months before it ends")
+            Finding::ok(CHECK, "certificates from the cluster CA are renewed automatically, months before they expire")
         }
         Ok(Err(why)) => {
-            let advice = "give the daemon's user authority.key and the right to write the folder (systemd: ReadWritePaths=), or run \
-                          `basculed renew` every few months";
+            let advice = "give the daemon's user read access to authority.key and write access to the directory (systemd: \
+                 ReadWritePaths=), or run `basculed renew` every few months";
             Finding::warn(CHECK, why, advice)
         }
         Err(why) => Finding::skipped(CHECK, why),
@@ -122,10 +125,10 @@ fn renewal(trust: &Trust) -> Finding {
 fn targets(trust: &Trust) -> Finding {
     const CHECK: Check = Check::TargetTrust;
     match &trust.targets {
-        Ok(()) => Finding::ok(CHECK, "the authorities of targets are read"),
+        Ok(()) => Finding::ok(CHECK, "the CA certificates for targets are usable"),
         Err(why) => {
-            let advice =
-                "install the system's authorities (Debian: ca-certificates), and see `delivery.roots`: PEM, or unset";
+            let advice = "install the system CA certificates (Debian: ca-certificates), and make sure that \
+                 `delivery.roots` is a PEM file or unset";
             Finding::fail(CHECK, why, advice)
         }
     }
@@ -139,12 +142,12 @@ fn handshake(trust: &Trust) -> Finding {
     };
     let refused: Vec<String> = done
         .iter()
-        .filter_map(|(name, outcome)| outcome.as_ref().err().map(|why| format!("as `{name}`: {why}")))
+        .filter_map(|(name, outcome)| outcome.as_ref().err().map(|why| format!("for name `{name}`: {why}")))
         .collect();
     if refused.is_empty() {
         let names: Vec<&str> = done.iter().map(|(name, _)| name.as_str()).collect();
-        return Finding::ok(CHECK, format!("as the operator, by the names {}", names.join(", ")));
+        return Finding::ok(CHECK, format!("succeeded with the operator certificate for {}", names.join(", ")));
     }
-    let advice = format!("see that `tls.names` holds what clients call the node by; {}", renew(trust));
+    let advice = format!("make sure that `tls.names` lists the names that clients connect to; {}", renew(trust));
     Finding::fail(CHECK, refused.join("; "), advice)
 }

@@ -1,4 +1,4 @@
-//! The disk under the data folder, or under the place where it will be; and a probe of how long it takes to sync.
+//! Inspects the disk of the data folder, which may not exist yet, and measures its sync latency.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
@@ -12,12 +12,12 @@ use crate::doctor::readings::Disk;
 use crate::limits::{PROBE_LIMIT_MS, PROBE_LIMIT_SYNCS, PROBE_WRITE_BYTES};
 use crate::space::Limits;
 
-/// Looks at the disk of `data`.
+/// Inspects the disk that contains `data`.
 pub fn read(data: &Path, limits: Limits) -> Disk {
     let at = standing(data);
-    let failed = |error: rustix::io::Errno| format!("`{}` cannot be looked at: {error}", at.display());
+    let failed = |error: rustix::io::Errno| format!("cannot inspect `{}`: {error}", at.display());
     let counts = statvfs(&at).map_err(failed);
-    // The number is 32 bits wide, whatever the type.
+    // The magic number has 32 bits, although the field's type varies by platform.
     let kind = statfs(&at).map(|seen| (seen.f_type as u64) & 0xFFFF_FFFF).map_err(failed);
     Disk {
         kind,
@@ -28,18 +28,18 @@ pub fn read(data: &Path, limits: Limits) -> Disk {
         }),
         limits,
         inodes: counts.map(|seen| (seen.f_favail, seen.f_files)),
-        syncs_us: probe(&at, &System).map_err(|error| format!("nothing can be written in `{}`: {error}", at.display())),
+        syncs_us: probe(&at, &System).map_err(|error| format!("cannot write in `{}`: {error}", at.display())),
         at,
     }
 }
 
-/// The folder itself, or the nearest one above it that is there.
+/// Returns `data` if it exists, otherwise its nearest existing ancestor.
 fn standing(data: &Path) -> PathBuf {
     let there = data.ancestors().find(|path| path.is_dir());
     there.filter(|path| !path.as_os_str().is_empty()).unwrap_or(Path::new(".")).to_owned()
 }
 
-/// Microseconds of each sync of a small file, until the time for it is over.
+/// Syncs a small file repeatedly, up to a count and time limit, and returns each latency in microseconds.
 fn probe(folder: &Path, clock: &System) -> io::Result<Vec<u64>> {
     let mut file = passing(folder)?;
     let page = [0xB5; PROBE_WRITE_BYTES];
@@ -54,7 +54,7 @@ fn probe(folder: &Path, clock: &System) -> io::Result<Vec<u64>> {
     Ok(syncs)
 }
 
-/// A file without a name: whatever ends this process, nothing is left.
+/// Creates and unlinks a file, so that nothing is left behind if the process is killed.
 fn passing(folder: &Path) -> io::Result<File> {
     let path = folder.join(format!(".basculed-doctor-{}", std::process::id()));
     let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path)?;

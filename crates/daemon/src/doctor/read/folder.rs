@@ -1,4 +1,5 @@
-//! The data folder and the files with keys: looked at without taking the folder's lock, so that a start beside this is not refused.
+//! Inspects the data folder and key files without taking the directory lock, so that a daemon can start at the same
+//! time.
 
 use std::fs::{self, File, Metadata};
 use std::io::ErrorKind;
@@ -22,7 +23,7 @@ use crate::node_settings;
 
 const PERMISSION_BITS: u32 = 0o7777;
 
-/// Looks at the data folder.
+/// Inspects the data folder.
 pub fn read(settings: &Settings) -> DataFolder {
     let path = settings.node.data.clone();
     let access = match fs::metadata(&path) {
@@ -45,7 +46,7 @@ fn state(settings: &Settings, path: &Path) -> State {
         Ok(false) => {}
         Err(error) if error.kind() == ErrorKind::NotFound => return State::Unmade,
         Err(error) if error.kind() == ErrorKind::PermissionDenied => return State::Unseen(unseen(path)),
-        Err(error) => return State::Wrong(format!("`{}` cannot be listed: {error}", path.display())),
+        Err(error) => return State::Wrong(format!("cannot list `{}`: {error}", path.display())),
     }
     let known = folder::identity(path).and_then(|known| ground::agree(settings, &known).map(|()| known));
     match known {
@@ -56,16 +57,17 @@ fn state(settings: &Settings, path: &Path) -> State {
 }
 
 fn unseen(path: &Path) -> String {
-    format!("this user may not read `{}`: run this as root or as the daemon's user", path.display())
+    format!("permission denied for `{}`: run this command as root or as the daemon's user", path.display())
 }
 
-/// Who holds the lock, by the kernel's list of locks.
+/// Finds the holder of the lock in `/proc/locks`.
 fn holder(lock: &Path) -> Holder {
     let Ok(facts) = fs::metadata(lock) else { return Holder::Nobody };
     let Ok(locks) = text_of(Path::new("/proc/locks")) else { return Holder::Nobody };
     let device = format!("{:02x}:{:02x}", major(facts.dev()), minor(facts.dev()));
     match listed(&locks, |at| at == format!("{device}:{}", facts.ino())) {
-        // Some file systems are known to the list by another device: then the name of the program must do.
+        // Some file systems appear under a different device number, so fall back to matching the inode and program
+        // name.
         Holder::Nobody => match listed(&locks, |at| at.ends_with(&format!(":{}", facts.ino()))) {
             Holder::Process(id) if named(id) => Holder::Process(id),
             _ => Holder::Nobody,
@@ -74,18 +76,18 @@ fn holder(lock: &Path) -> Holder {
     }
 }
 
-/// Whether the program of this process is called as this one is.
+/// Returns whether the process has the same program name as this one.
 fn named(id: u32) -> bool {
     text_of(Path::new(&format!("/proc/{id}/comm"))).is_ok_and(|name| name.trim() == env!("CARGO_BIN_NAME"))
 }
 
-/// The holder of the first whole-file lock at such a place, which is `device:inode`.
+/// Returns the holder of the first `flock` lock whose `device:inode` matches.
 fn listed(locks: &str, wanted: impl Fn(&str) -> bool) -> Holder {
     let row = locks.lines().map(|line| line.split_whitespace().collect::<Vec<_>>());
     let mut held = row.filter(|row| row.get(1) == Some(&"FLOCK") && row.get(5).is_some_and(|at| wanted(at)));
     match held.next() {
         None => Holder::Nobody,
-        // A process of another namespace is listed without its id.
+        // A process in another PID namespace is listed without its id.
         Some(row) => match row.get(4).and_then(|id| id.parse().ok()) {
             None | Some(0) => Holder::Somebody,
             Some(id) => Holder::Process(id),
@@ -93,14 +95,14 @@ fn listed(locks: &str, wanted: impl Fn(&str) -> bool) -> Holder {
     }
 }
 
-/// Looks at the folder of the log target's files.
+/// Inspects the log target directory.
 pub fn log(settings: &Settings) -> Option<LogFolder> {
     let path = settings.delivery.log_folder.clone()?;
     let real = |path: &Path| path.canonicalize().unwrap_or_else(|_| path.to_owned());
     Some(LogFolder { inside: real(&path).starts_with(real(&settings.node.data)), access: there(&path), path })
 }
 
-/// Looks at every file with a key that this configuration speaks of.
+/// Inspects every key file that the configuration refers to.
 pub fn keys(settings: &Settings) -> Vec<KeyFile> {
     let wrapped = settings.node.data.join(node_keys::FILE_NAME);
     let mut paths = vec![(settings.root_key.clone(), true), (settings.tls.key.clone(), true), (wrapped, true)];
@@ -114,22 +116,22 @@ fn key(path: PathBuf, needed: bool) -> KeyFile {
     KeyFile { access: there(&path), path, needed }
 }
 
-/// Mode and owner of what may not be there.
+/// Returns a path's mode and owner, or `None` if it does not exist.
 fn there(path: &Path) -> Seen<Option<Access>> {
     match fs::metadata(path) {
         Ok(facts) => Ok(Some(access(&facts))),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-        Err(error) => Err(format!("`{}` cannot be looked at: {error}", path.display())),
+        Err(error) => Err(format!("cannot inspect `{}`: {error}", path.display())),
     }
 }
 
-/// Tries whether the root key opens the folder's keys; both are let go of at once.
+/// Tests whether the root key decrypts the node keys. All keys are dropped immediately afterwards.
 pub fn root_key(settings: &Settings, state: &State, air: &Air) -> Seen<Opened> {
     match state {
         State::Made { .. } => {}
         State::Unseen(why) => return Err(why.clone()),
-        State::Unmade => return Err("there is no data yet that it would open".to_owned()),
-        State::Wrong(_) => return Err("the data folder is not as it must be".to_owned()),
+        State::Unmade => return Err("there is no data to decrypt yet".to_owned()),
+        State::Wrong(_) => return Err("the data_folder check failed".to_owned()),
     }
     let (path, data) = (&settings.root_key, &settings.node.data);
     match File::open(path) {
@@ -175,7 +177,7 @@ mod tests {
         let file = File::create(&path).unwrap();
         assert_eq!(holder(&path), Holder::Nobody);
         file.try_lock().unwrap();
-        // Some file systems show another device in the kernel's list; where this one does not, it is seen.
+        // Some file systems appear under a different device in `/proc/locks`, so the holder may not be found.
         assert!(matches!(holder(&path), Holder::Nobody | Holder::Process(_)));
     }
 }

@@ -1,4 +1,4 @@
-//! Limits of a process, swaps, the control group, the clock: as the kernel tells them in its files.
+//! Reads process limits, swap, cgroup limits and the clock status from system files.
 
 use std::path::{Path, PathBuf};
 
@@ -10,10 +10,10 @@ use crate::doctor::readings::{Host, Limit, Seen};
 use crate::limits::CGROUP_LIMIT_LEVELS;
 
 const CGROUPS: &str = "/sys/fs/cgroup";
-/// systemd-timesyncd makes the folder when it starts, and the file in it when it has set the clock.
+/// systemd-timesyncd creates this directory when it starts, and a file in it once the clock is synchronized.
 const TIMESYNC: &str = "/run/systemd/timesync";
 
-/// Looks at the machine, and at the limits of the running daemon, or of this process where none runs.
+/// Inspects the host. Limits are those of the running daemon, or of this process if no daemon is running.
 pub fn read(running: Option<u32>, clock: &dyn Clock) -> Host {
     let process = running.map_or_else(|| "self".to_owned(), |id| id.to_string());
     let limits = match running {
@@ -39,7 +39,7 @@ pub fn read(running: Option<u32>, clock: &dyn Clock) -> Host {
     }
 }
 
-/// Open files and core size of a `limits` file, the soft ones.
+/// Parses the soft limits on open files and core size from `/proc/PID/limits`.
 fn of_process(text: &str) -> (Limit, Limit) {
     let soft = |name: &str| {
         let rest = text.lines().find_map(|line| line.strip_prefix(name))?;
@@ -48,7 +48,7 @@ fn of_process(text: &str) -> (Limit, Limit) {
     (soft("Max open files"), soft("Max core file size"))
 }
 
-/// The names in the first column, below the heading.
+/// Parses the swap device names from `/proc/swaps`.
 fn swaps(text: &str) -> Vec<String> {
     text.lines().skip(1).filter_map(|line| line.split_whitespace().next().map(str::to_owned)).collect()
 }
@@ -56,12 +56,13 @@ fn swaps(text: &str) -> Vec<String> {
 fn memory(text: &str) -> Seen<u64> {
     let line = text.lines().find_map(|line| line.strip_prefix("MemTotal:"));
     let kilobytes: Option<u64> = line.and_then(|line| line.trim().trim_end_matches("kB").trim().parse().ok());
-    kilobytes.map(|count| count * 1_024).ok_or_else(|| "`/proc/meminfo` does not say it".to_owned())
+    kilobytes.map(|count| count * 1_024).ok_or_else(|| "`/proc/meminfo` has no valid MemTotal line".to_owned())
 }
 
-/// The least limit of a group and all above it: `one` is the file's name in version 1, `two` in version 2; an empty name is none.
+/// Returns the lowest limit of a cgroup and its ancestors. `one` and `two` are the file names in cgroup v1 and v2; an
+/// empty name means unsupported.
 fn of_group(text: &str, one: &str, two: &str) -> Seen<Limit> {
-    let (base, group, name) = placed(text, one, two).ok_or("no control group says it")?;
+    let (base, group, name) = placed(text, one, two).ok_or("cannot read the cgroup limit")?;
     let mut at = base.join(group.trim_start_matches('/'));
     let mut least: Limit = None;
     let mut found = false;
@@ -75,15 +76,16 @@ fn of_group(text: &str, one: &str, two: &str) -> Seen<Limit> {
             break;
         }
     }
-    // The root of version 2 has no such file, and no limit; a group that cannot be seen at all is another matter.
+    // The cgroup v2 root has no limit file and is unlimited. An invisible cgroup, however, means that the limit is
+    // unknown.
     if found || base.join(name).is_file() || base.join("cgroup.controllers").is_file() {
         Ok(least)
     } else {
-        Err("no control group says it".to_owned())
+        Err("cannot read the cgroup limit".to_owned())
     }
 }
 
-/// Where the groups of memory hang, which of them it is, and the file's name there.
+/// Returns the memory controller's mount point, the process's cgroup path, and the limit file's name.
 fn placed<'a>(text: &'a str, one: &'a str, two: &'a str) -> Option<(PathBuf, &'a str, &'a str)> {
     let fields = || text.lines().map(|line| line.splitn(3, ':').collect::<Vec<_>>());
     let first = fields().find_map(|fields| match fields.as_slice() {
@@ -107,7 +109,9 @@ fn synchronised(folder: &Path) -> Seen<bool> {
     if folder.is_dir() {
         return Ok(false);
     }
-    Err("systemd-timesyncd does not run, and others leave no mark: see `chronyc tracking` or `ntpq -p`".to_owned())
+    Err("systemd-timesyncd is not running, and other time services cannot be detected: check `chronyc tracking` \
+         or `ntpq -p`"
+        .to_owned())
 }
 
 #[cfg(test)]
@@ -160,7 +164,7 @@ mod tests {
     fn this_machine_can_be_looked_at() {
         let host = read(None, &crate::ambient::System);
         assert!(host.open_files_limit.is_ok() && host.memory_bytes.is_ok_and(|bytes| bytes > 0));
-        // The limits of a process are those that it has itself.
+        // Reading this process's limits through `/proc` gives the same values as `getrlimit`.
         let own = read(Some(std::process::id()), &crate::ambient::System);
         assert_eq!((own.open_files_limit, own.core_limit_bytes), (host.open_files_limit, host.core_limit_bytes));
     }

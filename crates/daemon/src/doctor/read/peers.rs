@@ -1,4 +1,4 @@
-//! The other nodes: whether this one could listen for them, whether its certificate is a node's, and what those at known addresses answer.
+//! Probes the peer port, the node certificate, and the peers at known addresses.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,14 +24,14 @@ use crate::folder::{self, Identity};
 use crate::limits::{HANDSHAKE_LIMIT_MS, SEED_LIMIT_MS, SEEDS_LIMIT_COUNT};
 use crate::{neighbours, peer_addresses};
 
-/// Looks at everything about peers.
+/// Collects all readings about peers.
 pub fn read(settings: &Settings, air: &Air) -> Peers {
     let Some(address) = settings.listen.peer else {
-        let alone = || "the node is alone: `listen.peer` is not set".to_owned();
+        let alone = || "no peer listener: `listen.peer` is not set".to_owned();
         return Peers { port: None, certificate: Err(alone()), seeds: Err(alone()) };
     };
     let port = Some(ports::of_peers(address));
-    let unmade = |_| "there is no cluster yet".to_owned();
+    let unmade = |_| "the node is not initialized".to_owned();
     let identity = match folder::identity(&settings.node.data).map_err(unmade) {
         Ok(identity) => identity,
         Err(why) => return Peers { port, certificate: Err(why.clone()), seeds: Err(why) },
@@ -40,7 +40,7 @@ pub fn read(settings: &Settings, air: &Air) -> Peers {
     let tls = match PeerTls::load(identity.cluster, neighbours::source(settings), clock) {
         Ok(tls) => Arc::new(tls),
         Err(error) => {
-            let why = "the certificate towards peers cannot be used".to_owned();
+            let why = "cannot load the node certificate".to_owned();
             return Peers { port, certificate: Ok(Err(told(error))), seeds: Err(why) };
         }
     };
@@ -65,9 +65,9 @@ pub fn read(settings: &Settings, air: &Air) -> Peers {
             let seeds = addresses.iter().take(SEEDS_LIMIT_COUNT);
             Ok(seeds.map(|(node, address)| runtime.block_on(ask(&peers, &identity, (*node, address), air))).collect())
         }
-        Err(_) => Err("no peer believes this node's certificate".to_owned()),
+        Err(_) => Err("peers would reject this node's certificate".to_owned()),
     };
-    // Connections that were made go with it.
+    // Shutting down the runtime closes the connections.
     runtime.shutdown_background();
     Peers { port, certificate: Ok(certificate.map(|()| identity.node.0)), seeds }
 }
@@ -81,14 +81,17 @@ impl Directory for Seeds {
     }
 }
 
-/// A handshake of the node with itself: chain, names, uses, dates and lists are judged as by a peer, in both directions.
+/// Runs a peer handshake of the node with itself, which verifies chain, names, key usage, dates and revocation lists in
+/// both directions.
 async fn shake(tls: &PeerTls, node: NodeId) -> Result<(), String> {
-    let (near, far) = pair().await.map_err(|error| format!("no connection to itself: {error}"))?;
+    let (near, far) = pair().await.map_err(|error| format!("cannot open a loopback connection: {error}"))?;
     let limit = Duration::from_millis(HANDSHAKE_LIMIT_MS);
-    // Who called believes that it was taken only once it hears a word.
+    // The client considers itself accepted only after it receives data.
     let answered = async {
         let arrival = tls.accept(far, limit, || None::<()>).await.map_err(told)?;
-        let Arrival::Node { node: shown, mut stream, .. } = arrival else { return Err("it is no node's".to_owned()) };
+        let Arrival::Node { node: shown, mut stream, .. } = arrival else {
+            return Err("the certificate is not a node certificate".to_owned());
+        };
         let said = stream.write_all(b"\n").await;
         said.map(|()| (shown, stream)).map_err(|error| error.to_string())
     };
@@ -96,11 +99,11 @@ async fn shake(tls: &PeerTls, node: NodeId) -> Result<(), String> {
     called.map_err(|error| told(Error::from(error)))?;
     match answered? {
         (shown, _) if shown == node => Ok(()),
-        (shown, _) => Err(format!("it is node {}'s, and this is node {}", shown.0, node.0)),
+        (shown, _) => Err(format!("the certificate belongs to node {}, but this is node {}", shown.0, node.0)),
     }
 }
 
-/// Asks one peer for its clock. Nothing that it knows of this node changes.
+/// Asks one peer for its time, without changing the peer's state for this node.
 async fn ask(peers: &Connections, identity: &Identity, (node, address): (NodeId, &str), air: &Air) -> Seed {
     let request = GreetRequest {
         cluster: identity.cluster.0.to_vec().into(),
@@ -115,7 +118,7 @@ async fn ask(peers: &Connections, identity: &Identity, (node, address): (NodeId,
     let answer = tokio::time::timeout(Duration::from_millis(SEED_LIMIT_MS), peers.greet(node, request)).await;
     let answer: Seen<Answer> = match answer {
         Ok(Ok(answer)) => {
-            // Its clock was read in the middle, as far as one can tell.
+            // Assume that the peer read its clock halfway through the round trip.
             let theirs = answer.clock_ms.saturating_add(air.clock.boot().since(began) / 2);
             let signed = |ms: u64| i64::try_from(ms).unwrap_or(i64::MAX);
             Ok(Answer {
@@ -124,7 +127,7 @@ async fn ask(peers: &Connections, identity: &Identity, (node, address): (NodeId,
             })
         }
         Ok(Err(error)) => Err(error.to_string()),
-        Err(_) => Err(format!("it gave no answer within {SEED_LIMIT_MS} ms")),
+        Err(_) => Err(format!("no response within {SEED_LIMIT_MS} ms")),
     };
     Seed { node: node.0, address: address.to_owned(), answer }
 }

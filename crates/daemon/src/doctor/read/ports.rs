@@ -1,4 +1,4 @@
-//! Whether both addresses can be listened on, tried for a moment each; and what answers where something is there already.
+//! Binds each listen address briefly to see whether it is available, and queries the admin port if it is in use.
 
 use std::io::{self, ErrorKind};
 use std::net::{SocketAddr, TcpListener};
@@ -7,7 +7,7 @@ use crate::config::settings::Listen;
 use crate::doctor::readings::{Port, Tried};
 use crate::health;
 
-/// Tries both.
+/// Probes the gRPC and admin ports.
 pub fn read(listen: Listen) -> [Port; 2] {
     let grpc = tried(listen.grpc, TcpListener::bind);
     let admin = tried(listen.admin, TcpListener::bind);
@@ -19,7 +19,7 @@ pub fn read(listen: Listen) -> [Port; 2] {
     ]
 }
 
-/// Tries the one of peers.
+/// Probes the peer port.
 pub fn of_peers(address: SocketAddr) -> Port {
     Port { key: "listen.peer", address, tried: tried(address, TcpListener::bind), answer: None }
 }

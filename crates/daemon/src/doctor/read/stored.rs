@@ -1,4 +1,4 @@
-//! The databases of a node that does not run, read as its next start will read them.
+//! Inspects the databases of a stopped node in the same way as its next start would.
 
 use std::sync::Arc;
 
@@ -17,19 +17,19 @@ use crate::error::Error;
 use crate::folder::{self, Identity};
 use crate::limits::READ_THROUGH_LIMIT_MS;
 
-/// Reads the databases, if nobody else uses them and their keys can be had.
+/// Inspects the databases if they are not in use and their keys are available.
 pub fn read(settings: &Settings, folder: &DataFolder, root_key: &Seen<Opened>, air: &Air) -> Seen<Stored> {
     match (&folder.state, folder.holder) {
         (State::Unmade, _) => return Err("there is no data yet".to_owned()),
         (State::Unseen(why), _) => return Err(why.clone()),
-        (State::Wrong(_), _) => return Err("the data folder is not as it must be".to_owned()),
+        (State::Wrong(_), _) => return Err("the data_folder check failed".to_owned()),
         (State::Made { .. }, Holder::Nobody) => {}
         (State::Made { .. }, _) => {
-            return Err("a basculed runs on it, and ends with code 78 if it finds damage".to_owned());
+            return Err("basculed is using the data; it exits with code 78 if it finds corruption".to_owned());
         }
     }
     if *root_key != Ok(Opened::Yes) {
-        return Err("the keys that open it cannot be had".to_owned());
+        return Err("the keys to decrypt the data are unavailable".to_owned());
     }
     let data = &settings.node.data;
     let opened = folder::identity(data).and_then(|identity| Ok((seal(settings, &identity, air)?, identity)));
@@ -46,7 +46,7 @@ pub fn read(settings: &Settings, folder: &DataFolder, root_key: &Seen<Opened>, a
         Ok(Examined { cuts, is_read_through }) => {
             let cuts = cuts.into_iter();
             let cuts =
-                cuts.map(|(place, why)| format!("`{}` from byte {} on, {why}", place.file.display(), place.position));
+                cuts.map(|(place, why)| format!("`{}` from byte {}, {why}", place.file.display(), place.position));
             Stored::Whole { cuts: cuts.collect(), is_read_through }
         }
         Err(error) => Stored::Damaged(error.to_string()),

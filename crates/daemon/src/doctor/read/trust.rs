@@ -1,4 +1,5 @@
-//! Certificates: read as a listener reads them, and tried in a whole handshake inside this process, as the operator.
+//! Loads the certificates as the listener does, and tests them in an in-process handshake with the operator
+//! certificate.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
@@ -25,11 +26,11 @@ use crate::folder;
 use crate::ground;
 use crate::limits::{HANDSHAKE_LIMIT_MS, HANDSHAKE_LIMIT_NAMES};
 
-const TARGETS: &str = "authority of targets";
-/// The bit of a mode by which the owner may write.
+const TARGETS: &str = "target CA";
+/// The owner's write permission bit.
 const OWNER_WRITES: u32 = 0o200;
 
-/// Looks at all certificates of a configuration.
+/// Inspects all configured certificates.
 pub fn read(settings: &Settings, air: &Air) -> Trust {
     let tls = &settings.tls;
     let listener = listener(settings, air);
@@ -38,7 +39,7 @@ pub fn read(settings: &Settings, air: &Air) -> Trust {
             let until = server.crls_until_unix_s();
             (Ok(Ok(())), until, handshakes(settings, &server, air))
         }
-        Ok(Err(why)) => (Ok(Err(why)), None, Err("the listener does not take its own certificates".to_owned())),
+        Ok(Err(why)) => (Ok(Err(why)), None, Err("the listener cannot load its certificates".to_owned())),
         Err(why) => (Err(why.clone()), None, Err(why)),
     };
     let chain = |purpose, path: &Path| {
@@ -63,28 +64,31 @@ pub fn read(settings: &Settings, air: &Air) -> Trust {
     Trust { foreign: tls.foreign, listener, files, lists_until_unix_s, renewal, targets, handshakes }
 }
 
-/// Whether the owner of the data folder, as whom the daemon runs, can issue certificates and write them.
+/// Checks whether the daemon's user, assumed to be the data folder's owner, can issue and write certificates.
 fn renewal(settings: &Settings) -> Seen<Result<(), String>> {
     let folder = &settings.tls.folder;
     let owner = |path: &Path| fs::metadata(path).map(|facts| (facts.uid(), facts.mode()));
     if !folder.join(AUTHORITY).exists() {
-        return Err("there is no authority yet".to_owned());
+        return Err("the cluster CA does not exist yet".to_owned());
     }
-    let (daemon, _) = owner(&settings.node.data).map_err(|_| "there is no data folder yet".to_owned())?;
+    let (daemon, _) = owner(&settings.node.data).map_err(|_| "the data folder does not exist yet".to_owned())?;
     let (key, shown) = (folder.join(AUTHORITY_KEY), folder.display());
     let (of_key, _) = match owner(&key) {
         Ok(facts) => facts,
         Err(error) if error.kind() == ErrorKind::NotFound => {
-            return Ok(Err(format!("`{}` is not there, so the node cannot renew its certificates", key.display())));
+            return Ok(Err(format!("`{}` is missing, so the node cannot renew its certificates", key.display())));
         }
-        Err(error) => return Err(format!("`{}` cannot be looked at: {error}", key.display())),
+        Err(error) => return Err(format!("cannot inspect `{}`: {error}", key.display())),
     };
-    let (of_folder, mode) = owner(folder).map_err(|error| format!("`{shown}` cannot be looked at: {error}"))?;
+    let (of_folder, mode) = owner(folder).map_err(|error| format!("cannot inspect `{shown}`: {error}"))?;
     let is_read_only = statvfs(folder).is_ok_and(|seen| seen.f_flag.contains(StatVfsMountFlags::RDONLY));
     Ok(if is_read_only {
-        Err(format!("`{shown}` cannot be written, so the node cannot renew its certificates"))
+        Err(format!("`{shown}` is read-only, so the node cannot renew its certificates"))
     } else if daemon != 0 && (of_key != daemon || of_folder != daemon || mode & OWNER_WRITES == 0) {
-        Err(format!("`{shown}` or its authority.key does not belong to user {daemon}, as whom the daemon runs"))
+        Err(format!(
+            "the daemon's user ({daemon}) must own `{shown}` and its authority.key, and have write access to the \
+             directory"
+        ))
     } else {
         Ok(())
     })
@@ -98,19 +102,19 @@ fn text_of(path: &Path) -> io::Result<String> {
     bascule_pki::pem::read(path)
 }
 
-/// The listener's side, if there is anything and this user may see it.
+/// Loads the listener's TLS configuration, if the files exist and this user can read them.
 fn listener(settings: &Settings, air: &Air) -> Seen<Result<ServerTls, String>> {
     let tls = &settings.tls;
     for path in [&tls.certificate, &tls.key] {
         match File::open(path) {
             Err(error) if error.kind() == ErrorKind::PermissionDenied => {
                 return Err(format!(
-                    "this user may not read `{}`: run this as root or as the daemon's user",
+                    "permission denied for `{}`: run this command as root or as the daemon's user",
                     path.display()
                 ));
             }
             Err(error) if error.kind() == ErrorKind::NotFound && !tls.foreign && !tls.authorities.exists() => {
-                return Err("none are made yet".to_owned());
+                return Err("no certificates exist yet".to_owned());
             }
             _ => {}
         }
@@ -121,7 +125,9 @@ fn listener(settings: &Settings, air: &Air) -> Seen<Result<ServerTls, String>> {
 fn handshakes(settings: &Settings, server: &ServerTls, air: &Air) -> Seen<Vec<(String, Result<(), String>)>> {
     let tls = &settings.tls;
     if tls.foreign {
-        return Err("the certificates come from elsewhere, and no client's is here to try them with".to_owned());
+        return Err(
+            "the certificates are managed externally, so there is no client certificate to test with".to_owned()
+        );
     }
     if !tls.folder.join(OPERATOR).exists() {
         return Err("there is no operator certificate to test with, which is normal on a joined node".to_owned());
@@ -133,12 +139,12 @@ fn handshakes(settings: &Settings, server: &ServerTls, air: &Air) -> Seen<Vec<(S
         crls: Vec::new(),
         own_crl: None,
     };
-    // The operator's key may well have been taken elsewhere.
+    // The operator key may legitimately have been moved to another machine.
     let client = ClientTls::load(source, Arc::clone(&air.clock)).map_err(|error| {
         let why = told(error);
-        format!("there is no operator's certificate here to try them with: {why}")
+        format!("no operator certificate is available to test with: {why}")
     })?;
-    let cluster = folder::identity(&settings.node.data).map_err(|_| "there is no cluster yet".to_owned())?.cluster;
+    let cluster = folder::identity(&settings.node.data).map_err(|_| "the node is not initialized".to_owned())?.cluster;
     let operator = certificates::operator(tls, cluster).map_err(told)?;
     let runtime = ambient::runtime("bascule-doctor", Some(1)).map_err(|error| error.to_string())?;
     let names = tls.names.iter().take(HANDSHAKE_LIMIT_NAMES);
@@ -148,7 +154,7 @@ fn handshakes(settings: &Settings, server: &ServerTls, air: &Air) -> Seen<Vec<(S
             if shown == who {
                 Ok(())
             } else {
-                Err(format!("the operator's certificate is of `{shown}`, not of `{who}`"))
+                Err(format!("the operator certificate is for `{shown}`; expected `{who}`"))
             }
         });
         (name.clone(), outcome)
@@ -156,12 +162,12 @@ fn handshakes(settings: &Settings, server: &ServerTls, air: &Air) -> Seen<Vec<(S
     Ok(names.map(one).collect())
 }
 
-/// One handshake over loopback; who the client is to the server.
+/// Runs one handshake over loopback and returns the client identity that the server saw.
 async fn shake(server: &ServerTls, client: &ClientTls, name: &str) -> Result<String, String> {
-    let (near, far) = pair().await.map_err(|error| format!("no connection to itself: {error}"))?;
+    let (near, far) = pair().await.map_err(|error| format!("cannot open a loopback connection: {error}"))?;
     let limit = Duration::from_millis(HANDSHAKE_LIMIT_MS);
     let (called, accepted) = tokio::join!(client.connect(near, name, limit), server.accept(far, limit));
-    // The caller's reason is the better one: the other side sees an alert.
+    // Prefer the client's error, because the server sees only a TLS alert.
     called.map_err(|error| told(Error::from(error)))?;
     let (_, peer) = accepted.map_err(told)?;
     peer.spiffe().map(|id| id.as_str().to_owned()).map_err(told)

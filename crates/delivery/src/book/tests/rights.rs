@@ -1,4 +1,4 @@
-//! Lanes that may not be invoked: nothing is attempted, nothing is held up, everything goes on by itself or grows too old.
+//! Tests denied lanes: they make no attempts, block nothing, and either resume automatically or expire.
 
 use bascule_statemachine::codec::shard::Why;
 use bascule_targets::code::Code;
@@ -20,7 +20,7 @@ fn a_forbidden_lane_is_set_aside_at_once_and_goes_on_by_itself() {
     run(&mut world, 1, SECOND_MS, 0);
     assert_eq!(world.watermark(), 1_201, "what is forbidden holds up nobody");
     assert!(world.most_held <= LANE_REFS_LIMIT_DELIVERIES + 1_300, "{}", world.most_held);
-    // The next leader finds it forbidden before it starts anything.
+    // The next leader sees the denial before it starts any attempt.
     world.crash();
     run(&mut world, 10, 100, 10);
     assert_eq!((world.attempts_of(12), world.why(12)), (before, Some(Why::Forbidden)));
@@ -62,7 +62,7 @@ fn what_is_forbidden_for_a_day_is_dead_for_want_of_permission() {
     assert!(matches!(codes.as_slice(), [(Code::NoPermissions, 700..=760)]), "{codes:?}");
     let settled = settle(&mut world);
     assert!(settled.starts_with("11:9370 12:") && settled.ends_with("21:9370"), "{settled}");
-    // What was not too old was delivered; one may have become so just then.
+    // All unexpired events were delivered. One may have expired at that very moment.
     let more: usize = world.codes().iter().map(|(_, count)| count).sum::<usize>() - codes[0].1;
     assert!(more <= 1, "{:?}", world.codes());
     assert_eq!((world.lanes(), world.problem()), (0, None));

@@ -1,4 +1,4 @@
-//! Rows in memory changed by the real machine, targets with a mode each, and a follower without tasks.
+//! Test harness: the real state machine on in-memory rows, scripted targets and a synchronous dispatcher.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,7 +20,7 @@ use crate::reading::{self, Lookup, Progress};
 
 pub(super) const TARGETS: [u64; 3] = [11, 12, 21];
 
-/// What a target does with an attempt.
+/// How a target responds to an attempt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Mode {
     Takes,
@@ -28,11 +28,11 @@ pub(super) enum Mode {
     Half,
     Refuses,
     Hangs,
-    /// It fails for every fiftieth event, and takes all others.
+    /// Fails every fiftieth event and accepts the others.
     Poisoned,
-    /// A policy refuses whatever it is sent.
+    /// A policy denies every event.
     Forbidden,
-    /// A policy refuses every fiftieth event, and it takes all others.
+    /// A policy denies every fiftieth event, and the target accepts the others.
     Picky,
 }
 
@@ -88,9 +88,9 @@ pub(super) struct World {
     attempts: BTreeMap<u64, usize>,
     next_commands: Millis,
     random: u64,
-    /// Targets that nothing may be sent to, as the follower finds when it looks.
+    /// Targets that the dispatcher's permission check denies.
     forbidden: BTreeSet<u64>,
-    /// Codes of dead deliveries and how often each came.
+    /// The number of dead letters per error code.
     codes: BTreeMap<Code, usize>,
 }
 
@@ -119,7 +119,7 @@ impl World {
         }
     }
 
-    /// A xorshift: what matters is that a seed gives one history.
+    /// Returns the next number from a seeded xorshift generator.
     pub(super) fn chance(&mut self) -> u64 {
         self.random ^= self.random << 13;
         self.random ^= self.random >> 7;
@@ -131,12 +131,12 @@ impl World {
         self.modes.insert(target, mode);
     }
 
-    /// From the next look on nothing may be sent to the target.
+    /// Denies deliveries to the target from the next permission check.
     pub(super) fn forbid(&mut self, target: u64) {
         self.forbidden.insert(target);
     }
 
-    /// Its rights changed, and now it may be sent to.
+    /// Changes the target's permissions to allow deliveries.
     pub(super) fn allow(&mut self, target: u64) {
         self.forbidden.remove(&target);
         self.book.rights_moved(Uid(target), self.now);
@@ -144,7 +144,7 @@ impl World {
 
     fn permit(&mut self) {
         for target in TARGETS {
-            // The follower's look: an attempt that was refused is asked about again when something moves.
+            // Mimic the dispatcher's permission check, which reevaluates a denial after any change.
             let refuses = self.modes[&target] == Mode::Forbidden;
             if self.forbidden.contains(&target) {
                 self.book.permit(Uid(target), Err("the role is gone".to_owned()));
@@ -177,7 +177,7 @@ impl World {
         applied.replies
     }
 
-    /// An event for those of these rules that there are.
+    /// Appends an event that matches the given rules, ignoring deleted ones.
     pub(super) fn append(&mut self, rules: &[u64]) {
         let rules: Vec<u64> = rules.iter().copied().filter(|rule| self.rules.0.contains_key(rule)).collect();
         let id = Bytes::copy_from_slice(&u128::from(self.chance()).to_be_bytes());
@@ -211,7 +211,7 @@ impl World {
         }
     }
 
-    /// All that was not in rows is gone; attempts that were open may have been taken.
+    /// Discards all in-memory state. Attempts in flight may have been delivered.
     pub(super) fn crash(&mut self) {
         for (start, mode) in std::mem::take(&mut self.open) {
             if self.chance() & 1 == 0 && mode == Mode::Takes {
@@ -222,7 +222,7 @@ impl World {
         self.unread = true;
     }
 
-    /// What a follower does at one time.
+    /// Runs one dispatcher cycle at the current time.
     pub(super) fn step(&mut self) {
         for _ in 0..200 {
             self.permit();
@@ -276,10 +276,10 @@ impl World {
     fn finish_attempts(&mut self) {
         for (start, mode) in std::mem::take(&mut self.open) {
             let chance = self.chance();
-            // What the follower has not looked at yet the attempt finds.
+            // The attempt detects a denial that the dispatcher has not seen yet.
             let mode = if self.forbidden.contains(&start.target.0) { Mode::Forbidden } else { mode };
             let attempted = match mode {
-                // It answers once its target is another one.
+                // The attempt hangs until the target's mode changes.
                 Mode::Hangs if self.modes[&start.target.0] == Mode::Hangs => {
                     self.open.push((start, mode));
                     continue;
@@ -341,7 +341,7 @@ impl World {
         self.table(Table::Lanes)
     }
 
-    /// Why the lane of a target is detached in the rows, if it is.
+    /// Returns the stored reason why a target's lane is detached, if it is.
     pub(super) fn why(&self, target: u64) -> Option<Why> {
         read::lane(&self.rows, Uid(target)).unwrap().map(|lane| lane.why())
     }
@@ -354,7 +354,7 @@ impl World {
         [Table::Events, Table::Refs, Table::Lanes].iter().all(|table| self.table(*table) == 0) && self.open.is_empty()
     }
 
-    /// Takes beyond the first of each delivery.
+    /// Returns the number of duplicate deliveries.
     pub(super) fn repeats(&self) -> usize {
         self.taken.values().map(|takes| takes - 1).sum()
     }
@@ -363,7 +363,7 @@ impl World {
         self.attempts[&target]
     }
 
-    /// How deliveries ended by target: delivered, then dead-lettered and expired (`d`), then cancelled (`c`), if any.
+    /// Formats the outcomes per target: delivered, then any dead-lettered or expired (`d`), then any cancelled (`c`).
     pub(super) fn account(&self) -> String {
         let mut told = Vec::new();
         for uid in TARGETS.into_iter().chain([10, 20]) {
@@ -383,7 +383,7 @@ impl World {
         told.join(" ")
     }
 
-    /// What is wrong after everything settled.
+    /// Returns the first inconsistency in the final state, if any.
     pub(super) fn problem(&self) -> Option<String> {
         let mut ended = 0;
         for target in TARGETS {
@@ -392,8 +392,8 @@ impl World {
             let all = counts.delivered + dead + counts.cancelled;
             let owed = self.owed.iter().filter(|(of, _)| *of == target).count() as u64;
             let removed = self.rules.target(Uid(target)).is_none();
-            // Events that nobody had read when their target was removed owe it nothing that anybody could still know; and a lane
-            // that is still detached after its target went gets references, which are cancelled.
+            // Counts for a removed target are inexact: unread events are not attributed to it, and its detached lane
+            // may still get references that are then cancelled.
             if all != owed && !removed {
                 return Some(format!("target {target} was owed {owed}, and {all} ended: {counts:?}"));
             }

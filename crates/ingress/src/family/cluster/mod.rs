@@ -1,8 +1,9 @@
-//! The cluster for operators: its nodes, its groups, and the tokens by which nodes join.
+//! Handles cluster administration: nodes, groups and join tokens.
 //!
-//! In: checked requests of `bascule.admin.v1.Cluster`.
-//! Out: answers made of the view and of what the port to all nodes sees; changes with what they move.
-//! Never: a step of a plan taken here, a token shown twice, or which change of a node may be, which apply says.
+//! In: validated `bascule.admin.v1.Cluster` requests.
+//! Out: responses built from the view and the nodes' status; membership changes with their rebalancing plans.
+//! Never: executing a plan, revealing a token twice, or deciding which node state changes are valid (the state machine
+//! does that).
 
 mod nodes;
 mod shown;

@@ -1,4 +1,4 @@
-//! Nodes: how they and their groups stand, and their states changed.
+//! Reports the status of nodes and groups, and changes node states.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,21 +29,21 @@ pub(super) struct List {
     allow_stale: bool,
 }
 
-/// Whether those that are gone are listed.
+/// Whether to list removed nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Gone {
     Listed,
     Left,
 }
 
-/// A node and the state that it is to have.
+/// A request to change a node's state.
 pub(super) struct Turn {
     node: NodeId,
     state: NodeState,
     writing: Writing,
 }
 
-/// A node in its new state, and what that moves.
+/// A node in its new state, with the resulting rebalancing plan.
 pub(super) struct Moved {
     pub(super) node: Option<admin::Node>,
     pub(super) plan: Option<admin::Plan>,
@@ -97,7 +97,7 @@ impl Front {
         let limit = Duration::from_millis(STATUS_MAJORITY_LIMIT_MS);
         let plan = tokio::time::timeout(limit, self.rooms.nodes.plan(Change::Nothing)).await.ok().and_then(Result::ok);
         let status = self.rooms.nodes.status().await.map_err(|error| wire::asked(&error))?;
-        // Nobody may be there to ask when this is wanted most.
+        // Use the local view: the status is needed most when there is no leader to ask.
         let view = self.rooms.viewer.now();
         let described = shown::cluster(&view, &status, plan.as_ref())?;
         let ending_certificates = self.rooms.endings.all().iter().map(shown::ending).collect();
@@ -109,14 +109,14 @@ impl Front {
         let view = self.rooms.view(allow_stale).await?;
         let scope = &Rooms::cluster(&view)?.scope;
         let listed = |row: &&Arc<ClusterNode>| gone == Gone::Listed || shown::is_there(row);
-        // As wide as the widest, so that their order is that of numbers.
+        // Zero-pad the ids so that they sort numerically.
         let rows: Vec<_> = view.members.nodes().filter(listed).map(|row| (format!("{:020}", row.id.0), row)).collect();
         let named = rows.iter().map(|(id, row)| (id.as_str(), *row));
         let (rows, next_page_token) = page.take(&self.rooms.handles, named)?;
         Ok(ListNodesResponse { nodes: rows.into_iter().map(|row| shown::node(scope, row)).collect(), next_page_token })
     }
 
-    /// What moves is planned before the change: behind it, it may have begun.
+    /// Changes a node's state. The plan is computed first, because rebalancing may start as soon as the change commits.
     pub(super) async fn change_a_node(&self, checked: Checked<Turn>) -> Result<Moved, Refusal> {
         let (permit, Turn { node, state, writing }) = checked.into_parts();
         let plan = self.rooms.nodes.plan(Change::State { node, state }).await;

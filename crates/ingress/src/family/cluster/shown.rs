@@ -1,4 +1,4 @@
-//! Nodes, groups and plans as they are answered.
+//! Converts nodes, groups and plans to API messages.
 
 use bascule_api::admin::v1::{
     CertificateOwner, DescribeClusterResponse, DiskStage, EndingCertificate, Group, GroupAssignment, GroupReplica,
@@ -19,7 +19,7 @@ use bascule_statemachine::ports::space::{Space, Stage};
 use crate::endings::{Ending, Whose};
 use crate::rooms::Rooms;
 
-/// Whether a node is one of the cluster still.
+/// Whether a node is still a member of the cluster.
 pub(super) fn is_there(row: &ClusterNode) -> bool {
     row.state != NodeState::Gone
 }
@@ -90,7 +90,7 @@ pub(super) fn upgrade(it: &port::Upgrade) -> Upgrade {
     }
 }
 
-/// A certificate that ends soon.
+/// Converts an expiring certificate to its API message.
 pub(super) fn ending(ending: &Ending) -> EndingCertificate {
     let owner = match ending.whose {
         Whose::Authority => CertificateOwner::Authority,
@@ -237,7 +237,7 @@ mod tests {
         let status = Status {
             seen_from: NodeId(3),
             groups: vec![(GroupId(1), group), (GroupId(2), GroupStatus::default())],
-            // Node 1 has not said anything of its disk.
+            // Node 1 has not reported its disk space.
             nodes: vec![(NodeId(1), NodeStatus::default()), (NodeId(3), seen)],
             upgrade: port::Upgrade { level: 0, next: 1, highest: 1, held: true, ..port::Upgrade::default() },
         };

@@ -1,4 +1,4 @@
-//! Join tokens: made and shown once, listed without their secrets, taken back.
+//! Creates, lists and deletes join tokens, whose secrets are returned only on creation.
 
 use bascule_api::admin::v1::{
     CreateJoinTokenRequest, CreateJoinTokenResponse, DeleteJoinTokenRequest, DeleteJoinTokenResponse, JoinToken,
@@ -24,11 +24,11 @@ use crate::rooms::{Rooms, Writing};
 use crate::stack::{Checked, Permitted};
 use crate::wire;
 
-/// How long a token is good that does not say.
+/// The default lifetime of a token.
 const LIFE_SECONDS: u32 = 3_600;
 
 pub(super) struct New {
-    /// Empty for any.
+    /// Empty means any zone.
     zone: String,
     life_seconds: u32,
     writing: Writing,
@@ -50,7 +50,9 @@ pub(super) fn check_create(_: &Permitted, request: CreateJoinTokenRequest) -> Re
     }
     let life_seconds = if request.life_seconds == 0 { LIFE_SECONDS } else { request.life_seconds };
     if !(JOIN_TOKEN_LEAST_SECONDS..=JOIN_TOKEN_LIMIT_SECONDS).contains(&life_seconds) {
-        let reason = format!("it must be 0, or {JOIN_TOKEN_LEAST_SECONDS} to {JOIN_TOKEN_LIMIT_SECONDS}");
+        let reason = format!(
+            "it must be between {JOIN_TOKEN_LEAST_SECONDS} and {JOIN_TOKEN_LIMIT_SECONDS}, or 0 for the default"
+        );
         return Err(wire::field("LifeSeconds", reason, &life_seconds.to_string()));
     }
     let writing = given::writing(request.request_id, request.validate_only)?;
@@ -66,7 +68,7 @@ pub(super) fn check_delete(_: &Permitted, request: DeleteJoinTokenRequest) -> Re
     let plain = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'_' || byte == b'-';
     let id = request.token_id;
     if id.is_empty() || id.len() > JOIN_TOKEN_ID_LIMIT_CHARS || !id.bytes().all(plain) {
-        let reason = format!("it must have 1 to {JOIN_TOKEN_ID_LIMIT_CHARS} of `A-Za-z0-9_-`");
+        let reason = format!("it must be 1 to {JOIN_TOKEN_ID_LIMIT_CHARS} characters from `A-Za-z0-9_-`");
         return Err(wire::field("TokenId", reason, &id));
     }
     Ok(Old { id, writing: given::writing(request.request_id, request.validate_only)? })
@@ -82,14 +84,14 @@ fn shown(token: &membership::JoinToken) -> JoinToken {
     }
 }
 
-/// Where a node that joins may ask: members that are there to stay.
+/// Returns the addresses that a joining node can contact: those of active and draining members.
 fn members(view: &View) -> Vec<String> {
     let stays = view.members.nodes().filter(|node| matches!(node.state, NodeState::Active | NodeState::Draining));
     let addresses = stays.map(|node| node.facts.address.clone());
     addresses.filter(|address| !address.is_empty()).take(JOIN_TOKEN_MEMBERS_LIMIT_COUNT).collect()
 }
 
-/// The text by which a node joins.
+/// Encodes the token as the text that a joining node presents.
 fn render(
     cluster: &Cluster,
     token: &membership::JoinToken,
@@ -108,14 +110,16 @@ impl Front {
         let members = members(&view);
         let Some(authority) = self.rooms.authority.filter(|_| !members.is_empty()) else {
             let name = Rooms::cluster(&view)?.id.to_string();
-            let reason = "has no address where a node could join, or this node no authority for peers".to_owned();
+            let reason =
+                "cannot accept new nodes: no member has a peer address, or this node has no CA certificate for peers"
+                    .to_owned();
             return Err(wire::fault(Fault::InvalidState { kind: Noun::Cluster, name, reason }));
         };
         let (mut drawn, mut secret) = ([0; 16], [0; 32]);
         self.rooms.vault.chance(&mut drawn).map_err(|error| wire::sealed(&error))?;
         self.rooms.vault.chance(&mut secret).map_err(|error| wire::sealed(&error))?;
         let id: String = drawn.iter().map(|byte| format!("{byte:02x}")).collect();
-        // Of what the caller sent: a repeat draws another id and another secret.
+        // Hash only the caller's input, because a retry generates a different id and secret.
         let content = id::hash("content", &[zone.as_bytes(), &life_seconds.to_be_bytes()]);
         let tried = writing.validate_only;
         let kind = Kind::CreateJoinToken(CreateJoinToken {
@@ -130,7 +134,7 @@ impl Front {
         let Some(row) = row else {
             return Ok(CreateJoinTokenResponse { join_token: None, token: String::new(), control_index });
         };
-        // Of a repeated request it is the first one's, whose secret nobody has but who was answered first.
+        // A retry finds the first request's token. Its secret is not stored and cannot be returned again.
         let token = match row.id == id {
             true => render(Rooms::cluster(&changed.view)?, row, secret, authority, members)?,
             false => String::new(),
@@ -141,7 +145,7 @@ impl Front {
     pub(super) async fn list_the_join_tokens(&self, checked: Checked<List>) -> Result<ListJoinTokensResponse, Refusal> {
         let (_, List { page, allow_stale }) = checked.into_parts();
         let view = self.rooms.view(allow_stale).await?;
-        // As wide as the widest, so that their order is that of numbers.
+        // Zero-pad the uids so that they sort numerically.
         let rows: Vec<_> = view.members.tokens().map(|row| (format!("{:020}", row.uid.0), row)).collect();
         let (rows, next_page_token) =
             page.take(&self.rooms.handles, rows.iter().map(|(uid, row)| (uid.as_str(), *row)))?;

@@ -1,4 +1,4 @@
-//! The upgrade to a higher feature level: finished, held, or shown.
+//! Finishes, holds and resumes the upgrade to a higher feature level.
 
 use bascule_api::admin::v1::{self as admin, FinishUpgradeRequest, FinishUpgradeResponse};
 use bascule_api::status::Refusal;
@@ -17,7 +17,7 @@ pub(super) fn check_finish(_: &Permitted, request: FinishUpgradeRequest) -> Resu
     given::writing(request.request_id, request.validate_only)
 }
 
-/// What must be done before the upgrade can be finished; `None` if nothing stands in the way.
+/// Returns the reason why the upgrade cannot be finished yet, if any.
 fn obstacle(upgrade: &Upgrade) -> Option<String> {
     let listed = |nodes: &[NodeId]| nodes.iter().map(|node| node.0.to_string()).collect::<Vec<_>>().join(", ");
     if !upgrade.older.is_empty() {
@@ -38,7 +38,8 @@ fn obstacle(upgrade: &Upgrade) -> Option<String> {
 impl Front {
     pub(super) async fn finish_the_upgrade(&self, checked: Checked<Writing>) -> Result<FinishUpgradeResponse, Refusal> {
         let (permit, writing) = checked.into_parts();
-        // The nodes first, then what they say: one that joins in between moves the index that the command names.
+        // Read the membership before the status: if a node joins in between, the placement index in the command no
+        // longer matches.
         let view = self.rooms.view(false).await?;
         let upgrade = self.rooms.nodes.status().await.map_err(|error| wire::asked(&error))?.upgrade;
         let cluster = Rooms::cluster(&view)?;

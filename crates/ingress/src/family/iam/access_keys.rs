@@ -1,4 +1,4 @@
-//! Access keys: a user's id and secret for signing. The secret goes out once, to whoever made the key.
+//! Manages users' access keys, whose secrets are returned only to the creator.
 
 use std::sync::Arc;
 
@@ -30,7 +30,8 @@ use crate::wire;
 
 struct Create {
     user: String,
-    /// Hash of who asked for what: nobody else's repeat shows the secret.
+    /// Hash of the caller and the user name, so that a different caller cannot get the secret by replaying the request
+    /// id.
     content: [u8; 16],
     writing: Writing,
 }
@@ -41,20 +42,20 @@ struct List {
     allow_stale: bool,
 }
 
-/// A key that was made, with its secret while that may be shown.
+/// A newly created key, with its secret if that may still be returned.
 struct Made {
     key: Option<AccessKey>,
     secret: Option<Secret>,
     index: u64,
 }
 
-/// The user who is named, or calls.
+/// Returns the given user name, or the calling user's name if it is empty.
 fn user(permit: &Permitted, text: &str) -> Result<String, Refusal> {
     if !text.is_empty() {
         return UserName::parse(text).map(|name| name.as_str().to_owned()).map_err(wire::fault);
     }
     let name = permit.caller()?.user_name().map(str::to_owned);
-    name.ok_or_else(|| wire::field("UserName", "it must be there, since the caller is no user", ""))
+    name.ok_or_else(|| wire::field("UserName", "it is required when the caller is not a user", ""))
 }
 
 fn key_id(text: &str) -> Result<String, Refusal> {
@@ -100,7 +101,7 @@ fn shown(user: &User, key: &realm::AccessKey) -> AccessKey {
     }
 }
 
-/// A key that the view does not have yet.
+/// Builds the API message for a new key that is not in the view yet.
 fn shown_drawn(user: &User, drawn: &Drawn) -> AccessKey {
     AccessKey {
         user_name: user.name.clone(),
@@ -134,7 +135,7 @@ impl Front {
         let (only_validated, named) = (writing.validate_only, !writing.request_id.is_empty());
         let changed = self.rooms.change(&permit, writing, content, kind).await?;
         let made = match (only_validated, named) {
-            // Nobody keeps what was drawn for it.
+            // A dry run discards the generated key.
             (true, _) => Made { key: None, secret: None, index: changed.index.0 },
             (false, false) => {
                 let found = changed.view.realm.access_key(drawn.id.as_str());
@@ -148,7 +149,8 @@ impl Front {
         Ok(CreateAccessKeyResponse { access_key, secret_access_key, control_index })
     }
 
-    /// The key of a request with a name, which another call may have made before: then that one, and its secret for a while.
+    /// Returns the key for a request that has a request id. A retry gets the original key and, for a limited time, its
+    /// secret.
     async fn made_once(&self, user: &User, drawn: Drawn, changed: &Changed) -> Result<Made, Refusal> {
         let Changed { done, index, view, .. } = changed;
         let index_seen = index.0;
@@ -159,7 +161,7 @@ impl Front {
             }
             return Err(Refusal::new(
                 Reason::ResourceNotFound,
-                "the access key that this request made was deleted since",
+                "the access key created by this request has since been deleted",
             ));
         };
         let shown = Some(shown(&holder, key));

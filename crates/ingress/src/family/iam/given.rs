@@ -1,4 +1,4 @@
-//! What requests about principals and policies give in the same form: documents, ARNs of policies, paths, identities, tags.
+//! Parses fields shared by IAM requests: policy documents and ARNs, paths, identities and tags.
 
 use std::collections::BTreeMap;
 
@@ -16,13 +16,13 @@ use bascule_statemachine::codec::control::{self, Pair};
 use crate::family::tags;
 use crate::wire;
 
-/// A document of a kind, within that kind's limit.
+/// Validates a policy document, including the size limit for its kind.
 pub(super) fn document(field: &str, kind: Kind, text: &str) -> Result<(), Refusal> {
     needed(field, text)?;
     Policy::parse(kind, field, text).map(drop).map_err(|why| wire::policy(field, &why))
 }
 
-/// An inline policy, of which all of one principal share a limit.
+/// Validates an inline policy. All inline policies of a principal share one size limit.
 pub(super) fn inline_document(text: &str, limit_chars: usize) -> Result<(), Refusal> {
     let field = "PolicyDocument";
     needed(field, text)?;
@@ -30,19 +30,19 @@ pub(super) fn inline_document(text: &str, limit_chars: usize) -> Result<(), Refu
 }
 
 fn needed(field: &str, text: &str) -> Result<(), Refusal> {
-    if text.is_empty() { Err(wire::field(field, "it must be there", "")) } else { Ok(()) }
+    if text.is_empty() { Err(wire::field(field, "a value is required", "")) } else { Ok(()) }
 }
 
-/// The ARN of a policy of identities that is to be held; a shipped one must be of this build.
+/// Parses the ARN of an identity policy to attach. A built-in policy must exist in this build.
 pub(super) fn managed(field: &str, text: &str) -> Result<PolicyArn, Refusal> {
     let arn = PolicyArn::parse(field, text).map_err(wire::fault)?;
     if arn.kind() != PolicyKind::Identity {
-        return Err(wire::field(field, "it must be a policy of identities", text));
+        return Err(wire::field(field, "it must be the ARN of an identity policy", text));
     }
     known(arn)
 }
 
-/// The ARN of a control policy that is to be attached; a shipped one must be of this build.
+/// Parses the ARN of a control policy to attach. A built-in policy must exist in this build.
 pub(super) fn control(field: &str, text: &str) -> Result<PolicyArn, Refusal> {
     known(control_named(field, text)?)
 }
@@ -63,15 +63,15 @@ fn known(arn: PolicyArn) -> Result<PolicyArn, Refusal> {
     Ok(arn)
 }
 
-/// The ARN of a policy that is to change: what comes with the build does not.
+/// Rejects the ARN of a built-in policy, because those cannot be changed.
 pub(super) fn own(field: &str, arn: PolicyArn) -> Result<PolicyArn, Refusal> {
     if *arn.owner() == PolicyOwner::Shipped {
-        return Err(wire::field(field, "it comes with the build and cannot be changed", &arn.to_string()));
+        return Err(wire::field(field, "built-in policies cannot be changed", &arn.to_string()));
     }
     Ok(arn)
 }
 
-/// The text of a permissions boundary, empty for none.
+/// Validates the ARN of a permissions boundary. Empty means no boundary.
 pub(super) fn boundary(text: &str) -> Result<String, Refusal> {
     if text.is_empty() {
         return Ok(String::new());
@@ -79,7 +79,7 @@ pub(super) fn boundary(text: &str) -> Result<String, Refusal> {
     managed("PermissionsBoundary", text).map(|arn| arn.to_string())
 }
 
-/// A path, `/` if it is empty.
+/// Validates a path. Empty means `/`.
 pub(super) fn path(text: String) -> Result<String, Refusal> {
     if text.is_empty() {
         return Ok(NO_PATH.to_owned());
@@ -88,16 +88,16 @@ pub(super) fn path(text: String) -> Result<String, Refusal> {
     Ok(text)
 }
 
-/// What paths begin with, or empty (`API_ListUsers`).
+/// Validates an optional path prefix (`API_ListUsers`).
 pub(super) fn path_prefix(text: &str) -> Result<(), Refusal> {
     Fault::unless_at_most("PathPrefix", text, PATH_LIMIT_CHARS).map_err(wire::fault)?;
     if text.is_empty() || text.starts_with('/') && text.bytes().all(|byte| byte.is_ascii_graphic()) {
         return Ok(());
     }
-    Err(wire::field("PathPrefix", "it must begin with `/` and have visible ASCII", text))
+    Err(wire::field("PathPrefix", "it must begin with `/` and contain only visible ASCII characters", text))
 }
 
-/// Certificate identities, each once.
+/// Parses certificate identities and rejects duplicates.
 pub(super) fn identities(texts: &[String]) -> Result<Vec<control::Identity>, Refusal> {
     let count = texts.len();
     if count > USER_IDENTITIES_LIMIT_COUNT {
@@ -107,7 +107,7 @@ pub(super) fn identities(texts: &[String]) -> Result<Vec<control::Identity>, Ref
     let mut identities = Vec::with_capacity(count);
     for (at, text) in texts.iter().enumerate() {
         if texts[..at].contains(text) {
-            return Err(wire::field(&format!("Identities[{at}]"), "each may stand there once", text));
+            return Err(wire::field(&format!("Identities[{at}]"), "the identity is listed more than once", text));
         }
         let identity = Identity::parse(text).map_err(wire::fault)?;
         let kind = match identity.kind() {
@@ -120,19 +120,23 @@ pub(super) fn identities(texts: &[String]) -> Result<Vec<control::Identity>, Ref
     Ok(identities)
 }
 
-/// Tags that are to be set, at least one.
+/// Validates the tags to set. At least one is required.
 pub(super) fn some_tags(tags: BTreeMap<String, String>) -> Result<Vec<Pair>, Refusal> {
     if tags.is_empty() {
-        return Err(wire::field("Tags", format!("there must be 1 to {TAGS_LIMIT_COUNT}"), "0"));
+        return Err(wire::field("Tags", format!("the number of tags must be between 1 and {TAGS_LIMIT_COUNT}"), "0"));
     }
     tags::pairs(tags)
 }
 
-/// Keys of tags that are to go, at least one.
+/// Validates the keys of the tags to remove. At least one is required.
 pub(super) fn tag_keys(keys: &[String]) -> Result<(), Refusal> {
     let count = keys.len();
     if count == 0 || count > TAGS_LIMIT_COUNT {
-        return Err(wire::field("TagKeys", format!("there must be 1 to {TAGS_LIMIT_COUNT}"), &count.to_string()));
+        return Err(wire::field(
+            "TagKeys",
+            format!("the number of keys must be between 1 and {TAGS_LIMIT_COUNT}"),
+            &count.to_string(),
+        ));
     }
     keys.iter().try_for_each(|key| tag::check_key(key)).map_err(wire::fault)
 }

@@ -1,4 +1,4 @@
-//! What users and roles share: inline policies, attached policies, tags, and how they are shown.
+//! Handles inline policies, attached policies and tags for both users and roles.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +16,7 @@ use crate::family::iam::{Change, given};
 use crate::rooms::Writing;
 use crate::wire;
 
-/// A user or role whose grants change.
+/// The user or role whose policies or tags are being changed.
 pub(super) struct Holder {
     principal: Principal,
     inline_limit_chars: usize,
@@ -51,7 +51,7 @@ impl Holder {
         Ok(self.change(writing, |principal| Kind::AttachPolicy(AttachPolicy { principal, policy })))
     }
 
-    /// A shipped policy that a later build has no more can still be detached.
+    /// Also accepts a built-in policy that no longer exists in this build.
     pub(super) fn detach(self, arn: &str, writing: Writing) -> Result<Change, Refusal> {
         let policy = PolicyArn::parse("PolicyArn", arn).map_err(wire::fault)?.to_string();
         Ok(self.change(writing, |principal| Kind::DetachPolicy(AttachPolicy { principal, policy })))
@@ -72,7 +72,7 @@ impl Holder {
     }
 }
 
-/// Inline policies as they are answered.
+/// Converts inline policies to API messages.
 pub(super) fn inline(grants: &Grants) -> Vec<InlinePolicy> {
     let shown = grants.inline.iter();
     shown

@@ -1,8 +1,9 @@
-//! Users with their access keys, roles, managed policies and the organisation.
+//! Handles the IAM API: users, access keys, roles, managed policies and the organization.
 //!
-//! In: checked requests of `bascule.iam.v1`.
-//! Out: answers made of the view's realm, or of what a proposal did.
-//! Never: what a document allows, which is `policy`'s to say; whether a policy is held or a limit passed, which apply says.
+//! In: validated `bascule.iam.v1` requests.
+//! Out: responses built from the view's IAM index or from a proposal's result.
+//! Never: evaluating policies (the `policy` crate does that), or checking attachments and quotas (the state machine
+//! does that).
 
 mod access_keys;
 mod given;
@@ -26,17 +27,18 @@ use crate::wire;
 /// The feature level at which all nodes read ARNs with fewer than six parts, such as `arn:aws:sqs`.
 const SHORT_ARNS_LEVEL: u32 = 1;
 
-/// A change of something that has a name in the caller's account.
+/// A change to a named resource in the caller's account.
 struct Change {
-    /// Its name, or its id.
+    /// The resource's name or id.
     name: String,
     kind: Kind,
-    /// Tells a repeated request from another where the command has something that was drawn here; zeros: the command does.
+    /// Hash that identifies a retry when the command contains generated values. If all zeros, the command itself
+    /// identifies it.
     content: [u8; 16],
     writing: Writing,
 }
 
-/// A change that was made or tried out.
+/// The result of a change or dry run.
 struct Acted {
     account: AccountId,
     name: String,
@@ -61,7 +63,8 @@ impl Front {
         self.act_for(&permit, change).await
     }
 
-    /// Refuses a policy that nodes of an older build cannot read, as long as there may be some: they would deny everything by it.
+    /// Rejects a policy that older nodes cannot parse while the cluster may still have such nodes. They would treat it
+    /// as denying everything.
     fn unless_too_new(&self, kind: &Kind) -> Result<(), Refusal> {
         let document = match kind {
             Kind::PutInlinePolicy(put) => &put.document,

@@ -1,4 +1,4 @@
-//! Managed policies: the account's own, and what comes with the build.
+//! Handles managed policies, both account-owned and built-in.
 
 use std::sync::Arc;
 
@@ -27,7 +27,7 @@ use crate::rooms::{Changed, Rooms, Writing};
 use crate::stack::{Checked, Incoming, Permitted};
 use crate::wire;
 
-/// The version of what comes with the build: the only one there is.
+/// The only version of a built-in policy.
 const SHIPPED_VERSION: &str = "v1";
 
 /// A change of a policy that is named by ARN.
@@ -47,12 +47,12 @@ struct List {
 fn own(text: &str) -> Result<PolicyArn, Refusal> {
     let arn = PolicyArn::parse("PolicyArn", text).map_err(wire::fault)?;
     if arn.kind() != PolicyKind::Identity {
-        return Err(wire::field("PolicyArn", "it must be a policy of identities", text));
+        return Err(wire::field("PolicyArn", "it must be the ARN of an identity policy", text));
     }
     given::own("PolicyArn", arn)
 }
 
-/// The policy of an ARN as commands name it: by name alone, which [`Front::change_policy`] makes good.
+/// Converts an ARN to the account-relative policy name used in commands. See [`Front::change_policy`].
 pub(super) fn named(arn: &PolicyArn) -> control::PolicyName {
     let kind = match arn.kind() {
         PolicyKind::Identity => control::PolicyKind::Identity,
@@ -62,11 +62,11 @@ pub(super) fn named(arn: &PolicyArn) -> control::PolicyName {
     control::PolicyName { kind: kind.into(), name: arn.name().as_str().to_owned(), path: arn.path().to_owned() }
 }
 
-/// `v` and a number, as versions are answered.
+/// Parses a version id such as `v2`.
 fn version(text: &str) -> Result<u32, Refusal> {
     let number = text.strip_prefix('v').and_then(|digits| digits.parse().ok());
     let number = number.filter(|number| version_id(*number) == text);
-    number.ok_or_else(|| wire::field("VersionId", "it must be `v` and a number", text))
+    number.ok_or_else(|| wire::field("VersionId", "it must be `v` followed by a number, such as `v2`", text))
 }
 
 fn version_id(number: u32) -> String {
@@ -90,7 +90,7 @@ fn check_create(_: &Permitted, request: CreatePolicyRequest) -> Result<Change, R
 fn check_get(_: &Permitted, request: GetPolicyRequest) -> Result<(PolicyArn, bool), Refusal> {
     let arn = PolicyArn::parse("PolicyArn", &request.policy_arn).map_err(wire::fault)?;
     if arn.kind() != PolicyKind::Identity {
-        return Err(wire::field("PolicyArn", "it must be a policy of identities", &request.policy_arn));
+        return Err(wire::field("PolicyArn", "it must be the ARN of an identity policy", &request.policy_arn));
     }
     Ok((arn, request.allow_stale))
 }
@@ -99,7 +99,7 @@ fn check_list(permit: &Permitted, request: ListPoliciesRequest) -> Result<List, 
     let scope = match PolicyScope::try_from(request.scope) {
         Ok(PolicyScope::Unspecified) => PolicyScope::All,
         Ok(scope) => scope,
-        Err(_) => return Err(wire::field("Scope", "this build does not know it", &request.scope.to_string())),
+        Err(_) => return Err(wire::field("Scope", "unknown policy scope", &request.scope.to_string())),
     };
     let page = Page::check(permit, request.page_size, request.page_token, &[scope.as_str_name()])?;
     Ok(List { page, scope, allow_stale: request.allow_stale })
@@ -179,7 +179,7 @@ fn shown_shipped(shipped: &Shipped, arn: &PolicyArn) -> Policy {
     }
 }
 
-/// What comes with the build of a kind, in order of name, as this cluster writes its ARNs.
+/// Returns the built-in policies of one kind with their ARNs in this partition, sorted by name.
 pub(super) fn shipped_of(kind: PolicyKind, partition: &str) -> Vec<(&'static Shipped, PolicyArn)> {
     let of_kind = shipped::all().iter().filter(|shipped| shipped.kind == kind);
     let mut all: Vec<_> = of_kind.filter_map(|shipped| Some((shipped, shipped.arn_for(partition)?))).collect();
@@ -187,7 +187,7 @@ pub(super) fn shipped_of(kind: PolicyKind, partition: &str) -> Vec<(&'static Shi
     all
 }
 
-/// The place of a policy in a listing: what comes with the build, then the others.
+/// Returns a policy's sort key for listings. Built-in policies come first.
 pub(super) fn place(arn: &PolicyArn) -> String {
     let name = arn.name().as_str();
     match arn.owner() {
@@ -196,13 +196,13 @@ pub(super) fn place(arn: &PolicyArn) -> String {
     }
 }
 
-/// What was found of an ARN.
+/// The policy that an ARN refers to.
 pub(super) enum Found<'v> {
     Shipped(&'static Shipped),
     Own(&'v Arc<Managed>),
 }
 
-/// What an ARN leads to, in this cluster's partition.
+/// Looks up a policy by ARN in this cluster's partition.
 pub(super) fn find<'v>(view: &'v View, arn: &PolicyArn) -> Result<Found<'v>, Refusal> {
     let here = arn.partition() == Rooms::cluster(view)?.scope.partition();
     let shipped = || shipped::find(arn).filter(|_| here).map(Found::Shipped);
@@ -238,7 +238,7 @@ impl Front {
             _ => String::new(),
         };
         let changed = self.change_policy(&permit, change).await?;
-        // The newest that says this: another one may have come since.
+        // Find the newest version with this document, since another version may have been created meanwhile.
         let managed = changed.view.realm.policy(&arn).filter(|_| !validate_only);
         let policy_version = managed.and_then(|managed| {
             let version = managed.versions.iter().rfind(|version| version.document == document);

@@ -1,4 +1,4 @@
-//! Roles: what callers act as for a while.
+//! Manages roles, the identities that callers can assume temporarily.
 
 use std::collections::BTreeMap;
 
@@ -31,7 +31,7 @@ use crate::rooms::Writing;
 use crate::stack::{Checked, Incoming, Permitted};
 use crate::wire;
 
-/// The field of a trust policy.
+/// The name of the request field that holds a trust policy.
 const TRUST: &str = "AssumeRolePolicyDocument";
 
 struct List {
@@ -163,7 +163,7 @@ fn shown(role: &realm::Role) -> Role {
     }
 }
 
-/// As one of a page, which is one message: without what may be long.
+/// Strips the large fields from a role, so that a page of roles fits in one message.
 fn listed(role: Role) -> Role {
     let (inline_policies, tags) = (Vec::new(), BTreeMap::new());
     Role { assume_role_policy_document: String::new(), inline_policies, tags, ..role }
@@ -195,9 +195,9 @@ impl Front {
 
     async fn revoke_sessions(&self, checked: Checked<Revoke>) -> Result<RevokeRoleSessionsResponse, Refusal> {
         let (permit, Revoke { name, writing }) = checked.into_parts();
-        // A repeat comes at another time, and is the same request.
+        // Hash only the name, because a retry has a different timestamp.
         let content = id::hash("content", &[name.as_bytes()]);
-        // One more, so that sessions of this very millisecond are over too.
+        // Add 1 to also revoke sessions issued in the current millisecond.
         let before_ms = self.rooms.clock.wall().0.saturating_add(1);
         let update =
             UpdateRole { name: name.clone(), sessions_revoked_before_ms: Some(before_ms), ..UpdateRole::default() };

@@ -1,4 +1,4 @@
-//! Users: services with certificates.
+//! Manages users, which represent services that authenticate with certificates.
 
 use std::collections::BTreeMap;
 
@@ -111,7 +111,7 @@ fn check_untag(_: &Permitted, request: UntagUserRequest) -> Result<Change, Refus
     Holder::user(&request.user_name)?.untag(request.tag_keys, writing)
 }
 
-/// An identity's text; of a kind of a later build its value, so that it is seen to be there.
+/// Formats an identity. If its kind is unknown to this build, returns the raw value so that it is still listed.
 fn shown_identity(identity: &Result<Identity, String>) -> String {
     identity.as_ref().map_or_else(Clone::clone, ToString::to_string)
 }
@@ -133,7 +133,7 @@ fn shown(user: &realm::User) -> User {
     }
 }
 
-/// As one of a page, which is one message: without what may be long.
+/// Strips the large fields from a user, so that a page of users fits in one message.
 fn listed(user: User) -> User {
     User { inline_policies: Vec::new(), tags: BTreeMap::new(), ..user }
 }

@@ -1,4 +1,4 @@
-//! One statement of a bus's policy comes or goes: the policy is read, edited, and proposed only if nobody has changed the bus since.
+//! Adds or removes one statement of a bus policy, using optimistic concurrency.
 
 use bytes::Bytes;
 
@@ -19,18 +19,18 @@ use crate::rooms::{Rooms, Writing};
 use crate::stack::Permitted;
 use crate::wire;
 
-/// What became of a proposal.
+/// The outcome of one attempt to write the policy.
 enum Tried {
     Made(ControlIndex),
-    /// The bus is another than was read.
+    /// The bus changed after it was read.
     BusChanged,
-    /// What decides about the call has changed.
+    /// The policies that authorized the request changed.
     RightsChanged(ControlIndex),
 }
 
 impl Front {
-    /// The policy as edited, and the index of the change. `edit` is asked anew each time somebody else was first: what is merged
-    /// twice from one policy would lose a statement, and nobody would be told.
+    /// Applies `edit` and returns the new policy and its control index. After a concurrent change it rereads the policy
+    /// and calls `edit` again, so that no statement is silently lost.
     pub(super) async fn edit_policy(
         &self,
         permit: &Permitted,
@@ -41,7 +41,7 @@ impl Front {
     ) -> Result<(String, u64), Refusal> {
         let mut epochs = permit.epochs();
         for _ in 0..CONFLICTS_LIMIT_COUNT {
-            // What is edited must be what was committed before the call.
+            // The edit must see every change committed before this request.
             let view = self.rooms.view(false).await?;
             let scope = Rooms::cluster(&view)?.scope.of_account(permit.account());
             let name = bus.here(&scope, permit.account(), Noun::Bus)?;
@@ -64,7 +64,7 @@ impl Front {
                 Tried::RightsChanged(index) => epochs = permit.again(index).await?,
             }
         }
-        let message = "the policy of the bus keeps changing: nothing was written, try again";
+        let message = "other requests keep changing the bus policy: nothing was written, try again";
         Err(Refusal::new(Reason::ConcurrentModification, message))
     }
 
@@ -78,14 +78,17 @@ impl Front {
         match reply.outcome {
             Outcome::Done(_) if writing.validate_only => Ok(Tried::Made(self.rooms.viewer.now().index)),
             Outcome::Done(_) => {
-                // The change is made, whatever the view does: a caller who reads elsewhere can name the index.
+                // The change is committed even if the local view does not catch up. The caller can pass the index to
+                // later reads.
                 drop(self.rooms.viewer.reached(reply.index).await);
                 Ok(Tried::Made(reply.index))
             }
             Outcome::Refused(Fault::ConcurrentModification { .. }) => Ok(Tried::BusChanged),
             Outcome::Refused(Fault::Conflict { index }) => Ok(Tried::RightsChanged(index)),
             Outcome::Refused(fault) => Err(wire::fault(fault)),
-            Outcome::Dropped => Err(Refusal::new(Reason::NoLeader, "the lead changed, nothing was written")),
+            Outcome::Dropped => {
+                Err(Refusal::new(Reason::NoLeader, "the leader changed: nothing was written, try again"))
+            }
         }
     }
 }

@@ -1,4 +1,4 @@
-//! What may stand in a bus's or queue's policy, and what the shorthand makes.
+//! Tests validation of bus and queue policies, and PutPermission's shorthand form.
 
 use super::*;
 
@@ -16,7 +16,7 @@ fn document(statements: &Value) -> String {
     text
 }
 
-/// Where the document is refused.
+/// Returns the JSON path at which the document is rejected.
 fn refused(place: &Place, text: &str) -> Option<String> {
     let refusal = place.check(text).err()?;
     assert_eq!((refusal.reason, refusal.fields[0].subject.as_str()), (Reason::PolicyInvalid, "Policy"), "{text}");
@@ -165,7 +165,7 @@ fn what_the_shorthand_makes_is_a_policy_and_replaces_its_like() {
     assert_eq!(third["Statement"].as_array().unwrap().len(), 2);
     assert_eq!(third["Statement"][0]["Condition"], json!({"StringEquals": {"aws:PrincipalOrgID": "o-abcdefghij"}}));
     assert_eq!(third["Statement"][1]["Principal"]["AWS"], "arn:aws:iam::777788889999:root");
-    // One statement that is no list, and elements beside the statements, stay.
+    // A single statement that is not in an array is preserved, as are the other top-level elements.
     let single = json!({"Version": "2008-10-17", "Id": "mine", "Statement": expected["Statement"][0]}).to_string();
     let mut stored = Stored::read(&single).unwrap();
     assert!(!stored.remove("none") && stored.statements.len() == 1);

@@ -19,7 +19,7 @@ use crate::family::in_use::Deleted;
 use crate::family::resources::{Description, handlers};
 use crate::wire;
 
-/// The kind.
+/// The resource kind for API destinations.
 pub(crate) struct ApiDestinations;
 
 impl Description for ApiDestinations {
@@ -32,7 +32,7 @@ impl Description for ApiDestinations {
 
     fn check(resource: &mut CreateApiDestinationRequest) -> Result<(), Refusal> {
         if resource.http_method() == HttpMethod::Unspecified {
-            return Err(wire::field("HttpMethod", "it must be there", ""));
+            return Err(wire::field("HttpMethod", "a value is required", ""));
         }
         if resource.invocation_rate_limit_per_second == 0 {
             resource.invocation_rate_limit_per_second = DESTINATION_RATE_DEFAULT_PER_SECOND;
@@ -53,7 +53,7 @@ impl Description for ApiDestinations {
     }
 
     fn complete(shown: &mut ApiDestination, resource: &Resource, view: &View) {
-        // By uid: a later connection of the same name is not meant.
+        // Look up by uid, so that a new connection with the same name does not match.
         let connection = resource.reference("connection").and_then(|uid| view.connection_by_uid(uid));
         let active = connection.is_some_and(|connection| connection.authorized);
         shown.set_state(if active { ApiDestinationState::Active } else { ApiDestinationState::Inactive });

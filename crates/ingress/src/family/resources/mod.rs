@@ -1,8 +1,8 @@
-//! Resources of the kinds that have one description: what is done for all of them alike.
+//! Generic create, describe, update, delete and list handlers for resource kinds that implement [`Description`].
 //!
-//! In: the public API's requests about them, and for each kind what is particular to it ([`Description`]).
-//! Out: commands that store what the owner said as it was said, and answers that are made of it.
-//! Never: a field that is written down by name for each kind. Requests, what is stored and answers share their fields' names.
+//! In: API requests, and each kind's [`Description`].
+//! Out: commands that store the submitted settings unchanged, and responses built from the stored settings.
+//! Never: per-kind field mapping. Requests, stored resources and responses use the same field names.
 
 mod api_destination;
 
@@ -33,47 +33,47 @@ use crate::wire;
 
 pub(crate) use api_destination::ApiDestinations;
 
-/// Fields of a request that say how it is done, and are no part of the resource.
+/// Request fields that control execution and are not stored with the resource.
 const MANNER: [&str; 2] = ["request_id", "validate_only"];
 
-/// Every kind.
+/// All generic resource kinds.
 const KINDS: &[&str] = &[ApiDestinations::KIND];
 
-/// What is particular to one kind of resource.
+/// The types and behaviour specific to one resource kind.
 pub(crate) trait Description: 'static {
-    /// The public API's request to create one.
+    /// The API request that creates a resource of this kind.
     type Create: ContractMessage;
-    /// A resource as the public API shows it.
+    /// The API message that represents the resource.
     type Shown: ContractMessage;
 
     /// The kind as in its ARN, `arn:P:events:R:A:KIND/NAME`.
     const KIND: &'static str;
-    /// What messages call it, in lower case.
+    /// The kind's name in error messages, in lower case.
     const NOUN: &'static str;
-    /// Fields with the ARN of another resource that it cannot do without.
+    /// Fields that hold the ARN of a required resource.
     const REFERENCES: &'static [&'static str] = &[];
 
     /// Sets defaults and checks everything but name, description, tags and references.
     ///
     /// # Errors
-    /// What cannot be.
+    /// Fails if a field is invalid.
     fn check(resource: &mut Self::Create) -> Result<(), Refusal>;
 
-    /// Checks what an update says, before it is merged with what is there.
+    /// Validates an update before it is merged into the stored resource.
     ///
     /// # Errors
-    /// What cannot be.
+    /// Fails if a field is invalid.
     fn check_update(_update: &Fields) -> Result<(), Refusal> {
         Ok(())
     }
 
-    /// How many an account may have.
+    /// Returns the maximum number of these resources per account.
     fn limit(quotas: &Quotas) -> u32;
 
-    /// Adds what its owner did not say and the view knows.
+    /// Fills in response fields that are derived from the view.
     fn complete(_shown: &mut Self::Shown, _resource: &Resource, _view: &View) {}
 
-    /// Warns of what still uses one that is to be deleted.
+    /// Returns warnings about references to a resource that is being deleted.
     fn users(
         _view: &View,
         _account: AccountId,
@@ -84,30 +84,30 @@ pub(crate) trait Description: 'static {
     }
 }
 
-/// A change that can be.
+/// A validated create, update or delete request.
 pub(crate) struct Change {
     name: String,
     fields: Fields,
     writing: Writing,
-    /// Hash of what the caller sent, by which a repeated request is known.
+    /// Hash of the request, used to recognize retries.
     content: [u8; 16],
 }
 
-/// Resources to list.
+/// A validated list request.
 pub(crate) struct List {
     page: Page,
     prefix: String,
-    /// Only those that refer to these.
+    /// List only resources that refer to all of these.
     references: Vec<ResourceKey>,
     allow_stale: bool,
 }
 
-/// A name by itself: 1 to 64 of `.-_A-Za-z0-9`.
+/// Validates the `name` field: 1 to 64 characters from `.-_A-Za-z0-9`.
 fn name(fields: &Fields) -> Result<String, Refusal> {
     DestinationName::parse(&fields.text("name")).map(|name| name.as_str().to_owned()).map_err(wire::fault)
 }
 
-/// The resource that an ARN leads to. A real one may have a uuid behind the name, which is passed over.
+/// Parses an ARN into a resource key, ignoring the UUID that AWS appends to the name.
 fn key_of(field: &str, text: &str) -> Result<(Arn, ResourceKey), Refusal> {
     let member = member(field);
     let arn = Arn::parse(&member, text).map_err(wire::fault)?;
@@ -115,14 +115,14 @@ fn key_of(field: &str, text: &str) -> Result<(Arn, ResourceKey), Refusal> {
         kind: kind.to_owned(),
         name: rest.split_once('/').map_or(rest, |(name, _)| name).to_owned(),
     });
-    // The field says the kind: `connection_arn`.
+    // The field name implies the kind, as in `connection_arn`.
     let expected = field.trim_end_matches("_arn").replace('_', "-");
     let key = key.filter(|key| key.kind == expected && !key.name.is_empty());
-    let refused = || wire::field(&member, format!("it is no {}'s ARN", expected.replace('-', " ")), text);
+    let refused = || wire::field(&member, format!("expected the ARN of a {}", expected.replace('-', " ")), text);
     key.map(|key| (arn.clone(), key)).ok_or_else(refused)
 }
 
-/// EventBridge's name of a field: `ConnectionArn`.
+/// Converts a field name to EventBridge's spelling, such as `ConnectionArn`.
 fn member(field: &str) -> String {
     let capital = |word: &str| {
         let mut letters = word.chars();
@@ -141,7 +141,7 @@ fn change_of<M: ContractMessage>(request: &M) -> Result<Change, Refusal> {
     Ok(Change { name, fields, writing, content })
 }
 
-/// Sets defaults and checks all of a resource.
+/// Applies defaults and validates the complete resource.
 fn whole<K: Description>(fields: &Fields) -> Result<Fields, Refusal> {
     let mut resource: K::Create = fields.message();
     for field in K::REFERENCES {
@@ -192,7 +192,7 @@ pub(crate) fn check_list<K: Description, M: ContractMessage>(permit: &Permitted,
     Ok(List { page, prefix, references, allow_stale: fields.flag("allow_stale") })
 }
 
-/// A refusal that names a resource as apply does, in the words of its kind.
+/// Replaces the generic word "resource" in a state machine error with the kind's own name.
 fn said<K: Description>(refusal: Refusal) -> Refusal {
     let prefix = format!("{}/", K::KIND);
     let about = refusal.resource.as_ref().filter(|about| about.kind == Noun::Resource.word());
@@ -207,7 +207,6 @@ fn missing<K: Description>(name: &str) -> Refusal {
     said::<K>(wire::fault(Fault::not_found(Noun::Resource, format!("{}/{name}", K::KIND))))
 }
 
-/// Its ARN.
 fn arn(scope: &Scope, kind: &str, name: &str) -> String {
     format!("arn:{}:events:{}:{}:{kind}/{name}", scope.partition(), scope.region(), scope.account())
 }
@@ -227,8 +226,8 @@ fn shown<K: Description>(view: &View, resource: &Resource) -> Result<Fields, Ref
     Ok(fields)
 }
 
-/// The command that stores a resource, without its references and limit. An update keeps the tags, and the policy too unless it says
-/// another.
+/// Builds the command that stores a resource, leaving references and quota unset. An update keeps the tags, and keeps
+/// the policy unless it sets a new one.
 fn command(kind: &str, name: &str, resource: &Fields, old: Option<&Resource>) -> PutResource {
     let tags = match old {
         Some(old) => old.tags.clone().into_iter().collect(),
@@ -239,7 +238,7 @@ fn command(kind: &str, name: &str, resource: &Fields, old: Option<&Resource>) ->
         _ => resource.text("policy"),
     };
     let mut spec = resource.clone();
-    // They have places of their own, where decisions read them.
+    // Tags and policy are stored in separate fields, where authorization reads them.
     spec.clear(&["tags", "policy"]);
     PutResource {
         kind: kind.to_owned(),
@@ -252,12 +251,12 @@ fn command(kind: &str, name: &str, resource: &Fields, old: Option<&Resource>) ->
     }
 }
 
-/// What its owner said.
+/// Decodes the resource's stored settings.
 fn stored<K: Description>(resource: &Resource) -> Result<Fields, Refusal> {
     Fields::read::<K::Create>(&resource.spec).map_err(|error| wire::internal(&error.to_string()))
 }
 
-/// The resource that the ARN `arn:P:events:R:A:KIND/NAME` names, if it is of a kind that has one description.
+/// Returns the key for the ARN `arn:P:events:R:A:KIND/NAME`, if `KIND` is a generic resource kind.
 pub(super) fn tagged(arn: &Arn) -> Option<ResourceKey> {
     let (kind, name) = arn.resource().split_once('/').filter(|_| arn.service() == "events")?;
     let name = name.split_once('/').map_or(name, |(name, _)| name).to_owned();
@@ -265,7 +264,7 @@ pub(super) fn tagged(arn: &Arn) -> Option<ResourceKey> {
 }
 
 impl Front {
-    /// Sets and removes tags of a resource of any kind, and again if it changes meanwhile.
+    /// Sets and removes tags on a generic resource, retrying after concurrent changes.
     pub(super) async fn tag_a_resource(
         &self,
         permit: &Permitted,
@@ -307,7 +306,7 @@ impl Front {
         }
     }
 
-    /// Proposes a resource as a whole.
+    /// Proposes a command that stores the complete resource.
     async fn put_resource<K: Description>(
         &self,
         permit: &Permitted,
@@ -360,7 +359,7 @@ impl Front {
         Self::changed::<K, A>(&permit, &change.name, &changed)
     }
 
-    /// Merges the change with what is there, and again if that changes meanwhile.
+    /// Merges an update into the stored resource, retrying after concurrent changes.
     pub(crate) async fn update_resource<K: Description, A: ContractMessage>(
         &self,
         checked: Checked<Change>,
@@ -430,7 +429,8 @@ impl Front {
     }
 }
 
-/// The handlers of one kind, and what its requests ask of policies: each operation with its request and answer.
+/// Generates the handlers and permission requirements of a resource kind from its operations, request types and
+/// response types.
 macro_rules! handlers {
     ($kind:ident:
         $create:ident $creates:ident $created:ident,

@@ -1,4 +1,4 @@
-//! What a client asks on its stream, checked: the start, more credit, and receipts to settle.
+//! Validates the requests on a Subscribe stream.
 
 use std::collections::BTreeSet;
 
@@ -21,28 +21,28 @@ pub(super) struct Start {
     pub(super) request_id: String,
 }
 
-/// Any other.
+/// A request after the first.
 #[derive(Debug)]
 pub(super) enum Asked {
-    /// More may come.
+    /// Allows this many more messages.
     Credit(u32),
-    /// Receipts to delete, or whose messages are to be visible after so long.
+    /// Deletes the messages, or makes them visible after `visible_in_ms`.
     Settle { handles: Vec<String>, visible_in_ms: Option<u64> },
 }
 
-/// A first request.
+/// Validates the first request of a stream.
 pub(super) fn first(_: &Permitted, request: SubscribeRequest) -> Result<Start, Refusal> {
     start(request)
 }
 
-/// A request after the first.
+/// Validates a request after the first.
 pub(super) fn later(_: &Permitted, request: SubscribeRequest) -> Result<Asked, Refusal> {
     asked(request)
 }
 
-/// What a stream that begins with something else is told.
+/// Returns the error for a stream that does not begin with a start request.
 pub(super) fn no_start(value: &str) -> Refusal {
-    wire::field("Start", "the first request of a stream must be a start", value)
+    wire::field("Start", "the first request on a stream must be `start`", value)
 }
 
 fn start(request: SubscribeRequest) -> Result<Start, Refusal> {
@@ -81,8 +81,8 @@ fn asked(request: SubscribeRequest) -> Result<Asked, Refusal> {
             let visible_in_ms = Some(milliseconds("Extend.VisibilityTimeout", extend.visibility_timeout)?);
             Ok(Asked::Settle { handles: handles("Extend", extend.receipt_handles)?, visible_in_ms })
         }
-        Some(Action::Start(_)) => Err(wire::field("Start", "a stream has one start", "start")),
-        None => Err(wire::field("Action", "a request must ask for something", "nothing")),
+        Some(Action::Start(_)) => Err(wire::field("Start", "`start` may be sent only once per stream", "start")),
+        None => Err(wire::field("Action", "each request must set an action", "nothing")),
     }
 }
 
@@ -100,7 +100,7 @@ fn milliseconds(field: &str, seconds: u32) -> Result<u64, Refusal> {
 fn handles(action: &str, handles: Vec<String>) -> Result<Vec<String>, Refusal> {
     let field = format!("{action}.ReceiptHandles");
     if handles.is_empty() || handles.len() > SUBSCRIBE_LIMIT_RECEIPTS {
-        let reason = format!("there must be 1 to {SUBSCRIBE_LIMIT_RECEIPTS}");
+        let reason = format!("the number of handles must be between 1 and {SUBSCRIBE_LIMIT_RECEIPTS}");
         return Err(wire::field(&field, reason, &handles.len().to_string()));
     }
     let mut seen = BTreeSet::new();
@@ -110,9 +110,9 @@ fn handles(action: &str, handles: Vec<String>) -> Result<Vec<String>, Refusal> {
             let reason = format!("it must be at most {RECEIPT_LIMIT_CHARS} characters");
             return Err(wire::field(&field, reason, &handle.len().to_string()));
         }
-        // Two answers to one receipt would say less than one.
+        // Two results for one handle would be ambiguous.
         if !seen.insert(handle) {
-            return Err(wire::field(&field, "each handle may be given once", handle));
+            return Err(wire::field(&field, "the handle is listed more than once", handle));
         }
     }
     Ok(handles)

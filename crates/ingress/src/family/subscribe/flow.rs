@@ -1,4 +1,4 @@
-//! What a subscription does next: its credits, how it stands, how long it pauses. Pure; time is an argument.
+//! Pure flow control for a subscription: credits, reported state and backoff.
 
 use bascule_api::v1::SubscriptionState as State;
 use bascule_model::time::BootMillis;
@@ -8,40 +8,40 @@ use crate::limits::{
     SUBSCRIBE_PAUSE_FIRST_MS, SUBSCRIBE_PAUSE_LIMIT_MS,
 };
 
-/// What to do next.
+/// The subscription's next action.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Step {
-    /// Ask for at most so many messages.
+    /// Poll for at most `limit` messages.
     Look { limit: u32 },
-    /// Say how the stream stands, then go on.
+    /// Report a state change to the client.
     Tell(State),
-    /// Wait until the queue may have something, or so long.
+    /// Wait until the queue may have messages, for at most `ms`.
     Wait { ms: u64 },
-    /// Wait so long, whatever the queue has.
+    /// Wait for `ms`, even if messages arrive.
     Pause { ms: u64 },
 }
 
-/// What a look brought.
+/// The result of polling the queue.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Looked {
-    /// So many messages, which are handed out.
+    /// This many messages were received.
     Messages(u32),
-    /// Nothing, as was to be expected.
+    /// No group is expected to have messages.
     Nothing,
-    /// Nothing, though some group may have something: its time may be behind, or another consumer was first.
+    /// No messages, although a group was expected to have some. Its clock may lag, or another consumer was faster.
     NothingYet,
-    /// It could not be done, and why.
+    /// The poll failed for the given reason.
     Failed(State),
 }
 
-/// More credit than there may be.
+/// The client granted more credits than the limit allows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct OverCredit {
-    /// What would be outstanding.
+    /// The total number of credits that would result.
     pub(super) value: u64,
 }
 
-/// A subscription as its client sees it.
+/// The flow control state of a subscription.
 #[derive(Debug)]
 pub(super) struct Flow {
     credits: u32,
@@ -52,15 +52,15 @@ pub(super) struct Flow {
 }
 
 impl Flow {
-    /// With what the client gave at first.
+    /// Creates the state with the client's initial credits.
     pub(super) const fn new(credits: u32) -> Self {
         Self { credits, told: State::Unspecified, last: Looked::Messages(0), failures: 0, paused_until: BootMillis(0) }
     }
 
-    /// The client lets more come.
+    /// Adds credits granted by the client.
     ///
     /// # Errors
-    /// [`OverCredit`]; then nothing has changed.
+    /// Fails with [`OverCredit`], changing nothing, if the total would exceed the limit.
     pub(super) fn credit(&mut self, more: u32) -> Result<(), OverCredit> {
         let credits = self.credits.saturating_add(more);
         if credits > SUBSCRIBE_LIMIT_CREDITS {
@@ -70,15 +70,15 @@ impl Flow {
         Ok(())
     }
 
-    /// A look was taken.
+    /// Records the result of a poll.
     pub(super) fn looked(&mut self, looked: Looked, now: BootMillis) {
         self.last = looked;
         let pause_ms = match looked {
             Looked::Messages(count) => {
-                // A look asks for no more than there is, so that nothing is handed out on credit that nobody gave.
+                // A poll never requests more messages than there are credits.
                 debug_assert!(count <= self.credits, "{count} messages for {} credits", self.credits);
                 self.credits = self.credits.saturating_sub(count);
-                // Messages say by themselves that the stream is active.
+                // Sending messages implies that the stream is active.
                 self.told = State::Active;
                 0
             }
@@ -93,16 +93,16 @@ impl Flow {
         self.paused_until = BootMillis(now.0.saturating_add(pause_ms));
     }
 
-    /// The queue may have something.
+    /// Records that the queue may have new messages.
     pub(super) fn woken(&mut self) {
         if matches!(self.last, Looked::Nothing | Looked::NothingYet) {
             self.last = Looked::Messages(0);
         }
     }
 
-    /// What to do at `now`.
+    /// Returns the next action.
     pub(super) fn next(&mut self, now: BootMillis) -> Step {
-        // The first word says that the stream is there.
+        // The first response confirms that the stream has started.
         if self.told == State::Unspecified {
             return self.tell(State::Active);
         }
@@ -247,7 +247,7 @@ mod tests {
             assert_eq!(given, expected, "{at_first} and {more}");
             assert!(flow.credits <= SUBSCRIBE_LIMIT_CREDITS);
         }
-        // No order of events hands out what nobody gave.
+        // No sequence of events delivers more messages than the client granted credits.
         let mut flow = Flow::new(7);
         let (mut given, mut handed) = (7_u64, 0_u64);
         for turn in 0..5_000_u64 {

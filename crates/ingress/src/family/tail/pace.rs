@@ -1,4 +1,4 @@
-//! How much a tail shows, and what it says of the rest. Pure; time is an argument.
+//! Pure rate limiting for a tail, with counts of the skipped events.
 
 use bascule_api::v1::TailSkipped;
 use bascule_model::time::BootMillis;
@@ -8,20 +8,20 @@ use crate::limits::TAIL_SKIPPED_INTERVAL_MS;
 /// A second's worth of events may be shown at once.
 const FULL_MS: u64 = 1_000;
 
-/// What becomes of a matching event.
+/// The rate limiter's decision for a matching event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kept {
-    /// It is shown.
+    /// The event is sent.
     Shown,
-    /// It is beyond the rate, and counted.
+    /// The event exceeds the rate limit and is only counted.
     Skipped,
 }
 
-/// A token bucket, and the counts of what was not shown.
+/// A token bucket with counts of skipped events.
 #[derive(Debug)]
 pub(super) struct Pace {
     rate: u32,
-    /// Thousandths of an event that may be shown now.
+    /// Available tokens, in thousandths of an event.
     thousandths: u64,
     at: BootMillis,
     since_word: TailSkipped,
@@ -29,7 +29,7 @@ pub(super) struct Pace {
 }
 
 impl Pace {
-    /// With a rate of at least one event in a second.
+    /// Creates a full bucket. `rate` is in events per second and must be at least 1.
     pub(super) fn new(rate: u32, now: BootMillis) -> Self {
         let thousandths = u64::from(rate) * FULL_MS;
         Self { rate, thousandths, at: now, since_word: TailSkipped::default(), word_at: None }
@@ -38,7 +38,7 @@ impl Pace {
     /// Whether a matching event is shown at `now`.
     pub(super) fn keep(&mut self, now: BootMillis) -> Kept {
         let rate = u64::from(self.rate);
-        // Events a second are thousandths a millisecond.
+        // Events per second equal thousandths of an event per millisecond.
         let grown = now.since(self.at).min(FULL_MS) * rate;
         self.thousandths = (self.thousandths + grown).min(rate * FULL_MS);
         self.at = now;
@@ -54,17 +54,17 @@ impl Pace {
         }
     }
 
-    /// So many events never came to be looked at.
+    /// Counts events that were dropped before they could be matched.
     pub(super) const fn missed(&mut self, count: u64) {
         self.since_word.overrun_count = self.since_word.overrun_count.saturating_add(count);
     }
 
-    /// An event could not be decided.
+    /// Counts an event for which the pattern could not be evaluated.
     pub(super) const fn undecided(&mut self) {
         self.since_word.undecided_count += 1;
     }
 
-    /// In how many milliseconds there is something to say of what was not shown; `None` if there is nothing.
+    /// Returns the milliseconds until the next skip report, or `None` if nothing was skipped.
     pub(super) fn word_due_in_ms(&self, now: BootMillis) -> Option<u64> {
         if self.since_word == TailSkipped::default() {
             return None;
@@ -73,7 +73,7 @@ impl Pace {
         Some(TAIL_SKIPPED_INTERVAL_MS.saturating_sub(since_ms))
     }
 
-    /// What was not shown since the last word, if it is time to say so.
+    /// Returns the counts of events skipped since the last report, if a report is due.
     pub(super) fn skipped(&mut self, now: BootMillis) -> Option<TailSkipped> {
         if self.word_due_in_ms(now) != Some(0) {
             return None;
@@ -82,7 +82,7 @@ impl Pace {
         self.last()
     }
 
-    /// What was not shown since the last word, if anything, at the end.
+    /// Returns any unreported skip counts immediately, for the end of the stream.
     pub(super) fn last(&mut self) -> Option<TailSkipped> {
         Some(std::mem::take(&mut self.since_word)).filter(|skipped| *skipped != TailSkipped::default())
     }
@@ -105,14 +105,14 @@ mod tests {
             assert_eq!(shown(&mut pace, 5_000, 50), at_once, "{rate}");
             assert_eq!(shown(&mut pace, 5_000, 50), 0);
             assert_eq!(shown(&mut pace, 5_000, 550), at_once / 2);
-            // However long nothing comes, it is a second's worth.
+            // The burst is capped at one second's worth, however long the tail was idle.
             assert_eq!(shown(&mut pace, 5_000, 90_000), at_once);
             let mut steady = 0;
             for ms in 90_001..=100_000 {
                 steady += shown(&mut pace, 2, ms);
             }
             assert_eq!(steady, 10 * at_once, "{rate}");
-            // A clock that goes back gives nothing.
+            // A clock that goes backwards adds no tokens.
             assert_eq!(shown(&mut pace, 9, 10), 0);
         }
     }

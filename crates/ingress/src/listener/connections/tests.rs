@@ -1,4 +1,4 @@
-//! Places of addresses, ages of connections, and what counts as one address.
+//! Tests per-address limits, address grouping and connection ages.
 
 use opentelemetry::metrics::MeterProvider;
 use opentelemetry::metrics::noop::NoopMeterProvider;
@@ -36,7 +36,7 @@ fn an_address_has_so_many_places_and_others_have_theirs() {
     let held: Vec<_> = ["10.0.0.1", "::ffff:10.0.0.1"].map(seat).into();
     assert!(held.iter().all(Option::is_some));
     assert!(seat("10.0.0.1").is_none());
-    // A refused one gives its place back at once.
+    // A rejected connection releases its slot immediately.
     assert_eq!(places.available_permits(), 98);
     let others: Vec<_> = ["10.0.0.2", "2001:db8::1", "2001:db8::ffff:1"].map(seat).into();
     assert!(others.iter().all(Option::is_some));
@@ -68,7 +68,7 @@ fn a_connection_retires_before_its_certificate_ends_and_at_its_age() {
         (HOUR, 0, HOUR - RETIRE_EARLY_LIMIT_MS),
         (60_000, 0, 45_000),
         (6_000, 0, 4_500),
-        // Almost over: it is left to its end.
+        // The certificate is about to expire, so there is no early drain.
         (3_999, 0, HOUR),
         (0, 0, HOUR),
     ] {

@@ -1,4 +1,4 @@
-//! Resources as requests name them, by name or ARN, as the one ARN that decisions know them by.
+//! Resolves the resource names and ARNs in requests to the canonical ARNs used for authorization.
 
 use bascule_model::arn::{Arn, Scope};
 use bascule_model::id::ClusterId;
@@ -9,37 +9,37 @@ use bascule_model::principal::{NO_PATH, check_path};
 
 use crate::limits::NAME_TEXT_LIMIT_CHARS;
 
-/// What no single resource is called, and what cannot be a name.
+/// The resource used when an action has no specific resource or the name is malformed.
 const EVERYTHING: &str = "*";
 
-/// Where the caller stands: partition, region and account of what it names without saying more.
+/// The caller's context, which supplies the partition, region and account for unqualified names.
 #[derive(Debug, Clone)]
 pub struct Asking {
     scope: Scope,
     /// The account to which the cluster belongs.
     management: AccountId,
-    /// The cluster's id, once it has begun.
+    /// The cluster id, once the cluster is initialized.
     cluster: Option<ClusterId>,
-    /// Who really acts, if the caller's session says so: sessions that are assumed from it say so too.
+    /// The session's source identity, if any. Chained sessions inherit it.
     source_identity: String,
-    /// The name of the calling user; empty for whoever is none.
+    /// The calling user's name; empty if the caller is not a user.
     user: String,
 }
 
-/// A resource that is named, whether it is there or not.
+/// A resource named in a request. It may not exist.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Named {
-    /// Its ARN; `*` for what no single one is.
+    /// The canonical ARN, or `*` if there is no specific resource.
     pub(in crate::stack) arn: String,
-    /// Whose it is.
+    /// The owning account.
     pub(in crate::stack) owner: AccountId,
     pub(in crate::stack) standing: Standing,
 }
 
-/// Where the view would have it, if it is something with tags.
+/// How to find a resource in the view, to read its tags.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Standing {
-    /// Nowhere, or nothing with tags.
+    /// The resource is not in this cluster or has no tags.
     Elsewhere,
     /// A bus of the owner.
     Bus(String),
@@ -52,14 +52,14 @@ pub enum Standing {
     },
     /// A queue of the owner.
     Queue(String),
-    /// A resource of the owner, of a kind that has one description.
+    /// A generic resource, such as an API destination.
     Resource {
         /// Its kind, as in its ARN.
         kind: String,
         /// Its name.
         name: String,
     },
-    /// A role of the owner, by name: a request names none by its path.
+    /// A role, by name. Requests do not include its path.
     Role {
         /// The name.
         name: String,
@@ -73,7 +73,8 @@ pub enum Standing {
     Policy(String),
 }
 
-/// Names of partner buses begin so, and no others have a `/`: who has a bus's rules, `rule/BUS/*`, has those of no other bus.
+/// The prefix of partner buses, the only bus names that may contain `/`. This keeps `rule/BUS/*` from matching another
+/// bus's rules.
 const PARTNER: &str = "aws.partner/";
 
 /// Whether a name may have a `/`.
@@ -84,40 +85,40 @@ enum Slashes {
 }
 
 impl Asking {
-    /// Of a caller of the scope's account, in a cluster of the account `management`.
+    /// Creates the context for a caller in the scope's account. `management` is the account that owns the cluster.
     pub(in crate::stack) fn new(scope: Scope, management: AccountId) -> Self {
         Self { scope, management, cluster: None, source_identity: String::new(), user: String::new() }
     }
 
-    /// The same, of a cluster that has begun.
+    /// Sets the cluster id.
     pub(in crate::stack) const fn of_cluster(mut self, cluster: Option<ClusterId>) -> Self {
         self.cluster = cluster;
         self
     }
 
-    /// The same, of a caller whose session says who really acts.
+    /// Sets the session's source identity.
     pub(in crate::stack) fn of_source(mut self, source_identity: &str) -> Self {
         source_identity.clone_into(&mut self.source_identity);
         self
     }
 
-    /// The same, of a caller who is this user.
+    /// Sets the calling user's name.
     pub(in crate::stack) fn of_user(mut self, name: &str) -> Self {
         name.clone_into(&mut self.user);
         self
     }
 
-    /// Who really acts in a session that is assumed with these words.
+    /// Returns a new session's source identity: the inherited one if set, otherwise the requested one.
     pub(super) fn source_identity<'a>(&'a self, asked: &'a str) -> &'a str {
         if self.source_identity.is_empty() { asked } else { &self.source_identity }
     }
 
-    /// The cluster itself. It belongs to its management account, so that nobody of another account reaches it.
+    /// The resource `*`, owned by the management account so that other accounts cannot access it.
     pub(super) fn cluster(&self) -> Named {
         Named { arn: EVERYTHING.to_owned(), owner: self.management, standing: Standing::Elsewhere }
     }
 
-    /// The cluster by its ARN, and what is of it and has none of its own. Its management account's, the same way.
+    /// The cluster's ARN, also used for cluster resources without their own ARN. The management account owns it.
     pub(super) fn whole_cluster(&self) -> Named {
         self.cluster.map_or_else(|| self.cluster(), |id| self.bascule("cluster", &id.to_string()))
     }
@@ -133,12 +134,12 @@ impl Asking {
         Named { arn, owner: self.management, standing: Standing::Elsewhere }
     }
 
-    /// Whether something is named, and the caller's account's.
+    /// Whether this is a specific resource in the caller's account.
     pub(super) fn is_own(&self, named: &Named) -> bool {
         named.arn != EVERYTHING && named.owner == self.scope.account()
     }
 
-    /// The same as a resource of the caller's account, which alone decides about it then.
+    /// Treats a resource as owned by the caller's account, so that only that account's policies apply.
     pub(super) fn seen_from_here(&self, named: Named) -> Named {
         Named { owner: self.scope.account(), ..named }
     }
@@ -148,12 +149,12 @@ impl Asking {
         self.scope.account()
     }
 
-    /// For actions that are on no single resource, and for what is no name.
+    /// The resource `*`, for malformed names and for actions without a specific resource.
     pub(super) fn everything(&self) -> Named {
         Named { arn: EVERYTHING.to_owned(), owner: self.scope.account(), standing: Standing::Elsewhere }
     }
 
-    /// A bus by name or ARN; the default one if it is empty.
+    /// Parses a bus name or ARN. Empty means the default bus.
     pub(super) fn bus(&self, text: &str) -> Named {
         match self.bus_of(text) {
             Some((scope, bus)) => self.bus_at(&scope, bus),
@@ -161,7 +162,7 @@ impl Asking {
         }
     }
 
-    /// A bus by its name alone.
+    /// A bus by name. ARNs are not accepted.
     pub(super) fn bus_named(&self, text: &str) -> Named {
         written(text, Slashes::OfPartners).map_or_else(|| self.everything(), |bus| self.bus_at(&self.scope, bus))
     }
@@ -174,7 +175,7 @@ impl Asking {
         }
     }
 
-    /// All rules of a bus by name or ARN, `rule/BUS/*`. Its `*` is a letter, which only a `*` of a policy fits.
+    /// All rules of a bus, `rule/BUS/*`. The `*` is literal, so only a wildcard in a policy matches it.
     pub(super) fn rules(&self, bus: &str) -> Named {
         let Some((scope, bus)) = self.bus_of(bus) else { return self.everything() };
         let arn = arn(&scope, "events", &rule_resource(&bus, EVERYTHING));
@@ -189,7 +190,7 @@ impl Asking {
         self.given_as(text, |arn| matches!(arn.queue_name(), Ok(Some(_))))
     }
 
-    /// A queue by its name alone.
+    /// A queue by name. ARNs are not accepted.
     pub(super) fn queue_named(&self, text: &str) -> Named {
         let queue = self.plain("sqs", "", text);
         if queue.arn == EVERYTHING { queue } else { Named { standing: Standing::Queue(text.to_owned()), ..queue } }
@@ -200,7 +201,7 @@ impl Asking {
         self.principal("user", text, |name| Standing::User { name })
     }
 
-    /// A user by its name; the calling one if it is empty, whom whoever is no user does not name so.
+    /// A user by name. Empty means the calling user, or `*` if the caller is not a user.
     pub(super) fn user_or_caller(&self, text: &str) -> Named {
         self.user(if text.is_empty() { &self.user } else { text })
     }
@@ -210,14 +211,14 @@ impl Asking {
         self.principal("role", text, |name| Standing::Role { name })
     }
 
-    /// A user, role or policy that is yet to be made, with its path.
+    /// A user, role or policy that is about to be created, including its path.
     pub(super) fn new_principal(&self, kind: &str, path: &str, text: &str) -> Named {
         let path = if path.is_empty() { NO_PATH } else { path };
         let name = written(text, Slashes::None).filter(|_| check_path(path).is_ok());
         name.map_or_else(|| self.everything(), |name| self.iam(kind, path, &name, Standing::Elsewhere))
     }
 
-    /// A managed or control policy by ARN. Shipped ones are everybody's.
+    /// A managed or control policy by ARN. Built-in policies count as owned by the caller's account.
     pub(super) fn policy(&self, text: &str) -> Named {
         let Ok(policy) = PolicyArn::parse("PolicyArn", text) else { return self.everything() };
         let owner = match policy.owner() {
@@ -228,7 +229,7 @@ impl Asking {
         Named { standing: Standing::Policy(arn.clone()), arn, owner }
     }
 
-    /// The root, a unit or an account by its id. What the organisation has is its management account's, whoever asks.
+    /// The root, a unit or an account by id. These always belong to the management account.
     pub(super) fn node(&self, text: &str) -> Named {
         let kind = match Node::parse("TargetId", text) {
             Ok(Node::Root(_)) => "root",
@@ -240,7 +241,7 @@ impl Asking {
         Named { arn, owner: self.management, standing: Standing::Elsewhere }
     }
 
-    /// A resource of a kind that has one description, by its name.
+    /// A generic resource by kind and name.
     pub(super) fn resource(&self, kind: &str, text: &str) -> Named {
         let named = self.plain("events", &format!("{kind}/"), text);
         if named.arn == EVERYTHING {
@@ -261,7 +262,7 @@ impl Asking {
         })
     }
 
-    /// Something by ARN, under the one ARN that it has here.
+    /// Any resource by ARN, in canonical form.
     pub(super) fn given(&self, text: &str) -> Named {
         self.given_as(text, |_| true)
     }
@@ -271,12 +272,12 @@ impl Asking {
         Self::given_principal(self.given_as(text, |arn| arn.service() == "iam" && arn.resource().starts_with("role/")))
     }
 
-    /// What a simulated call is on: anything by ARN, or `*`.
+    /// The resource of a simulated request: any ARN, or `*`.
     pub(in crate::stack) fn simulated(&self, text: &str) -> Named {
         Self::given_principal(self.given(text))
     }
 
-    /// With where a role or user stands whose ARN was said whole.
+    /// Adds the view lookup if the ARN names a role or user.
     fn given_principal(named: Named) -> Named {
         let mut parts = named.arn.splitn(6, ':');
         let (service, resource) = (parts.nth(2).unwrap_or_default(), parts.nth(2).unwrap_or_default());
@@ -289,7 +290,7 @@ impl Asking {
         Named { standing, ..named }
     }
 
-    /// The same where it can be of one kind alone: what is another's ARN is no name there.
+    /// A resource by ARN, or `*` if the ARN is not of the expected kind.
     fn given_as(&self, text: &str, is_one: impl FnOnce(&Arn) -> bool) -> Named {
         let Some(given) = Arn::parse("Arn", text).ok().filter(|given| is_one(given)) else { return self.everything() };
         let owner = given.account().unwrap_or(self.scope.account());
@@ -297,7 +298,7 @@ impl Asking {
         Named { arn: canonical.to_string(), owner, standing: self.standing(&canonical) }
     }
 
-    /// The same for a target, whose ARN may have other forms.
+    /// Returns the canonical form of a target's ARN.
     pub(super) fn target(text: &str) -> String {
         let Ok(given) = Arn::parse("Arn", text) else { return text.chars().take(NAME_TEXT_LIMIT_CHARS).collect() };
         given.canonical().to_string()
@@ -314,7 +315,7 @@ impl Asking {
                 let (bus, rule) = rest.rsplit_once('/').unwrap_or((BusName::DEFAULT, rest));
                 Standing::Rule { bus: bus.to_owned(), rule: rule.to_owned() }
             }
-            // Of a kind that the view has nothing of it is as nothing.
+            // Unknown kinds are simply not found in the view.
             Some((kind, rest)) => {
                 let name = rest.split_once('/').map_or(rest, |(name, _)| name).to_owned();
                 Standing::Resource { kind: kind.to_owned(), name }
@@ -323,7 +324,7 @@ impl Asking {
         }
     }
 
-    /// Where a bus stands, and its name; `None` if it cannot be one.
+    /// Returns a bus's scope and name, or `None` if `text` is malformed.
     fn bus_of(&self, text: &str) -> Option<(Scope, String)> {
         if text.is_empty() {
             return Some((self.scope.clone(), BusName::DEFAULT.to_owned()));
@@ -378,8 +379,8 @@ fn rule_resource(bus: &str, rule: &str) -> String {
     if bus == BusName::DEFAULT { format!("rule/{rule}") } else { format!("rule/{bus}/{rule}") }
 }
 
-/// What the request says in a name's place, if that stays where a name stands in an ARN: no letter that divides one, none that
-/// cannot be seen. It need not be a name. What is cut ends with a letter that no name has, so that it is nobody else's.
+/// Returns `text` if it is safe to embed in an ARN, with no separators or invisible characters. It need not be a valid
+/// name. Overlong text is truncated and ends in `…`, so that it cannot equal a real name.
 fn written(text: &str, slashes: Slashes) -> Option<String> {
     let divided = slashes == Slashes::OfPartners && text.starts_with(PARTNER);
     let fine = |byte: u8| byte.is_ascii_graphic() && byte != b':' && (byte != b'/' || divided);

@@ -1,4 +1,4 @@
-//! Connections.
+//! Permissions required by connection requests.
 
 use bascule_api::v1::{
     CreateConnectionRequest, DeauthorizeConnectionRequest, DeleteConnectionRequest, DescribeConnectionRequest,

@@ -1,4 +1,4 @@
-//! Events and buses: PutEvents asks for each entry by itself.
+//! Permissions required by event and bus requests; each PutEvents entry is authorized separately.
 
 use bascule_api::v1::{
     CreateEventBusRequest, DeleteEventBusRequest, DescribeEventBusRequest, GetEventRequest, ListEventBusesRequest,
@@ -24,7 +24,8 @@ asks! {
 impl Asks for PutEventsRequest {
     const OPERATION: Operation = Operation::PutEvents;
 
-    /// The first entry's bus. Without entries it is the default one's, so that who may put nothing is told so.
+    /// Returns the first entry's bus. An empty request uses the default bus, so that an unauthorized caller is still
+    /// denied.
     fn resource(&self, asking: &Asking) -> Named {
         asking.bus(self.entries.first().map_or("", |entry| entry.event_bus_name.as_str()))
     }
@@ -33,7 +34,7 @@ impl Asks for PutEventsRequest {
         let Some((first, more)) = self.entries.split_first() else {
             return Accesses::one(Access::of(Self::OPERATION, self.resource(asking)));
         };
-        // More are refused as a whole, so that no more are asked about.
+        // A larger request is rejected entirely, so further entries need no authorization.
         let asked = more.iter().take(PUT_EVENTS_LIMIT_ENTRIES - 1);
         let accesses = Accesses::one(put(first, asking)).and(asked.map(|entry| put(entry, asking)));
         if self.entries.len() > PUT_EVENTS_LIMIT_ENTRIES { accesses } else { accesses.each_by_itself() }
@@ -44,7 +45,7 @@ fn put(entry: &PutEventsRequestEntry, asking: &Asking) -> Access {
     Access::of(Operation::PutEvents, asking.bus(&entry.event_bus_name))
         .with_text("events:source", &entry.source)
         .with_text("events:detail-type", &entry.detail_type)
-        // A caller's; what a rule sends on has it true.
+        // False for API callers; true when a rule forwards the event.
         .with("events:eventBusInvocation", Given::Bool(false))
 }
 

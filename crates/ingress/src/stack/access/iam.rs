@@ -1,6 +1,6 @@
-//! Users with their access keys, roles and managed policies.
+//! Permissions required by requests for users, access keys, roles and managed policies.
 //!
-//! Requests name users and roles without their paths; what they are asked about is completed by whoever knows them.
+//! Requests name users and roles without a path. The authorizer adds it from the view.
 
 use std::collections::BTreeMap;
 
@@ -20,9 +20,9 @@ use bascule_model::policy::PolicyArn;
 use crate::operation::Operation;
 use crate::stack::access::{Access, Accesses, Asking, Asks, Named, asks};
 
-/// The managed policy that is attached or detached.
+/// Condition key for the managed policy being attached or detached.
 const POLICY: &str = "iam:PolicyARN";
-/// The managed policy that is to limit a principal.
+/// Condition key for the permissions boundary being set.
 const BOUNDARY: &str = "iam:PermissionsBoundary";
 
 asks! {
@@ -54,7 +54,7 @@ asks! {
     SetDefaultPolicyVersionRequest SetDefaultPolicyVersion |request, asking| asking.policy(&request.policy_arn);
 }
 
-/// Requests whose one access has keys.
+/// Implements `Asks` for requests that supply condition keys.
 macro_rules! keyed {
     ($($message:ident $operation:ident |$request:ident, $asking:ident| $resource:expr, |$access:ident| $keyed:expr;)+) => {
         $(impl Asks for $message {
@@ -79,7 +79,7 @@ keyed! {
         |request, asking| asking.new_principal("user", &request.path, &request.user_name),
         |access| {
             let tagging = Access::tagging("iam:TagUser", &access.resource, &request.tags);
-            // Whoever says which certificates are a user's is that user.
+            // Assigning certificate identities allows acting as the user, so it needs its own permission.
             let named = (!request.identities.is_empty())
                 .then(|| Access::of(Operation::SetUserIdentities, access.resource.clone()));
             let access = bounded(access.with_tags(&request.tags), &request.permissions_boundary);
@@ -131,7 +131,8 @@ fn bounded(access: Access, boundary: &str) -> Access {
     if boundary.is_empty() { access } else { access.with_text(BOUNDARY, &one(boundary)) }
 }
 
-/// To set or remove a boundary is a right of its own in IAM, and is one here: who may edit descriptions may not lift it.
+/// As in IAM, setting or removing a boundary needs its own permission. Being allowed to edit the description is not
+/// enough.
 fn updated(access: Access, boundary: Option<&str>, [put, delete]: [&'static str; 2]) -> Accesses {
     let Some(boundary) = boundary else { return Accesses::one(access) };
     let action = if boundary.is_empty() { delete } else { put };
@@ -139,13 +140,13 @@ fn updated(access: Access, boundary: Option<&str>, [put, delete]: [&'static str;
     Accesses::one(bounded(access, boundary)).and([more])
 }
 
-/// The one text of an ARN; of what is none, its beginning.
+/// Returns the canonical form of a policy ARN, or the truncated text if it is invalid.
 fn one(text: &str) -> String {
     let cut = |_| text.chars().take(ARN_LIMIT_CHARS).collect();
     PolicyArn::parse("PolicyArn", text).map_or_else(cut, |arn| arn.to_string())
 }
 
-/// `aws:TagKeys` has the keys; their tags have no value.
+/// Converts keys to tags with empty values, which supplies `aws:TagKeys`.
 fn keys(keys: &[String]) -> BTreeMap<String, String> {
     keys.iter().take(TAGS_LIMIT_COUNT + 1).map(|key| (key.clone(), String::new())).collect()
 }

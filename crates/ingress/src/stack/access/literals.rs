@@ -1,4 +1,4 @@
-//! Literals of an event pattern as condition keys: what PutRule may match is decided by what the pattern says.
+//! Turns the literals of an event pattern into condition keys, so that policies can restrict what a rule may match.
 
 use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, Ipv6Addr};
@@ -10,7 +10,7 @@ use bascule_pattern::ast::{Conjunction, Matcher};
 use crate::limits::PATTERN_LIMIT_BYTES;
 use crate::stack::access::Given;
 
-/// Keys and the fields whose literals they have: the service authorization reference of `events`.
+/// Condition keys and their pattern fields, from the service authorization reference for `events`.
 const KEYS: [(&str, &[&str]); 5] = [
     ("events:source", &["source"]),
     ("events:detail-type", &["detail-type"]),
@@ -19,14 +19,14 @@ const KEYS: [(&str, &[&str]); 5] = [
     ("events:detail.eventTypeCode", &["detail", "eventTypeCode"]),
 ];
 
-/// The keys of a pattern. A field without literals has none, as EventBridge says. Where there are some and the pattern takes other
-/// values too, the key stands here twice: it cannot be evaluated, so that no statement allows more than its literals, and none
-/// that denies is passed by.
+/// Returns a pattern's condition keys. As in EventBridge, a field without literals yields no key. If a field has
+/// literals but also matches other values, its key is listed twice, which makes it impossible to evaluate: Allow
+/// statements then do not apply and Deny statements do.
 pub(super) fn keys(pattern: &str) -> Vec<(&'static str, Given)> {
     if pattern.is_empty() || pattern.len() > PATTERN_LIMIT_BYTES {
         return Vec::new();
     }
-    // What cannot be read is refused by whoever checks it.
+    // Validation rejects an invalid pattern later.
     let Ok(pattern) = Pattern::parse(pattern) else { return Vec::new() };
     let mut keys = Vec::new();
     for (key, path) in KEYS {
@@ -44,10 +44,10 @@ pub(super) fn keys(pattern: &str) -> Vec<(&'static str, Given)> {
     keys
 }
 
-/// What one alternative says of a field.
+/// The values that one `$or` alternative accepts for a field.
 struct Field {
     literals: Vec<String>,
-    /// Whether it takes other values.
+    /// Whether the field also matches values other than the literals.
     open: bool,
 }
 
@@ -66,7 +66,7 @@ impl Field {
 
 fn literal(matcher: &Matcher) -> Option<String> {
     match matcher {
-        // What is no UTF-8 is no value of a policy either, and must not be taken for one.
+        // Invalid UTF-8 cannot appear in a policy and must not be mistaken for a policy value.
         Matcher::String(text) => Some(String::from_utf8_lossy(text).into_owned()),
         Matcher::Address(Address::V4(bits)) => Some(Ipv4Addr::from(*bits).to_string()),
         Matcher::Address(Address::V6(bits)) => Some(Ipv6Addr::from(*bits).to_string()),

@@ -1,12 +1,12 @@
-//! What an operation asks of policies: an action, a resource, and the keys that conditions look at, read from the request alone.
+//! Derives the actions, resources and condition keys to authorize from a request.
 //!
-//! In: a request as it came, and where the caller stands.
-//! Out: every access that it needs; at least one.
-//! Never: a refusal, a look at what there is, an access that a name widens. What is no name is on `*`, which only `*` allows; a
-//! `*` in a name is that letter.
+//! In: an unvalidated request and the caller's context.
+//! Out: the permissions that the request needs, at least one.
+//! Never: rejecting a request, reading cluster state, or letting a name widen access. A malformed name becomes the
+//! resource `*`, which only `*` in a policy matches. A `*` within a name is literal.
 //!
-//! Who may not must learn nothing from what the request could be. So a request that cannot be is asked about too, and two ways to
-//! name one resource lead to one ARN here, or whoever is denied it would take the other.
+//! Invalid requests are authorized too, so that unauthorized callers learn nothing from validation errors. All
+//! spellings of a resource map to one ARN, so that a denial cannot be bypassed.
 
 mod asking;
 mod connections;
@@ -33,21 +33,21 @@ pub use asking::{Asking, Named, Standing};
 pub use queues::Settles;
 pub(in crate::stack) use rules::passing;
 
-/// A request that knows what it asks of policies. One that does not cannot pass the stack.
+/// A request that declares the permissions it needs. The middleware stack accepts no other requests.
 pub trait Asks {
-    /// Whose request it is.
+    /// The request's operation.
     const OPERATION: Operation;
 
-    /// What it is on.
+    /// Returns the request's main resource.
     fn resource(&self, asking: &Asking) -> Named;
 
-    /// Every access that it needs.
+    /// Returns all permissions that the request needs.
     fn accesses(&self, asking: &Asking) -> Accesses {
         Accesses::one(Access::of(Self::OPERATION, self.resource(asking)))
     }
 }
 
-/// Requests that need their operation's action on one resource, and have no keys of their own.
+/// Implements `Asks` for requests that need one action on one resource and supply no condition keys.
 macro_rules! asks {
     ($($message:ident $operation:ident |$request:ident, $asking:ident| $resource:expr;)+) => {
         $(impl $crate::stack::access::Asks for $message {
@@ -65,23 +65,23 @@ macro_rules! asks {
 }
 pub(in crate::stack::access) use asks;
 
-/// What one request asks for.
+/// The permissions that one request needs.
 #[derive(Debug, Clone)]
 pub struct Accesses {
-    /// There is always one, so that nothing is allowed for want of a question.
+    /// Always present, so that an empty list can never allow a request.
     pub(in crate::stack) first: Access,
     pub(in crate::stack) more: Vec<Access>,
     pub(in crate::stack) judged: Judged,
 }
 
-/// What a refused access refuses.
+/// The effect of a denied permission.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Judged {
-    /// The call.
+    /// The whole request is denied.
     Together,
-    /// The entry of the same place.
+    /// Only the entry at the same position is denied.
     EachByItself,
-    /// Nothing: everybody who is authenticated may, whatever policies say.
+    /// None: every authenticated caller is allowed, regardless of policies.
     Nothing,
 }
 
@@ -106,13 +106,13 @@ impl Accesses {
         self
     }
 
-    /// All, the first first.
+    /// Iterates over all permissions in order.
     pub(in crate::stack) fn iter(&self) -> impl Iterator<Item = &Access> {
         std::iter::once(&self.first).chain(&self.more)
     }
 }
 
-/// One question of a policy.
+/// One action on one resource, to be authorized.
 #[derive(Debug, Clone)]
 pub struct Access {
     /// For example `events:PutRule`.
@@ -120,23 +120,23 @@ pub struct Access {
     pub(in crate::stack) resource: Named,
     /// Tags that the request would set.
     pub(in crate::stack) tags: Vec<(String, String)>,
-    /// Other keys. One that stands here twice cannot be evaluated, which never widens.
+    /// Other condition keys. A key listed twice cannot be evaluated, which never grants more access.
     pub(in crate::stack) keys: Vec<(&'static str, Given)>,
 }
 
-/// What a request gives for a key.
+/// The value of a condition key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Given {
-    /// One text.
+    /// A single string.
     Text(String),
-    /// Several; none of them is as if the key were not there.
+    /// A list of strings. An empty list counts as a missing key.
     Texts(Vec<String>),
     /// `true` or `false`.
     Bool(bool),
 }
 
 impl Given {
-    /// Its texts, if it is of several.
+    /// Returns the strings of a list value, or an empty slice for other values.
     pub(in crate::stack) fn texts(&self) -> &[String] {
         match self {
             Self::Texts(texts) => texts,
@@ -163,19 +163,19 @@ impl Access {
         self.with(key, Given::Text(text.to_owned()))
     }
 
-    /// That tags may be set at once on what is yet to be made: it takes the right to set them as well.
+    /// Returns the tagging permission needed to create a resource with tags.
     fn tagging(action: &'static str, resource: &Named, tags: &BTreeMap<String, String>) -> Option<Self> {
         (!tags.is_empty()).then(|| Self::to(action, resource.clone()).with_tags(tags))
     }
 
-    /// That events of the caller's making may be laid into a queue of their account, by its ARN, by the service in its own name. A queue
-    /// of another account has to admit the service itself.
+    /// Returns the `sqs:SendMessage` permission needed to use a queue in the caller's account as a dead-letter queue. A
+    /// queue in another account must instead allow the service in its own policy.
     fn laying(arn: &str, asking: &Asking) -> Option<Self> {
         let queue = asking.queue(arn);
         (!arn.is_empty() && asking.is_own(&queue)).then(|| Self::to("sqs:SendMessage", queue))
     }
 
-    /// With tags that are to be set; more than a resource may have come to nothing anyway.
+    /// Adds the request's tags. The list is truncated just above the tag limit, since validation rejects it anyway.
     fn with_tags(mut self, tags: &BTreeMap<String, String>) -> Self {
         let some = tags.iter().take(TAGS_LIMIT_COUNT + 1);
         self.tags = some.map(|(key, value)| (key.clone(), value.clone())).collect();

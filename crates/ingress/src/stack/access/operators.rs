@@ -1,5 +1,4 @@
-//! What operators look at and set: dead letters, accounts of delivery, quotas, the cluster's nodes, the tokens by which they join, and revoked
-//! certificates.
+//! Permissions required by admin requests: dead letters, delivery status, quotas, nodes, join tokens and revocations.
 
 use bascule_api::admin::v1::{
     CanStopNodeRequest, CreateJoinTokenRequest, DeleteJoinTokenRequest, DescribeClusterRequest,

@@ -1,4 +1,4 @@
-//! The organisation. What is on two of its resources is asked about on each.
+//! Permissions required by Organizations requests; a request that involves two resources is authorized on both.
 
 use bascule_api::iam::v1::{
     AttachControlPolicyRequest, CloseAccountRequest, ControlPolicyType, CreateAccountRequest,
@@ -12,11 +12,11 @@ use bascule_model::policy::{PolicyArn, PolicyKind};
 use crate::operation::Operation;
 use crate::stack::access::{Access, Accesses, Asking, Asks, Named, asks};
 
-/// Which type of control policy it is about, as the page of these keys writes it.
+/// AWS's condition key for the type of a control policy.
 const TYPE: &str = "organizations:PolicyType";
 
 asks! {
-    // Whoever belongs to it may be let to know what it is.
+    // Any member account can be allowed to describe the organization.
     DescribeOrganizationRequest DescribeOrganization |_request, asking| asking.everything();
     CreateOrganizationalUnitRequest CreateOrganizationalUnit |request, asking| asking.node(&request.parent_id);
     UpdateOrganizationalUnitRequest UpdateOrganizationalUnit |request, asking| {
@@ -42,7 +42,7 @@ impl Asks for CreateAccountRequest {
         asking.node(&self.account_id)
     }
 
-    /// Below a unit it takes what moving it there would.
+    /// Creating an account under a given parent also needs permission to move an account there.
     fn accesses(&self, asking: &Asking) -> Accesses {
         let below =
             (!self.parent_id.is_empty()).then(|| Access::of(Operation::MoveAccount, asking.node(&self.parent_id)));

@@ -1,4 +1,4 @@
-//! Queues. On a stream the start names the queue, and each receipt that is settled is asked about on it.
+//! Permissions required by queue requests, including each request on a Subscribe stream.
 
 use bascule_api::v1::subscribe_request::Action;
 use bascule_api::v1::{
@@ -23,7 +23,7 @@ asks! {
     ChangeMessageVisibilityRequest ChangeMessageVisibility |request, asking| asking.queue(&request.queue_name);
     SubscribeRequest Subscribe |request, asking| match &request.action {
         Some(Action::Start(start)) => asking.queue(&start.queue_name),
-        // What begins with something else begins nothing.
+        // A stream that does not begin with `start` fails validation.
         _ => asking.everything(),
     };
 }
@@ -35,16 +35,16 @@ impl Asks for CreateQueueRequest {
         asking.queue_named(&self.name)
     }
 
-    /// What is received too often is laid into another queue, where the caller has to be able to lay it.
+    /// A redrive policy also needs permission to send to the dead-letter queue.
     fn accesses(&self, asking: &Asking) -> Accesses {
         let redrive = self.redrive_policy.as_ref().map_or("", |policy| &policy.dead_letter_target_arn);
         Accesses::one(Access::of(Self::OPERATION, self.resource(asking))).and(Access::laying(redrive, asking))
     }
 }
 
-/// A request on an open stream, which says what it does and not on what.
+/// A request on an open stream, which names an action but no resource.
 pub trait Settles: Asks {
-    /// What it asks for on the resource with which the stream was opened.
+    /// Returns the permission needed on the resource that the stream was opened for.
     fn later(&self, opened_on: &Named) -> Access;
 }
 

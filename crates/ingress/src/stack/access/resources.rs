@@ -1,5 +1,5 @@
-//! Resources of the kinds that have one description: each request needs its operation's action on the resource that it names, and on
-//! each resource that this refers to.
+//! Permissions required by requests for generic resources: the operation's action on the resource and on everything
+//! that it references.
 
 use bascule_api::fields::Fields;
 use bascule_api::json::ContractMessage;
@@ -8,12 +8,12 @@ use crate::family::resources::Description;
 use crate::operation::Operation;
 use crate::stack::access::{Access, Accesses, Asking, Named};
 
-/// What a request is on; a listing names no single resource.
+/// Returns the request's resource, or `*` for a listing.
 pub(crate) fn resource<K: Description, Q: ContractMessage>(request: &Q, asking: &Asking) -> Named {
     named::<K>(&Fields::of(request), asking)
 }
 
-/// Every access that a request needs.
+/// Returns all permissions that a request needs.
 pub(crate) fn accesses<K: Description, Q: ContractMessage>(
     request: &Q,
     operation: Operation,

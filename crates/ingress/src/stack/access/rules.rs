@@ -1,5 +1,4 @@
-//! Rules and their targets: the pattern's literals and the targets' ARNs are keys, a role is asked for before it is passed on, and
-//! what the events service will do in its own name is asked of the caller.
+//! Permissions required by rule and target requests, including passing roles and invoking targets that have no role.
 
 use std::collections::BTreeSet;
 
@@ -17,7 +16,7 @@ use bascule_targets::kinds;
 use crate::operation::Operation;
 use crate::stack::access::{Access, Accesses, Asking, Asks, Given, Named, asks, literals};
 
-/// Who takes the roles of rules and targets.
+/// The service principal that assumes the roles of rules and targets.
 const PASSED_TO: &str = "events.amazonaws.com";
 
 asks! {
@@ -43,7 +42,7 @@ impl Asks for PutRuleRequest {
         let rule = self.resource(asking);
         let mut put = Access::of(Self::OPERATION, rule.clone()).with_tags(&self.tags);
         put.keys = literals::keys(&self.event_pattern);
-        // A rule that is there says itself who created it.
+        // For an existing rule, the stored creator is used instead.
         let tagging = Access::tagging("events:TagResource", &rule, &self.tags);
         let tagging = tagging.map(|access| access.with_text(CREATOR, &asking.account().to_string()));
         Accesses::one(put).and(passed([self.role_arn.as_str()], &rule, asking)).and(tagging)
@@ -59,22 +58,23 @@ impl Asks for PutTargetsRequest {
 
     fn accesses(&self, asking: &Asking) -> Accesses {
         let rule = self.resource(asking);
-        // More are refused as a whole, so that no more are asked about.
+        // A larger request is rejected entirely, so further targets need no authorization.
         let asked = || self.targets.iter().take(TARGETS_CALL_LIMIT_ENTRIES);
         let targets = asked().map(|target| Asking::target(&target.arn)).collect();
         let put = Access::of(Self::OPERATION, rule.clone()).with("events:TargetArn", Given::Texts(targets));
         let roles = asked().map(|target| target.role_arn.as_str());
-        // Which role the rule has no request says: a target without its own is asked about as if it had none.
+        // The request does not include the rule's role, so a target without its own role is treated as having none.
         let alone = asked().filter(|target| target.role_arn.is_empty()).map(|target| target.arn.as_str());
-        // Dead letters are the service's in any case.
+        // Dead letters are always sent as the service, never with a role.
         let letters = asked().filter_map(|target| target.dead_letter_config.as_ref()).map(|config| config.arn.as_str());
         let lent = lent(alone.chain(letters), &rule, asking);
         Accesses::one(put).and(passed(roles, &rule, asking)).and(lent)
     }
 }
 
-/// What the events service may do unasked in the rule's own account, which the caller has to be able to do: ADR 6. Elsewhere the
-/// resource's own policy has to name the service; what is no target fails by itself.
+/// Returns the permissions to invoke targets in the rule's own account. The events service needs no grant for those, so
+/// the caller must have one. Targets in other accounts must allow the service in their own policy; invalid targets fail
+/// validation.
 fn lent<'t>(targets: impl IntoIterator<Item = &'t str>, rule: &Named, asking: &Asking) -> Vec<Access> {
     let targets: BTreeSet<&str> = targets.into_iter().collect();
     let lend = targets.into_iter().filter_map(|text| {
@@ -86,7 +86,7 @@ fn lent<'t>(targets: impl IntoIterator<Item = &'t str>, rule: &Named, asking: &A
     lend.collect()
 }
 
-/// What it takes to put a target without a role on a rule that has one, which the target is then invoked in.
+/// Returns the permission to pass the rule's role, needed to add a target that has no role of its own.
 pub fn passing(role: &str, rule: &Arn, asking: &Asking) -> Access {
     Access::to("iam:PassRole", asking.role_given(role))
         .with_text("iam:PassedToService", PASSED_TO)

@@ -1,4 +1,4 @@
-//! Sessions, who calls, and what would be decided.
+//! Permissions required by AssumeRole, GetCallerIdentity and policy simulation.
 
 use bascule_api::iam::v1::{AssumeRoleRequest, GetCallerIdentityRequest, SimulatePrincipalPolicyRequest};
 
@@ -10,15 +10,15 @@ asks! {
     SimulatePrincipalPolicyRequest SimulatePrincipalPolicy |request, asking| {
         let principal = asking.given(&request.policy_source_arn);
         let resources = &request.resource_arns;
-        // Whoever owns the resources may ask why a principal of another account is refused there, and is shown their own side.
+        // A resource owner may simulate another account's principal, but sees only the owner's side of the decision.
         let about_own = (1..=SIMULATION_LIMIT_RESOURCES).contains(&resources.len())
             && resources.iter().all(|arn| asking.is_own(&asking.simulated(arn)));
         if about_own { asking.seen_from_here(principal) } else { principal }
     };
 }
 
-/// It tells callers nothing but who they are, which they must be able to find out when they may do nothing else. AWS answers it
-/// without a permission and in spite of a denial (`API_GetCallerIdentity`).
+/// Needs no permission and cannot be denied, as in AWS (`API_GetCallerIdentity`): callers must always be able to find
+/// out who they are.
 impl Asks for GetCallerIdentityRequest {
     const OPERATION: Operation = Operation::GetCallerIdentity;
 
@@ -38,10 +38,10 @@ impl Asks for AssumeRoleRequest {
         asking.role_given(&self.role_arn)
     }
 
-    /// The role has to let in not only who comes, but also what they bring along: who they really are, and tags.
+    /// The role must also allow setting a source identity and session tags, if the request has them.
     fn accesses(&self, asking: &Asking) -> Accesses {
         let role = self.resource(asking);
-        // What is inherited is brought along too: no chain may carry a name where it could not be said.
+        // Check an inherited source identity too, so that chaining cannot carry it into a role that does not allow it.
         let source_identity = asking.source_identity(&self.source_identity).to_owned();
         let keyed = |action: &'static str| {
             let mut access = Access::to(action, role.clone()).with_tags(&self.tags);

@@ -1,4 +1,4 @@
-//! Tags of buses and rules, which are named by ARN.
+//! Permissions required by tagging requests.
 
 use bascule_api::v1::{ListTagsForResourceRequest, TagResourceRequest, UntagResourceRequest};
 use bascule_model::limits::TAGS_LIMIT_COUNT;
@@ -31,7 +31,7 @@ impl Asks for UntagResourceRequest {
 
     fn accesses(&self, asking: &Asking) -> Accesses {
         let mut access = Access::of(Self::OPERATION, self.resource(asking));
-        // `aws:TagKeys` has the keys; their tags have no value.
+        // Tags with empty values supply `aws:TagKeys`.
         let keys = self.tag_keys.iter().take(TAGS_LIMIT_COUNT + 1);
         access.tags = keys.map(|key| (key.clone(), String::new())).collect();
         Accesses::one(access)

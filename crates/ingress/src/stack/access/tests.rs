@@ -1,4 +1,4 @@
-//! What each operation asks for, and that one statement about that and nothing else lets it pass.
+//! Tests the permissions that each operation requires, and that granting exactly those allows it.
 
 mod hostile;
 mod keys;
@@ -43,7 +43,7 @@ fn asking() -> Asking {
     Asking::new(scope(), scope().account()).of_cluster(Some(ClusterId([7; 16])))
 }
 
-/// A statement. A wildcard in `resource` is text, unless it is all of it.
+/// Builds a statement. Wildcards in `resource` are escaped, unless it is exactly `*`.
 fn statement(sid: &str, effect: &str, action: &str, resource: &str) -> Value {
     let resource = match resource {
         "*" => resource.to_owned(),
@@ -55,12 +55,12 @@ fn statement(sid: &str, effect: &str, action: &str, resource: &str) -> Value {
     json!({"Sid": sid, "Effect": effect, "Action": action, "Resource": resource})
 }
 
-/// A caller with policies, in a realm of its own.
+/// A test caller's policies, in a separate IAM index.
 struct Grants {
     document: Option<String>,
 }
 
-/// What a decision looks at beside the request.
+/// The inputs to a decision other than the request.
 struct Facts {
     state: State,
     now: Millis,
@@ -118,7 +118,7 @@ fn grants(statements: &[Value]) -> Grants {
     Grants { document: Some(text) }
 }
 
-/// Operations that no policy decides.
+/// Whether the operation needs no permission.
 fn is_free(row: &Row) -> bool {
     row.accesses.judged == Judged::Nothing
 }
@@ -129,7 +129,7 @@ fn everybody_may_ask_who_they_are_and_nothing_else() {
     assert_eq!(free, [Operation::GetCallerIdentity]);
 }
 
-/// As the stack does for a call that is judged together.
+/// Requires all permissions, as the stack does for an all-or-nothing request.
 fn ask(grants: &Grants, accesses: &Accesses) -> Result<(), Refusal> {
     accesses.iter().try_for_each(|access| ask_one(grants, access))
 }
@@ -143,7 +143,7 @@ fn allows(row: &Row) -> Vec<Value> {
     row.expected.iter().map(|(action, arn)| statement("Allow", "Allow", action, arn)).collect()
 }
 
-/// Each statement once: a batch may ask the same of one resource several times.
+/// Removes duplicate statements, since a batch may need the same permission several times.
 fn numbered(statements: Vec<Value>) -> Vec<Value> {
     let mut each: BTreeMap<String, Value> = BTreeMap::new();
     for mut one in statements {
@@ -154,7 +154,7 @@ fn numbered(statements: Vec<Value>) -> Vec<Value> {
     each.into_values().collect()
 }
 
-/// Leaves word for the runner that counts skips.
+/// Records a skipped test for the test runner.
 fn skip(name: &str, reason: &str) {
     use std::io::Write;
     eprintln!("skipped {name}: {reason}");

@@ -1,4 +1,4 @@
-//! The local provider: which files it takes, and what a wrapped key is bound to.
+//! Tests the local provider's file checks and context binding.
 
 use std::os::unix::fs::symlink;
 

@@ -1,8 +1,8 @@
-//! Rules and events drawn from one seed, small enough that they meet often.
+//! Generates seeded random rules and events that are small enough to match often.
 
 use std::fmt::Write;
 
-/// A stream of numbers that its seed tells.
+/// A seeded random number generator.
 pub struct Dice(pub u64);
 
 impl Dice {
@@ -97,7 +97,7 @@ fn object(dice: &mut Dice, out: &mut String, depth: usize) {
     let mut used: Vec<&str> = Vec::new();
     for _ in 0..dice.roll(5) {
         let key = dice.one(KEYS);
-        // Keys that meet, also over a dot, are the rare case.
+        // Repeated keys, including dotted ones with the same first segment, should be rare.
         let first = |key: &str| if key.starts_with("\\u") { 'a' } else { key.chars().next().unwrap_or(' ') };
         if !repeats && used.iter().any(|known| first(known) == first(key)) {
             continue;
@@ -129,7 +129,7 @@ fn value(dice: &mut Dice, out: &mut String, depth: usize) {
                 if at > 0 {
                     out.push(',');
                 }
-                // Objects in arrays are what makes consistency matter.
+                // Objects in arrays exercise the same-element check.
                 if dice.chance(60) && depth <= 4 { object(dice, out, depth) } else { value(dice, out, depth + 1) }
             }
             out.push(']');
@@ -137,7 +137,7 @@ fn value(dice: &mut Dice, out: &mut String, depth: usize) {
     }
 }
 
-/// A pattern's text. Some are refused.
+/// Generates the text of a pattern, which may be invalid.
 pub fn pattern(dice: &mut Dice) -> String {
     let mut out = String::new();
     fields(dice, &mut out, 0);

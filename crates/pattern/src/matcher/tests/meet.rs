@@ -1,10 +1,10 @@
-//! Events and rules that are about each other, so that a good part of the pairs match.
+//! Generates related events and rules, so that many pairs match.
 
 use serde_json::Value;
 
 use super::draw::{self, Dice};
 
-/// Events around one: it, and what a change or two make of it. Some are strangers.
+/// Generates small mutations of the event `base`, plus some unrelated events.
 pub fn events(dice: &mut Dice, base: &str, count: usize) -> Vec<String> {
     (0..count)
         .map(|_| match serde_json::from_str::<Value>(base) {
@@ -47,7 +47,7 @@ fn change(dice: &mut Dice, value: &mut Value) {
     }
 }
 
-/// A rule that is about an event: some of its paths, and of each a matcher that mostly takes what is there.
+/// Generates a pattern from some of an event's paths, with matchers that usually accept its values.
 pub fn pattern(dice: &mut Dice, base: &str) -> Option<String> {
     let event: Value = serde_json::from_str(base).ok()?;
     let mut leaves = Vec::new();
@@ -94,7 +94,7 @@ fn walk(value: &Value, path: &mut String, leaves: &mut Vec<(String, Value)>) {
     }
 }
 
-/// A matcher that takes anything but what is there, or but some of it.
+/// Generates an `anything-but` that excludes all or some of the event's values at `path`.
 fn excluding(dice: &mut Dice, path: &str, leaves: &[(String, Value)]) -> String {
     let kept = if dice.chance(60) { 100 } else { 50 };
     let there = leaves.iter().filter(|(known, _)| known == path && dice.chance(kept)).map(|(_, leaf)| leaf);

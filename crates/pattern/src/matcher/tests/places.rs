@@ -1,10 +1,10 @@
-//! The same text at every place of a block, by every kernel: where it stands and who reads it changes no verdict.
+//! Tests that results depend neither on the offset within a block nor on the kernel.
 
 use super::*;
 
 use crate::matcher::block::{Machine, Portable};
 
-/// What may stand where a value may, or may not.
+/// Valid and invalid JSON values.
 const VALUES: &[&str] = &[
     "1",
     "0",
@@ -122,7 +122,7 @@ fn a_value_at_every_place() {
     let (matcher, mut found) = (Matcher::build([(1, Arc::new(pattern.clone()))]), Vec::new());
     let (mut scratches, mut refused) = (scratches(), 0);
     for value in VALUES {
-        // Blocks have 64 bytes, and 32 of them are looked at together.
+        // Cross the boundaries of a 64-byte block and of a 32-block batch.
         for shift in (0..66).chain(2_020..2_050) {
             for text in [
                 format!("{{\"{}\":{value},\"z\":{{\"y\":\"x\"}},\"a\":1}}", "k".repeat(shift)),
@@ -144,7 +144,7 @@ fn a_value_at_every_place() {
     assert!(refused > 5_000, "{refused} refused");
 }
 
-/// What stands behind the last brace is passed over, whatever it is, and so is where the text lies in memory.
+/// Neither text after the closing brace nor memory alignment affects the result.
 #[test]
 fn an_end_at_every_place() {
     let pattern = Pattern::parse(r#"{"a":["x"]}"#).unwrap();
@@ -162,7 +162,7 @@ fn an_end_at_every_place() {
     }
 }
 
-/// Where no key is repeated, reading no further than asked changes nothing.
+/// Early exit gives the same result if no key is repeated.
 #[test]
 fn early_exit_says_the_same() {
     let (mut scratches, mut found, mut early) = (scratches(), Vec::new(), Vec::new());
@@ -175,7 +175,7 @@ fn early_exit_says_the_same() {
         for text in meet::events(&mut dice, &base, 8) {
             for scratch in &mut scratches {
                 if matcher.find(&text, scratch, &mut found).is_err() || scratch.leaves.repeated {
-                    // Some answer, and no panic.
+                    // Any result is fine, but it must not panic.
                     let _ = matcher.find_early(&text, scratch, &mut early);
                     continue;
                 }
@@ -192,7 +192,7 @@ fn early_exit_says_the_same() {
     assert!(same > 20_000 && matches > 10_000, "{same} {matches}");
 }
 
-/// A key may hold what looks like the end of it and more.
+/// A key may contain escaped quotes and other JSON syntax.
 #[test]
 fn keys_with_quotes() {
     let rows = [

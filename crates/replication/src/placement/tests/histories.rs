@@ -1,4 +1,4 @@
-//! Random clusters that grow, drain and shrink: every rule after every change, and every group brought to its assignment.
+//! Grows, drains and shrinks random clusters, checking after each change that all rules hold and all groups converge.
 
 use bascule_statemachine::ports::cluster::Action;
 
@@ -27,7 +27,7 @@ impl World {
         self.nodes.iter().filter(|node| states.contains(&node.state)).count()
     }
 
-    /// Changes one node as the control group would let it.
+    /// Makes one node change that the control group would allow.
     fn change(&mut self, chance: &mut Chance) {
         use NodeState::{Active, Draining, Gone, Joining, Leaving};
         let usable = self.count(&[Active, Draining]);
@@ -57,7 +57,7 @@ impl World {
     }
 }
 
-/// Every rule of the module, in other words.
+/// Checks all placement rules, independently of the implementation.
 fn check(world: &World, said: &str) {
     let ground = Ground::of(&world.nodes);
     let usable: BTreeSet<NodeId> = ground.nodes.keys().copied().collect();
@@ -104,7 +104,7 @@ fn check_spread(world: &World, ground: &Ground<'_>, said: &str) {
     if level && all_active {
         assert!(spread(loads.values().map(|load| load.0)) <= 1, "replicas, {said}: {loads:?} {:?}", world.all);
     }
-    // Zones of different sizes: at least no single move is left that the rules allow and that evens out.
+    // With unequal zones, check only that no single allowed move would improve the balance.
     for assignment in world.all.iter().filter(|a| a.group != GroupId::CONTROL && ground.nodes.len() >= 3) {
         let set: BTreeSet<NodeId> = assignment.voters.iter().copied().collect();
         for (from, to) in set.iter().flat_map(|from| ground.nodes.keys().map(move |to| (*from, *to))) {
@@ -126,7 +126,7 @@ fn check_spread(world: &World, ground: &Ground<'_>, said: &str) {
     }
 }
 
-/// Brings every group to its assignment, while who follows catches up now and then.
+/// Moves every group to its assignment, while learners catch up at random.
 fn converge(before: &[Assignment], after: &[Assignment], chance: &mut Chance, said: &str) {
     for wanted in after {
         let Some(old) = before.iter().find(|old| old.group == wanted.group) else {
@@ -145,7 +145,7 @@ fn converge(before: &[Assignment], after: &[Assignment], chance: &mut Chance, sa
             idle = 0;
             check_step(&now, &action, &caught_up, fewest, &format!("{said}: {now:?} {wanted:?} {action:?}"));
             now = if let (Action::ChangeVoters(voters), 0) = (&action, chance.below(4)) {
-                // The leader died in the middle, and another of both sets leads.
+                // The leader failed during the change, and a node in both voter sets took over.
                 let leader = now.configs[0].intersection(voters).next().copied().or(now.leader);
                 Membership { configs: vec![now.configs[0].clone(), voters.clone()], leader, ..now }
             } else {

@@ -1,4 +1,4 @@
-//! One group's next step, from where it stands.
+//! Tests for computing a group's next step.
 
 use bascule_statemachine::ports::cluster::Action;
 
@@ -19,28 +19,28 @@ fn the_next_step_follows_from_where_a_group_stands() {
     let remove = |node| Some(Action::RemoveLearner(NodeId(node)));
     let lead = |node| Some(Action::TransferLeader(NodeId(node)));
     let vote = |nodes: &[u64]| Some(Action::ChangeVoters(set(nodes)));
-    // Voters, learners, leader; voters and learners wanted; who is caught up; the step.
+    // Current voters, learners and leader; desired voters and learners; caught-up nodes; expected step.
     for (voters, learners, leader, to, follow, caught_up, step) in [
         (&[1, 2, 3][..], &[][..], 1, &[1, 2, 3][..], &[][..], &[1, 2, 3][..], None),
         // The preferred leader leads, as soon as it can.
         (&[1, 2, 3], &[], 1, &[2, 1, 3], &[], &[1, 2, 3], lead(2)),
         (&[1, 2, 3], &[], 1, &[2, 1, 3], &[], &[1, 3], None),
-        // One to three: both are added, both catch up, both vote at once.
+        // From one voter to three: both new nodes are added, catch up and are promoted together.
         (&[1], &[], 1, &[1, 2, 3], &[], &[1], add(2)),
         (&[1], &[2], 1, &[1, 2, 3], &[], &[1], add(3)),
         (&[1], &[2, 3], 1, &[1, 2, 3], &[], &[1, 2], None),
         (&[1], &[2, 3], 1, &[1, 2, 3], &[], &[1, 2, 3], vote(&[1, 2, 3])),
-        // One is replaced: added, then voting in its place, then removed.
+        // Replacement: the new node is added and promoted, then the old one is removed.
         (&[1, 2, 3], &[], 1, &[1, 2, 4], &[], &[1, 2, 3], add(4)),
         (&[1, 2, 3], &[4], 1, &[1, 2, 4], &[], &[1, 2, 3], None),
         (&[1, 2, 3], &[4], 1, &[1, 2, 4], &[], &[1, 2, 4], vote(&[1, 2, 4])),
         (&[1, 2, 4], &[3], 1, &[1, 2, 4], &[], &[1, 2, 4], remove(3)),
-        // A leader that goes hands over before, whoever has not caught up yet.
+        // A departing leader transfers leadership first, even if some replicas still lag.
         (&[1, 2, 3], &[4], 3, &[1, 2, 4], &[], &[2, 3], lead(2)),
         (&[1, 2, 3], &[4], 3, &[1, 2, 4], &[], &[1, 2, 3, 4], lead(1)),
-        // While it waits for a replica, the right one leads.
+        // The preferred leader takes over while a new replica catches up.
         (&[1, 2, 3], &[4], 1, &[2, 1, 4], &[], &[1, 2, 3], lead(2)),
-        // Nobody stays: the old leader votes beside the new ones until one of them leads.
+        // No old voter remains: the old leader keeps its vote until a new voter leads.
         (&[1], &[2], 1, &[2], &[], &[1], None),
         (&[1], &[2], 1, &[2], &[], &[1, 2], vote(&[1, 2])),
         (&[1, 2], &[], 1, &[2], &[], &[1], None),
@@ -48,10 +48,10 @@ fn the_next_step_follows_from_where_a_group_stands() {
         (&[1, 2], &[], 2, &[2], &[1], &[1, 2], vote(&[2])),
         (&[2], &[1], 2, &[2], &[1], &[1, 2], None),
         (&[1, 2, 3], &[4, 5, 6], 1, &[4, 5, 6], &[], &[4, 5, 6], vote(&[1, 4, 5, 6])),
-        // Who only follows is added and removed without a vote.
+        // Learners are added and removed without changing the voters.
         (&[1, 2, 3], &[5], 1, &[1, 2, 3], &[4, 5], &[1, 2, 3], add(4)),
         (&[1, 2, 3], &[4, 5], 1, &[1, 2, 3], &[4], &[1, 2, 3], remove(5)),
-        // Without a leader nobody takes a step.
+        // There is no step without a leader.
         (&[1, 2, 3], &[], 0, &[1, 2, 4], &[], &[1, 2, 3], None),
     ] {
         let leader = Some(NodeId(leader)).filter(|leader| leader.0 != 0);

@@ -1,4 +1,4 @@
-//! Calls between nodes: who they are from, their order, their end, and what is known of those that fail.
+//! Tests peer calls: caller identity, ordering, cancellation and error classification.
 
 use bascule_api::peer::v1::ProposeRequest;
 use bascule_model::uid::Uid;
@@ -38,7 +38,7 @@ async fn calls_arrive_as_the_node_of_the_certificate() {
         two.transfer(ONE, TransferRequest::default()).await.map(drop),
         two.hand_over(ONE, HandOverRequest::default()).await.map(drop),
         two.vote(ONE, vote(REFUSED)).await.map(drop),
-        // Another node's name over this one's certificate.
+        // The node id does not match the certificate.
         two.greet(ONE, GreetRequest { node: 3, ..GreetRequest::default() }).await.map(drop),
     ] {
         assert!(matches!(refused, Err(PeerError::Refused { peer: ONE, .. })), "{refused:?}");
@@ -104,7 +104,7 @@ async fn what_is_dropped_here_ends_there() {
     until("a call hangs", || one.memory.hanging.load(Ordering::SeqCst) == 1).await;
     hangs.abort();
     until("the call is gone", || one.memory.hanging.load(Ordering::SeqCst) == 0).await;
-    // The connection goes on.
+    // The connection still works.
     assert!(two.vote(ONE, vote(3)).await.is_ok());
     one.stops().await;
 }
@@ -116,14 +116,14 @@ async fn what_never_left_is_told_from_what_may_have_been_done() {
     let unreachable =
         |outcome: Result<VoteAnswer, PeerError>| matches!(outcome, Err(PeerError::Unreachable { peer: ONE, .. }));
     assert!(unreachable(two.vote(ONE, vote(3)).await), "without an address");
-    // Nobody listens where it is said to be.
+    // Nothing listens at the recorded address.
     let free = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
     world.book.0.lock().insert(ONE, free.to_string());
     for _ in 0..3 {
         assert!(unreachable(soon("a refusal", two.vote(ONE, vote(3))).await));
     }
     let one = world.listens(1, Memory::default()).await;
-    // Known to fail, it is tried again beside calls that fail at once.
+    // After a failure, calls fail immediately while the link reconnects in the background.
     let mut failed = 0;
     while let Err(error) = two.vote(ONE, vote(3)).await {
         assert!(matches!(error, PeerError::Unreachable { .. }), "{error:?}");
@@ -158,7 +158,7 @@ async fn a_message_that_is_too_large_harms_nobody_else() {
     assert!(matches!(refused, Err(PeerError::Refused { .. })), "{refused:?}");
     // The transport carries this one, and the decoder rejects it.
     assert!(two.propose_control(ONE, change(8 * 1_048_576)).await.unwrap().unwrap_err().nothing_written());
-    // Whoever sends it anyway is refused there, and the other calls of its connection go on.
+    // If the request is sent anyway, the receiver rejects it without affecting other calls.
     let tcp = tokio::net::TcpStream::connect(&one.address).await.unwrap();
     let (stream, _) = world.tls(3).connect(tcp, ONE, PATIENCE).await.unwrap();
     let (wire, drive, _) = Wire::over(stream, Arc::new(Tasks)).await.unwrap();
@@ -197,7 +197,7 @@ async fn who_does_not_read_holds_up_its_own_calls_alone() {
         });
         held.push(two.append(ONE, Box::pin(endless)).await.unwrap());
     }
-    // What is written ahead has an end: the windows are full.
+    // Sending stops once the flow control windows are full.
     let mut last = 0;
     until("the windows are full", || {
         std::mem::replace(&mut last, sent.load(Ordering::SeqCst)) == sent.load(Ordering::SeqCst) && last > 0
@@ -210,7 +210,7 @@ async fn who_does_not_read_holds_up_its_own_calls_alone() {
     one.stops().await;
 }
 
-/// A peer that reads nothing has been sent all that it takes; the next request is in the connection's hand, and one behind it is waited for.
+/// The peer's window is full, the connection holds one blocked request, and the stream is waiting for the next.
 #[tokio::test]
 async fn requests_are_given_back_although_the_peer_reads_nothing() {
     let world = World::new();
@@ -237,7 +237,7 @@ async fn requests_are_given_back_although_the_peer_reads_nothing() {
 async fn a_peer_that_is_gone_without_a_word_is_found_dead() {
     let world = World::new();
     let one = world.listens(1, Memory::default()).await;
-    // Between the two stands somebody who stops passing anything on.
+    // Insert a relay that can stop forwarding data.
     let relay = TcpListener::bind("127.0.0.1:0").await.unwrap();
     world.book.0.lock().insert(ONE, relay.local_addr().unwrap().to_string());
     let (cut, cuts) = watch::channel(false);
@@ -266,7 +266,7 @@ async fn a_peer_that_is_gone_without_a_word_is_found_dead() {
     cut.send_replace(true);
     let broken = soon("the call's end", hangs).await.unwrap();
     assert!(matches!(broken, Err(PeerError::Broken { .. })), "{broken:?}");
-    // The other side finds it too, and lets go of the call.
+    // The receiver also detects the dead connection and drops the call.
     until("the call is gone", || one.memory.hanging.load(Ordering::SeqCst) == 0).await;
     one.stops().await;
 }

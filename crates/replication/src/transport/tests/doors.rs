@@ -1,4 +1,4 @@
-//! Who gets in, what each can reach, and who is cut.
+//! Tests who may connect, which services each caller can use, and when connections are closed.
 
 use tokio::net::TcpStream;
 use tonic::Code;
@@ -44,11 +44,11 @@ async fn a_strangers_call_never_arrives() {
         let outcome = soon("a refusal", stranger.vote(ONE, vote(3))).await;
         assert!(matches!(outcome, Err(PeerError::Unreachable { .. })), "{outcome:?}");
     }
-    // Nor one that is meant for another node.
+    // A call meant for another node is rejected.
     world.book.0.lock().insert(NodeId(3), one.address.clone());
     let outcome = soon("a refusal", world.calls(world.tls(2)).vote(NodeId(3), vote(3))).await;
     assert!(matches!(outcome, Err(PeerError::Unreachable { .. })), "{outcome:?}");
-    // Nor one of a node that is no member.
+    // A call from a non-member is rejected.
     one.strangers.lock().insert(TWO);
     let removed = world.calls(world.tls(2));
     let outcome = soon("a refusal", removed.vote(ONE, vote(3))).await;
@@ -72,7 +72,7 @@ async fn a_node_that_moved_is_found_where_it_says_that_it_is() {
         let socket = TcpListener::bind("127.0.0.1:0").await.unwrap();
         socket.local_addr().unwrap().to_string()
     };
-    // Nobody is at the old address, or somebody else: another node of the cluster, or a stranger.
+    // The old address is unused, or belongs to another member or to a foreign node.
     let three = world.listens(3, Memory::default()).await;
     for old in [&nobody, &three.address, &other.address] {
         let moved = Moved { old: old.clone(), new: world.book.clone() };
@@ -134,7 +134,7 @@ async fn each_has_so_many_places() {
         held.push(dial(&one, &two).await.unwrap());
     }
     assert!(dial(&one, &two).await.is_err());
-    // Another node has its own, and joiners theirs.
+    // Other members and joining nodes have separate limits.
     held.push(dial(&one, &world.tls(3)).await.unwrap());
     let joins = async || {
         let tcp = TcpStream::connect(&one.address).await.unwrap();
@@ -157,7 +157,7 @@ async fn each_has_so_many_places() {
     one.stops().await;
 }
 
-/// A stream of appends that is open and has been answered once.
+/// Opens an append stream and waits for its first response.
 async fn open(connections: &Connections) -> Flow<Result<AppendAnswer, PeerError>> {
     let requests = stream::once(future::ready(append(1, 1, 0))).chain(stream::pending());
     let mut answers = connections.append(ONE, Box::pin(requests)).await.unwrap();

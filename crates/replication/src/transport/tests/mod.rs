@@ -1,4 +1,4 @@
-//! Transports of several nodes on loopback, each with its certificate, and behind each port a node that only remembers.
+//! Test harness: several transports on loopback, each with a certificate and a handler that records calls.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -39,10 +39,10 @@ mod snapshots;
 const NOW_S: i64 = 1_900_000_000;
 const LONG: Validity = Validity { not_before_unix_s: NOW_S - 86_400, not_after_unix_s: NOW_S + 86_400 };
 const CLUSTER: ClusterId = ClusterId([7; 16]);
-/// Far more than anything here takes: what is not there by then never comes.
+/// A timeout far longer than any test step needs.
 const PATIENCE: Duration = Duration::from_secs(20);
 
-/// The wall stands, the boot clock goes on.
+/// A fixed wall clock with a running boot clock.
 struct Time(Instant);
 
 impl Clock for Time {
@@ -78,22 +78,22 @@ impl Spawn for Tasks {
     }
 }
 
-/// Terms with a meaning: what becomes of a vote in them.
+/// Special terms that select how the handler responds to a vote.
 const REFUSED: u64 = 1_001;
 const BROKEN: u64 = 1_002;
 const HANGS: u64 = 1_003;
 
-/// A node that remembers what it heard, and from whom.
+/// A handler that records each call and its caller.
 #[derive(Default)]
 struct Memory {
     heard: Mutex<Vec<(NodeId, String)>>,
-    /// Calls that hang now.
+    /// Number of calls currently hanging.
     hanging: AtomicUsize,
-    /// Streams of appends that are open.
+    /// Number of open append streams.
     open: AtomicUsize,
-    /// Appends are not read.
+    /// If set, append requests are never read.
     deaf: bool,
-    /// A snapshot waits for this many to have begun.
+    /// Number of snapshots started.
     snapshots_begun: AtomicUsize,
     snapshots_go: watch::Sender<bool>,
 }
@@ -108,7 +108,7 @@ impl Memory {
     }
 }
 
-/// Counts while it lives.
+/// Increments a counter until dropped.
 struct Counted(Arc<Memory>, fn(&Memory) -> &AtomicUsize);
 
 impl Counted {
@@ -235,7 +235,7 @@ impl Peers for Inner {
     }
 }
 
-/// Lets in whoever says the right word.
+/// Admits any node that presents the right secret.
 struct Gate;
 
 const WORD: &[u8] = b"sesame";
@@ -252,11 +252,11 @@ impl Admission for Gate {
     }
 }
 
-/// Where nodes are said to be.
+/// The recorded addresses of nodes.
 #[derive(Clone, Default)]
 struct Book(Arc<Mutex<BTreeMap<NodeId, String>>>);
 
-/// An address at which nobody is, written down for everybody; and where they say that they are.
+/// A directory with a stale address for every node, in addition to its current one.
 struct Moved {
     old: String,
     new: Book,
@@ -274,7 +274,7 @@ impl Directory for Moved {
     }
 }
 
-/// One cluster's authority.
+/// A test cluster's CA and addresses.
 struct World {
     authority: Authority,
     book: Book,
@@ -299,13 +299,13 @@ impl World {
         Arc::new(PeerTls::load(CLUSTER, self.source(self.issued(number)), time()).unwrap())
     }
 
-    /// A list of what this certificate's serial number is.
+    /// Creates a revocation list that contains this certificate.
     fn list(&self, revoked: &Issued) -> String {
         let serial = inventory::of_pem(&revoked.certificate_pem).unwrap()[0].serial.clone();
         self.authority.revocation_list(&[serial], 1, LONG).unwrap()
     }
 
-    /// A node that listens.
+    /// Starts a node's listener.
     async fn listens(&self, number: u64, memory: Memory) -> Listening {
         self.listens_with(number, memory, self.tls(number)).await
     }
@@ -330,7 +330,7 @@ impl World {
         Listening { address, memory, strangers, tls, stop, running }
     }
 
-    /// The calling side of a node.
+    /// Creates a node's outgoing transport.
     fn calls(&self, tls: Arc<PeerTls>) -> Arc<Connections> {
         self.calls_by(tls, Arc::new(self.book.clone()))
     }
@@ -356,7 +356,7 @@ impl Listening {
     }
 }
 
-/// Waits until something holds.
+/// Waits until the condition is true.
 async fn until(what: &str, mut holds: impl FnMut() -> bool) {
     let waiting = async {
         while !holds() {

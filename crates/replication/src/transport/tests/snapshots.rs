@@ -1,4 +1,4 @@
-//! Snapshots: whole or not at all, and few at a time.
+//! Tests that snapshots arrive completely or fail, and that their concurrency is limited.
 
 use super::*;
 use crate::transport::limits::NODE_LIMIT_SNAPSHOTS;
@@ -26,7 +26,7 @@ async fn a_snapshot_comes_whole_or_is_known_to_be_broken() {
     until("the receiver knows", || one.memory.heard().len() == 2).await;
     let heard: Vec<_> = one.memory.heard().into_iter().map(|(_, what)| what).collect();
     assert_eq!(heard, ["a snapshot of 20971520 bytes", "a snapshot broke"]);
-    // One that is given up is no shorter one.
+    // A cancelled snapshot must not look like a shorter, complete one.
     let endless = parts(2).chain(stream::pending());
     let given_up = tokio::spawn({
         let two = Arc::clone(&two);
@@ -57,13 +57,13 @@ async fn snapshots_take_turns_and_hold_up_no_call() {
     until("one has begun", begun(1)).await;
     running.push(sends(&three));
     until("another node's has begun", begun(NODE_LIMIT_SNAPSHOTS)).await;
-    // As many come in as may: a third node is told so, and nothing of its own was done.
+    // At the limit, a third node's snapshot is rejected without effect.
     let refused = soon("a refusal", four.snapshot(ONE, parts(1))).await;
     assert!(matches!(refused, Err(PeerError::Refused { .. })), "{refused:?}");
     for connections in [&two, &three, &four] {
         assert!(soon("a vote", connections.vote(ONE, vote(3))).await.is_ok());
     }
-    // The second of the same node waits here, and is not refused there.
+    // A second snapshot from the same node waits at the sender instead of being rejected.
     assert!(begun(NODE_LIMIT_SNAPSHOTS)() && running.iter().all(|one| !one.is_finished()));
     one.memory.snapshots_go.send_replace(true);
     for done in running {

@@ -1,4 +1,4 @@
-//! What the owner of a bus is told of a refused principal of another account, and what not.
+//! Tests what a bus owner can and cannot learn about a denied principal of another account.
 
 use bascule_keyring::secret::KeyId;
 use bascule_model::policy::{PolicyArn, PolicyKind};
@@ -16,7 +16,8 @@ const BUS: &str = "arn:aws:events:us-east-1:000000000011:event-bus/orders";
 const ANN: &str = "arn:aws:iam::000000000022:user/ann";
 const ORGANIZATION: &str = "o-abcdefghij";
 
-/// A bus of account 11 with this policy, and user `ann` of account 22 with this one and the tag `team=night`.
+/// Builds a view with a bus in account 11 and user `ann`, tagged `team=night`, in account 22, each with the given
+/// policy.
 fn view(of_bus: &str, of_user: &str) -> View {
     let document = |statement: &str| match statement {
         "" => String::new(),
@@ -58,7 +59,7 @@ fn view(of_bus: &str, of_user: &str) -> View {
     View::of(ControlIndex(1), state)
 }
 
-/// The answer, and the keys that it lacks.
+/// Returns the explanation and the missing condition keys.
 fn told(view: &View, arn: &str, said: Said) -> (Result<String, String>, Vec<String>) {
     let question = Question {
         action: "events:PutEvents",
@@ -112,11 +113,11 @@ fn the_owner_of_a_bus_is_told_which_side_refuses() {
 #[test]
 fn nothing_of_the_other_account_is_told_but_the_outcome() {
     let allow = r#"{"Effect":"Allow","Action":"*","Resource":"*"}"#;
-    // Whether a principal may not, or is not there, is the same.
+    // A denied principal and a nonexistent one look the same.
     let open = view(&admitting(r#""*""#, ""), "");
     let absent = ANN.replace("ann", "bob");
     assert_eq!(told(&open, ANN, Said::default()), told(&open, &absent, Said::default()));
-    // Tags and place are the principal's: who asks can say them, and finds out nothing.
+    // The owner can supply tags and a path, but cannot learn the real ones.
     let tagged = view(&admitting(r#""*""#, r#""StringEquals":{"aws:PrincipalTag/team":"night"}"#), allow);
     let (refused, missing) = told(&tagged, ANN, Said::default());
     assert_eq!((refused.is_err(), missing), (true, vec!["aws:PrincipalTag/team".to_owned()]));

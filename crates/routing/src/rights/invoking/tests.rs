@@ -1,4 +1,4 @@
-//! Who may be invoked by whom, row by row: one fact is changed in each.
+//! Table tests of target authorization, each changing one fact.
 
 use bascule_keyring::secret::KeyId;
 use bascule_model::fault::Kind;
@@ -56,7 +56,7 @@ fn foresee(view: &View, rule: &Arn, role: Option<&str>, target: &Arn, now: Milli
     super::foresee(view, rule, role, (action(target), target), now)
 }
 
-/// What there is; texts are statements, and an empty one is no policy.
+/// The test setup. Each string holds policy statements; empty means no policy.
 #[derive(Clone)]
 struct World {
     trust: String,
@@ -218,7 +218,7 @@ fn allowing(action: &str, resource: &str) -> String {
     format!(r#"{{"Effect":"Allow","Action":"{action}","Resource":"{resource}"}}"#)
 }
 
-/// Whether the target may have every event (`every`), may be asked about each (`each`), or what stands in the refusal.
+/// Checks the decision. `expected` is `every`, `each`, or part of the denial message.
 #[track_caller]
 fn check(name: &str, expected: &str, change: impl FnOnce(&mut World)) {
     let mut world = World::new();
@@ -239,8 +239,8 @@ fn check(name: &str, expected: &str, change: impl FnOnce(&mut World)) {
 fn a_role_is_asked_as_any_session() {
     check("all is well", "every", |_| {});
     check("no role", "the role `arn:aws:iam::000000000011:role/team/carry` is not there", |w| w.trust.clear());
-    check("another path", "is not there", |w| w.roles.0 = "arn:aws:iam::000000000011:role/carry");
-    check("another account's", "is not of the rule's account", |w| w.roles.0 = "arn:aws:iam::000000000022:role/carry");
+    check("another path", "does not exist", |w| w.roles.0 = "arn:aws:iam::000000000011:role/carry");
+    check("another account's", "is not in the rule's account", |w| w.roles.0 = "arn:aws:iam::000000000022:role/carry");
     let trust =
         |condition: &str| TRUST.replace("\"sts:AssumeRole\"", &format!(r#""sts:AssumeRole","Condition":{condition}"#));
     let mine = trust(&format!(
@@ -258,7 +258,7 @@ fn a_role_is_asked_as_any_session() {
     });
     check("just this", "every", |w| w.identity = allowing("sqs:SendMessage", OWN_QUEUE));
     check("the rule's role", "every", |w| w.roles = ("", ROLE));
-    check("the rule's role is gone", "is not there", |w| w.roles = ("", "arn:aws:iam::000000000011:role/none"));
+    check("the rule's role is gone", "does not exist", |w| w.roles = ("", "arn:aws:iam::000000000011:role/none"));
     check("the target's own hides the rule's", "every", |w| w.roles = (ROLE, "arn:aws:iam::000000000011:role/none"));
 }
 
@@ -389,7 +389,7 @@ fn each_kind_has_its_action_and_its_one_arn() {
             (w.target, w.identity) = (target, allowing("bascule:Other", resource));
         });
     }
-    // What a rule sends on, and what a caller puts, are told apart.
+    // Policies can distinguish forwarded events from directly published ones.
     let forwarded = |value: &str| {
         format!(
             r#"{{"Effect":"Allow","Action":"events:PutEvents","Resource":"*","Condition":{{"Bool":{{"events:eventBusInvocation":"{value}"}}}}}}"#
@@ -438,7 +438,7 @@ fn what_depends_on_the_event_is_asked_for_each() {
         let refused = deliverable(&view, lane, Some(&about("bank", "bought")), NOW).unwrap_err();
         assert!(refused.told.contains("may not events:PutEvents"), "{name}: {refused:?}");
     }
-    // A refusal that no event changes is the whole lane's.
+    // A denial that does not depend on the event applies to the whole lane.
     check("another condition", "no identity policy allows it", |w| {
         w.target = OWN_BUS;
         w.identity = only_shop.replace("events:source\":\"shop", "aws:SourceIp\":\"10.0.0.1");
@@ -455,7 +455,7 @@ fn what_depends_on_the_event_is_asked_for_each() {
     assert_eq!((About::of("{}"), About::of("")), (None, None));
 }
 
-/// Whatever policies say of source and type: what every event may pass lets each pass, and what none may lets none.
+/// For any condition on source and detail type, a decision for the whole lane agrees with the decision for each event.
 #[test]
 fn a_whole_lane_is_never_mistaken() {
     let conditions = [
@@ -547,8 +547,8 @@ fn a_role_can_be_asked_about_before_it_is_given() {
     let view = World::new().view();
     assert_eq!(assumable(&view, &rule, &role(ROLE), NOW), Ok(()));
     for (arn, part) in [
-        ("arn:aws:iam::000000000011:role/none", "is not there"),
-        ("arn:aws:iam::000000000022:role/team/carry", "is not of the rule's account"),
+        ("arn:aws:iam::000000000011:role/none", "does not exist"),
+        ("arn:aws:iam::000000000022:role/team/carry", "is not in the rule's account"),
     ] {
         let refused = assumable(&view, &rule, &role(arn), NOW).unwrap_err();
         assert!(refused.told.contains(part), "{refused:?}");
@@ -568,7 +568,7 @@ fn a_footing_holds_until_something_moves() {
     let row = AccountRow { epoch: 9, number: own.id.number(), parent, attached, ..AccountRow::default() };
     moved.absorb(state::Effect::Upsert(Box::new(Row::Account(row))));
     assert!(!footing.holds(&moved, &rule, &lane));
-    // A put asks once a second, or when something moves.
+    // Decisions are cached for a second, or until their inputs change.
     let verdicts = Verdicts::default();
     let may = |view: &View, now: u64| {
         let (rule, lane) = of(view);
@@ -585,13 +585,13 @@ fn a_footing_holds_until_something_moves() {
     let mut moved_and_gone = moved.clone();
     moved_and_gone.absorb(state::Effect::Delete { kind: Kind::Role, uid: Uid(80) });
     assert!(!may(&moved_and_gone, 2_001) && may(&view, 2_002), "an epoch moved");
-    // What may not be invoked is stamped as a delivery.
+    // A denied queue target is stamped as a normal delivery, not a direct one.
     for (allowed, rules, direct) in [(true, vec![], vec![4]), (false, vec![6], vec![])] {
         let stamp = crate::stamp::of_rule(&view, &rule, |_, _| allowed).unwrap();
         let queues: Vec<u64> = stamp.direct.iter().map(|direct| direct.queue).collect();
         assert_eq!((stamp.rules, queues), (rules, direct));
     }
-    // The same lane with another role in its rule, and one that was put again.
+    // Changing the rule's role or replacing the target invalidates the decision.
     let mut other = World::new();
     other.roles = ("", ROLE);
     let other = other.view();

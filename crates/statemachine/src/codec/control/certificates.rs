@@ -1,23 +1,23 @@
-//! Revoked certificates as the command that revokes them has them.
+//! Wire format of the command that revokes certificates.
 
 use bytes::Bytes;
 use prost::Message;
 
-/// A certificate of the cluster's own authority that is to be refused from now on.
+/// A certificate from the cluster's CA that is being revoked.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct RevokedCertificate {
-    /// Its serial number, big-endian, without zeros before it.
+    /// The serial number, big-endian, without leading zeros.
     #[prost(bytes = "bytes", tag = "1")]
     pub serial: Bytes,
-    /// Whom it names, for people; empty if only the serial number was known.
+    /// The certificate's identity, for display. Empty if only the serial number was known.
     #[prost(string, tag = "2")]
     pub identity: String,
-    /// Why, for people; may be empty.
+    /// The reason, for display. May be empty.
     #[prost(string, tag = "3")]
     pub reason: String,
 }
 
-/// Certificates that are refused from now on, by every node. Those that are revoked already stay as they are.
+/// Revokes certificates on all nodes. Existing revocations are left unchanged.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct RevokeCertificates {
     /// The certificates.

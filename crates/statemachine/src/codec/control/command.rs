@@ -1,4 +1,4 @@
-//! One entry of the control group and its one command: the register of kinds. Numbers are for good.
+//! Wire format of a control log entry and the list of command kinds. Command numbers must never change.
 
 use bytes::Bytes;
 use prost::{Message, Oneof};
@@ -13,7 +13,7 @@ use super::{
     UpdateQueue, UpdateQuotas, UpdateRole, UpdateUser,
 };
 
-/// What one Raft entry of the control group carries.
+/// The payload of a control group log entry.
 #[derive(Clone, PartialEq, Message)]
 pub struct Entry {
     /// Group time in milliseconds since the Unix epoch, stamped by the leader; apply never lets it go back.
@@ -22,10 +22,10 @@ pub struct Entry {
     /// Zero, or the term whose leader proposed this; apply drops the entry if its own term differs.
     #[prost(uint64, tag = "2")]
     pub only_in_term: u64,
-    /// The one command.
+    /// The command.
     #[prost(message, optional, tag = "3")]
     pub command: Option<Command>,
-    /// The sealed audit record of the change; opaque here.
+    /// The encrypted audit record of the change. Opaque to the state machine.
     #[prost(bytes = "bytes", tag = "4")]
     pub record: Bytes,
 }
@@ -33,23 +33,24 @@ pub struct Entry {
 /// One command.
 #[derive(Clone, PartialEq, Message)]
 pub struct Command {
-    /// Number of the account whose resource it is about.
+    /// The account that owns the affected resource.
     #[prost(uint64, tag = "1")]
     pub account: u64,
-    /// The caller's id of the request, by which a repeat gets the first answer; empty for none.
+    /// The caller's idempotency id, or empty. A repeated request gets the original reply.
     #[prost(string, tag = "2")]
     pub request_id: String,
-    /// Sixteen bytes: hash of what the caller sent, before keys were drawn or secrets sealed. Empty: hash of the command.
+    /// A 16-byte hash of the request, taken before keys were generated or secrets encrypted. If empty, the command
+    /// itself is hashed.
     #[prost(bytes = "bytes", tag = "3")]
     pub content: Bytes,
-    /// Zero, or the control index at which the caller saw the resource last change; otherwise a concurrent modification.
-    /// It is about the rule for targets; creations pass it over.
+    /// If nonzero, the command is rejected as a concurrent modification unless the resource last changed at this
+    /// control index. Target commands check the rule; create commands ignore it.
     #[prost(uint64, tag = "4")]
     pub if_changed_at: u64,
-    /// What its permit was given by; absent for what needs no permit, and for whoever does not mind.
+    /// The epochs at which the command was authorized. If absent, they are not checked.
     #[prost(message, optional, tag = "5")]
     pub epochs: Option<Epochs>,
-    /// Which one; a missing one is a command of a later build and refused.
+    /// The command. Missing if a newer build wrote an unknown kind, which is an error.
     #[prost(
         oneof = "Kind",
         tags = "16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 52, 53, 54, 55, 56, 57, 58, 59, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 80, 81, 82, 83, 84, 85, 86, 87, 88, 95, 96, 97"
@@ -57,13 +58,13 @@ pub struct Command {
     pub kind: Option<Kind>,
 }
 
-/// The epochs that a permit was given by. If one has moved since, the command is refused as a conflict.
+/// The epochs at which a command was authorized. If any has changed since, the command is rejected as a conflict.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct Epochs {
-    /// Of the caller's account and the resource's, at most three.
+    /// The epochs of the caller's and the resource's accounts. At most three.
     #[prost(message, repeated, tag = "1")]
     pub accounts: Vec<AccountEpoch>,
-    /// Of the organisation; zero if there was none.
+    /// The organization's epoch, or zero if there was no organization.
     #[prost(uint64, tag = "2")]
     pub organization: u64,
 }
@@ -74,219 +75,219 @@ pub struct AccountEpoch {
     /// The account's number.
     #[prost(uint64, tag = "1")]
     pub account: u64,
-    /// Its epoch; zero if the organisation did not have it.
+    /// The account's epoch, or zero if it was not in the organization.
     #[prost(uint64, tag = "2")]
     pub epoch: u64,
 }
 
-/// The kinds of command, by number. The number is also the operation of `Requests`.
+/// The command kinds. Each kind's number also identifies the operation in the `Requests` table.
 #[derive(Clone, PartialEq, Oneof)]
 pub enum Kind {
-    /// The cluster begins.
+    /// Initializes the cluster.
     #[prost(message, tag = "16")]
     Init(Init),
-    /// A new bus.
+    /// Creates a bus.
     #[prost(message, tag = "17")]
     CreateBus(Bus),
-    /// New settings of a bus.
+    /// Updates a bus.
     #[prost(message, tag = "18")]
     UpdateBus(UpdateBus),
-    /// A bus goes, by name.
+    /// Deletes a bus.
     #[prost(message, tag = "19")]
     DeleteBus(Named),
-    /// A rule as a whole, new or not.
+    /// Creates or replaces a rule.
     #[prost(message, tag = "20")]
     PutRule(Rule),
-    /// A rule is on.
+    /// Enables a rule.
     #[prost(message, tag = "21")]
     EnableRule(RuleName),
-    /// A rule is off.
+    /// Disables a rule.
     #[prost(message, tag = "22")]
     DisableRule(RuleName),
-    /// A rule goes.
+    /// Deletes a rule.
     #[prost(message, tag = "23")]
     DeleteRule(RuleName),
-    /// Targets of a rule, new or not.
+    /// Adds or replaces targets of a rule.
     #[prost(message, tag = "24")]
     PutTargets(PutTargets),
-    /// Targets go.
+    /// Removes targets from a rule.
     #[prost(message, tag = "25")]
     RemoveTargets(RemoveTargets),
-    /// A new connection.
+    /// Creates a connection.
     #[prost(message, tag = "26")]
     CreateConnection(Connection),
-    /// New settings of a connection.
+    /// Updates a connection.
     #[prost(message, tag = "27")]
     UpdateConnection(UpdateConnection),
-    /// A connection goes, by name.
+    /// Deletes a connection.
     #[prost(message, tag = "28")]
     DeleteConnection(Named),
-    /// A connection's secrets are wiped.
+    /// Erases a connection's secrets.
     #[prost(message, tag = "29")]
     DeauthorizeConnection(Named),
-    /// A new API destination.
+    /// Creates an API destination.
     #[prost(message, tag = "30")]
     CreateDestination(Destination),
-    /// New settings of an API destination.
+    /// Updates an API destination.
     #[prost(message, tag = "31")]
     UpdateDestination(UpdateDestination),
-    /// An API destination goes, by name.
+    /// Deletes an API destination.
     #[prost(message, tag = "32")]
     DeleteDestination(Named),
-    /// A new queue.
+    /// Creates a queue.
     #[prost(message, tag = "33")]
     CreateQueue(Queue),
-    /// A queue goes, by name.
+    /// Deletes a queue.
     #[prost(message, tag = "34")]
     DeleteQueue(Named),
-    /// A group has applied a tombstone.
+    /// Records that a shard group has applied a tombstone.
     #[prost(message, tag = "35")]
     ConfirmTombstone(ConfirmTombstone),
-    /// A scheduled rule was due, and its event is put.
+    /// Records that a scheduled rule has fired.
     #[prost(message, tag = "36")]
     Fired(Fired),
-    /// Tags of a bus or rule come and go.
+    /// Adds or removes tags of a bus or rule.
     #[prost(message, tag = "37")]
     Tag(Tag),
-    /// Other quotas.
+    /// Updates the quotas.
     #[prost(message, tag = "38")]
     UpdateQuotas(UpdateQuotas),
-    /// The organisation begins, in a cluster that began without one.
+    /// Creates the organization in a cluster that was initialized without one.
     #[prost(message, tag = "39")]
     Organize(Organize),
-    /// A new organisational unit.
+    /// Creates an organizational unit.
     #[prost(message, tag = "40")]
     CreateUnit(CreateUnit),
-    /// Another name for a unit.
+    /// Renames a unit.
     #[prost(message, tag = "41")]
     RenameUnit(RenameUnit),
-    /// An empty unit goes.
+    /// Deletes an empty unit.
     #[prost(message, tag = "42")]
     DeleteUnit(UnitId),
-    /// A new account.
+    /// Creates an account.
     #[prost(message, tag = "43")]
     CreateAccount(CreateAccount),
-    /// An account stands elsewhere in the tree.
+    /// Moves an account to another parent.
     #[prost(message, tag = "44")]
     MoveAccount(MoveAccount),
-    /// An account's principals are not to be used any more.
+    /// Closes an account, which disables its principals.
     #[prost(message, tag = "45")]
     CloseAccount(AccountNumber),
-    /// They are again.
+    /// Reopens a closed account.
     #[prost(message, tag = "46")]
     ReopenAccount(AccountNumber),
-    /// A new role.
+    /// Creates a role.
     #[prost(message, tag = "47")]
     CreateRole(CreateRole),
-    /// New settings of a role.
+    /// Updates a role.
     #[prost(message, tag = "48")]
     UpdateRole(UpdateRole),
-    /// A role goes, by name.
+    /// Deletes a role.
     #[prost(message, tag = "49")]
     DeleteRole(Named),
-    /// A new user.
+    /// Creates a user.
     #[prost(message, tag = "50")]
     CreateUser(CreateUser),
-    /// New settings of a user.
+    /// Updates a user.
     #[prost(message, tag = "51")]
     UpdateUser(UpdateUser),
-    /// A user goes, by name.
+    /// Deletes a user.
     #[prost(message, tag = "52")]
     DeleteUser(Named),
-    /// All certificate identities of a user.
+    /// Replaces a user's certificate identities.
     #[prost(message, tag = "53")]
     SetIdentities(SetIdentities),
-    /// An inline policy of a role or user, new or not.
+    /// Creates or replaces an inline policy of a role or user.
     #[prost(message, tag = "54")]
     PutInlinePolicy(PutInlinePolicy),
-    /// An inline policy goes.
+    /// Deletes an inline policy.
     #[prost(message, tag = "55")]
     DeleteInlinePolicy(DeleteInlinePolicy),
-    /// A managed policy is attached to a role or user.
+    /// Attaches a managed policy to a role or user.
     #[prost(message, tag = "56")]
     AttachPolicy(AttachPolicy),
-    /// It is detached.
+    /// Detaches a managed policy from a role or user.
     #[prost(message, tag = "57")]
     DetachPolicy(AttachPolicy),
-    /// Tags of a role or user come and go.
+    /// Adds or removes tags of a role or user.
     #[prost(message, tag = "58")]
     TagPrincipal(TagPrincipal),
-    /// A new managed policy.
+    /// Creates a managed policy.
     #[prost(message, tag = "59")]
     CreatePolicy(CreatePolicy),
-    /// A managed policy goes.
+    /// Deletes a managed policy.
     #[prost(message, tag = "60")]
     DeletePolicy(PolicyName),
-    /// A new version of a managed policy.
+    /// Creates a version of a managed policy.
     #[prost(message, tag = "61")]
     CreatePolicyVersion(CreatePolicyVersion),
-    /// A version goes.
+    /// Deletes a policy version.
     #[prost(message, tag = "62")]
     DeletePolicyVersion(PolicyVersion),
-    /// Another version is in force.
+    /// Sets a policy's default version.
     #[prost(message, tag = "63")]
     SetDefaultPolicyVersion(PolicyVersion),
-    /// A control policy is attached to a root, unit or account.
+    /// Attaches a control policy to the root, a unit or an account.
     #[prost(message, tag = "64")]
     AttachControlPolicy(AttachControlPolicy),
-    /// It is detached.
+    /// Detaches a control policy.
     #[prost(message, tag = "65")]
     DetachControlPolicy(AttachControlPolicy),
-    /// The policy of a bus or queue, new or not.
+    /// Sets the policy of a bus or queue.
     #[prost(message, tag = "66")]
     PutResourcePolicy(PutResourcePolicy),
-    /// The policy of a bus or queue goes.
+    /// Deletes the policy of a bus or queue.
     #[prost(message, tag = "67")]
     DeleteResourcePolicy(ResourceName),
-    /// A new access key of a user.
+    /// Creates an access key for a user.
     #[prost(message, tag = "68")]
     CreateAccessKey(CreateAccessKey),
-    /// An access key is in force, or is not.
+    /// Activates or deactivates an access key.
     #[prost(message, tag = "69")]
     UpdateAccessKey(UpdateAccessKey),
-    /// An access key goes.
+    /// Deletes an access key.
     #[prost(message, tag = "70")]
     DeleteAccessKey(AccessKeyName),
-    /// A token by which a node may join.
+    /// Creates a join token.
     #[prost(message, tag = "80")]
     CreateJoinToken(CreateJoinToken),
-    /// A join token goes, by id.
+    /// Deletes a join token by id.
     #[prost(message, tag = "81")]
     DeleteJoinToken(Named),
-    /// A node joins by a token.
+    /// Admits a node that presents a join token.
     #[prost(message, tag = "82")]
     AdmitNode(AdmitNode),
-    /// The first node of a cluster that began before nodes were written down.
+    /// Records the first node of a cluster that was initialized without node rows.
     #[prost(message, tag = "83")]
     AdmitFirst(AdmitFirst),
-    /// A node says where it is and what it runs.
+    /// Updates a node's addresses and build.
     #[prost(message, tag = "84")]
     AnnounceNode(AnnounceNode),
-    /// A node is in another state.
+    /// Changes a node's state.
     #[prost(message, tag = "85")]
     ChangeNode(ChangeNode),
-    /// Which nodes are to have which groups.
+    /// Assigns groups to nodes.
     #[prost(message, tag = "86")]
     Assign(Assign),
-    /// The cluster works at another feature level.
+    /// Raises the cluster's feature level.
     #[prost(message, tag = "87")]
     RaiseLevel(RaiseLevel),
-    /// Certificates of the cluster's own authority are refused from now on.
+    /// Revokes certificates issued by the cluster's CA.
     #[prost(message, tag = "88")]
     RevokeCertificates(RevokeCertificates),
-    /// Other settings of a queue. Since feature level 1.
+    /// Updates a queue. Since feature level 1.
     #[prost(message, tag = "95")]
     UpdateQueue(UpdateQueue),
-    /// A resource of a kind that has one description, new or not. Since feature level 1.
+    /// Creates or replaces a generic resource. Since feature level 1.
     #[prost(message, tag = "96")]
     PutResource(PutResource),
-    /// Such a resource is deleted. Since feature level 1.
+    /// Deletes a generic resource. Since feature level 1.
     #[prost(message, tag = "97")]
     DeleteResource(ResourceKey),
 }
 
 impl Kind {
-    /// Its number in this register.
+    /// Returns the command's number.
     #[must_use]
     pub const fn number(&self) -> u64 {
         match self {

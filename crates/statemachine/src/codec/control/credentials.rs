@@ -1,10 +1,10 @@
-//! What a connection authenticates with, as its opaque bytes hold it; the machine never decodes these.
+//! The format of a connection's encoded credentials, which the state machine never decodes.
 
 use std::fmt;
 
 use prost::{Enumeration, Message};
 
-/// Where an added parameter goes, as `model::connection::Place`.
+/// The part of the HTTP request that a parameter is added to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Enumeration)]
 #[repr(i32)]
 pub enum Place {
@@ -22,13 +22,13 @@ pub enum Place {
 #[derive(Clone, PartialEq, Eq, Message)]
 #[prost(skip_debug)]
 pub struct Parameter {
-    /// Where to.
+    /// The parameter's location in the request.
     #[prost(enumeration = "Place", tag = "1")]
     pub place: i32,
     /// Its name.
     #[prost(string, tag = "2")]
     pub name: String,
-    /// Its value; empty where a hidden one is shown.
+    /// The value. Empty in the redacted copy if it is secret.
     #[prost(string, tag = "3")]
     pub value: String,
     /// Whether the value is a secret.
@@ -42,26 +42,26 @@ impl fmt::Debug for Parameter {
     }
 }
 
-/// All kinds of credentials in one message; which fields count is said by the kind beside it.
+/// Credentials of any type. The connection's authentication method determines which fields apply.
 #[derive(Clone, PartialEq, Eq, Message)]
 #[prost(skip_debug)]
 pub struct Credentials {
-    /// Name of the key's header, the user, or the client's id.
+    /// The API key's header name, the username or the client id.
     #[prost(string, tag = "1")]
     pub name: String,
-    /// Key, password, client secret, or signing secrets; empty where it is shown.
+    /// The API key, password, client secret or signing secrets. Empty in the redacted copy.
     #[prost(string, repeated, tag = "2")]
     pub secrets: Vec<String>,
-    /// How many secrets there are, shown or not.
+    /// The number of secrets. Also set in the redacted copy.
     #[prost(uint32, tag = "3")]
     pub secret_count: u32,
-    /// Where tokens are had.
+    /// The OAuth token endpoint.
     #[prost(string, tag = "4")]
     pub endpoint: String,
-    /// How tokens are asked for, for example `POST`.
+    /// The HTTP method for token requests, for example `POST`.
     #[prost(string, tag = "5")]
     pub method: String,
-    /// Added when tokens are asked for.
+    /// Parameters added to token requests.
     #[prost(message, repeated, tag = "6")]
     pub token_parameters: Vec<Parameter>,
     /// Added to every call.
@@ -76,7 +76,7 @@ impl fmt::Debug for Credentials {
 }
 
 impl Credentials {
-    /// What of it may be shown.
+    /// Returns a copy with all secrets removed.
     #[must_use]
     pub fn shown(&self) -> Self {
         let show = |parameters: &[Parameter]| {

@@ -1,31 +1,31 @@
-//! Managed policies, control policies of nodes, and policies of resources, as commands have them.
+//! Wire format of the commands for managed, control and resource policies.
 
 use prost::{Enumeration, Message};
 
-/// What a managed policy is attached to, as `model::policy::PolicyKind`.
+/// The stored form of `model::policy::PolicyKind`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Enumeration)]
 #[repr(i32)]
 pub enum PolicyKind {
     /// Never written.
     Unspecified = 0,
-    /// Roles and users.
+    /// An identity policy, attached to roles and users.
     Identity = 1,
-    /// Nodes, for what their principals may do.
+    /// A service control policy, which limits the principals under a root, unit or account.
     ServiceControl = 2,
-    /// Nodes, for what may be done to their resources.
+    /// A resource control policy, which limits access to the resources under a root, unit or account.
     ResourceControl = 3,
 }
 
-/// A new managed policy with its first version, which is in force.
+/// Creates a managed policy, whose first version becomes the default.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct CreatePolicy {
-    /// What it is attached to; only the management account has others than those of identities.
+    /// The policy type. Only the management account can have control policies.
     #[prost(enumeration = "PolicyKind", tag = "1")]
     pub kind: i32,
     /// Its name, unique among those of its kind.
     #[prost(string, tag = "2")]
     pub name: String,
-    /// Its path, `/` for none; control policies have none.
+    /// The path, `/` by default. Control policies always use `/`.
     #[prost(string, tag = "3")]
     pub path: String,
     /// Free text.
@@ -39,13 +39,13 @@ pub struct CreatePolicy {
 /// A managed policy of the command's account.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct PolicyName {
-    /// What it is attached to.
+    /// The policy type.
     #[prost(enumeration = "PolicyKind", tag = "1")]
     pub kind: i32,
     /// Its name.
     #[prost(string, tag = "2")]
     pub name: String,
-    /// Its path: who may change one of a path may not change one of its name elsewhere.
+    /// The path, which must match: permission for one path does not cover the same name under another.
     #[prost(string, tag = "3")]
     pub path: String,
 }
@@ -53,13 +53,13 @@ pub struct PolicyName {
 /// A new version.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct CreatePolicyVersion {
-    /// Of which policy.
+    /// The policy.
     #[prost(message, optional, tag = "1")]
     pub policy: Option<PolicyName>,
     /// The document.
     #[prost(string, tag = "2")]
     pub document: String,
-    /// Whether it is in force at once.
+    /// Whether the new version becomes the default.
     #[prost(bool, tag = "3")]
     pub in_force: bool,
 }
@@ -67,7 +67,7 @@ pub struct CreatePolicyVersion {
 /// A version.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct PolicyVersion {
-    /// Of which policy.
+    /// The policy.
     #[prost(message, optional, tag = "1")]
     pub policy: Option<PolicyName>,
     /// Its number.
@@ -75,18 +75,18 @@ pub struct PolicyVersion {
     pub version: u32,
 }
 
-/// A control policy is attached to a node, or detached.
+/// Attaches a control policy to the root, a unit or an account, or detaches it.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct AttachControlPolicy {
     /// Id of the root, unit or account.
     #[prost(string, tag = "1")]
     pub node: String,
-    /// The policy's ARN: the organisation's own, or a shipped one.
+    /// The ARN of an organization policy or a built-in policy.
     #[prost(string, tag = "2")]
     pub policy: String,
 }
 
-/// What has a policy of its own.
+/// The types of resource that can have a policy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Enumeration)]
 #[repr(i32)]
 pub enum ResourceKind {
@@ -101,7 +101,7 @@ pub enum ResourceKind {
 /// A resource of the command's account.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct ResourceName {
-    /// What it is.
+    /// The resource type.
     #[prost(enumeration = "ResourceKind", tag = "1")]
     pub kind: i32,
     /// Its name.
@@ -109,10 +109,10 @@ pub struct ResourceName {
     pub name: String,
 }
 
-/// The policy of a resource, in place of the one it has.
+/// Sets or replaces a resource's policy.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct PutResourcePolicy {
-    /// Which.
+    /// The resource.
     #[prost(message, optional, tag = "1")]
     pub resource: Option<ResourceName>,
     /// The document.

@@ -1,4 +1,5 @@
-//! Roles, users and access keys as commands have them. Documents are text, and sealed secrets bytes, that nothing here looks into.
+//! Wire format of the commands for roles, users and access keys. Policy documents and encrypted secrets are opaque
+//! here.
 
 use std::fmt;
 
@@ -7,7 +8,7 @@ use prost::{Enumeration, Message};
 
 use super::Pair;
 
-/// What a principal is.
+/// The type of a principal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Enumeration)]
 #[repr(i32)]
 pub enum PrincipalKind {
@@ -22,7 +23,7 @@ pub enum PrincipalKind {
 /// A role or user of the command's account.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct Principal {
-    /// Which of them.
+    /// Whether this is a role or a user.
     #[prost(enumeration = "PrincipalKind", tag = "1")]
     pub kind: i32,
     /// Its name.
@@ -42,10 +43,10 @@ pub struct CreateRole {
     /// Free text.
     #[prost(string, tag = "3")]
     pub description: String,
-    /// Who may assume it: a document.
+    /// The trust policy document.
     #[prost(string, tag = "4")]
     pub trust: String,
-    /// The longest session, seconds.
+    /// Maximum session duration in seconds.
     #[prost(uint32, tag = "5")]
     pub max_session_s: u32,
     /// ARN of its permissions boundary, or empty.
@@ -56,7 +57,7 @@ pub struct CreateRole {
     pub tags: Vec<Pair>,
 }
 
-/// New settings of a role; what is absent stays.
+/// Updates a role. Absent fields are left unchanged.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct UpdateRole {
     /// Its name.
@@ -65,16 +66,16 @@ pub struct UpdateRole {
     /// Free text.
     #[prost(string, optional, tag = "2")]
     pub description: Option<String>,
-    /// Who may assume it.
+    /// The trust policy document.
     #[prost(string, optional, tag = "3")]
     pub trust: Option<String>,
-    /// The longest session, seconds.
+    /// Maximum session duration in seconds.
     #[prost(uint32, optional, tag = "4")]
     pub max_session_s: Option<u32>,
     /// ARN of its permissions boundary, or empty for none.
     #[prost(string, optional, tag = "5")]
     pub boundary: Option<String>,
-    /// Sessions that were given before this time, milliseconds, are over. An earlier one than is set changes nothing.
+    /// Revokes sessions issued before this time, in milliseconds. Ignored if earlier than the current value.
     #[prost(uint64, optional, tag = "6")]
     pub sessions_revoked_before_ms: Option<u64>,
 }
@@ -97,12 +98,12 @@ pub struct CreateUser {
     /// Its first tags, ascending by key.
     #[prost(message, repeated, tag = "5")]
     pub tags: Vec<Pair>,
-    /// What certificates say that it calls.
+    /// The certificate identities that authenticate as this user.
     #[prost(message, repeated, tag = "6")]
     pub identities: Vec<Identity>,
 }
 
-/// New settings of a user; what is absent stays.
+/// Updates a user. Absent fields are left unchanged.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct UpdateUser {
     /// Its name.
@@ -116,7 +117,7 @@ pub struct UpdateUser {
     pub boundary: Option<String>,
 }
 
-/// Which part of a certificate an identity is, as `model::identity::IdentityKind`.
+/// The stored form of `model::identity::IdentityKind`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Enumeration)]
 #[repr(i32)]
 pub enum IdentityKind {
@@ -133,15 +134,15 @@ pub enum IdentityKind {
 /// A certificate identity.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Message)]
 pub struct Identity {
-    /// Which part of a certificate.
+    /// The type of name in the certificate.
     #[prost(enumeration = "IdentityKind", tag = "1")]
     pub kind: i32,
-    /// What it says there.
+    /// The name in the certificate.
     #[prost(string, tag = "2")]
     pub value: String,
 }
 
-/// All identities of a user, in place of those it has.
+/// Replaces all certificate identities of a user.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct SetIdentities {
     /// The user's name.
@@ -152,10 +153,10 @@ pub struct SetIdentities {
     pub identities: Vec<Identity>,
 }
 
-/// An inline policy, new or not.
+/// Creates or replaces an inline policy.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct PutInlinePolicy {
-    /// Whose.
+    /// The role or user.
     #[prost(message, optional, tag = "1")]
     pub principal: Option<Principal>,
     /// Its name.
@@ -166,10 +167,10 @@ pub struct PutInlinePolicy {
     pub document: String,
 }
 
-/// An inline policy goes.
+/// Deletes an inline policy.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct DeleteInlinePolicy {
-    /// Whose.
+    /// The role or user.
     #[prost(message, optional, tag = "1")]
     pub principal: Option<Principal>,
     /// Its name.
@@ -177,27 +178,27 @@ pub struct DeleteInlinePolicy {
     pub name: String,
 }
 
-/// A managed policy is attached or detached.
+/// Attaches or detaches a managed policy.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct AttachPolicy {
-    /// To or from whom.
+    /// The role or user.
     #[prost(message, optional, tag = "1")]
     pub principal: Option<Principal>,
-    /// The policy's ARN: the account's own, or a shipped one.
+    /// The ARN of a policy in this account, or of a built-in policy.
     #[prost(string, tag = "2")]
     pub policy: String,
 }
 
-/// Tags of a role or user.
+/// Changes the tags of a role or user.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct TagPrincipal {
-    /// Whose.
+    /// The role or user.
     #[prost(message, optional, tag = "1")]
     pub principal: Option<Principal>,
     /// Tags that are set, ascending by key.
     #[prost(message, repeated, tag = "2")]
     pub set: Vec<Pair>,
-    /// Keys of tags that go.
+    /// Keys of the tags to remove.
     #[prost(string, repeated, tag = "3")]
     pub remove: Vec<String>,
 }
@@ -209,13 +210,13 @@ pub struct CreateAccessKey {
     /// The user's name.
     #[prost(string, tag = "1")]
     pub user: String,
-    /// The user's uid, to which the secret is sealed: a later user of the same name could not open it.
+    /// The user's uid. The encrypted secret is bound to it, and is unusable for a later user with the same name.
     #[prost(uint64, tag = "2")]
     pub user_uid: u64,
-    /// The key's id, drawn once and never used again.
+    /// The key's id, generated once and never reused.
     #[prost(string, tag = "3")]
     pub id: String,
-    /// The secret, sealed to account, user and id.
+    /// The encrypted secret, bound to the account, user and key id.
     #[prost(bytes = "bytes", tag = "4")]
     pub sealed: Bytes,
 }
@@ -226,7 +227,7 @@ impl fmt::Debug for CreateAccessKey {
     }
 }
 
-/// An access key of a user is in force, or is not.
+/// Activates or deactivates an access key.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct UpdateAccessKey {
     /// The user's name.
@@ -235,7 +236,7 @@ pub struct UpdateAccessKey {
     /// The key's id.
     #[prost(string, tag = "2")]
     pub id: String,
-    /// Whether it is in force from now on.
+    /// Whether the key is active.
     #[prost(bool, tag = "3")]
     pub active: bool,
 }

@@ -1,8 +1,8 @@
-//! Rows of the control group. Each names itself, so that it can be listed without its key.
+//! The control group's row formats. Each row contains its own identity, so it can be listed without its key.
 //!
-//! In: what commands have, as parts of rows.
-//! Out: a message for each table; the organisation's and its principals' in files of their own.
-//! Never: a map, a float, or a number that was once something else.
+//! In: command messages that are embedded in rows.
+//! Out: one message per table.
+//! Never: maps, floats, or reused field numbers.
 
 mod certificates;
 mod membership;
@@ -24,7 +24,7 @@ pub use resources::{KindCount, Reference, ResourceRow};
 
 use crate::codec::control::{Auth, Pair, Quotas, Reply, Target};
 
-/// How many of each an account has.
+/// An account's resource counts.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct AccountCounts {
     /// The account's number.
@@ -42,7 +42,7 @@ pub struct AccountCounts {
     /// Queues.
     #[prost(uint32, tag = "5")]
     pub queues: u32,
-    /// Resources of the kinds that have one description, ascending by kind.
+    /// Counts of generic resources, sorted by kind.
     #[prost(message, repeated, tag = "20")]
     pub resources: Vec<KindCount>,
 }
@@ -53,7 +53,7 @@ pub struct MetaRow {
     /// Sixteen bytes.
     #[prost(bytes = "bytes", tag = "1")]
     pub cluster_id: Bytes,
-    /// In front of every uid and control index.
+    /// The prefix of every uid and control index.
     #[prost(uint32, tag = "2")]
     pub incarnation: u32,
     /// Counter of the next uid; the first is 1.
@@ -77,16 +77,16 @@ pub struct MetaRow {
     /// The quotas.
     #[prost(message, optional, tag = "9")]
     pub quotas: Option<Quotas>,
-    /// Ascending by account.
+    /// Resource counts, sorted by account.
     #[prost(message, repeated, tag = "10")]
     pub accounts: Vec<AccountCounts>,
-    /// Control index of the last change of which nodes there are, of a node's state, or of an assignment; a plan names it.
+    /// Control index of the last change to the nodes, their states or the assignments. Placement plans refer to it.
     #[prost(uint64, tag = "11")]
     pub placement_at: u64,
     /// The feature level: what replicas may store and how they apply commands. See [`crate::level`].
     #[prost(uint32, tag = "12")]
     pub level: u32,
-    /// The build that raised it last; empty at level 0.
+    /// The build that last raised the level. Empty at level 0.
     #[prost(string, tag = "13")]
     pub level_build: String,
     /// How many certificates are revoked.
@@ -115,10 +115,10 @@ pub struct BusRow {
     /// ARN of its dead-letter queue, or empty.
     #[prost(string, tag = "6")]
     pub dead_letter: String,
-    /// Id of the data key that seals now.
+    /// The id of the data key used for new events.
     #[prost(bytes = "bytes", tag = "7")]
     pub key_id: Bytes,
-    /// How many rules stand on it.
+    /// The number of rules on the bus.
     #[prost(uint32, tag = "8")]
     pub rules: u32,
     /// When it was created, group time.
@@ -127,13 +127,13 @@ pub struct BusRow {
     /// When its settings last changed, group time.
     #[prost(uint64, tag = "10")]
     pub changed_ms: u64,
-    /// Control index of that change, or of its policy's; counts do not move it.
+    /// Control index of the last change to the settings or policy. Counter updates do not affect it.
     #[prost(uint64, tag = "11")]
     pub changed_at: u64,
     /// Its tags, ascending by key.
     #[prost(message, repeated, tag = "12")]
     pub tags: Vec<Pair>,
-    /// Its own policy, a document, or empty.
+    /// The resource policy document, or empty.
     #[prost(string, tag = "13")]
     pub policy: String,
 }
@@ -150,7 +150,7 @@ pub struct RuleRow {
     /// Number of the bus's account.
     #[prost(uint64, tag = "3")]
     pub account: u64,
-    /// The rule as put; its state is today's.
+    /// The rule's definition, with its current state.
     #[prost(message, optional, tag = "4")]
     pub rule: Option<super::Rule>,
     /// How many targets it has.
@@ -159,13 +159,13 @@ pub struct RuleRow {
     /// When it was created, group time.
     #[prost(uint64, tag = "6")]
     pub created_ms: u64,
-    /// Control index of its last change; targets do not move it.
+    /// Control index of the last change to the rule, excluding its targets.
     #[prost(uint64, tag = "7")]
     pub changed_at: u64,
-    /// From when its schedule counts, group time: its creation, last enabling or last change of schedule.
+    /// The schedule's starting point in group time: when the rule was created, last enabled or last rescheduled.
     #[prost(uint64, tag = "8")]
     pub anchored_ms: u64,
-    /// The last due time of its schedule whose event was put; zero before the first.
+    /// The last due time at which the rule fired, or zero.
     #[prost(uint64, tag = "9")]
     pub fired_ms: u64,
     /// Its tags, ascending by key.
@@ -182,10 +182,10 @@ pub struct TargetRow {
     /// Uid of its rule.
     #[prost(uint64, tag = "2")]
     pub rule_uid: u64,
-    /// Control index at which the uid was minted: events stamped before owe it nothing.
+    /// Control index at which the target was created. Events stamped earlier are not delivered to it.
     #[prost(uint64, tag = "3")]
     pub minted_at: u64,
-    /// The target as put.
+    /// The target's definition.
     #[prost(message, optional, tag = "4")]
     pub target: Option<Target>,
 }
@@ -205,7 +205,7 @@ pub struct ConnectionRow {
     /// Free text.
     #[prost(string, tag = "4")]
     pub description: String,
-    /// What it authenticates with; its secret is empty once deauthorised.
+    /// The credentials. The secret is empty after deauthorization.
     #[prost(message, optional, tag = "5")]
     pub auth: Option<Auth>,
     /// Whether it can be used.
@@ -234,10 +234,10 @@ pub struct DestinationRow {
     /// Number of its account.
     #[prost(uint64, tag = "2")]
     pub account: u64,
-    /// The destination as its owner describes it.
+    /// The destination's definition.
     #[prost(message, optional, tag = "3")]
     pub destination: Option<super::Destination>,
-    /// Uid of the connection; a later one of the same name is not meant.
+    /// The connection's uid, which distinguishes it from a later one with the same name.
     #[prost(uint64, tag = "4")]
     pub connection_uid: u64,
     /// When it was created, group time.
@@ -260,7 +260,7 @@ pub struct QueueRow {
     /// Number of its account.
     #[prost(uint64, tag = "2")]
     pub account: u64,
-    /// The queue as its owner describes it.
+    /// The queue's definition.
     #[prost(message, optional, tag = "3")]
     pub queue: Option<super::Queue>,
     /// When it was created, group time.
@@ -269,12 +269,12 @@ pub struct QueueRow {
     /// Control index of its creation, or of the last change of its policy.
     #[prost(uint64, tag = "5")]
     pub changed_at: u64,
-    /// Its own policy, a document, or empty.
+    /// The resource policy document, or empty.
     #[prost(string, tag = "6")]
     pub policy: String,
 }
 
-/// What was deleted.
+/// The type of a deleted resource.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Enumeration)]
 #[repr(i32)]
 pub enum DeletedKind {
@@ -289,10 +289,10 @@ pub enum DeletedKind {
 /// Row of `Deleted`.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct DeletedRow {
-    /// Whose uid.
+    /// The deleted resource's uid.
     #[prost(uint64, tag = "1")]
     pub uid: u64,
-    /// What it was.
+    /// The resource type.
     #[prost(enumeration = "DeletedKind", tag = "2")]
     pub kind: i32,
     /// Number of its account.
@@ -301,35 +301,35 @@ pub struct DeletedRow {
     /// Its name.
     #[prost(string, tag = "4")]
     pub name: String,
-    /// The groups that have not confirmed, ascending.
+    /// The groups that have not yet confirmed the tombstone, sorted by id.
     #[prost(uint32, repeated, tag = "5")]
     pub waiting: Vec<u32>,
-    /// When, group time.
+    /// The deletion time, in group time.
     #[prost(uint64, tag = "6")]
     pub deleted_ms: u64,
 }
 
-/// Row of `DataKeys`. It stays after its bus: messages and dead letters are still sealed under it.
+/// Row of `DataKeys`. It outlives its bus, because messages and dead letters may still be encrypted with the key.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct DataKeyRow {
     /// Sixteen bytes.
     #[prost(bytes = "bytes", tag = "1")]
     pub key_id: Bytes,
-    /// What the key provider made of it.
+    /// The key as encrypted by the key provider.
     #[prost(bytes = "bytes", tag = "2")]
     pub wrapped: Bytes,
     /// Uid of its bus.
     #[prost(uint64, tag = "3")]
     pub bus_uid: u64,
-    /// Which key wrapped it: the bus's key identifier then.
+    /// The wrapping key: the bus's key identifier when this key was created.
     #[prost(string, tag = "4")]
     pub key_identifier: String,
-    /// When it came, group time.
+    /// The creation time, in group time.
     #[prost(uint64, tag = "5")]
     pub created_ms: u64,
 }
 
-/// Row of `Requests`: an answer, or (under the reserved account) the place of an answer in order of age.
+/// Row of `Requests`: a stored reply or, under the reserved account, an entry of the index that orders replies by age.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct RequestRow {
     /// Number of the account.
@@ -341,13 +341,13 @@ pub struct RequestRow {
     /// Sixteen bytes: hash of the request id.
     #[prost(bytes = "bytes", tag = "3")]
     pub request: Bytes,
-    /// Sixteen bytes: hash of what was asked.
+    /// A 16-byte hash of the request's content.
     #[prost(bytes = "bytes", tag = "4")]
     pub content: Bytes,
-    /// When, group time.
+    /// The time of the reply, in group time.
     #[prost(uint64, tag = "5")]
     pub answered_ms: u64,
-    /// The first answer.
+    /// The original reply.
     #[prost(message, optional, tag = "6")]
     pub reply: Option<Reply>,
 }

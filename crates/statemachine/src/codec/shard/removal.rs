@@ -1,8 +1,8 @@
-//! Messages about what goes: deleted queues and buses, and what has lain too long.
+//! Wire format for deleting the data of removed queues and buses, and expired messages.
 
 use prost::Message;
 
-/// What was deleted.
+/// Marks a bus or queue as deleted.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct Tombstone {
     /// Uid of a bus or queue.
@@ -10,16 +10,16 @@ pub struct Tombstone {
     pub uid: u64,
 }
 
-/// Deletes what has lain in a queue, or in a bus's own table of dead letters, for longer than it is kept there.
+/// Deletes expired rows from a queue or a bus's dead-letter table.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct Expire {
     /// Uid of a queue or bus.
     #[prost(uint64, tag = "1")]
     pub uid: u64,
-    /// For how long it is kept. Group time decides what is older.
+    /// The retention period, measured in group time.
     #[prost(uint64, tag = "2")]
     pub kept_ms: u64,
-    /// What the leader found to be older.
+    /// The rows that the leader found to be expired.
     #[prost(message, repeated, tag = "3")]
     pub items: Vec<Item>,
 }
@@ -38,7 +38,7 @@ pub struct Item {
 /// Row of `Tombstones`.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct TombstoneRow {
-    /// Since when, group time.
+    /// When the tombstone was added, in group time.
     #[prost(uint64, tag = "1")]
     pub since_ms: u64,
 }

@@ -1,4 +1,4 @@
-//! Replies of the shard machine, on their way from the node that leads a group to the one that asked it. Numbers are for good.
+//! Wire format of the replies to forwarded shard commands. Field numbers must never change.
 
 use bytes::Bytes;
 use prost::{Enumeration, Message, Oneof};
@@ -9,7 +9,7 @@ use crate::codec::shard::{MessageRow, Receipt};
 /// The replies to all commands of a call, in order.
 #[derive(Clone, PartialEq, Message)]
 pub struct Replies {
-    /// One a command.
+    /// One reply per command.
     #[prost(message, repeated, tag = "1")]
     pub replies: Vec<Reply>,
 }
@@ -17,109 +17,109 @@ pub struct Replies {
 /// The reply to one command.
 #[derive(Clone, PartialEq, Message)]
 pub struct Reply {
-    /// Which one; a missing one is a reply of a later build and no reply.
+    /// The reply. Missing if a newer build sent an unknown kind, which is an error.
     #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 20")]
     pub kind: Option<Kind>,
 }
 
-/// The kinds of reply, by number.
+/// The reply kinds.
 #[derive(Clone, PartialEq, Oneof)]
 pub enum Kind {
-    /// Proposed for another term.
+    /// The command was dropped because it was proposed for another term.
     #[prost(message, tag = "1")]
     Deposed(Blank),
-    /// Not even tried.
+    /// The command is invalid and was not executed.
     #[prost(enumeration = "Refusal", tag = "2")]
     Refused(i32),
-    /// To an append.
+    /// The reply to an append.
     #[prost(message, tag = "3")]
     Appended(Appended),
-    /// To an append with a token that is remembered: id of the event that was put with it first, sixteen bytes.
+    /// The append repeats a known client token. Holds the original event's 16-byte id.
     #[prost(bytes = "bytes", tag = "4")]
     Repeated(Bytes),
-    /// To an append with a token that is remembered with other content.
+    /// The append reuses a client token with different content.
     #[prost(message, tag = "5")]
     TokenReused(Blank),
-    /// To an append with a token too many.
+    /// The append was rejected because the token table is full.
     #[prost(message, tag = "6")]
     TokensFull(Blank),
-    /// To a checkpoint.
+    /// The reply to a checkpoint.
     #[prost(message, tag = "7")]
     Checkpointed(Checkpointed),
-    /// To a detach or park.
+    /// The reply to a detach or park.
     #[prost(message, tag = "8")]
     Detached(Detached),
-    /// To an attach: whether the lane was detached.
+    /// The reply to an attach: whether the lane had been detached.
     #[prost(bool, tag = "9")]
     Attached(bool),
-    /// To a dead letter or a transformed delivery.
+    /// The reply to a dead letter or an enqueue.
     #[prost(message, tag = "10")]
     Placed(Placed),
-    /// To a receive.
+    /// The reply to a receive.
     #[prost(message, tag = "11")]
     Received(ReceivedMessages),
-    /// To a receive: the queue was deleted.
+    /// The receive failed because the queue was deleted.
     #[prost(message, tag = "12")]
     NoQueue(Blank),
-    /// To a settle.
+    /// The reply to a settle.
     #[prost(message, tag = "13")]
     Settled(Settlements),
-    /// To a tombstone.
+    /// The reply to a tombstone.
     #[prost(message, tag = "14")]
     Buried(Buried),
-    /// To an expire: how many are deleted.
+    /// The reply to an expire: the number of deleted rows.
     #[prost(uint32, tag = "15")]
     Expired(u32),
-    /// To a measure: whether messages are left to count. Since feature level 1.
+    /// The reply to a measure: whether uncounted messages remain. Since feature level 1.
     #[prost(bool, tag = "20")]
     Measured(bool),
 }
 
-/// Why a command was not even tried.
+/// Why a command is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Enumeration)]
 #[repr(i32)]
 pub enum Refusal {
     /// Never written.
     Unspecified = 0,
-    /// A field is missing or has another length.
+    /// A field is missing or has the wrong length.
     Incomplete = 1,
-    /// Rules or direct targets do not ascend.
+    /// Rules or direct targets are not sorted.
     Unsorted = 2,
     /// More items than one command may have.
     TooMany = 3,
-    /// The uid zero.
+    /// A uid is zero.
     NoUid = 4,
 }
 
-/// Where the events of an append stand.
+/// The sequence numbers of appended events.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct Appended {
-    /// In order; zero where nothing wanted the event.
+    /// One per event, in order. Zero for an event that matched nothing.
     #[prost(uint64, repeated, tag = "1")]
     pub sequences: Vec<u64>,
 }
 
-/// What a checkpoint did.
+/// The result of a checkpoint.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct Checkpointed {
-    /// Where the watermark stands now.
+    /// The new watermark.
     #[prost(uint64, tag = "1")]
     pub watermark: u64,
-    /// Outcomes that ended a delivery.
+    /// The number of deliveries that it finished.
     #[prost(uint32, tag = "2")]
     pub ended: u32,
 }
 
-/// What a detach or park did.
+/// The result of a detach or park.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct Detached {
-    /// How many of the owed sequences were looked at.
+    /// The number of listed deliveries that were processed.
     #[prost(uint32, tag = "1")]
     pub taken: u32,
     /// References written or updated.
     #[prost(uint32, tag = "2")]
     pub refs: u32,
-    /// Events up to here are followed or referenced.
+    /// All events up to this sequence number were read by the leader or have a reference.
     #[prost(uint64, tag = "3")]
     pub reached: u64,
     /// Whether work is left.
@@ -127,35 +127,35 @@ pub struct Detached {
     pub more: bool,
 }
 
-/// Where a delivery went.
+/// Where a message or dead letter was stored.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct Placed {
-    /// Which place.
+    /// The location.
     #[prost(oneof = "Place", tags = "1, 2, 3, 4, 5")]
     pub place: Option<Place>,
 }
 
-/// The places, by number.
+/// The possible locations.
 #[derive(Clone, Copy, PartialEq, Eq, Oneof)]
 pub enum Place {
-    /// Uid of the queue.
+    /// Stored in the queue with this uid.
     #[prost(uint64, tag = "1")]
     Queue(u64),
-    /// Uid of the bus that has it in its own table.
+    /// Stored in the dead-letter table of the bus with this uid.
     #[prost(uint64, tag = "2")]
     Bus(u64),
-    /// Uid of the bus whose table is full.
+    /// Dropped, because the dead-letter table of the bus with this uid is full.
     #[prost(uint64, tag = "3")]
     Full(u64),
     /// Queue or bus was deleted.
     #[prost(message, tag = "4")]
     Gone(Blank),
-    /// It had ended before.
+    /// The delivery had already finished.
     #[prost(message, tag = "5")]
     Ended(Blank),
 }
 
-/// What a receive hands out.
+/// The result of a receive.
 #[derive(Clone, PartialEq, Message)]
 pub struct ReceivedMessages {
     /// In (due, sequence) order.
@@ -163,26 +163,26 @@ pub struct ReceivedMessages {
     pub messages: Vec<ReceivedMessage>,
 }
 
-/// One message handed out.
+/// A received message.
 #[derive(Clone, PartialEq, Message)]
 pub struct ReceivedMessage {
-    /// Names this very receive.
+    /// Identifies this receive.
     #[prost(message, optional, tag = "1")]
     pub receipt: Option<Receipt>,
-    /// The message as it lies there now.
+    /// The message's updated row.
     #[prost(message, optional, tag = "2")]
     pub row: Option<MessageRow>,
 }
 
-/// What became of settlements.
+/// The results of a settle.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct Settlements {
-    /// In order.
+    /// One result per settlement, in order.
     #[prost(enumeration = "Settled", repeated, tag = "1")]
     pub settled: Vec<i32>,
 }
 
-/// What became of one settlement.
+/// The result of one settlement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Enumeration)]
 #[repr(i32)]
 pub enum Settled {
@@ -190,21 +190,21 @@ pub enum Settled {
     Unspecified = 0,
     /// Deleted.
     Deleted = 1,
-    /// Visible again at another time.
+    /// The visibility timeout was changed.
     Moved = 2,
-    /// A later receive has the message.
+    /// The message has been received again since.
     Stale = 3,
     /// There is no such message.
     Gone = 4,
 }
 
-/// What a tombstone deleted.
+/// The result of a tombstone command.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct Buried {
-    /// Rows deleted now.
+    /// The number of rows deleted by this command.
     #[prost(uint32, tag = "1")]
     pub rows: u32,
-    /// Whether there are more.
+    /// Whether rows remain to be deleted.
     #[prost(bool, tag = "2")]
     pub more: bool,
 }

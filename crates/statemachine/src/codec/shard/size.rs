@@ -1,8 +1,8 @@
-//! Messages about the size of queues, which is counted for those that have a limit.
+//! Wire format for tracking the size of queues that have a limit.
 
 use prost::Message;
 
-/// Counts a bounded number of the messages that a queue has; proposed again until all are counted.
+/// Counts one chunk of a queue's messages. It is proposed repeatedly until all are counted.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct Measure {
     /// The queue's uid.
@@ -10,22 +10,22 @@ pub struct Measure {
     pub queue: u64,
 }
 
-/// How many messages a queue holds in a group, as far as they are counted.
+/// The size of a queue's counted messages in one group.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct SizeRow {
     /// Messages.
     #[prost(uint64, tag = "1")]
     pub messages: u64,
-    /// Bytes of their sealed bodies.
+    /// Total bytes of the encrypted bodies.
     #[prost(uint64, tag = "2")]
     pub bytes: u64,
-    /// Whether every message is counted. Until then those up to the next two fields are.
+    /// Whether all messages are counted. If not, the count covers those up to `sequence` and `target`.
     #[prost(bool, tag = "3")]
     pub whole: bool,
     /// The sequence of the last message that is counted.
     #[prost(uint64, tag = "4")]
     pub sequence: u64,
-    /// Its target.
+    /// The target of the last counted message.
     #[prost(uint64, tag = "5")]
     pub target: u64,
 }

@@ -1,9 +1,9 @@
-//! Client tokens: what a put says, and what a group remembers.
+//! Wire and row formats of client tokens, which deduplicate puts.
 
 use bytes::Bytes;
 use prost::Message;
 
-/// A client token, as its caller's group remembers it.
+/// The client token of an append.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct Token {
     /// Uid of the bus.
@@ -15,13 +15,13 @@ pub struct Token {
     /// MAC of the content, sixteen bytes.
     #[prost(bytes = "bytes", tag = "3")]
     pub content: Bytes,
-    /// Id of the event that it is put with, sixteen bytes.
+    /// The 16-byte id of the event being put.
     #[prost(bytes = "bytes", tag = "4")]
     pub event_id: Bytes,
-    /// For how long it is remembered, milliseconds of group time.
+    /// How long to keep the token, in milliseconds of group time.
     #[prost(uint64, tag = "5")]
     pub kept_ms: u64,
-    /// MAC of a token of the same bus that is of no more use and is forgotten, sixteen bytes; or empty.
+    /// The 16-byte MAC of an obsolete token on the same bus to delete, or empty.
     #[prost(bytes = "bytes", tag = "6")]
     pub replaces: Bytes,
 }
@@ -29,13 +29,13 @@ pub struct Token {
 /// Row of `Tokens`.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct TokenRow {
-    /// Id of the event that was put with it first, sixteen bytes.
+    /// The 16-byte id of the first event put with this token.
     #[prost(bytes = "bytes", tag = "1")]
     pub event_id: Bytes,
     /// MAC of that put's content, sixteen bytes.
     #[prost(bytes = "bytes", tag = "2")]
     pub content: Bytes,
-    /// From when on it is as if it had never been, group time.
+    /// The expiry time, in group time.
     #[prost(uint64, tag = "3")]
     pub until_ms: u64,
 }

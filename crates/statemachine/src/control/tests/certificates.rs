@@ -1,4 +1,4 @@
-//! Revoked certificates: what is refused, and a naive model beside random commands.
+//! Tests certificate revocation with invalid input, and with random commands against a reference model.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +19,7 @@ pub(super) fn revoke(serials: &[&[u8]]) -> Kind {
     })
 }
 
-/// A row as it is written, for the codec's tests.
+/// Returns a sample row for the codec tests.
 pub(super) fn row() -> RevokedCertificateRow {
     RevokedCertificateRow { certificate: Some(certificate(&[1])), revoked_ms: 7 }
 }
@@ -58,7 +58,7 @@ fn certificates_are_revoked_for_good_and_all_of_a_command_or_none() {
     assert_eq!(world.run(revoke(&[&[1], &[2; 20], &[1]])), done(0));
     let at = world.now_ms;
     world.now_ms += DAY_MS;
-    // A second time changes nothing of the first.
+    // Revoking again keeps the original row.
     assert_eq!(world.run(revoke(&[&[1], &[3]])), done(0));
     let known: Vec<(&[u8], u64)> =
         world.state.revoked.iter().map(|(serial, row)| (&serial[..], row.revoked_ms)).collect();
@@ -89,7 +89,7 @@ proptest! {
         let (mut world, mut naive) = (World::begun(), BTreeMap::new());
         for serials in steps {
             world.now_ms += 1;
-            // Zero is no serial number.
+            // Zero is not a valid serial number.
             let good = !serials.is_empty() && !serials.contains(&0);
             let list: Vec<&[u8]> = serials.iter().map(std::slice::from_ref).collect();
             prop_assert_eq!(matches!(world.run(revoke(&list)), Outcome::Done(_)), good, "{:?}", serials);

@@ -1,4 +1,4 @@
-//! What is not of this build's form is refused, and what an older build wrote is read.
+//! Tests that unknown fields are rejected and that data from older builds can be read.
 
 use prost::Message;
 
@@ -7,11 +7,11 @@ use super::*;
 use crate::codec::CodecError;
 use crate::codec::control::rows;
 
-/// Every field is there, and an unknown one behind the last is refused.
+/// Checks that the message round-trips, and is rejected with an unknown field appended.
 fn check<M: Message + Default + PartialEq + std::fmt::Debug>(message: &M) {
     let bytes = codec::encode(message);
     assert_eq!(codec::decode::<M>(&bytes).as_ref(), Ok(message));
-    // Field 1000 as a varint is nobody's.
+    // Append unknown varint field 1000.
     let other = Bytes::from([&bytes[..], &[0xc0, 0x3e, 1]].concat());
     assert_eq!(codec::decode::<M>(&other), Err(CodecError::NotCanonical), "{message:?}");
 }
@@ -119,7 +119,8 @@ fn kinds_of_a_later_build_stop_the_group() {
 
 #[test]
 fn what_was_written_before_organizations_reads_the_same() {
-    // Version, account, uid and name of fields 1 to 3, changed_at of field 11: a bus as it was before it could have a policy.
+    // A bus row from before bus policies: the version, uid, account and name (fields 1 to 3), and changed_at (field
+    // 11).
     let old = Bytes::from_static(&[1, 0x08, 5, 0x10, 7, 0x1a, 1, b'b', 0x58, 9]);
     let row = rows::BusRow { uid: 5, account: 7, name: "b".to_owned(), changed_at: 9, ..rows::BusRow::default() };
     assert_eq!(codec::decode::<rows::BusRow>(&old), Ok(row.clone()));
@@ -127,7 +128,7 @@ fn what_was_written_before_organizations_reads_the_same() {
     let old = Bytes::from_static(&[1, 0x08, 5, 0x10, 7, 0x28, 9]);
     let row = rows::QueueRow { uid: 5, account: 7, changed_at: 9, ..rows::QueueRow::default() };
     assert_eq!(codec::encode(&row), old);
-    // DeleteQueue is kind 34: a command as it was before it could name epochs.
+    // A `DeleteQueue` command (kind 34) from before commands had epochs.
     let old = Bytes::from_static(&[1, 0x08, 7, 0x12, 1, b'i', 0x92, 2, 3, 0x0a, 1, b'q']);
     let command = Command {
         account: 7,

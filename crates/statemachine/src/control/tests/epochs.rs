@@ -1,4 +1,4 @@
-//! Epochs by hand: which commands move which, and what becomes of a permit that was given before.
+//! Tests which commands advance which epochs, and that outdated authorizations are rejected.
 
 use super::orders::*;
 use super::*;
@@ -11,7 +11,7 @@ fn epochs(world: &World) -> Epochs {
     (account.epoch, world.state.organization.as_ref().unwrap().epoch)
 }
 
-/// What of them a command moves; both to its index.
+/// Runs a command and returns which of the two epochs advanced to its index.
 fn moves(world: &mut World, kind: Kind) -> (bool, bool) {
     let (before, said) = (epochs(world), format!("{kind:?}"));
     let outcome = world.run(kind);
@@ -37,7 +37,7 @@ fn epochs_move_with_what_decisions_read() {
     });
     let p = policy_arn(0, "p");
     for (kind, expected) in [
-        // Rules, targets, queues and untagged buses are read by no decision.
+        // Rules, targets, queues and untagged buses do not affect authorization.
         (bus("b", 8), none),
         (rule("b", "r", wire::RuleState::Enabled), none),
         (targets("b", "r", &[("t", queue_arn("q"))]), none),
@@ -65,7 +65,7 @@ fn epochs_move_with_what_decisions_read() {
         (in_force(OF_IDENTITIES, "p", 2), none),
         (Kind::CreateUser(user("u", &[])), account_alone),
         (identities("u", &["dns:a"]), account_alone),
-        // A key in force says who calls; one out of force says nothing.
+        // Only active keys affect authorization.
         (access_key("u", uid(9), 1), account_alone),
         (turn_key("u", 1, true), none),
         (turn_key("u", 1, false), account_alone),
@@ -121,7 +121,7 @@ fn a_permit_of_an_older_epoch_is_a_conflict() {
         assert_eq!(world.run_with(queue("q", 1), permit(account, organization, others)), expected);
         assert_eq!(rows, world.rows, "a conflict is nobody's answer");
     }
-    // The same request, permitted anew; then its repeat by whoever lost the answer, permitted by later epochs still.
+    // Retry with fresh epochs. Then repeat with even newer epochs, as after a lost reply.
     assert_eq!(world.run_with(queue("q", 1), permit(now.0, now.1, &[(9, 0)])), done(2));
     assert_eq!(moves(&mut world, Kind::CreateRole(role("r"))), (true, false));
     let later = epochs(&world);

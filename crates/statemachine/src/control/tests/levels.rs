@@ -1,4 +1,4 @@
-//! The feature level: how it rises, and what a build does with one that it does not have.
+//! Tests raising the feature level, and the handling of unsupported levels.
 
 use super::membership::node;
 use super::*;
@@ -29,16 +29,16 @@ fn a_level_only_rises_and_only_over_the_members_that_were_asked() {
     assert_eq!(now(&world), (0, String::new()));
     world.check(vec![(raise(1, asked), done(0))]);
     assert_eq!(now(&world), (1, "0.2.0".to_owned()));
-    // Again, and below: nothing changes, whoever has come since.
+    // Requesting the same or a lower level changes nothing, even if nodes have joined since.
     world.check(vec![(raise(1, 0), done(0)), (raise(0, 0), done(0))]);
     assert_eq!(now(&world), (1, "0.2.0".to_owned()));
     assert!(matches!(world.run_as(5, raise(1, asked)), Outcome::Refused(Fault::Invalid { .. })));
 }
 
-/// The same steps in a cluster of each level, whose last is answered as its level says.
+/// Runs the same steps at each level. Only the last outcome differs.
 #[test]
 fn a_connection_in_use_is_kept_from_level_1_on() {
-    let used = "is used by API destination `d`: delete that or give it another connection first";
+    let used = "is used by API destination `d`: first delete the destination or give it another connection";
     for (level, last) in [(0, done(2)), (1, stands(About::Connection, "c", used))] {
         let mut world = World::of_level(level);
         let uses = match level {
@@ -47,7 +47,7 @@ fn a_connection_in_use_is_kept_from_level_1_on() {
         };
         let before = vec![(connection("c"), done(2)), (connection("e"), done(3)), (uses, done(4))];
         world.check(before);
-        // Of another account, of another connection: neither stands in the way.
+        // The destination does not block other connections, or those of other accounts.
         assert_eq!(world.run_as(5, connection("c")), done(5));
         assert_eq!(world.run_as(5, Kind::DeleteConnection(named("c"))), done(5));
         world.check(vec![(Kind::DeleteConnection(named("e")), done(3)), (Kind::DeleteConnection(named("c")), last)]);
@@ -93,7 +93,7 @@ fn rows_of_a_newer_level_are_told_by_their_build_even_with_fields_that_are_not_k
     assert_eq!(state::unless_newer(&world.rows), Ok(()));
     let newer = MetaRow { level: 9, level_build: "1.7.3".to_owned(), ..world.state.cluster.clone().unwrap() };
     let mut bytes = codec::encode(&newer).to_vec();
-    // Field 1000 is none of this build's.
+    // Append unknown field 1000.
     bytes.extend([0xc0, 0x3e, 1]);
     let mut overlay = Overlay::over(&world.rows);
     overlay.put(Key::new(Table::Meta, []), Bytes::from(bytes));
@@ -103,7 +103,8 @@ fn rows_of_a_newer_level_are_told_by_their_build_even_with_fields_that_are_not_k
     assert_eq!(refused, Error::NewerLevel { level: 9, build: "1.7.3".to_owned() });
     assert_eq!(
         refused.to_string(),
-        "the cluster works at feature level 9, and this build supports levels up to 1: start build `1.7.3` or a later one here"
+        "the cluster is at feature level 9, but this build supports only levels up to 1; upgrade this node to \
+         build `1.7.3` or later"
     );
 }
 

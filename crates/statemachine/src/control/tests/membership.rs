@@ -1,4 +1,4 @@
-//! Nodes, join tokens and assignments: scripts of what is refused, and a naive model beside random commands.
+//! Tests nodes, join tokens and assignments with scripts, and with random commands against a reference model.
 
 mod model;
 
@@ -34,7 +34,7 @@ impl World {
         world
     }
 
-    /// Lets time pass, and has a command say so that changes nothing else.
+    /// Advances group time with a command that changes nothing else.
     pub(super) fn wait(&mut self, ms: u64) {
         self.now_ms += ms;
         assert_eq!(self.run(announce(1, "n")), node(1));
@@ -48,7 +48,7 @@ impl World {
         self.state.cluster.as_ref().unwrap().placement_at
     }
 
-    /// Assignments by a plan of now.
+    /// Applies assignments based on the current placement index.
     pub(super) fn assign(&mut self, list: &[Wanted<'_>]) -> Outcome {
         let at = self.placement_at();
         self.run_with(assign(list), |entry| entry.command.as_mut().unwrap().if_changed_at = at)
@@ -71,7 +71,7 @@ impl World {
 
 use bascule_model::uid::{GroupId, NodeId};
 
-/// Done, about a node.
+/// Returns a success for this node id.
 pub(super) fn node(id: u64) -> Outcome {
     Outcome::Done(Done::about(id))
 }
@@ -186,11 +186,11 @@ fn a_token_admits_one_node() {
     assert_eq!(world.state.nodes.len(), 3);
     let used: Vec<u64> = world.state.join_tokens.values().map(|row| row.used_by).collect();
     assert_eq!(used, [2, 3]);
-    // What is used up goes when another comes; what may still be asked again stays.
+    // Creating a token deletes used ones, except those whose node may still retry.
     assert_eq!(world.run(token("u")), done(4));
     let ids: Vec<&str> = world.state.join_tokens.values().map(|row| row.id.as_str()).collect();
     assert_eq!(ids, ["z", "u"]);
-    // It is no good at its very end, for a node that asks again too.
+    // A token is invalid from its expiry time, even for a retry.
     world.wait(HOUR_MS - 1);
     assert_eq!(world.run(admit("z", "z", "n")), node(3));
     world.wait(1);
@@ -351,7 +351,7 @@ fn a_nodes_states_follow_each_other() {
             (to(1, Leaving), "node `1` can't become `leaving` since no other node is active."),
         ],
     );
-    // A node that never came up leaves whatever the others are.
+    // A node that never finished joining can always leave.
     assert_eq!(world.run(token("t")), world.minted());
     assert_eq!(world.run(admit("t", "b", "n")), node(5), "4 is not used again");
     world.check_said(
@@ -362,7 +362,7 @@ fn a_nodes_states_follow_each_other() {
     let changed = world.run_with(to(3, Active), |entry| entry.command.as_mut().unwrap().if_changed_at = seen - 1);
     let fault = Fault::ConcurrentModification { kind: About::Node, name: "3".to_owned() };
     assert_eq!(changed, Outcome::Refused(fault));
-    // Of two, one may leave.
+    // One of two nodes may leave.
     let mut world = World::of(2);
     world.check_said(MANAGEMENT, vec![(to(2, Leaving), ""), (to(2, Gone), "")]);
 }
@@ -391,7 +391,7 @@ fn assignments_name_nodes_that_can_have_groups() {
         (&[(1, &[1, 2, 5], &[])], &refused("Voters", 5, "can't have this node vote")),
         (&[(1, &[1, 2, 3], &[9])], &refused("Learners", 9, "can't have this node follow")),
     ]);
-    // Who leaves keeps what it has until another has it, and gets nothing new.
+    // A leaving node keeps its replicas until they are reassigned, but gets no new ones.
     assert_eq!(world.run(to(4, NodeState::Leaving)), node(4));
     world.check_assign(&[
         (&[(1, &[1, 2, 4], &[])], &refused("Voters", 4, "can't have this node vote")),

@@ -1,4 +1,4 @@
-//! The naive model: names in maps, nothing counted, nothing stored; what the machine must agree with.
+//! A reference model of resources, made of plain maps, that the state machine must agree with.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -57,7 +57,7 @@ struct Naive {
 }
 
 impl Naive {
-    /// Whether the step is taken; then it is.
+    /// Applies the step if it is valid, and returns whether it was.
     fn take(&mut self, step: &Step) -> bool {
         match step {
             Step::Bus(b) => {
@@ -131,7 +131,7 @@ fn command(world: &mut World, step: &Step) -> Kind {
     }
 }
 
-/// What the naive model would be if it were read from the machine's state; proves the counts on the way.
+/// Converts the state machine's state to the reference model, checking its counters.
 fn seen(state: &State) -> Naive {
     let number = |name: &str| if name == "default" { 0 } else { name.trim_start_matches('b').parse().unwrap() };
     let mut naive = Naive::default();
@@ -210,7 +210,7 @@ proptest! {
             if !taken {
                 prop_assert_eq!(&rows, &world.rows, "a refusal left something: {:?}", step);
             }
-            // A uid that comes was never there, not even under the same name.
+            // A uid is never reused, even for the same name.
             let after = uids(&world.state);
             for (uid, what) in after.difference(&before) {
                 prop_assert!(!ever.iter().any(|(old, _)| old == uid), "{} again for {}", uid, what);

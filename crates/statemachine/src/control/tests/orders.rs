@@ -1,4 +1,4 @@
-//! Commands of the organisation and its principals, in few words.
+//! Builds organization and principal commands for tests.
 
 use super::super::state::Row;
 use super::*;
@@ -19,7 +19,7 @@ impl World {
         world
     }
 
-    /// Changes the counts of an account's row, as if it had more than a test can make.
+    /// Edits an account's counters, to test limits without creating that many resources.
     pub(super) fn pretend(&mut self, change: impl FnOnce(&mut AccountRow)) {
         let mut row = self.state.accounts[&AccountId::default()].clone();
         change(&mut row);
@@ -42,7 +42,7 @@ pub(super) fn organize() -> Kind {
     Kind::Organize(wire::Organize { id, root, account_name, ..wire::Organize::default() })
 }
 
-/// The id of a unit of one letter.
+/// Builds a unit id from one letter.
 pub(super) fn ou(letter: char) -> String {
     format!("ou-root-{}", letter.to_string().repeat(8))
 }
@@ -104,12 +104,12 @@ pub(super) fn identities(user: &str, texts: &[&str]) -> Kind {
     Kind::SetIdentities(wire::SetIdentities { user: user.to_owned(), identities })
 }
 
-/// The id of an access key of this number.
+/// Builds an access key id from a number.
 pub(super) fn key_id(number: u8) -> String {
     format!("AKIA{number:016}")
 }
 
-/// An access key of the user that has this uid.
+/// Builds a command that creates an access key for the user with this uid.
 pub(super) fn access_key(user: &str, user_uid: u64, number: u8) -> Kind {
     let sealed = Bytes::copy_from_slice(&[number; 9]);
     Kind::CreateAccessKey(wire::CreateAccessKey { user: user.to_owned(), user_uid, id: key_id(number), sealed })
@@ -214,12 +214,12 @@ pub(super) fn resource(kind: wire::ResourceKind, name: &str) -> wire::ResourceNa
     wire::ResourceName { kind: kind as i32, name: name.to_owned() }
 }
 
-/// The policy of a bus; none for an empty document.
+/// Sets a bus's policy, or deletes it if `document` is empty.
 pub(super) fn bus_policy(name: &str, document: &str) -> Kind {
     resource_policy(wire::ResourceKind::Bus, name, document)
 }
 
-/// The policy of a resource; none for an empty document.
+/// Sets a resource's policy, or deletes it if `document` is empty.
 pub(super) fn resource_policy(kind: wire::ResourceKind, name: &str, document: &str) -> Kind {
     let resource = resource(kind, name);
     if document.is_empty() {

@@ -1,4 +1,4 @@
-//! The organisation, its units and accounts, and what is attached to them: one script for each.
+//! Tests the organization, its units and accounts, and their control policies.
 
 use super::orders::*;
 use super::*;
@@ -37,7 +37,7 @@ fn an_organization_begins_once() {
     );
     let account = &world.state.accounts[&AccountId::default()];
     assert_eq!((account.name.as_str(), account.parent.as_str()), ("management", ROOT));
-    // Another node's word, with ids of its own, comes too late.
+    // A second `Organize` with different ids is ignored.
     let rows = world.rows.clone();
     world.check_said(MANAGEMENT, vec![(with(|organize| organize.id = "o-bbbbbbbbbb".to_owned()), "")]);
     assert_eq!(rows, world.rows);
@@ -76,7 +76,7 @@ fn an_organization_begins_with_its_administrator() {
     assert_eq!((user.name.as_str(), user.account, user.identities.len()), ("administrator", MANAGEMENT, 1));
     assert_eq!(user.grants.unwrap().attached, [SHIPPED]);
     assert_eq!(world.state.accounts[&AccountId::default()].users, 1);
-    // No later word makes another.
+    // A later `Organize` does not create another administrator.
     world.check_said(MANAGEMENT, vec![(with("spiffe://td/thief"), "")]);
     assert_eq!(world.state.users.len(), 1);
 }
@@ -95,7 +95,7 @@ fn an_account_may_begin_with_its_first_role() {
     world.check_said(MANAGEMENT, vec![(with(1, "{}"), "")]);
     let row = world.state.roles.values().next().unwrap().clone();
     assert_eq!((row.account, row.grants.unwrap().attached), (1, vec![SHIPPED.to_owned()]));
-    // What comes next is the management account's again.
+    // The next command applies to the management account again.
     world.check_said(MANAGEMENT, vec![(Kind::CreateRole(role("own")), "")]);
     assert_eq!(world.state.roles.values().filter(|row| row.account == MANAGEMENT).count(), 1);
 }
@@ -200,7 +200,7 @@ fn accounts_come_move_close_and_stay() {
     );
     world.check_said(MANAGEMENT, vec![(close(1), ""), (close(1), "")]);
     assert!(world.state.accounts[&AccountId::from_number(1).unwrap()].closed);
-    // In a closed account nothing comes or changes, and things may go.
+    // A closed account allows deletions, but no creations or updates.
     for kind in [
         Kind::CreateRole(role("s")),
         Kind::UpdateRole(update_role("r")),
@@ -242,7 +242,7 @@ fn an_account_may_begin_with_its_default_bus() {
     };
     let used = format!("data key `{}` already exists", "c8".repeat(16));
     world.check_said(MANAGEMENT, vec![(with(1, 1), ""), (with(2, 200), used.as_str())]);
-    // Somebody used the account before it had a row.
+    // The account has a bus from before it had a row.
     world.check_said(3, vec![(bus("default", 3), "")]);
     world.check_said(MANAGEMENT, vec![(with(3, 4), "")]);
     let buses: Vec<u64> = world.state.buses.values().map(|row| row.account).collect();

@@ -1,4 +1,4 @@
-//! Roles, users, managed policies and the policies of resources: one script for each.
+//! Tests roles, users, managed policies and resource policies.
 
 use super::orders::*;
 use super::*;
@@ -117,7 +117,7 @@ fn an_identity_is_one_users() {
             ),
             (
                 of_another_kind(wire::IdentityKind::Uri, "spiffe://d/z"),
-                "Identities `spiffe://d/z` is refused: it must be a URI of visible ASCII that is no SPIFFE id",
+                "Identities `spiffe://d/z` is refused: it must be a URI in visible ASCII, and not a SPIFFE id",
             ),
             (
                 of_another_kind(wire::IdentityKind::Unspecified, "z"),
@@ -125,7 +125,7 @@ fn an_identity_is_one_users() {
             ),
         ],
     );
-    // Another account learns no more than that it is somebody's.
+    // Another account learns only that the identity is taken.
     world.check_said(1, vec![(Kind::CreateUser(user("u", &[spiffe])), taken)]);
     world.check_said(MANAGEMENT, vec![(Kind::DeleteUser(named("v")), "")]);
     world.check_said(1, vec![(Kind::CreateUser(user("u", &[spiffe])), "")]);
@@ -154,9 +154,12 @@ fn users_have_access_keys() {
             (Kind::CreateUser(user("v", &[])), ""),
             (access_key("x", u, 1), "user `x` does not exist"),
             (access_key("U", u, 1), "user `U` does not exist"),
-            // The secret was sealed to a user that was there before.
+            // The secret is bound to a different user uid.
             (access_key("u", v, 1), "user `u` was changed by another call"),
-            (with(|key| key.id.clear()), "AccessKeyId `` is refused: it must be 16 to 128 of `A-Za-z0-9_`"),
+            (
+                with(|key| key.id.clear()),
+                "AccessKeyId `` is refused: it must have 16 to 128 characters from `A-Za-z0-9_`",
+            ),
             (with(|key| key.sealed.clear()), "SecretAccessKey `` is refused: it must be there, sealed"),
             (access_key("u", u, 1), ""),
             (access_key("u", u, 1), "access key `AKIA0000000000000001` already exists"),
@@ -174,7 +177,7 @@ fn users_have_access_keys() {
             (delete_key("u", 0), "access key `AKIA0000000000000000` does not exist"),
         ],
     );
-    // Whose it is matters in every account.
+    // Key ids are unique across accounts.
     world.check_said(1, vec![(Kind::CreateUser(user("u", &[])), "")]);
     let other = world.state.users.values().find(|row| row.account == 1).unwrap().uid;
     let taken = "access key `AKIA0000000000000001` already exists";
@@ -184,7 +187,7 @@ fn users_have_access_keys() {
         row.access_keys.iter().map(|key| (key.id.clone(), key.active, key.sealed.len())).collect::<Vec<_>>()
     };
     assert_eq!(held(&world, "u"), [(key_id(1), false, 9)]);
-    // What else changes in a user leaves its keys.
+    // Other changes to a user keep its keys.
     world.check_said(MANAGEMENT, vec![(tags(a_user("u"), &[("k", "v")], &[]), ""), (turn_key("u", 1, true), "")]);
     assert_eq!(held(&world, "u"), [(key_id(1), true, 9)]);
     world.check_said(
@@ -221,7 +224,7 @@ fn a_repeated_request_makes_no_second_key() {
     world.check_said(MANAGEMENT, vec![(Kind::CreateUser(user("u", &[])), "")]);
     let u = world.state.users.values().next().unwrap().uid;
     let first = world.request(access_key("u", u, 1), "id", b"asked");
-    // Another id and secret were drawn for the repeat; what was asked for is the same.
+    // The repeat has a newly generated id and secret, but the same content hash.
     assert_eq!(world.request(access_key("u", u, 2), "id", b"asked"), first);
     let reused = Outcome::Refused(Fault::RequestReused { request_id: "id".to_owned() });
     assert_eq!(world.request(access_key("u", u, 3), "id", b"asked by another"), reused);

@@ -1,4 +1,4 @@
-//! Random commands of the organisation beside its naive model: what is there, what is counted, and which epochs move.
+//! Runs random organization commands against a reference model, comparing state, counters and epochs.
 
 mod model;
 mod sight;
@@ -13,7 +13,7 @@ use super::orders::*;
 use super::*;
 use crate::codec::control::rows::UserRow;
 
-/// What permit a command carries.
+/// Which epochs a command carries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Permit {
     None,
@@ -36,7 +36,7 @@ fn tree_step() -> impl Strategy<Value = Step> {
     let place = move || prop::option::of(u());
     let node = move || prop_oneof![Just(Node::Root), u().prop_map(Node::Unit), a().prop_map(Node::Account)];
     prop_oneof![
-        // Mostly below the one before, so that the tree grows deep.
+        // Usually nest under the previous unit, so that the tree gets deep.
         (u(), 0_u8..2).prop_map(|(u, n)| Step::Unit(u, u.checked_sub(1), n)),
         (u(), place(), 0_u8..2).prop_map(|(u, p, n)| Step::Unit(u, p, n)),
         (u(), 0_u8..2).prop_map(|(u, n)| Step::Rename(u, n)),
@@ -98,7 +98,7 @@ fn step() -> impl Strategy<Value = Step> {
     prop_oneof![3 => tree_step(), 3 => policy_step(), 5 => principal_step()]
 }
 
-/// What stands before the random steps, so that most of them have something to work on.
+/// Returns setup steps, so that most random steps have something to act on.
 fn ground() -> Vec<Step> {
     let (role, user) = (Who::Role(0), Who::User(0));
     let none = BTreeSet::new;
@@ -169,7 +169,7 @@ fn make(account: u8, who: Who, boundary: Option<u8>, identities: &BTreeSet<u8>) 
     }
 }
 
-/// What only the other kind of principal has becomes a change of nothing.
+/// Builds an update command. An edit meant for the other principal type becomes a no-op.
 fn edit(account: u8, who: Who, edit: &Edit) -> Kind {
     let bound = |to: &Option<u8>| Some(to.map(|number| managed(account, number)).unwrap_or_default());
     match who {
@@ -198,13 +198,13 @@ fn edit(account: u8, who: Who, edit: &Edit) -> Kind {
     }
 }
 
-/// Zero for a user that is not there.
+/// Returns a user's uid, or zero if the user does not exist.
 fn user_uid(world: &World, account: u8, name: u8) -> u64 {
     let is = |row: &&UserRow| row.account == u64::from(account) && row.name == name.to_string();
     world.state.users.values().find(is).map_or(0, |row| row.uid)
 }
 
-/// The command of a step, and whose it is.
+/// Returns the account and command for a step.
 fn command(world: &mut World, step: &Step) -> (u64, Kind) {
     let shelf = |shelf: Shelf| match shelf {
         Shelf::Of(account) => (u64::from(account), OF_IDENTITIES),
@@ -304,7 +304,7 @@ proptest! {
             if !taken {
                 prop_assert_eq!(&rows, &world.rows, "a refusal left something: {:?}", step);
             }
-            // An epoch moves to the command's index if what is read there changed, and stays if it did not.
+            // An epoch advances to the command's index exactly when its authorization data changed.
             let index = uid(world.index);
             for account in 0..3_u8 {
                 let moved = before.read_of(account) != naive.read_of(account);

@@ -1,4 +1,4 @@
-//! Resources of the kinds that have one description, and API destinations on their way there.
+//! Tests generic resources and the migration of API destinations.
 
 use super::*;
 use crate::codec::control::rows::{KindCount, ResourceRow};
@@ -9,7 +9,7 @@ pub(super) fn key(kind: &str, name: &str) -> ResourceKey {
     ResourceKey { kind: kind.to_owned(), name: name.to_owned() }
 }
 
-/// A new one that refers to these; an account may have two of its kind.
+/// Builds a create command with these references and a quota of two.
 pub(super) fn create(kind: &str, name: &str, references: &[ResourceKey]) -> PutResource {
     PutResource {
         kind: kind.to_owned(),
@@ -100,7 +100,7 @@ fn what_a_resource_refers_to_stays_as_long_as_it_does() {
             stands(
                 About::Connection,
                 "c",
-                "is used by API destination `x`: delete that or give it another connection first",
+                "is used by API destination `x`: first delete the destination or give it another connection",
             ),
         ),
     ]);
@@ -136,7 +136,7 @@ fn api_destinations_become_resources_when_the_level_rises() {
         let moved = u32::from(counts.connections > 0);
         assert_eq!((counts.destinations, counts.resources.iter().map(|of| of.count).sum()), (0, moved), "{counts:?}");
     }
-    // What was proposed before and is applied behind it is to be tried again.
+    // A level 0 command applied after the migration must be retried.
     let late = Fault::ConcurrentModification { kind: About::Destination, name: "f".to_owned() };
     world.check(vec![(destination("f", "c"), Outcome::Refused(late))]);
 }

@@ -1,4 +1,4 @@
-//! Questions and answers as values, for those who hand them on to another node.
+//! Queries and responses as values, so that they can be forwarded to another node.
 
 use bascule_model::id::EventId;
 use bascule_model::uid::{ControlIndex, GroupId, Sequence, Uid};
@@ -8,20 +8,20 @@ use crate::codec::ask::Letter as LetterMessage;
 use crate::limits::{LETTERS_LIMIT_BYTES, LETTERS_LIMIT_ROWS};
 use crate::ports::ask::{Depth, Letter, PurgeMark, Standing, Tracked};
 
-/// What [`Ask`](super::Ask) is asked that is no command, and that another node may have to answer.
+/// A call of [`Ask`](super::Ask) that is forwarded as a query rather than as a command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Question {
-    /// [`Ask::hinted`](super::Ask::hinted), for the groups that the asked node leads.
+    /// [`Ask::hinted`](super::Ask::hinted), for the groups that the receiver leads.
     Hinted {
         /// The queue.
         queue: Uid,
     },
-    /// [`Ask::visible`](super::Ask::visible), for the groups that the asked node leads. It is answered with the groups that have
-    /// something visible then; none, if the time ran out.
+    /// [`Ask::visible`](super::Ask::visible), for the groups that the receiver leads. The response lists the groups
+    /// with visible messages, and is empty after a timeout.
     Visible {
         /// The queue.
         queue: Uid,
-        /// At most so long, up to [`VISIBLE_LIMIT_MS`](crate::limits::VISIBLE_LIMIT_MS).
+        /// Maximum time to wait, up to [`VISIBLE_LIMIT_MS`](crate::limits::VISIBLE_LIMIT_MS).
         limit_ms: u64,
     },
     /// [`Ask::depth`](super::Ask::depth).
@@ -31,15 +31,15 @@ pub enum Question {
         /// The queue.
         queue: Uid,
     },
-    /// [`Ask::letters`](super::Ask::letters). One answer may hold fewer than there are.
+    /// [`Ask::letters`](super::Ask::letters). The response may be truncated.
     Letters {
         /// The group.
         group: GroupId,
         /// The bus.
         bus: Uid,
-        /// Those behind this sequence and target.
+        /// The sequence number and target to continue after.
         after: (Sequence, Uid),
-        /// At most so many, 1 to [`LETTERS_LIMIT_ROWS`].
+        /// Maximum rows to return, 1 to [`LETTERS_LIMIT_ROWS`].
         limit_rows: usize,
     },
     /// [`Ask::standing`](super::Ask::standing).
@@ -50,7 +50,7 @@ pub enum Question {
         target: Uid,
         /// Its rule.
         rule: Uid,
-        /// When the target was minted.
+        /// The control index at which the target was created.
         minted: ControlIndex,
     },
     /// [`Ask::event`](super::Ask::event).
@@ -62,19 +62,19 @@ pub enum Question {
         /// The event.
         id: EventId,
     },
-    /// [`Ask::purge`](super::Ask::purge). It changes rows, so that without an answer its outcome is unknown.
+    /// [`Ask::purge`](super::Ask::purge). This is a write, so its outcome is unknown if no response arrives.
     Purge {
         /// The group.
         group: GroupId,
         /// The queue.
         queue: Uid,
-        /// How far it has come; none at its beginning.
+        /// The progress so far, or `None` for the first step.
         mark: Option<PurgeMark>,
     },
 }
 
 impl Question {
-    /// The group that it is about, if it is about one.
+    /// Returns the query's group, if it targets one.
     #[must_use]
     pub const fn group(&self) -> Option<GroupId> {
         match self {
@@ -88,35 +88,35 @@ impl Question {
     }
 }
 
-/// What a [`Question`] is answered.
+/// The response to a [`Question`].
 #[derive(Debug, Clone, PartialEq)]
 pub enum Answer {
-    /// To [`Question::Hinted`] and [`Question::Visible`]: those with the oldest message first.
+    /// The response to [`Question::Hinted`] and [`Question::Visible`], oldest message first.
     Groups(Vec<GroupId>),
-    /// To [`Question::Depth`].
+    /// The response to [`Question::Depth`].
     Depth(Depth),
-    /// To [`Question::Letters`].
+    /// The response to [`Question::Letters`].
     Letters {
-        /// In order, all of the group that was asked about.
+        /// The queried group's dead letters, in order.
         letters: Vec<Letter>,
-        /// Whether the answer had no room for all that were found: ask again for those behind the last.
+        /// Whether the response was truncated. If so, query again after the last row.
         more: bool,
     },
-    /// To [`Question::Standing`].
+    /// The response to [`Question::Standing`].
     Standing(Standing),
-    /// To [`Question::Event`].
+    /// The response to [`Question::Event`].
     Event(Option<Tracked>),
-    /// To [`Question::Purge`].
+    /// The response to [`Question::Purge`].
     Purged {
         /// Messages deleted.
         count: u64,
-        /// Where to go on, if there may be more.
+        /// Where to continue, if more messages may remain.
         mark: Option<PurgeMark>,
     },
 }
 
 impl Answer {
-    /// The first of `letters`, as many as an answer has room for; one at least.
+    /// Builds a response with as many dead letters as fit, always including the first.
     #[must_use]
     pub fn letters(mut letters: Vec<Letter>) -> Self {
         let found = letters.len();

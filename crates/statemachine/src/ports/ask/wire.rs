@@ -1,4 +1,4 @@
-//! Questions and answers as messages between nodes, and back.
+//! Encodes and decodes queries and responses exchanged between nodes.
 
 use bytes::Bytes;
 
@@ -21,7 +21,7 @@ use crate::shard::reply::wire::whole;
 use crate::shard::stored::{StoredEvent, StoredMessage};
 
 impl Question {
-    /// Its bytes.
+    /// Encodes the query.
     #[must_use]
     pub fn write(&self) -> Bytes {
         let asked = match *self {
@@ -51,15 +51,15 @@ impl Question {
         codec::encode(&message::Question { asked: Some(asked) })
     }
 
-    /// Reads what [`Question::write`] of another node wrote.
+    /// Decodes a query that another node encoded with [`Question::write`].
     ///
     /// # Errors
-    /// [`FormError`].
+    /// Fails if the message is not a valid query.
     pub fn read(bytes: &Bytes) -> Result<Self, FormError> {
         let message::Question { asked } = form::read(bytes, QUESTION_LIMIT_BYTES)?;
-        let queue = |uid| form::uid("the queue of a question", uid);
-        let bus = |uid| form::uid("the bus of a question", uid);
-        Ok(match form::need("the question", asked)? {
+        let queue = |uid| form::uid("the queue of a query", uid);
+        let bus = |uid| form::uid("the bus of a query", uid);
+        Ok(match form::need("the query", asked)? {
             Asked::Hinted(asked) => Self::Hinted { queue: queue(asked.queue)? },
             Asked::Visible(message::Visible { queue: uid, limit_ms }) => {
                 form::most("milliseconds of waiting", limit_ms, VISIBLE_LIMIT_MS)?;
@@ -67,7 +67,7 @@ impl Question {
             }
             Asked::Depth(asked) => Self::Depth { group: form::shard_group(asked.group)?, queue: queue(asked.queue)? },
             Asked::Letters(asked) => {
-                let limit_rows = form::number("the limit of a question", u64::from(asked.limit_rows))?;
+                let limit_rows = form::number("the limit of a query", u64::from(asked.limit_rows))?;
                 form::most("dead letters", limit_rows, LETTERS_LIMIT_ROWS as u64)?;
                 Self::Letters {
                     group: form::shard_group(asked.group)?,
@@ -78,14 +78,14 @@ impl Question {
             }
             Asked::Standing(asked) => Self::Standing {
                 group: form::shard_group(asked.group)?,
-                target: form::uid("the target of a question", asked.target)?,
-                rule: form::uid("the rule of a question", asked.rule)?,
+                target: form::uid("the target of a query", asked.target)?,
+                rule: form::uid("the rule of a query", asked.rule)?,
                 minted: ControlIndex(asked.minted),
             },
             Asked::Event(asked) => Self::Event {
                 group: form::shard_group(asked.group)?,
                 bus: bus(asked.bus)?,
-                id: EventId(form::sixteen("the event id of a question", &asked.id)?),
+                id: EventId(form::sixteen("the event id of a query", &asked.id)?),
             },
             Asked::Purge(asked) => Self::Purge {
                 group: form::shard_group(asked.group)?,
@@ -95,21 +95,21 @@ impl Question {
         })
     }
 
-    /// Reads what [`write_answer`] of another node wrote to this question. An answer that cannot be read, or is one to another
-    /// question, is an outcome that is unknown.
+    /// Decodes the response to this query, as encoded by [`write_answer`]. An invalid or mismatched response counts as
+    /// an unknown outcome.
     ///
     /// # Errors
-    /// [`AskError`]: that of the other node, or the nearest to it that it lets this one say.
+    /// Fails with the other node's [`AskError`], or its closest local equivalent.
     pub fn read_answer(&self, bytes: &Bytes) -> Result<Answer, AskError> {
-        // A question about all groups has no failures of its own; one that comes all the same needs some group's name.
+        // Queries without a group should not fail, but an error needs a group id if one does.
         let group = self.group().unwrap_or(GroupId::CONTROL);
         self.answered(group, bytes).unwrap_or_else(|error| Err(ProposeError::unread(group, &error).into()))
     }
 
-    /// The answer or failure in `bytes`, if they are one.
+    /// Decodes a response or the failure that it reports.
     pub(crate) fn answered(&self, group: GroupId, bytes: &Bytes) -> Result<Result<Answer, AskError>, FormError> {
         let message::Answer { answered } = form::read(bytes, ANSWER_LIMIT_BYTES)?;
-        Ok(Ok(match (self, form::need("the answer", answered)?) {
+        Ok(Ok(match (self, form::need("the response", answered)?) {
             (_, Answered::Failed(failure)) => return failure_from_wire(group, failure).map(Err),
             (Self::Hinted { .. } | Self::Visible { .. }, Answered::Groups(groups)) => {
                 form::most("groups", groups.groups.len() as u64, GROUPS_LIMIT_COUNT as u64)?;
@@ -129,12 +129,12 @@ impl Question {
             (Self::Purge { .. }, Answered::Purged(message::Purged { count, mark })) => {
                 Answer::Purged { count, mark: mark.map(mark_from_wire) }
             }
-            _ => return Err(FormError::Mismatch { why: "it is of another kind" }),
+            _ => return Err(FormError::Mismatch { why: "it has the wrong type" }),
         }))
     }
 }
 
-/// The bytes of an answer, or of why there is none.
+/// Encodes a query's result or error.
 #[must_use]
 pub fn write_answer(answer: &Result<Answer, AskError>) -> Bytes {
     let answered = match answer {
@@ -187,12 +187,12 @@ fn failure_to_wire(error: &AskError) -> message::Failure {
 
 fn failure_from_wire(group: GroupId, failure: message::Failure) -> Result<AskError, FormError> {
     use message::Reason;
-    Ok(match form::need("why there is no answer", failure.reason)? {
+    Ok(match form::need("the failure reason", failure.reason)? {
         Reason::Propose(error) => ProposeError::from_wire(group, error)?.into(),
         Reason::NoLeader(Blank {}) => AskError::NoLeader { group },
         Reason::NoQueue(Blank {}) => AskError::NoQueue,
         Reason::Behind(index) => AskError::Behind { group, index: ControlIndex(index) },
-        // Which row is damaged, and how, is for the log of the node that has it.
+        // Details of the damaged row belong in the other node's log.
         Reason::Rows(why) => TableError::Disk { group, verb: "read", why: form::short(why)? }.into(),
     })
 }
@@ -218,9 +218,9 @@ fn letters_from_wire(
         let row = form::need("the row of a dead letter", row)?;
         let message = StoredMessage(whole(form::need("the message of a dead letter", row.message)?)?);
         let place = (Sequence(sequence), form::uid("the target of a dead letter", row.target)?);
-        // Who goes on behind the last one would go round in a circle.
+        // Out-of-order rows could make pagination loop forever.
         if place <= last {
-            return Err(FormError::Mismatch { why: "its dead letters do not ascend from where they were asked for" });
+            return Err(FormError::Mismatch { why: "its dead letters are not in order after the requested position" });
         }
         last = place;
         letters.push(Letter { group, sequence: place.0, target: place.1, message });
@@ -270,7 +270,7 @@ fn tracked_from_wire(bus: Uid, id: EventId, message: message::Tracked) -> Result
     }
     let mut deliveries = Vec::with_capacity(message.deliveries.len());
     for message::Delivery { target, stands } in message.deliveries {
-        let delivery = match form::need("how a delivery stands", stands)? {
+        let delivery = match form::need("the status of a delivery", stands)? {
             message::Stands::Ended(Blank {}) => Delivery::Ended,
             message::Stands::Waits(Blank {}) => Delivery::Waits,
             message::Stands::Parked(row) => Delivery::Parked(row),

@@ -1,4 +1,4 @@
-//! Changes and errors of proposals as messages between nodes, and back.
+//! Encodes and decodes forwarded control changes and proposal errors.
 
 use bytes::Bytes;
 
@@ -12,25 +12,25 @@ use crate::limits::{ANSWER_LIMIT_BYTES, COMMANDS_LIMIT_BYTES};
 use crate::ports::propose::{Change, ProposeError};
 
 impl Change {
-    /// Its bytes.
+    /// Encodes the change.
     #[must_use]
     pub fn write(self) -> Bytes {
         let Self { command, record, only_in_term } = self;
         codec::encode(&message::Change { command: Some(command), record, only_in_term })
     }
 
-    /// Reads what [`Change::write`] of another node wrote: a command that this build knows, in at most 2 MiB. What it does not
-    /// know would stop every replica of the group once it is committed.
+    /// Decodes a change of at most 2 MiB from [`Change::write`]. Rejects unknown commands, which would stop every
+    /// replica once committed.
     ///
     /// # Errors
-    /// [`FormError`]; then nothing of it may be proposed.
+    /// Fails with [`FormError`] if the change is invalid and must not be proposed.
     pub fn read(bytes: &Bytes) -> Result<Self, FormError> {
         let message::Change { command, record, only_in_term } = form::read(bytes, COMMANDS_LIMIT_BYTES)?;
         let command = form::need("the command of a change", command)?;
         if !control::form::is_known(&command) {
             return Err(FormError::Later);
         }
-        // In an entry a zero is no term at all: what was to be dropped by every term but one would be taken by any.
+        // Reject term zero, which in an entry would mean "valid in any term".
         if let Some(term) = only_in_term {
             form::number("the term of a change", term)?;
         }
@@ -39,7 +39,7 @@ impl Change {
 }
 
 impl ProposeError {
-    /// Its message, without its group.
+    /// Converts the error to its wire format, which omits the group.
     #[must_use]
     pub fn to_wire(&self) -> message::ProposeError {
         use message::{Exceeded, Reason};
@@ -50,7 +50,7 @@ impl ProposeError {
                 Reason::NotLeading(message::NotLeading { leader: leader.map(|NodeId(id)| id) })
             }
             Self::Busy { waiting_bytes, limit_bytes, .. } => Reason::Busy(exceeded(*waiting_bytes, *limit_bytes)),
-            // Nodes of earlier builds know no other reason that says that nothing was written and that it may be tried again.
+            // Report `Busy`, the reason that older builds understand as "not written, try again".
             Self::NoSpace { .. } => Reason::Busy(exceeded(0, 0)),
             Self::TooLarge { bytes, limit_bytes, .. } => Reason::TooLarge(exceeded(*bytes, *limit_bytes)),
             Self::Unknown { why, .. } => Reason::Unknown(form::cut(why)),
@@ -63,14 +63,14 @@ impl ProposeError {
         message::ProposeError { reason: Some(reason) }
     }
 
-    /// Reads the message of a node that was asked about `group`.
+    /// Converts a peer's error for `group` from the wire format.
     ///
     /// # Errors
-    /// [`FormError`]; then it is [`ProposeError::unread`].
+    /// Fails with [`FormError`] if the message is invalid. Report that with [`ProposeError::unread`].
     pub fn from_wire(group: GroupId, message: message::ProposeError) -> Result<Self, FormError> {
         use message::Reason;
-        let count = |count| form::bytes_count("bytes of a proposal", count);
-        Ok(match form::need("why there is no answer", message.reason)? {
+        let count = |count| form::bytes_count("bytes in a proposal", count);
+        Ok(match form::need("the failure reason", message.reason)? {
             Reason::NotLeading(message::NotLeading { leader }) => {
                 Self::NotLeading { group, leader: leader.map(NodeId) }
             }
@@ -87,20 +87,20 @@ impl ProposeError {
         })
     }
 
-    /// What the answer of another node comes to that cannot be read: it may have written the proposal or not.
+    /// Creates the unknown-outcome error for a response that cannot be decoded.
     #[must_use]
     pub fn unread(group: GroupId, error: &FormError) -> Self {
-        Self::Unknown { group, why: form::cut(&format!("its leader's answer cannot be read: {error}")) }
+        Self::Unknown { group, why: form::cut(&format!("cannot decode the leader's response: {error}")) }
     }
 
-    /// Its bytes, without its group.
+    /// Encodes the error, omitting the group.
     #[must_use]
     pub fn write(&self) -> Bytes {
         codec::encode(&self.to_wire())
     }
 
-    /// Reads what [`ProposeError::write`] of another node wrote that was asked about `group`. Whatever cannot be read is
-    /// [`ProposeError::Unknown`], never an error that says that nothing was written.
+    /// Decodes a peer's error for `group`. Invalid input becomes [`ProposeError::Unknown`], since the proposal may have
+    /// been written.
     #[must_use]
     pub fn read(group: GroupId, bytes: &Bytes) -> Self {
         let read = form::read(bytes, ANSWER_LIMIT_BYTES).and_then(|message| Self::from_wire(group, message));
@@ -119,10 +119,10 @@ pub(crate) mod tests {
     use crate::codec::control::{PolicyName, UpdateConnection};
     use crate::limits::WHY_LIMIT_CHARS;
 
-    /// The group that all errors here are about.
+    /// The group used in all sample errors.
     pub(crate) const GROUP: GroupId = GroupId(7);
 
-    /// Every error, with as little and as much in it as there can be.
+    /// Returns every error type, with minimal and maximal values.
     pub(crate) fn errors() -> Vec<ProposeError> {
         let group = GROUP;
         let unknown = |why: String| ProposeError::Unknown { group, why };
@@ -144,7 +144,7 @@ pub(crate) mod tests {
         Change { command, record: Bytes::new(), only_in_term: None }
     }
 
-    /// Changes of all forms.
+    /// Returns sample changes of all forms.
     pub(crate) fn changes() -> Vec<Change> {
         let rule = |state| change(Kind::PutRule(Rule { bus: "b".to_owned(), state, ..Rule::default() }));
         vec![
@@ -183,18 +183,18 @@ pub(crate) mod tests {
     fn what_cannot_be_read_is_unknown() {
         use message::{Exceeded, Reason};
         let check = |bytes: Bytes, said: &str| {
-            let why = format!("its leader's answer cannot be read: {said}");
+            let why = format!("cannot decode the leader's response: {said}");
             assert_eq!(ProposeError::read(GROUP, &bytes), ProposeError::Unknown { group: GROUP, why });
         };
         let encoded = |reason| codec::encode(&message::ProposeError { reason });
         check(Bytes::new(), "the record is empty");
         check(Bytes::from_static(&[2]), "the record has version 2, newer than this build's 1");
-        check(Bytes::from_static(&[1]), "the message lacks why there is no answer");
+        check(Bytes::from_static(&[1]), "the message is missing the failure reason");
         check(Bytes::from_static(&[1, 0x32, 0]), "the record is not in canonical form");
-        // Another leads, and then the reason is another: of two reasons neither holds.
+        // A message with two reasons is rejected.
         check(Bytes::from_static(&[1, 0x0a, 0, 0x22, 1, b'w']), "the record is not in canonical form");
         let long = encoded(Some(Reason::Unknown("w".repeat(WHY_LIMIT_CHARS + 1))));
-        check(long, "there are `257` characters of a reason, the limit is 256");
+        check(long, "too many characters in an error text: 257 (the limit is 256)");
         let cut = encoded(Some(Reason::Busy(Exceeded { bytes: 300, limit_bytes: 300 })));
         for end in 0..cut.len() {
             assert!(!ProposeError::read(GROUP, &cut.slice(..end)).nothing_written(), "cut at {end}");
@@ -232,17 +232,17 @@ pub(crate) mod tests {
             Kind::SetDefaultPolicyVersion(PolicyVersion { policy: policy(), version: 1 }),
             Kind::DeleteResourcePolicy(ResourceName { kind: 9, name: "b".to_owned() }),
         ] {
-            check(change(kind), "the command is one of a later build");
+            check(change(kind), "the command requires a newer build");
         }
         let without = |mut change: Change| {
             change.command.kind = None;
             change
         };
         let sound = || changes().remove(0);
-        check(without(sound()), "the command is one of a later build");
-        check(Change { only_in_term: Some(0), ..sound() }, "the message lacks the term of a change");
+        check(without(sound()), "the command requires a newer build");
+        check(Change { only_in_term: Some(0), ..sound() }, "the message is missing the term of a change");
         let record = Bytes::from(vec![0; COMMANDS_LIMIT_BYTES]);
-        check(Change { record, ..sound() }, "there are `2097171` bytes of a message, the limit is 2097152");
+        check(Change { record, ..sound() }, "too many bytes in a message: 2097171 (the limit is 2097152)");
         let nothing = codec::encode(&message::Change::default());
         assert_eq!(Change::read(&nothing), Err(FormError::Missing { what: "the command of a change" }));
         assert_eq!(Change::read(&Bytes::new()), Err(CodecError::Empty.into()));

@@ -1,4 +1,4 @@
-//! Replies as messages between nodes, and back.
+//! Converts shard replies to and from their wire format.
 
 use bytes::Bytes;
 
@@ -13,7 +13,7 @@ use crate::shard::reply::{Place, Received, Refusal, Reply, Settled};
 use crate::shard::stored::StoredMessage;
 
 impl Reply {
-    /// Its message.
+    /// Converts the reply to its wire format.
     #[must_use]
     pub fn to_wire(&self) -> message::Reply {
         use message::Kind;
@@ -51,10 +51,10 @@ impl Reply {
         message::Reply { kind: Some(kind) }
     }
 
-    /// Reads its message, all of it: what is missing or unknown is never taken for something else.
+    /// Converts from the wire format, rejecting missing or unknown values.
     ///
     /// # Errors
-    /// [`FormError`].
+    /// Fails if the message is not a valid reply.
     pub fn from_wire(message: message::Reply) -> Result<Self, FormError> {
         use message::Kind;
         Ok(match form::need("the reply to a command", message.kind)? {
@@ -88,7 +88,7 @@ impl Reply {
     }
 }
 
-/// A message row with everything that says what its frame is.
+/// Checks that a message row has all the fields that identify its frame.
 pub(crate) fn whole(row: MessageRow) -> Result<MessageRow, FormError> {
     form::sixteen("the event id of a message", &row.event_id)?;
     form::sixteen("the delivery id of a message", &row.delivery_id)?;
@@ -142,7 +142,7 @@ const fn place_to_wire(place: Place) -> message::Place {
 }
 
 fn place_from_wire(placed: message::Placed) -> Result<Place, FormError> {
-    Ok(match form::need("the place of a delivery", placed.place)? {
+    Ok(match form::need("the location of a delivery", placed.place)? {
         message::Place::Queue(queue) => Place::Queue(form::uid("the queue of a delivery", queue)?),
         message::Place::Bus(bus) => Place::Bus(form::uid("the bus of a delivery", bus)?),
         message::Place::Full(bus) => Place::Full(form::uid("the full bus of a delivery", bus)?),
@@ -167,7 +167,7 @@ fn settled_from_wire(number: i32) -> Result<Settled, FormError> {
         Ok(message::Settled::Stale) => Ok(Settled::Stale),
         Ok(message::Settled::Gone) => Ok(Settled::Gone),
         Ok(message::Settled::Unspecified) | Err(_) => {
-            Err(FormError::Unknown { what: "the end of a settlement", number: i64::from(number) })
+            Err(FormError::Unknown { what: "the result of a settlement", number: i64::from(number) })
         }
     }
 }
@@ -180,7 +180,7 @@ pub(crate) mod tests {
     use crate::codec;
     use crate::codec::shard::{Attribute, KIND_BODY};
 
-    /// A message with every field, its numbers as great as they can be.
+    /// Returns a message with all fields set and maximal numbers.
     pub(crate) fn row() -> MessageRow {
         let attribute = Attribute { name: "ERROR_CODE".to_owned(), value: "ß".to_owned() };
         MessageRow {
@@ -198,7 +198,7 @@ pub(crate) mod tests {
         }
     }
 
-    /// A message with what must be there alone.
+    /// Returns a message with only the required fields.
     pub(crate) fn bare_row() -> MessageRow {
         let id = || Bytes::from_static(&[0; 16]);
         MessageRow { event_id: id(), delivery_id: id(), stamp_hash: id(), bus: 1, ..MessageRow::default() }
@@ -209,7 +209,7 @@ pub(crate) mod tests {
         Received { receipt: Receipt { queue, sequence, target, received: count }, message: StoredMessage(row) }
     }
 
-    /// Every variant, with nothing in it and with as much as there can be.
+    /// Returns every variant, with minimal and maximal values.
     pub(crate) fn every() -> Vec<Reply> {
         let most = Sequence(u64::MAX);
         let detached = |taken, reached, more| Reply::Detached { taken, refs: taken, reached, more };
@@ -255,7 +255,7 @@ pub(crate) mod tests {
             let bytes = codec::encode(&reply.to_wire());
             assert_eq!(Reply::from_wire(codec::decode_foreign(&bytes).unwrap()), Ok(reply));
         }
-        // A number above 15 has a second byte.
+        // Field numbers above 15 take two bytes.
         let number = |bytes: &[u8]| {
             let low = u32::from(bytes[1] & 0x7f);
             (if bytes[1] < 0x80 { low } else { low | u32::from(bytes[2]) << 7 }) >> 3
@@ -285,41 +285,41 @@ pub(crate) mod tests {
             change(&mut row);
             Some(row)
         };
-        check(None, "the message lacks the reply to a command");
-        check(Some(Kind::Refused(0)), "the refusal `0` is none that this build knows");
-        check(Some(Kind::Refused(5)), "the refusal `5` is none that this build knows");
-        check(Some(Kind::Refused(-1)), "the refusal `-1` is none that this build knows");
+        check(None, "the message is missing the reply to a command");
+        check(Some(Kind::Refused(0)), "the refusal `0` is unknown to this build");
+        check(Some(Kind::Refused(5)), "the refusal `5` is unknown to this build");
+        check(Some(Kind::Refused(-1)), "the refusal `-1` is unknown to this build");
         check(Some(Kind::Repeated(Bytes::new())), "the id of the repeated event has `0` bytes instead of `16`");
         check(
             Some(Kind::Repeated(Bytes::from_static(&[1; 17]))),
             "the id of the repeated event has `17` bytes instead of `16`",
         );
-        check(placed(None), "the message lacks the place of a delivery");
-        check(placed(Some(message::Place::Queue(0))), "the message lacks the queue of a delivery");
-        check(placed(Some(message::Place::Bus(0))), "the message lacks the bus of a delivery");
-        check(placed(Some(message::Place::Full(0))), "the message lacks the full bus of a delivery");
-        check(settled(vec![1, 0]), "the end of a settlement `0` is none that this build knows");
-        check(settled(vec![5]), "the end of a settlement `5` is none that this build knows");
-        check(settled(vec![1; SETTLE_LIMIT_ROWS + 1]), "there are `1025` settled receipts, the limit is 1024");
-        check(received(None, other(|_| {})), "the message lacks the receipt of a message");
-        check(received(receipt, None), "the message lacks the row of a message");
+        check(placed(None), "the message is missing the location of a delivery");
+        check(placed(Some(message::Place::Queue(0))), "the message is missing the queue of a delivery");
+        check(placed(Some(message::Place::Bus(0))), "the message is missing the bus of a delivery");
+        check(placed(Some(message::Place::Full(0))), "the message is missing the full bus of a delivery");
+        check(settled(vec![1, 0]), "the result of a settlement `0` is unknown to this build");
+        check(settled(vec![5]), "the result of a settlement `5` is unknown to this build");
+        check(settled(vec![1; SETTLE_LIMIT_ROWS + 1]), "too many settled receipts: 1025 (the limit is 1024)");
+        check(received(None, other(|_| {})), "the message is missing the receipt of a message");
+        check(received(receipt, None), "the message is missing the row of a message");
         let lacks = |change: fn(&mut Receipt)| {
             let mut receipt = sound;
             change(&mut receipt);
             received(Some(receipt), other(|_| {}))
         };
-        check(lacks(|receipt| receipt.queue = 0), "the message lacks the queue of a receipt");
-        check(lacks(|receipt| receipt.sequence = 0), "the message lacks the sequence of a receipt");
-        check(lacks(|receipt| receipt.target = 0), "the message lacks the target of a receipt");
-        check(lacks(|receipt| receipt.received = 0), "the message lacks the count of a receipt");
+        check(lacks(|receipt| receipt.queue = 0), "the message is missing the queue of a receipt");
+        check(lacks(|receipt| receipt.sequence = 0), "the message is missing the sequence of a receipt");
+        check(lacks(|receipt| receipt.target = 0), "the message is missing the target of a receipt");
+        check(lacks(|receipt| receipt.received = 0), "the message is missing the count of a receipt");
         let with = |change| received(receipt, other(change));
         check(with(|row| row.event_id.clear()), "the event id of a message has `0` bytes instead of `16`");
         check(with(|row| row.delivery_id.truncate(8)), "the delivery id of a message has `8` bytes instead of `16`");
         check(with(|row| row.stamp_hash.clear()), "the stamp hash of a message has `0` bytes instead of `16`");
-        check(with(|row| row.bus = 0), "the message lacks the bus of a message");
+        check(with(|row| row.bus = 0), "the message is missing the bus of a message");
         let message = message::ReceivedMessage { receipt, row: Some(bare_row()) };
         let messages = vec![message; RECEIVE_LIMIT_ROWS + 1];
         let many = Some(Kind::Received(message::ReceivedMessages { messages }));
-        check(many, "there are `11` received messages, the limit is 10");
+        check(many, "too many received messages: 11 (the limit is 10)");
     }
 }

@@ -1,4 +1,4 @@
-//! Random histories through the machine and the naive model: after each entry both must say the same.
+//! Runs random histories through the state machine and a reference model, comparing them after each entry.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -63,18 +63,18 @@ fn op() -> impl Strategy<Value = Op> {
     ]
 }
 
-/// Few ids, so that many arrivals share one; the halves differ.
+/// Returns one of a few ids, so that many events share one. Its two halves differ.
 fn id_of(id: u8) -> EventId {
     EventId([[id; 8], [id / 2; 8]].concat().try_into().unwrap())
 }
 
-/// An event and target that the model knows, or now and then one that there is not.
+/// Picks a known event and target, or an unknown one if the model has none.
 fn picked(naive: &Naive, pick: usize) -> (u64, u64) {
     let keys: Vec<(u64, u64)> = naive.states.keys().copied().collect();
     if keys.is_empty() { (naive.next + 3, 11) } else { keys[pick % keys.len()] }
 }
 
-/// Gives the command and what it must be answered, and lets the naive model do it.
+/// Applies the operation to the model, and returns the command with its expected reply.
 fn resolve(naive: &mut Naive, op: &Op) -> (Kind, String) {
     match op {
         Op::Append { bus, id, control, rules, direct } => {
@@ -135,7 +135,7 @@ fn resolve(naive: &mut Naive, op: &Op) -> (Kind, String) {
     }
 }
 
-/// [`resolve`] for what is about whole lanes.
+/// Like [`resolve`], for operations on whole lanes.
 fn resolve_lane(naive: &mut Naive, op: &Op) -> (Kind, String) {
     match op {
         Op::Detach { target, picks, attempts, behind, lane } => {
@@ -191,7 +191,7 @@ fn naive_dead_letter(naive: &mut Naive, sequence: u64, target: u64, queue: u64, 
 fn resolve_queue(naive: &mut Naive, op: &Op) -> (Kind, String) {
     match op {
         Op::Receive { queue, limit, visibility_ms, after } => {
-            // Without a limit there is no other queue; 51 is its own, which changes nothing.
+            // Zero means no redrive. Queue 51 redrives to itself, which has no effect.
             let redrive = (*after > 0).then_some((51, *after));
             let handed = naive.receive(*queue, *limit as usize, *visibility_ms, redrive);
             let redrive = redrive.map(|(queue, after)| Redrive { queue, after, source: "arn".to_owned() });
@@ -221,7 +221,7 @@ fn resolve_queue(naive: &mut Naive, op: &Op) -> (Kind, String) {
             (Kind::Settle(Settle { settlements }), format!("{:?}", Reply::Settled(vec![settled])))
         }
         Op::Tombstone { which } => {
-            // Mostly a uid that nothing has, so that queues live long enough.
+            // Usually pick an unused uid, so that queues live long enough.
             let uid = BURIABLE.get(*which).copied().unwrap_or(77);
             let reply = Reply::Buried { rows: naive.bury(uid), more: false };
             (Kind::Tombstone(Tombstone { uid }), format!("{reply:?}"))
@@ -322,7 +322,7 @@ fn compare(rows: &InMemory, naive: &Naive) -> Result<(), TestCaseError> {
     conservation(rows, naive)
 }
 
-/// SH-13; without a measure there is no count.
+/// Checks SH-13, and that unmeasured queues have no size.
 fn measured(rows: &InMemory, naive: &Naive) -> Result<(), TestCaseError> {
     for queue in [50, 51] {
         let lying = rows.scan(&Range::all(Table::Messages, [queue]), usize::MAX).unwrap();
@@ -336,7 +336,7 @@ fn measured(rows: &InMemory, naive: &Naive) -> Result<(), TestCaseError> {
     Ok(())
 }
 
-/// SH-11: the index names the events that have a row, each by its bus and id; and what is open of each is what the model says.
+/// Checks SH-11, and that each event's pending deliveries match the model.
 fn indexed(rows: &InMemory, naive: &Naive, kept: &BTreeMap<u64, u32>) -> Result<(), TestCaseError> {
     prop_assert_eq!(numbers(rows, Table::EventIds).len(), kept.len());
     for (bus, id) in (1..4).flat_map(|bus| (0..4).map(move |id| (bus, id))) {
@@ -361,7 +361,7 @@ fn indexed(rows: &InMemory, naive: &Naive, kept: &BTreeMap<u64, u32>) -> Result<
     Ok(())
 }
 
-/// For each target: what was owed = what ended + what the rows alone say is pending.
+/// Checks for each target that all deliveries are either finished or stored as pending.
 fn conservation(rows: &InMemory, naive: &Naive) -> Result<(), TestCaseError> {
     let owed_above = read::owed_above(rows, Sequence(0), usize::MAX).unwrap();
     for target in TARGETS {
@@ -389,7 +389,7 @@ fn conservation(rows: &InMemory, naive: &Naive) -> Result<(), TestCaseError> {
     Ok(())
 }
 
-/// All entries in overlays of `stretch` entries each.
+/// Applies all entries in batches of the given size.
 fn replay(entries: &[Entry], stretch: usize) -> InMemory {
     let mut rows = InMemory::default();
     for stretch in entries.chunks(stretch) {
@@ -416,7 +416,7 @@ proptest! {
         let mut entries = Vec::new();
         for (ops, later_ms, term) in &history {
             let before = naive.clone();
-            // One in twenty stamps lies behind the last.
+            // One in twenty timestamps goes backwards.
             let time_ms = if *later_ms == 0 { naive.time_ms / 2 } else { naive.time_ms + later_ms };
             naive.time_ms = naive.time_ms.max(time_ms);
             let (kinds, mut expected): (Vec<Kind>, Vec<String>) = ops.iter().map(|op| resolve(&mut naive, op)).unzip();

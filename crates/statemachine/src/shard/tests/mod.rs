@@ -1,4 +1,4 @@
-//! Tests of the shard machine: rows per command, and a naive model beside it through random histories.
+//! Tests the shard state machine with single commands, and with random histories against a reference model.
 
 mod history;
 mod naive;

@@ -1,11 +1,11 @@
-//! A naive machine: plain maps, every delivery a state, nothing about watermarks deciding what is done.
+//! A reference model that stores each delivery's state explicitly instead of deriving it from a watermark.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::codec::shard::Terminal;
 
 pub(super) const RULES: [(u64, &[u64]); 2] = [(10, &[11, 12]), (20, &[21])];
-/// Control index at which target 21 was minted; the others were there from the start.
+/// Control index at which target 21 was created. The others exist from the start.
 pub(super) const LATE: u64 = 5;
 
 pub(super) fn rule_of(target: u64) -> u64 {
@@ -36,7 +36,7 @@ pub(super) struct Naive {
     /// (queue, sequence, target) → due, received.
     pub(super) messages: BTreeMap<(u64, u64, u64), (u64, u32)>,
     pub(super) held: BTreeSet<(u64, u64, u64)>,
-    /// When each message or dead letter that ever was was laid.
+    /// When each message or dead letter was stored, including deleted ones.
     pub(super) laid: BTreeMap<(u64, u64, u64), u64>,
     pub(super) buried: BTreeSet<u64>,
     /// Queues whose messages are counted.

@@ -1,4 +1,4 @@
-//! Single commands whose answer is known, each found once by the random histories.
+//! Regression tests for cases found by the random histories.
 
 use bascule_model::id::EventId;
 use bascule_model::uid::{Sequence, Uid};
@@ -32,7 +32,7 @@ fn only_what_is_owed_is_parked() {
     }
 }
 
-/// The same id twice on one bus and once on another: the end of one arrival leaves the others where they are.
+/// Stores one id twice on a bus and once on another. Finishing one copy must not affect the others.
 #[test]
 fn each_arrival_of_an_id_is_found_until_it_ends() {
     let mut rows = InMemory::default();
@@ -52,7 +52,7 @@ fn each_arrival_of_an_id_is_found_until_it_ends() {
     assert_eq!(found(&rows, 1), []);
 }
 
-/// What a build before the index wrote is delivered and forgotten as ever; it is only not found.
+/// An event stored before the index existed is delivered and deleted normally, but cannot be looked up by id.
 #[test]
 fn an_event_without_a_row_in_the_index_ends_as_any_other() {
     let mut rows = InMemory::default();
@@ -70,12 +70,12 @@ fn an_event_without_a_row_in_the_index_ends_as_any_other() {
     assert_eq!(read::event(&rows, Sequence(1)).unwrap(), None);
 }
 
-/// A queue with more messages than one measure counts, while some come and go before and behind the place that is reached.
+/// Counts a queue in several steps while messages are added and removed on both sides of the cursor.
 #[test]
 fn a_large_queue_is_counted_in_steps() {
     let mut rows = InMemory::default();
     let put = |count: usize| append((0..count).map(|_| event(1, 5, &[], &[(31, 50), (32, 50)])));
-    // Two messages of each event: the first step ends in the middle of one.
+    // Each event has two messages, so a step can end between them.
     run(&mut rows, 1, &entry(1, [put(MEASURE_LIMIT_ROWS)]));
     let lying = |rows: &InMemory| rows.scan(&Range::all(Table::Messages, [50]), usize::MAX).unwrap().len() as u64;
     let size = |rows: &InMemory| read::counts(rows, Uid(50)).unwrap().size;

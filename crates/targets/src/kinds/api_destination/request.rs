@@ -1,9 +1,9 @@
-//! The request of a delivery: address, parameters, credentials, signature. Pure.
+//! Builds a delivery's HTTP request: URL, parameters, credentials and signature.
 //!
-//! A connection's parameters win over a target's
-//! (<https://docs.aws.amazon.com/eventbridge/latest/userguide/eb-api-destinations.html>). Every request has the delivery's id and
-//! time as Standard Webhooks names them (<https://www.standardwebhooks.com/>), and, where the connection has signing secrets, its
-//! signature by each of them.
+//! Connection parameters override target parameters
+//! (<https://docs.aws.amazon.com/eventbridge/latest/userguide/eb-api-destinations.html>). Every request carries the
+//! Standard Webhooks id and timestamp headers (<https://www.standardwebhooks.com/>), and one signature for each of the
+//! connection's signing secrets.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -26,7 +26,7 @@ use crate::code::Code;
 /// All but the unreserved characters of RFC 3986.
 const ENCODED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
-/// Headers that belong to the connection, the message's framing, or the signature.
+/// Headers that users may not set, because they control the HTTP connection, framing or signature.
 const RESERVED: [&str; 11] = [
     "connection",
     "content-length",
@@ -41,7 +41,7 @@ const RESERVED: [&str; 11] = [
     "webhook-timestamp",
 ];
 
-/// Why there is no such request; no secret is in it.
+/// Why a request could not be built. Never contains secrets.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Refused(pub(super) String);
 
@@ -51,7 +51,7 @@ impl From<Refused> for Attempted {
     }
 }
 
-/// All that a request is made of.
+/// The inputs for building a request.
 pub(super) struct Parts<'a> {
     pub(super) destination: &'a Destination,
     pub(super) connection: &'a Connection,
@@ -63,10 +63,10 @@ pub(super) struct Parts<'a> {
 }
 
 impl Parts<'_> {
-    /// The request.
+    /// Builds the request.
     ///
     /// # Errors
-    /// [`Refused`] for parameters that no request can have.
+    /// Fails if the parameters do not form a valid HTTP request.
     pub(super) fn request(&self) -> Result<http::Request<Full<Bytes>>, Refused> {
         let body = self.payload()?;
         let mut headers = HeaderMap::new();
@@ -84,14 +84,16 @@ impl Parts<'_> {
         if let Some(all) = request.headers_mut() {
             *all = headers;
         }
-        request.body(Full::new(body)).map_err(|_| Refused("the endpoint and its parameters make no address".to_owned()))
+        request
+            .body(Full::new(body))
+            .map_err(|_| Refused("the endpoint and its parameters do not form a valid URL".to_owned()))
     }
 
     fn added(&self, place: Place) -> impl Iterator<Item = &Parameter> {
         self.connection.parameters.iter().filter(move |parameter| parameter.place == place)
     }
 
-    /// The event, with the connection's body parameters behind its own fields; methods without a body have none.
+    /// Returns the event with the connection's body parameters appended, or an empty body for GET, HEAD and OPTIONS.
     fn payload(&self) -> Result<Bytes, Refused> {
         if matches!(self.destination.method, Method::Get | Method::Head | Method::Options) {
             return Ok(Bytes::new());
@@ -99,11 +101,11 @@ impl Parts<'_> {
         if self.added(Place::Body).next().is_none() {
             return Ok(self.body.clone());
         }
-        // What a transformer makes may be anything; fields can be added to one object alone.
+        // A transformer can produce any JSON, but fields can only be added to an object.
         let object = std::str::from_utf8(self.body).ok().and_then(|body| serde_json::from_str::<&RawValue>(body).ok());
         let open = object.and_then(|object| object.get().strip_prefix('{')?.strip_suffix('}'));
         let open = open.ok_or_else(|| {
-            Refused("the connection adds fields to the body, and what is sent is no JSON object".to_owned())
+            Refused("cannot add the connection's body parameters: the payload is not a JSON object".to_owned())
         })?;
         let mut text = format!("{{{}", open.trim_end());
         for parameter in self.added(Place::Body) {
@@ -134,9 +136,9 @@ impl Parts<'_> {
             }
             uri.push_str(piece);
         }
-        // A server that normalises the path would take the call for another address, with the connection's credentials.
+        // A server that normalizes the path would route the request, with its credentials, to a different URL.
         if uri.split('/').any(|segment| matches!(segment, "." | "..")) {
-            return Err(Refused("a path value makes a segment `.` or `..` of the endpoint".to_owned()));
+            return Err(Refused("path parameters must not produce a `.` or `..` segment in the URL".to_owned()));
         }
         if let Some(query) = query {
             uri.push('?');
@@ -159,7 +161,7 @@ impl Parts<'_> {
                 set(headers, AUTHORIZATION.as_str(), &text)
             }
             (Auth::Oauth { .. }, Some(token)) => set(headers, AUTHORIZATION.as_str(), &format!("Bearer {token}")),
-            (Auth::Oauth { .. }, None) => Err(Refused("there is no token".to_owned())),
+            (Auth::Oauth { .. }, None) => Err(Refused("no OAuth token is available".to_owned())),
             (Auth::Signing { .. }, _) => Ok(()),
         }
     }
@@ -183,10 +185,10 @@ impl Parts<'_> {
 
 fn signing_key(secret: &Secret) -> Result<Vec<u8>, Refused> {
     let text = secret.reveal().strip_prefix("whsec_").unwrap_or_default();
-    STANDARD.decode(text).map_err(|_| Refused("a signing secret of the connection is no base64".to_owned()))
+    STANDARD.decode(text).map_err(|_| Refused("a signing secret of the connection is not valid Base64".to_owned()))
 }
 
-/// A header that a user chose.
+/// Sets a user-supplied header, rejecting reserved names.
 pub(super) fn set(headers: &mut HeaderMap, name: &str, value: &str) -> Result<(), Refused> {
     if RESERVED.iter().any(|reserved| reserved.eq_ignore_ascii_case(name)) {
         return Err(Refused(format!("header `{name}` cannot be set")));
@@ -195,9 +197,10 @@ pub(super) fn set(headers: &mut HeaderMap, name: &str, value: &str) -> Result<()
 }
 
 fn put(headers: &mut HeaderMap, name: &str, value: &str) -> Result<(), Refused> {
-    let header = HeaderName::from_bytes(name.as_bytes()).map_err(|_| Refused(format!("`{name}` is no header")))?;
+    let header =
+        HeaderName::from_bytes(name.as_bytes()).map_err(|_| Refused(format!("`{name}` is not a valid header name")))?;
     let mut made =
-        HeaderValue::from_str(value).map_err(|_| Refused(format!("the value of `{name}` is no header's")))?;
+        HeaderValue::from_str(value).map_err(|_| Refused(format!("the value of header `{name}` is not valid")))?;
     made.set_sensitive(true);
     headers.insert(header, made);
     Ok(())
@@ -208,7 +211,7 @@ pub(super) fn encoded(text: &str) -> String {
     utf8_percent_encode(text, ENCODED).to_string()
 }
 
-/// The address with these pairs behind its own query.
+/// Appends query parameters to a URL.
 pub(super) fn with_query(address: &str, pairs: &[String]) -> String {
     match (pairs.is_empty(), address.contains('?')) {
         (true, _) => address.to_owned(),

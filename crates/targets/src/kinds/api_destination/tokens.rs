@@ -1,4 +1,5 @@
-//! OAuth 2 client credentials: asked for when first needed, kept until shortly before they end (RFC 6749 section 4.4).
+//! Fetches OAuth 2 client credentials tokens on demand and caches them until shortly before they expire (RFC 6749
+//! section 4.4).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,7 +20,7 @@ use crate::attempted::Attempted;
 use crate::kinds::api_destination::request::{self, Refused, encoded};
 use crate::limits::{TOKEN_DEFAULT_MS, TOKEN_EARLY_MS, TOKENS_LIMIT_COUNT};
 
-/// A token as an endpoint gave it.
+/// An access token from the authorization endpoint.
 pub(super) struct Token {
     pub(super) text: String,
     lives_ms: u64,
@@ -30,10 +31,10 @@ struct Kept {
     until: BootMillis,
 }
 
-/// A connection and the change of it that a token was asked for.
+/// The cache key: a connection's uid and last change index.
 type Of = (Uid, u64);
 
-/// What one call of an endpoint gave, for everybody who waits for it.
+/// The result of one token request, shared by all attempts that wait for it.
 type Asking = Arc<OnceCell<Result<String, Attempted>>>;
 
 /// Tokens by connection.
@@ -44,7 +45,7 @@ pub(super) struct Tokens {
 }
 
 impl Tokens {
-    /// What `ask` gives, or what another attempt that has begun to ask gets: a hundred open attempts ask once.
+    /// Runs `ask`, or joins a request already in flight, so that concurrent attempts fetch only one token.
     pub(super) async fn asked_once(
         &self,
         connection: Of,
@@ -53,7 +54,7 @@ impl Tokens {
         let asking = Arc::clone(self.asking.lock().entry(connection).or_default());
         let answer = asking.get_or_init(|| ask).await.clone();
         let mut open = self.asking.lock();
-        // Later attempts find the token that was kept, or ask again.
+        // Later attempts use the cached token or make a new request.
         if open.get(&connection).is_some_and(|other| Arc::ptr_eq(other, &asking)) {
             open.remove(&connection);
         }
@@ -80,7 +81,7 @@ impl Tokens {
     }
 }
 
-/// The call that asks for a token: the client by HTTP basic (RFC 6749 section 2.3.1), the rest as a form.
+/// Builds a token request, with the client credentials in HTTP Basic (RFC 6749 section 2.3.1) and a form body.
 pub(super) fn request(auth: &Auth) -> Result<http::Request<Full<Bytes>>, Refused> {
     let Auth::Oauth { client_id, client_secret, endpoint, method, parameters } = auth else {
         return Err(Refused("the connection has no OAuth credentials".to_owned()));
@@ -103,12 +104,13 @@ pub(super) fn request(auth: &Auth) -> Result<http::Request<Full<Bytes>>, Refused
     if let Some(all) = made.headers_mut() {
         *all = headers;
     }
-    // The error would repeat what could not be sent, which may be a secret.
+    // Discard the original error, which could quote a secret.
     let form = Full::new(Bytes::from(form.join("&")));
-    made.body(form).map_err(|_| Refused("the connection's OAuth parameters make no HTTP request".to_owned()))
+    made.body(form)
+        .map_err(|_| Refused("the connection's OAuth parameters do not form a valid HTTP request".to_owned()))
 }
 
-/// The token of an answer; `None` if there is none that can be used as a bearer's.
+/// Parses a token response. Returns `None` if it has no bearer token.
 pub(super) fn read(body: &[u8]) -> Option<Token> {
     let answer: serde_json::Value = serde_json::from_slice(body).ok()?;
     let text = answer.get("access_token")?.as_str()?.to_owned();

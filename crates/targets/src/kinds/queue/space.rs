@@ -1,7 +1,7 @@
-//! How much a queue with a limit still takes: counted over all groups, and kept for what this node lays there until it is counted again.
+//! Enforces queue size limits by periodically counting all shard groups and tracking this node's additions in between.
 //!
-//! On a node that leads all groups the limit is exact. Where several nodes lay messages into one queue, each takes its share of what is
-//! left, and what others laid since is seen within a second.
+//! The limit is exact if one node leads all groups. Otherwise each node gets a share of the remaining capacity and sees
+//! other nodes' additions within a second.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,33 +22,33 @@ use crate::code::Code;
 use crate::kind::Ports;
 use crate::limits::{QUEUE_COUNT_INTERVAL_MS, QUEUE_FULL_LOOK_MS};
 
-/// A message is on its way into the queue while this is held.
+/// A reservation, held while a message is being stored.
 pub(super) type Reserved = OwnedRwLockReadGuard<()>;
 
-/// Every queue with a limit that something was sent to.
+/// The remaining capacity of each size-limited queue that this node delivers to.
 #[derive(Default)]
 pub(super) struct QueueSpaces(Mutex<BTreeMap<Uid, Arc<Space>>>);
 
 #[derive(Default)]
 struct Space {
     left: AsyncMutex<Left>,
-    /// Locked for reading while a message is stored and for writing while messages are counted, since a message on its way would be missed.
+    /// Read-locked while a message is stored and write-locked while counting, so that no in-flight message is missed.
     laying: Arc<RwLock<()>>,
 }
 
-/// What this node may still lay into a queue.
+/// This node's remaining share of a queue's capacity.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 struct Left {
     messages: u64,
     bytes: u64,
     /// When the queue was counted last.
     counted: Option<BootMillis>,
-    /// Whether something did not fit then.
+    /// Whether a message has failed to fit since the last count.
     full: bool,
 }
 
 impl Left {
-    /// One node's share, of so many, of what the queue takes beside what it holds.
+    /// Returns one node's equal share of the queue's free capacity.
     fn share(queue: &Queue, size: QueueSize, nodes: u64, now: BootMillis) -> Self {
         let left = |limit: u64, held: u64| match limit {
             0 => u64::MAX,
@@ -58,7 +58,7 @@ impl Left {
         Self { messages, bytes, counted: Some(now), full: false }
     }
 
-    /// Takes the space of one message, if there is so much.
+    /// Deducts one message and returns whether it fits.
     fn take(&mut self, bytes: u64) -> bool {
         let fits = self.messages > 0 && self.bytes >= bytes;
         if fits {
@@ -75,10 +75,10 @@ impl Left {
 }
 
 impl QueueSpaces {
-    /// Reserves space for one message of so many bytes.
+    /// Reserves space for one message of `bytes` bytes.
     ///
     /// # Errors
-    /// How the attempt ends: the queue is full, or could not be counted.
+    /// Fails with the attempt's outcome if the queue is full or cannot be counted.
     pub(super) async fn reserve(
         &self,
         ports: &Ports,
@@ -116,15 +116,15 @@ fn full(queue: &Queue) -> Attempted {
     let limits = [("messages", queue.max_messages), ("bytes", queue.max_bytes)];
     let limits = limits.into_iter().filter(|(_, limit)| *limit > 0).map(|(what, limit)| format!("{limit} {what}"));
     let limits = limits.collect::<Vec<String>>().join(" or ");
-    let message = format!("queue `{}` is full: it takes {limits}", queue.name);
+    let message = format!("queue `{}` is full: its limit is {limits}", queue.name);
     Attempted::failed(Code::ResourceLimitExceeded, message)
 }
 
-/// What the queue holds in all groups.
+/// Returns the queue's total size across all groups.
 async fn size(ports: &Ports, queue: Uid) -> Result<QueueSize, String> {
     let mut all = QueueSize::default();
     for group in ports.ask.groups() {
-        // Rows of a group that this node does not lead may be old: it may have had the group once, and not any more.
+        // Local rows may be stale unless this node leads the group, for example if its replica has moved away.
         let is_led = ports.propose.led().iter().any(|led| led.group == group);
         let own = if is_led { here(ports, group, queue)? } else { None };
         let size = match own {
@@ -140,14 +140,14 @@ async fn size(ports: &Ports, queue: Uid) -> Result<QueueSize, String> {
     Ok(all)
 }
 
-/// By the rows of this node.
+/// Reads the size from the local tables.
 fn here(ports: &Ports, group: GroupId, queue: Uid) -> Result<Option<QueueSize>, String> {
     let rows = ports.tables.view(group).map_err(|error| error.to_string())?;
     let size = read::counts(&*rows, queue).map_err(|error| error.to_string())?.size;
     Ok(size.filter(|size| size.whole).map(|size| QueueSize { messages: size.messages, bytes: size.bytes }))
 }
 
-/// By the group's leader, which is told to count if it does not.
+/// Gets the size from the group's leader, starting a count if needed.
 async fn elsewhere(ports: &Ports, group: GroupId, queue: Uid) -> Result<QueueSize, String> {
     let depth = async || ports.ask.depth(group, queue).await.map_err(|error| error.to_string());
     if let Some(size) = depth().await?.size {
@@ -159,7 +159,7 @@ async fn elsewhere(ports: &Ports, group: GroupId, queue: Uid) -> Result<QueueSiz
         let replies = ports.propose.shard(group, None, vec![command]).await.map_err(|error| error.to_string())?;
         more = match replies.as_slice() {
             [Reply::Measured { more }] => *more,
-            other => return Err(format!("the machine answered `{other:?}`")),
+            other => return Err(format!("unexpected reply from the state machine: `{other:?}`")),
         };
     }
     depth().await?.size.ok_or_else(|| "the queue was deleted while its messages were counted".to_owned())
@@ -177,7 +177,7 @@ mod tests {
 
     #[test]
     fn a_queue_takes_what_its_limits_leave() {
-        // Limits, what it holds, nodes → messages of ten bytes that this node may lay there.
+        // Limits, current size, nodes → number of ten-byte messages that this node may add.
         for (limits, held, nodes, expected) in [
             ((5, 0), (0, 0), 1, 5),
             ((5, 0), (3, 900), 1, 2),

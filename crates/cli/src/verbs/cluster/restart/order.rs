@@ -1,25 +1,25 @@
-//! Which node comes when, and whether one is back: decided from how the cluster is described alone.
+//! Decides the restart order, and whether a node has recovered, from the cluster's status.
 
 use bascule_api::admin::v1::{DescribeClusterResponse, NodeSight, NodeState};
 
 use crate::error::Error;
 
-/// A node's turn.
+/// A node to restart.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Turn {
-    /// Its id.
+    /// The node's id.
     pub node: u64,
-    /// Its zone.
+    /// The node's zone.
     pub zone: String,
-    /// Where its peers find it.
+    /// The node's peer address.
     pub address: String,
-    /// Where its callers find it.
+    /// The node's API address.
     pub api_address: String,
-    /// Whether it may lead again at the end.
+    /// Whether to resume the node after its restart.
     pub resumes: bool,
 }
 
-/// When a process began, by its own clock: seconds and nanoseconds.
+/// A process's start time by its own clock, as seconds and nanoseconds.
 pub type Began = (i64, i32);
 
 fn id(sight: &NodeSight) -> u64 {
@@ -30,11 +30,11 @@ fn state(sight: &NodeSight) -> NodeState {
     sight.node.as_ref().map_or(NodeState::Unspecified, |node| node.state())
 }
 
-/// The turns: those that are named, else everybody who serves, the control group's leader last and before it whoever leads most, so that
-/// leads move as seldom as they can.
+/// Returns the `named` nodes or, by default, all serving nodes. To minimize leadership transfers, the default order is
+/// by number of groups led, with the control group's leader last.
 ///
 /// # Errors
-/// A node is named that is none, or that cannot be restarted in this way.
+/// Fails if fewer than two nodes are serving, or if a named node is repeated or not serving.
 pub fn order(seen: &DescribeClusterResponse, named: &[u64]) -> Result<Vec<Turn>, Error> {
     let serves = |sight: &&NodeSight| matches!(state(sight), NodeState::Active | NodeState::Draining);
     let refused = |problem: String| Error::Argument { flag: "--nodes", problem };
@@ -53,36 +53,36 @@ pub fn order(seen: &DescribeClusterResponse, named: &[u64]) -> Result<Vec<Turn>,
                 return Err(refused(format!("node `{node}` is named twice")));
             }
             let found = serving.iter().find(|sight| id(sight) == *node).copied();
-            found.ok_or_else(|| refused(format!("there is no node `{node}` that serves")))
+            found.ok_or_else(|| refused(format!("node `{node}` is not an active or drained member of the cluster")))
         });
         found.collect::<Result<Vec<_>, Error>>()?
     };
     let turn = |sight: &NodeSight| {
         let node = sight.node.clone().unwrap_or_default();
-        // Who was drained before was drained by somebody, unless this is said to go on with it.
+        // A node that an operator drained earlier stays drained, unless `--nodes` lists it.
         let resumes = !named.is_empty() || node.state() == NodeState::Active;
         Turn { node: node.id, zone: node.zone, address: node.address, api_address: node.api_address, resumes }
     };
     Ok(chosen.into_iter().map(turn).collect())
 }
 
-/// When a node's process began.
+/// Returns the start time of a node's process.
 ///
 /// # Errors
-/// It is not known, in words.
+/// Fails with a message if the start time is unavailable.
 pub fn began(seen: &DescribeClusterResponse, node: u64) -> Result<Began, String> {
-    let sight = seen.nodes.iter().find(|sight| id(sight) == node).ok_or("it is no node any more")?;
+    let sight = seen.nodes.iter().find(|sight| id(sight) == node).ok_or("it is no longer a member of the cluster")?;
     if !sight.reachable {
         return Err("it cannot be reached".to_owned());
     }
-    let began = sight.began_time.as_ref().ok_or("it does not say when it began: its build is older")?;
+    let began = sight.began_time.as_ref().ok_or("it runs an older build that does not report its start time")?;
     Ok((began.seconds, began.nanos))
 }
 
-/// Whether the node runs in another process than `before`, with everything that it missed, and every group has a leader.
+/// Checks that the node has restarted since `before` and caught up, and that every group has a leader.
 ///
 /// # Errors
-/// What is still amiss.
+/// Fails with a message that describes the first unmet condition.
 pub fn is_back(seen: &DescribeClusterResponse, node: u64, before: Began) -> Result<(), String> {
     if seen.majority_unconfirmed {
         return Err(format!("node {} cannot reach a majority", seen.seen_from_node_id));
@@ -96,7 +96,7 @@ pub fn is_back(seen: &DescribeClusterResponse, node: u64, before: Began) -> Resu
         }
         let own = group.replicas.iter().find(|replica| replica.node_id == node);
         if own.is_some_and(|replica| !replica.caught_up) {
-            return Err(format!("it is behind in {}", group.name));
+            return Err(format!("it has not caught up in {}", group.name));
         }
     }
     Ok(())
@@ -130,7 +130,7 @@ mod tests {
     #[test]
     fn the_leader_of_the_control_group_comes_last() {
         use NodeState::{Active, Draining, Joining, Leaving};
-        // Nodes with state and leads, the control group's leader, the named → nodes in order, and whether they lead again.
+        // Takes (node, state, groups led), the control leader and `--nodes`; expects (node, resumes) in order.
         let check = |nodes: &[(u64, NodeState, u32)], control, named: &[u64], expected: Option<&[(u64, bool)]>| {
             let nodes = nodes.iter().map(|(node, state, led)| sight(*node, *state, *led)).collect();
             let turns = order(&seen(nodes, vec![group(0, control, &[])]), named);
@@ -160,10 +160,13 @@ mod tests {
         check(vec![group(1, 1, &[])], 1, "");
         check(vec![group(1, 1, &[])], 2, "it has not been restarted yet");
         check(vec![group(1, 1, &[]), group(2, 0, &[])], 1, "shard-2 has no leader");
-        check(vec![group(1, 1, &[2])], 1, "it is behind in shard-1");
+        check(vec![group(1, 1, &[2])], 1, "it has not caught up in shard-1");
         check(vec![group(1, 1, &[3])], 1, "");
         let away = NodeSight { reachable: false, ..sight(2, NodeState::Active, 0) };
         assert_eq!(is_back(&seen(vec![away], Vec::new()), 2, (1, 0)), Err("it cannot be reached".to_owned()));
-        assert_eq!(is_back(&seen(Vec::new(), Vec::new()), 2, (1, 0)), Err("it is no node any more".to_owned()));
+        assert_eq!(
+            is_back(&seen(Vec::new(), Vec::new()), 2, (1, 0)),
+            Err("it is no longer a member of the cluster".to_owned())
+        );
     }
 }

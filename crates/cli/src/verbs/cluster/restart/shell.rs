@@ -1,4 +1,4 @@
-//! The operator's command, run for one node: what the cluster says of the node is in its environment, never in its text.
+//! Runs the operator's restart command for one node, passing the node's details in environment variables.
 
 use std::io;
 use std::process::{Command, ExitStatus, Stdio};
@@ -7,49 +7,49 @@ use std::time::Duration;
 use crate::limits::RESTART_LOOK_MS;
 use crate::verbs::cluster::restart::order::Turn;
 
-/// What stands for the node's id.
+/// The placeholder for the node id.
 const NODE: &str = "{node}";
 
-/// Runs it and waits until it ends well.
+/// Runs the command and waits for it to exit.
 ///
 /// # Errors
-/// It cannot be run, failed, or did not end in time, in words.
+/// Fails with a message if the command cannot start, fails or times out.
 pub async fn run(command: &str, turn: &Turn, limit: Duration) -> Result<(), String> {
     let mut child = Command::new("sh")
         .arg("-c")
-        // A number alone: addresses and zones are other people's words, and a shell would obey them.
+        // Substitute only the numeric id. Addresses and zones are untrusted and could inject shell code.
         .arg(command.replace(NODE, &turn.node.to_string()))
         .env("BASCULE_NODE", turn.node.to_string())
         .env("BASCULE_NODE_ZONE", &turn.zone)
         .env("BASCULE_NODE_ADDRESS", &turn.address)
         .env("BASCULE_NODE_API_ADDRESS", &turn.api_address)
         .stdin(Stdio::null())
-        // The standard output is this command's own.
+        // Keep stdout for the CLI's own output.
         .stdout(io::stderr())
         .spawn()
-        .map_err(|error| format!("`sh` cannot be run: {error}"))?;
+        .map_err(|error| format!("cannot run `sh`: {error}"))?;
     let ended = async {
         loop {
             match child.try_wait() {
                 Ok(Some(status)) => return Ok(status),
                 Ok(None) => tokio::time::sleep(Duration::from_millis(RESTART_LOOK_MS / 4)).await,
-                Err(error) => return Err(format!("the command cannot be waited for: {error}")),
+                Err(error) => return Err(format!("cannot wait for the command: {error}")),
             }
         }
     };
     match tokio::time::timeout(limit, ended).await {
         Ok(status) => judged(status?),
         Err(_) => {
-            // Whether it did its work is for whoever looks; it does nothing more.
+            // Kill the command. The operator has to check whether it restarted the node.
             let _ = child.kill();
             let _ = child.wait();
-            Err(format!("the command did not end within {} s", limit.as_secs()))
+            Err(format!("the command did not finish within {} s", limit.as_secs()))
         }
     }
 }
 
 fn judged(status: ExitStatus) -> Result<(), String> {
-    if status.success() { Ok(()) } else { Err(format!("the command ended with {status}")) }
+    if status.success() { Ok(()) } else { Err(format!("the command failed with {status}")) }
 }
 
 #[cfg(test)]
@@ -70,8 +70,8 @@ mod tests {
         };
         check("test {node} = 7 && test \"$BASCULE_NODE\" = 7 && test $BASCULE_NODE_ADDRESS = n7:6473", "").await;
         check("test \"$BASCULE_NODE_ZONE\" = '$(exit 9)'", "").await;
-        check("exit 3", "the command ended with exit status: 3").await;
+        check("exit 3", "the command failed with exit status: 3").await;
         let late = run("exec sleep 60", &turn(), Duration::from_millis(300)).await;
-        assert_eq!(late, Err("the command did not end within 0 s".to_owned()));
+        assert_eq!(late, Err("the command did not finish within 0 s".to_owned()));
     }
 }

@@ -1,4 +1,4 @@
-//! Publishing to a server in this process that answers by script.
+//! Tests of publishing against a scripted in-process server.
 
 use std::io::Cursor;
 use std::sync::{Arc, Mutex};
@@ -18,8 +18,8 @@ use super::*;
 use crate::chance::System;
 use crate::output::Format;
 
-/// Reads what to do from the first entry's source: `ok`, `slow`, `short`, or the name of a reason; an entry whose
-/// detail type is `bad` fails alone.
+/// The first entry's source selects the response: `ok`, `slow`, `short` or an error reason. An entry with detail type
+/// `bad` fails individually.
 #[derive(Default)]
 struct Script {
     calls: Arc<Mutex<Vec<PutEventsRequest>>>,
@@ -63,12 +63,12 @@ impl Events for Script {
 
 const PLAN: Plan = Plan { in_flight_count: 1, validate_only: false, min_control_index: 0, keep_ids: false };
 
-/// Publishes a file; answers what people read, the exit code, and the calls that the server saw.
+/// Publishes a file and returns the output, the exit code and the requests that the server received.
 async fn publish(file: &str, plan: Plan) -> (String, u8, Vec<PutEventsRequest>) {
     publish_until(file, plan, std::future::pending()).await
 }
 
-/// The same, stopped at some time.
+/// Like `publish`, but interrupted when `stop` completes.
 async fn publish_until(file: &str, plan: Plan, stop: impl Future<Output = ()>) -> (String, u8, Vec<PutEventsRequest>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
@@ -92,7 +92,7 @@ async fn publish_until(file: &str, plan: Plan, stop: impl Future<Output = ()>) -
     (String::from_utf8(out).unwrap(), outcome.exit as u8, calls)
 }
 
-/// Lines of entries: for each source that many, named after their line.
+/// Builds an entries file from (source, count) pairs. Each detail type is the line number.
 fn file(runs: &[(&str, usize)]) -> String {
     let sources = runs.iter().flat_map(|(source, count)| std::iter::repeat_n(*source, *count));
     let line = |(at, source): (usize, &str)| {
@@ -113,32 +113,34 @@ async fn files_are_published_and_told_by_line() {
             2,
             1,
         ),
-        // Refused for its entries: the next put may go better.
+        // The entries are at fault, so later batches are still sent.
         (file(&[("REQUEST_TOO_LARGE", 10), ("ok", 1)]).replacen("\n", " \n", 1), "1 accepted, 10 failed\n\n", 1, 2),
-        // Refused for the caller: none goes better.
+        // The caller is denied, so publishing stops.
         (
             file(&[("ok", 10), ("ACCESS_DENIED", 10), ("ok", 10)]),
             "10 accepted, 10 failed\nnot sent: from line 21 on\n",
             3,
             2,
         ),
-        // Lost: said so, and not repeated.
+        // An unknown outcome is reported and not retried.
         (
             file(&[("ok", 10), ("OUTCOME_UNKNOWN", 10), ("ok", 10)]),
-            "10 accepted, 0 failed, 10 unknown\nunknown, maybe published: lines 11 to 20; not repeated\nnot sent: from line 21 on\n",
+            "10 accepted, 0 failed, 10 unknown\noutcome unknown for lines 11 to 20: possibly published, so \
+             not retried\nnot sent: from line 21 on\n",
             5,
             2,
         ),
         (
             file(&[("broken", 3)]),
-            "0 accepted, 0 failed, 3 unknown\nunknown, maybe published: lines 1 to 3; not repeated\n",
+            "0 accepted, 0 failed, 3 unknown\noutcome unknown for lines 1 to 3: possibly published, so not \
+             retried\n",
             5,
             1,
         ),
-        // An answer with too few results.
+        // A response with too few results.
         (
             file(&[("short", 3)]),
-            "2 accepted, 0 failed, 1 unknown\nunknown, maybe published: line 3; not repeated\n",
+            "2 accepted, 0 failed, 1 unknown\noutcome unknown for line 3: possibly published, so not retried\n",
             5,
             1,
         ),
@@ -175,7 +177,7 @@ async fn validating_says_so_to_the_server() {
     let (told, exit, seen) = publish(&file(&[("ok", 1)]), plan).await;
     assert!(seen.iter().all(|put| put.validate_only) && seen.len() == 1);
     assert_eq!((told.as_str(), exit), ("1 would be accepted, 0 failed\n", 0));
-    // What cannot have been published is not unknown.
+    // Validation publishes nothing, so its outcome is never unknown.
     let (told, exit, _) = publish(&file(&[("broken", 1)]), plan).await;
     assert!(told.starts_with("0 would be accepted, 1 failed\n"), "{told}");
     assert_eq!(exit, 4);
@@ -193,7 +195,7 @@ async fn who_stops_learns_what_was_sent() {
     let plan = Plan { in_flight_count: 2, ..PLAN };
     let stop = tokio::time::sleep(Duration::from_millis(20));
     let (told, exit, seen) = publish_until(&file(&[("slow", 95)]), plan, stop).await;
-    // Both puts that were on their way are waited for, and no other begins.
+    // Both in-flight requests complete, and no new one starts.
     assert!(told.starts_with("20 accepted, 0 failed\nnot sent: from line 21 on\n"), "{told}");
     assert_eq!((exit, seen.len()), (1, 2));
 }

@@ -1,4 +1,4 @@
-//! Users, roles, policies and the organisation, as they are made up.
+//! Mock users, roles, policies and organization.
 
 use bascule_api::iam::v1::access_keys_server::AccessKeys;
 use bascule_api::iam::v1::organizations_server::Organizations;
@@ -69,7 +69,7 @@ answers! { Users:
 /// The secret of every key.
 const SECRET: &str = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJ/+12";
 
-/// A key of the user, who is the caller if no name is given.
+/// Builds an access key for `user`, or for the caller if `user` is empty.
 fn key(user: String, id: impl Into<String>) -> AccessKey {
     let user_name = if user.is_empty() { "me".to_owned() } else { user };
     AccessKey {
@@ -194,7 +194,7 @@ fn organization() -> Organization {
     }
 }
 
-/// `one` stands below the root, `two` below `one`.
+/// `one` is a child of the root, and `two` a child of `one`.
 fn unit(id: impl Into<String>) -> OrganizationalUnit {
     let id = id.into();
     let parent = if id == "two" { "one" } else { "r-root" };

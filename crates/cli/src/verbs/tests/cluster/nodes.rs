@@ -1,4 +1,4 @@
-//! The cluster's nodes, as they are made up: three in three zones, of which the third is away.
+//! Three mock nodes in three zones; the third is unreachable.
 
 use bascule_api::admin::v1::certificates_server::Certificates;
 use bascule_api::admin::v1::cluster_server::Cluster;
@@ -61,7 +61,7 @@ fn described() -> DescribeClusterResponse {
     }
 }
 
-/// Every node has the new build, and the day goes on.
+/// Every node has the new build, and the one-day wait is in progress.
 fn upgrade() -> Upgrade {
     let raise_time = Some(timestamp(Millis(86_400_000)));
     Upgrade { level: 0, next_level: 1, highest_level: 1, raise_time, ..Default::default() }
@@ -73,7 +73,7 @@ fn plan() -> Option<Plan> {
     Some(Plan { assignments: vec![assignment], steps: vec![step] })
 }
 
-/// Node 1 is needed.
+/// Refuses to remove node 1.
 fn unless_needed<T>(id: u64, answer: T) -> Result<T, Status> {
     match id {
         1 => Err(Refusal::new(Reason::InvalidState, "node `1` can't leave since `2` nodes would be left")

@@ -1,4 +1,4 @@
-//! Sessions and decisions, as they are made up. What a caller's token says decides who it is: `denied`, `expired`, `revoked`, or somebody.
+//! Mock sessions and authorization decisions. The tokens `denied`, `expired` and `revoked` trigger those errors.
 
 use std::collections::BTreeMap;
 
@@ -15,11 +15,11 @@ use super::{Fake, in_vain};
 
 const SESSION: &str = "arn:aws:sts::000000000001:assumed-role/ops/night";
 
-/// Why a caller with this token is refused.
+/// Returns the error, if any, that this token triggers.
 fn stranger(token: &str) -> Result<(), Status> {
     match token {
         "expired" => Err(Refusal::new(Reason::Unauthenticated, "the session has ended").to_status()),
-        "revoked" => Err(Refusal::new(Reason::AccessDenied, "the role's sessions of that time are revoked")
+        "revoked" => Err(Refusal::new(Reason::AccessDenied, "the session was revoked: assume the role again")
             .with_metadata("principal", "spiffe://bascule/operator")
             .to_status()),
         "denied" => Err(denied("GetCallerIdentity", "sts:GetCallerIdentity", "*")),
@@ -65,7 +65,7 @@ answers! { Sessions {
         "gone" => Err(denied("AssumeRole", "sts:AssumeRole", &it.role_arn)),
         "mute" => with!(AssumeRoleResponse assumed_role_arn: SESSION.into()),
         name => with!(AssumeRoleResponse
-            // What the request's own debug text leaves out.
+            // Echo the fields that the request's `Debug` output redacts.
             session_token: [vec!["hunter3".to_owned(), it.external_id, it.source_identity, it.policy.len().to_string()], tags(&it.tags)].concat().join("."),
             assumed_role_arn: format!("arn:aws:sts::000000000001:assumed-role/{name}/{}", it.role_session_name),
             assumed_role_id: format!("00000000000000bb:{}", it.role_session_name),
@@ -89,7 +89,7 @@ fn considered(layer: &str, policy: &str, sid: &str, effect: &str, reason: &str) 
     }
 }
 
-/// Events may be put; whoever deletes needs a key with a value; the rest nobody mentions.
+/// Publishing is allowed, deleting needs a condition key, and all else is implicitly denied.
 fn decided(action: &str, on: &str) -> EvaluationResult {
     let full =
         considered("service control policy", "arn:aws:organizations::aws:policy/p-FullAWSAccess", "", "Allow", "");

@@ -1,7 +1,7 @@
-//! A queue's stream, made up: three messages as far as there is credit for them, and an answer to each receipt.
+//! A mock subscription that sends three messages, as credit allows, and responds to each receipt.
 //!
-//! The queue `gone` is not there, receipts of `stale` come too late, the first stream of `shaky` breaks after a message, `round` has
-//! its messages over and over.
+//! Special queues: `gone` does not exist, `stale` has expired receipts, `shaky` breaks its first stream after one
+//! message, and `round` repeats its messages.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -14,7 +14,7 @@ use tonic::codegen::tokio_stream::{self, wrappers::ReceiverStream};
 
 use super::*;
 
-/// Streams of `shaky` so far.
+/// The number of streams opened on `shaky`.
 static SHAKEN: AtomicU64 = AtomicU64::new(0);
 
 pub fn followed(fake: Fake, mut asked: Streaming<SubscribeRequest>) -> BoxStream<SubscribeResponse> {
@@ -37,7 +37,7 @@ pub fn followed(fake: Fake, mut asked: Streaming<SubscribeRequest>) -> BoxStream
             let sent: Vec<_> = left.drain(..credits.min(left.len())).collect();
             credits -= sent.len();
             if !sent.is_empty() {
-                // Before the error, if there is one.
+                // Send the messages before any error.
                 let at = events.len().min(1);
                 events.insert(at, Ok(messages(&sent)));
             }
@@ -49,7 +49,7 @@ pub fn followed(fake: Fake, mut asked: Streaming<SubscribeRequest>) -> BoxStream
     Box::pin(ReceiverStream::new(told))
 }
 
-/// The messages of a queue, and what its stream begins with.
+/// Returns a queue's messages and the first events of its stream.
 fn begun(queue: &str) -> (Vec<&'static str>, Vec<Result<Event, Status>>) {
     let reason = "messages come as there are any".to_owned();
     let active = Event::State(SubscribeState { state: SubscriptionState::Active.into(), reason });
@@ -85,7 +85,7 @@ fn settled(queue: &str, handles: Vec<String>) -> Event {
     Event::Settled(SubscribeSettled { results: handles.into_iter().map(result).collect() })
 }
 
-/// Two events with a gap between them, and then none.
+/// A tail with two events and a gap between them.
 pub fn tailed() -> BoxStream<TailEventsResponse> {
     let text = |n| {
         format!(

@@ -1,6 +1,6 @@
-//! Lines of the verbs that say who may do what.
+//! Snapshot cases for the access control commands.
 
-/// A verb's line that goes well, and one with its most likely mistake.
+/// For each command, a successful invocation and its most likely mistake.
 pub const LINES: [(&str, &str); 69] = [
     ("bus policy put orders --document DIR/policy.json", "bus policy put orders --document DIR/refused.json"),
     ("bus policy show open", "bus policy show orders"),

@@ -1,6 +1,6 @@
-//! Lines about the cluster's nodes.
+//! Snapshot cases for the cluster and node commands.
 
-/// A verb's line that goes well, and one with its most likely mistake.
+/// For each command, a successful invocation and its most likely mistake.
 pub const LINES: [(&str, &str); 18] = [
     ("cluster status", "cluster status 1"),
     ("cluster members", "cluster member"),

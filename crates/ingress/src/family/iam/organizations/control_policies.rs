@@ -1,4 +1,4 @@
-//! Control policies: what limits the accounts below a root, unit or account.
+//! Manages control policies, which restrict the permissions of accounts in the organization.
 
 use bascule_api::iam::v1::{
     AttachControlPolicyRequest, ControlPolicy, ControlPolicyType, CreateControlPolicyRequest,
@@ -44,8 +44,8 @@ fn kind_of(kind: i32) -> Result<PolicyKind, Refusal> {
     match ControlPolicyType::try_from(kind) {
         Ok(ControlPolicyType::ServiceControlPolicy) => Ok(PolicyKind::ServiceControl),
         Ok(ControlPolicyType::ResourceControlPolicy) => Ok(PolicyKind::ResourceControl),
-        Ok(ControlPolicyType::Unspecified) => Err(wire::field("Type", "it must be there", "")),
-        Err(_) => Err(wire::field("Type", "this build does not know it", &kind.to_string())),
+        Ok(ControlPolicyType::Unspecified) => Err(wire::field("Type", "a value is required", "")),
+        Err(_) => Err(wire::field("Type", "unknown control policy type", &kind.to_string())),
     }
 }
 
@@ -66,7 +66,7 @@ fn content(of: PolicyKind, text: &str) -> Result<(), Refusal> {
     given::document("Content", kind, text)
 }
 
-/// The ARN of a control policy that is to change.
+/// Parses the ARN of a control policy to change, rejecting built-in policies.
 fn own(text: &str) -> Result<PolicyArn, Refusal> {
     given::own("PolicyArn", given::control_named("PolicyArn", text)?)
 }
@@ -126,7 +126,7 @@ pub(super) fn check_attach(_: &Permitted, request: AttachControlPolicyRequest) -
     Ok(Change::new(node, kind, asked::writing(request.request_id, request.validate_only)?))
 }
 
-/// A shipped policy that a later build has no more can still be detached.
+/// Also accepts a built-in policy that no longer exists in this build.
 pub(super) fn check_detach(_: &Permitted, request: DetachControlPolicyRequest) -> Result<Change, Refusal> {
     let policy = given::control_named("PolicyArn", &request.policy_arn)?.to_string();
     let node = Node::parse("TargetId", &request.target_id).map_err(wire::fault)?.to_string();
@@ -167,7 +167,7 @@ fn shown_at(view: &View, arn: &PolicyArn) -> Result<ControlPolicy, Refusal> {
     })
 }
 
-/// The version that goes when there is no room for another: the oldest that is not in force.
+/// If the policy is at its version limit, returns the oldest non-default version, which can be deleted.
 fn oldest(versions: &[Version], default_version: u32) -> Option<u32> {
     let full = versions.len() >= POLICY_VERSIONS_LIMIT_COUNT;
     let mut others = versions.iter().filter(|version| version.number != default_version);
@@ -186,8 +186,8 @@ impl Front {
         Ok(CreateControlPolicyResponse { policy, control_index: acted.index(), warnings: acted.changed.warnings })
     }
 
-    /// A new version in force. Nobody asks for those before, so that the oldest makes room; it is in force nowhere, and its going
-    /// changes no decision.
+    /// Creates a new default version. At the version limit it first deletes the oldest unused version, which affects no
+    /// decision.
     pub(super) async fn update_a_control_policy(
         &self,
         checked: Checked<OfPolicy>,
@@ -204,12 +204,13 @@ impl Front {
             let writing = Writing { validate_only: change.writing.validate_only, ..Writing::default() };
             match self.change_policy(&permit, OfPolicy { arn: arn.clone(), kind, writing }).await {
                 Ok(made) => changed = Some(made),
-                // Another update made the same room.
+                // A concurrent update already deleted that version.
                 Err(refusal) if refusal.reason == Reason::ResourceNotFound => {}
                 Err(refusal) => return Err(refusal),
             }
         }
-        // Only tried out there is no more room than before, and nothing else that the new one could be refused for.
+        // A dry run did not really delete the old version, so skip the second step: it would fail only because of the
+        // version limit.
         let changed = match changed.filter(|_| change.writing.validate_only) {
             Some(changed) => changed,
             None => self.change_policy(&permit, change).await?,

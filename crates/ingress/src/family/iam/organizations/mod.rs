@@ -1,8 +1,8 @@
-//! The organisation: its tree of units and accounts, and the control policies of their nodes.
+//! Handles the Organizations API: the tree of units and accounts, and its control policies.
 //!
-//! In: checked requests of `bascule.iam.v1.Organizations`.
-//! Out: answers made of the view's realm, or of what a proposal did.
-//! Never: who may change the tree, which apply says: its management account alone.
+//! In: validated `bascule.iam.v1.Organizations` requests.
+//! Out: responses built from the view's IAM index or from a proposal's result.
+//! Never: enforcing that only the management account changes the tree (the state machine does that).
 
 mod control_policies;
 mod shown;

@@ -1,4 +1,4 @@
-//! The organisation, units and accounts as they are answered.
+//! Converts the organization, its units and its accounts to API messages.
 
 use std::sync::Arc;
 
@@ -19,18 +19,19 @@ pub(super) fn organization_of(view: &View) -> Result<&Arc<realm::Organization>, 
     view.realm.organization().ok_or_else(missing)
 }
 
-/// The ARN of one of its nodes, as policies are asked about it: ids are unique without the organisation's.
+/// Returns the ARN that policies use for an element of the organization. It omits the organization id, because ids are
+/// unique without it.
 fn arn(view: &View, kind: &str, id: &str) -> Result<String, Refusal> {
     let management = organization_of(view)?.management;
     Ok(format!("arn:{}:organizations::{management}:{kind}/{id}", Rooms::cluster(view)?.scope.partition()))
 }
 
-/// `o-…/r-…/`, and the units from there down to the one of this id.
+/// Returns a unit's path: `o-…/r-…/` followed by the unit ids from the root down to `id`.
 fn path(view: &View, id: &str) -> Result<String, Refusal> {
     let organization = organization_of(view)?;
     let mut steps = Vec::new();
     let mut next = id;
-    // A tree that apply made is no deeper; what is deeper is cut, and not walked for ever.
+    // The state machine never builds a deeper tree. The limit only guards against an endless loop.
     while next != organization.root && steps.len() < UNIT_LIMIT_DEPTH as usize {
         let Some(unit) = view.realm.unit(next) else { break };
         steps.push(unit.id.as_str());

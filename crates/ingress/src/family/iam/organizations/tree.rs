@@ -1,4 +1,4 @@
-//! The tree: the organisation, its units and its accounts.
+//! Manages the organization's units and accounts.
 
 use bascule_api::iam::v1::{
     Account, CloseAccountRequest, CreateAccountRequest, CreateAccountResponse, CreateOrganizationalUnitRequest,
@@ -27,7 +27,7 @@ use crate::rooms::{Rooms, Writing};
 use crate::stack::{Checked, Permitted};
 use crate::wire;
 
-/// The role that comes with an account (`API_CreateAccount`), and its longest session.
+/// The default name of the role created with an account (`API_CreateAccount`), and its maximum session duration.
 const FIRST_ROLE: &str = "OrganizationAccountAccessRole";
 const FIRST_ROLE_SESSION_SECONDS: u32 = 3_600;
 
@@ -108,7 +108,7 @@ pub(super) fn check_create_account(_: &Permitted, request: CreateAccountRequest)
     Ok(NewAccount { number, name: request.account_name, parent: below, role, writing })
 }
 
-/// The role by which an account is set up: whoever the management account lets assume it administers the account.
+/// Builds a new account's administrator role, which trusts the management account.
 fn first_role(view: &View, partition: &str, name: RoleName) -> Result<(CreateRole, String), Refusal> {
     let management = shown::organization_of(view)?.management;
     let trust = format!(
@@ -158,7 +158,7 @@ pub(super) fn check_reopen_account(_: &Permitted, request: ReopenAccountRequest)
     Ok(Change::new(id.to_string(), kind, given::writing(request.request_id, request.validate_only)?))
 }
 
-/// A parent that a listing is limited to must be there: an empty page would say that nothing stands below it.
+/// Fails if the parent in a list filter does not exist. An empty page would wrongly suggest that it has no children.
 fn parent_there(view: &View, id: &str) -> Result<(), Refusal> {
     let organization = shown::organization_of(view)?;
     if id.is_empty() || organization.root == id || view.realm.unit(id).is_some() {
@@ -189,9 +189,9 @@ impl Front {
         let (permit, NewUnit { parent, name, writing }) = checked.into_parts();
         let view = self.rooms.viewer.now();
         let root = RootId::parse(&shown::organization_of(&view)?.root).map_err(wire::fault)?;
-        // A repeat comes at another time, so that its id is another, and is the same request.
+        // Hash only the caller's input, because a retry generates a different id.
         let content = id::hash("content", &[parent.as_bytes(), name.as_bytes()]);
-        // An id is no secret: what stands below one parent differs in name or in time.
+        // The id need not be secret, only unique: units with the same parent differ in name or creation time.
         let now_ms = self.rooms.clock.wall().0.to_be_bytes();
         let drawn = id::hash("unit", &[parent.as_bytes(), name.as_bytes(), &now_ms]);
         let [a, b, c, d, e, f, g, h, ..] = drawn;
@@ -200,7 +200,7 @@ impl Front {
         let changed = self.rooms.change(&permit, writing, content, Kind::CreateUnit(CreateUnit { id, parent, name }));
         let changed = changed.await?;
         let view = &changed.view;
-        // By uid: of a repeated request it is the first one's.
+        // Look up by uid, so that a retry finds the unit created by the first request.
         let found = view.realm.units().find(|unit| unit.uid == changed.done.uid).filter(|_| !validate_only);
         let organizational_unit = found.map(|unit| shown::unit(view, unit)).transpose()?;
         Ok(CreateOrganizationalUnitResponse { organizational_unit, control_index: changed.index.0 })
@@ -237,7 +237,7 @@ impl Front {
         let (permit, NewAccount { number, name, parent, role, writing }) = checked.into_parts();
         let view = self.rooms.viewer.now();
         let cluster = Rooms::cluster(&view)?.id;
-        // Of what the caller sent, without the key drawn here: a repeat draws another.
+        // Hash only the caller's input, because a retry generates a different data key.
         let digits = number.number().to_be_bytes();
         let content = id::hash("content", &[&digits, name.as_bytes(), parent.as_bytes(), role.as_str().as_bytes()]);
         let parent = match parent.as_str() {

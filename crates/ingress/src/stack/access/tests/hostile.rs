@@ -1,4 +1,4 @@
-//! Names that try to reach further than they are: none widens what a statement allows.
+//! Tests that crafted resource names cannot widen what a statement allows.
 
 use bascule_api::v1::{
     CreateApiDestinationRequest, CreateEventBusRequest, DeleteQueueRequest, DescribeConnectionRequest,
@@ -11,7 +11,7 @@ use super::rows::{entry, full};
 use super::{ask, ask_one, asking, grants, statement};
 use crate::stack::access::{Asks, Judged};
 
-/// Texts that are no names, and texts that are names of something else.
+/// Malformed names, and names of other resources.
 fn hostile() -> Vec<String> {
     let mut texts: Vec<String> = [
         "*",
@@ -71,7 +71,7 @@ fn hostile() -> Vec<String> {
 
 #[test]
 fn no_name_widens_a_statement() {
-    // Everything that a caller may have on one bus and its rules, and on one queue, connection and destination.
+    // Full access to one bus and its rules, and to one queue, connection and destination.
     let own = grants(&[json!({"Effect": "Allow", "Action": "*", "Resource": [
         full("events:event-bus/orders"), full("events:rule/orders/ship"), full("events:rule/orders/*"),
         full("sqs:orders"), full("events:connection/orders"), full("events:api-destination/orders"),
@@ -135,13 +135,13 @@ fn one_resource_has_one_arn() {
         ("events:api-destination/crm/uuid/more", "events:api-destination/crm"),
         ("events:api-destination:crm", "events:api-destination/crm"),
         ("logs:log-group:/shop:*", "logs:log-group:/shop"),
-        // What is none stays as it is written.
+        // Unrecognized ARNs are left unchanged.
         ("events:rule/default/", "events:rule/default/"),
         ("events:archive/a/b", "events:archive/a/b"),
     ] {
         assert_eq!(arn(written), full(one), "{written}");
     }
-    // So that a denial cannot be walked round.
+    // Another spelling of the ARN must not bypass a denial.
     let but = grants(&[
         statement("All", "Allow", "*", "*"),
         statement("Secret", "Deny", "*", &full("events:rule/secret")),
@@ -181,7 +181,7 @@ fn a_batch_asks_for_no_more_than_it_may_have() {
         (0, 1, Judged::Together),
         (1, 1, Judged::EachByItself),
         (10, 10, Judged::EachByItself),
-        // Refused as a whole, whoever calls; so those that may put nothing are told so first.
+        // Oversized requests are authorized as a whole, so an unauthorized caller is denied before validation.
         (11, 10, Judged::Together),
         (100_000, 10, Judged::Together),
     ] {

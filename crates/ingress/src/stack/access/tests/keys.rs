@@ -1,4 +1,4 @@
-//! Keys that conditions look at: what each request gives for them.
+//! Tests the condition keys that each request supplies.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -21,7 +21,7 @@ use super::rows::full;
 use super::{CALLER, Facts, ask, asking, grants, scope};
 use crate::stack::access::{Accesses, Asks, Settles};
 
-/// Whether a caller who may do everything under a condition may this.
+/// Checks whether a policy that allows everything under `condition` allows the request.
 #[track_caller]
 fn check(accesses: &Accesses, condition: &Value, allowed: bool) {
     let own = grants(&[json!({"Effect": "Allow", "Action": "*", "Resource": "*", "Condition": condition})]);
@@ -73,7 +73,7 @@ fn patterns_have_their_literals() {
     check(&put(r#"{"source":["shop",{"prefix":""}]}"#), &only, false);
     check(&put(r#"{"$or":[{"source":["shop"]},{"detail-type":["t"]}]}"#), &only, false);
     check(&put(""), &json!({"StringEquals": {"events:creatorAccount": "${aws:PrincipalAccount}"}}), true);
-    // A denial is not passed by either.
+    // A Deny statement cannot be bypassed either.
     let deny = grants(&[
         json!({"Effect": "Allow", "Action": "*", "Resource": "*"}),
         json!({"Effect": "Deny", "Action": "events:PutRule", "Resource": "*",
@@ -136,7 +136,7 @@ fn targets_have_their_arns_and_roles_what_they_are_for() {
     }
     let without = grants(&[json!({"Effect": "Allow", "Action": ["events:*", "sqs:*"], "Resource": "*"})]);
     assert!(ask(&without, &pass).is_err() && ask(&without, &one).is_ok());
-    // A bus without a role is written to as a rule does it.
+    // A bus target without a role is authorized as if a rule were forwarding the event.
     for (value, allowed) in [("true", true), ("false", false)] {
         let own = grants(&[
             json!({"Effect": "Allow", "Action": ["events:PutTargets", "sqs:SendMessage"], "Resource": "*"}),
@@ -167,7 +167,7 @@ fn tags_of_the_request_are_keys() {
     check(&untag(&["stage", "team"]), &json!({"ForAllValues:StringEquals": {"aws:TagKeys": ["stage"]}}), false);
 }
 
-/// What the view has: a bus and a rule on the default bus, each with a tag.
+/// Builds a state with one tagged bus and one tagged rule on the default bus.
 fn state() -> State {
     let tags = || vec![Pair { name: "stage".to_owned(), value: "prod".to_owned() }];
     let bus = |uid, name: &str| BusRow {
@@ -203,14 +203,14 @@ fn tags_and_creator_are_those_of_what_is_there() {
             assert_eq!(own.judge(CALLER, &tag.first, facts).is_ok(), allowed, "{arn} {condition}");
         }
     }
-    // The same names elsewhere are not the same.
+    // The same name in another region is a different resource.
     let far = "arn:aws:events:eu-west-1:111122223333:event-bus/orders".to_owned();
     let tag = TagResourceRequest { resource_arn: far, ..Default::default() }.accesses(&asking());
     let own = grants(&[json!({"Effect": "Allow", "Action": "*", "Resource": "*", "Condition": tagged})]);
     assert!(own.judge(CALLER, &tag.first, Facts { state: state(), ..Facts::at(Millis(0)) }).is_err());
 }
 
-/// A rule that another account created on this account's bus is that account's.
+/// `events:creatorAccount` is the account that created the rule, even on another account's bus.
 #[test]
 fn the_creator_of_a_rule_is_who_created_it() {
     let created = |by: &str| {
@@ -231,7 +231,7 @@ fn the_creator_of_a_rule_is_who_created_it() {
         let facts = Facts { state, ..Facts::at(Millis(0)) };
         assert_eq!(created(by).judge(CALLER, &put.first, facts).is_ok(), allowed, "{by}");
     }
-    // Tags that come with a new rule are asked about by who creates it.
+    // When tagging a new rule, the caller's account is the creator.
     let rule = PutRuleRequest {
         name: "new".to_owned(),
         tags: [("stage".to_owned(), "prod".to_owned())].into(),
@@ -259,7 +259,7 @@ fn a_stream_asks_again_for_what_comes_later() {
         let access = request(action.clone()).later(&opened.first.resource);
         assert_eq!((access.action, access.resource.arn), (asked, full("sqs:inbox")));
         if !matches!(action, Action::Start(_)) {
-            // What begins with something else begins nothing.
+            // A stream that does not begin with `start` names no queue.
             assert_eq!(request(action).accesses(&asking()).first.resource.arn, "*");
         }
     }

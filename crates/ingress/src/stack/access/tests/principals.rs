@@ -1,4 +1,4 @@
-//! Names, ARNs and keys of requests about principals, policies and the organisation.
+//! Tests the ARNs and condition keys of IAM and Organizations requests.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +18,7 @@ fn text(text: &str) -> String {
     text.to_owned()
 }
 
-/// Whether a caller who may do everything under a condition may this.
+/// Checks whether a policy that allows everything under `condition` allows the request.
 #[track_caller]
 fn check(accesses: &Accesses, condition: &Value, allowed: bool) {
     let own = grants(&[json!({"Effect": "Allow", "Action": "*", "Resource": "*", "Condition": condition})]);
@@ -46,7 +46,7 @@ fn names_and_paths_stay_where_they_stand() {
         assert_eq!(accesses.first.resource.arn, "*", "{path}");
         assert!(ask(&wide, &accesses).is_err(), "{path}");
     }
-    // The path that another name would be.
+    // A `/` in the name must not act as a path.
     let policy = CreatePolicyRequest { policy_name: text("a/b"), ..Default::default() };
     assert_eq!(policy.accesses(&asking()).first.resource.arn, "*");
 }
@@ -71,7 +71,7 @@ fn an_access_key_without_a_user_is_the_callers() {
         ("", "orders", full("iam:user/orders")),
         ("maker", "orders", full("iam:user/maker")),
         ("maker", "", full("iam:user/maker")),
-        // Whoever is no user asks about everything, which only a `*` allows.
+        // For a caller that is not a user, the resource is `*`.
         ("", "", text("*")),
         ("*", "orders", full("iam:user/*")),
         ("a/b", "orders", text("*")),

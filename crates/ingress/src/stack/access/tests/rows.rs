@@ -1,4 +1,4 @@
-//! One row for each operation: a request, and what it asks for.
+//! A sample request and its expected permissions for each operation.
 
 mod organizations;
 mod principals;
@@ -36,14 +36,14 @@ use crate::stack::access::{Accesses, Asks};
 const CLUSTER: &str = "bascule:cluster/07070707-0707-0707-0707-070707070707";
 const NODE: &str = "bascule:node/3";
 
-/// What one operation asks for.
+/// The actual and expected permissions of one operation.
 pub struct Row {
     pub operation: Operation,
     pub accesses: Accesses,
     pub expected: Vec<(&'static str, String)>,
 }
 
-/// Asks as a caller of the tests' account, of whom `expected` are action and ARN, the latter from its service on or `*`.
+/// Builds a row for a caller in the test account. `expected` lists actions with `service:resource` or `*`.
 fn row<Q: Asks>(request: &Q, expected: &[(&'static str, &str)]) -> Row {
     let expected = expected.iter().map(|(action, resource)| (*action, full(resource))).collect();
     Row { operation: Q::OPERATION, accesses: request.accesses(&asking()), expected }
@@ -193,7 +193,7 @@ fn targets() -> Vec<Row> {
         Target { dead_letter_config: Some(letters), ..target(other) },
         target(role),
         Target::default(),
-        // In its own account the service asks for itself, and the caller for the same.
+        // For targets in the same account, the caller needs the permission that the service will use.
         lent(&full("sqs:outbox")),
         lent(&full("events:event-bus/b")),
         lent(&full("events:api-destination/crm/8b1c6ee1-0000-4000-8000-9f1e7f2d3c4b")),

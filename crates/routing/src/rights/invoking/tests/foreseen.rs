@@ -1,8 +1,8 @@
-//! What policies see of the rule that sends, and targets that are judged before they are put.
+//! Tests the condition keys that identify the sending rule, and authorization of targets that do not exist yet.
 
 use super::*;
 
-/// `pol-only-one-rule`: the owner of a resource can admit one rule, whatever the rule's target is invoked in.
+/// `pol-only-one-rule`: a resource's owner can allow a single rule, whether or not its target uses a role.
 #[test]
 fn policies_see_the_rule_that_sends_also_with_a_role() {
     let one = |key: &str, value: &str| format!(r#"{{"StringEquals":{{"{key}":"{value}"}}}}"#);
@@ -40,7 +40,7 @@ fn a_target_can_be_judged_before_it_is_put() {
         (Some(""), OWN_QUEUE, ""),
         (None, FAR_QUEUE, "no resource policy allows it"),
         (Some(ROLE), FAR_BUS, "no resource policy allows it"),
-        (Some("arn:aws:iam::000000000011:role/none"), OWN_QUEUE, "is not there"),
+        (Some("arn:aws:iam::000000000011:role/none"), OWN_QUEUE, "does not exist"),
     ] {
         match foresee(&view, &rule, role, &arn(target), NOW) {
             Leave::Every => assert_eq!(expected, "", "{role:?} {target}"),

@@ -4,7 +4,7 @@ use prost::Message;
 
 use crate::codec::control::RevokedCertificate;
 
-/// Row of `RevokedCertificates`. It stays for good: whoever has the certificate may show it again at any time.
+/// Row of `RevokedCertificates`. Never deleted, because the certificate could be presented again at any time.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct RevokedCertificateRow {
     /// The certificate.

@@ -5,19 +5,19 @@ use prost::Message;
 
 use crate::codec::control::{Assignment, NodeFacts};
 
-/// Row of `Nodes`. It stays when the node is gone: an id is never used again.
+/// Row of `Nodes`. Kept after the node is removed, so that its id is never reused.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct NodeRow {
     /// Its id.
     #[prost(uint64, tag = "1")]
     pub id: u64,
-    /// Its zone, for good.
+    /// The zone, which never changes.
     #[prost(string, tag = "2")]
     pub zone: String,
     /// Its state.
     #[prost(enumeration = "crate::codec::control::NodeState", tag = "3")]
     pub state: i32,
-    /// What it last said of itself.
+    /// The details that the node last reported.
     #[prost(message, optional, tag = "4")]
     pub facts: Option<NodeFacts>,
     /// When it was admitted, group time.
@@ -26,7 +26,7 @@ pub struct NodeRow {
     /// When its state last changed, group time.
     #[prost(uint64, tag = "6")]
     pub changed_ms: u64,
-    /// Control index of that change; what it says of itself does not move it.
+    /// Control index of the last state change. Reported details do not affect it.
     #[prost(uint64, tag = "7")]
     pub changed_at: u64,
 }
@@ -43,16 +43,16 @@ pub struct JoinTokenRow {
     /// `control::secret_hash` of its secret.
     #[prost(bytes = "bytes", tag = "3")]
     pub secret_hash: Bytes,
-    /// The only zone in which its node may stand; empty for any.
+    /// The zone that the joining node must be in, or empty for any.
     #[prost(string, tag = "4")]
     pub zone: String,
     /// When it was created, group time.
     #[prost(uint64, tag = "5")]
     pub created_ms: u64,
-    /// From when it is no good, group time.
+    /// The expiry time, in group time.
     #[prost(uint64, tag = "6")]
     pub expires_ms: u64,
-    /// The node that it admitted; zero for none yet.
+    /// The node that used the token, or zero.
     #[prost(uint64, tag = "7")]
     pub used_by: u64,
 }
@@ -60,7 +60,7 @@ pub struct JoinTokenRow {
 /// Row of `Assignments`.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct AssignmentRow {
-    /// The assignment, its group too.
+    /// The assignment, including the group id.
     #[prost(message, optional, tag = "1")]
     pub assignment: Option<Assignment>,
     /// Control index of its last change.

@@ -2,7 +2,7 @@
 
 use prost::Message;
 
-/// Row of `Organization`, the only one; it is the root's row too.
+/// The only row of `Organization`. It also describes the root.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct OrganizationRow {
     /// Its id.
@@ -17,31 +17,31 @@ pub struct OrganizationRow {
     /// ARNs of the control policies that are attached to the root, ascending.
     #[prost(string, repeated, tag = "4")]
     pub attached: Vec<String>,
-    /// Units that stand right below the root.
+    /// The number of units directly under the root.
     #[prost(uint32, tag = "5")]
     pub child_units: u32,
-    /// Accounts that stand right below the root.
+    /// The number of accounts directly under the root.
     #[prost(uint32, tag = "6")]
     pub child_accounts: u32,
-    /// All units.
+    /// The total number of units.
     #[prost(uint32, tag = "7")]
     pub units: u32,
-    /// All accounts, closed ones too.
+    /// The total number of accounts, including closed ones.
     #[prost(uint32, tag = "8")]
     pub accounts: u32,
-    /// Service control policies.
+    /// The number of service control policies.
     #[prost(uint32, tag = "9")]
     pub service_policies: u32,
-    /// Resource control policies.
+    /// The number of resource control policies.
     #[prost(uint32, tag = "10")]
     pub resource_policies: u32,
-    /// When it began, group time.
+    /// The creation time, in group time.
     #[prost(uint64, tag = "11")]
     pub created_ms: u64,
-    /// Control index of the last change of what is attached to the root.
+    /// Control index of the last change to the root's attached policies.
     #[prost(uint64, tag = "12")]
     pub changed_at: u64,
-    /// Control index of the last change of what decisions read of the tree and its policies.
+    /// Control index of the last change to the tree or its policies that can affect authorization.
     #[prost(uint64, tag = "13")]
     pub epoch: u64,
 }
@@ -55,36 +55,36 @@ pub struct UnitRow {
     /// Its id.
     #[prost(string, tag = "2")]
     pub id: String,
-    /// Id of the root or unit under which it stands, for good.
+    /// The id of the parent root or unit, which never changes.
     #[prost(string, tag = "3")]
     pub parent: String,
     /// Its name.
     #[prost(string, tag = "4")]
     pub name: String,
-    /// How far below the root, from 1.
+    /// The depth below the root, starting at 1.
     #[prost(uint32, tag = "5")]
     pub depth: u32,
     /// ARNs of the control policies that are attached to it, ascending.
     #[prost(string, repeated, tag = "6")]
     pub attached: Vec<String>,
-    /// Units that stand right below it.
+    /// The number of units directly under this one.
     #[prost(uint32, tag = "7")]
     pub child_units: u32,
-    /// Accounts that stand right below it.
+    /// The number of accounts directly under this unit.
     #[prost(uint32, tag = "8")]
     pub child_accounts: u32,
     /// When it was created, group time.
     #[prost(uint64, tag = "9")]
     pub created_ms: u64,
-    /// When its name or what is attached last changed, group time.
+    /// When the name or attached policies last changed, in group time.
     #[prost(uint64, tag = "10")]
     pub changed_ms: u64,
-    /// Control index of that change; counts do not move it.
+    /// Control index of the last change, excluding counter updates.
     #[prost(uint64, tag = "11")]
     pub changed_at: u64,
 }
 
-/// Row of `UnitNames`: which unit has the name.
+/// Row of `UnitNames`, which maps a name to a unit.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct UnitNameRow {
     /// Its id.
@@ -101,34 +101,35 @@ pub struct AccountRow {
     /// Its name.
     #[prost(string, tag = "2")]
     pub name: String,
-    /// Id of the root or unit under which it stands.
+    /// The id of the parent root or unit.
     #[prost(string, tag = "3")]
     pub parent: String,
-    /// Whether it is closed: then its principals are not to be used, and nothing of it comes or changes.
+    /// Whether the account is closed. Its principals are then disabled, and nothing in it can be created or changed.
     #[prost(bool, tag = "4")]
     pub closed: bool,
     /// ARNs of the control policies that are attached to it, ascending.
     #[prost(string, repeated, tag = "5")]
     pub attached: Vec<String>,
-    /// Its roles.
+    /// The number of roles.
     #[prost(uint32, tag = "6")]
     pub roles: u32,
-    /// Its users.
+    /// The number of users.
     #[prost(uint32, tag = "7")]
     pub users: u32,
-    /// Its identity policies.
+    /// The number of identity policies.
     #[prost(uint32, tag = "8")]
     pub policies: u32,
     /// When it was created, group time.
     #[prost(uint64, tag = "9")]
     pub created_ms: u64,
-    /// When its place, its state or what is attached last changed, group time.
+    /// When the parent, state or attached policies last changed, in group time.
     #[prost(uint64, tag = "10")]
     pub changed_ms: u64,
-    /// Control index of that change; counts do not move it.
+    /// Control index of the last change, excluding counter updates.
     #[prost(uint64, tag = "11")]
     pub changed_at: u64,
-    /// Control index of the last change of what decisions read of the account, its principals, its policies and its resources.
+    /// Control index of the last change to the account, its principals, policies or resources that can affect
+    /// authorization.
     #[prost(uint64, tag = "12")]
     pub epoch: u64,
 }

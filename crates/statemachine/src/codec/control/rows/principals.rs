@@ -18,7 +18,7 @@ pub struct InlinePolicy {
     pub document: String,
 }
 
-/// What may be done by a principal, whichever it is.
+/// The policies, boundary and tags of a role or user.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct Grants {
     /// ARN of its permissions boundary, or empty.
@@ -53,16 +53,16 @@ pub struct RoleRow {
     /// Free text.
     #[prost(string, tag = "5")]
     pub description: String,
-    /// Who may assume it: a document.
+    /// The trust policy document.
     #[prost(string, tag = "6")]
     pub trust: String,
-    /// The longest session, seconds.
+    /// Maximum session duration in seconds.
     #[prost(uint32, tag = "7")]
     pub max_session_s: u32,
-    /// Sessions that were given before this time are over; it never goes back.
+    /// Sessions issued before this time are revoked. The value never decreases.
     #[prost(uint64, tag = "8")]
     pub sessions_revoked_before_ms: u64,
-    /// What it may do.
+    /// The role's policies, boundary and tags.
     #[prost(message, optional, tag = "9")]
     pub grants: Option<Grants>,
     /// When it was created, group time.
@@ -80,16 +80,16 @@ pub struct RoleRow {
 #[derive(Clone, PartialEq, Eq, Message)]
 #[prost(skip_debug)]
 pub struct AccessKey {
-    /// Its uid, by which a repeated request finds the key that the first one made.
+    /// The uid, which lets a repeated request find the key created by the original one.
     #[prost(uint64, tag = "1")]
     pub uid: u64,
     /// Its id.
     #[prost(string, tag = "2")]
     pub id: String,
-    /// Whether it is in force.
+    /// Whether the key is active.
     #[prost(bool, tag = "3")]
     pub active: bool,
-    /// The secret, sealed to account, user and id: nothing here opens it.
+    /// The encrypted secret, bound to the account, user and key id. The state machine never decrypts it.
     #[prost(bytes = "bytes", tag = "4")]
     pub sealed: Bytes,
     /// When it was created, group time.
@@ -124,10 +124,10 @@ pub struct UserRow {
     /// Free text.
     #[prost(string, tag = "5")]
     pub description: String,
-    /// What certificates say that it calls, ascending.
+    /// The certificate identities that authenticate as this user, sorted.
     #[prost(message, repeated, tag = "6")]
     pub identities: Vec<Identity>,
-    /// What it may do.
+    /// The user's policies, boundary and tags.
     #[prost(message, optional, tag = "7")]
     pub grants: Option<Grants>,
     /// When it was created, group time.
@@ -163,7 +163,7 @@ pub struct IdentityRow {
 /// A version of a managed policy.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct VersionRow {
-    /// Its number, from 1, never used again.
+    /// The version number. Starts at 1 and is never reused.
     #[prost(uint32, tag = "1")]
     pub number: u32,
     /// The document.
@@ -183,7 +183,7 @@ pub struct PolicyRow {
     /// Number of its account.
     #[prost(uint64, tag = "2")]
     pub account: u64,
-    /// What it is attached to.
+    /// The policy type.
     #[prost(enumeration = "PolicyKind", tag = "3")]
     pub kind: i32,
     /// Its name.
@@ -198,16 +198,16 @@ pub struct PolicyRow {
     /// Its versions, ascending.
     #[prost(message, repeated, tag = "7")]
     pub versions: Vec<VersionRow>,
-    /// Number of the version in force.
+    /// The number of the default version.
     #[prost(uint32, tag = "8")]
     pub in_force: u32,
     /// Number of the next version.
     #[prost(uint32, tag = "9")]
     pub next_version: u32,
-    /// To how many principals or nodes it is attached.
+    /// The number of principals, roots, units or accounts that the policy is attached to.
     #[prost(uint32, tag = "10")]
     pub attachments: u32,
-    /// How many principals it bounds.
+    /// The number of principals that use the policy as their permissions boundary.
     #[prost(uint32, tag = "11")]
     pub bounded: u32,
     /// When it was created, group time.
@@ -216,7 +216,7 @@ pub struct PolicyRow {
     /// When its versions last changed, group time.
     #[prost(uint64, tag = "13")]
     pub changed_ms: u64,
-    /// Control index of that change; counts do not move it.
+    /// Control index of the last change, excluding counter updates.
     #[prost(uint64, tag = "14")]
     pub changed_at: u64,
 }

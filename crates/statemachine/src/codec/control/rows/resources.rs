@@ -1,4 +1,4 @@
-//! Rows of resources of every kind that has one description.
+//! Row formats of generic resources.
 
 use bytes::Bytes;
 use prost::Message;
@@ -20,16 +20,16 @@ pub struct ResourceRow {
     /// Its name.
     #[prost(string, tag = "4")]
     pub name: String,
-    /// What its owner says of it: the public API's request to create it, encoded.
+    /// The resource's definition: the encoded create request of the public API.
     #[prost(bytes = "bytes", tag = "5")]
     pub spec: Bytes,
-    /// The resources that it cannot do without.
+    /// The resources that this one depends on.
     #[prost(message, repeated, tag = "6")]
     pub references: Vec<Reference>,
     /// Its tags, ascending by key.
     #[prost(message, repeated, tag = "7")]
     pub tags: Vec<Pair>,
-    /// Its own policy, a document, or empty.
+    /// The resource policy document, or empty.
     #[prost(string, tag = "8")]
     pub policy: String,
     /// When it was created, group time.
@@ -43,7 +43,7 @@ pub struct ResourceRow {
     pub changed_at: u64,
 }
 
-/// What a resource refers to: by uid, so that a later one of the same name is not meant.
+/// A dependency of a resource. The uid distinguishes it from a later resource with the same name.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct Reference {
     /// Its kind and name.
@@ -60,13 +60,13 @@ pub struct KindCount {
     /// The kind.
     #[prost(string, tag = "1")]
     pub kind: String,
-    /// How many.
+    /// The number of resources.
     #[prost(uint32, tag = "2")]
     pub count: u32,
 }
 
 impl ResourceRow {
-    /// The uid of the resource of this kind that it refers to; zero if there is none.
+    /// Returns the uid of the referenced resource of this kind, or zero.
     #[must_use]
     pub fn reference(&self, kind: &str) -> u64 {
         let is = |reference: &&Reference| reference.key.as_ref().is_some_and(|key| key.kind == kind);

@@ -1,4 +1,4 @@
-//! The naive model of nodes: states in a map, and what may follow said in other words.
+//! A reference model of node states, with independently written transition rules.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -32,7 +32,7 @@ fn step() -> impl Strategy<Value = Step> {
 #[derive(Debug, Clone, PartialEq)]
 struct Token {
     until_ms: u64,
-    /// Node and place, once it is used.
+    /// The node and its location, once the token is used.
     used: Option<(u64, u8)>,
 }
 
@@ -60,7 +60,7 @@ impl Naive {
         self.nodes.values().filter(|state| states.contains(state)).count()
     }
 
-    /// Whether the step is taken; then it is.
+    /// Applies the step if it is valid, and returns whether it was.
     fn take(&mut self, step: &Step) -> bool {
         match step {
             Step::Wait => {

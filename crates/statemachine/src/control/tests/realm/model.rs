@@ -1,8 +1,8 @@
-//! The naive organisation: sets and maps, nothing counted, no index, no epoch; and the commands that it understands.
+//! A reference model of the organization, made of plain sets and maps without counters, indexes or epochs.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A policy that is shipped, among the numbers of those that are not.
+/// The policy number that represents a built-in policy.
 pub(super) const SHIPPED_NUMBER: u8 = 9;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -18,7 +18,7 @@ pub(super) enum Node {
     Account(u8),
 }
 
-/// Whose managed policies.
+/// The owner of a set of managed policies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Shelf {
     Of(u8),
@@ -34,7 +34,7 @@ pub(super) enum Edit {
     Identities(BTreeSet<u8>),
 }
 
-/// Places in the tree are units, or none for the root.
+/// A test step. A parent is a unit number, or `None` for the root.
 #[derive(Debug, Clone)]
 pub(super) enum Step {
     Unit(u8, Option<u8>, u8),
@@ -65,7 +65,7 @@ pub(super) enum Step {
     BusTag(u8, Option<u8>),
 }
 
-/// An inline document: three of them are too many for a user.
+/// Returns an inline policy so large that three exceed a user's limit.
 pub(super) fn document(number: u8) -> String {
     number.to_string().repeat(900)
 }
@@ -86,7 +86,7 @@ pub(super) struct Holder {
     pub(super) inline: BTreeMap<u8, u8>,
     pub(super) tags: BTreeMap<u8, u8>,
     pub(super) identities: BTreeSet<u8>,
-    /// Access keys, and whether each is in force.
+    /// Access keys, and whether each is active.
     pub(super) keys: BTreeMap<u8, bool>,
 }
 
@@ -95,7 +95,7 @@ impl Holder {
         self.boundary == Some(policy) || self.attached.contains(&policy)
     }
 
-    /// As decisions see it.
+    /// Returns the parts that affect authorization.
     fn read(&self) -> Self {
         let mut read = self.clone();
         read.keys.retain(|_, active| *active);
@@ -138,7 +138,7 @@ impl Naive {
         Self { root: born, accounts: BTreeMap::from([(0, account)]), ..Self::default() }
     }
 
-    /// What decisions read of an account.
+    /// Returns an account's data that affects authorization.
     pub(super) fn read_of(&self, account: u8) -> impl PartialEq + use<> {
         self.accounts.get(&account).map(|account| {
             let held = |policy: &u8| account.holders.values().any(|holder| holder.holds(*policy));
@@ -149,7 +149,7 @@ impl Naive {
         })
     }
 
-    /// What decisions read of the organisation.
+    /// Returns the organization's data that affects authorization.
     pub(super) fn read_of_tree(&self) -> impl PartialEq + use<> {
         let units: BTreeMap<u8, _> =
             self.units.iter().map(|(id, unit)| (*id, (unit.parent, unit.attached.clone()))).collect();
@@ -159,14 +159,14 @@ impl Naive {
         (self.root.clone(), units, accounts, in_force(&self.controls, held))
     }
 
-    /// Every list of attached control policies that has this one.
+    /// Returns all attachment lists that contain this control policy.
     fn holding(&self, policy: u8) -> impl Iterator<Item = &BTreeSet<u8>> {
         let units = self.units.values().map(|unit| &unit.attached);
         let accounts = self.accounts.values().map(|account| &account.attached);
         std::iter::once(&self.root).chain(units).chain(accounts).filter(move |list| list.contains(&policy))
     }
 
-    /// Whether the step is taken; then it is.
+    /// Applies the step if it is valid, and returns whether it was.
     pub(super) fn take(&mut self, step: &Step) -> bool {
         match step {
             Step::Unit(..) | Step::Rename(..) | Step::DeleteUnit(..) => self.take_unit(step),
@@ -215,7 +215,7 @@ impl Naive {
         place.is_none_or(|unit| self.units.contains_key(&unit))
     }
 
-    /// How many units stand above a place and at it; it would not end in a cycle.
+    /// Returns a unit's depth. Would loop forever if the tree had a cycle.
     pub(super) fn depth(&self, mut place: Option<u8>) -> u32 {
         let mut depth = 0;
         while let Some(unit) = place {
@@ -301,7 +301,7 @@ impl Naive {
                 }
                 fits
             }),
-            // In a closed account a version may go.
+            // A version can be deleted even in a closed account.
             Step::DeleteVersion(_, id, version) => policies
                 .get_mut(id)
                 .is_some_and(|policy| policy.in_force != *version && policy.documents.remove(version).is_some()),
@@ -319,7 +319,7 @@ impl Naive {
         })
     }
 
-    /// Whether none but `who` of `account` has any of these identities.
+    /// Whether no other principal has any of these identities.
     fn are_free(&self, account: u8, who: Who, identities: &BTreeSet<u8>) -> bool {
         let others = self.accounts.iter().flat_map(|(id, a)| a.holders.iter().map(move |(name, h)| ((*id, *name), h)));
         let mut others = others.filter(|(name, _)| *name != (account, who));

@@ -1,4 +1,4 @@
-//! The naive organisation as it would be if it were read from the machine's state; all counts and indexes are proved on the way.
+//! Converts the state machine's state to the reference model, checking all counters and indexes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -80,7 +80,7 @@ fn account(state: &State, id: u64) -> Account {
     let own = |policy: &&PolicyRow| policy.account == id && policy.kind == OF_IDENTITIES as i32;
     for row in state.policies.values().filter(own) {
         let name: u8 = row.name.parse().unwrap();
-        // INVARIANT CO-4: counts are those of the rows that name the policy.
+        // INVARIANT CO-4: the counts equal the number of rows that refer to the policy.
         let holders = account.holders.values();
         assert_eq!(row.attachments as usize, holders.clone().filter(|holder| holder.attached.contains(&name)).count());
         assert_eq!(row.bounded as usize, holders.filter(|holder| holder.boundary == Some(name)).count());
@@ -90,7 +90,7 @@ fn account(state: &State, id: u64) -> Account {
     account
 }
 
-/// INVARIANT CO-2, CO-3: what the tree's rows count, and the index of names.
+/// INVARIANT CO-2, CO-3: the tree's counts and name index match its rows.
 fn check_tree(world: &World, naive: &Naive) {
     let row = world.state.organization.as_ref().unwrap();
     assert_eq!((row.units as usize, row.accounts as usize), (naive.units.len(), naive.accounts.len()));
@@ -110,7 +110,7 @@ fn check_tree(world: &World, naive: &Naive) {
     assert_eq!(keys(world, Table::UnitNames), names);
 }
 
-/// INVARIANT CO-5: the index of identities is that of the users' rows.
+/// INVARIANT CO-5: the identity index matches the user rows.
 fn check_identities(world: &World) {
     let users = world.state.users.values();
     let held: Vec<String> =
@@ -120,7 +120,7 @@ fn check_identities(world: &World) {
     assert_eq!(keys(world, Table::Identities), index);
 }
 
-/// INVARIANT CO-8: the index of access keys is that of the users' rows.
+/// INVARIANT CO-8: the access key index matches the user rows.
 fn check_access_keys(world: &World) {
     let held: Vec<&AccessKey> = world.state.users.values().flat_map(|user| &user.access_keys).collect();
     let index: BTreeSet<Vec<Part>> = held.iter().map(|key| vec![Part::from(key.id.as_str())]).collect();

@@ -1,4 +1,4 @@
-//! Questions and answers read back, and what is neither is told.
+//! Tests that queries and responses round-trip, and that invalid ones are rejected.
 
 use super::*;
 use crate::codec::CodecError;
@@ -21,7 +21,7 @@ fn event_question() -> Question {
     Question::Event { group: GROUP, bus: Uid(2), id: ID }
 }
 
-/// Every question, with as little and as much in it as there can be.
+/// Returns every query type, with minimal and maximal values.
 pub(crate) fn questions() -> Vec<Question> {
     let (group, queue, target, rule) = (GroupId(u32::MAX), Uid(MOST), Uid(MOST), Uid(MOST));
     let mark = PurgeMark { end: Sequence(MOST), due_ms: MOST };
@@ -67,7 +67,7 @@ fn tracked() -> Tracked {
     Tracked { event: StoredEvent::from_row(event_row()).unwrap(), deliveries }
 }
 
-/// Every answer to its question, with as little and as much in it as there can be.
+/// Returns every response type with its query, with minimal and maximal values.
 pub(crate) fn answers() -> Vec<(Question, Answer)> {
     let hinted = Question::Hinted { queue: Uid(1) };
     let depth = Question::Depth { group: GROUP, queue: Uid(1) };
@@ -110,7 +110,7 @@ pub(crate) fn answers() -> Vec<(Question, Answer)> {
     answers
 }
 
-/// Errors that come back as they were.
+/// Returns the errors that round-trip unchanged.
 pub(crate) fn failures() -> Vec<AskError> {
     let mut failures: Vec<_> = errors().into_iter().map(AskError::Propose).collect();
     failures.extend([
@@ -154,11 +154,11 @@ fn failures_of_rows_come_back_as_the_nearest() {
         ),
         (
             TableError::Newer { group, table: 3, format: 9 }.into(),
-            "a row of shard-7 in table 3 has format 9, newer than this build".to_owned(),
+            "a row of shard-7 in table 3 has format 9, which needs a newer build".to_owned(),
         ),
         (
             AskError::Rows { group, source: source.clone() },
-            format!("the rows of shard-7 contradict themselves: {source}"),
+            format!("the stored data of shard-7 is inconsistent: {source}"),
         ),
         (
             TableError::Disk { group, verb: "read", why: "w".repeat(WHY_LIMIT_CHARS + 1) }.into(),
@@ -183,45 +183,45 @@ fn what_is_no_question_is_told() {
     };
     let event = |id: &'static [u8]| Some(Asked::Event(message::EventOf { group, bus, id: Bytes::from_static(id) }));
     let standing = |target, rule| Some(Asked::Standing(message::StandingOf { group, target, rule, minted: 0 }));
-    check(None, "the message lacks the question");
-    check(Some(Asked::Hinted(message::Hinted { queue: 0 })), "the message lacks the queue of a question");
+    check(None, "the message is missing the query");
+    check(Some(Asked::Hinted(message::Hinted { queue: 0 })), "the message is missing the queue of a query");
     check(
         Some(Asked::Visible(message::Visible { queue, limit_ms: 60_001 })),
-        "there are `60001` milliseconds of waiting, the limit is 60000",
+        "too many milliseconds of waiting: 60001 (the limit is 60000)",
     );
     check(
         Some(Asked::Visible(message::Visible { queue: 0, limit_ms: 1 })),
-        "the message lacks the queue of a question",
+        "the message is missing the queue of a query",
     );
-    check(Some(Asked::Depth(message::DepthOf { group: 0, queue })), "the message lacks its group");
-    check(Some(Asked::Depth(message::DepthOf { group, queue: 0 })), "the message lacks the queue of a question");
-    check(letters(0), "the message lacks the limit of a question");
-    check(letters(1_025), "there are `1025` dead letters, the limit is 1024");
+    check(Some(Asked::Depth(message::DepthOf { group: 0, queue })), "the message is missing its group");
+    check(Some(Asked::Depth(message::DepthOf { group, queue: 0 })), "the message is missing the queue of a query");
+    check(letters(0), "the message is missing the limit of a query");
+    check(letters(1_025), "too many dead letters: 1025 (the limit is 1024)");
     check(
         Some(Asked::Letters(message::LettersOf { group, limit_rows: 1, ..Default::default() })),
-        "the message lacks the bus of a question",
+        "the message is missing the bus of a query",
     );
     check(
         Some(Asked::Letters(message::LettersOf { bus, limit_rows: 1, ..Default::default() })),
-        "the message lacks its group",
+        "the message is missing its group",
     );
-    check(standing(0, 1), "the message lacks the target of a question");
-    check(standing(1, 0), "the message lacks the rule of a question");
-    check(event(&[1; 15]), "the event id of a question has `15` bytes instead of `16`");
-    check(Some(Asked::Purge(message::Purge { group: 0, queue, mark: None })), "the message lacks its group");
+    check(standing(0, 1), "the message is missing the target of a query");
+    check(standing(1, 0), "the message is missing the rule of a query");
+    check(event(&[1; 15]), "the event id of a query has `15` bytes instead of `16`");
+    check(Some(Asked::Purge(message::Purge { group: 0, queue, mark: None })), "the message is missing its group");
     check(
         Some(Asked::Purge(message::Purge { group, queue: 0, mark: None })),
-        "the message lacks the queue of a question",
+        "the message is missing the queue of a query",
     );
     assert_eq!(Question::read(&Bytes::new()), Err(CodecError::Empty.into()));
     let long = Bytes::from(vec![1; QUESTION_LIMIT_BYTES + 1]);
-    let many = FormError::TooMany { what: "bytes of a message", count: 1_025, limit: 1_024 };
+    let many = FormError::TooMany { what: "bytes in a message", count: 1_025, limit: 1_024 };
     assert_eq!(Question::read(&long), Err(many));
 }
 
-/// What cannot be read leaves the outcome open, with the reason in it.
+/// Checks that an invalid response becomes an unknown outcome that includes the reason.
 fn check_unread(question: Question, bytes: &Bytes, said: &str) {
-    let why = format!("its leader's answer cannot be read: {said}");
+    let why = format!("cannot decode the leader's response: {said}");
     let group = question.group().unwrap_or(GroupId::CONTROL);
     let expected = AskError::Propose(ProposeError::Unknown { group, why });
     assert_eq!(question.read_answer(bytes), Err(expected), "{question:?}");
@@ -238,14 +238,15 @@ fn answers_to_other_questions_are_told() {
     for (question, own) in &kinds {
         for (_, other) in kinds.iter().filter(|(_, other)| number(other) != number(own)) {
             let bytes = write_answer(&Ok(other.clone()));
-            check_unread(*question, &bytes, "the message answers another question: it is of another kind");
+            check_unread(*question, &bytes, "the response does not match the request: it has the wrong type");
         }
     }
     let found = write_answer(&Ok(Answer::Event(Some(tracked()))));
-    let other = "the message answers another question: it is about another event";
+    let other = "the response does not match the request: it is about another event";
     check_unread(Question::Event { group: GROUP, bus: Uid(2), id: EventId([8; 16]) }, &found, other);
     check_unread(Question::Event { group: GROUP, bus: Uid(3), id: ID }, &found, other);
-    let circle = "the message answers another question: its dead letters do not ascend from where they were asked for";
+    let circle =
+        "the response does not match the request: its dead letters are not in order after the requested position";
     let letters = |letters: Vec<Letter>, said: &str| {
         let more = false;
         check_unread(letters_question(), &write_answer(&Ok(Answer::Letters { letters, more })), said);
@@ -254,7 +255,7 @@ fn answers_to_other_questions_are_told() {
     letters(vec![letter(3, 9)], circle);
     letters(vec![letter(5, 2), letter(5, 2)], circle);
     letters(vec![letter(5, 2), letter(5, 1)], circle);
-    letters(vec![letter(5, 1), letter(5, 2), letter(5, 3)], "there are `3` dead letters, the limit is 2");
+    letters(vec![letter(5, 1), letter(5, 2), letter(5, 3)], "too many dead letters: 3 (the limit is 2)");
 }
 
 #[test]
@@ -277,39 +278,43 @@ fn what_is_no_answer_is_told() {
     let delivery = |target, stands| found(Some(event_row()), vec![message::Delivery { target, stands }]);
     let failed = |reason| Some(Answered::Failed(message::Failure { reason }));
     let counts = Some(CountRow::default());
-    check_answer(hinted, None, "the message lacks the answer");
-    check_answer(hinted, groups(vec![1, 0]), "the message lacks its group");
-    check_answer(hinted, groups(vec![1; GROUPS_LIMIT_COUNT + 1]), "there are `4097` groups, the limit is 4096");
-    check_answer(letters_question(), letters(Vec::new(), true), "the message lacks the first dead letter");
-    check_answer(letters_question(), letter(None), "the message lacks the row of a dead letter");
+    check_answer(hinted, None, "the message is missing the response");
+    check_answer(hinted, groups(vec![1, 0]), "the message is missing its group");
+    check_answer(hinted, groups(vec![1; GROUPS_LIMIT_COUNT + 1]), "too many groups: 4097 (the limit is 4096)");
+    check_answer(letters_question(), letters(Vec::new(), true), "the message is missing the first dead letter");
+    check_answer(letters_question(), letter(None), "the message is missing the row of a dead letter");
     let row = |message, target| Some(DeadLetterRow { message, target });
-    check_answer(letters_question(), letter(row(None, 1)), "the message lacks the message of a dead letter");
-    check_answer(letters_question(), letter(row(Some(bare_row()), 0)), "the message lacks the target of a dead letter");
+    check_answer(letters_question(), letter(row(None, 1)), "the message is missing the message of a dead letter");
+    check_answer(
+        letters_question(),
+        letter(row(Some(bare_row()), 0)),
+        "the message is missing the target of a dead letter",
+    );
     let short = crate::codec::shard::MessageRow { event_id: Bytes::new(), ..bare_row() };
     let said = "the event id of a message has `0` bytes instead of `16`";
     check_answer(letters_question(), letter(row(Some(short), 1)), said);
-    check_answer(standing, stands(None, None), "the message lacks the counts of a target");
-    let unknown = |number: i32| format!("the reason of a detached lane `{number}` is none that this build knows");
+    check_answer(standing, stands(None, None), "the message is missing the counts of a target");
+    let unknown = |number: i32| format!("the reason of a detached lane `{number}` is unknown to this build");
     check_answer(standing, stands(counts, Some(0)), &unknown(0));
     check_answer(standing, stands(counts, Some(5)), &unknown(5));
-    check_answer(event_question(), found(None, Vec::new()), "the message lacks the row of an event");
+    check_answer(event_question(), found(None, Vec::new()), "the message is missing the row of an event");
     check_answer(
         event_question(),
         found(Some(EventRow::default()), Vec::new()),
-        "the message lacks the event of a row",
+        "the message is missing the event of a row",
     );
-    check_answer(event_question(), event(|event| event.stamp = None), "the message lacks the stamp of an event");
+    check_answer(event_question(), event(|event| event.stamp = None), "the message is missing the stamp of an event");
     let said = "the arrival id of an event has `0` bytes instead of `16`";
     check_answer(event_question(), event(|event| event.arrival_id.clear()), said);
     let said = "the id of an event has `17` bytes instead of `16`";
     check_answer(event_question(), event(|event| event.event_id = Bytes::from_static(&[9; 17])), said);
-    check_answer(event_question(), delivery(1, None), "the message lacks how a delivery stands");
+    check_answer(event_question(), delivery(1, None), "the message is missing the status of a delivery");
     let waits = Some(message::Stands::Waits(Blank {}));
-    check_answer(event_question(), delivery(0, waits), "the message lacks the target of a delivery");
-    check_answer(hinted, failed(None), "the message lacks why there is no answer");
+    check_answer(event_question(), delivery(0, waits), "the message is missing the target of a delivery");
+    check_answer(hinted, failed(None), "the message is missing the failure reason");
     let propose = codec::propose::ProposeError::default();
-    check_answer(hinted, failed(Some(Reason::Propose(propose))), "the message lacks why there is no answer");
-    let said = "there are `257` characters of a reason, the limit is 256";
+    check_answer(hinted, failed(Some(Reason::Propose(propose))), "the message is missing the failure reason");
+    let said = "too many characters in an error text: 257 (the limit is 256)";
     check_answer(hinted, failed(Some(Reason::Rows("w".repeat(WHY_LIMIT_CHARS + 1)))), said);
     check_unread(hinted, &Bytes::new(), "the record is empty");
 }

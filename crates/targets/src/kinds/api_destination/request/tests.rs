@@ -1,4 +1,4 @@
-//! Requests as data.
+//! Tests building HTTP requests, without sending them.
 
 use http_body_util::BodyExt;
 
@@ -27,7 +27,7 @@ fn connection(auth: Auth, parameters: &[(Place, &str, &str)]) -> Connection {
     Connection { name, description: String::new(), auth, parameters: parameters.collect() }
 }
 
-/// Method, address, chosen headers and body, or why there is none.
+/// Returns the request's method, URL, selected headers and body, or the error.
 async fn told(
     destination: &Destination,
     connection: &Connection,
@@ -168,11 +168,15 @@ async fn what_no_request_can_have_is_refused_without_a_secret() {
     let at = destination("https://h", Method::Post);
     let key = |header: &str, value: &str| Auth::ApiKey { header: header.to_owned(), value: secret(value) };
     for (auth, headers, expected) in [
-        (key("x-key", "s3cret\r\nx: y"), vec![], "the value of `x-key` is no header's"),
-        (key("x key", "s3cret"), vec![], "`x key` is no header"),
+        (key("x-key", "s3cret\r\nx: y"), vec![], "the value of header `x-key` is not valid"),
+        (key("x key", "s3cret"), vec![], "`x key` is not a valid header name"),
         (key("Host", "s3cret"), vec![], "header `Host` cannot be set"),
         (key("x", "s3cret"), vec![("Webhook-Id", "1")], "header `Webhook-Id` cannot be set"),
-        (Auth::Signing { secrets: vec![secret("whsec_=")] }, vec![], "a signing secret of the connection is no base64"),
+        (
+            Auth::Signing { secrets: vec![secret("whsec_=")] },
+            vec![],
+            "a signing secret of the connection is not valid Base64",
+        ),
     ] {
         let headers =
             headers.into_iter().map(|(name, value): (&str, &str)| (name.to_owned(), value.to_owned())).collect();

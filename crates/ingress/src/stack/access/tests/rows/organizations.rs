@@ -1,4 +1,4 @@
-//! The organisation and its control policies.
+//! Expected permissions of Organizations requests.
 
 use bascule_api::iam::v1::{
     AttachControlPolicyRequest, CloseAccountRequest, CreateAccountRequest, CreateControlPolicyRequest,

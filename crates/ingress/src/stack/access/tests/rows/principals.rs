@@ -1,4 +1,4 @@
-//! Users with their access keys, roles and managed policies.
+//! Expected permissions of requests for users, access keys, roles and managed policies.
 
 use bascule_api::iam::v1::{
     AttachRolePolicyRequest, AttachUserPolicyRequest, CreateAccessKeyRequest, CreatePolicyRequest,

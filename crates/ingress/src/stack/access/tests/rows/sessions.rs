@@ -1,4 +1,4 @@
-//! Sessions, who calls, and what would be decided.
+//! Expected permissions of session and simulation requests.
 
 use bascule_api::iam::v1::{AssumeRoleRequest, GetCallerIdentityRequest, SimulatePrincipalPolicyRequest};
 
