@@ -22,7 +22,7 @@ mod rounds;
 mod stretch;
 
 use rounds::{over, shown};
-use stretch::Stretch;
+use stretch::Measurement;
 
 const ROUNDS: usize = 5;
 const STRETCH: Duration = Duration::from_secs(3);
@@ -33,7 +33,7 @@ const IN_FLIGHT: [usize; 3] = [1, 16, 128];
 /// Calls that share one connection.
 const CALLS_A_CONNECTION: usize = 32;
 
-fn fdatasync(folder: &Path) -> Outcome<Stretch> {
+fn fdatasync(folder: &Path) -> Outcome<Measurement> {
     let mut file = File::create(folder.join("bare"))?;
     let (block, began) = ([7_u8; EVENT_BYTES], Instant::now());
     let mut times = Vec::new();
@@ -43,10 +43,10 @@ fn fdatasync(folder: &Path) -> Outcome<Stretch> {
         file.sync_data()?;
         times.push(u64::try_from(at.elapsed().as_micros())?);
     }
-    Stretch::of(times, began.elapsed())
+    Measurement::of(times, began.elapsed())
 }
 
-async fn puts(clients: &[Arc<Client>], in_flight: usize, next: &Arc<AtomicU64>) -> Outcome<Stretch> {
+async fn puts(clients: &[Arc<Client>], in_flight: usize, next: &Arc<AtomicU64>) -> Outcome<Measurement> {
     let began = Instant::now();
     let mut callers = JoinSet::new();
     for caller in 0..in_flight {
@@ -65,7 +65,7 @@ async fn puts(clients: &[Arc<Client>], in_flight: usize, next: &Arc<AtomicU64>) 
             Outcome::Ok(times)
         });
     }
-    Stretch::gather(callers, began).await
+    Measurement::gather(callers, began).await
 }
 
 async fn prepare(client: &Client) -> Outcome {
@@ -91,7 +91,7 @@ async fn run(folder: &Path) -> Outcome {
     let next = Arc::new(AtomicU64::new(0));
     puts(&clients, 16, &next).await?;
     let mut bare = Vec::new();
-    let mut put: Vec<Vec<Stretch>> = IN_FLIGHT.iter().map(|_| Vec::new()).collect();
+    let mut put: Vec<Vec<Measurement>> = IN_FLIGHT.iter().map(|_| Vec::new()).collect();
     for round in 1..=ROUNDS {
         writeln!(io::stderr(), "round {round} of {ROUNDS}")?;
         bare.push(fdatasync(folder)?);

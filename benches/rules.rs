@@ -21,7 +21,7 @@ use tokio::task::JoinSet;
 
 mod stretch;
 
-use stretch::Stretch;
+use stretch::Measurement;
 
 const RULES: u32 = 1_000_000;
 const STRETCH: Duration = Duration::from_secs(5);
@@ -70,7 +70,7 @@ async fn load(clients: &[Arc<Client>], rules: std::ops::Range<u32>, queue: &str)
 }
 
 /// Puts events of all customers until told to stop.
-async fn puts(clients: &[Arc<Client>], rules: u32, stop: Arc<AtomicBool>) -> Outcome<Stretch> {
+async fn puts(clients: &[Arc<Client>], rules: u32, stop: Arc<AtomicBool>) -> Outcome<Measurement> {
     let began = Instant::now();
     let mut callers = JoinSet::new();
     for caller in 0..PUTTERS {
@@ -89,13 +89,13 @@ async fn puts(clients: &[Arc<Client>], rules: u32, stop: Arc<AtomicBool>) -> Out
             Outcome::Ok(times)
         });
     }
-    Stretch::gather(callers, began).await
+    Measurement::gather(callers, began).await
 }
 
 /// The latencies of rule changes, each including the put that observes it.
 struct Changes {
-    add: Stretch,
-    delete: Stretch,
+    add: Measurement,
+    delete: Measurement,
 }
 
 /// Repeatedly adds and deletes a rule. Exactly the events put while it exists must arrive.
@@ -121,7 +121,7 @@ async fn change(client: &Client, queue: &str) -> Outcome<Changes> {
         client.put_after(index, event()).await?;
         deletes.push(u64::try_from(at.elapsed().as_micros())?);
     }
-    Ok(Changes { add: Stretch::of(adds, began.elapsed())?, delete: Stretch::of(deletes, began.elapsed())? })
+    Ok(Changes { add: Measurement::of(adds, began.elapsed())?, delete: Measurement::of(deletes, began.elapsed())? })
 }
 
 async fn run(folder: &Path, rules: u32) -> Outcome {
@@ -159,8 +159,8 @@ async fn run(folder: &Path, rules: u32) -> Outcome {
             changes
         });
         let changes = changes?;
-        let times = |of: &Stretch| format!("{:.0}, {:.0}", of.at(0.5), of.at(0.99));
-        let rated = |of: &Stretch| format!("{:.0}, {}", of.rate, times(of));
+        let times = |of: &Measurement| format!("{:.0}, {:.0}", of.at(0.5), of.at(0.99));
+        let rated = |of: &Measurement| format!("{:.0}, {}", of.rate, times(of));
         writeln!(
             out,
             "{size:<10} {rate:<20.0} {:<6} {:<28} {:<27} {:<19} {}",

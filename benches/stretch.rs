@@ -7,13 +7,13 @@ use bascule_tests::Outcome;
 use tokio::task::JoinSet;
 
 /// The sorted latencies of one measurement in microseconds, and its throughput.
-pub struct Stretch {
+pub struct Measurement {
     times_us: Vec<u64>,
     /// Calls per second.
     pub rate: f64,
 }
 
-impl Stretch {
+impl Measurement {
     pub fn of(mut times_us: Vec<u64>, took: Duration) -> Outcome<Self> {
         ensure!(!times_us.is_empty(), "nothing was measured");
         times_us.sort_unstable();

@@ -19,7 +19,7 @@ mod rounds;
 mod stretch;
 
 use rounds::{over, shown};
-use stretch::Stretch;
+use stretch::Measurement;
 
 const ROUNDS: usize = 7;
 const STRETCH: Duration = Duration::from_secs(3);
@@ -49,7 +49,7 @@ fn detail(number: u32) -> String {
     )
 }
 
-async fn puts(clients: &[Arc<Client>]) -> Outcome<Stretch> {
+async fn puts(clients: &[Arc<Client>]) -> Outcome<Measurement> {
     let began = Instant::now();
     let mut callers = JoinSet::new();
     for caller in 0..IN_FLIGHT {
@@ -66,7 +66,7 @@ async fn puts(clients: &[Arc<Client>]) -> Outcome<Stretch> {
             Outcome::Ok(times)
         });
     }
-    Stretch::gather(callers, began).await
+    Measurement::gather(callers, began).await
 }
 
 /// A daemon under test and its measurements.
@@ -74,7 +74,7 @@ struct Subject {
     name: String,
     clients: Vec<Arc<Client>>,
     daemon: Daemon,
-    rounds: Vec<Stretch>,
+    rounds: Vec<Measurement>,
 }
 
 impl Subject {

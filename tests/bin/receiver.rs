@@ -16,8 +16,8 @@ use std::time::Duration;
 use anyhow::{Context as _, bail};
 use bascule_tests::chance::now_ms;
 use bascule_tests::ledger::read_event;
-use bascule_tests::receiver::behaviour::{Answer, Behaviour, Memory};
-use bascule_tests::receiver::{BEHAVIOUR, RECORDS, Ready, Record, Signed};
+use bascule_tests::receiver::behaviour::{Behaviour, MockResponse, RequestCounters};
+use bascule_tests::receiver::{BEHAVIOUR, RECORDS, Ready, Record, SignatureCheck};
 use bascule_tests::{Outcome, signature};
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full};
@@ -46,17 +46,17 @@ struct Arguments {
     until_stdin_closes: bool,
 }
 
-struct Shop {
+struct ReceiverState {
     records: Mutex<File>,
     behaviour: PathBuf,
-    memory: Mutex<Memory>,
+    memory: Mutex<RequestCounters>,
     secrets: Vec<String>,
 }
 
 #[tokio::main]
 async fn main() -> Outcome {
     let arguments = arguments()?;
-    let shop = Arc::new(Shop {
+    let state = Arc::new(ReceiverState {
         records: Mutex::new(OpenOptions::new().create(true).append(true).open(arguments.folder.join(RECORDS))?),
         behaviour: arguments.folder.join(BEHAVIOUR),
         memory: Mutex::default(),
@@ -74,7 +74,7 @@ async fn main() -> Outcome {
     }
     loop {
         let Ok((tcp, _)) = socket.accept().await else { continue };
-        tokio::spawn(serve(tcp, tls.clone(), Arc::clone(&shop)));
+        tokio::spawn(serve(tcp, tls.clone(), Arc::clone(&state)));
     }
 }
 
@@ -106,24 +106,24 @@ fn tls(arguments: &Arguments) -> Outcome<ServerConfig> {
     Ok(config)
 }
 
-async fn serve(tcp: TcpStream, tls: TlsAcceptor, shop: Arc<Shop>) {
+async fn serve(tcp: TcpStream, tls: TlsAcceptor, state: Arc<ReceiverState>) {
     let _ = tcp.set_nodelay(true);
     // Ignore failed handshakes.
     let Ok(stream) = tls.accept(tcp).await else { return };
-    let service = service_fn(move |request| answer(request, Arc::clone(&shop)));
+    let service = service_fn(move |request| answer(request, Arc::clone(&state)));
     // Connection errors are expected, since some behaviours cause them.
     let _ = auto::Builder::new(TokioExecutor::new()).serve_connection(TokioIo::new(stream), service).await;
 }
 
 /// Handles a request. Returning an error closes the connection without a response, or with HTTP/2 only the stream.
-async fn answer(request: Request<Incoming>, shop: Arc<Shop>) -> Outcome<Response<Full<Bytes>>> {
+async fn answer(request: Request<Incoming>, state: Arc<ReceiverState>) -> Outcome<Response<Full<Bytes>>> {
     let (head, body) = request.into_parts();
     let body = body.collect().await?.to_bytes();
-    let answer = shop.write_down(&head, &body).inspect_err(|error| {
+    let answer = state.record_request(&head, &body).inspect_err(|error| {
         let _ = writeln!(io::stderr(), "receiver: {error:#}");
     })?;
     Ok(match answer {
-        Answer::Status { status, after_ms, retry_after_s } => {
+        MockResponse::Status { status, after_ms, retry_after_s } => {
             tokio::time::sleep(Duration::from_millis(after_ms)).await;
             let mut made = Response::new(Full::default());
             *made.status_mut() = hyper::StatusCode::from_u16(status).unwrap_or_default();
@@ -132,20 +132,20 @@ async fn answer(request: Request<Incoming>, shop: Arc<Shop>) -> Outcome<Response
             }
             made
         }
-        Answer::Token => {
+        MockResponse::Token => {
             let text = format!(r#"{{"access_token":"token-{}","token_type":"Bearer","expires_in":3600}}"#, now_ms());
             let mut made = Response::new(Full::from(text));
             made.headers_mut().insert(CONTENT_TYPE, hyper::header::HeaderValue::from_static("application/json"));
             made
         }
-        Answer::Hang => std::future::pending().await,
-        Answer::Close => bail!("the connection was to be closed"),
+        MockResponse::Hang => std::future::pending().await,
+        MockResponse::Close => bail!("the connection was to be closed"),
     })
 }
 
-impl Shop {
+impl ReceiverState {
     /// Records a request and returns the response to send.
-    fn write_down(&self, head: &hyper::http::request::Parts, body: &[u8]) -> Outcome<Answer> {
+    fn record_request(&self, head: &hyper::http::request::Parts, body: &[u8]) -> Outcome<MockResponse> {
         let header = |name: &str| head.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
         let (path, query) = (head.uri.path(), head.uri.query().unwrap_or_default());
         let (webhook_id, webhook_timestamp) = (header("webhook-id"), header("webhook-timestamp"));
@@ -190,11 +190,11 @@ impl Shop {
         said.context("`/ok` is a behaviour")
     }
 
-    fn signed(&self, header: &str, id: &str, timestamp: &str, body: &[u8]) -> Signed {
+    fn signed(&self, header: &str, id: &str, timestamp: &str, body: &[u8]) -> SignatureCheck {
         if header.is_empty() {
-            return Signed::Absent;
+            return SignatureCheck::Absent;
         }
         let verifies = |secret: &String| signature::verify(secret, id, timestamp, body, header);
-        if self.secrets.iter().any(verifies) { Signed::Valid } else { Signed::Invalid }
+        if self.secrets.iter().any(verifies) { SignatureCheck::Valid } else { SignatureCheck::Invalid }
     }
 }

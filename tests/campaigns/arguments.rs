@@ -8,7 +8,7 @@ use bascule_model::ambient::Entropy;
 use bascule_tests::Outcome;
 use bascule_tests::chance::Air;
 
-use crate::failover::plan::Wanted;
+use crate::failover::plan::FaultCounts;
 
 /// Default number of messages in the `queue` campaign.
 const QUEUE_MESSAGES: u32 = 100_000;
@@ -21,13 +21,13 @@ const LIFE_SECONDS: u32 = 60;
 const LIFE_LEAST_SECONDS: u32 = 6;
 
 /// Default fault counts in the `failover` campaign.
-const FAULTS: Wanted = Wanted { kills: 200, cuts: 60, power: 30 };
+const FAULTS: FaultCounts = FaultCounts { kills: 200, cuts: 60, power: 30 };
 /// Maximum faults of each kind.
 const FAULTS_LIMIT: u32 = 100_000;
 
 /// Which campaign.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Name {
+pub enum CampaignName {
     /// SIGKILL under load.
     Crash,
     /// Simulated power loss under load: the file system shuts down without a flush.
@@ -40,7 +40,7 @@ pub enum Name {
     Failover,
 }
 
-impl Name {
+impl CampaignName {
     /// Returns the name used on the command line and for the report.
     #[must_use]
     pub const fn word(self) -> &'static str {
@@ -70,7 +70,7 @@ impl Name {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Arguments {
     /// Which campaign.
-    pub name: Name,
+    pub name: CampaignName,
     /// The seed for all random timing.
     pub seed: u64,
     /// Maximum number of rounds.
@@ -80,7 +80,7 @@ pub struct Arguments {
     /// The certificate lifetime in the `rotation` campaign.
     pub life_seconds: u32,
     /// The fault counts in the `failover` campaign.
-    pub faults: Wanted,
+    pub faults: FaultCounts,
     /// No new round starts after this time.
     pub limit: Option<Duration>,
     /// Negative control: uses a daemon that acknowledges without syncing, or keeps deleted messages.
@@ -104,11 +104,11 @@ impl Arguments {
         let typed = words.join(" ");
         let mut words = words.into_iter();
         let name = match words.next().as_deref() {
-            Some("crash") => Name::Crash,
-            Some("power-cut") => Name::PowerCut,
-            Some("queue") => Name::Queue,
-            Some("rotation") => Name::Rotation,
-            Some("failover") => Name::Failover,
+            Some("crash") => CampaignName::Crash,
+            Some("power-cut") => CampaignName::PowerCut,
+            Some("queue") => CampaignName::Queue,
+            Some("rotation") => CampaignName::Rotation,
+            Some("failover") => CampaignName::Failover,
             other => bail!(
                 "there is `crash`, `power-cut`, `queue`, `rotation` and `failover`, not `{}`",
                 other.unwrap_or_default()
@@ -152,18 +152,18 @@ impl Arguments {
             }
         }
         read.count_faults([kills, cuts, power], rounds)?;
-        read.judged(rounds, messages, life)
+        read.validate(rounds, messages, life)
     }
 
     /// Rejects options that do not apply to the chosen campaign.
-    fn judged(mut self, rounds: Option<u32>, messages: Option<u32>, life: Option<u32>) -> Outcome<Self> {
-        let of_rounds = self.name != Name::Queue;
+    fn validate(mut self, rounds: Option<u32>, messages: Option<u32>, life: Option<u32>) -> Outcome<Self> {
+        let of_rounds = self.name != CampaignName::Queue;
         ensure!(
             of_rounds || (rounds.is_none() && self.limit.is_none()),
             "`queue` takes `--messages`, and has no rounds"
         );
         ensure!(!of_rounds || messages.is_none(), "`--messages` belongs to `queue`");
-        ensure!(self.name == Name::Rotation || life.is_none(), "`--life` belongs to `rotation`");
+        ensure!(self.name == CampaignName::Rotation || life.is_none(), "`--life` belongs to `rotation`");
         self.life_seconds = life.unwrap_or(self.life_seconds);
         ensure!(self.life_seconds >= LIFE_LEAST_SECONDS, "`--life` takes at least {LIFE_LEAST_SECONDS}");
         self.messages = messages.unwrap_or(self.messages);
@@ -172,7 +172,7 @@ impl Arguments {
         self.rounds = rounds.unwrap_or(if self.limit.is_some() { u32::MAX } else { self.rounds });
         ensure!(self.rounds > 0, "`--rounds` takes at least 1");
         ensure!(
-            !self.planted || matches!(self.name, Name::PowerCut | Name::Queue | Name::Failover),
+            !self.planted || matches!(self.name, CampaignName::PowerCut | CampaignName::Queue | CampaignName::Failover),
             "`--planted` belongs to `power-cut`, `queue` and `failover`: a kill loses no unsynced bytes"
         );
         ensure!(
@@ -184,15 +184,15 @@ impl Arguments {
 
     /// Applies the default fault counts. Only power cuts can expose the injected bug.
     fn count_faults(&mut self, said: [Option<u32>; 3], rounds: Option<u32>) -> Outcome {
-        let is_failover = self.name == Name::Failover;
+        let is_failover = self.name == CampaignName::Failover;
         ensure!(is_failover || said == [None; 3], "`--kills`, `--cuts` and `--power` belong to `failover`");
         ensure!(
             !is_failover || rounds.is_none(),
             "`failover` takes `--kills`, `--cuts` and `--power`, and has no rounds"
         );
-        let usual = if self.planted { Wanted { kills: 0, cuts: 0, power: 6 } } else { FAULTS };
+        let usual = if self.planted { FaultCounts { kills: 0, cuts: 0, power: 6 } } else { FAULTS };
         let [kills, cuts, power] = said;
-        self.faults = Wanted {
+        self.faults = FaultCounts {
             kills: kills.unwrap_or(usual.kills),
             cuts: cuts.unwrap_or(usual.cuts),
             power: power.unwrap_or(usual.power),
@@ -219,22 +219,22 @@ mod tests {
     fn words_are_read_or_refused() {
         let read = |text: &str| Arguments::read(text.split_ascii_whitespace().map(str::to_owned));
         let plain = read("crash").unwrap();
-        assert_eq!((plain.name, plain.rounds, plain.limit, plain.planted), (Name::Crash, 100, None, false));
+        assert_eq!((plain.name, plain.rounds, plain.limit, plain.planted), (CampaignName::Crash, 100, None, false));
         let timed = read("power-cut --seed 7 --minutes 3 --no-evidence").unwrap();
         assert_eq!((timed.seed, timed.rounds, timed.limit), (7, u32::MAX, Some(Duration::from_secs(180))));
         assert_eq!((timed.evidence, timed.typed.as_str()), (None, "power-cut --seed 7 --minutes 3 --no-evidence"));
         assert_eq!(read("crash --rounds 3").unwrap().rounds, 3);
         let queue = read("queue --messages 2000 --planted").unwrap();
-        assert_eq!((queue.name, queue.messages, queue.planted), (Name::Queue, 2_000, true));
+        assert_eq!((queue.name, queue.messages, queue.planted), (CampaignName::Queue, 2_000, true));
         assert!(queue.planted && !queue.forgetful && read("queue --forgetful").unwrap().forgetful);
         assert_eq!(read("queue").unwrap().messages, 100_000);
         let rotation = read("rotation --minutes 10").unwrap();
         assert_eq!((rotation.rounds, rotation.life_seconds, rotation.planted), (u32::MAX, 60, false));
         assert_eq!(read("rotation --rounds 4 --life 6").unwrap().life_seconds, 6);
         let failover = read("failover --cuts 3 --minutes 5").unwrap();
-        assert_eq!(failover.faults, Wanted { kills: 200, cuts: 3, power: 30 });
+        assert_eq!(failover.faults, FaultCounts { kills: 200, cuts: 3, power: 30 });
         let planted = read("failover --planted").unwrap();
-        assert_eq!(planted.faults, Wanted { kills: 0, cuts: 0, power: 6 });
+        assert_eq!(planted.faults, FaultCounts { kills: 0, cuts: 0, power: 6 });
         for wrong in [
             "failover --rounds 3",
             "failover --kills 0 --cuts 0 --power 0",

@@ -13,7 +13,7 @@ use bascule_api::client::Context;
 use bascule_api::v1::{DescribeQueueRequest, QueueMessage};
 use bascule_tests::Outcome;
 use bascule_tests::client::Client;
-use bascule_tests::ledger::Arrived;
+use bascule_tests::ledger::ReceivedEvent;
 use bascule_tests::receiver::{RECORDS, Receiver};
 use bascule_tests::wait;
 use serde::Deserialize;
@@ -46,9 +46,9 @@ struct Detail {
 }
 
 /// Parses an event and qualifies its mark as `SOURCE/MARK`.
-fn arrived(event: &str) -> Outcome<Arrived> {
+fn arrived(event: &str) -> Outcome<ReceivedEvent> {
     let event: Event = serde_json::from_str(event).with_context(|| format!("no event of a campaign: `{event}`"))?;
-    Ok(Arrived { id: event.id, mark: mark(&event.source, &event.detail.mark) })
+    Ok(ReceivedEvent { id: event.id, mark: mark(&event.source, &event.detail.mark) })
 }
 
 /// Builds a mark that is unique across rounds.
@@ -75,7 +75,7 @@ impl Requests {
     ///
     /// # Errors
     /// Fails if the file cannot be read.
-    pub fn taken(&mut self) -> Outcome<Vec<(String, Arrived)>> {
+    pub fn taken(&mut self) -> Outcome<Vec<(String, ReceivedEvent)>> {
         let mut all = Vec::new();
         let Ok(mut file) = File::open(&self.path) else { return Ok(all) };
         file.seek(SeekFrom::Start(self.read_bytes))?;
@@ -105,7 +105,7 @@ impl Messages {
     ///
     /// # Errors
     /// Fails if a message is not a campaign event.
-    pub fn fresh(&mut self, messages: Vec<QueueMessage>) -> Outcome<Vec<Arrived>> {
+    pub fn fresh(&mut self, messages: Vec<QueueMessage>) -> Outcome<Vec<ReceivedEvent>> {
         let fresh = messages.into_iter().filter(|message| self.seen.insert(message.message_id.clone()));
         fresh.map(|message| arrived(&message.body)).collect()
     }

@@ -6,22 +6,22 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
 use bascule_tests::Outcome;
-use bascule_tests::chance::Chance;
+use bascule_tests::chance::TestRng;
 use bascule_tests::client::Client;
 use bascule_tests::daemon::{Daemon, Options};
-use bascule_tests::ledger::{Account, Fate};
-use bascule_tests::producers::{Plan, Producers};
+use bascule_tests::ledger::{LedgerReport, PutStatus};
+use bascule_tests::producers::{ProducerPlan, Producers};
 
-use crate::acceptance;
-use crate::arguments::{Arguments, Name};
+use crate::accept_loss;
+use crate::arguments::{Arguments, CampaignName};
 use crate::arrivals::Consumer;
-use crate::disk::Disk;
-use crate::evidence::{self, Page};
-use crate::figures::{self, Round};
-use crate::lanes::{End, Goal, LANES, source};
+use crate::disk::LoopDisk;
+use crate::lanes::{ExpectedOutcome, LANES, LaneDestination, source};
+use crate::report::{self, Page};
+use crate::round_stats::{self, Round};
 use crate::say;
-use crate::unsynced::Written;
-use crate::world::{World, delete_doomed, see_doomed_gone};
+use crate::unsynced::UnsyncedFiles;
+use crate::world::{CrashEnv, delete_doomed, see_doomed_gone};
 
 /// The variable with the path of a daemon built with fault injection.
 pub const PLANTED_ENV: &str = "BASCULED_PLANTED";
@@ -40,7 +40,7 @@ const PULLED: &str = "pulled";
 
 /// How a campaign ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Verdict {
+pub enum CampaignVerdict {
     /// Nothing was lost, or the injected loss was detected.
     Passed,
     /// A check failed, or an injected loss went undetected.
@@ -50,57 +50,57 @@ pub enum Verdict {
 }
 
 /// The way in which the daemon is crashed.
-enum Blow {
+enum CrashKind {
     Kill,
-    PowerCut(Disk),
+    PowerCut(LoopDisk),
 }
 
-impl Blow {
+impl CrashKind {
     /// Crashes the daemon and leaves its folder ready for the next start. Returns the number of corrupted files.
-    fn strike(&self, daemon: &mut Daemon, chance: &mut Chance, is_planted: bool) -> Outcome<u64> {
+    fn inject(&self, daemon: &mut Daemon, rng: &mut TestRng, is_planted: bool) -> Outcome<u64> {
         match self {
             Self::Kill => daemon.kill9().map(|()| 0),
             // The negative control must lose all unsynced data, so it skips this case.
-            Self::PowerCut(disk) if !is_planted && chance.below(PLAIN_CUTS) != 0 => {
+            Self::PowerCut(disk) if !is_planted && rng.below(PLAIN_CUTS) != 0 => {
                 daemon.pause()?;
-                let written = Written::read(&daemon.data())?;
+                let written = UnsyncedFiles::read(&daemon.data())?;
                 disk.cut()?;
                 daemon.kill9()?;
-                disk.back()?;
-                written.come_back(chance)
+                disk.remount()?;
+                written.restore_corrupted(rng)
             }
             Self::PowerCut(disk) => {
                 disk.cut()?;
                 // Give the daemon a moment without its disk, during which it must not acknowledge anything.
-                std::thread::sleep(Duration::from_millis(chance.below(150)));
+                std::thread::sleep(Duration::from_millis(rng.below(150)));
                 if daemon.is_running()? {
                     daemon.kill9()?;
                 }
-                disk.back().map(|()| 0)
+                disk.remount().map(|()| 0)
             }
         }
     }
 }
 
 /// The kind of crash, and the faulty daemon of a negative control.
-struct Harm {
-    blow: Blow,
-    planted: Option<Planted>,
+struct CrashSetup {
+    crash: CrashKind,
+    planted: Option<NoSyncDaemon>,
 }
 
 /// A daemon that acknowledges without a sync.
-struct Planted {
+struct NoSyncDaemon {
     binary: PathBuf,
     home: PathBuf,
 }
 
-impl Harm {
+impl CrashSetup {
     /// Restarts the daemon and records any failure in the round. Returns false if no daemon is running.
     fn start_again(&self, daemon: &mut Daemon, round: &mut Round) -> bool {
         let Err(refused) = daemon.start_again() else { return true };
         round.wrong.push(format!("the daemon does not start on what is left: {refused:#}"));
         let Some(planted) = &self.planted else { return false };
-        let started = acceptance::accept(&planted.binary, &planted.home, PLANT).and_then(|()| daemon.start_again());
+        let started = accept_loss::accept(&planted.binary, &planted.home, PLANT).and_then(|()| daemon.start_again());
         if let Err(error) = started {
             round.wrong.push(format!("nor does it with the loss accepted: {error:#}"));
             return false;
@@ -110,8 +110,8 @@ impl Harm {
 
     /// In a negative control, flushes the setup before the load starts, so that only events are lost.
     fn prepare(&self) -> Outcome {
-        match (&self.blow, &self.planted) {
-            (Blow::PowerCut(disk), Some(_)) => disk.flush(),
+        match (&self.crash, &self.planted) {
+            (CrashKind::PowerCut(disk), Some(_)) => disk.flush(),
             _ => Ok(()),
         }
     }
@@ -119,9 +119,9 @@ impl Harm {
 
 /// When the rule of a round is deleted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Doom {
+enum DeletionTiming {
     Before,
-    AtTheBlow,
+    AtCrash,
     After,
 }
 
@@ -129,7 +129,7 @@ enum Doom {
 ///
 /// # Errors
 /// Fails if the campaign cannot be carried out. Data loss is reported in the verdict instead.
-pub async fn run(arguments: &Arguments) -> Outcome<Verdict> {
+pub async fn run(arguments: &Arguments) -> Outcome<CampaignVerdict> {
     let folder = tempfile::Builder::new().prefix("bascule-campaign-").tempdir()?;
     let home = folder.path().join("daemon");
     let mut options = Options::default().home(&home);
@@ -137,20 +137,22 @@ pub async fn run(arguments: &Arguments) -> Outcome<Verdict> {
     if arguments.planted {
         let Some(binary) = env::var_os(PLANTED_ENV).map(PathBuf::from) else {
             say(&format!("campaign: `{PLANTED_ENV}` names no binary: `./x campaign power-cut --planted` makes it"));
-            return Ok(Verdict::CannotRun);
+            return Ok(CampaignVerdict::CannotRun);
         };
         options = options.binary(&binary).environment(PLANT.0, PLANT.1);
-        planted = Some(Planted { binary, home: home.clone() });
+        planted = Some(NoSyncDaemon { binary, home: home.clone() });
     }
-    let blow = match arguments.name {
-        Name::Crash | Name::Queue | Name::Rotation | Name::Failover => Blow::Kill,
-        Name::PowerCut => Blow::PowerCut(Disk::make(&folder.path().join("image"), &home.join("data"))?),
+    let crash = match arguments.name {
+        CampaignName::Crash | CampaignName::Queue | CampaignName::Rotation | CampaignName::Failover => CrashKind::Kill,
+        CampaignName::PowerCut => {
+            CrashKind::PowerCut(LoopDisk::make(&folder.path().join("image"), &home.join("data"))?)
+        }
     };
-    let harm = Harm { blow, planted };
+    let setup = CrashSetup { crash, planted };
     say(&format!("campaign {}: seed {}", arguments.name.word(), arguments.seed));
-    let (began, commit) = (Instant::now(), evidence::commit());
-    let mut world = World::build(&options).await?;
-    let mut rounds = rounds(arguments, &mut world, &harm, began).await?;
+    let (began, commit) = (Instant::now(), report::commit());
+    let mut world = CrashEnv::build(&options).await?;
+    let mut rounds = rounds(arguments, &mut world, &setup, began).await?;
     if rounds.iter().all(|round| round.wrong.is_empty()) {
         say("waiting for what fails to be given up");
         let wrong = end(&mut world).await?;
@@ -165,35 +167,40 @@ pub async fn run(arguments: &Arguments) -> Outcome<Verdict> {
     }
     let lost = !world.account().lost.is_empty();
     let verdict = match arguments.planted {
-        true if lost => Verdict::Passed,
-        false if found.is_empty() => Verdict::Passed,
-        _ => Verdict::Failed,
+        true if lost => CampaignVerdict::Passed,
+        false if found.is_empty() => CampaignVerdict::Passed,
+        _ => CampaignVerdict::Failed,
     };
     let page =
         Page { commit: &commit, arguments, rounds: &rounds, account: &world.account(), took: began.elapsed(), verdict };
-    evidence::write(&page)?;
-    if verdict == Verdict::Passed && !arguments.planted {
+    report::write(&page)?;
+    if verdict == CampaignVerdict::Passed && !arguments.planted {
         let stopped = world.daemon.terminate()?;
         say(&format!("the daemon stopped with {stopped}"));
     }
-    say(&format!("campaign {}: {}", arguments.name.word(), evidence::verdict(&page)));
+    say(&format!("campaign {}: {}", arguments.name.word(), report::verdict(&page)));
     Ok(verdict)
 }
 
-async fn rounds(arguments: &Arguments, world: &mut World, harm: &Harm, began: Instant) -> Outcome<Vec<Round>> {
-    let mut chance = Chance::seeded(arguments.seed);
+async fn rounds(
+    arguments: &Arguments,
+    world: &mut CrashEnv,
+    setup: &CrashSetup,
+    began: Instant,
+) -> Outcome<Vec<Round>> {
+    let mut rng = TestRng::seeded(arguments.seed);
     let mut rounds: Vec<Round> = Vec::new();
     let mut repeats_before = 0;
     for number in 1..=arguments.rounds {
         if arguments.limit.is_some_and(|limit| began.elapsed() > limit) {
             break;
         }
-        let mut round = round(number, world, harm, &mut chance).await?;
+        let mut round = round(number, world, setup, &mut rng).await?;
         let account = world.account();
         round.repeats = account.repeats() - repeats_before;
         repeats_before = account.repeats();
         round.wrong.extend(judge(&account, &round));
-        say(&figures::line(number, &round));
+        say(&round_stats::line(number, &round));
         // The ledger must detect the injected loss; the daemon's own detection is not enough.
         let is_over = if arguments.planted { !account.lost.is_empty() } else { !round.wrong.is_empty() };
         rounds.push(round);
@@ -205,74 +212,75 @@ async fn rounds(arguments: &Arguments, world: &mut World, harm: &Harm, began: In
 }
 
 /// Runs one round. Problems are recorded as findings where possible.
-async fn round(number: u32, world: &mut World, harm: &Harm, chance: &mut Chance) -> Outcome<Round> {
+async fn round(number: u32, world: &mut CrashEnv, setup: &CrashSetup, rng: &mut TestRng) -> Outcome<Round> {
     let mut round = Round::default();
-    let doom = [Doom::Before, Doom::AtTheBlow, Doom::After][usize::try_from(chance.below(3))?];
-    let batch = [1, 4, 10, 10][usize::try_from(chance.below(4))?];
-    let plan = Plan { producers: PRODUCERS, batch, source: source(number), ..Plan::default() };
+    let timing =
+        [DeletionTiming::Before, DeletionTiming::AtCrash, DeletionTiming::After][usize::try_from(rng.below(3))?];
+    let batch = [1, 4, 10, 10][usize::try_from(rng.below(4))?];
+    let plan = ProducerPlan { producers: PRODUCERS, batch, source: source(number), ..ProducerPlan::default() };
     world.make_doomed(number).await?;
-    harm.prepare()?;
+    setup.prepare()?;
     let source = plan.source.clone();
     let context = world.daemon.context()?;
     let producers = Producers::start(context.clone(), plan);
     let consumer = Consumer::start(context, PULLED);
-    pause(chance, 50, 2_500).await;
-    if doom == Doom::Before {
+    pause(rng, 50, 2_500).await;
+    if timing == DeletionTiming::Before {
         delete_doomed(&Client::operator(&world.daemon).await?, number).await?;
-        pause(chance, 0, 500).await;
+        pause(rng, 0, 500).await;
     }
     // Sometimes crash again during recovery.
-    let blows = 1 + u64::from(chance.below(4) == 0);
-    for nth in 0..blows {
+    let crashes = 1 + u64::from(rng.below(4) == 0);
+    for nth in 0..crashes {
         if nth > 0 {
-            pause(chance, 0, 300).await;
+            pause(rng, 0, 300).await;
         }
-        if doom == Doom::AtTheBlow && nth == 0 {
+        if timing == DeletionTiming::AtCrash && nth == 0 {
             let client = Client::operator(&world.daemon).await?;
             tokio::spawn(async move { delete_doomed(&client, number).await });
-            pause(chance, 0, 30).await;
+            pause(rng, 0, 30).await;
         }
-        let is_planted = harm.planted.is_some();
-        let struck = tokio::task::block_in_place(|| harm.blow.strike(&mut world.daemon, chance, is_planted));
+        let is_planted = setup.planted.is_some();
+        let struck = tokio::task::block_in_place(|| setup.crash.inject(&mut world.daemon, rng, is_planted));
         round.damaged += struck.context("the blow")?;
         let began = Instant::now();
-        round.blows += 1;
-        if !tokio::task::block_in_place(|| harm.start_again(&mut world.daemon, &mut round)) {
+        round.crashes += 1;
+        if !tokio::task::block_in_place(|| setup.start_again(&mut world.daemon, &mut round)) {
             return Ok(round);
         }
         round.back_ms = round.back_ms.max(millis(began.elapsed()));
         producers.redirect(world.daemon.context()?);
         consumer.redirect(world.daemon.context()?);
     }
-    pause(chance, 100, 1_000).await;
+    pause(rng, 100, 1_000).await;
     see_doomed_gone(&world.daemon, number).await?;
     let puts = producers.stop().await?;
     let began = Instant::now();
     for put in &puts {
         match put.fate {
-            Fate::Acknowledged(_) => round.acknowledged += 1,
-            Fate::Unknown(_) => round.unknown += 1,
-            Fate::Refused(_) => round.refused += 1,
+            PutStatus::Acknowledged(_) => round.acknowledged += 1,
+            PutStatus::Unknown(_) => round.unknown += 1,
+            PutStatus::Refused(_) => round.refused += 1,
         }
     }
-    let owed_before = world.account().owed;
+    let owed_before = world.account().expected;
     world.put(number, &source, &puts);
     world.messages(PULLED, consumer.stop().await?)?;
     if let Err(error) = world.settle(false).await {
         round.wrong.push(format!("it does not settle: {error:#}"));
     }
     round.settled_ms = millis(began.elapsed());
-    round.owed = (world.account().owed - owed_before) as u64;
+    round.owed = (world.account().expected - owed_before) as u64;
     Ok(round)
 }
 
 /// Waits for the failing lane to finish too, and runs the final checks.
-async fn end(world: &mut World) -> Outcome<Vec<String>> {
+async fn end(world: &mut CrashEnv) -> Outcome<Vec<String>> {
     if let Err(error) = world.settle(true).await {
         return Ok(vec![format!("it does not settle at the end: {error:#}")]);
     }
     let account = world.account();
-    let mut wrong = judge(&account, &Round { blows: 1, ..Round::default() });
+    let mut wrong = judge(&account, &Round { crashes: 1, ..Round::default() });
     if !account.absent.is_empty() {
         wrong.push(format!("{} are nowhere although nothing is pending", account.absent.len()));
     }
@@ -280,13 +288,14 @@ async fn end(world: &mut World) -> Outcome<Vec<String>> {
 }
 
 /// Returns the problems in the ledger after a round.
-fn judge(account: &Account, round: &Round) -> Vec<String> {
+fn judge(account: &LedgerReport, round: &Round) -> Vec<String> {
     let mut wrong = Vec::new();
-    if let Err(error) = account.demand_complete() {
+    if let Err(error) = account.ensure_complete() {
         wrong.push(error.to_string());
     }
     let lane = |name: &str| LANES.iter().find(|lane| lane.name == name);
-    let nowhere = account.absent.iter().filter(|(name, _)| lane(name).is_some_and(|lane| lane.end != End::Fails));
+    let nowhere =
+        account.absent.iter().filter(|(name, _)| lane(name).is_some_and(|lane| lane.end != ExpectedOutcome::Fails));
     let nowhere: Vec<_> = nowhere.take(5).collect();
     if !nowhere.is_empty() {
         wrong.push(format!("nowhere although nothing is pending, among others: {nowhere:?}"));
@@ -295,20 +304,20 @@ fn judge(account: &Account, round: &Round) -> Vec<String> {
         wrong.push(format!("{} are both delivered and dead", account.both.len()));
     }
     // A message is enqueued when its event is applied, so it must never be duplicated.
-    let queued = |name: &String| lane(name).is_some_and(|lane| matches!(lane.goal, Goal::Queue(_)));
+    let queued = |name: &String| lane(name).is_some_and(|lane| matches!(lane.goal, LaneDestination::Queue(_)));
     let twice: Vec<_> = account.repeated.keys().filter(|(name, _)| queued(name)).take(5).collect();
     if !twice.is_empty() {
         wrong.push(format!("twice in a queue, among others: {twice:?}"));
     }
-    let limit = UNCONFIRMED_DELIVERIES * GROUPS * round.blows;
+    let limit = UNCONFIRMED_DELIVERIES * GROUPS * round.crashes;
     if round.repeats > limit {
         wrong.push(format!("{} repeats of at most {limit}", round.repeats));
     }
     wrong
 }
 
-async fn pause(chance: &mut Chance, least_ms: u64, more_ms: u64) {
-    tokio::time::sleep(Duration::from_millis(least_ms + chance.below(more_ms))).await;
+async fn pause(rng: &mut TestRng, least_ms: u64, more_ms: u64) {
+    tokio::time::sleep(Duration::from_millis(least_ms + rng.below(more_ms))).await;
 }
 
 fn millis(time: Duration) -> u64 {

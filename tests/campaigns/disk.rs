@@ -22,14 +22,14 @@ defined(ioctl($f, 0x8004587d, $flags)) or die "ioctl: $!\n";"#;
 
 /// A disk in a file. Dropping it unmounts it.
 #[derive(Debug)]
-pub struct Disk {
+pub struct LoopDisk {
     image: PathBuf,
     mount: PathBuf,
 }
 
 /// Returns why power loss cannot be simulated here, or `None` if it can.
 #[must_use]
-pub fn why_not() -> Option<String> {
+pub fn unavailable_reason() -> Option<String> {
     if !rustix::process::getuid().is_root() {
         return Some("mounting takes root".to_owned());
     }
@@ -67,7 +67,7 @@ pub fn enter_own_namespace() -> Outcome {
     Err(command.exec()).context("`unshare` cannot be run")
 }
 
-impl Disk {
+impl LoopDisk {
     /// Creates an empty file system in `image` and mounts it at `mount`.
     ///
     /// # Errors
@@ -103,7 +103,7 @@ impl Disk {
     ///
     /// # Errors
     /// Fails if remounting fails, for example because a file is still open.
-    pub fn back(&self) -> Outcome {
+    pub fn remount(&self) -> Outcome {
         succeed(Command::new("umount").arg(&self.mount))?;
         self.mount()
     }
@@ -113,7 +113,7 @@ impl Disk {
     }
 }
 
-impl Drop for Disk {
+impl Drop for LoopDisk {
     fn drop(&mut self) {
         // If this fails, the mount disappears with the namespace.
         let _ = succeed(Command::new("umount").arg("-l").arg(&self.mount));

@@ -13,29 +13,29 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
 use bascule_tests::Outcome;
-use bascule_tests::chance::Chance;
+use bascule_tests::chance::TestRng;
 
 use crate::arguments::Arguments;
-use crate::campaign::{PLANT, PLANTED_ENV, Verdict};
-use crate::evidence;
-use crate::failover::blows::Planted;
-use crate::failover::cluster::Manner;
-use crate::failover::page::{Page, Strike};
+use crate::campaign::{CampaignVerdict, PLANT, PLANTED_ENV};
+use crate::failover::cluster::LaunchOptions;
+use crate::failover::inject::InjectedLoss;
+use crate::failover::page::{FaultRecord, Page};
 use crate::failover::plan::{Fault, Role};
-use crate::failover::sight::{Sight, Victim};
-use crate::failover::world::World;
+use crate::failover::status::{ObservedCluster, Victim};
+use crate::failover::world::FailoverEnv;
+use crate::report;
 use crate::say;
 
-mod blows;
-mod board;
 mod cluster;
 mod gaps;
+mod inject;
 mod load;
 mod oracle;
 mod page;
 pub mod plan;
+mod recorder;
 mod session;
-mod sight;
+mod status;
 mod world;
 
 /// Entries that are acknowledged between two faults, at least.
@@ -50,11 +50,11 @@ const SLOW: Duration = Duration::from_secs(10);
 
 /// The state of a running campaign.
 struct Campaign {
-    world: World,
-    chance: Chance,
-    planted: Planted,
+    world: FailoverEnv,
+    rng: TestRng,
+    planted: InjectedLoss,
     /// The cluster's last healthy state.
-    sight: Sight,
+    status: ObservedCluster,
     acknowledged_before: u64,
     repeats_before: u64,
     /// The remaining allowance of duplicates from the last fault.
@@ -65,38 +65,38 @@ struct Campaign {
 ///
 /// # Errors
 /// Fails if the campaign cannot be carried out. Data loss is reported in the verdict instead.
-pub async fn run(arguments: &Arguments) -> Outcome<Verdict> {
-    let Some(manner) = manner(arguments)? else {
+pub async fn run(arguments: &Arguments) -> Outcome<CampaignVerdict> {
+    let Some(options) = launch_options(arguments)? else {
         say(&format!("campaign: `{PLANTED_ENV}` names no binary: `./x campaign failover --planted` makes it"));
-        return Ok(Verdict::CannotRun);
+        return Ok(CampaignVerdict::CannotRun);
     };
     let folder = tempfile::Builder::new().prefix("bascule-failover-").tempdir()?;
     say(&format!("campaign failover: seed {}", arguments.seed));
-    let verdict = within(folder.path(), arguments, &manner).await;
-    if !matches!(verdict, Ok(Verdict::Passed)) {
+    let verdict = within(folder.path(), arguments, &options).await;
+    if !matches!(verdict, Ok(CampaignVerdict::Passed)) {
         say(&format!("campaign failover: seed {}; logs are kept in {}", arguments.seed, folder.keep().display()));
     }
     verdict
 }
 
 /// Returns the launch options, or `None` if a negative control lacks its daemon binary.
-fn manner(arguments: &Arguments) -> Outcome<Option<Manner>> {
+fn launch_options(arguments: &Arguments) -> Outcome<Option<LaunchOptions>> {
     if !arguments.planted {
-        return Ok(Some(Manner::default()));
+        return Ok(Some(LaunchOptions::default()));
     }
     let Some(binary) = env::var_os(PLANTED_ENV).map(PathBuf::from) else { return Ok(None) };
     anyhow::ensure!(binary.is_file(), "`{PLANTED_ENV}` names `{}`, which is no file", binary.display());
-    Ok(Some(Manner { binary: Some(binary), environment: Some(PLANT), has_disks: true }))
+    Ok(Some(LaunchOptions { binary: Some(binary), environment: Some(PLANT), has_disks: true }))
 }
 
 /// The campaign's accumulated results.
 struct Sums<'a> {
     arguments: &'a Arguments,
     began: Instant,
-    chance: Chance,
+    rng: TestRng,
     /// The number of planned faults.
     planned: usize,
-    strikes: Vec<Strike>,
+    strikes: Vec<FaultRecord>,
     /// Findings that belong to no single fault.
     wrong: Vec<String>,
     lost: u64,
@@ -113,16 +113,16 @@ impl Sums<'_> {
     }
 
     /// Forms a cluster, injects these faults, and audits the result.
-    async fn part(&mut self, home: &Path, manner: &Manner, faults: &[(Fault, Role)]) -> Outcome {
+    async fn part(&mut self, home: &Path, options: &LaunchOptions, faults: &[(Fault, Role)]) -> Outcome {
         let began = Instant::now();
-        let mut world = World::build(home, manner, self.arguments.planted).await?;
-        let sight = world.whole().await?;
+        let mut world = FailoverEnv::build(home, options, self.arguments.planted).await?;
+        let status = world.whole().await?;
         say(&format!("the cluster stands after {} ms", began.elapsed().as_millis()));
         world.begin()?;
-        let planted = if self.arguments.planted { Planted::NoSync } else { Planted::Nothing };
-        let chance = self.chance.clone();
+        let planted = if self.arguments.planted { InjectedLoss::NoSync } else { InjectedLoss::Nothing };
+        let rng = self.rng.clone();
         let mut campaign =
-            Campaign { world, chance, planted, sight, acknowledged_before: 0, repeats_before: 0, repeats_left: 0 };
+            Campaign { world, rng, planted, status, acknowledged_before: 0, repeats_before: 0, repeats_left: 0 };
         for (at, (fault, role)) in (1..).zip(faults) {
             if self.is_over() {
                 break;
@@ -144,7 +144,7 @@ impl Sums<'_> {
                 self.wrong.push(wrong);
             }
         }
-        self.chance = campaign.chance.clone();
+        self.rng = campaign.rng.clone();
         self.lost += campaign.world.lost();
         for (name, count) in campaign.figures() {
             *self.figures.entry(name).or_default() += count;
@@ -156,7 +156,7 @@ impl Sums<'_> {
     }
 
     /// Computes the verdict and writes the report.
-    fn end(self, commit: &str) -> Outcome<Verdict> {
+    fn end(self, commit: &str) -> Outcome<CampaignVerdict> {
         let Self { arguments, strikes, wrong, .. } = &self;
         let word = if arguments.planted { "FOUND" } else { "WRONG" };
         let all = strikes.iter().flat_map(|strike| &strike.wrong).chain(wrong);
@@ -172,19 +172,19 @@ impl Sums<'_> {
             took: self.began.elapsed(),
             has_passed,
         };
-        evidence::keep(arguments, &page::text(&page))?;
+        report::keep(arguments, &page::text(&page))?;
         say(&gaps::tables(strikes));
         say(&format!("campaign failover: {}", page::verdict(&page)));
-        Ok(if has_passed { Verdict::Passed } else { Verdict::Failed })
+        Ok(if has_passed { CampaignVerdict::Passed } else { CampaignVerdict::Failed })
     }
 }
 
 /// Runs two clusters in turn: one on the normal file system, for realistic gaps, and one on slower loop-mounted disks,
 /// for power cuts.
-async fn within(home: &Path, arguments: &Arguments, manner: &Manner) -> Outcome<Verdict> {
-    let commit = evidence::commit();
-    let mut chance = Chance::seeded(arguments.seed);
-    let mut plan = plan::plan(arguments.faults, &mut chance);
+async fn within(home: &Path, arguments: &Arguments, options: &LaunchOptions) -> Outcome<CampaignVerdict> {
+    let commit = report::commit();
+    let mut rng = TestRng::seeded(arguments.seed);
+    let mut plan = plan::plan(arguments.faults, &mut rng);
     if arguments.planted {
         // The cluster detects and rejects a single node that lost data. Only a loss on all nodes goes unnoticed.
         plan = plan.into_iter().map(|(_, role)| (Fault::PowerCutOfAll, role)).collect();
@@ -193,7 +193,7 @@ async fn within(home: &Path, arguments: &Arguments, manner: &Manner) -> Outcome<
     let mut sums = Sums {
         arguments,
         began: Instant::now(),
-        chance,
+        rng,
         planned: plan.len(),
         strikes: Vec::new(),
         wrong: Vec::new(),
@@ -206,15 +206,15 @@ async fn within(home: &Path, arguments: &Arguments, manner: &Manner) -> Outcome<
         }
         let home = home.join(name);
         fs::create_dir_all(&home)?;
-        sums.part(&home, &Manner { has_disks, ..manner.clone() }, &faults).await?;
+        sums.part(&home, &LaunchOptions { has_disks, ..options.clone() }, &faults).await?;
     }
     sums.end(&commit)
 }
 
 impl Campaign {
     /// Injects one fault under load and checks the recovery.
-    async fn fault(&mut self, fault: Fault, role: Role) -> Outcome<Strike> {
-        if self.planted == Planted::NoSync {
+    async fn fault(&mut self, fault: Fault, role: Role) -> Outcome<FaultRecord> {
+        if self.planted == InjectedLoss::NoSync {
             // Flush the setup and the verified events, so that the cluster survives and only new events are lost.
             for id in self.world.cluster.nodes.numbers() {
                 tokio::task::block_in_place(|| self.world.cluster.disk(id)?.flush())?;
@@ -222,26 +222,26 @@ impl Campaign {
         }
         self.world.acknowledged(self.acknowledged_before + BETWEEN_FAULTS).await?;
         let drained = self.world.steer(role).await.context("nobody can be drained")?;
-        let before = self.world.sight().await?;
+        let before = self.world.status().await?;
         let nodes = self.world.cluster.nodes.numbers();
-        let Victim { node, role, groups } = before.victim(role, &nodes, &mut self.chance)?;
+        let Victim { node, role, groups } = before.victim(role, &nodes, &mut self.rng)?;
         let unanswered = self.unanswered(node).await?;
-        let acknowledged = self.world.board.acknowledged() - self.acknowledged_before;
+        let acknowledged = self.world.recorder.acknowledged() - self.acknowledged_before;
         self.acknowledged_before += acknowledged;
         let began = Instant::now();
-        self.world.board.begin_gaps(began);
-        let struck = blows::strike(&mut self.world.cluster, fault, node, &mut self.chance, self.planted).await;
+        self.world.recorder.begin_gaps(began);
+        let struck = inject::inject_and_heal(&mut self.world.cluster, fault, node, &mut self.rng, self.planted).await;
         let mut wrong = struck.context("the blow")?.wrong;
         let healed = Instant::now();
         let under_load = self.world.whole().await;
         // Read the gaps before the load is paused.
-        let gaps = self.world.board.gaps(Instant::now());
+        let gaps = self.world.recorder.gaps(Instant::now());
         let at_rest = if under_load.is_ok() { under_load } else { self.world.whole_at_rest().await };
         let after = match at_rest {
             Ok(after) => after,
             Err(error) => {
                 wrong.push(format!("{error:#}"));
-                self.world.sight().await.unwrap_or_else(|_| self.sight.clone())
+                self.world.status().await.unwrap_or_else(|_| self.status.clone())
             }
         };
         let whole = Instant::now();
@@ -251,9 +251,9 @@ impl Campaign {
         if let Some(drained) = drained {
             self.world.resume(drained).await.context("what was drained does not lead again")?;
         }
-        let leads_ended = after.shard_terms_since(&self.sight);
+        let leads_ended = after.shard_terms_since(&self.status);
         let repeats = self.world.oracle.repeats() - self.repeats_before;
-        let mut strike = Strike {
+        let mut strike = FaultRecord {
             fault,
             role,
             node,
@@ -261,7 +261,7 @@ impl Campaign {
             unanswered,
             gaps,
             acknowledged,
-            terms: after.terms_since(&self.sight),
+            terms: after.terms_since(&self.status),
             leads_ended,
             repeats,
             repeats_limit: page::repeats_of(leads_ended) + self.repeats_left,
@@ -276,7 +276,7 @@ impl Campaign {
         }
         self.repeats_left = page::repeats_of(leads_ended).min(strike.repeats_limit.saturating_sub(repeats));
         self.repeats_before += repeats;
-        self.sight = after;
+        self.status = after;
         Ok(strike)
     }
 
@@ -300,7 +300,7 @@ impl Campaign {
             Ok(wrong) => wrong,
             Err(error) => vec![format!("{error:#}")],
         };
-        let (oracle, writes) = (&self.world.oracle, self.world.board.writes().count);
+        let (oracle, writes) = (&self.world.oracle, self.world.recorder.writes().count);
         say(&format!(
             "account after {} ms: {} acknowledged, {} missing, {} unknown, {} repeats, {writes} control writes: {}",
             began.elapsed().as_millis(),
@@ -314,7 +314,7 @@ impl Campaign {
     }
 
     fn figures(&self) -> Vec<(String, u64)> {
-        let (oracle, board) = (&self.world.oracle, &self.world.board);
+        let (oracle, recorder) = (&self.world.oracle, &self.world.recorder);
         let mut figures = vec![
             ("events acknowledged".to_owned(), oracle.acknowledgements()),
             ("acknowledged events missing".to_owned(), oracle.missing(u64::MAX)),
@@ -322,14 +322,14 @@ impl Campaign {
             ("deliveries repeated".to_owned(), oracle.repeats()),
             ("puts of unknown outcome".to_owned(), oracle.unknown()),
             ("of those arrived".to_owned(), oracle.unknown_arrived()),
-            ("control writes acknowledged".to_owned(), board.writes().count),
+            ("control writes acknowledged".to_owned(), recorder.writes().count),
         ];
-        figures.extend(board.refusals().into_iter().map(|(why, count)| (format!("told `{why}`"), count)));
+        figures.extend(recorder.refusals().into_iter().map(|(why, count)| (format!("told `{why}`"), count)));
         figures
     }
 }
 
-fn slow(strike: &Strike) -> Vec<String> {
+fn slow(strike: &FaultRecord) -> Vec<String> {
     let spans = [("whole", strike.whole_after), ("drained", strike.drained_after)];
     spans.into_iter().filter(|(_, span)| *span > SLOW).map(|(what, span)| format!("{what} after {span:?}")).collect()
 }

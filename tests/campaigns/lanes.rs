@@ -4,7 +4,7 @@
 
 /// Where a lane's events go.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Goal {
+pub enum LaneDestination {
     /// To this path of the receiver.
     Path(&'static str),
     /// Into this queue.
@@ -13,7 +13,7 @@ pub enum Goal {
 
 /// The expected outcome of a lane's events.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum End {
+pub enum ExpectedOutcome {
     /// Everything is delivered soon.
     Delivered,
     /// All events are rejected permanently and go to the dead-letter queue.
@@ -32,23 +32,71 @@ pub struct Lane {
     /// The mark suffixes that the rule matches.
     pub ends: &'static [&'static str],
     /// The lane's target.
-    pub goal: Goal,
+    pub goal: LaneDestination,
     /// The expected outcome.
-    pub end: End,
+    pub end: ExpectedOutcome,
 }
 
 const ALL: &[&str] = &[""];
 
 /// Every lane that lives for a whole campaign.
 pub const LANES: [Lane; 8] = [
-    Lane { rule: "fast", name: "fast", ends: ALL, goal: Goal::Path("/ok/fast"), end: End::Delivered },
-    Lane { rule: "slow", name: "slow", ends: &["0", "5"], goal: Goal::Path("/slow/250/slow"), end: End::Delivered },
-    Lane { rule: "flaky", name: "flaky", ends: &["1", "6"], goal: Goal::Path("/flaky/4"), end: End::Delivered },
-    Lane { rule: "gone", name: "gone", ends: &["2"], goal: Goal::Path("/status/410"), end: End::Refused },
-    Lane { rule: "failing", name: "failing", ends: &["33"], goal: Goal::Path("/status/503"), end: End::Fails },
-    Lane { rule: "pulled", name: "pulled", ends: &["4", "7", "8"], goal: Goal::Queue("pulled"), end: End::Delivered },
-    Lane { rule: "both", name: "both-hook", ends: &["3", "9"], goal: Goal::Path("/ok/both"), end: End::Delivered },
-    Lane { rule: "both", name: "both-queue", ends: &["3", "9"], goal: Goal::Queue("kept"), end: End::Delivered },
+    Lane {
+        rule: "fast",
+        name: "fast",
+        ends: ALL,
+        goal: LaneDestination::Path("/ok/fast"),
+        end: ExpectedOutcome::Delivered,
+    },
+    Lane {
+        rule: "slow",
+        name: "slow",
+        ends: &["0", "5"],
+        goal: LaneDestination::Path("/slow/250/slow"),
+        end: ExpectedOutcome::Delivered,
+    },
+    Lane {
+        rule: "flaky",
+        name: "flaky",
+        ends: &["1", "6"],
+        goal: LaneDestination::Path("/flaky/4"),
+        end: ExpectedOutcome::Delivered,
+    },
+    Lane {
+        rule: "gone",
+        name: "gone",
+        ends: &["2"],
+        goal: LaneDestination::Path("/status/410"),
+        end: ExpectedOutcome::Refused,
+    },
+    Lane {
+        rule: "failing",
+        name: "failing",
+        ends: &["33"],
+        goal: LaneDestination::Path("/status/503"),
+        end: ExpectedOutcome::Fails,
+    },
+    Lane {
+        rule: "pulled",
+        name: "pulled",
+        ends: &["4", "7", "8"],
+        goal: LaneDestination::Queue("pulled"),
+        end: ExpectedOutcome::Delivered,
+    },
+    Lane {
+        rule: "both",
+        name: "both-hook",
+        ends: &["3", "9"],
+        goal: LaneDestination::Path("/ok/both"),
+        end: ExpectedOutcome::Delivered,
+    },
+    Lane {
+        rule: "both",
+        name: "both-queue",
+        ends: &["3", "9"],
+        goal: LaneDestination::Queue("kept"),
+        end: ExpectedOutcome::Delivered,
+    },
 ];
 
 /// The mark suffixes of the temporary rule that is deleted during each round.

@@ -13,20 +13,20 @@ use anyhow::bail;
 use bascule_tests::Outcome;
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::arguments::{Arguments, Name};
-use crate::campaign::Verdict;
+use crate::arguments::{Arguments, CampaignName};
+use crate::campaign::CampaignVerdict;
 
-mod acceptance;
+mod accept_loss;
 mod arguments;
 mod arrivals;
 mod campaign;
 mod disk;
-mod evidence;
 mod failover;
-mod figures;
 mod lanes;
 mod queue;
+mod report;
 mod rotation;
+mod round_stats;
 mod unsynced;
 mod world;
 
@@ -44,10 +44,10 @@ fn main() -> ExitCode {
         }
     };
     match run(&arguments) {
-        Ok(Verdict::Passed) => ExitCode::SUCCESS,
-        Ok(Verdict::Failed) => ExitCode::FAILURE,
+        Ok(CampaignVerdict::Passed) => ExitCode::SUCCESS,
+        Ok(CampaignVerdict::Failed) => ExitCode::FAILURE,
         // Tests treat this exit code as a skip.
-        Ok(Verdict::CannotRun) => ExitCode::from(3),
+        Ok(CampaignVerdict::CannotRun) => ExitCode::from(3),
         Err(error) => {
             say(&format!("campaign: {error:#}"));
             ExitCode::FAILURE
@@ -55,19 +55,19 @@ fn main() -> ExitCode {
     }
 }
 
-fn run(arguments: &Arguments) -> Outcome<Verdict> {
-    if arguments.name == Name::PowerCut {
-        if let Some(reason) = disk::why_not() {
+fn run(arguments: &Arguments) -> Outcome<CampaignVerdict> {
+    if arguments.name == CampaignName::PowerCut {
+        if let Some(reason) = disk::unavailable_reason() {
             say(&format!("campaign: power cannot be cut here: {reason}"));
-            return Ok(Verdict::CannotRun);
+            return Ok(CampaignVerdict::CannotRun);
         }
         // A namespace's mounts disappear with its last process, even after a crash.
         disk::enter_own_namespace()?;
     }
-    if arguments.name == Name::Failover && arguments.faults.power > 0 {
-        if let Some(reason) = disk::why_not() {
+    if arguments.name == CampaignName::Failover && arguments.faults.power > 0 {
+        if let Some(reason) = disk::unavailable_reason() {
             say(&format!("campaign: power cannot be cut here, `--power 0` goes without: {reason}"));
-            return Ok(Verdict::CannotRun);
+            return Ok(CampaignVerdict::CannotRun);
         }
         disk::enter_own_namespace()?;
     }
@@ -82,17 +82,17 @@ fn run(arguments: &Arguments) -> Outcome<Verdict> {
     })
 }
 
-async fn campaign(arguments: &Arguments) -> Outcome<Verdict> {
+async fn campaign(arguments: &Arguments) -> Outcome<CampaignVerdict> {
     match arguments.name {
-        Name::Crash | Name::PowerCut => campaign::run(arguments).await,
-        Name::Queue => queue::run(arguments).await,
-        Name::Rotation => rotation::run(arguments).await,
-        Name::Failover => failover::run(arguments).await,
+        CampaignName::Crash | CampaignName::PowerCut => campaign::run(arguments).await,
+        CampaignName::Queue => queue::run(arguments).await,
+        CampaignName::Rotation => rotation::run(arguments).await,
+        CampaignName::Failover => failover::run(arguments).await,
     }
 }
 
 /// Returns an error on SIGINT or SIGTERM, so that destructors clean up processes and folders.
-async fn stopped() -> Outcome<Verdict> {
+async fn stopped() -> Outcome<CampaignVerdict> {
     let mut terminate = signal(SignalKind::terminate())?;
     tokio::select! {
         interrupted = tokio::signal::ctrl_c() => interrupted?,

@@ -4,9 +4,9 @@
 //! Out: whether every acknowledged message was received and deleted; redeliveries by cause; stream states and endings.
 //! Never: a message that is counted as deleted because the queue is empty.
 
-mod account;
-mod book;
+mod analysis;
 mod cause;
+mod history;
 mod page;
 mod subscriber;
 mod watch;
@@ -22,20 +22,20 @@ use bascule_api::client::subscription::Following;
 use bascule_api::v1::{DescribeQueueRequest, DescribeQueueResponse};
 use bascule_model::ambient::Entropy;
 use bascule_tests::Outcome;
-use bascule_tests::chance::{Air, Chance};
+use bascule_tests::chance::{Air, TestRng};
 use bascule_tests::client::Client;
 use bascule_tests::daemon::{Daemon, Options};
 use bascule_tests::ledger::Put;
-use bascule_tests::producers::{Plan, Producers};
+use bascule_tests::producers::{ProducerPlan, Producers};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use crate::arguments::Arguments;
-use crate::campaign::{PLANTED_ENV, Verdict};
-use crate::evidence;
+use crate::campaign::{CampaignVerdict, PLANTED_ENV};
 use crate::queue::page::Page;
-use crate::queue::subscriber::{Habit, Subscriber};
-use crate::queue::watch::{PLENTY, STUCK, Shared};
+use crate::queue::subscriber::{Subscriber, SubscriberBehaviour};
+use crate::queue::watch::{LARGE_BACKLOG, STUCK, SubscriberMonitor};
+use crate::report;
 use crate::say;
 
 /// The name of the queue, its rule and its target.
@@ -55,15 +55,15 @@ const SUBSCRIBERS_A_CONNECTION: usize = 4;
 /// Makes the faulty daemon acknowledge deletions without deleting.
 const PLANT: (&str, &str) = ("BASCULE_PLANT", "no-delete");
 /// Extra messages to put when the backlog runs low before every subscriber has received one.
-const MORE: u64 = 2 * PLENTY;
+const MORE: u64 = 2 * LARGE_BACKLOG;
 /// Maximum backlog before the subscribers start.
 const FIRST_MOST: u64 = 10_000;
 /// Maximum time between kills. A subscriber that has received nothing by then is a finding.
 const STRETCH_LIMIT: Duration = Duration::from_secs(60);
 /// Interval between checks of the queue depth.
-const LOOK: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Interval between progress lines.
-const WORD: Duration = Duration::from_secs(5);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 /// The campaign stops after this long without a deletion.
 const STANDSTILL: Duration = Duration::from_secs(90);
 /// The first port and the number of ports to choose from. Below the ephemeral range, so that a client cannot connect to
@@ -72,7 +72,7 @@ const PORTS: (u16, u16) = (20_000, 10_000);
 
 /// The campaign's parameters, derived from its message count.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Shape {
+pub struct QueueWorkload {
     /// Events to be acknowledged, at least.
     pub messages: u64,
     /// Subscribers.
@@ -83,7 +83,7 @@ pub struct Shape {
     pub hidden_s: u32,
 }
 
-impl Shape {
+impl QueueWorkload {
     fn of(messages: u32) -> Self {
         let (subscribers, kills, hidden_s) = match messages {
             LONG_MESSAGES.. => (20, (messages / MESSAGES_A_KILL).min(10), 20),
@@ -99,12 +99,12 @@ impl Shape {
 
     /// Picks the deletion count for the next kill, given the kills and deletions so far. Spreads the remaining kills
     /// over the remaining messages.
-    fn next_kill(self, made: u64, deleted: u64, chance: &mut Chance) -> u64 {
+    fn next_kill(self, made: u64, deleted: u64, rng: &mut TestRng) -> u64 {
         let (left, kills) = (self.last_kill().saturating_sub(deleted), self.kills.saturating_sub(made).max(1));
         let share = left / kills;
         let least = DELETIONS_A_KILL.min(share / 2);
         let most = (2 * share - least).min(left - least * (kills - 1)).max(least + 1);
-        deleted + least + chance.below(most - least)
+        deleted + least + rng.below(most - least)
     }
 }
 
@@ -123,15 +123,15 @@ pub struct Kills {
 ///
 /// # Errors
 /// Fails if the campaign cannot be carried out. Data loss is reported in the verdict instead.
-pub async fn run(arguments: &Arguments) -> Outcome<Verdict> {
-    let shape = Shape::of(arguments.messages);
+pub async fn run(arguments: &Arguments) -> Outcome<CampaignVerdict> {
+    let shape = QueueWorkload::of(arguments.messages);
     say(&format!("campaign queue: seed {}, {} messages, {} kills", arguments.seed, shape.messages, shape.kills));
-    let (began, commit) = (Instant::now(), evidence::commit());
+    let (began, commit) = (Instant::now(), report::commit());
     let mut options = Options::default().grpc(free_port()?);
     if arguments.planted {
         let Some(binary) = env::var_os(PLANTED_ENV) else {
             say(&format!("campaign: `{PLANTED_ENV}` names no binary: `./x campaign queue --planted` makes it"));
-            return Ok(Verdict::CannotRun);
+            return Ok(CampaignVerdict::CannotRun);
         };
         options = options.binary(Path::new(&binary)).environment(PLANT.0, PLANT.1);
     }
@@ -140,8 +140,8 @@ pub async fn run(arguments: &Arguments) -> Outcome<Verdict> {
     let mut campaign = Campaign {
         shape,
         daemon,
-        chance: Chance::seeded(arguments.seed),
-        shared: Arc::new(Shared::new(shape.subscribers)),
+        rng: TestRng::seeded(arguments.seed),
+        shared: Arc::new(SubscriberMonitor::new(shape.subscribers)),
         kills: Kills::default(),
         wrong: Vec::new(),
         served_since: Instant::now(),
@@ -159,24 +159,24 @@ pub async fn run(arguments: &Arguments) -> Outcome<Verdict> {
     for wrong in &page.wrong {
         say(&format!("{}: {wrong}", if arguments.planted || arguments.forgetful { "FOUND" } else { "WRONG" }));
     }
-    evidence::keep(arguments, &page.text())?;
+    report::keep(arguments, &page.text())?;
     say(&format!("the queue was empty after {emptied_s} s"));
     say(&format!("campaign queue: {}", page.verdict()));
-    Ok(if page.has_passed() { Verdict::Passed } else { Verdict::Failed })
+    Ok(if page.has_passed() { CampaignVerdict::Passed } else { CampaignVerdict::Failed })
 }
 
 /// A running queue campaign.
 pub struct Campaign {
     /// The campaign's parameters.
-    pub shape: Shape,
+    pub shape: QueueWorkload,
     /// The state shared with all subscribers.
-    pub shared: Arc<Shared>,
+    pub shared: Arc<SubscriberMonitor>,
     /// The kills.
     pub kills: Kills,
     /// Findings made during the run.
     pub wrong: Vec<String>,
     daemon: Daemon,
-    chance: Chance,
+    rng: TestRng,
     /// The time at which the daemon last became ready.
     served_since: Instant,
     was_served: bool,
@@ -192,18 +192,21 @@ impl Campaign {
             if number > 0 && number % SUBSCRIBERS_A_CONNECTION == 0 {
                 session = Client::operator(&self.daemon).await?.session().clone();
             }
-            let (habit, nth) = (Habit::ALL[number % Habit::ALL.len()], number / Habit::ALL.len());
+            let (behaviour, nth) = (
+                SubscriberBehaviour::ALL[number % SubscriberBehaviour::ALL.len()],
+                number / SubscriberBehaviour::ALL.len(),
+            );
             let following = Following {
                 queue_name: QUEUE.to_owned(),
-                credits: habit.credits(nth),
+                credits: behaviour.credits(nth),
                 visibility_timeout: Some(self.shape.hidden_s),
             };
             let subscriber = Subscriber {
                 number,
-                habit,
+                behaviour,
                 session: session.clone(),
                 following,
-                chance: Chance::seeded(self.chance.draw()),
+                rng: TestRng::seeded(self.rng.draw()),
                 forgets: forgetful && number == 0,
                 kept: None,
                 until_kept: 0,
@@ -216,35 +219,36 @@ impl Campaign {
 
     /// Runs puts and kills until all events are put and the queue is empty, or progress stops.
     async fn play(&mut self) -> Outcome<Vec<Put>> {
-        let plan = Plan { producers: PRODUCERS, batch: 10, source: SOURCE.to_owned(), ..Plan::default() };
+        let plan =
+            ProducerPlan { producers: PRODUCERS, batch: 10, source: SOURCE.to_owned(), ..ProducerPlan::default() };
         let mut producers = Some(Producers::start(self.daemon.context()?, plan));
         let mut puts = Vec::new();
         let client = Client::operator(&self.daemon).await?;
-        let mut next_kill = self.shape.next_kill(0, 0, &mut self.chance);
+        let mut next_kill = self.shape.next_kill(0, 0, &mut self.rng);
         self.fill(&client).await;
         let (mut deleted, mut moved, mut word, mut looked) = (0, Instant::now(), Instant::now(), Instant::now());
         let mut depth = None;
         loop {
-            tokio::time::sleep(LOOK / 20).await;
+            tokio::time::sleep(POLL_INTERVAL / 20).await;
             let is_complete = self.is_complete();
             if let Some(running) = producers.take_if(|running| self.is_enough(running, is_complete, depth.as_ref())) {
                 puts = running.stop().await?;
                 depth = None;
             }
-            let deleted_now = self.shared.book().deleted;
+            let deleted_now = self.shared.history().deleted;
             if deleted_now != deleted {
                 (deleted, moved) = (deleted_now, Instant::now());
             }
             if deleted >= next_kill && is_complete && (self.kills.after.len() as u64) < self.shape.kills {
                 self.kill(deleted).await?;
-                next_kill = self.shape.next_kill(self.kills.after.len() as u64, deleted, &mut self.chance);
+                next_kill = self.shape.next_kill(self.kills.after.len() as u64, deleted, &mut self.rng);
                 (moved, depth) = (Instant::now(), None);
             }
-            if looked.elapsed() > LOOK {
+            if looked.elapsed() > POLL_INTERVAL {
                 depth = self.look(&client).await;
                 looked = Instant::now();
             }
-            if word.elapsed() > WORD {
+            if word.elapsed() > PROGRESS_INTERVAL {
                 word = Instant::now();
                 say(&self.word(depth.as_ref()));
             }
@@ -265,7 +269,7 @@ impl Campaign {
         if made < self.shape.kills {
             self.wrong.push(format!("{made} of {} kills were made before the queue was empty", self.shape.kills));
         }
-        self.shared.stretch();
+        self.shared.end_period();
         Ok(puts)
     }
 
@@ -278,7 +282,7 @@ impl Campaign {
             if depth.is_some_and(|depth| depth.visible_message_count >= least) {
                 break;
             }
-            tokio::time::sleep(LOOK / 5).await;
+            tokio::time::sleep(POLL_INTERVAL / 5).await;
         }
         self.shared.open();
         self.served_since = Instant::now();
@@ -298,7 +302,8 @@ impl Campaign {
     /// Whether enough events were put. Raises the goal if the backlog runs low before every subscriber got a message.
     fn is_enough(&mut self, running: &Producers, is_complete: bool, depth: Option<&DescribeQueueResponse>) -> bool {
         let put = running.acknowledged();
-        if put >= self.wanted && !is_complete && depth.is_some_and(|depth| depth.visible_message_count < PLENTY) {
+        if put >= self.wanted && !is_complete && depth.is_some_and(|depth| depth.visible_message_count < LARGE_BACKLOG)
+        {
             self.wanted = put + MORE;
         }
         running.hold(put >= self.wanted);
@@ -307,16 +312,17 @@ impl Campaign {
 
     async fn look(&self, client: &Client) -> Option<DescribeQueueResponse> {
         let request = DescribeQueueRequest { queue_name: QUEUE.to_owned(), allow_stale: false };
-        let answer = timeout(LOOK * 3, async { client.session().queues().describe_queue(request).await }).await;
+        let answer =
+            timeout(POLL_INTERVAL * 3, async { client.session().queues().describe_queue(request).await }).await;
         let depth = answer.ok().and_then(Result::ok).map(tonic::Response::into_inner);
-        self.shared.look(depth.as_ref().map(|depth| depth.visible_message_count));
+        self.shared.record_backlog(depth.as_ref().map(|depth| depth.visible_message_count));
         depth
     }
 
     fn word(&self, depth: Option<&DescribeQueueResponse>) -> String {
-        let book = self.shared.book();
-        let (received, deleted) = (book.receipts, book.deleted);
-        drop(book);
+        let history = self.shared.history();
+        let (received, deleted) = (history.receipts, history.deleted);
+        drop(history);
         let lies = depth.map_or_else(
             || "nobody says what lies there".to_owned(),
             |depth| {
@@ -328,7 +334,7 @@ impl Campaign {
     }
 
     async fn kill(&mut self, deleted: u64) -> Outcome {
-        tokio::time::sleep(Duration::from_millis(self.chance.below(200))).await;
+        tokio::time::sleep(Duration::from_millis(self.rng.below(200))).await;
         let began = Instant::now();
         self.shared.dying();
         tokio::task::block_in_place(|| self.daemon.kill9())?;
@@ -336,7 +342,7 @@ impl Campaign {
         tokio::task::block_in_place(|| self.daemon.start_again())?;
         let back_ms = millis(began.elapsed());
         (self.served_since, self.was_served) = (Instant::now(), false);
-        self.shared.begins_anew();
+        self.shared.start_period();
         self.kills.after.push(deleted);
         self.kills.back_ms.push(back_ms);
         say(&format!("kill {} after {deleted} deletions, back in {back_ms} ms", self.kills.after.len()));
@@ -377,12 +383,12 @@ mod tests {
     #[test]
     fn kills_come_before_the_messages_end() {
         for messages in [1_000, 2_000, 5_000, 20_000, 100_000] {
-            let shape = Shape::of(messages);
-            let mut chance = Chance::seeded(7);
+            let shape = QueueWorkload::of(messages);
+            let mut rng = TestRng::seeded(7);
             for _ in 0..100 {
                 let mut deleted = 0;
                 for made in 0..shape.kills {
-                    let next = shape.next_kill(made, deleted, &mut chance);
+                    let next = shape.next_kill(made, deleted, &mut rng);
                     let least = DELETIONS_A_KILL.min((shape.last_kill() - deleted) / (shape.kills - made) / 2);
                     assert!(next - deleted >= least, "{shape:?} {deleted} {next}");
                     deleted = next;
@@ -390,6 +396,9 @@ mod tests {
                 assert!(deleted <= shape.last_kill() && deleted <= shape.messages * 9 / 10, "{shape:?} {deleted}");
             }
         }
-        assert_eq!(Shape::of(100_000), Shape { messages: 100_000, subscribers: 20, kills: 10, hidden_s: 20 });
+        assert_eq!(
+            QueueWorkload::of(100_000),
+            QueueWorkload { messages: 100_000, subscribers: 20, kills: 10, hidden_s: 20 }
+        );
     }
 }

@@ -17,18 +17,18 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, bail};
 use bascule_tests::Outcome;
+use bascule_tests::certificates::TestCertificates;
 use bascule_tests::client::Client;
 use bascule_tests::daemon::{Daemon, Options};
-use bascule_tests::outsiders::Outsiders;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use crate::arguments::Arguments;
-use crate::campaign::Verdict;
-use crate::evidence;
-use crate::rotation::callers::{Caller, Seen};
+use crate::campaign::CampaignVerdict;
+use crate::report;
+use crate::rotation::callers::{Caller, RotationStats};
 use crate::rotation::page::Page;
-use crate::rotation::victims::{Cause, Cut};
+use crate::rotation::victims::{DisconnectCause, DisconnectTiming};
 use crate::say;
 
 /// Callers that put, each over a connection of its own.
@@ -46,10 +46,10 @@ const END: Duration = Duration::from_secs(60);
 ///
 /// # Errors
 /// Fails if the campaign cannot be carried out. Failed calls are reported in the verdict instead.
-pub async fn run(arguments: &Arguments) -> Outcome<Verdict> {
+pub async fn run(arguments: &Arguments) -> Outcome<CampaignVerdict> {
     let life = Duration::from_secs(arguments.life_seconds.into());
     say(&format!("campaign rotation: certificates of {} s, replaced each {} s", life.as_secs(), life.as_secs() / 2));
-    let (began, commit) = (Instant::now(), evidence::commit());
+    let (began, commit) = (Instant::now(), report::commit());
     let daemon = Daemon::start(&Options::default())?;
     let operator = Client::operator(&daemon).await?;
     operator.queued(QUEUE, &format!(r#"{{"source":["{SOURCE}"]}}"#)).await?;
@@ -57,7 +57,7 @@ pub async fn run(arguments: &Arguments) -> Outcome<Verdict> {
     operator.queue(EMPTY).await?;
     drop(operator);
     let mut campaign = Campaign {
-        outsiders: Outsiders::of(&daemon)?,
+        certificates: TestCertificates::of(&daemon)?,
         daemon,
         life,
         seen: Arc::default(),
@@ -87,19 +87,19 @@ pub async fn run(arguments: &Arguments) -> Outcome<Verdict> {
     for wrong in &campaign.wrong {
         say(&format!("WRONG: {wrong}"));
     }
-    evidence::keep(arguments, &page.text())?;
+    report::keep(arguments, &page.text())?;
     say(&format!("campaign rotation: {}", page.verdict()));
-    Ok(if campaign.wrong.is_empty() { Verdict::Passed } else { Verdict::Failed })
+    Ok(if campaign.wrong.is_empty() { CampaignVerdict::Passed } else { CampaignVerdict::Failed })
 }
 
 /// A running rotation campaign.
 struct Campaign {
     daemon: Daemon,
-    outsiders: Outsiders,
+    certificates: TestCertificates,
     life: Duration,
-    seen: Arc<Seen>,
+    seen: Arc<RotationStats>,
     rotations: u32,
-    cuts: Vec<Cut>,
+    cuts: Vec<DisconnectTiming>,
     wrong: Vec<String>,
 }
 
@@ -114,8 +114,9 @@ impl Campaign {
                 self.wrong.push(format!("rotation {}: a client cannot connect anew: {error:#}", self.rotations));
             }
         }
-        let cause = if self.rotations.is_multiple_of(2) { Cause::Revoked } else { Cause::AuthorityRemoved };
-        match victims::cut_off(&self.daemon, &self.outsiders, cause, self.rotations, &self.cuts).await {
+        let cause =
+            if self.rotations.is_multiple_of(2) { DisconnectCause::Revoked } else { DisconnectCause::AuthorityRemoved };
+        match victims::cut_off(&self.daemon, &self.certificates, cause, self.rotations, &self.cuts).await {
             Ok(cut) => {
                 say(&format!("rotation {}: {} calls, {cut}", self.rotations, self.seen.calls()));
                 self.cuts.push(cut);
@@ -129,11 +130,11 @@ impl Campaign {
 
     /// Issues a client certificate with the campaign's lifetime.
     fn fresh(&self) -> Outcome<bascule_api::client::Context> {
-        self.outsiders.for_seconds("operator", i64::try_from(self.life.as_secs())?)
+        self.certificates.for_seconds("operator", i64::try_from(self.life.as_secs())?)
     }
 
     fn replace_server(&self) -> Outcome {
-        let (certificate, key) = self.outsiders.server_for_seconds(i64::try_from(self.life.as_secs())?)?;
+        let (certificate, key) = self.certificates.server_for_seconds(i64::try_from(self.life.as_secs())?)?;
         let pki = self.daemon.pki();
         replace(&pki.join("server.key"), &key)?;
         replace(&pki.join("server.pem"), &certificate)

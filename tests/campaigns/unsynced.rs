@@ -10,14 +10,14 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
 use bascule_tests::Outcome;
-use bascule_tests::chance::Chance;
+use bascule_tests::chance::TestRng;
 
 const PAGE_BYTES: usize = 4_096;
 
 /// The content of the databases' append-only files before a power cut.
-pub struct Written(BTreeMap<PathBuf, Vec<u8>>);
+pub struct UnsyncedFiles(BTreeMap<PathBuf, Vec<u8>>);
 
-impl Written {
+impl UnsyncedFiles {
     /// Reads the files, including unsynced data. The daemon must not write meanwhile.
     ///
     /// # Errors
@@ -40,7 +40,7 @@ impl Written {
     ///
     /// # Errors
     /// Fails on an I/O error.
-    pub fn come_back(self, chance: &mut Chance) -> Outcome<u64> {
+    pub fn restore_corrupted(self, rng: &mut TestRng) -> Outcome<u64> {
         let mut count = 0;
         for (path, written) in self.0 {
             // A file whose directory entry was not synced is gone entirely.
@@ -48,7 +48,7 @@ impl Written {
             let synced = left.iter().zip(&written).take_while(|(left, written)| left == written).count();
             if synced < written.len() {
                 let mut file = File::create(&path)?;
-                file.write_all(&damaged(written, synced, chance))?;
+                file.write_all(&damaged(written, synced, rng))?;
                 file.sync_all()?;
                 count += 1;
             }
@@ -58,11 +58,11 @@ impl Written {
 }
 
 /// Randomly corrupts the bytes after offset `synced`.
-fn damaged(mut written: Vec<u8>, synced: usize, chance: &mut Chance) -> Vec<u8> {
-    let mut at = || synced + usize::try_from(chance.below((written.len() - synced) as u64)).unwrap_or_default();
+fn damaged(mut written: Vec<u8>, synced: usize, rng: &mut TestRng) -> Vec<u8> {
+    let mut at = || synced + usize::try_from(rng.below((written.len() - synced) as u64)).unwrap_or_default();
     let (from, to) = (at(), at());
     let (from, to) = (from.min(to), from.max(to) + 1);
-    match chance.below(4) {
+    match rng.below(4) {
         // Truncate within or between records.
         0 => written.truncate(from),
         // Keep the length, but zero the tail.
@@ -70,7 +70,7 @@ fn damaged(mut written: Vec<u8>, synced: usize, chance: &mut Chance) -> Vec<u8> 
         // Lose random pages, as if they were written out of order.
         2 => {
             for page in synced / PAGE_BYTES..=(written.len() - 1) / PAGE_BYTES {
-                if page == from / PAGE_BYTES || chance.below(3) == 0 {
+                if page == from / PAGE_BYTES || rng.below(3) == 0 {
                     let end = ((page + 1) * PAGE_BYTES).min(written.len());
                     written[(page * PAGE_BYTES).max(synced)..end].fill(0);
                 }
@@ -88,12 +88,12 @@ mod tests {
 
     #[test]
     fn what_was_synced_stays_and_the_rest_is_damaged() {
-        let mut chance = Chance::seeded(4);
+        let mut rng = TestRng::seeded(4);
         for length in [1, 100, 4_096, 50_000] {
             for synced in [0, length / 3, length - 1] {
                 for _ in 0..40 {
                     let whole = vec![0x77; length];
-                    let left = damaged(whole.clone(), synced, &mut chance);
+                    let left = damaged(whole.clone(), synced, &mut rng);
                     assert_eq!(left[..synced], whole[..synced]);
                     assert_ne!(left, whole, "{synced} of {length}");
                 }

@@ -8,12 +8,14 @@ use bascule_api::v1::{DeleteRuleRequest, RemoveTargetsRequest, Target};
 use bascule_tests::Outcome;
 use bascule_tests::client::{Client, dead_letters_to, retries, signing, target};
 use bascule_tests::daemon::{Daemon, Options};
-use bascule_tests::ledger::{Account, Fate, Ledger, Put, read_event};
+use bascule_tests::ledger::{Ledger, LedgerReport, Put, PutStatus, read_event};
 use bascule_tests::receiver::Receiver;
 use bascule_tests::wait;
 
 use crate::arrivals::{Messages, Requests, drain, mark};
-use crate::lanes::{DOOMED, DOOMED_ENDS, DOOMED_PATH, End, Goal, LANES, LETTERS, Lane, pattern, wants};
+use crate::lanes::{
+    DOOMED, DOOMED_ENDS, DOOMED_PATH, ExpectedOutcome, LANES, LETTERS, Lane, LaneDestination, pattern, wants,
+};
 
 /// Timeout for pending deliveries to finish, except in failing lanes.
 const SETTLE_LIMIT: Duration = Duration::from_secs(120);
@@ -21,7 +23,7 @@ const SETTLE_LIMIT: Duration = Duration::from_secs(120);
 const FAILING_AGE_SECONDS: u32 = 60;
 
 /// The daemon under test with its targets and ledger.
-pub struct World {
+pub struct CrashEnv {
     /// The daemon.
     pub daemon: Daemon,
     _receiver: Receiver,
@@ -31,7 +33,7 @@ pub struct World {
     ledger: Ledger,
 }
 
-impl World {
+impl CrashEnv {
     /// Starts a daemon and makes all lanes.
     ///
     /// # Errors
@@ -46,14 +48,16 @@ impl World {
         let mut targets: BTreeMap<&str, Vec<Target>> = BTreeMap::new();
         for lane in &LANES {
             let arn = match lane.goal {
-                Goal::Path(path) => client.destination_over(lane.name, &receiver.url(path), &connection).await?,
-                Goal::Queue(queue) => client.queue(queue).await?,
+                LaneDestination::Path(path) => {
+                    client.destination_over(lane.name, &receiver.url(path), &connection).await?
+                }
+                LaneDestination::Queue(queue) => client.queue(queue).await?,
             };
             let mut one = target(lane.name, &arn);
             match lane.end {
-                End::Delivered => {}
-                End::Refused => one.dead_letter_config = dead_letters_to(&letters),
-                End::Fails => one.retry_policy = retries(0, FAILING_AGE_SECONDS),
+                ExpectedOutcome::Delivered => {}
+                ExpectedOutcome::Refused => one.dead_letter_config = dead_letters_to(&letters),
+                ExpectedOutcome::Fails => one.retry_policy = retries(0, FAILING_AGE_SECONDS),
             }
             targets.entry(lane.rule).or_default().push(one);
         }
@@ -87,9 +91,9 @@ impl World {
                 LANES.iter().filter(|lane| wants(lane.ends, &put.mark)).map(|lane| lane.name).collect();
             let put = Put { mark: mark(source, &put.mark), fate: put.fate.clone() };
             self.ledger.put(&put, &own);
-            if wants(DOOMED_ENDS, &put.mark) && !matches!(put.fate, Fate::Refused(_)) {
+            if wants(DOOMED_ENDS, &put.mark) && !matches!(put.fate, PutStatus::Refused(_)) {
                 // The rule is deleted concurrently, so zero deliveries and one delivery are both correct.
-                let fate = Fate::Unknown("its rule went away".to_owned());
+                let fate = PutStatus::Unknown("its rule went away".to_owned());
                 self.ledger.put(&Put { fate, ..put }, &[&doomed]);
             }
         }
@@ -101,7 +105,7 @@ impl World {
     /// Fails on timeout, or if a call is rejected.
     pub async fn settle(&mut self, is_end: bool) -> Outcome {
         let client = Client::operator(&self.daemon).await?;
-        for lane in LANES.iter().filter(|lane| is_end || lane.end != End::Fails) {
+        for lane in LANES.iter().filter(|lane| is_end || lane.end != ExpectedOutcome::Fails) {
             let _ = client.settled("", lane.rule, SETTLE_LIMIT).await?;
         }
         // Read the daemon's counters before the arrivals, so that a delivery in between is not counted as lost.
@@ -128,7 +132,7 @@ impl World {
                 Some(lane) => self.ledger.delivered(lane.name, &event),
                 None => LANES
                     .iter()
-                    .filter(|lane| lane.end == End::Refused)
+                    .filter(|lane| lane.end == ExpectedOutcome::Refused)
                     .for_each(|lane| self.ledger.dead(lane.name, &event)),
             }
         }
@@ -137,7 +141,7 @@ impl World {
 
     fn requests(&mut self) -> Outcome {
         for (path, event) in self.requests.taken()? {
-            match LANES.iter().find(|lane| lane.goal == Goal::Path(static_path(&path))) {
+            match LANES.iter().find(|lane| lane.goal == LaneDestination::Path(static_path(&path))) {
                 Some(lane) => self.ledger.delivered(lane.name, &event),
                 None => {
                     let round = event.mark.split_once('/').and_then(|(source, _)| source.strip_prefix("round."));
@@ -154,15 +158,15 @@ impl World {
             let event = read_event(&letter.event).context("a dead letter without its event")?;
             let source: serde_json::Value = serde_json::from_str(&letter.event)?;
             let mark = mark(source["source"].as_str().unwrap_or_default(), &event.mark);
-            self.ledger.dead(&letter.target_id, &bascule_tests::ledger::Arrived { mark, ..event });
+            self.ledger.dead(&letter.target_id, &bascule_tests::ledger::ReceivedEvent { mark, ..event });
         }
         Ok(())
     }
 
     /// Reconciles all rounds so far.
     #[must_use]
-    pub fn account(&self) -> Account {
-        self.ledger.account()
+    pub fn account(&self) -> LedgerReport {
+        self.ledger.report()
     }
 }
 
@@ -187,7 +191,7 @@ pub async fn delete_doomed(client: &Client, round: u32) -> Outcome {
 /// Fails on timeout.
 pub async fn see_doomed_gone(daemon: &Daemon, round: u32) -> Outcome {
     let client = Client::operator(daemon).await?;
-    wait::until("the doomed rule gone", wait::PATIENCE, async || Ok(delete_doomed(&client, round).await.ok())).await
+    wait::until("the doomed rule gone", wait::WAIT_TIMEOUT, async || Ok(delete_doomed(&client, round).await.ok())).await
 }
 
 fn doomed(round: u32) -> String {
@@ -196,16 +200,16 @@ fn doomed(round: u32) -> String {
 
 fn queue_of(lane: Lane) -> Option<&'static str> {
     match lane.goal {
-        Goal::Queue(queue) => Some(queue),
-        Goal::Path(_) => None,
+        LaneDestination::Queue(queue) => Some(queue),
+        LaneDestination::Path(_) => None,
     }
 }
 
 /// Maps a request path to its lane's path. Unknown paths belong to the temporary rules.
 fn static_path(path: &str) -> &'static str {
     let paths = LANES.iter().filter_map(|lane| match lane.goal {
-        Goal::Path(known) => Some(known),
-        Goal::Queue(_) => None,
+        LaneDestination::Path(known) => Some(known),
+        LaneDestination::Queue(_) => None,
     });
     paths.into_iter().find(|known| *known == path).unwrap_or(DOOMED_PATH)
 }

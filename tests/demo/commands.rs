@@ -20,7 +20,7 @@ const SHOWN_CHARS: usize = 110;
 
 /// Whether commands are shown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Shown {
+pub enum EchoCommand {
     /// Print the command with its arguments.
     Yes,
     /// Do not print the command, because a similar one was printed.
@@ -36,7 +36,7 @@ pub struct Commands {
 }
 
 /// Writes a line of the result to the standard output.
-pub fn told(text: &str) {
+pub fn print_result(text: &str) {
     let _ = writeln!(io::stdout(), "{text}");
 }
 
@@ -53,8 +53,8 @@ impl Commands {
     ///
     /// # Errors
     /// Fails with the command's error output if it does not succeed.
-    pub fn run(&self, words: &[&str], shown: Shown) -> Outcome<Value> {
-        if shown == Shown::Yes {
+    pub fn run(&self, words: &[&str], shown: EchoCommand) -> Outcome<Value> {
+        if shown == EchoCommand::Yes {
             say(&line(words));
         }
         let text = self.output(&[words, &["-o", "json"]].concat())?;

@@ -17,14 +17,14 @@ use bascule_tests::daemon::{Daemon, Options};
 use bascule_tests::receiver::Receiver;
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::commands::{Commands, told};
+use crate::commands::{Commands, print_result};
 use crate::script::Script;
 
 mod commands;
-mod rights;
+mod load;
+mod permissions;
 mod script;
 mod setup;
-mod storm;
 mod tally;
 mod zones;
 
@@ -87,11 +87,11 @@ async fn demo() -> Outcome<bool> {
     say(&format!("   $ export BASCULE_CONTEXT={}", daemon.context_path().display()));
     let commands = Commands::new(&daemon, folder.path())?;
     let control_index = setup::everything(&commands, &script, &receiver)?;
-    let publisher = rights::publisher(&commands, &daemon)?;
-    rights::refused(&commands, &publisher)?;
+    let publisher = permissions::publisher(&commands, &daemon)?;
+    permissions::refused(&commands, &publisher)?;
 
     say("2. Put 1,000 events as the publisher, up to 128 at a time, and kill the daemon midway:");
-    let first = storm::until_killed(&script, (&mut daemon, &publisher), &receiver, control_index).await?;
+    let first = load::until_killed(&script, (&mut daemon, &publisher), &receiver, control_index).await?;
     say(&format!(
         "   SIGKILL to basculed after {} acknowledged puts, with {} puts and {} deliveries in flight",
         first.acknowledged(),
@@ -102,7 +102,7 @@ async fn demo() -> Outcome<bool> {
     say("3. Restart on the same data folder and resend the unacknowledged events:");
     daemon.start_again()?;
     say(&format!("   $ basculed dev --data {}", daemon.home().display()));
-    let again = storm::put_again(&commands, &script, &first, control_index)?;
+    let again = load::put_again(&commands, &script, &first, control_index)?;
     let client = Client::operator(&daemon).await?;
     say("     waiting until nothing is pending: some of these webhooks take 2.5 s to answer");
     for rule in &script.rules {
@@ -113,10 +113,15 @@ async fn demo() -> Outcome<bool> {
     commands.show(&["dead-letter", "list", "--bus", BUS, "--limit", "2"])?;
 
     say("4. Count the deliveries in the receiver's log, the queues and the dead letters:");
-    let seen = tally::look(&client, &script, &receiver).await?;
+    let seen = tally::collect(&client, &script, &receiver).await?;
     let rows = tally::rows(&script, &first.join(again), &seen);
     let right = tally::write(&rows, &mut io::stdout())?;
-    told(&format!("{} of {} rows are as expected, after {:.1} s", right, rows.len(), began.elapsed().as_secs_f32()));
+    print_result(&format!(
+        "{} of {} rows are as expected, after {:.1} s",
+        right,
+        rows.len(),
+        began.elapsed().as_secs_f32()
+    ));
     daemon.end()?;
     Ok(right == rows.len())
 }

@@ -7,9 +7,9 @@ use bascule_tests::Outcome;
 use bascule_tests::receiver::{Receiver, SECRET};
 use serde_json::Value;
 
-use crate::commands::{Commands, Shown};
+use crate::commands::{Commands, EchoCommand};
 use crate::script::{Rule, Script, Target};
-use crate::{BUS, rights, say};
+use crate::{BUS, permissions, say};
 
 /// Destination names and their receiver paths. Each target replaces `*` with its rule's name.
 const DESTINATIONS: [(&str, &str); 3] = [("fast", "/ok/*"), ("slow", "/slow/2500/*"), ("gone", "/status/410/*")];
@@ -27,9 +27,10 @@ pub fn path(rule: &Rule, target: &Target) -> Option<String> {
 /// # Errors
 /// Fails if a command fails.
 pub fn everything(commands: &Commands, script: &Script, receiver: &Receiver) -> Outcome<u64> {
-    commands.run(&["bus", "create", BUS], Shown::Yes)?;
+    commands.run(&["bus", "create", BUS], EchoCommand::Yes)?;
     let secret = commands.file("signing-secret", SECRET)?;
-    let made = commands.run(&["connection", "create", "receiver", "--signing-secret-file", &secret], Shown::Yes)?;
+    let made =
+        commands.run(&["connection", "create", "receiver", "--signing-secret-file", &secret], EchoCommand::Yes)?;
     let connection = arn(&made, "ConnectionArn")?;
     let mut arns = BTreeMap::new();
     for (name, path) in DESTINATIONS {
@@ -39,7 +40,7 @@ pub fn everything(commands: &Commands, script: &Script, receiver: &Receiver) -> 
         let made = commands.run(&words, shown(name == "slow"))?;
         arns.insert(name.to_owned(), arn(&made, "ApiDestinationArn")?);
     }
-    let role = rights::role(commands)?;
+    let role = permissions::role(commands)?;
     let mut control_index = 0;
     for (nth, rule) in script.rules.iter().enumerate() {
         let pattern = rule.pattern.to_string();
@@ -60,7 +61,7 @@ fn put(
     rule: &Rule,
     target: &Target,
     (role, arns): (&str, &BTreeMap<String, String>),
-    shown: Shown,
+    shown: EchoCommand,
 ) -> Outcome<Value> {
     let words = ["target", "put", "--bus", BUS, "--rule", &rule.name, "--id", &target.id, "--role-arn", role, "--arn"];
     if let Some(queue) = &target.queue {
@@ -73,8 +74,8 @@ fn put(
     commands.run(&[&words[..], &[arn, "--path-value", &rule.name]].concat(), shown)
 }
 
-fn shown(shown: bool) -> Shown {
-    if shown { Shown::Yes } else { Shown::No }
+fn shown(shown: bool) -> EchoCommand {
+    if shown { EchoCommand::Yes } else { EchoCommand::No }
 }
 
 fn arn(answer: &Value, field: &str) -> Outcome<String> {

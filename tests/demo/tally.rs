@@ -8,21 +8,21 @@ use std::io::{self, Write};
 
 use bascule_tests::Outcome;
 use bascule_tests::client::Client;
-use bascule_tests::ledger::{Arrived, Counts, read_event};
+use bascule_tests::ledger::{Counts, ReceivedEvent, read_event};
 use bascule_tests::receiver::Receiver;
 
 use crate::BUS;
+use crate::load::Puts;
 use crate::script::Script;
 use crate::setup;
-use crate::storm::Puts;
 
 /// The observations for one target.
 #[derive(Debug, Default)]
-pub struct Seen {
+pub struct TargetArrivals {
     /// The events that the target accepted, including duplicates.
-    pub taken: Vec<Arrived>,
+    pub taken: Vec<ReceivedEvent>,
     /// The target's dead letters.
-    pub dead: Vec<Arrived>,
+    pub dead: Vec<ReceivedEvent>,
     /// The daemon's counters.
     pub counts: Counts,
 }
@@ -47,14 +47,16 @@ pub struct Row {
     /// Acknowledged and matched, and neither delivered nor dead.
     pub missing: u64,
     /// Events that arrived but were never put.
-    pub strange: u64,
+    pub unexpected: u64,
 }
 
 impl Row {
     /// Whether the row meets the expectations.
     #[must_use]
     pub fn is_right(&self) -> bool {
-        self.matched == self.expected && self.delivered + self.dead == self.expected && self.missing + self.strange == 0
+        self.matched == self.expected
+            && self.delivered + self.dead == self.expected
+            && self.missing + self.unexpected == 0
     }
 }
 
@@ -62,15 +64,22 @@ impl Row {
 ///
 /// # Errors
 /// Fails if a file cannot be read or a call is rejected.
-pub async fn look(client: &Client, script: &Script, receiver: &Receiver) -> Outcome<BTreeMap<String, Seen>> {
+pub async fn collect(
+    client: &Client,
+    script: &Script,
+    receiver: &Receiver,
+) -> Outcome<BTreeMap<String, TargetArrivals>> {
     let mut all = BTreeMap::new();
     let letters = client.dead_letters(BUS).await?;
     for rule in &script.rules {
         for target in &rule.targets {
-            let mut seen = Seen { counts: client.counts(BUS, &rule.name, &target.id).await?, ..Seen::default() };
+            let mut seen = TargetArrivals {
+                counts: client.counts(BUS, &rule.name, &target.id).await?,
+                ..TargetArrivals::default()
+            };
             if let Some(path) = setup::path(rule, target) {
-                let taken = receiver.at(&path)?.into_iter().filter(|record| record.is_taken());
-                seen.taken = taken.map(|record| Arrived { id: record.event_id, mark: record.mark }).collect();
+                let taken = receiver.at(&path)?.into_iter().filter(|record| record.is_accepted());
+                seen.taken = taken.map(|record| ReceivedEvent { id: record.event_id, mark: record.mark }).collect();
             }
             if let Some(queue) = &target.queue {
                 let messages = client.drain(queue).await?;
@@ -92,9 +101,9 @@ fn name(rule: &str, target: &str) -> String {
 
 /// Builds the rows of the result table.
 #[must_use]
-pub fn rows(script: &Script, puts: &Puts, seen: &BTreeMap<String, Seen>) -> Vec<Row> {
+pub fn rows(script: &Script, puts: &Puts, seen: &BTreeMap<String, TargetArrivals>) -> Vec<Row> {
     let targets = script.rules.iter().flat_map(|rule| rule.targets.iter().map(move |target| (rule, target)));
-    let nothing = Seen::default();
+    let nothing = TargetArrivals::default();
     let rows = targets.map(|(rule, target)| {
         let name = name(&rule.name, &target.id);
         let seen = seen.get(&name).unwrap_or(&nothing);
@@ -103,7 +112,7 @@ pub fn rows(script: &Script, puts: &Puts, seen: &BTreeMap<String, Seen>) -> Vec<
     rows.collect()
 }
 
-fn row(name: String, expected: u64, puts: &Puts, seen: &Seen) -> Row {
+fn row(name: String, expected: u64, puts: &Puts, seen: &TargetArrivals) -> Row {
     let acknowledged: BTreeSet<&str> = puts.ids.values().map(String::as_str).collect();
     let mut row = Row { name, expected, ..Row::default() };
     let (mut unanswered, mut arrived) = (BTreeSet::new(), BTreeSet::new());
@@ -113,10 +122,10 @@ fn row(name: String, expected: u64, puts: &Puts, seen: &Seen) -> Row {
     let dead: BTreeSet<&str> = seen.dead.iter().map(|event| event.id.as_str()).collect();
     for event in seen.taken.iter().chain(&seen.dead) {
         match puts.ids.get(&event.mark) {
-            Some(id) => row.strange += u64::from(*id != event.id),
+            Some(id) => row.unexpected += u64::from(*id != event.id),
             // A plain line number marks an unanswered first put. Any other mark is unexpected.
             None if event.mark.parse::<usize>().is_ok() => drop(unanswered.insert(event.mark.as_str())),
-            None => row.strange += 1,
+            None => row.unexpected += 1,
         }
     }
     row.delivered = arrived.intersection(&acknowledged).count() as u64;
@@ -141,8 +150,8 @@ pub fn write(rows: &[Row], out: &mut dyn Write) -> io::Result<usize> {
     line(out, head.map(str::to_owned), "")?;
     for row in rows {
         let verdict = if row.is_right() { "" } else { "  WRONG" };
-        let strange = if row.strange > 0 { format!(" ({} unexpected)", row.strange) } else { String::new() };
-        line(out, cells(row), &format!("{verdict}{strange}"))?;
+        let unexpected = if row.unexpected > 0 { format!(" ({} unexpected)", row.unexpected) } else { String::new() };
+        line(out, cells(row), &format!("{verdict}{unexpected}"))?;
         total.expected += row.expected;
         total.matched += row.matched;
         total.delivered += row.delivered;
@@ -181,8 +190,8 @@ fn line(out: &mut dyn Write, cells: [String; 8], verdict: &str) -> io::Result<()
 mod tests {
     use super::*;
 
-    fn arrived(mark: &str, id: &str) -> Arrived {
-        Arrived { mark: mark.to_owned(), id: id.to_owned() }
+    fn arrived(mark: &str, id: &str) -> ReceivedEvent {
+        ReceivedEvent { mark: mark.to_owned(), id: id.to_owned() }
     }
 
     /// Builds a row for three matching events: two acknowledged at once, and one resent after an unanswered put.
@@ -191,7 +200,7 @@ mod tests {
         let ids = pairs.map(|(mark, id)| (mark.to_owned(), id.to_owned())).into();
         let all = |pairs: &[(&str, &str)]| pairs.iter().map(|(mark, id)| arrived(mark, id)).collect();
         let counts = Counts { delivered: counted, ..Counts::default() };
-        let seen = Seen { taken: all(taken), dead: all(dead), counts };
+        let seen = TargetArrivals { taken: all(taken), dead: all(dead), counts };
         row("r → t".to_owned(), 3, &Puts { ids, ..Puts::default() }, &seen)
     }
 
@@ -208,8 +217,8 @@ mod tests {
         assert_eq!((lost.missing, lost.is_right()), (1, false));
         assert!(!check(&all[..2], &[], 2).is_right(), "a match too few");
         assert!(!check(&all, &[], 4).is_right(), "a match too many");
-        assert_eq!(check(&[&all[..], &[("2", "z")]].concat(), &[], 4).strange, 1);
-        assert_eq!(check(&[&all[..], &[("x-again", "z")]].concat(), &[], 4).strange, 1);
+        assert_eq!(check(&[&all[..], &[("2", "z")]].concat(), &[], 4).unexpected, 1);
+        assert_eq!(check(&[&all[..], &[("x-again", "z")]].concat(), &[], 4).unexpected, 1);
     }
 
     #[test]

@@ -15,9 +15,9 @@ use bascule_tests::nodes::{Nodes, Plan, Ways};
 use bascule_tests::traffic::{self, Traffic};
 use bascule_tests::wait;
 
-use crate::commands::{Commands, told};
+use crate::commands::{Commands, print_result};
 use crate::say;
-use crate::zones::account::{Account, Puts};
+use crate::zones::account::{Puts, ZoneResults};
 use crate::zones::consumers::Consumers;
 use crate::zones::setup::{RULES, SOURCE};
 
@@ -32,11 +32,11 @@ const PRODUCERS: usize = 12;
 /// Pause between two puts of one producer.
 const PUT_PAUSE: Duration = Duration::from_millis(50);
 /// Events to acknowledge in each phase: before a fault, during it, and after recovery.
-const SPELL: usize = 200;
+const PHASE_EVENTS: usize = 200;
 /// How long the zone stays cut off, at least.
 const CUT_SPAN: Duration = Duration::from_secs(5);
 /// Timeout for one phase.
-const SPELL_LIMIT: Duration = Duration::from_secs(60);
+const PHASE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Timeout for recovery, which takes seconds on an idle machine.
 const BACK_LIMIT: Duration = Duration::from_secs(120);
 /// How long everything that was accepted may take to arrive.
@@ -64,7 +64,7 @@ pub async fn demo() -> Outcome<bool> {
     let terms = terms(&nodes).await?;
 
     say(&format!("2. Start {PRODUCERS} producers across the nodes, and a queue consumer on each node:"));
-    let plan = traffic::Plan {
+    let plan = traffic::TrafficPlan {
         producers: PRODUCERS,
         pause: PUT_PAUSE,
         source: SOURCE.to_owned(),
@@ -73,12 +73,12 @@ pub async fn demo() -> Outcome<bool> {
     };
     let traffic = Traffic::start(nodes.contexts()?, plan);
     let consumers = Consumers::start(nodes.contexts()?, setup::QUEUE);
-    spell(&traffic, "before any fault").await?;
+    await_progress(&traffic, "before any fault").await?;
     let killed = kill(&mut nodes, &traffic).await?;
     cut_off(&nodes, &traffic, killed).await?;
 
     say("5. Stop the load and wait for all accepted events to arrive:");
-    let again = traffic.again();
+    let again = traffic.retries();
     let puts = Puts::of(traffic.stop().await?);
     say(&format!(
         "   {} acknowledged, {} with unknown outcome, {} rejected; {again} safe retries on another node",
@@ -89,10 +89,10 @@ pub async fn demo() -> Outcome<bool> {
     settle(&nodes, &puts, &consumers).await?;
     let changes = changes(&terms, &self::terms(&nodes).await?);
     let seen = setup::look(&receiver, consumers.stop().await?)?;
-    let account = Account::of(&puts, &seen, changes * UNCONFIRMED);
+    let account = ZoneResults::of(&puts, &seen, changes * UNCONFIRMED);
     say("6. Count the deliveries in the receiver's log and the queue:");
     account.write(&mut io::stdout())?;
-    told(&format!(
+    print_result(&format!(
         "at most {changes} leader changes, each of which may repeat {UNCONFIRMED} deliveries; {}, after {:.1} s",
         if account.is_right() { "nothing that was acknowledged is missing" } else { "the check FAILED" },
         began.elapsed().as_secs_f32()
@@ -101,10 +101,10 @@ pub async fn demo() -> Outcome<bool> {
     Ok(account.is_right())
 }
 
-/// Waits until `SPELL` more events are acknowledged.
-async fn spell(traffic: &Traffic, when: &str) -> Outcome {
-    let least = traffic.acknowledged() + SPELL;
-    wait::until(&format!("{least} acknowledged puts {when}"), SPELL_LIMIT, async || {
+/// Waits until `PHASE_EVENTS` more events are acknowledged.
+async fn await_progress(traffic: &Traffic, when: &str) -> Outcome {
+    let least = traffic.acknowledged() + PHASE_EVENTS;
+    wait::until(&format!("{least} acknowledged puts {when}"), PHASE_TIMEOUT, async || {
         Ok((traffic.acknowledged() >= least).then_some(()))
     })
     .await?;
@@ -119,10 +119,10 @@ async fn kill(nodes: &mut Nodes, traffic: &Traffic) -> Outcome<u64> {
     let at = Instant::now();
     say(&format!("   {} puts were in flight", traffic.unanswered()));
     nodes.node_mut(victim)?.kill9()?;
-    spell(traffic, "while it was dead").await?;
+    await_progress(traffic, "while it was dead").await?;
     nodes.node_mut(victim)?.start_again()?;
-    whole(nodes, traffic, at, "killed").await?;
-    spell(traffic, "after it had caught up").await?;
+    await_recovery(nodes, traffic, at, "killed").await?;
+    await_progress(traffic, "after it had caught up").await?;
     Ok(victim)
 }
 
@@ -138,21 +138,21 @@ async fn cut_off(nodes: &Nodes, traffic: &Traffic, killed: u64) -> Outcome {
     let at = Instant::now();
     say(&format!("   {} puts were in flight", traffic.unanswered()));
     nodes.links().cut_off(victim)?;
-    spell(traffic, "while it was cut off").await?;
+    await_progress(traffic, "while it was cut off").await?;
     tokio::time::sleep(CUT_SPAN.saturating_sub(at.elapsed())).await;
     nodes.links().heal()?;
-    whole(nodes, traffic, at, "cut off").await?;
-    spell(traffic, "after it was healed").await
+    await_recovery(nodes, traffic, at, "cut off").await?;
+    await_progress(traffic, "after it was healed").await
 }
 
 /// Waits until the cluster is healthy and prints the longest gap between acknowledgements.
-async fn whole(nodes: &Nodes, traffic: &Traffic, at: Instant, what: &str) -> Outcome {
+async fn await_recovery(nodes: &Nodes, traffic: &Traffic, at: Instant, what: &str) -> Outcome {
     nodes.whole(BACK_LIMIT).await.with_context(|| format!("after a node was {what}"))?;
     let whole = Instant::now();
     say(&format!(
         "   healthy again {:.1} s after the node was {what}; the longest gap between acknowledgements was {} ms",
         whole.duration_since(at).as_secs_f32(),
-        traffic.silence(at, whole).as_millis()
+        traffic.longest_gap(at, whole).as_millis()
     ));
     Ok(())
 }

@@ -50,12 +50,12 @@ pub fn now_s() -> i64 {
 
 /// A seeded random number generator (SplitMix64).
 #[derive(Debug, Clone)]
-pub struct Chance(u64);
+pub struct TestRng(u64);
 
-impl Chance {
+impl TestRng {
     /// Seeds from `BASCULE_SEED`, or randomly if unset. Prints the seed so that a failure can be reproduced.
     #[must_use]
-    pub fn printed(test: &str) -> Self {
+    pub fn from_env(test: &str) -> Self {
         let given = env::var(SEED_ENV).ok().and_then(|text| text.parse().ok());
         let seed = given.unwrap_or_else(|| {
             let mut bytes = [0; 8];

@@ -314,7 +314,7 @@ impl Client {
     /// Fails on timeout, or if [`Client::drain`] fails.
     pub async fn drain_at_least(&self, queue: &str, count: usize) -> Outcome<Vec<QueueMessage>> {
         let mut drained = Vec::new();
-        wait::until(&format!("{count} messages of `{queue}`"), wait::PATIENCE, async || {
+        wait::until(&format!("{count} messages of `{queue}`"), wait::WAIT_TIMEOUT, async || {
             drained.extend(self.drain(queue).await?);
             Ok((drained.len() >= count).then_some(()))
         })

@@ -27,13 +27,13 @@ const PAGES_LIMIT: usize = 1_000;
 
 /// A client driven by API descriptors.
 #[derive(Debug, Clone)]
-pub struct Caller {
+pub struct DescriptorClient {
     methods: BTreeMap<String, MethodDescriptor>,
     channel: Channel,
     session_token: Option<String>,
 }
 
-impl Caller {
+impl DescriptorClient {
     /// Connects using `context`. `contract` is an encoded `FileDescriptorSet`.
     ///
     /// # Errors
@@ -59,7 +59,7 @@ impl Caller {
     ///
     /// # Errors
     /// Fails if the request does not fit the descriptors or the call is rejected.
-    pub async fn ask(&self, operation: &str, request: Value) -> Outcome<Value> {
+    pub async fn call(&self, operation: &str, request: Value) -> Outcome<Value> {
         let method = self.methods.get(operation).with_context(|| format!("there is no operation `{operation}`"))?;
         let path = format!("/{}/{operation}", method.parent_service().full_name());
         let mut request = Request::new(message(&method.input(), &request)?.encode_to_vec());
@@ -69,7 +69,7 @@ impl Caller {
         }
         let mut client = Grpc::new(self.channel.clone());
         client.ready().await?;
-        let answer = client.unary(request, PathAndQuery::try_from(path)?, Encoded).await;
+        let answer = client.unary(request, PathAndQuery::try_from(path)?, PassthroughCodec).await;
         let answer = answer.with_context(|| operation.to_owned())?.into_inner();
         Ok(written_message(&DynamicMessage::decode(method.output(), answer.as_slice())?))
     }
@@ -77,11 +77,11 @@ impl Caller {
     /// Every item of a list, page after page.
     ///
     /// # Errors
-    /// As [`Caller::ask`].
+    /// As [`DescriptorClient::call`].
     pub async fn all(&self, operation: &str, request: Value) -> Outcome<Vec<Value>> {
         let (mut request, mut items) = (request, Vec::new());
         for _ in 0..PAGES_LIMIT {
-            let answer = self.ask(operation, request.clone()).await?;
+            let answer = self.call(operation, request.clone()).await?;
             for (name, value) in answer.as_object().context("an answer that is no message")? {
                 match value {
                     Value::Array(more) => items.extend(more.iter().cloned()),
@@ -181,9 +181,9 @@ fn written_key(key: &MapKey) -> String {
 
 /// A codec that passes encoded messages through unchanged.
 #[derive(Debug, Clone, Copy)]
-struct Encoded;
+struct PassthroughCodec;
 
-impl Codec for Encoded {
+impl Codec for PassthroughCodec {
     type Encode = Vec<u8>;
     type Decode = Vec<u8>;
     type Encoder = Self;
@@ -198,7 +198,7 @@ impl Codec for Encoded {
     }
 }
 
-impl Encoder for Encoded {
+impl Encoder for PassthroughCodec {
     type Item = Vec<u8>;
     type Error = Status;
 
@@ -208,7 +208,7 @@ impl Encoder for Encoded {
     }
 }
 
-impl Decoder for Encoded {
+impl Decoder for PassthroughCodec {
     type Item = Vec<u8>;
     type Error = Status;
 

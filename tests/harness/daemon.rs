@@ -24,7 +24,7 @@ const START_LIMIT: Duration = Duration::from_secs(60);
 /// How long an orderly stop may take; the daemon's own limit is 30 s.
 const STOP_LIMIT: Duration = Duration::from_secs(45);
 /// Timeout for reading metrics.
-const FIGURES_LIMIT: Duration = Duration::from_secs(10);
+const METRICS_TIMEOUT: Duration = Duration::from_secs(10);
 /// Lines of the log that are shown when a daemon is dropped.
 const SHOWN_LINES: usize = 40;
 
@@ -98,12 +98,12 @@ pub struct Daemon {
     options: Options,
     binary: PathBuf,
     home: PathBuf,
-    _passing: Option<TempDir>,
-    running: Option<Running>,
+    _temp_dir: Option<TempDir>,
+    running: Option<DaemonProcess>,
 }
 
 #[derive(Debug)]
-struct Running {
+struct DaemonProcess {
     child: Child,
     grpc: SocketAddr,
     admin: SocketAddr,
@@ -111,7 +111,7 @@ struct Running {
 
 /// A daemon that is not ready yet.
 #[derive(Debug)]
-pub struct Starting {
+pub struct StartingDaemon {
     lines: Receiver<String>,
 }
 
@@ -157,7 +157,7 @@ impl Daemon {
         let home = options.home.clone().or_else(|| passing.as_ref().map(|folder| folder.path().to_owned()));
         let home = home.context("a daemon needs a folder")?;
         fs::create_dir_all(&home)?;
-        let mut daemon = Self { options: options.clone(), binary, home, _passing: passing, running: None };
+        let mut daemon = Self { options: options.clone(), binary, home, _temp_dir: passing, running: None };
         daemon.start_again()?;
         Ok(daemon)
     }
@@ -171,14 +171,14 @@ impl Daemon {
             return Ok(());
         }
         let starting = self.launch(&[])?;
-        self.serving(&starting)
+        self.wait_ready(&starting)
     }
 
-    /// Starts a stopped daemon with extra arguments. Call [`Daemon::serving`] to wait until it is ready.
+    /// Starts a stopped daemon with extra arguments. Call [`Daemon::wait_ready`] to wait until it is ready.
     ///
     /// # Errors
     /// Fails if the daemon is already running or cannot be spawned.
-    pub fn launch(&mut self, words: &[&str]) -> Outcome<Starting> {
+    pub fn launch(&mut self, words: &[&str]) -> Outcome<StartingDaemon> {
         ensure!(self.running.is_none(), "the daemon runs");
         let log = OpenOptions::new().create(true).append(true).open(self.log_path())?;
         let mut command = command_in(self.options.namespace.as_deref(), &self.binary);
@@ -200,9 +200,9 @@ impl Daemon {
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(log);
         let mut child = command.spawn().with_context(|| format!("`{}` cannot be started", self.binary.display()))?;
         let output = child.stdout.take();
-        // From here on, any failure drops `Running`, which kills the process.
+        // From here on, any failure drops `DaemonProcess`, which kills the process.
         let unknown = SocketAddr::from(([0, 0, 0, 0], 0));
-        self.running = Some(Running { child, grpc: unknown, admin: unknown });
+        self.running = Some(DaemonProcess { child, grpc: unknown, admin: unknown });
         let (send, lines) = mpsc::channel();
         let output = output.context("its output is not piped")?;
         // Keep reading, or the daemon would block on a full pipe.
@@ -211,7 +211,7 @@ impl Daemon {
                 let _ = send.send(line);
             }
         });
-        Ok(Starting { lines })
+        Ok(StartingDaemon { lines })
     }
 
     /// Sets the binary for future starts.
@@ -228,7 +228,7 @@ impl Daemon {
     ///
     /// # Errors
     /// Fails if the daemon exits or is not ready within a minute.
-    pub fn serving(&mut self, starting: &Starting) -> Outcome {
+    pub fn wait_ready(&mut self, starting: &StartingDaemon) -> Outcome {
         match self.await_ready(starting) {
             Ok(ready) => {
                 let running = self.running.as_mut().context("the daemon does not run")?;
@@ -242,7 +242,7 @@ impl Daemon {
         }
     }
 
-    fn await_ready(&mut self, starting: &Starting) -> Outcome<Ready> {
+    fn await_ready(&mut self, starting: &StartingDaemon) -> Outcome<Ready> {
         match starting.lines.recv_timeout(START_LIMIT) {
             Ok(line) => {
                 let ready: Ready = serde_json::from_str(&line).with_context(|| format!("no ready line: `{line}`"))?;
@@ -250,17 +250,17 @@ impl Daemon {
                 Ok(ready)
             }
             Err(RecvTimeoutError::Timeout) => {
-                bail!("basculed said nothing within {START_LIMIT:?}:\n{}", self.log_end())
+                bail!("basculed said nothing within {START_LIMIT:?}:\n{}", self.log_tail())
             }
             Err(RecvTimeoutError::Disconnected) => {
                 let running = self.running.as_mut().context("the daemon does not run")?;
                 let status = running.child.wait()?;
-                bail!("basculed ended before it served, {status}:\n{}", self.log_end())
+                bail!("basculed ended before it served, {status}:\n{}", self.log_tail())
             }
         }
     }
 
-    fn alive(&self) -> Outcome<&Running> {
+    fn alive(&self) -> Outcome<&DaemonProcess> {
         self.running.as_ref().context("the daemon does not run")
     }
 
@@ -361,7 +361,7 @@ impl Daemon {
     /// Fails if the daemon is not running, cannot be signalled, or does not exit in time.
     pub fn terminate(&mut self) -> Outcome<ExitStatus> {
         self.ask_to_stop()?;
-        self.await_end()
+        self.await_exit()
     }
 
     /// Stops the daemon gracefully without printing its log. Use after a successful run.
@@ -370,8 +370,8 @@ impl Daemon {
     /// Fails if [`Daemon::terminate`] fails or the exit code is not zero.
     pub fn end(mut self) -> Outcome {
         let status = self.terminate()?;
-        ensure!(status.success(), "basculed ended with {status}:\n{}", self.log_end());
-        self._passing = None;
+        ensure!(status.success(), "basculed ended with {status}:\n{}", self.log_tail());
+        self._temp_dir = None;
         // Dropping would print the end of the log.
         std::mem::forget(self);
         Ok(())
@@ -381,14 +381,14 @@ impl Daemon {
     ///
     /// # Errors
     /// As [`Daemon::terminate`].
-    pub fn await_end(&mut self) -> Outcome<ExitStatus> {
+    pub fn await_exit(&mut self) -> Outcome<ExitStatus> {
         let mut running = self.running.take().context("the daemon does not run")?;
         let began = Instant::now();
         loop {
             if let Some(status) = running.child.try_wait()? {
                 return Ok(status);
             }
-            ensure!(began.elapsed() < STOP_LIMIT, "basculed did not stop within {STOP_LIMIT:?}:\n{}", self.log_end());
+            ensure!(began.elapsed() < STOP_LIMIT, "basculed did not stop within {STOP_LIMIT:?}:\n{}", self.log_tail());
             thread::sleep(Duration::from_millis(10));
         }
     }
@@ -399,7 +399,7 @@ impl Daemon {
     /// Fails if stopping or starting fails, or the exit code is not zero.
     pub fn restart(&mut self) -> Outcome {
         let status = self.terminate()?;
-        ensure!(status.success(), "basculed ended with {status}:\n{}", self.log_end());
+        ensure!(status.success(), "basculed ended with {status}:\n{}", self.log_tail());
         self.start_again()
     }
 
@@ -444,9 +444,9 @@ impl Daemon {
     ///
     /// # Errors
     /// Fails if the daemon is not running or does not respond.
-    pub fn figures(&self) -> Outcome<BTreeMap<String, f64>> {
+    pub fn metrics(&self) -> Outcome<BTreeMap<String, f64>> {
         let mut tcp = TcpStream::connect(self.admin()?)?;
-        tcp.set_read_timeout(Some(FIGURES_LIMIT))?;
+        tcp.set_read_timeout(Some(METRICS_TIMEOUT))?;
         write!(tcp, "GET /metrics HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n")?;
         let mut answer = String::new();
         tcp.read_to_string(&mut answer)?;
@@ -467,7 +467,7 @@ impl Daemon {
 
     /// Returns the last lines of the log.
     #[must_use]
-    pub fn log_end(&self) -> String {
+    pub fn log_tail(&self) -> String {
         let Ok(file) = File::open(self.log_path()) else { return "no log".to_owned() };
         let lines: Vec<String> = BufReader::new(file).lines().map_while(Result::ok).collect();
         lines[lines.len().saturating_sub(SHOWN_LINES)..].join("\n")
@@ -478,11 +478,11 @@ impl Drop for Daemon {
     #[expect(clippy::print_stderr, reason = "runners show what a test prints where it failed, and only there")]
     fn drop(&mut self) {
         self.running = None;
-        eprintln!("--- the end of {}:\n{}\n---", self.log_path().display(), self.log_end());
+        eprintln!("--- the end of {}:\n{}\n---", self.log_path().display(), self.log_tail());
     }
 }
 
-impl Drop for Running {
+impl Drop for DaemonProcess {
     fn drop(&mut self) {
         // The process may have exited already.
         let _ = self.child.kill();

@@ -19,7 +19,7 @@ use tokio::time::timeout;
 use tonic::Status;
 
 use crate::Outcome;
-use crate::chance::Chance;
+use crate::chance::TestRng;
 use crate::client::Client;
 use crate::linear;
 
@@ -34,7 +34,7 @@ const CALLS_COUNT: u64 = 90;
 
 /// An operation on a bus. Each value is written only once.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Wish {
+pub enum BusOperation {
     /// Creates the bus with this value.
     Create(u64),
     /// Sets the bus's value.
@@ -47,7 +47,7 @@ pub enum Wish {
 
 /// The result of an operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Told {
+pub enum BusResult {
     /// The operation succeeded.
     Done,
     /// The bus already exists.
@@ -68,13 +68,13 @@ pub struct Call {
     /// The bus.
     pub bus: u64,
     /// The requested operation.
-    pub wish: Wish,
+    pub operation: BusOperation,
     /// Logical start time.
     pub began: u64,
     /// Logical end time.
     pub ended: u64,
     /// The result.
-    pub told: Told,
+    pub result: BusResult,
 }
 
 impl linear::Call for Call {
@@ -86,19 +86,19 @@ impl linear::Call for Call {
     }
 
     fn ended(&self) -> Option<u64> {
-        (self.told != Told::Unknown).then_some(self.ended)
+        (self.result != BusResult::Unknown).then_some(self.ended)
     }
 
     fn after(&self, there: Option<u64>) -> Option<Option<u64>> {
-        match (self.wish, self.told, there) {
-            (Wish::Create(value), Told::Done | Told::Unknown, None) => Some(Some(value)),
-            (Wish::Create(_), Told::Exists | Told::Unknown, Some(_)) => Some(there),
-            (Wish::Update(value), Told::Done | Told::Unknown, Some(_)) => Some(Some(value)),
-            (Wish::Update(_), Told::Missing | Told::Unknown, None) => Some(there),
+        match (self.operation, self.result, there) {
+            (BusOperation::Create(value), BusResult::Done | BusResult::Unknown, None) => Some(Some(value)),
+            (BusOperation::Create(_), BusResult::Exists | BusResult::Unknown, Some(_)) => Some(there),
+            (BusOperation::Update(value), BusResult::Done | BusResult::Unknown, Some(_)) => Some(Some(value)),
+            (BusOperation::Update(_), BusResult::Missing | BusResult::Unknown, None) => Some(there),
             // Deleting a missing bus succeeds.
-            (Wish::Delete, Told::Done | Told::Unknown, _) => Some(None),
-            (Wish::Read, Told::Found(value), Some(is)) => (is == value).then_some(there),
-            (Wish::Read, Told::Missing, None) => Some(there),
+            (BusOperation::Delete, BusResult::Done | BusResult::Unknown, _) => Some(None),
+            (BusOperation::Read, BusResult::Found(value), Some(is)) => (is == value).then_some(there),
+            (BusOperation::Read, BusResult::Missing, None) => Some(there),
             _ => None,
         }
     }
@@ -108,11 +108,11 @@ impl linear::Call for Call {
 #[derive(Debug)]
 pub struct Recorder {
     tasks: JoinSet<()>,
-    desk: Arc<Desk>,
+    state: Arc<RecorderState>,
 }
 
 #[derive(Debug)]
-struct Desk {
+struct RecorderState {
     contexts: Vec<(u64, Context)>,
     stop: AtomicBool,
     next: AtomicU64,
@@ -123,20 +123,20 @@ struct Desk {
 impl Recorder {
     /// Starts the clients. Each switches to the next node after a failure, and occasionally at random.
     #[must_use]
-    pub fn start(contexts: Vec<(u64, Context)>, clients: u64, chance: &mut Chance) -> Self {
+    pub fn start(contexts: Vec<(u64, Context)>, clients: u64, rng: &mut TestRng) -> Self {
         let (next, begun, calls) = (AtomicU64::new(1), AtomicU64::new(0), Mutex::default());
-        let desk = Arc::new(Desk { contexts, stop: AtomicBool::new(false), next, begun, calls });
+        let state = Arc::new(RecorderState { contexts, stop: AtomicBool::new(false), next, begun, calls });
         let mut tasks = JoinSet::new();
         for client in 0..clients {
-            tasks.spawn(ask(client, Arc::clone(&desk), Chance::seeded(chance.draw())));
+            tasks.spawn(ask(client, Arc::clone(&state), TestRng::seeded(rng.draw())));
         }
-        Self { tasks, desk }
+        Self { tasks, state }
     }
 
     /// Returns the number of calls with a known result.
     #[must_use]
     pub fn answered(&self) -> usize {
-        self.desk.calls().iter().filter(|call| call.told != Told::Unknown).count()
+        self.state.calls().iter().filter(|call| call.result != BusResult::Unknown).count()
     }
 
     /// Waits for in-flight calls and returns the history.
@@ -144,11 +144,11 @@ impl Recorder {
     /// # Errors
     /// Fails if a client panicked.
     pub async fn stop(mut self) -> Outcome<Vec<Call>> {
-        self.desk.stop.store(true, Ordering::Relaxed);
+        self.state.stop.store(true, Ordering::Relaxed);
         while let Some(ended) = self.tasks.join_next().await {
             ended?;
         }
-        Ok(self.desk.calls())
+        Ok(self.state.calls())
     }
 }
 
@@ -156,7 +156,7 @@ impl Recorder {
 ///
 /// # Errors
 /// Fails if a history is not linearizable.
-pub fn demand_order(calls: &[Call]) -> Outcome<usize> {
+pub fn check_linearizable(calls: &[Call]) -> Outcome<usize> {
     let mut buses: BTreeMap<u64, Vec<Call>> = BTreeMap::new();
     for call in calls {
         buses.entry(call.bus).or_default().push(*call);
@@ -177,12 +177,14 @@ fn lines(calls: &[Call]) -> String {
 ///
 /// # Errors
 /// Fails if no bus has two successive confirmed writes.
-pub fn plant_stale_read(calls: &mut Vec<Call>) -> Outcome {
+pub fn inject_stale_read(calls: &mut Vec<Call>) -> Outcome {
     let end = calls.iter().map(|call| call.ended).max().unwrap_or_default();
-    let wrote = |call: &&Call| call.told == Told::Done && matches!(call.wish, Wish::Create(_) | Wish::Update(_));
-    let value = |call: &Call| match call.wish {
-        Wish::Create(value) | Wish::Update(value) => value,
-        Wish::Delete | Wish::Read => 0,
+    let wrote = |call: &&Call| {
+        call.result == BusResult::Done && matches!(call.operation, BusOperation::Create(_) | BusOperation::Update(_))
+    };
+    let value = |call: &Call| match call.operation {
+        BusOperation::Create(value) | BusOperation::Update(value) => value,
+        BusOperation::Delete | BusOperation::Read => 0,
     };
     let pair = calls.iter().filter(wrote).find_map(|old| {
         let later = |new: &&Call| new.bus == old.bus && old.ended < new.began;
@@ -190,11 +192,17 @@ pub fn plant_stale_read(calls: &mut Vec<Call>) -> Outcome {
     });
     let old = pair.context("no value was overwritten")?;
     ensure!(value(&old) > 0, "a value that nobody wrote");
-    calls.push(Call { wish: Wish::Read, told: Told::Found(value(&old)), began: end + 1, ended: end + 2, ..old });
+    calls.push(Call {
+        operation: BusOperation::Read,
+        result: BusResult::Found(value(&old)),
+        began: end + 1,
+        ended: end + 2,
+        ..old
+    });
     Ok(())
 }
 
-impl Desk {
+impl RecorderState {
     fn calls(&self) -> Vec<Call> {
         self.calls.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
@@ -204,38 +212,38 @@ impl Desk {
     }
 }
 
-async fn ask(client: u64, desk: Arc<Desk>, mut chance: Chance) {
+async fn ask(client: u64, state: Arc<RecorderState>, mut rng: TestRng) {
     let mut at = usize::try_from(client).unwrap_or_default();
     let mut open: Option<(u64, Client)> = None;
-    while !desk.stop.load(Ordering::Relaxed) {
+    while !state.stop.load(Ordering::Relaxed) {
         let Some((node, caller)) = &open else {
             at += 1;
-            let (node, context) = &desk.contexts[at % desk.contexts.len()];
+            let (node, context) = &state.contexts[at % state.contexts.len()];
             open = connected(context).await.map(|client| (*node, client));
             if open.is_none() {
                 tokio::time::sleep(PAUSE).await;
             }
             continue;
         };
-        let bus = desk.begun.fetch_add(1, Ordering::SeqCst) / CALLS_COUNT;
-        let began = desk.place();
+        let bus = state.begun.fetch_add(1, Ordering::SeqCst) / CALLS_COUNT;
+        let began = state.place();
         // Logical times are unique, so the values are too.
-        let wish = match chance.below(10) {
-            0 | 1 => Wish::Create(began),
-            2..=4 => Wish::Update(began),
-            5 => Wish::Delete,
-            _ => Wish::Read,
+        let operation = match rng.below(10) {
+            0 | 1 => BusOperation::Create(began),
+            2..=4 => BusOperation::Update(began),
+            5 => BusOperation::Delete,
+            _ => BusOperation::Read,
         };
-        let answer = call(caller, bus, wish).await;
-        let ended = desk.place();
+        let answer = call(caller, bus, operation).await;
+        let ended = state.place();
         let node = *node;
-        let told = answer.as_ref().map_or_else(refused, |told| Some(*told));
+        let result = answer.as_ref().map_or_else(refused, |result| Some(*result));
         // A read without a response carries no information.
-        if let Some(told) = told.filter(|told| wish != Wish::Read || *told != Told::Unknown) {
-            let call = Call { node, bus, wish, began, ended, told };
-            desk.calls.lock().unwrap_or_else(PoisonError::into_inner).push(call);
+        if let Some(result) = result.filter(|result| operation != BusOperation::Read || *result != BusResult::Unknown) {
+            let call = Call { node, bus, operation, began, ended, result };
+            state.calls.lock().unwrap_or_else(PoisonError::into_inner).push(call);
         }
-        let moves = chance.below(16) == 0;
+        let moves = rng.below(16) == 0;
         if moves || answer.is_err_and(|status| !is_answer(&status)) {
             open = None;
         }
@@ -249,30 +257,30 @@ async fn connected(context: &Context) -> Option<Client> {
     Some(Client::over(client.session().clone().with_deadlines(deadlines)))
 }
 
-async fn call(client: &Client, bus: u64, wish: Wish) -> Result<Told, Status> {
+async fn call(client: &Client, bus: u64, operation: BusOperation) -> Result<BusResult, Status> {
     let name = format!("history-{bus}");
     let mut buses = client.session().event_buses();
-    match wish {
-        Wish::Create(value) => {
+    match operation {
+        BusOperation::Create(value) => {
             let request =
                 CreateEventBusRequest { name, description: value.to_string(), ..CreateEventBusRequest::default() };
-            buses.create_event_bus(request).await.map(|_| Told::Done)
+            buses.create_event_bus(request).await.map(|_| BusResult::Done)
         }
-        Wish::Update(value) => {
+        BusOperation::Update(value) => {
             let description = Some(value.to_string());
             let request = UpdateEventBusRequest { name, description, ..UpdateEventBusRequest::default() };
-            buses.update_event_bus(request).await.map(|_| Told::Done)
+            buses.update_event_bus(request).await.map(|_| BusResult::Done)
         }
-        Wish::Delete => {
+        BusOperation::Delete => {
             let request = DeleteEventBusRequest { name, ..DeleteEventBusRequest::default() };
-            buses.delete_event_bus(request).await.map(|_| Told::Done)
+            buses.delete_event_bus(request).await.map(|_| BusResult::Done)
         }
-        Wish::Read => {
+        BusOperation::Read => {
             let request = DescribeEventBusRequest { name, ..DescribeEventBusRequest::default() };
             let answer = buses.describe_event_bus(request).await?.into_inner();
             let value = answer.event_bus.and_then(|bus| bus.description.parse().ok());
             // The default value is never written, so the checker will reject it.
-            Ok(Told::Found(value.unwrap_or_default()))
+            Ok(BusResult::Found(value.unwrap_or_default()))
         }
     }
 }
@@ -284,13 +292,13 @@ fn is_answer(status: &Status) -> bool {
 }
 
 /// Converts an error to a result, or to `None` if the call was not executed.
-fn refused(status: &Status) -> Option<Told> {
-    let Ok(refusal) = Refusal::from_status(status) else { return Some(Told::Unknown) };
+fn refused(status: &Status) -> Option<BusResult> {
+    let Ok(refusal) = Refusal::from_status(status) else { return Some(BusResult::Unknown) };
     match refusal.reason {
-        Reason::ResourceNotFound => Some(Told::Missing),
-        Reason::ResourceAlreadyExists => Some(Told::Exists),
-        Reason::Cancelled => Some(Told::Unknown),
-        reason if reason.again() == Again::Unknown => Some(Told::Unknown),
+        Reason::ResourceNotFound => Some(BusResult::Missing),
+        Reason::ResourceAlreadyExists => Some(BusResult::Exists),
+        Reason::Cancelled => Some(BusResult::Unknown),
+        reason if reason.again() == Again::Unknown => Some(BusResult::Unknown),
         _ => None,
     }
 }
@@ -299,15 +307,15 @@ fn refused(status: &Status) -> Option<Told> {
 mod tests {
     use super::*;
 
-    fn call(wish: Wish, began: u64, ended: u64, told: Told) -> Call {
-        Call { node: 1, bus: 0, wish, began, ended, told }
+    fn call(operation: BusOperation, began: u64, ended: u64, result: BusResult) -> Call {
+        Call { node: 1, bus: 0, operation, began, ended, result }
     }
 
     #[test]
     fn orders_that_fit_are_found_and_others_are_not() {
-        use Told::{Done, Exists, Found, Missing, Unknown};
-        use Wish::{Create, Delete, Read, Update};
-        type Row<'a> = (&'a [(Wish, u64, u64, Told)], bool);
+        use BusOperation::{Create, Delete, Read, Update};
+        use BusResult::{Done, Exists, Found, Missing, Unknown};
+        type Row<'a> = (&'a [(BusOperation, u64, u64, BusResult)], bool);
         let rows: [Row<'_>; 10] = [
             (&[(Create(1), 1, 2, Done), (Update(3), 3, 4, Done), (Read, 5, 6, Found(3))], true),
             // A stale read.
@@ -327,23 +335,25 @@ mod tests {
             (&[(Delete, 1, 2, Done), (Read, 3, 4, Missing)], true),
         ];
         for (calls, fits) in rows {
-            let calls: Vec<Call> =
-                calls.iter().map(|(wish, began, ended, told)| call(*wish, *began, *ended, *told)).collect();
-            assert_eq!(demand_order(&calls).is_ok(), fits, "{calls:?}");
+            let calls: Vec<Call> = calls
+                .iter()
+                .map(|(operation, began, ended, result)| call(*operation, *began, *ended, *result))
+                .collect();
+            assert_eq!(check_linearizable(&calls).is_ok(), fits, "{calls:?}");
         }
     }
 
     #[test]
-    fn a_planted_read_is_found() {
+    fn an_injected_stale_read_is_found() {
         let mut calls = vec![
-            call(Wish::Create(1), 1, 2, Told::Done),
-            call(Wish::Update(3), 3, 4, Told::Done),
-            call(Wish::Read, 5, 6, Told::Found(3)),
+            call(BusOperation::Create(1), 1, 2, BusResult::Done),
+            call(BusOperation::Update(3), 3, 4, BusResult::Done),
+            call(BusOperation::Read, 5, 6, BusResult::Found(3)),
         ];
-        assert_eq!(demand_order(&calls).unwrap(), 1);
-        plant_stale_read(&mut calls).unwrap();
-        let why = demand_order(&calls).unwrap_err().to_string();
+        assert_eq!(check_linearizable(&calls).unwrap(), 1);
+        inject_stale_read(&mut calls).unwrap();
+        let why = check_linearizable(&calls).unwrap_err().to_string();
         assert!(why.contains("no order fits"), "{why}");
-        assert!(plant_stale_read(&mut Vec::new()).is_err());
+        assert!(inject_stale_read(&mut Vec::new()).is_err());
     }
 }

@@ -18,7 +18,7 @@ use crate::Outcome;
 
 /// The outcome of one put.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Fate {
+pub enum PutStatus {
     /// Acknowledged with this event id.
     Acknowledged(String),
     /// Rejected without effect.
@@ -33,12 +33,12 @@ pub struct Put {
     /// The producer's tag for the entry.
     pub mark: String,
     /// The outcome reported to the producer.
-    pub fate: Fate,
+    pub fate: PutStatus,
 }
 
 /// Id and mark of an event, as it arrived.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Arrived {
+pub struct ReceivedEvent {
     /// `id`; empty if there is none.
     pub id: String,
     /// `detail.mark`; empty if there is none.
@@ -47,10 +47,10 @@ pub struct Arrived {
 
 /// Reads id and mark out of an event's JSON text.
 #[must_use]
-pub fn read_event(text: &str) -> Option<Arrived> {
+pub fn read_event(text: &str) -> Option<ReceivedEvent> {
     let event: Value = serde_json::from_str(text).ok()?;
     let word = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-    Some(Arrived { id: word(&event["id"]), mark: word(&event["detail"]["mark"]) })
+    Some(ReceivedEvent { id: word(&event["id"]), mark: word(&event["detail"]["mark"]) })
 }
 
 /// The daemon's counters for one lane.
@@ -94,7 +94,7 @@ impl Counts {
 #[derive(Debug, Default)]
 struct Lane {
     /// Mark → id.
-    owed: BTreeMap<String, String>,
+    expected: BTreeMap<String, String>,
     /// Marks whose put may have happened.
     possible: BTreeSet<String>,
     /// Mark → id → number of deliveries.
@@ -115,25 +115,25 @@ impl Ledger {
         for lane in lanes {
             let lane = self.lanes.entry((*lane).to_owned()).or_default();
             match &put.fate {
-                Fate::Acknowledged(id) => {
-                    lane.owed.insert(put.mark.clone(), id.clone());
+                PutStatus::Acknowledged(id) => {
+                    lane.expected.insert(put.mark.clone(), id.clone());
                 }
-                Fate::Unknown(_) => {
+                PutStatus::Unknown(_) => {
                     lane.possible.insert(put.mark.clone());
                 }
-                Fate::Refused(_) => {}
+                PutStatus::Refused(_) => {}
             }
         }
     }
 
     /// One arrival at a lane's target.
-    pub fn delivered(&mut self, lane: &str, arrived: &Arrived) {
+    pub fn delivered(&mut self, lane: &str, arrived: &ReceivedEvent) {
         let lane = self.lanes.entry(lane.to_owned()).or_default();
         *lane.delivered.entry(arrived.mark.clone()).or_default().entry(arrived.id.clone()).or_insert(0) += 1;
     }
 
     /// One dead letter of a lane.
-    pub fn dead(&mut self, lane: &str, arrived: &Arrived) {
+    pub fn dead(&mut self, lane: &str, arrived: &ReceivedEvent) {
         let lane = self.lanes.entry(lane.to_owned()).or_default();
         *lane.dead.entry(arrived.mark.clone()).or_default().entry(arrived.id.clone()).or_insert(0) += 1;
     }
@@ -145,8 +145,8 @@ impl Ledger {
 
     /// Reconciles the puts with the deliveries.
     #[must_use]
-    pub fn account(&self) -> Account {
-        let mut account = Account::default();
+    pub fn report(&self) -> LedgerReport {
+        let mut account = LedgerReport::default();
         for (name, lane) in &self.lanes {
             account.take(name, lane);
         }
@@ -155,33 +155,33 @@ impl Ledger {
 }
 
 /// A lane and a mark.
-type Place = (String, String);
+type LaneMark = (String, String);
 
 /// The result of reconciling puts with deliveries.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct Account {
+pub struct LedgerReport {
     /// Expected deliveries: acknowledged, matching events across all lanes.
-    pub owed: usize,
+    pub expected: usize,
     /// Expected events that were neither delivered nor dead-lettered. They are pending, cancelled or lost.
-    pub absent: Vec<Place>,
+    pub absent: Vec<LaneMark>,
     /// Lost events per lane: absent events beyond those that the daemon's counters explain.
     pub lost: BTreeMap<String, u64>,
     /// Delivered more than once, and how often.
-    pub repeated: BTreeMap<Place, u64>,
+    pub repeated: BTreeMap<LaneMark, u64>,
     /// Events that arrived with a mark that was never put, or with a different id, which means they were stored twice.
-    pub strangers: Vec<(String, Arrived)>,
+    pub unexpected: Vec<(String, ReceivedEvent)>,
     /// Both delivered and dead-lettered.
-    pub both: Vec<Place>,
+    pub both: Vec<LaneMark>,
     /// Lanes whose counts do not add up to what was acknowledged, give or take puts of unknown outcome.
     pub unbalanced: Vec<String>,
 }
 
-impl Account {
+impl LedgerReport {
     fn take(&mut self, name: &str, lane: &Lane) {
-        self.owed += lane.owed.len();
-        let known = |mark: &String| lane.owed.contains_key(mark) || lane.possible.contains(mark);
+        self.expected += lane.expected.len();
+        let known = |mark: &String| lane.expected.contains_key(mark) || lane.possible.contains(mark);
         let mut absent = 0;
-        for mark in lane.owed.keys() {
+        for mark in lane.expected.keys() {
             if !lane.delivered.contains_key(mark) && !lane.dead.contains_key(mark) {
                 absent += 1;
                 self.absent.push((name.to_owned(), mark.clone()));
@@ -192,12 +192,12 @@ impl Account {
             self.lost.insert(name.to_owned(), absent - excused);
         }
         for (mark, ids) in lane.delivered.iter().chain(&lane.dead) {
-            let right = lane.owed.get(mark);
+            let right = lane.expected.get(mark);
             // If the put's outcome is unknown, accept any single id.
             let wrong = ids.keys().skip(usize::from(right.is_none())).filter(|id| right != Some(*id));
             let wrong: Vec<&String> = if known(mark) { wrong.collect() } else { ids.keys().collect() };
-            let strange = |id: &String| (name.to_owned(), Arrived { id: id.clone(), mark: mark.clone() });
-            self.strangers.extend(wrong.into_iter().map(strange));
+            let strange = |id: &String| (name.to_owned(), ReceivedEvent { id: id.clone(), mark: mark.clone() });
+            self.unexpected.extend(wrong.into_iter().map(strange));
         }
         for (mark, ids) in &lane.delivered {
             let times: u64 = ids.values().sum();
@@ -209,7 +209,7 @@ impl Account {
             }
         }
         if let Some(counts) = lane.counts {
-            let (least, most) = (lane.owed.len() as u64, (lane.owed.len() + lane.possible.len()) as u64);
+            let (least, most) = (lane.expected.len() as u64, (lane.expected.len() + lane.possible.len()) as u64);
             if !(least..=most).contains(&counts.sum()) {
                 self.unbalanced.push(format!("{name}: {counts:?} for {least} to {most} owed"));
             }
@@ -226,28 +226,28 @@ impl Account {
     ///
     /// # Errors
     /// Fails with the report if events are lost or unexpected, or the counters do not add up.
-    pub fn demand_complete(&self) -> Outcome {
-        let sound = self.lost.is_empty() && self.strangers.is_empty() && self.unbalanced.is_empty();
+    pub fn ensure_complete(&self) -> Outcome {
+        let sound = self.lost.is_empty() && self.unexpected.is_empty() && self.unbalanced.is_empty();
         ensure!(sound, "the account is not in order:\n{self}");
         Ok(())
     }
 
-    /// Like [`Account::demand_complete`], but also rejects events that are duplicated, absent, or both delivered and
+    /// Like [`LedgerReport::ensure_complete`], but also rejects events that are duplicated, absent, or both delivered and
     /// dead-lettered.
     ///
     /// # Errors
     /// Fails with the report if any check fails.
-    pub fn demand_exact(&self) -> Outcome {
-        self.demand_complete()?;
+    pub fn ensure_exact(&self) -> Outcome {
+        self.ensure_complete()?;
         let exact = self.repeated.is_empty() && self.absent.is_empty() && self.both.is_empty();
         ensure!(exact, "the account is complete, but not exact:\n{self}");
         Ok(())
     }
 }
 
-impl fmt::Display for Account {
+impl fmt::Display for LedgerReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "owed {}, repeats {}, absent {}", self.owed, self.repeats(), self.absent.len())?;
+        writeln!(f, "owed {}, repeats {}, absent {}", self.expected, self.repeats(), self.absent.len())?;
         for (lane, count) in &self.lost {
             let marks = self.absent.iter().filter(|(of, _)| of == lane).map(|(_, mark)| mark.as_str());
             writeln!(f, "LOST at `{lane}`: {count}, among {:?}", marks.take(20).collect::<Vec<_>>())?;
@@ -255,7 +255,7 @@ impl fmt::Display for Account {
         for ((lane, mark), times) in self.repeated.iter().take(20) {
             writeln!(f, "repeated at `{lane}`: `{mark}` came {times} times")?;
         }
-        for (lane, arrived) in self.strangers.iter().take(20) {
+        for (lane, arrived) in self.unexpected.iter().take(20) {
             writeln!(f, "STRANGER at `{lane}`: mark `{}` as event `{}`", arrived.mark, arrived.id)?;
         }
         for (lane, mark) in self.both.iter().take(20) {

@@ -11,6 +11,7 @@ use std::path::Path;
 
 pub mod another_day;
 pub mod binaries;
+pub mod certificates;
 pub mod chance;
 pub mod client;
 pub mod command;
@@ -22,8 +23,7 @@ pub mod linear;
 pub mod links;
 pub mod load;
 pub mod nodes;
-pub mod outsiders;
-pub mod people;
+pub mod principals;
 pub mod producers;
 pub mod receiver;
 pub mod released;

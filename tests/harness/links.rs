@@ -5,8 +5,8 @@
 //! during a cut to mimic TCP retransmission.
 //! Never: a byte that is lost within a connection, or a cut between a node and the test.
 
-mod carrier;
 mod hosts;
+mod relay;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddr};
@@ -15,8 +15,8 @@ use std::path::PathBuf;
 use anyhow::Context as _;
 use tokio::sync::watch;
 
-use self::carrier::Carrier;
 use self::hosts::Hosts;
+use self::relay::TcpRelay;
 use crate::Outcome;
 
 /// The node ids of a caller and a callee.
@@ -27,19 +27,19 @@ type Cuts = BTreeSet<Pair>;
 
 /// The implementation of the links.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Kind {
+pub enum LinkKind {
     /// A network namespace for each node.
     Hosts,
     /// A relay for each ordered pair, in the test's process.
     Relays,
 }
 
-impl Kind {
+impl LinkKind {
     /// Chooses namespaces if available. Otherwise prints the reason and chooses relays.
     #[must_use]
     #[expect(clippy::print_stderr, reason = "which of the two it was belongs to what a test shows")]
     pub fn possible() -> Self {
-        let Some(why) = hosts::why_not() else { return Self::Hosts };
+        let Some(why) = hosts::unavailable_reason() else { return Self::Hosts };
         eprintln!("--- no network namespaces, so that wires are relays on loopback: {why}");
         Self::Relays
     }
@@ -59,43 +59,43 @@ impl Kind {
 pub struct Links {
     places: BTreeMap<Pair, SocketAddr>,
     cuts: watch::Sender<Cuts>,
-    means: Means,
+    means: LinkBackend,
 }
 
 #[derive(Debug)]
-enum Means {
+enum LinkBackend {
     Hosts(Hosts),
-    Relays(#[expect(dead_code, reason = "it carries until it is dropped")] Carrier),
+    Relays(#[expect(dead_code, reason = "it carries until it is dropped")] TcpRelay),
 }
 
 impl Links {
-    /// Creates a link for every ordered pair of nodes. The peer addresses must come from [`Kind::address`].
+    /// Creates a link for every ordered pair of nodes. The peer addresses must come from [`LinkKind::address`].
     ///
     /// # Errors
     /// Fails if the namespaces or relays cannot be set up.
-    pub fn between(kind: Kind, nodes: &[(u64, SocketAddr)]) -> Outcome<Self> {
+    pub fn between(kind: LinkKind, nodes: &[(u64, SocketAddr)]) -> Outcome<Self> {
         let cuts = watch::channel(Cuts::new()).0;
         let pairs = nodes.iter().flat_map(|(caller, _)| {
             let others = nodes.iter().filter(move |(called, _)| called != caller);
             others.map(move |(called, place)| ((*caller, *called), *place))
         });
-        if kind == Kind::Hosts {
-            return Ok(Self { places: pairs.collect(), cuts, means: Means::Hosts(Hosts::between(nodes)?) });
+        if kind == LinkKind::Hosts {
+            return Ok(Self { places: pairs.collect(), cuts, means: LinkBackend::Hosts(Hosts::between(nodes)?) });
         }
-        let (carrier, mut places) = (Carrier::start(None)?, BTreeMap::new());
+        let (relay, mut places) = (TcpRelay::start(None)?, BTreeMap::new());
         for (pair, target) in pairs {
-            let listener = carrier.listen(SocketAddr::from((Ipv4Addr::LOCALHOST, 0)))?;
+            let listener = relay.listen(SocketAddr::from((Ipv4Addr::LOCALHOST, 0)))?;
             places.insert(pair, listener.local_addr()?);
-            carrier.carry(pair, listener, target, cuts.subscribe());
+            relay.carry(pair, listener, target, cuts.subscribe());
         }
-        Ok(Self { places, cuts, means: Means::Relays(carrier) })
+        Ok(Self { places, cuts, means: LinkBackend::Relays(relay) })
     }
 
     /// Returns the address that `caller` uses to reach `called`.
     ///
     /// # Errors
     /// Fails if there is no such link.
-    pub fn place(&self, caller: u64, called: u64) -> Outcome<SocketAddr> {
+    pub fn address_of(&self, caller: u64, called: u64) -> Outcome<SocketAddr> {
         let place = self.places.get(&(caller, called)).copied();
         place.with_context(|| format!("there is no wire from node {caller} to node {called}"))
     }
@@ -104,8 +104,8 @@ impl Links {
     #[must_use]
     pub fn namespace(&self, number: u64) -> Option<PathBuf> {
         match &self.means {
-            Means::Hosts(hosts) => hosts.namespace(number),
-            Means::Relays(_) => None,
+            LinkBackend::Hosts(hosts) => hosts.namespace(number),
+            LinkBackend::Relays(_) => None,
         }
     }
 
@@ -113,10 +113,10 @@ impl Links {
     ///
     /// # Errors
     /// Fails if the address cannot be bound in the test's namespace.
-    pub fn let_in(&self, number: u64, address: SocketAddr) -> Outcome {
+    pub fn expose_to_test(&self, number: u64, address: SocketAddr) -> Outcome {
         match &self.means {
-            Means::Hosts(hosts) => hosts.let_in(number, address),
-            Means::Relays(_) => Ok(()),
+            LinkBackend::Hosts(hosts) => hosts.let_in(number, address),
+            LinkBackend::Relays(_) => Ok(()),
         }
     }
 
@@ -124,10 +124,10 @@ impl Links {
     ///
     /// # Errors
     /// Fails if the address cannot be bound in a node's namespace.
-    pub fn let_out(&self, address: SocketAddr) -> Outcome {
+    pub fn expose_to_nodes(&self, address: SocketAddr) -> Outcome {
         match &self.means {
-            Means::Hosts(hosts) => hosts.let_out(address),
-            Means::Relays(_) => Ok(()),
+            LinkBackend::Hosts(hosts) => hosts.let_out(address),
+            LinkBackend::Relays(_) => Ok(()),
         }
     }
 
@@ -159,8 +159,8 @@ impl Links {
         let pairs: Vec<Pair> = self.places.keys().copied().filter(|pair| is_meant(*pair)).collect();
         self.cuts.send_modify(|cuts| cuts.extend(&pairs));
         match &self.means {
-            Means::Hosts(hosts) => hosts.set(&pairs, false),
-            Means::Relays(_) => Ok(()),
+            LinkBackend::Hosts(hosts) => hosts.set(&pairs, false),
+            LinkBackend::Relays(_) => Ok(()),
         }
     }
 
@@ -171,8 +171,8 @@ impl Links {
     pub fn heal(&self) -> Outcome {
         let pairs: Vec<Pair> = self.cuts.send_replace(Cuts::new()).into_iter().collect();
         match &self.means {
-            Means::Hosts(hosts) => hosts.set(&pairs, true),
-            Means::Relays(_) => Ok(()),
+            LinkBackend::Hosts(hosts) => hosts.set(&pairs, true),
+            LinkBackend::Relays(_) => Ok(()),
         }
     }
 }

@@ -8,14 +8,14 @@ use bascule_api::client::Context;
 
 use crate::Outcome;
 use crate::client::{Client, target};
-use crate::ledger::{Arrived, Fate, Ledger, read_event};
+use crate::ledger::{Ledger, PutStatus, ReceivedEvent, read_event};
 use crate::nodes::Nodes;
 use crate::receiver::Receiver;
-use crate::traffic::{self, Sent, Traffic};
-use crate::wait::{self, PATIENCE};
+use crate::traffic::{self, SentEvent, Traffic};
+use crate::wait::{self, WAIT_TIMEOUT};
 
 /// The number of acknowledgements that counts as progress.
-const SPELL: usize = 60;
+const PROGRESS_EVENTS: usize = 60;
 /// The names of the webhook lane and the queue lane.
 const LANES: [&str; 2] = ["hook", "kept"];
 /// `source` of every event.
@@ -51,7 +51,7 @@ impl Load {
         client.webhook("hook", &pattern, &receiver.url("/ok")).await?;
         let arn = client.queue("kept").await?;
         let min_control_index = client.targets("", "hook", vec![target("kept", &arn)]).await?;
-        let plan = traffic::Plan {
+        let plan = traffic::TrafficPlan {
             producers: 6,
             pause,
             source: SOURCE.to_owned(),
@@ -73,13 +73,13 @@ impl Load {
         self.traffic.begun()
     }
 
-    /// Waits until `SPELL` more events are acknowledged.
+    /// Waits until `PROGRESS_EVENTS` more events are acknowledged.
     ///
     /// # Errors
     /// Fails on timeout.
-    pub async fn spell(&self, when: &str) -> Outcome {
-        let least = self.acknowledged() + SPELL;
-        wait::until(&format!("puts are acknowledged {when}"), PATIENCE, async || {
+    pub async fn await_progress(&self, when: &str) -> Outcome {
+        let least = self.acknowledged() + PROGRESS_EVENTS;
+        wait::until(&format!("puts are acknowledged {when}"), WAIT_TIMEOUT, async || {
             Ok((self.acknowledged() >= least).then_some(()))
         })
         .await
@@ -87,27 +87,27 @@ impl Load {
 
     /// The longest time since `from` in which nothing was acknowledged.
     #[must_use]
-    pub fn silence(&self, from: Instant) -> Duration {
-        self.traffic.silence(from, Instant::now())
+    pub fn longest_gap(&self, from: Instant) -> Duration {
+        self.traffic.longest_gap(from, Instant::now())
     }
 
     /// Stops the producers, waits for all deliveries using the given client, and checks that none is missing.
     ///
     /// # Errors
     /// Fails if an event is missing or a call is rejected.
-    pub async fn end(self, asked: &Client) -> Outcome<Ended> {
+    pub async fn end(self, asked: &Client) -> Outcome<LoadResult> {
         let Self { receiver, traffic } = self;
         let sent = traffic.stop().await?;
-        asked.settled("", "hook", PATIENCE).await?;
+        asked.settled("", "hook", WAIT_TIMEOUT).await?;
         let mut ledger = Ledger::default();
         for sent in &sent {
             ledger.put(&sent.put, &LANES);
         }
-        let taken: Vec<Arrived> = receiver
+        let taken: Vec<ReceivedEvent> = receiver
             .at("/ok")?
             .into_iter()
-            .filter(|record| record.is_taken())
-            .map(|record| Arrived { id: record.event_id, mark: record.mark })
+            .filter(|record| record.is_accepted())
+            .map(|record| ReceivedEvent { id: record.event_id, mark: record.mark })
             .collect();
         for arrived in &taken {
             ledger.delivered("hook", arrived);
@@ -115,27 +115,27 @@ impl Load {
         for arrived in asked.drain("kept").await?.iter().filter_map(|message| read_event(&message.body)) {
             ledger.delivered("kept", &arrived);
         }
-        ledger.account().demand_complete()?;
-        Ok(Ended { sent, taken })
+        ledger.report().ensure_complete()?;
+        Ok(LoadResult { sent, taken })
     }
 }
 
 /// The puts and webhook deliveries of a finished load.
 #[derive(Debug)]
-pub struct Ended {
+pub struct LoadResult {
     /// Every put with its outcome.
-    pub sent: Vec<Sent>,
+    pub sent: Vec<SentEvent>,
     /// Every event that the webhook accepted.
-    pub taken: Vec<Arrived>,
+    pub taken: Vec<ReceivedEvent>,
 }
 
-impl Ended {
+impl LoadResult {
     /// Checks that every put was eventually acknowledged.
     ///
     /// # Errors
     /// Fails if any put was not acknowledged.
-    pub fn demand_acknowledged(&self) -> Outcome {
-        let failed = self.sent.iter().filter(|sent| !matches!(sent.put.fate, Fate::Acknowledged(_)));
+    pub fn ensure_acknowledged(&self) -> Outcome {
+        let failed = self.sent.iter().filter(|sent| !matches!(sent.put.fate, PutStatus::Acknowledged(_)));
         let failed: Vec<String> = failed.map(|sent| format!("{:?}", sent.put)).collect();
         ensure!(failed.is_empty(), "{} puts of {} failed: {}", failed.len(), self.sent.len(), failed.join("; "));
         Ok(())

@@ -22,19 +22,19 @@ use tempfile::TempDir;
 
 use crate::Outcome;
 use crate::binaries::Program;
+use crate::certificates::TestCertificates;
 use crate::chance::Air;
 use crate::client::Client;
-use crate::command::Said;
+use crate::command::CliOutput;
 use crate::daemon::{Daemon, Options, command_in};
-use crate::links::{Kind, Links};
-use crate::outsiders::Outsiders;
+use crate::links::{LinkKind, Links};
 use crate::receiver::{Receiver, SECRET};
 use crate::wait;
 
 /// How long a cluster may take to form or to recover from a fault.
 pub const FORM_LIMIT: Duration = Duration::from_secs(60);
 /// Timeout of a status request. A partitioned node responds slowly.
-const LOOK_LIMIT: Duration = Duration::from_secs(5);
+const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
 /// Replicas per shard group, given enough nodes.
 const REPLICAS: usize = 3;
 /// Replicas of the control group, given enough nodes.
@@ -101,7 +101,7 @@ impl Plan {
 
 /// A node's zone, folder and addresses.
 #[derive(Debug, Clone)]
-struct Place {
+struct NodeLayout {
     number: u64,
     zone: String,
     home: PathBuf,
@@ -116,13 +116,13 @@ pub struct Nodes {
     plan: Plan,
     binary: PathBuf,
     home: PathBuf,
-    places: Vec<Place>,
+    places: Vec<NodeLayout>,
     daemons: Vec<Daemon>,
-    wires: Kind,
+    wires: LinkKind,
     /// How often the whole cluster has changed addresses.
     move_count: u8,
     links: Links,
-    _passing: Option<TempDir>,
+    _temp_dir: Option<TempDir>,
 }
 
 impl Nodes {
@@ -159,12 +159,12 @@ impl Nodes {
         };
         let home = plan.home.clone().or_else(|| passing.as_ref().map(|folder| folder.path().to_owned()));
         let home = home.context("nodes need a folder")?;
-        let wires = if plan.ways == Ways::Wired { Kind::possible() } else { Kind::Relays };
+        let wires = if plan.ways == Ways::Wired { LinkKind::possible() } else { LinkKind::Relays };
         let places = places(&home, &plan.zones, wires)?;
-        let links = wired(&places, wires)?;
+        let links = create_links(&places, wires)?;
         let plan = plan.clone();
         let daemons = Vec::new();
-        let mut nodes = Self { plan, binary, home, places, daemons, wires, move_count: 0, links, _passing: passing };
+        let mut nodes = Self { plan, binary, home, places, daemons, wires, move_count: 0, links, _temp_dir: passing };
         for place in &nodes.places {
             nodes.configure(place)?;
         }
@@ -255,11 +255,11 @@ impl Nodes {
     /// Fails if the receiver does not start.
     pub fn receiver(&self) -> Outcome<Receiver> {
         let pki = self.node(1)?.pki();
-        let (certificate, key) = Outsiders::of(self.node(1)?)?.new_server()?;
+        let (certificate, key) = TestCertificates::of(self.node(1)?)?.new_server()?;
         fs::write(pki.join("receiver.pem"), certificate)?;
         fs::write(pki.join("receiver.key"), key)?;
         let receiver = Receiver::within(&self.home.join("receiver"), &pki, &[SECRET])?;
-        self.links.let_out(receiver.address())?;
+        self.links.expose_to_nodes(receiver.address())?;
         Ok(receiver)
     }
 
@@ -285,7 +285,7 @@ impl Nodes {
     ///
     /// # Errors
     /// Fails if the program cannot be run.
-    pub fn join(&self, number: u64, token: &str) -> Outcome<Said> {
+    pub fn join(&self, number: u64, token: &str) -> Outcome<CliOutput> {
         let config = self.config_path(number)?;
         self.basculed(number, &["join", "--config", &config.display().to_string(), "--token", token])
     }
@@ -325,7 +325,7 @@ impl Nodes {
         }
         let mut refused = Vec::new();
         for (number, starting) in starting {
-            if let Err(error) = self.node_mut(number)?.serving(&starting) {
+            if let Err(error) = self.node_mut(number)?.wait_ready(&starting) {
                 refused.push((number, error.context(format!("node {number} does not start"))));
             }
         }
@@ -342,7 +342,7 @@ impl Nodes {
             let answer = client.session().cluster().describe_cluster(DescribeClusterRequest {}).await?;
             Ok(answer.into_inner())
         };
-        tokio::time::timeout(LOOK_LIMIT, look).await.with_context(|| format!("node {number} said nothing"))?
+        tokio::time::timeout(STATUS_TIMEOUT, look).await.with_context(|| format!("node {number} said nothing"))?
     }
 
     /// Waits until the cluster is healthy: all nodes are reachable, all voters have caught up, no moves are pending,
@@ -363,7 +363,7 @@ impl Nodes {
         let seen = wait::until("the cluster is whole", limit, async || {
             for number in asked {
                 amiss = match self.status(*number).await {
-                    Ok(status) => amiss_in(&status, asked.len()).unwrap_or_default(),
+                    Ok(status) => health_problem(&status, asked.len()).unwrap_or_default(),
                     Err(error) => format!("node {number}: {error:#}"),
                 };
                 if !amiss.is_empty() {
@@ -381,7 +381,7 @@ impl Nodes {
     /// # Errors
     /// Fails if no node reports a leader in time.
     pub async fn leader(&self, group: u32, asked: &[u64]) -> Outcome<u64> {
-        wait::until(&format!("a leader of group {group}"), wait::PATIENCE, async || {
+        wait::until(&format!("a leader of group {group}"), wait::WAIT_TIMEOUT, async || {
             for number in asked {
                 let Ok(status) = self.status(*number).await else { continue };
                 let leader = status.groups.iter().find(|seen| seen.id == group).map_or(0, |seen| seen.leader_node_id);
@@ -403,8 +403,8 @@ impl Nodes {
             daemon.ask_to_stop()?;
         }
         for mut daemon in self.daemons.drain(..) {
-            let status = daemon.await_end()?;
-            ensure!(status.success(), "basculed ended with {status}:\n{}", daemon.log_end());
+            let status = daemon.await_exit()?;
+            ensure!(status.success(), "basculed ended with {status}:\n{}", daemon.log_tail());
             // Dropping would print the end of the log.
             std::mem::forget(daemon);
         }
@@ -417,7 +417,7 @@ impl Nodes {
         self.numbers().into_iter().filter(|other| *other != number).collect()
     }
 
-    fn place(&self, number: u64) -> Outcome<&Place> {
+    fn place(&self, number: u64) -> Outcome<&NodeLayout> {
         self.places.get(index(number)).with_context(|| format!("there is no node {number}"))
     }
 
@@ -425,15 +425,15 @@ impl Nodes {
         Ok(self.place(number)?.home.join("node.toml"))
     }
 
-    fn configure(&self, place: &Place) -> Outcome {
-        let Place { number, zone, home, grpc, peer, admin } = place;
+    fn configure(&self, place: &NodeLayout) -> Outcome {
+        let NodeLayout { number, zone, home, grpc, peer, admin } = place;
         fs::create_dir_all(home)?;
         // The cluster assigns the id of a joining node.
         let id = if *number == 1 { "id = 1\n" } else { "" };
         let mut seeds = Vec::new();
         for other in self.places.iter().filter(|other| other.number != *number) {
             let place = match self.plan.ways {
-                Ways::Wired | Ways::Relayed => self.links.place(*number, other.number)?,
+                Ways::Wired | Ways::Relayed => self.links.address_of(*number, other.number)?,
                 Ways::Straight => other.peer,
             };
             seeds.push(format!("\"{}={place}\"", other.number));
@@ -457,7 +457,7 @@ impl Nodes {
     ///
     /// # Errors
     /// Fails if the program cannot be run.
-    pub fn basculed(&self, number: u64, words: &[&str]) -> Outcome<Said> {
+    pub fn basculed(&self, number: u64, words: &[&str]) -> Outcome<CliOutput> {
         let environment = self.plan.environment.iter().map(|(name, value)| (name, value));
         let done = command_in(self.links.namespace(number).as_deref(), &self.binary)
             .args(words)
@@ -466,12 +466,12 @@ impl Nodes {
             .output();
         let done = done.with_context(|| format!("`{}` cannot be run", self.binary.display()))?;
         let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();
-        Ok(Said { code: done.status.code(), output: text(done.stdout), errors: text(done.stderr) })
+        Ok(CliOutput { code: done.status.code(), output: text(done.stdout), errors: text(done.stderr) })
     }
 }
 
 /// Returns why a cluster of `count` nodes is not healthy, or `None` if it is.
-fn amiss_in(status: &DescribeClusterResponse, count: usize) -> Option<String> {
+fn health_problem(status: &DescribeClusterResponse, count: usize) -> Option<String> {
     if status.majority_unconfirmed {
         return Some("no majority".to_owned());
     }
@@ -505,24 +505,24 @@ fn endpoint(grpc: SocketAddr) -> String {
 }
 
 /// Creates the links between nodes and exposes their client ports to the test.
-fn wired(places: &[Place], wires: Kind) -> Outcome<Links> {
+fn create_links(places: &[NodeLayout], wires: LinkKind) -> Outcome<Links> {
     let peers: Vec<(u64, SocketAddr)> = places.iter().map(|place| (place.number, place.peer)).collect();
     let links = Links::between(wires, &peers)?;
     for place in places {
-        links.let_in(place.number, place.grpc)?;
-        links.let_in(place.number, place.admin)?;
+        links.expose_to_test(place.number, place.grpc)?;
+        links.expose_to_test(place.number, place.admin)?;
     }
     Ok(links)
 }
 
-fn places(home: &Path, zones: &[String], wires: Kind) -> Outcome<Vec<Place>> {
+fn places(home: &Path, zones: &[String], wires: LinkKind) -> Outcome<Vec<NodeLayout>> {
     // Keep all listeners open until the end, so that the ports are distinct.
     let held = (0..zones.len() * 3).map(|_| free_port()).collect::<Outcome<Vec<TcpListener>>>()?;
     let mut addresses = Vec::new();
     for listener in &held {
         addresses.push(listener.local_addr()?);
     }
-    let places = zones.iter().zip(addresses.chunks_exact(3)).zip(1..).map(|((zone, addresses), number)| Place {
+    let places = zones.iter().zip(addresses.chunks_exact(3)).zip(1..).map(|((zone, addresses), number)| NodeLayout {
         number,
         zone: zone.clone(),
         home: home.join(format!("node-{number}")),

@@ -13,14 +13,14 @@ use tonic::Status;
 
 use crate::Outcome;
 use crate::client::{Client, entry};
-use crate::ledger::{Fate, Put};
+use crate::ledger::{Put, PutStatus};
 
 /// A pause before a connection is tried again.
 const RECONNECT_PAUSE: Duration = Duration::from_millis(50);
 
 /// The producers' workload.
 #[derive(Debug, Clone)]
-pub struct Plan {
+pub struct ProducerPlan {
     /// The number of concurrent tasks, each with its own connection.
     pub producers: usize,
     /// Entries of one call, 1 to 10.
@@ -35,7 +35,7 @@ pub struct Plan {
     pub padding_bytes: usize,
 }
 
-impl Default for Plan {
+impl Default for ProducerPlan {
     fn default() -> Self {
         Self {
             producers: 4,
@@ -53,15 +53,15 @@ impl Default for Plan {
 pub struct Producers {
     tasks: JoinSet<()>,
     stop: Arc<AtomicBool>,
-    place: Arc<Place>,
+    state: Arc<ProducerState>,
 }
 
 /// Polling interval of paused producers.
 const HELD_PAUSE: Duration = Duration::from_millis(10);
 
 #[derive(Debug)]
-struct Place {
-    plan: Plan,
+struct ProducerState {
+    plan: ProducerPlan,
     context: Mutex<Context>,
     puts: Mutex<Vec<Put>>,
     acknowledged: AtomicU64,
@@ -71,31 +71,31 @@ struct Place {
 impl Producers {
     /// Starts the producers. Marks are `P-N`, for producer P and entry N.
     #[must_use]
-    pub fn start(context: Context, plan: Plan) -> Self {
+    pub fn start(context: Context, plan: ProducerPlan) -> Self {
         let stop = Arc::new(AtomicBool::new(false));
         let (context, puts, acknowledged) = (Mutex::new(context), Mutex::default(), AtomicU64::new(0));
-        let place = Arc::new(Place { plan, context, puts, acknowledged, is_held: AtomicBool::new(false) });
+        let state = Arc::new(ProducerState { plan, context, puts, acknowledged, is_held: AtomicBool::new(false) });
         let mut tasks = JoinSet::new();
-        for producer in 0..place.plan.producers {
-            tasks.spawn(produce(producer, Arc::clone(&place), Arc::clone(&stop)));
+        for producer in 0..state.plan.producers {
+            tasks.spawn(produce(producer, Arc::clone(&state), Arc::clone(&stop)));
         }
-        Self { tasks, stop, place }
+        Self { tasks, stop, state }
     }
 
     /// Points the producers to the daemon's new address.
     pub fn redirect(&self, context: Context) {
-        *self.place.context.lock().unwrap_or_else(PoisonError::into_inner) = context;
+        *self.state.context.lock().unwrap_or_else(PoisonError::into_inner) = context;
     }
 
     /// Entries acknowledged so far.
     #[must_use]
     pub fn acknowledged(&self) -> u64 {
-        self.place.acknowledged.load(Ordering::Relaxed)
+        self.state.acknowledged.load(Ordering::Relaxed)
     }
 
     /// Pauses or resumes the producers.
     pub fn hold(&self, is_held: bool) {
-        self.place.is_held.store(is_held, Ordering::Relaxed);
+        self.state.is_held.store(is_held, Ordering::Relaxed);
     }
 
     /// Stops the producers after their in-flight calls and returns each entry's outcome.
@@ -115,20 +115,20 @@ impl Producers {
         while let Some(ended) = self.tasks.join_next().await {
             ended?;
         }
-        Ok(std::mem::take(&mut *self.place.puts.lock().unwrap_or_else(PoisonError::into_inner)))
+        Ok(std::mem::take(&mut *self.state.puts.lock().unwrap_or_else(PoisonError::into_inner)))
     }
 }
 
-async fn produce(producer: usize, place: Arc<Place>, stop: Arc<AtomicBool>) {
+async fn produce(producer: usize, state: Arc<ProducerState>, stop: Arc<AtomicBool>) {
     let mut client = None;
     let mut calls = 0;
-    while !stop.load(Ordering::Relaxed) && place.plan.calls.is_none_or(|most| calls < most) {
-        if place.is_held.load(Ordering::Relaxed) {
+    while !stop.load(Ordering::Relaxed) && state.plan.calls.is_none_or(|most| calls < most) {
+        if state.is_held.load(Ordering::Relaxed) {
             tokio::time::sleep(HELD_PAUSE).await;
             continue;
         }
         let Some(open) = &client else {
-            let context = place.context.lock().unwrap_or_else(PoisonError::into_inner).clone();
+            let context = state.context.lock().unwrap_or_else(PoisonError::into_inner).clone();
             client = Client::connect(&context).await.ok();
             if client.is_none() {
                 tokio::time::sleep(RECONNECT_PAUSE).await;
@@ -136,28 +136,28 @@ async fn produce(producer: usize, place: Arc<Place>, stop: Arc<AtomicBool>) {
             continue;
         };
         let marks: Vec<String> =
-            (0..place.plan.batch).map(|at| format!("{producer}-{}", calls * place.plan.batch + at)).collect();
-        let answer = open.try_put(marks.iter().map(|mark| place.plan.entry(mark)).collect()).await;
+            (0..state.plan.batch).map(|at| format!("{producer}-{}", calls * state.plan.batch + at)).collect();
+        let answer = open.try_put(marks.iter().map(|mark| state.plan.entry(mark)).collect()).await;
         calls += 1;
-        let fates: Vec<Fate> = match answer {
+        let fates: Vec<PutStatus> = match answer {
             Ok(answer) => {
-                answer.entries.into_iter().map(|told| told_of_entry(&told.event_id, &told.error_code)).collect()
+                answer.entries.into_iter().map(|told| entry_status(&told.event_id, &told.error_code)).collect()
             }
             Err(status) => {
                 if Refusal::from_status(&status).is_err() {
                     client = None;
                 }
-                vec![told_of_call(&status); marks.len()]
+                vec![call_status(&status); marks.len()]
             }
         };
-        let acknowledged = fates.iter().filter(|fate| matches!(fate, Fate::Acknowledged(_))).count();
-        place.acknowledged.fetch_add(acknowledged as u64, Ordering::Relaxed);
+        let acknowledged = fates.iter().filter(|fate| matches!(fate, PutStatus::Acknowledged(_))).count();
+        state.acknowledged.fetch_add(acknowledged as u64, Ordering::Relaxed);
         let puts = marks.into_iter().zip(fates).map(|(mark, fate)| Put { mark, fate });
-        place.puts.lock().unwrap_or_else(PoisonError::into_inner).extend(puts);
+        state.puts.lock().unwrap_or_else(PoisonError::into_inner).extend(puts);
     }
 }
 
-impl Plan {
+impl ProducerPlan {
     fn entry(&self, mark: &str) -> PutEventsRequestEntry {
         let padding = "p".repeat(self.padding_bytes);
         let detail = format!(r#"{{"mark":"{mark}","padding":"{padding}"}}"#);
@@ -166,27 +166,27 @@ impl Plan {
 }
 
 /// Whether a put rejected for this reason may be retried later or on another node.
-pub(crate) fn may_come_later(reason: &str) -> bool {
+pub(crate) fn is_retryable(reason: &str) -> bool {
     Reason::from_name(reason).is_some_and(|reason| reason.again() == Again::Later)
 }
 
-pub(crate) fn told_of_entry(id: &str, code: &str) -> Fate {
+pub(crate) fn entry_status(id: &str, code: &str) -> PutStatus {
     if !id.is_empty() {
-        return Fate::Acknowledged(id.to_owned());
+        return PutStatus::Acknowledged(id.to_owned());
     }
     match Reason::from_name(code).map(Reason::again) {
-        Some(Again::Never | Again::Later) => Fate::Refused(code.to_owned()),
-        Some(Again::Unknown) | None => Fate::Unknown(code.to_owned()),
+        Some(Again::Never | Again::Later) => PutStatus::Refused(code.to_owned()),
+        Some(Again::Unknown) | None => PutStatus::Unknown(code.to_owned()),
     }
 }
 
-pub(crate) fn told_of_call(status: &Status) -> Fate {
+pub(crate) fn call_status(status: &Status) -> PutStatus {
     match Refusal::from_status(status) {
         // A cancelled call has an unknown outcome, even though it is not marked as retryable.
         Ok(refusal) if refusal.reason.again() != Again::Unknown && refusal.reason != Reason::Cancelled => {
-            Fate::Refused(refusal.reason.name().to_owned())
+            PutStatus::Refused(refusal.reason.name().to_owned())
         }
-        Ok(refusal) => Fate::Unknown(refusal.reason.name().to_owned()),
-        Err(_) => Fate::Unknown(format!("{:?}: {}", status.code(), status.message())),
+        Ok(refusal) => PutStatus::Unknown(refusal.reason.name().to_owned()),
+        Err(_) => PutStatus::Unknown(format!("{:?}: {}", status.code(), status.message())),
     }
 }

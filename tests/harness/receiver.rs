@@ -37,7 +37,7 @@ pub const BEHAVIOUR: &str = "behaviour.json";
 /// The result of verifying a request's signature.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Signed {
+pub enum SignatureCheck {
     /// The signature matches.
     Valid,
     /// The signature does not match.
@@ -62,7 +62,7 @@ pub struct Record {
     /// `webhook-timestamp`; empty if there is none.
     pub webhook_timestamp: String,
     /// The result of verifying the signature.
-    pub signature: Signed,
+    pub signature: SignatureCheck,
     /// `id` of the event in the body; empty if there is none.
     pub event_id: String,
     /// `detail.mark` of the event in the body; empty if there is none.
@@ -78,7 +78,7 @@ pub struct Record {
 impl Record {
     /// Whether the response had a 2xx status.
     #[must_use]
-    pub const fn is_taken(&self) -> bool {
+    pub const fn is_accepted(&self) -> bool {
         self.status >= 200 && self.status < 300
     }
 }
@@ -96,7 +96,7 @@ pub struct Receiver {
     child: Child,
     // The receiver exits when its standard input closes, even if the test is killed.
     _stdin: Option<ChildStdin>,
-    _passing: Option<TempDir>,
+    _temp_dir: Option<TempDir>,
     folder: PathBuf,
     address: SocketAddr,
     read: Mutex<(u64, Vec<Record>)>,
@@ -111,7 +111,7 @@ impl Receiver {
         let passing = tempfile::Builder::new().prefix("bascule-receiver-").tempdir()?;
         let folder = passing.path().to_owned();
         let mut receiver = Self::within(&folder, &daemon.pki(), &[SECRET])?;
-        receiver._passing = Some(passing);
+        receiver._temp_dir = Some(passing);
         Ok(receiver)
     }
 
@@ -146,7 +146,7 @@ impl Receiver {
         let mut receiver = Self {
             child,
             _stdin: stdin,
-            _passing: None,
+            _temp_dir: None,
             folder: folder.to_owned(),
             address: unknown,
             read: Mutex::new((0, Vec::new())),

@@ -20,14 +20,14 @@ const PROGRAMS: [&str; 2] = ["basculed", "bascule"];
 
 /// The programs of one release.
 #[derive(Debug, Clone)]
-pub struct Released {
+pub struct ReleasedBinaries {
     /// The released daemon.
     pub basculed: PathBuf,
     /// The released CLI.
     pub bascule: PathBuf,
 }
 
-impl Released {
+impl ReleasedBinaries {
     /// Returns the released binaries. If `BASCULE_RELEASED` is unset, records the test `name` as skipped and returns
     /// `None`.
     ///
@@ -43,7 +43,7 @@ impl Released {
         let unpacked = own.parent().context("the test's own binary lies nowhere")?.join(format!("released-{COMMIT}"));
         let problem =
             || format!("the programs in `{}`, which `{RELEASED_ENV}` names, cannot be used", packed.display());
-        if !is_whole(&unpacked, &packed)? {
+        if !is_intact(&unpacked, &packed)? {
             unpack(&packed, &unpacked).with_context(problem)?;
         }
         Ok(Some(Self { basculed: unpacked.join("basculed"), bascule: unpacked.join("bascule") }))
@@ -51,7 +51,7 @@ impl Released {
 }
 
 /// Whether the folder holds the programs with the release's checksums.
-fn is_whole(unpacked: &Path, packed: &Path) -> Outcome<bool> {
+fn is_intact(unpacked: &Path, packed: &Path) -> Outcome<bool> {
     if !unpacked.is_dir() {
         return Ok(false);
     }
@@ -74,13 +74,13 @@ fn unpack(packed: &Path, unpacked: &Path) -> Outcome {
         ensure!(status.success(), "`xz` cannot unpack `{}`: {status}", from.display());
         fs::set_permissions(&to, fs::Permissions::from_mode(0o755))?;
     }
-    ensure!(is_whole(work.path(), packed)?, "the unpacked programs do not have the checksums in `{SUMS}`");
+    ensure!(is_intact(work.path(), packed)?, "the unpacked programs do not have the checksums in `{SUMS}`");
     let work = work.keep();
     if fs::rename(&work, unpacked).is_ok() {
         return Ok(());
     }
     // The destination exists: another test was faster, or it is corrupt.
-    if !is_whole(unpacked, packed)? {
+    if !is_intact(unpacked, packed)? {
         fs::remove_dir_all(unpacked)?;
         fs::rename(&work, unpacked)?;
         return Ok(());

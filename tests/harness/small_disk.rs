@@ -20,7 +20,7 @@ const FILLER: &str = "filler";
 
 /// Returns why a small disk cannot be mounted here, or `None` if it can.
 #[must_use]
-pub fn why_not() -> Option<String> {
+pub fn unavailable_reason() -> Option<String> {
     if !rustix::process::getuid().is_root() {
         return Some("mounting takes root".to_owned());
     }

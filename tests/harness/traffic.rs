@@ -19,7 +19,7 @@ use tonic::Status;
 
 use crate::Outcome;
 use crate::client::{Client, entry};
-use crate::ledger::{Fate, Put};
+use crate::ledger::{Put, PutStatus};
 use crate::producers;
 
 /// How long one node may take to answer a put.
@@ -31,11 +31,11 @@ const AWAY_SPAN: Duration = Duration::from_secs(1);
 /// How long a put is still retried during shutdown, so that a failover in progress does not count as a rejection.
 const LAST_SPAN: Duration = Duration::from_secs(5);
 /// Pause between two attempts of a put.
-const AGAIN_PAUSE: Duration = Duration::from_millis(20);
+const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
 /// The producers' workload.
 #[derive(Debug, Clone)]
-pub struct Plan {
+pub struct TrafficPlan {
     /// The number of concurrent tasks. Each prefers one node, fails over when needed, and returns after a second.
     pub producers: usize,
     /// Pause between two puts of one task.
@@ -50,7 +50,7 @@ pub struct Plan {
 
 /// One put with its detail type and outcome.
 #[derive(Debug, Clone)]
-pub struct Sent {
+pub struct SentEvent {
     /// Which of the plan's detail types it has.
     pub detail_type: String,
     /// The put's mark and outcome.
@@ -61,26 +61,26 @@ pub struct Sent {
 #[derive(Debug)]
 pub struct Traffic {
     tasks: JoinSet<()>,
-    desk: Arc<Desk>,
+    state: Arc<TrafficState>,
 }
 
 #[derive(Debug)]
-struct Desk {
-    plan: Plan,
+struct TrafficState {
+    plan: TrafficPlan,
     contexts: Vec<Context>,
     stop: AtomicBool,
     open: AtomicU64,
     tries: AtomicU64,
     begun: Mutex<BTreeMap<usize, usize>>,
-    sent: Mutex<Vec<Sent>>,
+    sent: Mutex<Vec<SentEvent>>,
     acknowledged: Mutex<Vec<Instant>>,
 }
 
 impl Traffic {
     /// Starts the producers. Marks are `P-N`, for producer P and put N.
     #[must_use]
-    pub fn start(contexts: Vec<Context>, plan: Plan) -> Self {
-        let desk = Arc::new(Desk {
+    pub fn start(contexts: Vec<Context>, plan: TrafficPlan) -> Self {
+        let state = Arc::new(TrafficState {
             plan,
             contexts,
             stop: AtomicBool::new(false),
@@ -91,40 +91,40 @@ impl Traffic {
             acknowledged: Mutex::default(),
         });
         let mut tasks = JoinSet::new();
-        for producer in 0..desk.plan.producers {
-            tasks.spawn(produce(producer, Arc::clone(&desk)));
+        for producer in 0..state.plan.producers {
+            tasks.spawn(produce(producer, Arc::clone(&state)));
         }
-        Self { tasks, desk }
+        Self { tasks, state }
     }
 
     /// Events acknowledged so far.
     #[must_use]
     pub fn acknowledged(&self) -> usize {
-        self.desk.acknowledged.lock().unwrap_or_else(PoisonError::into_inner).len()
+        self.state.acknowledged.lock().unwrap_or_else(PoisonError::into_inner).len()
     }
 
     /// Returns how many puts each producer has started, which is also the number in its next mark.
     #[must_use]
     pub fn begun(&self) -> BTreeMap<usize, usize> {
-        self.desk.begun.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.state.begun.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// Returns the number of puts in flight.
     #[must_use]
     pub fn unanswered(&self) -> u64 {
-        self.desk.open.load(Ordering::Relaxed)
+        self.state.open.load(Ordering::Relaxed)
     }
 
     /// Returns the number of retries so far.
     #[must_use]
-    pub fn again(&self) -> u64 {
-        self.desk.tries.load(Ordering::Relaxed)
+    pub fn retries(&self) -> u64 {
+        self.state.tries.load(Ordering::Relaxed)
     }
 
     /// The longest span from `from` to `to` in which nothing was acknowledged.
     #[must_use]
-    pub fn silence(&self, from: Instant, to: Instant) -> Duration {
-        let times = self.desk.acknowledged.lock().unwrap_or_else(PoisonError::into_inner);
+    pub fn longest_gap(&self, from: Instant, to: Instant) -> Duration {
+        let times = self.state.acknowledged.lock().unwrap_or_else(PoisonError::into_inner);
         longest(&times, from, to)
     }
 
@@ -132,12 +132,12 @@ impl Traffic {
     ///
     /// # Errors
     /// Fails if a producer panicked.
-    pub async fn stop(mut self) -> Outcome<Vec<Sent>> {
-        self.desk.stop.store(true, Ordering::Relaxed);
+    pub async fn stop(mut self) -> Outcome<Vec<SentEvent>> {
+        self.state.stop.store(true, Ordering::Relaxed);
         while let Some(ended) = self.tasks.join_next().await {
             ended?;
         }
-        Ok(std::mem::take(&mut *self.desk.sent.lock().unwrap_or_else(PoisonError::into_inner)))
+        Ok(std::mem::take(&mut *self.state.sent.lock().unwrap_or_else(PoisonError::into_inner)))
     }
 }
 
@@ -156,59 +156,64 @@ pub fn longest(times: &[Instant], from: Instant, to: Instant) -> Duration {
     longest
 }
 
-async fn produce(producer: usize, desk: Arc<Desk>) {
+async fn produce(producer: usize, state: Arc<TrafficState>) {
     let mut clients = BTreeMap::new();
     let (mut at, mut left) = (producer, Instant::now());
     let mut number = 0;
-    while !desk.stop.load(Ordering::Relaxed) {
+    while !state.stop.load(Ordering::Relaxed) {
         if at != producer && left.elapsed() > AWAY_SPAN {
             at = producer;
         }
         let from = at;
-        let detail_type = &desk.plan.detail_types[number % desk.plan.detail_types.len()];
+        let detail_type = &state.plan.detail_types[number % state.plan.detail_types.len()];
         let mark = format!("{producer}-{number}");
         number += 1;
-        desk.begun.lock().unwrap_or_else(PoisonError::into_inner).insert(producer, number);
-        let fate = put(&desk, &mut clients, &mut at, (detail_type, &mark)).await;
+        state.begun.lock().unwrap_or_else(PoisonError::into_inner).insert(producer, number);
+        let fate = put(&state, &mut clients, &mut at, (detail_type, &mark)).await;
         if at != from {
             left = Instant::now();
         }
-        if matches!(fate, Fate::Acknowledged(_)) {
-            desk.acknowledged.lock().unwrap_or_else(PoisonError::into_inner).push(Instant::now());
+        if matches!(fate, PutStatus::Acknowledged(_)) {
+            state.acknowledged.lock().unwrap_or_else(PoisonError::into_inner).push(Instant::now());
         }
-        let sent = Sent { detail_type: detail_type.clone(), put: Put { mark, fate } };
-        desk.sent.lock().unwrap_or_else(PoisonError::into_inner).push(sent);
-        tokio::time::sleep(desk.plan.pause).await;
+        let sent = SentEvent { detail_type: detail_type.clone(), put: Put { mark, fate } };
+        state.sent.lock().unwrap_or_else(PoisonError::into_inner).push(sent);
+        tokio::time::sleep(state.plan.pause).await;
     }
 }
 
 /// Tries the nodes in turn until the put has a final outcome.
-async fn put(desk: &Desk, clients: &mut BTreeMap<usize, Client>, at: &mut usize, what: (&str, &str)) -> Fate {
+async fn put(
+    state: &TrafficState,
+    clients: &mut BTreeMap<usize, Client>,
+    at: &mut usize,
+    what: (&str, &str),
+) -> PutStatus {
     let (detail_type, mark) = what;
     let detail = format!(r#"{{"mark":"{mark}"}}"#);
     let (mut last, began) = (None, Instant::now());
     loop {
         // Give up only between attempts, when the event certainly is not stored.
         if let Some(reason) = last.take() {
-            if desk.stop.load(Ordering::Relaxed) && began.elapsed() > LAST_SPAN {
-                return Fate::Refused(reason);
+            if state.stop.load(Ordering::Relaxed) && began.elapsed() > LAST_SPAN {
+                return PutStatus::Refused(reason);
             }
-            desk.tries.fetch_add(1, Ordering::Relaxed);
+            state.tries.fetch_add(1, Ordering::Relaxed);
             *at += 1;
-            tokio::time::sleep(AGAIN_PAUSE).await;
+            tokio::time::sleep(RETRY_PAUSE).await;
         }
-        let node = *at % desk.contexts.len();
-        let client = match connected(desk, clients, node).await {
+        let node = *at % state.contexts.len();
+        let client = match connected(state, clients, node).await {
             Ok(client) => client,
             Err(error) => {
                 last = Some(format!("no connection: {error:#}"));
                 continue;
             }
         };
-        let entry = entry(&desk.plan.source, detail_type, &detail);
-        desk.open.fetch_add(1, Ordering::Relaxed);
-        let answer = client.try_put_after(desk.plan.min_control_index, vec![entry]).await;
-        desk.open.fetch_sub(1, Ordering::Relaxed);
+        let entry = entry(&state.plan.source, detail_type, &detail);
+        state.open.fetch_add(1, Ordering::Relaxed);
+        let answer = client.try_put_after(state.plan.min_control_index, vec![entry]).await;
+        state.open.fetch_sub(1, Ordering::Relaxed);
         if let Err(status) = &answer
             && never_left(status)
         {
@@ -216,23 +221,23 @@ async fn put(desk: &Desk, clients: &mut BTreeMap<usize, Client>, at: &mut usize,
             continue;
         }
         match told(answer) {
-            Fate::Refused(reason) if producers::may_come_later(&reason) => last = Some(reason),
-            Fate::Unknown(reason) => {
+            PutStatus::Refused(reason) if producers::is_retryable(&reason) => last = Some(reason),
+            PutStatus::Unknown(reason) => {
                 // Send the next put to another node.
                 clients.remove(&node);
                 *at += 1;
-                return Fate::Unknown(reason);
+                return PutStatus::Unknown(reason);
             }
             known => return known,
         }
     }
 }
 
-async fn connected(desk: &Desk, clients: &mut BTreeMap<usize, Client>, node: usize) -> Outcome<Client> {
+async fn connected(state: &TrafficState, clients: &mut BTreeMap<usize, Client>, node: usize) -> Outcome<Client> {
     if let Some(client) = clients.get(&node) {
         return Ok(client.clone());
     }
-    let client = timeout(CONNECT_LIMIT, Client::connect(&desk.contexts[node])).await.context("in time")??;
+    let client = timeout(CONNECT_LIMIT, Client::connect(&state.contexts[node])).await.context("in time")??;
     let deadlines = Deadlines { attempt_ms: ANSWER_LIMIT_MS, call_ms: ANSWER_LIMIT_MS };
     let client = Client::over(client.session().clone().with_deadlines(deadlines));
     clients.insert(node, client.clone());
@@ -244,13 +249,13 @@ fn never_left(status: &Status) -> bool {
     Refusal::from_status(status).is_err() && Schedule::default().wait(1, Repeat::IfRefused, status, 0).is_some()
 }
 
-fn told(answer: Result<bascule_api::v1::PutEventsResponse, Status>) -> Fate {
+fn told(answer: Result<bascule_api::v1::PutEventsResponse, Status>) -> PutStatus {
     match answer {
         Ok(answer) => match answer.entries.first() {
-            Some(told) => producers::told_of_entry(&told.event_id, &told.error_code),
-            None => Fate::Unknown("an answer without an entry".to_owned()),
+            Some(told) => producers::entry_status(&told.event_id, &told.error_code),
+            None => PutStatus::Unknown("an answer without an entry".to_owned()),
         },
-        Err(status) => producers::told_of_call(&status),
+        Err(status) => producers::call_status(&status),
     }
 }
 

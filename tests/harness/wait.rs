@@ -7,7 +7,7 @@ use anyhow::bail;
 use crate::Outcome;
 
 /// The default timeout, long enough for a busy machine.
-pub const PATIENCE: Duration = Duration::from_secs(30);
+pub const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Polling interval.
 const PAUSE: Duration = Duration::from_millis(20);

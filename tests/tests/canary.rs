@@ -6,7 +6,7 @@
 //! every stored canary.
 
 mod canary {
-    mod plain;
+    mod canaries;
+    mod plaintext;
     mod search;
-    mod songs;
 }

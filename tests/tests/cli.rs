@@ -8,8 +8,8 @@ mod cli {
     mod cases;
     mod contexts;
     mod folders;
+    mod full_export;
     mod patterns;
     mod subscribe;
     mod terminal;
-    mod whole;
 }

@@ -5,23 +5,23 @@
 //! Never: inspecting a node's internals, or waiting for anything but an observable condition.
 
 mod cluster {
-    mod changing;
-    mod copied;
-    mod cut_off;
+    mod address_change;
     mod failover;
-    mod figures;
+    mod fast_rejection;
     mod forming;
     mod full_node;
-    mod histories;
-    mod moved;
+    mod linearizability;
+    mod membership;
+    mod metrics;
+    mod partition;
     mod paused;
     mod queues;
-    mod refusing;
     mod removed;
     mod revoked;
     mod rolling;
+    mod snapshot_resume;
+    mod stale_restore;
     mod tokens;
-    mod went_back;
     mod wiped;
     mod zones;
 }

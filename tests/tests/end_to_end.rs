@@ -8,9 +8,9 @@ mod end_to_end {
     mod access_keys;
     mod admin;
     mod batches;
-    mod damage;
-    mod endings;
+    mod corruption;
     mod events;
+    mod exit_messages;
     mod full_disk;
     mod hops;
     mod inputs;

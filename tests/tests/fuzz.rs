@@ -9,10 +9,10 @@ mod fuzz {
     mod configuration;
     mod entries;
     mod frames;
+    mod iam_corpus;
     mod inputs;
     mod mutate;
     mod patterns;
-    mod realm;
     mod records;
     mod run;
     mod wire;

@@ -9,20 +9,20 @@
 
 mod simulation {
     mod campaign;
-    mod chance;
     mod clients;
     mod clock;
+    mod delivery_worker;
     mod disk;
-    mod evidence;
-    mod follower;
     mod history;
+    mod injected_faults;
     mod invariants;
     mod linear;
     mod log;
     mod nemesis;
     mod network;
     mod node;
-    mod plants;
+    mod report;
+    mod rng;
     mod rows;
     mod run;
     mod seeds;

@@ -12,39 +12,39 @@ use openraft::StorageError;
 use openraft::testing::log::{StoreBuilder, Suite};
 use tempfile::TempDir;
 
-use bascule_keyring::atrest::AtRest;
+use bascule_keyring::at_rest::AtRestCipher;
 use bascule_keyring::mac::IndexKey;
 use bascule_keyring::secret::Secret;
-use bascule_model::ambient::{Clock, Entropy, NoEntropy, Pending, Spawn, TaskKind};
+use bascule_model::ambient::{Clock, Entropy, NoEntropy, PortFuture, Spawn, TaskKind};
 use bascule_model::id::ClusterId;
 use bascule_model::time::{BootMillis, Millis};
 use bascule_model::uid::{GroupId, NodeId};
-use bascule_replication::alone::Alone;
 use bascule_replication::group::{Group, Timing};
 use bascule_replication::logstore::LogStore;
-use bascule_replication::machine::{Answer, ApplyError, GroupMachine, Machine, Place};
+use bascule_replication::machine::{ApplyError, ApplyReply, EntryPosition, GroupMachine, Machine};
+use bascule_replication::no_peers::NoPeers;
 use bascule_replication::raft::{Peer, Proposal, Types};
 use bascule_statemachine::key::{Key, Part, Range};
 use bascule_statemachine::overlay::Overlay;
 use bascule_statemachine::ports::log::Log;
 use bascule_statemachine::ports::tables::{Read, Tables};
-use bascule_statemachine::register::Table;
+use bascule_statemachine::table_ids::Table;
 use bascule_storage::marker::MarkerFile;
 
-use bascule_storage::raftlog::rocks::Rocks;
-use bascule_storage::raftlog::{Disk, Logs, Options, Sync};
-use bascule_storage::seal::{Keys, Seal};
+use bascule_storage::encryption::{KeyringCipher, StorageCipher};
+use bascule_storage::raftlog::rocks::RocksDisk;
+use bascule_storage::raftlog::{Disk, LogOptions, Logs, SyncMode};
 use bascule_storage::tables::{Compression, Database};
 
 const GROUP: GroupId = GroupId(1);
 const NODE: NodeId = NodeId(1);
 const CANARY: &[u8] = b"canary-7d1f0c9a-canary";
 /// A control value that is proposed without encryption, so the search must find it.
-const PLANTED: &[u8] = b"planted-5e21-planted";
+const PLAINTEXT_CONTROL: &[u8] = b"planted-5e21-planted";
 
-struct Still;
+struct StorageTestClock;
 
-impl Clock for Still {
+impl Clock for StorageTestClock {
     fn wall(&self) -> Millis {
         Millis(1)
     }
@@ -56,11 +56,11 @@ impl Clock for Still {
 
 /// Counter-based entropy that never repeats, even across runs on the same folder.
 #[derive(Default)]
-struct Steps {
+struct CounterEntropy {
     next: AtomicU64,
 }
 
-impl Entropy for Steps {
+impl Entropy for CounterEntropy {
     fn fill(&self, buffer: &mut [u8]) -> Result<(), NoEntropy> {
         for chunk in buffer.chunks_mut(16) {
             let step = self.next.fetch_add(1, Ordering::Relaxed);
@@ -73,7 +73,7 @@ impl Entropy for Steps {
 struct Threads;
 
 impl Spawn for Threads {
-    fn spawn(&self, _: TaskKind, work: Pending<'static, ()>) {
+    fn spawn(&self, _: TaskKind, work: PortFuture<'static, ()>) {
         tokio::spawn(work);
     }
 
@@ -88,16 +88,21 @@ struct Recorder;
 impl Machine for Recorder {
     type Effects = ();
 
-    fn apply(&self, rows: &mut Overlay<'_>, place: Place, command: &Bytes) -> Result<(Answer, ()), ApplyError> {
+    fn apply(
+        &self,
+        rows: &mut Overlay<'_>,
+        place: EntryPosition,
+        command: &Bytes,
+    ) -> Result<(ApplyReply, ()), ApplyError> {
         rows.put(Key::new(Table::Deleted, [Part::Number(place.index)]), command.clone());
-        Ok((Answer::Nothing, ()))
+        Ok((ApplyReply::Nothing, ()))
     }
 
-    fn installed(&self, _: &dyn Read, _: Place) -> Result<(), ApplyError> {
+    fn installed(&self, _: &dyn Read, _: EntryPosition) -> Result<(), ApplyError> {
         Ok(())
     }
 
-    fn written(&self, _: Place, _: Vec<()>) {}
+    fn written(&self, _: EntryPosition, _: Vec<()>) {}
 }
 
 struct Disks {
@@ -120,10 +125,10 @@ async fn close(disks: Disks) {
 
 /// Opens the databases. `run` gives each opening of a folder different entropy for encryption.
 fn open(folder: &Path, run: u64) -> Disks {
-    let chance = Arc::new(Steps { next: AtomicU64::new(run << 32) });
+    let rng = Arc::new(CounterEntropy { next: AtomicU64::new(run << 32) });
     let secret = |byte: u8| Secret::from_slice(&[byte; 32]).unwrap();
-    let at_rest = AtRest::start(ClusterId([7; 16]), secret(1), chance).unwrap();
-    let seal: Arc<dyn Seal> = Arc::new(Keys::new(at_rest, IndexKey::new(&secret(2))));
+    let at_rest = AtRestCipher::start(ClusterId([7; 16]), secret(1), rng).unwrap();
+    let seal: Arc<dyn StorageCipher> = Arc::new(KeyringCipher::new(at_rest, IndexKey::new(&secret(2))));
     for name in ["log", "tables"] {
         std::fs::create_dir_all(folder.join(name)).unwrap();
     }
@@ -131,7 +136,7 @@ fn open(folder: &Path, run: u64) -> Disks {
     let mut tries = 0;
     let disk: Arc<dyn Disk> = loop {
         tries += 1;
-        match Rocks::open(&folder.join("log")) {
+        match RocksDisk::open(&folder.join("log")) {
             Ok(rocks) => break Arc::new(rocks),
             Err(error) => assert!(tries < 500, "{error:?}"),
         }
@@ -140,14 +145,14 @@ fn open(folder: &Path, run: u64) -> Disks {
     let released = Arc::downgrade(&disk);
     let tables =
         Database::open(&folder.join("tables"), Arc::clone(&disk), Arc::clone(&seal), Compression::Off).unwrap();
-    let options = Options {
+    let options = LogOptions {
         disk,
         marker: Box::new(MarkerFile::at(&folder.join("synced"))),
-        seal,
-        clock: Arc::new(Still),
+        cipher: seal,
+        clock: Arc::new(StorageTestClock),
         stamp: None,
         accept_loss: false,
-        sync: Sync::Real,
+        sync: SyncMode::Real,
         meter: None,
     };
     Disks { log: Arc::new(Logs::open(options, &Threads).unwrap()), tables: Arc::new(tables), disk: released }
@@ -177,9 +182,9 @@ async fn openrafts_own_storage_suite_passes_on_rocksdb() {
 async fn start(disks: &Disks) -> Group<Recorder> {
     let timing = Timing { heartbeat_ms: 20, election_min_ms: 60, election_max_ms: 120 };
     let log = LogStore::new(Arc::clone(&disks.log) as Arc<dyn Log>, GROUP);
-    let group = Group::start(GROUP, NODE, timing, log, machine(disks), Arc::new(Alone)).await.unwrap();
-    group.form(NODE, Peer::default()).await.unwrap();
-    group.led(NODE, Duration::from_secs(20)).await.unwrap();
+    let group = Group::start(GROUP, NODE, timing, log, machine(disks), Arc::new(NoPeers)).await.unwrap();
+    group.initialize(NODE, Peer::default()).await.unwrap();
+    group.wait_for_leadership(NODE, Duration::from_secs(20)).await.unwrap();
     group
 }
 
@@ -201,7 +206,7 @@ async fn a_group_comes_back_from_its_disks_and_nothing_lies_there_in_clear() {
             let proposal = Proposal { bytes: Bytes::from_static(CANARY), clear: false };
             group.propose(proposal, None).await.unwrap();
         }
-        let planted = Proposal { bytes: Bytes::from_static(PLANTED), clear: true };
+        let planted = Proposal { bytes: Bytes::from_static(PLAINTEXT_CONTROL), clear: true };
         group.propose(planted, None).await.unwrap();
         // Recover once from the log only, and once from flushed rows plus the later log.
         if run == 2 {
@@ -218,7 +223,8 @@ async fn a_group_comes_back_from_its_disks_and_nothing_lies_there_in_clear() {
             if path.is_file() {
                 let bytes = std::fs::read(&path).unwrap();
                 assert!(!bytes.windows(CANARY.len()).any(|window| window == CANARY), "{}", path.display());
-                planted += usize::from(bytes.windows(PLANTED.len()).any(|window| window == PLANTED));
+                planted +=
+                    usize::from(bytes.windows(PLAINTEXT_CONTROL.len()).any(|window| window == PLAINTEXT_CONTROL));
             }
         }
     }

@@ -7,15 +7,15 @@
 mod tidy {
     mod actions;
     mod ambient;
-    mod arrows;
-    mod doorplates;
-    mod house;
+    mod dependencies;
+    mod leftovers;
     mod lengths;
     mod libraries;
     mod log_fields;
     mod map;
-    mod marks;
+    mod module_headers;
     mod names;
     mod paths;
+    mod project;
     mod stored_rows;
 }

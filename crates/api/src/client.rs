@@ -224,10 +224,10 @@ impl Session {
     /// Fails with [`Error::Token`] if the token is malformed.
     pub fn with_session_token(self, token: &str) -> Result<Self, Error> {
         let token = SessionToken::read(token)?;
-        Ok(self.called_by(Some(token)))
+        Ok(self.with_token(Some(token)))
     }
 
-    fn called_by(self, token: Option<SessionToken>) -> Self {
+    fn with_token(self, token: Option<SessionToken>) -> Self {
         Self { connection: self.connection.with_token(token), ..self }
     }
 
@@ -272,7 +272,7 @@ impl Session {
                 Ok(answer) => return Ok(answer.into_inner()),
                 Err(status) => status,
             };
-            let Some(wait) = self.schedule.wait(attempt, repeat, &status, chance(&*self.entropy)?) else {
+            let Some(wait) = self.schedule.wait(attempt, repeat, &status, random_u64(&*self.entropy)?) else {
                 return Err(failure(status, attempt_ms));
             };
             tokio::time::sleep(wait).await;
@@ -292,7 +292,7 @@ fn failure(status: Status, deadline_ms: u64) -> Error {
     }
 }
 
-fn chance(entropy: &dyn Entropy) -> Result<u64, Error> {
+fn random_u64(entropy: &dyn Entropy) -> Result<u64, Error> {
     let mut bytes = [0; 8];
     entropy.fill(&mut bytes)?;
     Ok(u64::from_le_bytes(bytes))

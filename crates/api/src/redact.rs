@@ -8,9 +8,9 @@ use crate::peer::v1::{JoinAnswer, JoinRequest};
 use crate::v1::{PutEventsRequestEntry, QueueMessage, Secret, TestEventPatternRequest};
 
 /// Prints a string's length instead of its content.
-struct Bytes(usize);
+struct RedactedLength(usize);
 
-impl fmt::Debug for Bytes {
+impl fmt::Debug for RedactedLength {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "<{} bytes>", self.0)
     }
@@ -79,7 +79,7 @@ impl fmt::Debug for PutEventsRequestEntry {
         f.debug_struct("PutEventsRequestEntry")
             .field("source", &self.source)
             .field("detail_type", &self.detail_type)
-            .field("detail", &Bytes(self.detail.len()))
+            .field("detail", &RedactedLength(self.detail.len()))
             .field("resources", &self.resources.len())
             .field("time", &self.time)
             .field("event_bus_name", &self.event_bus_name)
@@ -92,7 +92,7 @@ impl fmt::Debug for TestEventPatternRequest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("TestEventPatternRequest")
             .field("event_pattern", &self.event_pattern)
-            .field("event", &Bytes(self.event.len()))
+            .field("event", &RedactedLength(self.event.len()))
             .finish()
     }
 }
@@ -102,7 +102,7 @@ impl fmt::Debug for QueueMessage {
         // The receipt handle lets its holder delete the message, so it is left out like the body.
         f.debug_struct("QueueMessage")
             .field("message_id", &self.message_id)
-            .field("body", &Bytes(self.body.len()))
+            .field("body", &RedactedLength(self.body.len()))
             .field("receive_count", &self.receive_count)
             .field("sent_time", &self.sent_time)
             .field("first_received_time", &self.first_received_time)
@@ -122,7 +122,7 @@ impl fmt::Debug for DeadLetter {
             .field("error_message", &self.error_message)
             .field("exhausted_retry_condition", &self.exhausted_retry_condition())
             .field("retry_attempts", &self.retry_attempts)
-            .field("event", &Bytes(self.event.len()))
+            .field("event", &RedactedLength(self.event.len()))
             .field("dead_lettered_time", &self.dead_lettered_time)
             .finish()
     }

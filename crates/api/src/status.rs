@@ -118,7 +118,7 @@ impl Refusal {
     /// Unauthenticated callers get only the reason and request id, since details could help them guess credentials.
     pub fn to_status(&self) -> Status {
         let mut details = ErrorDetails::new();
-        let mut room = Room(DETAILS_TEXT_MAX_BYTES);
+        let mut room = TrailerBudget(DETAILS_TEXT_MAX_BYTES);
         if let Some(request_id) = self.request_id.as_ref().and_then(|id| room.take([id])) {
             let [request_id] = request_id;
             details.set_request_info(request_id, "");
@@ -127,7 +127,7 @@ impl Refusal {
             details.set_error_info(self.reason.name(), DOMAIN, HashMap::new());
             return Status::with_error_details(self.reason.code(), "the caller could not be authenticated", details);
         }
-        let message = cut(&self.message, MESSAGE_TEXT_MAX_BYTES);
+        let message = truncate(&self.message, MESSAGE_TEXT_MAX_BYTES);
         // The message is sent twice: in its own header and inside the details.
         room.0 -= 2 * message.len();
         let pairs = self.metadata.iter().take(METADATA_MAX_COUNT);
@@ -199,12 +199,12 @@ impl From<Status> for Error {
 }
 
 /// The remaining bytes available for text in a status.
-struct Room(usize);
+struct TrailerBudget(usize);
 
-impl Room {
+impl TrailerBudget {
     /// Truncates the strings and deducts their size. Returns `None` if they do not fit.
     fn take<const N: usize>(&mut self, texts: [&String; N]) -> Option<[String; N]> {
-        let texts = texts.map(|text| cut(text, DETAIL_TEXT_MAX_BYTES));
+        let texts = texts.map(|text| truncate(text, DETAIL_TEXT_MAX_BYTES));
         // Allow a few bytes per string for the protobuf tag and length.
         let cost = texts.iter().map(|text| text.len() + 6).sum();
         self.0 = self.0.checked_sub(cost)?;
@@ -217,7 +217,7 @@ impl Room {
 }
 
 /// Truncates to at most `max` bytes, at a character boundary.
-fn cut(text: &str, max: usize) -> String {
+fn truncate(text: &str, max: usize) -> String {
     text[..text.floor_char_boundary(max)].to_owned()
 }
 

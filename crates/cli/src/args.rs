@@ -6,15 +6,15 @@ use std::path::PathBuf;
 use clap::{Parser, ValueEnum};
 
 use crate::limits::TIMEOUT_MAX_SECONDS;
-use crate::output::Format;
+use crate::output::OutputFormat;
 use crate::verbs::Noun;
 
 /// The exit codes, as listed in `--help`.
-const AFTER: &str = "Exit codes: 0 success; 1 negative result, some entries failed, or interrupted; 2 invalid arguments, files or \
+const AFTER_HELP: &str = "Exit codes: 0 success; 1 negative result, some entries failed, or interrupted; 2 invalid arguments, files or \
      context; 3 refused by the cluster; 4 cluster unreachable or timed out; 5 outcome unknown.";
 
 /// Help heading for the options that every command accepts.
-const EVERYWHERE: &str = "Global options";
+const GLOBAL_HEADING: &str = "Global options";
 
 /// When to use colour.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -29,24 +29,24 @@ pub enum Color {
 
 /// Manage a Bascule cluster: buses, rules, targets, queues, events and permissions.
 #[derive(Debug, Parser)]
-#[command(name = "bascule", version, after_help = AFTER, disable_help_subcommand = true)]
-pub struct Arguments {
+#[command(name = "bascule", version, after_help = AFTER_HELP, disable_help_subcommand = true)]
+pub struct CliArgs {
     /// Output format
-    #[arg(short, long, global = true, help_heading = EVERYWHERE, value_name = "FORMAT", default_value = "table")]
-    pub output: Format,
+    #[arg(short, long, global = true, help_heading = GLOBAL_HEADING, value_name = "FORMAT", default_value = "table")]
+    pub output: OutputFormat,
     /// Context name or context file; sets the cluster address and your credentials [default: $BASCULE_CONTEXT, then the
     /// current context, then bascule/context.toml in your configuration folder]
-    #[arg(long, global = true, help_heading = EVERYWHERE, value_name = "NAME|FILE")]
+    #[arg(long, global = true, help_heading = GLOBAL_HEADING, value_name = "NAME|FILE")]
     pub context: Option<PathBuf>,
     /// Act as a role, using the session token in this file; the file must be readable only by you [default: the token
     /// in $BASCULE_SESSION_TOKEN; with no token, you act as your certificate's identity]
-    #[arg(long, global = true, help_heading = EVERYWHERE, value_name = "FILE")]
+    #[arg(long, global = true, help_heading = GLOBAL_HEADING, value_name = "FILE")]
     pub session_token_file: Option<PathBuf>,
     /// Timeout for each call, 1 to 60 [default: 10 per attempt, 30 in total]
-    #[arg(long, global = true, help_heading = EVERYWHERE, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=TIMEOUT_MAX_SECONDS))]
+    #[arg(long, global = true, help_heading = GLOBAL_HEADING, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=TIMEOUT_MAX_SECONDS))]
     pub timeout: Option<u64>,
     /// When to use colour
-    #[arg(long, global = true, help_heading = EVERYWHERE, value_name = "WHEN", default_value = "auto")]
+    #[arg(long, global = true, help_heading = GLOBAL_HEADING, value_name = "WHEN", default_value = "auto")]
     pub color: Color,
     #[command(subcommand)]
     pub noun: Noun,
@@ -54,16 +54,16 @@ pub struct Arguments {
 
 /// The output options needed to report an error, even if the rest of the command line is invalid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Glance {
+pub struct OutputOptions {
     /// The value of `--output`.
-    pub format: Format,
+    pub format: OutputFormat,
     /// The value of `--color`.
     pub color: Color,
 }
 
 /// Extracts `--output` and `--color`, ignoring all other arguments.
-pub fn glance(arguments: &[OsString]) -> Glance {
-    let mut glance = Glance { format: Format::Table, color: Color::Auto };
+pub fn scan_output_options(arguments: &[OsString]) -> OutputOptions {
+    let mut output_options = OutputOptions { format: OutputFormat::Table, color: Color::Auto };
     let words: Vec<&str> = arguments.iter().skip(1).map(|word| word.to_str().unwrap_or_default()).collect();
     for (at, word) in words.iter().enumerate() {
         let next = words.get(at + 1).copied().unwrap_or_default();
@@ -76,17 +76,17 @@ pub fn glance(arguments: &[OsString]) -> Glance {
             "--" => break,
             "-o" | "--output" => {
                 // The last value wins, as in the full parser.
-                glance.format = Format::from_str(value, true).unwrap_or(glance.format);
+                output_options.format = OutputFormat::from_str(value, true).unwrap_or(output_options.format);
             }
-            "--color" => glance.color = Color::from_str(value, true).unwrap_or(glance.color),
+            "--color" => output_options.color = Color::from_str(value, true).unwrap_or(output_options.color),
             _ => {}
         }
     }
-    glance
+    output_options
 }
 
 /// Whether to colour a stream.
-pub fn coloured(color: Color, is_terminal: bool, variable: impl Fn(&str) -> Option<OsString>) -> bool {
+pub fn should_colour(color: Color, is_terminal: bool, variable: impl Fn(&str) -> Option<OsString>) -> bool {
     match color {
         Color::Always => true,
         Color::Never => false,

@@ -11,12 +11,12 @@ use std::sync::Arc;
 use bascule_api::client::Context;
 use toml::de::{DeTable, DeValue};
 
-use crate::context::book::Book;
+use crate::context::store::ContextStore;
 use crate::error::Error;
 use crate::inputs;
 use crate::limits::{CONTEXT_FILE_MAX_BYTES, PEM_FILE_MAX_BYTES, SUGGESTION_MAX_EDITS};
 
-pub mod book;
+pub mod store;
 
 /// The environment variable that selects a context by name or path.
 pub const VARIABLE: &str = "BASCULE_CONTEXT";
@@ -28,11 +28,11 @@ const FILE: &str = "context.toml";
 const KEYS: [&str; 5] = ["endpoint", "ca", "certificate", "key", "role"];
 
 /// Reads an environment variable.
-pub type Variable = Arc<dyn Fn(&str) -> Option<OsString> + Send + Sync>;
+pub type EnvLookup = Arc<dyn Fn(&str) -> Option<OsString> + Send + Sync>;
 
 /// A context's values; paths are resolved against the folder of its file.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Settings {
+pub struct ContextSettings {
     /// Addresses of the form `https://host:port`, in the order in which they are tried.
     pub endpoints: Vec<String>,
     /// Name or ARN of the role to assume for every command.
@@ -47,7 +47,7 @@ pub struct Settings {
 
 /// Where a context is defined.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Spot {
+pub enum ContextLocation {
     /// In a file of its own.
     File(PathBuf),
     /// In the saved contexts, under this name.
@@ -56,13 +56,13 @@ pub enum Spot {
 
 /// Returns the CLI's configuration folder, if the environment defines one.
 pub fn folder(variable: impl Fn(&str) -> Option<OsString>) -> Option<PathBuf> {
-    let settings = set(&variable, "XDG_CONFIG_HOME").map(PathBuf::from).filter(|path| path.is_absolute());
-    let home = || set(&variable, "HOME").map(|home| PathBuf::from(home).join(".config"));
+    let settings = non_empty_var(&variable, "XDG_CONFIG_HOME").map(PathBuf::from).filter(|path| path.is_absolute());
+    let home = || non_empty_var(&variable, "HOME").map(|home| PathBuf::from(home).join(".config"));
     settings.or_else(home).map(|path| path.join(FOLDER))
 }
 
 /// Returns a variable's value. An empty variable counts as unset, as in the XDG specification.
-pub fn set(variable: impl Fn(&str) -> Option<OsString>, name: &str) -> Option<OsString> {
+pub fn non_empty_var(variable: impl Fn(&str) -> Option<OsString>, name: &str) -> Option<OsString> {
     variable(name).filter(|value| !value.is_empty())
 }
 
@@ -75,26 +75,26 @@ pub fn set(variable: impl Fn(&str) -> Option<OsString>, name: &str) -> Option<Os
 pub fn find(
     named: Option<&Path>,
     variable: impl Fn(&str) -> Option<OsString>,
-    book: &Book,
+    store: &ContextStore,
     exists: impl Fn(&Path) -> bool,
-) -> Result<Spot, Error> {
-    let word = named.map(Path::to_owned).or_else(|| set(&variable, VARIABLE).map(PathBuf::from));
+) -> Result<ContextLocation, Error> {
+    let word = named.map(Path::to_owned).or_else(|| non_empty_var(&variable, VARIABLE).map(PathBuf::from));
     if let Some(word) = word {
-        let Some(name) = word.to_str().filter(|name| book::is_name(name)) else {
-            return Ok(Spot::File(word));
+        let Some(name) = word.to_str().filter(|name| store::is_name(name)) else {
+            return Ok(ContextLocation::File(word));
         };
-        return match book.get(name) {
-            Some(_) => Ok(Spot::Named(name.to_owned())),
-            None if exists(&word) => Ok(Spot::File(word)),
-            None => Err(book.unknown(name)),
+        return match store.get(name) {
+            Some(_) => Ok(ContextLocation::Named(name.to_owned())),
+            None if exists(&word) => Ok(ContextLocation::File(word)),
+            None => Err(store.unknown(name)),
         };
     }
-    if let Some(current) = &book.current {
-        return Ok(Spot::Named(current.clone()));
+    if let Some(current) = &store.current {
+        return Ok(ContextLocation::Named(current.clone()));
     }
     let looked: Vec<PathBuf> = folder(&variable).map(|folder| folder.join(FILE)).into_iter().collect();
     match looked.iter().find(|path| exists(path)) {
-        Some(path) => Ok(Spot::File(path.clone())),
+        Some(path) => Ok(ContextLocation::File(path.clone())),
         None => Err(Error::NoContext { looked }),
     }
 }
@@ -103,13 +103,13 @@ pub fn find(
 ///
 /// # Errors
 /// Fails if the context is unknown, or its file is unreadable or invalid.
-pub fn settings(spot: &Spot, book: &Book) -> Result<Settings, Error> {
-    match spot {
-        Spot::File(path) => read(path),
-        Spot::Named(name) => match book.get(name) {
-            Some(book::Entry::Settings(settings)) => Ok(settings.clone()),
-            Some(book::Entry::File(path)) => read(path),
-            None => Err(book.unknown(name)),
+pub fn settings(location: &ContextLocation, store: &ContextStore) -> Result<ContextSettings, Error> {
+    match location {
+        ContextLocation::File(path) => read(path),
+        ContextLocation::Named(name) => match store.get(name) {
+            Some(store::SavedContext::Settings(settings)) => Ok(settings.clone()),
+            Some(store::SavedContext::File(path)) => read(path),
+            None => Err(store.unknown(name)),
         },
     }
 }
@@ -118,7 +118,7 @@ pub fn settings(spot: &Spot, book: &Book) -> Result<Settings, Error> {
 ///
 /// # Errors
 /// Fails if the file is unreadable or invalid.
-pub fn read(path: &Path) -> Result<Settings, Error> {
+pub fn read(path: &Path) -> Result<ContextSettings, Error> {
     let path = &inputs::resolve(path);
     parse(path, &inputs::text("context file", path, CONTEXT_FILE_MAX_BYTES)?)
 }
@@ -127,7 +127,7 @@ pub fn read(path: &Path) -> Result<Settings, Error> {
 ///
 /// # Errors
 /// Fails if a file is unreadable or too large, or if other users can access the key.
-pub fn load(settings: &Settings) -> Result<Vec<Context>, Error> {
+pub fn load(settings: &ContextSettings) -> Result<Vec<Context>, Error> {
     let public = |what, path| inputs::pem(what, path, &inputs::bytes(what, path, PEM_FILE_MAX_BYTES)?);
     let ca = public("CA file", &settings.ca)?.into_bytes();
     let cert = public("certificate file", &settings.certificate)?.into_bytes();
@@ -140,21 +140,21 @@ pub fn load(settings: &Settings) -> Result<Vec<Context>, Error> {
 /// Parses the text of the context file at `path`.
 ///
 /// # Errors
-/// Fails with `ContextSyntax`, `ContextKey`, `ContextValue` or `ContextLacks`.
-pub fn parse(path: &Path, text: &str) -> Result<Settings, Error> {
-    let page = Page { path, text };
+/// Fails with `ContextSyntax`, `ContextKey`, `ContextValue` or `ContextKeyMissing`.
+pub fn parse(path: &Path, text: &str) -> Result<ContextSettings, Error> {
+    let page = TomlSource { path, text };
     let table = page.table()?;
-    page.settings(page.texts(&table, KEYS)?)
+    page.settings(page.string_values(&table, KEYS)?)
 }
 
 /// The text and path of a TOML file being parsed.
 #[derive(Debug, Clone, Copy)]
-struct Page<'a> {
+struct TomlSource<'a> {
     path: &'a Path,
     text: &'a str,
 }
 
-impl<'a> Page<'a> {
+impl<'a> TomlSource<'a> {
     fn line_at(&self, offset: usize) -> usize {
         self.text.as_bytes()[..offset.min(self.text.len())].iter().filter(|b| **b == b'\n').count() + 1
     }
@@ -169,7 +169,7 @@ impl<'a> Page<'a> {
     }
 
     /// Returns the string values of `keys` in a table, and rejects any other key.
-    fn texts<const N: usize>(
+    fn string_values<const N: usize>(
         &self,
         table: &DeTable<'a>,
         keys: [&'static str; N],
@@ -180,7 +180,7 @@ impl<'a> Page<'a> {
             let line = self.line_at(key.span().start);
             let canonical = if name == "endpoints" { "endpoint" } else { name };
             let Some(at) = keys.iter().position(|known| *known == canonical) else {
-                return Err(self.stray(name, line, &keys));
+                return Err(self.unknown_key(name, line, &keys));
             };
             let text = match value.get_ref() {
                 DeValue::Array(items) if canonical == "endpoint" => items
@@ -200,7 +200,7 @@ impl<'a> Page<'a> {
         Ok(values)
     }
 
-    fn stray(&self, name: &str, line: usize, keys: &[&'static str]) -> Error {
+    fn unknown_key(&self, name: &str, line: usize, keys: &[&'static str]) -> Error {
         Error::ContextKey {
             path: self.path.to_owned(),
             line,
@@ -210,15 +210,15 @@ impl<'a> Page<'a> {
         }
     }
 
-    fn settings(&self, values: [Option<String>; 5]) -> Result<Settings, Error> {
+    fn settings(&self, values: [Option<String>; 5]) -> Result<ContextSettings, Error> {
         let folder = self.path.parent().unwrap_or(Path::new(""));
         let [endpoint, ca, certificate, key, role] = values;
         let needed = |value: Option<String>, key| {
-            let lacks = || Error::ContextLacks { path: self.path.to_owned(), key };
+            let lacks = || Error::ContextKeyMissing { path: self.path.to_owned(), key };
             value.filter(|text| !text.is_empty()).ok_or_else(lacks)
         };
         let file = |value, key| needed(value, key).map(|name| folder.join(inputs::expand_home(name)));
-        Ok(Settings {
+        Ok(ContextSettings {
             endpoints: needed(endpoint, "endpoint")?.split(',').map(|it| it.trim().to_owned()).collect(),
             role: role.filter(|role| !role.is_empty()),
             ca: file(ca, "ca")?,

@@ -17,7 +17,7 @@ pub const FORM: &str = r#"give JSON objects such as {"Source":"shop","DetailType
 
 /// One entry and where it comes from.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Entry {
+pub struct NumberedEntry {
     /// Its position in the file.
     pub origin: Origin,
     /// The entry to publish.
@@ -26,7 +26,7 @@ pub struct Entry {
 
 /// Where entries come from.
 #[derive(Debug, Clone)]
-pub enum Source {
+pub enum EntrySource {
     /// A single entry.
     One(Box<PutEventsRequestEntry>),
     /// A file of entries; `-` for the standard input.
@@ -37,10 +37,10 @@ pub enum Source {
 ///
 /// # Errors
 /// Where the unreadable entry starts, and what is wrong.
-pub fn next(events: &mut Events) -> Result<Option<Entry>, (Origin, Problem)> {
+pub fn next(events: &mut Events) -> Result<Option<NumberedEntry>, (Origin, Problem)> {
     let Some(item) = events.next().map_err(|problem| (events.unread(), problem))? else { return Ok(None) };
     match parse::entry(&item) {
-        Ok(wire) => Ok(Some(Entry { origin: item.origin, wire })),
+        Ok(wire) => Ok(Some(NumberedEntry { origin: item.origin, wire })),
         Err(problem) => {
             let entry = item.origin.entry.map(|number| format!("entry {number}: ")).unwrap_or_default();
             Err((item.origin, Problem { text: entry + &problem.text, ..problem }))
@@ -68,7 +68,7 @@ pub fn seconds(text: &str) -> Result<u64, String> {
 }
 
 /// Sets an entry's event time.
-pub fn at(wire: &mut PutEventsRequestEntry, seconds: u64) {
+pub fn set_time(wire: &mut PutEventsRequestEntry, seconds: u64) {
     wire.time.get_or_insert_default().seconds = i64::try_from(seconds).unwrap_or(i64::MAX);
 }
 
@@ -81,31 +81,31 @@ pub fn size(wire: &PutEventsRequestEntry) -> usize {
 
 /// Groups entries into batches, preserving their order.
 #[derive(Debug, Default)]
-pub struct Gather {
-    held: Vec<Entry>,
+pub struct EntryBatcher {
+    held: Vec<NumberedEntry>,
     held_bytes: usize,
 }
 
-impl Gather {
+impl EntryBatcher {
     /// Adds an entry and returns any batches that have reached the size or count limit. An oversized entry gets its own
     /// batch, which the cluster then rejects.
-    pub fn add(&mut self, entry: Entry) -> Vec<Vec<Entry>> {
+    pub fn add(&mut self, entry: NumberedEntry) -> Vec<Vec<NumberedEntry>> {
         let bytes = size(&entry.wire);
         let mut ready = Vec::new();
         // A batch must be strictly smaller than the limit.
         if !self.held.is_empty() && self.held_bytes + bytes >= BATCH_MAX_BYTES {
-            ready.extend(self.rest());
+            ready.extend(self.flush());
         }
         self.held_bytes += bytes;
         self.held.push(entry);
         if self.held.len() == BATCH_MAX_COUNT {
-            ready.extend(self.rest());
+            ready.extend(self.flush());
         }
         ready
     }
 
     /// Takes the buffered entries, if any.
-    pub fn rest(&mut self) -> Option<Vec<Entry>> {
+    pub fn flush(&mut self) -> Option<Vec<NumberedEntry>> {
         self.held_bytes = 0;
         let held = std::mem::take(&mut self.held);
         Some(held).filter(|held| !held.is_empty())
@@ -172,9 +172,9 @@ mod tests {
         assert_eq!(entry.detail, deep);
     }
 
-    fn entry(line: u64, bytes: usize) -> Entry {
+    fn entry(line: u64, bytes: usize) -> NumberedEntry {
         let wire = PutEventsRequestEntry { detail: "x".repeat(bytes), ..Default::default() };
-        Entry { origin: line.into(), wire }
+        NumberedEntry { origin: line.into(), wire }
     }
 
     #[test]
@@ -190,12 +190,12 @@ mod tests {
             (&[5, mib, 5], &[&[1], &[2], &[3]]),
         ];
         for (sizes, expected) in rows {
-            let mut gather = Gather::default();
+            let mut gather = EntryBatcher::default();
             let mut puts = Vec::new();
             for (at, bytes) in sizes.iter().enumerate() {
                 puts.extend(gather.add(entry(at as u64 + 1, *bytes)));
             }
-            puts.extend(gather.rest());
+            puts.extend(gather.flush());
             let lines: Vec<Vec<u64>> =
                 puts.iter().map(|put| put.iter().map(|entry| entry.origin.line).collect()).collect();
             assert_eq!(lines, expected, "{sizes:?}");
@@ -214,7 +214,7 @@ mod tests {
             ..Default::default()
         };
         assert_eq!(size(&wire), 10);
-        at(&mut wire, 7);
+        set_time(&mut wire, 7);
         assert_eq!(size(&wire), 24);
     }
 }

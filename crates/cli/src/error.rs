@@ -8,7 +8,7 @@ use bascule_api::error::Error as Failure;
 use bascule_api::reasons::Reason;
 use bascule_model::ambient::NoEntropy;
 
-use crate::session::Place;
+use crate::session::TokenLocation;
 
 /// Whether a call changes something.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -99,7 +99,7 @@ pub enum Error {
     },
     /// A key or token file is accessible to users other than its owner.
     #[error("the {what} `{}` must be readable only by its owner (its mode is {mode:04o})", .path.display())]
-    KeyOpen {
+    InsecureFileMode {
         /// The kind of file.
         what: &'static str,
         /// The file.
@@ -155,7 +155,7 @@ pub enum Error {
     },
     /// The context file lacks a key.
     #[error("`{}` is missing the key `{key}`", .path.display())]
-    ContextLacks {
+    ContextKeyMissing {
         /// The file.
         path: PathBuf,
         /// The key.
@@ -263,7 +263,7 @@ pub enum Error {
     },
     /// The folder defines resources that the caller is not allowed to read from the cluster.
     #[error("the folder defines {what}, which you do not have permission to read")]
-    PartDenied {
+    SectionDenied {
         /// The affected section of the folder.
         what: String,
         /// The underlying error.
@@ -312,7 +312,7 @@ pub enum Error {
     Call(Box<FailedCall>),
     /// The cluster rejected the client certificate before reading the request.
     #[error("{operation} was not sent: the cluster rejected your certificate")]
-    NotAdmitted {
+    CertificateRejected {
         /// The operation.
         operation: String,
         /// The TLS alert that the cluster sent, such as `CertificateExpired`.
@@ -320,9 +320,9 @@ pub enum Error {
     },
     /// The cluster rejected the caller's session token.
     #[error("{source}")]
-    SessionUnknown {
+    SessionRejected {
         /// Where the token was read from.
-        place: Place,
+        place: TokenLocation,
         /// The underlying error.
         source: Box<Error>,
     },
@@ -352,7 +352,7 @@ pub enum Error {
     },
     /// A rolling restart was requested on a single-node cluster.
     #[error("a rolling restart needs more than one node, but this cluster has only one")]
-    Alone,
+    SingleNode,
     /// A rolling restart stopped early.
     #[error("the rolling restart stopped")]
     RestartHalted {
@@ -366,7 +366,7 @@ pub enum Error {
     Stopped,
     /// A response is missing a required field.
     #[error("the response to {operation} is missing `{field}`")]
-    AnswerLacks {
+    MissingResponseField {
         /// The operation.
         operation: &'static str,
         /// The missing field.

@@ -14,8 +14,8 @@ use bascule_api::status::{Refusal, Violation};
 use tonic::Code;
 
 use crate::error::{Error, FailedCall, Intent};
-use crate::output::record::{Item, Record};
-use crate::output::{self, Format, visible};
+use crate::output::record::{Record, RecordValue};
+use crate::output::{self, OutputFormat, escape_controls};
 
 mod hints;
 mod input;
@@ -40,7 +40,7 @@ pub enum Exit {
 
 /// An error as presented to the user.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Explanation {
+pub struct ErrorReport {
     /// The error code, in UPPER_SNAKE_CASE.
     pub code: String,
     /// What happened.
@@ -57,8 +57,8 @@ pub struct Explanation {
     pub exit: Exit,
 }
 
-impl Explanation {
-    fn here(code: &str, what: String, why: impl Into<String>, hint: impl Into<String>) -> Self {
+impl ErrorReport {
+    fn new(code: &str, what: String, why: impl Into<String>, hint: impl Into<String>) -> Self {
         let (code, why, hint) = (code.to_owned(), why.into(), hint.into());
         Self { code, what, why, hint, violations: Vec::new(), request_id: None, exit: Exit::Usage }
     }
@@ -75,10 +75,10 @@ impl Explanation {
             true => "try `--help`".to_owned(),
             false => tips.join("; "),
         };
-        Self::here("USAGE", what, String::new(), hint)
+        Self::new("USAGE", what, String::new(), hint)
     }
 
-    fn ending(mut self, exit: Exit) -> Self {
+    fn with_exit(mut self, exit: Exit) -> Self {
         self.exit = exit;
         self
     }
@@ -87,10 +87,12 @@ impl Explanation {
     ///
     /// # Errors
     /// Fails if writing to `to` fails.
-    pub fn write(&self, format: Format, colour: bool, to: &mut dyn Write) -> io::Result<()> {
+    pub fn write(&self, format: OutputFormat, colour: bool, to: &mut dyn Write) -> io::Result<()> {
         match format {
-            Format::Table | Format::Wide => self.lines(colour, to),
-            Format::Json | Format::Jsonl | Format::Yaml => output::program(&self.record(), format, to),
+            OutputFormat::Table | OutputFormat::Wide => self.lines(colour, to),
+            OutputFormat::Json | OutputFormat::Jsonl | OutputFormat::Yaml => {
+                output::write_machine_readable(&self.record(), format, to)
+            }
         }
     }
 
@@ -100,20 +102,20 @@ impl Explanation {
             true => format!("\u{1b}[{code}m{text}\u{1b}[0m"),
             false => text.to_owned(),
         };
-        let what = visible(&format!("{} ({}{request})", self.what, self.code));
+        let what = escape_controls(&format!("{} ({}{request})", self.what, self.code));
         writeln!(to, "{} {what}", paint("1;31", "error:"))?;
         if !self.why.is_empty() {
-            writeln!(to, "  {} {}", paint("1", "why:"), visible(&self.why))?;
+            writeln!(to, "  {} {}", paint("1", "why:"), escape_controls(&self.why))?;
         }
         for violation in &self.violations {
-            writeln!(to, "    {}", visible(&format!("`{}`: {}", violation.subject, violation.description)))?;
+            writeln!(to, "    {}", escape_controls(&format!("`{}`: {}", violation.subject, violation.description)))?;
         }
-        writeln!(to, "  {} {}", paint("1;36", "hint:"), visible(&self.hint))
+        writeln!(to, "  {} {}", paint("1;36", "hint:"), escape_controls(&self.hint))
     }
 
     fn record(&self) -> Record {
         let violation = |it: &Violation| {
-            Item::Record(Record::new().text("Field", &it.subject).text("Description", &it.description))
+            RecordValue::Record(Record::new().text("Field", &it.subject).text("Description", &it.description))
         };
         let error = Record::new()
             .text("Code", &self.code)
@@ -128,17 +130,17 @@ impl Explanation {
 }
 
 /// Explains any error of a command.
-pub fn explain(error: &Error) -> Explanation {
+pub fn explain(error: &Error) -> ErrorReport {
     let what = error.to_string();
     let cause = || error.source().map(chain).unwrap_or_default();
-    let here = |code, why: String, hint: &str| Explanation::here(code, what.clone(), why, hint);
+    let here = |code, why: String, hint: &str| ErrorReport::new(code, what.clone(), why, hint);
     match error {
         Error::NoContext { .. }
         | Error::ContextUnknown { .. }
         | Error::ContextSyntax { .. }
         | Error::ContextKey { .. }
         | Error::ContextValue { .. }
-        | Error::ContextLacks { .. } => settings::context(error),
+        | Error::ContextKeyMissing { .. } => settings::context(error),
         Error::Unreadable { .. } => here("FILE_UNREADABLE", cause(), "check the path and the file's permissions"),
         Error::Unwritable { .. } => here("FILE_UNWRITABLE", cause(), "check the path and the folder's permissions"),
         Error::NoSettingsFolder => here(
@@ -149,7 +151,7 @@ pub fn explain(error: &Error) -> Explanation {
         Error::TooLarge { .. } | Error::NotText { .. } => {
             here("FILE_UNUSABLE", String::new(), "check that this is the right file")
         }
-        Error::KeyOpen { what, path, .. } => settings::open(error, what, path),
+        Error::InsecureFileMode { what, path, .. } => settings::insecure_file_mode(error, what, path),
         Error::StdinTwice { .. } => {
             here("STDIN_TAKEN", String::new(), "use `-` for only one argument, and files for the others")
         }
@@ -161,7 +163,7 @@ pub fn explain(error: &Error) -> Explanation {
         Error::Folder { .. }
         | Error::IdUnknown { .. }
         | Error::OwnAccess { .. }
-        | Error::PartDenied { .. }
+        | Error::SectionDenied { .. }
         | Error::SecretEmpty { .. }
         | Error::SecretsMissing { .. }
         | Error::SecretVariable { .. }
@@ -171,24 +173,26 @@ pub fn explain(error: &Error) -> Explanation {
         Error::Argument { .. } => here("ARGUMENT_INVALID", String::new(), "try the same command with `--help`"),
         Error::Connect { source } => connect(source),
         Error::Call(failed) => call(failed),
-        Error::NotAdmitted { alert, .. } => here(
+        Error::CertificateRejected { alert, .. } => here(
             "CERTIFICATE_REFUSED",
             format!("the cluster closed the connection with TLS alert `{alert}`"),
             hints::alert(alert),
         )
-        .ending(Exit::Unreachable),
-        Error::SessionUnknown { place, source } => Explanation { hint: hints::session(place), ..explain(source) },
+        .with_exit(Exit::Unreachable),
+        Error::SessionRejected { place, source } => ErrorReport { hint: hints::session(place), ..explain(source) },
         Error::AccountUnknown { name, likely, source } => account_unknown(what, name, likely.as_deref(), source),
-        Error::NoDaemon { .. } | Error::DaemonNotRun { .. } | Error::Alone | Error::RestartHalted { .. } => node(error),
-        Error::Stopped => {
-            here("STOPPED", String::new(), "resume from the first line that was not sent").ending(Exit::Negative)
+        Error::NoDaemon { .. } | Error::DaemonNotRun { .. } | Error::SingleNode | Error::RestartHalted { .. } => {
+            node(error)
         }
-        Error::AnswerLacks { .. } | Error::EndlessList { .. } => here(
+        Error::Stopped => {
+            here("STOPPED", String::new(), "resume from the first line that was not sent").with_exit(Exit::Negative)
+        }
+        Error::MissingResponseField { .. } | Error::EndlessList { .. } => here(
             "ANSWER_INVALID",
             "the server does not implement this API, or implements a newer version".to_owned(),
             "check the endpoint, and that `bascule version` matches the cluster's version",
         )
-        .ending(Exit::Refused),
+        .with_exit(Exit::Refused),
         Error::Entropy(_) => here("ENTROPY_UNAVAILABLE", String::new(), hints::ENTROPY),
         Error::Output(source) => {
             here("OUTPUT_FAILED", source.to_string(), "check the file or pipe that receives the output")
@@ -197,17 +201,19 @@ pub fn explain(error: &Error) -> Explanation {
 }
 
 /// Explains errors from running `basculed` or restarting nodes.
-fn node(error: &Error) -> Explanation {
-    let here = |code, why: String, hint: &str| Explanation::here(code, error.to_string(), why, hint);
+fn node(error: &Error) -> ErrorReport {
+    let here = |code, why: String, hint: &str| ErrorReport::new(code, error.to_string(), why, hint);
     match error {
         Error::NoDaemon { command } => {
             here("DAEMON_MISSING", String::new(), &format!("run `{command}` on the node's machine"))
         }
         Error::RestartHalted { why, left } => {
-            here("RESTART_HALTED", why.clone(), &restart_goes_on(left)).ending(Exit::Negative)
+            here("RESTART_HALTED", why.clone(), &resume_restart_hint(left)).with_exit(Exit::Negative)
         }
-        Error::Alone => here("NODE_ALONE", String::new(), "restart the node directly: `systemctl restart basculed`")
-            .ending(Exit::Refused),
+        Error::SingleNode => {
+            here("NODE_ALONE", String::new(), "restart the node directly: `systemctl restart basculed`")
+                .with_exit(Exit::Refused)
+        }
         _ => {
             let cause = error.source().map(chain).unwrap_or_default();
             here("DAEMON_NOT_RUN", cause, "check that the program exists and that you have permission to run it")
@@ -216,28 +222,28 @@ fn node(error: &Error) -> Explanation {
 }
 
 /// Returns the hint for resuming a halted rolling restart.
-fn restart_goes_on(left: &[u64]) -> String {
+fn resume_restart_hint(left: &[u64]) -> String {
     let nodes = left.iter().map(u64::to_string).collect::<Vec<String>>().join(",");
     format!("check `bascule cluster status`, fix the problem, then run the same command with `--nodes {nodes}`")
 }
 
 /// Explains a failed attachment, noting that the resource was still created.
-fn not_attached(created: &str, command: &str, source: &Error) -> Explanation {
-    let told = explain(source);
-    Explanation {
-        hint: format!("{created} was created without the policy; attach it with `{command}`; {}", told.hint),
-        ..told
+fn not_attached(created: &str, command: &str, source: &Error) -> ErrorReport {
+    let report = explain(source);
+    ErrorReport {
+        hint: format!("{created} was created without the policy; attach it with `{command}`; {}", report.hint),
+        ..report
     }
 }
 
 /// Explains why the account of a name could not be looked up.
-fn account_unknown(what: String, name: &str, likely: Option<&str>, source: &Error) -> Explanation {
-    let told = explain(source);
+fn account_unknown(what: String, name: &str, likely: Option<&str>, source: &Error) -> ErrorReport {
+    let report = explain(source);
     let hint = match likely {
         Some(arn) => format!("use the full ARN instead of `{name}`, probably `{arn}`"),
         None => format!("use the full ARN instead of `{name}`"),
     };
-    Explanation { why: format!("{}: {}", told.what, told.why), what, hint, ..told }
+    ErrorReport { why: format!("{}: {}", report.what, report.why), what, hint, ..report }
 }
 
 /// Joins the messages of an error and its causes, skipping consecutive duplicates.
@@ -254,59 +260,61 @@ pub fn chain(first: &(dyn std::error::Error + 'static)) -> String {
     texts.join(": ")
 }
 
-fn connect(source: &Failure) -> Explanation {
+fn connect(source: &Failure) -> ErrorReport {
     let what = source.to_string();
     let why = source.source().map(chain).unwrap_or_default();
     match source {
         Failure::Unreachable { .. } | Failure::Silent { .. } => {
             let hint = hints::unreachable(&why);
-            Explanation::here("UNREACHABLE", what, why, hint).ending(Exit::Unreachable)
+            ErrorReport::new("UNREACHABLE", what, why, hint).with_exit(Exit::Unreachable)
         }
-        Failure::Deadline { deadline_ms } => Explanation::here(
+        Failure::Deadline { deadline_ms } => ErrorReport::new(
             "UNREACHABLE",
             "cannot connect to the cluster".to_owned(),
             format!("the TLS handshake did not complete within {} s", seconds(*deadline_ms)),
             hints::unreachable(""),
         )
-        .ending(Exit::Unreachable),
-        Failure::Credentials { .. } => Explanation::here(
+        .with_exit(Exit::Unreachable),
+        Failure::Credentials { .. } => ErrorReport::new(
             "CREDENTIALS_UNUSABLE",
             what,
             why,
             "check that the context's `ca`, `certificate` and `key` are PEM files, and that the key matches \
              the certificate",
         ),
-        Failure::Token => Explanation::here(
+        Failure::Token => ErrorReport::new(
             "CREDENTIALS_UNUSABLE",
             what,
             why,
             "`BASCULE_SESSION_TOKEN` or the `--session-token-file` file must contain the complete token, \
              exactly as issued",
         ),
-        Failure::Entropy(_) => Explanation::here("ENTROPY_UNAVAILABLE", what, why, hints::ENTROPY),
+        Failure::Entropy(_) => ErrorReport::new("ENTROPY_UNAVAILABLE", what, why, hints::ENTROPY),
         Failure::Endpoint { .. } | Failure::Refused(_) | Failure::Foreign { .. } => {
-            Explanation::here("ENDPOINT_INVALID", what, why, "fix `endpoint` in the context file")
+            ErrorReport::new("ENDPOINT_INVALID", what, why, "fix `endpoint` in the context file")
         }
     }
 }
 
-fn call(failed: &FailedCall) -> Explanation {
+fn call(failed: &FailedCall) -> ErrorReport {
     let FailedCall { operation, intent, repeat, request_id, broken, source } = failed;
-    let mut told = match source {
+    let mut report = match source {
         Failure::Refused(refusal) => refused(operation, *intent, refusal),
-        Failure::Foreign { code, message } => foreign(operation, *intent, *code, broken.as_deref().unwrap_or(message)),
-        Failure::Deadline { deadline_ms } => Explanation::here(
+        Failure::Foreign { code, message } => {
+            transport_error(operation, *intent, *code, broken.as_deref().unwrap_or(message))
+        }
+        Failure::Deadline { deadline_ms } => ErrorReport::new(
             "DEADLINE_EXCEEDED",
             format!("{operation} timed out"),
             format!("no response within {} s", seconds(*deadline_ms)),
             "allow more time with `--timeout SECONDS`, or check `bascule cluster status`",
         )
-        .ending(lost(*intent)),
+        .with_exit(lost_response_exit(*intent)),
         other => connect(other),
     };
-    if told.exit == Exit::Unknown {
-        told.what = format!("{}; the outcome is unknown", told.what);
-        told.hint = match (request_id, repeat) {
+    if report.exit == Exit::Unknown {
+        report.what = format!("{}; the outcome is unknown", report.what);
+        report.hint = match (request_id, repeat) {
             (Some(id), _) => {
                 format!("retry with `--request-id {id}` within 10 minutes, so that the change is applied at most once")
             }
@@ -314,8 +322,8 @@ fn call(failed: &FailedCall) -> Explanation {
             (None, Repeat::IfRefused) => "check whether the command took effect before you retry".to_owned(),
         };
     }
-    told.request_id = told.request_id.or_else(|| request_id.clone());
-    told
+    report.request_id = report.request_id.or_else(|| request_id.clone());
+    report
 }
 
 fn seconds(ms: u64) -> String {
@@ -326,14 +334,14 @@ fn seconds(ms: u64) -> String {
 }
 
 /// Returns the exit code for a call whose response was lost.
-fn lost(intent: Intent) -> Exit {
+fn lost_response_exit(intent: Intent) -> Exit {
     match intent {
         Intent::Read => Exit::Unreachable,
         Intent::Write => Exit::Unknown,
     }
 }
 
-fn refused(operation: &str, intent: Intent, refusal: &Refusal) -> Explanation {
+fn refused(operation: &str, intent: Intent, refusal: &Refusal) -> ErrorReport {
     let reason = refusal.reason;
     let what = match &refusal.resource {
         Some(it) => format!("{operation} was refused for the {} `{}`", it.kind, it.name),
@@ -341,8 +349,8 @@ fn refused(operation: &str, intent: Intent, refusal: &Refusal) -> Explanation {
     };
     let exit = match reason {
         // Only a write has an unknown outcome after a cancellation or timeout.
-        Reason::Cancelled => lost(intent),
-        _ if reason.again() == Again::Unknown => lost(intent),
+        Reason::Cancelled => lost_response_exit(intent),
+        _ if reason.again() == Again::Unknown => lost_response_exit(intent),
         _ => Exit::Refused,
     };
     let mut hint = match &refusal.resource {
@@ -355,7 +363,7 @@ fn refused(operation: &str, intent: Intent, refusal: &Refusal) -> Explanation {
         hint = format!("{hint}; wait {} s first", seconds(u64::try_from(wait.as_millis()).unwrap_or(u64::MAX)));
     }
     let violations = refusal.fields.iter().chain(&refusal.quotas).cloned().collect();
-    Explanation {
+    ErrorReport {
         code: reason.name().to_owned(),
         what,
         why: refusal.message.clone(),
@@ -366,34 +374,34 @@ fn refused(operation: &str, intent: Intent, refusal: &Refusal) -> Explanation {
     }
 }
 
-fn foreign(operation: &str, intent: Intent, code: Code, message: &str) -> Explanation {
+fn transport_error(operation: &str, intent: Intent, code: Code, message: &str) -> ErrorReport {
     let what = format!("{operation} failed with a transport error");
     let why = if message.is_empty() { code.description() } else { message };
     match code {
         Code::Unavailable | Code::Unknown | Code::Cancelled | Code::DeadlineExceeded | Code::Internal => {
-            Explanation::here(
+            ErrorReport::new(
                 "UNREACHABLE",
                 what,
                 why,
                 "check that the cluster is running and accepts the context's certificate",
             )
-            .ending(lost(intent))
+            .with_exit(lost_response_exit(intent))
         }
-        _ => Explanation::here(
+        _ => ErrorReport::new(
             "NOT_OURS",
             what,
             format!("{why} (gRPC code {code:?})"),
             "check that `endpoint` points directly to a Bascule cluster, not to a proxy, and that `bascule \
              version` matches the cluster's version",
         )
-        .ending(Exit::Refused),
+        .with_exit(Exit::Refused),
     }
 }
 
-fn no_endpoint(what: String, failures: &[(String, Failure)]) -> Explanation {
+fn no_endpoint(what: String, failures: &[(String, Failure)]) -> ErrorReport {
     let each = failures.iter().map(|(endpoint, failure)| format!("{endpoint}: {}", connect(failure).why));
     let why = each.collect::<Vec<_>>().join("; ");
-    Explanation::here("UNREACHABLE", what, &why, hints::unreachable(&why)).ending(Exit::Unreachable)
+    ErrorReport::new("UNREACHABLE", what, &why, hints::unreachable(&why)).with_exit(Exit::Unreachable)
 }
 
 #[cfg(test)]

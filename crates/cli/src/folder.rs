@@ -13,13 +13,13 @@ use bascule_api::admin::v1::QuotaValues;
 use bascule_api::iam::v1::{Account, ControlPolicy, Organization, OrganizationalUnit, Policy, Role, User};
 
 use crate::error::Error;
-use crate::folder::document::{Bus, Connection, Document, Queue};
+use crate::folder::document::{BusDocument, ConnectionDocument, QueueDocument, ResourceFile};
 use crate::folder::generic::Definitions;
-use crate::folder::ids::Ids;
+use crate::folder::ids::IdPlaceholders;
 use crate::folder::listing::Listing;
-use crate::folder::message::Written;
-use crate::folder::resource::{Part, Resource};
-use crate::folder::words::PatternText;
+use crate::folder::message::FileMessage;
+use crate::folder::resource::{FileResource, SetupSection};
+use crate::folder::values::PatternText;
 use crate::inputs;
 use crate::inputs::yaml::Node;
 use crate::limits::FOLDER_FILE_MAX_BYTES;
@@ -28,24 +28,24 @@ use crate::verbs::RESOURCE_TYPES;
 
 pub mod caller;
 pub mod cluster;
-pub mod differ;
+pub mod current;
+pub mod dangling_references;
 pub mod document;
 pub mod generic;
 pub mod ids;
 pub mod listing;
-pub mod live;
 pub mod message;
-pub mod missing;
 pub mod parse;
+pub mod plan;
 pub mod quota;
 pub mod report;
 pub mod resource;
 pub mod secret;
 pub mod step;
-pub mod words;
+pub mod values;
 
 /// The first line of exported files. It marks them as safe for a later export to replace or remove.
-const HEAD: &str = "# Written by `bascule export`.\n";
+const FILE_HEADER: &str = "# Written by `bascule export`.\n";
 /// The subfolder with one file per bus.
 const BUSES: &str = "buses";
 /// Files for the sections that the caller may lack permission to read.
@@ -56,7 +56,7 @@ const USERS: &str = "users.yaml";
 
 /// Which files an export may overwrite.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Over {
+pub enum OverwriteMode {
     /// Files that an export wrote.
     OwnFiles,
     /// Any file.
@@ -67,29 +67,29 @@ pub enum Over {
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Setup {
     /// Queues.
-    pub queues: BTreeMap<String, Queue>,
+    pub queues: BTreeMap<String, QueueDocument>,
     /// Buses with their rules and targets.
-    pub buses: BTreeMap<String, Bus>,
+    pub buses: BTreeMap<String, BusDocument>,
     /// Connections.
-    pub connections: BTreeMap<String, Connection>,
+    pub connections: BTreeMap<String, ConnectionDocument>,
     /// Resources of the types in [`RESOURCE_TYPES`].
     pub generic: Definitions,
     /// Quotas; 0 leaves a quota unchanged.
     pub quotas: Option<QuotaValues>,
     /// The policies attached to the organization's root.
-    pub organization: Part<Organization>,
+    pub organization: SetupSection<Organization>,
     /// Control policies by type and name.
-    pub control_policies: Part<ControlPolicy>,
+    pub control_policies: SetupSection<ControlPolicy>,
     /// Units of the organization by path.
-    pub units: Part<OrganizationalUnit>,
+    pub units: SetupSection<OrganizationalUnit>,
     /// Accounts of the organization by number.
-    pub accounts: Part<Account>,
+    pub accounts: SetupSection<Account>,
     /// Managed policies.
-    pub policies: Part<Policy>,
+    pub policies: SetupSection<Policy>,
     /// Roles.
-    pub roles: Part<Role>,
+    pub roles: SetupSection<Role>,
     /// Users.
-    pub users: Part<User>,
+    pub users: SetupSection<User>,
 }
 
 impl Setup {
@@ -115,7 +115,7 @@ impl Setup {
 
     fn add(
         &mut self,
-        (document, node): (Document, Node),
+        (document, node): (ResourceFile, Node),
         path: &Path,
         places: &mut BTreeMap<(&'static str, String), PathBuf>,
     ) -> Result<(), Error> {
@@ -136,21 +136,21 @@ impl Setup {
                     once("target", &format!("{}/{}/{}", bus.name, rule.name, target.id))?;
                 }
             }
-            self.buses.insert(bus.name.clone(), bus.normal());
+            self.buses.insert(bus.name.clone(), bus.normalized());
         }
         for queue in document.queues {
             once("queue", &queue.name)?;
-            self.queues.insert(queue.name.clone(), queue.normal());
+            self.queues.insert(queue.name.clone(), queue.normalized());
         }
         for connection in document.connections {
             once("connection", &connection.name)?;
-            self.connections.insert(connection.name.clone(), connection.normal());
+            self.connections.insert(connection.name.clone(), connection.normalized());
         }
         for definition in document.generic {
             once(definition.kind.noun, &definition.name)?;
             self.generic.insert(definition);
         }
-        if let Some(Written(quotas)) = document.quotas {
+        if let Some(FileMessage(quotas)) = document.quotas {
             once(QuotaValues::KIND, &quotas.name())?;
             self.quotas = Some(quotas);
         }
@@ -173,7 +173,7 @@ impl Setup {
 
     /// Whether the setup has policies, principals, organization sections or quotas. Folders from earlier releases have
     /// none of these.
-    pub fn has_more(&self) -> bool {
+    pub fn has_optional_sections(&self) -> bool {
         let has_policies = self.buses.values().any(|bus| bus.policy.is_some())
             || self.queues.values().any(|queue| queue.policy.is_some());
         let has_principals = self.policies.is_some() || self.roles.is_some() || self.users.is_some();
@@ -182,13 +182,13 @@ impl Setup {
 
     /// Replaces cluster-specific ids with placeholders.
     #[must_use]
-    pub fn written(mut self, ids: &Ids) -> Self {
+    pub fn with_placeholders(mut self, ids: &IdPlaceholders) -> Self {
         let policies = self.buses.values_mut().filter_map(|bus| bus.policy.as_mut());
         for PatternText(text) in policies.chain(self.queues.values_mut().filter_map(|queue| queue.policy.as_mut())) {
-            *text = ids.written(text);
+            *text = ids.to_placeholders(text);
         }
-        fn all<M: Resource>(part: Part<M>, ids: &Ids) -> Part<M> {
-            part.map(|things| resource::written(things.into_values().collect(), ids))
+        fn all<M: FileResource>(part: SetupSection<M>, ids: &IdPlaceholders) -> SetupSection<M> {
+            part.map(|things| resource::with_placeholders(things.into_values().collect(), ids))
         }
         Self {
             organization: all(self.organization, ids),
@@ -208,48 +208,48 @@ impl Setup {
     /// Fails if a value cannot be serialized as YAML.
     pub fn files(&self) -> io::Result<BTreeMap<PathBuf, String>> {
         let mut files = BTreeMap::new();
-        let mut add = |path: PathBuf, document: Document| -> io::Result<()> {
-            files.insert(path, format!("{HEAD}{}", yaml::text(&document)?));
+        let mut add = |path: PathBuf, document: ResourceFile| -> io::Result<()> {
+            files.insert(path, format!("{FILE_HEADER}{}", yaml::text(&document)?));
             Ok(())
         };
         for bus in self.buses.values() {
             // Bus names cannot contain `~`, so the file names are unique.
             let name = format!("{}.yaml", bus.name.replace('/', "~"));
-            add(Path::new(BUSES).join(name), Document { event_bus: Some(bus.clone()), ..Document::default() })?;
+            add(Path::new(BUSES).join(name), ResourceFile { event_bus: Some(bus.clone()), ..ResourceFile::default() })?;
         }
         if !self.queues.is_empty() {
             let queues = self.queues.values().cloned().collect();
-            add("queues.yaml".into(), Document { queues, ..Document::default() })?;
+            add("queues.yaml".into(), ResourceFile { queues, ..ResourceFile::default() })?;
         }
         if !self.connections.is_empty() {
             let connections = self.connections.values().cloned().collect();
-            add("connections.yaml".into(), Document { connections, ..Document::default() })?;
+            add("connections.yaml".into(), ResourceFile { connections, ..ResourceFile::default() })?;
         }
         if self.has_organization() || self.quotas.is_some() {
-            let document = Document {
-                quotas: self.quotas.map(Written),
+            let document = ResourceFile {
+                quotas: self.quotas.map(FileMessage),
                 organization: section(&self.organization).and_then(|all| all.into_iter().next()),
                 control_policies: section(&self.control_policies),
                 organizational_units: section(&self.units),
                 accounts: section(&self.accounts),
-                ..Document::default()
+                ..ResourceFile::default()
             };
             add(ORGANIZATION.into(), document)?;
         }
         if self.policies.is_some() {
-            add(POLICIES.into(), Document { policies: section(&self.policies), ..Document::default() })?;
+            add(POLICIES.into(), ResourceFile { policies: section(&self.policies), ..ResourceFile::default() })?;
         }
         if self.roles.is_some() {
-            add(ROLES.into(), Document { roles: section(&self.roles), ..Document::default() })?;
+            add(ROLES.into(), ResourceFile { roles: section(&self.roles), ..ResourceFile::default() })?;
         }
         if self.users.is_some() {
-            add(USERS.into(), Document { users: section(&self.users), ..Document::default() })?;
+            add(USERS.into(), ResourceFile { users: section(&self.users), ..ResourceFile::default() })?;
         }
         for kind in RESOURCE_TYPES {
             let all: Vec<_> = self.generic.of(kind).collect();
             if !all.is_empty() {
                 let text = yaml::text(&BTreeMap::from([(kind.section, all)]))?;
-                files.insert(format!("{}.yaml", kind.plural.replace(' ', "-")).into(), format!("{HEAD}{text}"));
+                files.insert(format!("{}.yaml", kind.plural.replace(' ', "-")).into(), format!("{FILE_HEADER}{text}"));
             }
         }
         Ok(files)
@@ -271,7 +271,7 @@ impl Setup {
     ///
     /// # Errors
     /// Fails if a file cannot be written. Fails before writing anything if `over` forbids replacing an existing file.
-    pub fn write(&self, dir: &Path, over: Over) -> Result<Vec<PathBuf>, Error> {
+    pub fn write(&self, dir: &Path, over: OverwriteMode) -> Result<Vec<PathBuf>, Error> {
         let unwritable = |path: &Path| {
             let path = path.to_owned();
             move |source| Error::Unwritable { what: "file", path, source }
@@ -283,10 +283,12 @@ impl Setup {
         before.extend(files.keys().map(|within| dir.join(within)).filter(|path| path.exists()));
         let is_ours = |path: &Path| {
             inputs::text("file", path, FOLDER_FILE_MAX_BYTES)
-                .is_ok_and(|text| text.lines().next() == HEAD.lines().next())
+                .is_ok_and(|text| text.lines().next() == FILE_HEADER.lines().next())
         };
         let is_written = |path: &Path| path.strip_prefix(dir).is_ok_and(|within| files.contains_key(within));
-        if let Some(path) = before.iter().find(|path| over == Over::OwnFiles && is_written(path) && !is_ours(path)) {
+        if let Some(path) =
+            before.iter().find(|path| over == OverwriteMode::OwnFiles && is_written(path) && !is_ours(path))
+        {
             let problem = format!("`{}` was not written by an export; `--overwrite` replaces it", path.display());
             return Err(Error::Argument { flag: "DIR", problem });
         }
@@ -306,14 +308,14 @@ impl Setup {
 }
 
 /// Adds a file's section to `part`. Even an empty section marks the part as present.
-fn insert<M: Resource>(
-    section: Option<Vec<Written<M>>>,
-    part: &mut Part<M>,
+fn insert<M: FileResource>(
+    section: Option<Vec<FileMessage<M>>>,
+    part: &mut SetupSection<M>,
     once: &mut impl FnMut(&'static str, &str) -> Result<(), Error>,
 ) -> Result<(), Error> {
     let Some(section) = section else { return Ok(()) };
     let part = part.get_or_insert_default();
-    for Written(mut it) in section {
+    for FileMessage(mut it) in section {
         it.normalise();
         once(M::KIND, &it.name())?;
         part.insert(it.name(), it);
@@ -322,8 +324,8 @@ fn insert<M: Resource>(
 }
 
 /// Converts a part of the setup to a file section.
-fn section<M: Resource>(part: &Part<M>) -> Option<Vec<Written<M>>> {
-    part.as_ref().map(|things| things.values().cloned().map(Written).collect())
+fn section<M: FileResource>(part: &SetupSection<M>) -> Option<Vec<FileMessage<M>>> {
+    part.as_ref().map(|things| things.values().cloned().map(FileMessage).collect())
 }
 
 #[cfg(test)]

@@ -77,13 +77,13 @@ pub fn single_line(secret: Secret, origin: impl std::fmt::Display) -> Result<Sec
 /// Fails with [`Error::Unreadable`] or [`Error::TooLarge`].
 pub fn bytes(what: &'static str, path: &Path, max_bytes: u64) -> Result<Vec<u8>, Error> {
     let unreadable = |source| Error::Unreadable { what, path: path.to_owned(), source };
-    limited(what, path, File::open(resolve(path)).map_err(unreadable)?, max_bytes)
+    read_limited(what, path, File::open(resolve(path)).map_err(unreadable)?, max_bytes)
 }
 
 /// The bytes of a file that only its owner may read.
 ///
 /// # Errors
-/// Fails like [`bytes`], or with [`Error::KeyOpen`].
+/// Fails like [`bytes`], or with [`Error::InsecureFileMode`].
 pub fn private(what: &'static str, path: &Path, max_bytes: u64) -> Result<Vec<u8>, Error> {
     let unreadable = |source| Error::Unreadable { what, path: path.to_owned(), source };
     let file = File::open(resolve(path)).map_err(unreadable)?;
@@ -91,9 +91,9 @@ pub fn private(what: &'static str, path: &Path, max_bytes: u64) -> Result<Vec<u8
     let metadata = file.metadata().map_err(unreadable)?;
     let mode = metadata.permissions().mode() & 0o7777;
     match mode & KEY_FILE_OPEN_MODE_BITS {
-        0 => limited(what, path, file, max_bytes),
-        _ if is_systemd_credential(mode, metadata.uid(), metadata.gid()) => limited(what, path, file, max_bytes),
-        _ => Err(Error::KeyOpen { what, path: path.to_owned(), mode }),
+        0 => read_limited(what, path, file, max_bytes),
+        _ if is_systemd_credential(mode, metadata.uid(), metadata.gid()) => read_limited(what, path, file, max_bytes),
+        _ => Err(Error::InsecureFileMode { what, path: path.to_owned(), mode }),
     }
 }
 
@@ -105,7 +105,7 @@ pub fn text(what: &'static str, path: &Path, max_bytes: u64) -> Result<String, E
     utf8(what, path, bytes(what, path, max_bytes)?)
 }
 
-fn limited(what: &'static str, path: &Path, from: impl Read, max_bytes: u64) -> Result<Vec<u8>, Error> {
+fn read_limited(what: &'static str, path: &Path, from: impl Read, max_bytes: u64) -> Result<Vec<u8>, Error> {
     let mut all = Vec::new();
     let read = from.take(max_bytes.saturating_add(1)).read_to_end(&mut all);
     read.map_err(|source| Error::Unreadable { what, path: path.to_owned(), source })?;
@@ -120,7 +120,7 @@ fn utf8(what: &'static str, path: &Path, bytes: Vec<u8>) -> Result<String, Error
 }
 
 /// An input that is read line by line.
-pub struct Lines {
+pub struct LineInput {
     /// The reader.
     pub from: Box<dyn BufRead>,
     /// The size, known only for a regular file. Reading such a file never waits for a writer.
@@ -142,26 +142,26 @@ impl Inputs {
     ///
     /// # Errors
     /// Fails with [`Error::Unreadable`], [`Error::StdinTwice`].
-    pub fn lines(&mut self, flag: &'static str, path: &Path) -> Result<Lines, Error> {
-        let Lines { from, size_bytes } = self.open(flag, path)?;
+    pub fn lines(&mut self, flag: &'static str, path: &Path) -> Result<LineInput, Error> {
+        let LineInput { from, size_bytes } = self.open(flag, path)?;
         let from = encoding::decoded(from).map_err(|source| Error::Unreadable {
             what: "file",
             path: path.to_owned(),
             source,
         })?;
-        Ok(Lines { from, size_bytes })
+        Ok(LineInput { from, size_bytes })
     }
 
-    fn open(&mut self, flag: &'static str, path: &Path) -> Result<Lines, Error> {
+    fn open(&mut self, flag: &'static str, path: &Path) -> Result<LineInput, Error> {
         if path.as_os_str() == STDIN {
             let from = self.stdin.take().ok_or(Error::StdinTwice { flag })?;
-            return Ok(Lines { from, size_bytes: None });
+            return Ok(LineInput { from, size_bytes: None });
         }
         let unreadable = |source| Error::Unreadable { what: "file", path: path.to_owned(), source };
         let file = File::open(resolve(path)).map_err(unreadable)?;
         let about = file.metadata().map_err(unreadable)?;
         let size_bytes = about.is_file().then_some(about.len());
-        Ok(Lines { from: Box::new(BufReader::new(file)), size_bytes })
+        Ok(LineInput { from: Box::new(BufReader::new(file)), size_bytes })
     }
 
     /// Reads a document argument: a literal value, `@FILE`, or `-` for stdin.
@@ -169,7 +169,7 @@ impl Inputs {
     /// # Errors
     /// Fails if the input is unreadable, too large or not text.
     pub fn document(&mut self, flag: &'static str, value: &str) -> Result<String, Error> {
-        file_argument(value).map_or_else(|| Ok(value.to_owned()), |path| self.whole(flag, path))
+        file_argument(value).map_or_else(|| Ok(value.to_owned()), |path| self.read_text(flag, path))
     }
 
     /// The PEM blocks of a file, or of the standard input for `-`.
@@ -177,7 +177,7 @@ impl Inputs {
     /// # Errors
     /// The file cannot be read, or has a damaged block.
     pub fn pem(&mut self, flag: &'static str, path: &Path) -> Result<String, Error> {
-        pem("file", path, &limited("file", path, self.open(flag, path)?.from, DOCUMENT_MAX_BYTES)?)
+        pem("file", path, &read_limited("file", path, self.open(flag, path)?.from, DOCUMENT_MAX_BYTES)?)
     }
 
     /// Like [`Self::secret`], for a credential or header value.
@@ -194,7 +194,7 @@ impl Inputs {
     /// Fails if the input is unreadable, too large or not text.
     pub fn policy(&mut self, flag: &'static str, path: &Path) -> Result<String, Error> {
         let what = "policy document";
-        let bytes = limited(what, path, self.lines(flag, path)?.from, POLICY_MAX_BYTES)?;
+        let bytes = read_limited(what, path, self.lines(flag, path)?.from, POLICY_MAX_BYTES)?;
         utf8(what, path, bytes)
     }
 
@@ -202,8 +202,8 @@ impl Inputs {
     ///
     /// # Errors
     /// Fails if the input is unreadable, too large or not text.
-    pub fn whole(&mut self, flag: &'static str, path: &Path) -> Result<String, Error> {
-        let bytes = limited("file", path, self.lines(flag, path)?.from, DOCUMENT_MAX_BYTES)?;
+    pub fn read_text(&mut self, flag: &'static str, path: &Path) -> Result<String, Error> {
+        let bytes = read_limited("file", path, self.lines(flag, path)?.from, DOCUMENT_MAX_BYTES)?;
         utf8("file", path, bytes)
     }
 
@@ -218,7 +218,7 @@ impl Inputs {
             other => other,
         })?;
         // Allow two extra bytes for the newline.
-        let mut value = utf8(what, path, limited(what, path, from.from, SECRET_MAX_BYTES + 2)?)?;
+        let mut value = utf8(what, path, read_limited(what, path, from.from, SECRET_MAX_BYTES + 2)?)?;
         if value.ends_with('\n') {
             value.pop();
             if value.ends_with('\r') {

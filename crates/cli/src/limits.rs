@@ -72,13 +72,13 @@ pub const SUBSCRIBE_CREDITS_COUNT: u32 = 20;
 /// Maximum number of messages printed and deleted in one batch.
 pub const SUBSCRIBE_BATCH_COUNT: usize = 20;
 /// Maximum number of messages viewed without deleting. Their ids are kept in memory to detect repeats.
-pub const SUBSCRIBE_LOOKED_MAX_COUNT: u64 = 100_000;
+pub const SUBSCRIBE_VIEWED_MAX_COUNT: u64 = 100_000;
 /// Time limit for closing a subscription, not counting the final status lines.
 pub const SUBSCRIBE_END_MAX_MS: u64 = 5_000;
 /// The part of that limit spent waiting for delete confirmations; the rest is for releasing messages.
-pub const SUBSCRIBE_ANSWERS_MAX_MS: u64 = 3_000;
+pub const SUBSCRIBE_CONFIRM_MAX_MS: u64 = 3_000;
 /// Time limit for writing each final status line.
-pub const SUBSCRIBE_WORDS_MAX_MS: u64 = 200;
+pub const SUBSCRIBE_STATUS_MAX_MS: u64 = 200;
 /// Maximum number of receipt handles in one delete request.
 pub const RECEIPTS_MAX_COUNT: usize = 10;
 /// Maximum line length in a file of receipt handles; twice the API's limit for a handle.
@@ -86,11 +86,11 @@ pub const RECEIPT_LINE_MAX_BYTES: u64 = 2_048;
 /// Maximum wait for a node replacement.
 pub const REPLACE_WAIT_MAX_SECONDS: u64 = 86_400;
 /// Polling interval during a node replacement.
-pub const REPLACE_LOOK_MS: u64 = 500;
+pub const REPLACE_POLL_MS: u64 = 500;
 /// Default time limit for each wait on a node during a rolling restart.
 pub const RESTART_LIMIT_SECONDS: u64 = 600;
 /// Polling interval during a rolling restart.
-pub const RESTART_LOOK_MS: u64 = 200;
+pub const RESTART_POLL_MS: u64 = 200;
 /// Length of a request id before hexadecimal encoding.
 pub const REQUEST_ID_BYTES: usize = 16;
 /// Limit on the edit distance between a mistyped key and a suggestion.
@@ -98,7 +98,7 @@ pub const SUGGESTION_MAX_EDITS: usize = 3;
 
 const _: () = assert!(DOCUMENT_MAX_BYTES > BATCH_MAX_BYTES as u64);
 const _: () = assert!(LINE_MAX_BYTES > BATCH_MAX_BYTES as u64);
-const _: () = assert!(SUBSCRIBE_ANSWERS_MAX_MS < SUBSCRIBE_END_MAX_MS);
+const _: () = assert!(SUBSCRIBE_CONFIRM_MAX_MS < SUBSCRIBE_END_MAX_MS);
 const _: () = assert!(IN_FLIGHT_COUNT <= IN_FLIGHT_MAX_COUNT);
 const _: () = assert!(TIMEOUT_MAX_SECONDS * 1_000 <= ATTEMPT_DEADLINE_MAX_MS);
 

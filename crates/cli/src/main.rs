@@ -14,26 +14,26 @@ use std::sync::Arc;
 use clap::{CommandFactory, FromArgMatches};
 use tokio::runtime;
 
-use crate::args::{Arguments, Glance};
-use crate::context::Variable;
+use crate::args::{CliArgs, OutputOptions};
+use crate::client::ClientConnector;
+use crate::context::EnvLookup;
 use crate::error::Error;
-use crate::explain::{Exit, Explanation, explain};
+use crate::explain::{ErrorReport, Exit, explain};
 use crate::inputs::Inputs;
-use crate::link::Dial;
-use crate::session::Source;
-use crate::verbs::follow::{Stop, outlet, show};
-use crate::verbs::{Desk, Outcome};
+use crate::session::IdentitySource;
+use crate::verbs::streaming::{InterruptListener, async_output, write_flushed};
+use crate::verbs::{CliContext, CliOutcome};
 
 mod args;
-mod chance;
+mod client;
 mod context;
 mod entries;
+mod entropy;
 mod error;
 mod explain;
 mod folder;
 mod inputs;
 mod limits;
-mod link;
 mod output;
 mod quote;
 mod session;
@@ -47,29 +47,29 @@ fn main() -> ExitCode {
             return ExitCode::from(Exit::Usage as u8);
         }
     };
-    let exit = runtime.block_on(begin());
+    let exit = runtime.block_on(run());
     // Do not wait for a write that is blocked on a full pipe.
     runtime.shutdown_background();
     ExitCode::from(exit as u8)
 }
 
-async fn begin() -> Exit {
+async fn run() -> Exit {
     let words: Vec<OsString> = std::env::args_os().collect();
-    let glance = args::glance(&words);
-    let said = match parse(words, glance) {
-        Ok(arguments) => Box::pin(answer(arguments)).await,
-        Err(error) => misused(&error, glance),
+    let output_options = args::scan_output_options(&words);
+    let said = match parse(words, output_options) {
+        Ok(arguments) => Box::pin(run_command(arguments)).await,
+        Err(error) => print_usage(&error, output_options),
     };
     said.unwrap_or_else(|error| {
-        let told = explain(&Error::Output(error));
+        let report = explain(&Error::Output(error));
         // If stderr is broken too, only the exit code can report the error.
-        let _ = told.write(glance.format, false, &mut io::stderr().lock());
-        told.exit
+        let _ = report.write(output_options.format, false, &mut io::stderr().lock());
+        report.exit
     })
 }
 
 /// Ignores a broken pipe, as with `| head`, so that it does not affect the exit code.
-fn quiet(written: io::Result<()>) -> io::Result<()> {
+fn ignore_broken_pipe(written: io::Result<()>) -> io::Result<()> {
     match written {
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
         other => other,
@@ -80,67 +80,67 @@ fn variable(name: &str) -> Option<OsString> {
     std::env::var_os(name)
 }
 
-fn parse(words: Vec<OsString>, glance: Glance) -> Result<Arguments, clap::Error> {
-    let choice = match glance.color {
+fn parse(words: Vec<OsString>, output_options: OutputOptions) -> Result<CliArgs, clap::Error> {
+    let choice = match output_options.color {
         args::Color::Auto => clap::ColorChoice::Auto,
         args::Color::Always => clap::ColorChoice::Always,
         args::Color::Never => clap::ColorChoice::Never,
     };
-    let mut command = Arguments::command().color(choice);
+    let mut command = CliArgs::command().color(choice);
     let matches = command.try_get_matches_from_mut(words)?;
-    Arguments::from_arg_matches(&matches).map_err(|error| error.format(&mut command))
+    CliArgs::from_arg_matches(&matches).map_err(|error| error.format(&mut command))
 }
 
 /// Prints help or a usage error.
-fn misused(error: &clap::Error, glance: Glance) -> io::Result<Exit> {
+fn print_usage(error: &clap::Error, output_options: OutputOptions) -> io::Result<Exit> {
     if !error.use_stderr() {
-        quiet(error.print())?;
+        ignore_broken_pipe(error.print())?;
         return Ok(Exit::Done);
     }
-    if !glance.format.is_for_people() {
-        quiet(Explanation::of_usage(error).write(glance.format, false, &mut io::stderr().lock()))?;
+    if !output_options.format.is_human_readable() {
+        ignore_broken_pipe(ErrorReport::of_usage(error).write(output_options.format, false, &mut io::stderr().lock()))?;
     } else {
-        quiet(error.print())?;
+        ignore_broken_pipe(error.print())?;
     }
     Ok(Exit::Usage)
 }
 
-async fn answer(arguments: Arguments) -> io::Result<Exit> {
-    let Arguments { output: format, context, session_token_file, timeout, color, noun } = arguments;
-    let colour_out = args::coloured(color, io::stdout().is_terminal(), variable);
-    let colour_err = args::coloured(color, io::stderr().is_terminal(), variable);
+async fn run_command(arguments: CliArgs) -> io::Result<Exit> {
+    let CliArgs { output: format, context, session_token_file, timeout, color, noun } = arguments;
+    let colour_out = args::should_colour(color, io::stdout().is_terminal(), variable);
+    let colour_err = args::should_colour(color, io::stderr().is_terminal(), variable);
     let named = context.clone();
-    let variable: Variable = Arc::new(variable);
-    let mut desk = Desk {
-        dial: Dial::Context {
+    let variable: EnvLookup = Arc::new(variable);
+    let mut ctx = CliContext {
+        connector: ClientConnector::Context {
             named: context,
             timeout_seconds: timeout,
             variable: variable.clone(),
-            source: Source::find(session_token_file.as_deref(), &*variable),
-            entropy: Arc::new(chance::System),
+            source: IdentitySource::find(session_token_file.as_deref(), &*variable),
+            entropy: Arc::new(entropy::DeviceEntropy),
         },
         inputs: Inputs::new(Box::new(io::BufReader::new(io::stdin()))),
         format,
-        watched: io::stderr().is_terminal(),
-        out: outlet(io::stdout().as_fd())?,
-        aside: outlet(io::stderr().as_fd())?,
+        stderr_is_terminal: io::stderr().is_terminal(),
+        out: async_output(io::stdout().as_fd())?,
+        stderr: async_output(io::stderr().as_fd())?,
         named,
         variable,
     };
-    match verbs::run(noun, &mut desk).await {
-        Ok(Outcome { view, exit, trouble, undo, .. }) => {
+    match verbs::run(noun, &mut ctx).await {
+        Ok(CliOutcome { view, exit, stop_error, undo, .. }) => {
             let mut out = io::BufWriter::new(io::stdout().lock());
-            quiet(view.write(format, colour_out, &mut out).and_then(|()| out.flush()))?;
-            if let Some(undo) = undo.filter(|_| format.is_for_people()) {
-                quiet(writeln!(io::stderr().lock(), "undo: {}", output::visible(&undo)))?;
+            ignore_broken_pipe(view.write(format, colour_out, &mut out).and_then(|()| out.flush()))?;
+            if let Some(undo) = undo.filter(|_| format.is_human_readable()) {
+                ignore_broken_pipe(writeln!(io::stderr().lock(), "undo: {}", output::escape_controls(&undo)))?;
             }
-            if let Some(error) = trouble {
-                tell(&error, &mut desk, colour_err).await?;
+            if let Some(error) = stop_error {
+                print_error(&error, &mut ctx, colour_err).await?;
             }
             Ok(exit)
         }
         Err(error) => {
-            tell(&error, &mut desk, colour_err).await?;
+            print_error(&error, &mut ctx, colour_err).await?;
             Ok(explain(&error).exit)
         }
     }
@@ -148,14 +148,14 @@ async fn answer(arguments: Arguments) -> io::Result<Exit> {
 
 /// Prints an error to stderr, giving up on a signal. Streaming commands replace the default signal handlers, so a
 /// blocked write could not otherwise be interrupted.
-async fn tell(error: &Error, desk: &mut Desk, colour: bool) -> io::Result<()> {
+async fn print_error(error: &Error, ctx: &mut CliContext, colour: bool) -> io::Result<()> {
     let mut text = Vec::new();
-    explain(error).write(desk.format, colour, &mut text)?;
-    let mut stop = Stop::heed();
+    explain(error).write(ctx.format, colour, &mut text)?;
+    let mut stop = InterruptListener::install();
     tokio::select! {
         biased;
-        () = stop.asked() => Ok(()),
-        told = show(&mut desk.aside, &text) => match told {
+        () = stop.wait() => Ok(()),
+        report = write_flushed(&mut ctx.stderr, &text) => match report {
             Err(Error::Output(error)) => Err(error),
             _ => Ok(()),
         }

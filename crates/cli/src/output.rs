@@ -11,7 +11,7 @@ use comfy_table::{ContentArrangement, Table, presets};
 use serde::Serialize;
 
 use crate::limits::CELL_MAX_CHARS;
-use crate::output::record::{Item, Record};
+use crate::output::record::{Record, RecordValue};
 
 pub mod access_key;
 pub mod authorization;
@@ -27,8 +27,8 @@ pub mod document;
 pub mod event;
 pub mod folder;
 pub mod organization;
-pub mod owed;
 pub mod pattern;
+pub mod pending_event;
 pub mod policy;
 pub mod policy_warning;
 pub mod principal;
@@ -43,7 +43,7 @@ pub mod yaml;
 
 /// The output format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
-pub enum Format {
+pub enum OutputFormat {
     /// A human-readable table.
     Table,
     /// A table with more columns and no truncation.
@@ -56,9 +56,9 @@ pub enum Format {
     Yaml,
 }
 
-impl Format {
+impl OutputFormat {
     /// Whether the format is human-readable rather than machine-readable.
-    pub fn is_for_people(self) -> bool {
+    pub fn is_human_readable(self) -> bool {
         matches!(self, Self::Table | Self::Wide)
     }
 }
@@ -68,7 +68,7 @@ pub type Column = (&'static str, &'static str);
 
 /// One block of human-readable output.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Part {
+pub enum OutputBlock {
     /// A line.
     Line(String),
     /// Lines that belong together.
@@ -88,11 +88,11 @@ pub enum Part {
 
 /// A command's result, ready to render in any format.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct View {
+pub struct CommandOutput {
     /// The human-readable output.
-    pub parts: Vec<Part>,
+    pub parts: Vec<OutputBlock>,
     /// The output for `-o wide`, if it differs.
-    pub wide: Option<Vec<Part>>,
+    pub wide: Option<Vec<OutputBlock>>,
     /// The machine-readable output.
     pub json: Record,
     /// For a list, the key in `json` that holds the items.
@@ -101,25 +101,25 @@ pub struct View {
     pub is_written: bool,
 }
 
-impl View {
+impl CommandOutput {
     /// Combines human-readable and machine-readable output.
-    pub fn new(parts: Vec<Part>, json: Record) -> Self {
+    pub fn new(parts: Vec<OutputBlock>, json: Record) -> Self {
         Self { parts, wide: None, json, items: None, is_written: false }
     }
 
     /// An empty result, for a command that already streamed its output.
-    pub fn written() -> Self {
+    pub fn already_streamed() -> Self {
         Self { is_written: true, ..Self::new(Vec::new(), Record::new()) }
     }
 
     /// A result whose human-readable form is one line.
     pub fn line(text: impl Into<String>, json: Record) -> Self {
-        Self::new(vec![Part::Line(text.into())], json)
+        Self::new(vec![OutputBlock::Line(text.into())], json)
     }
 
     /// Shows all fields of one record.
     pub fn one(record: Record) -> Self {
-        Self::new(vec![Part::Fields(record.flat())], record)
+        Self::new(vec![OutputBlock::Fields(record.flat())], record)
     }
 
     /// Shows a list. `key` is its JSON key, `more` holds the extra columns for `-o wide`, and `none` is the message for
@@ -127,10 +127,10 @@ impl View {
     pub fn list(key: &'static str, records: Vec<Record>, columns: &[Column], more: &[Column], none: &str) -> Self {
         let all = [columns, more].concat();
         let (part, wide) = match records.is_empty() {
-            true => (Part::Line(none.to_owned()), None),
+            true => (OutputBlock::Line(none.to_owned()), None),
             false => (rows(&records, columns), Some(vec![whole_rows(&records, &all)])),
         };
-        let items = records.into_iter().map(Item::Record).collect();
+        let items = records.into_iter().map(RecordValue::Record).collect();
         Self { wide, ..Self::new(vec![part], Record::new().items(key, items)) }.of_items(key)
     }
 
@@ -143,11 +143,11 @@ impl View {
     /// Whether the result is an empty list.
     pub fn is_empty_list(&self) -> bool {
         let listed = self.items.and_then(|key| self.json.get(key));
-        matches!(listed, Some(Item::List(items)) if items.is_empty())
+        matches!(listed, Some(RecordValue::List(items)) if items.is_empty())
     }
 
     /// Appends a block to the human-readable output.
-    pub fn add(&mut self, part: Part) {
+    pub fn add(&mut self, part: OutputBlock) {
         if let Some(wide) = &mut self.wide {
             wide.push(part.clone());
         }
@@ -158,27 +158,27 @@ impl View {
     ///
     /// # Errors
     /// Fails if writing to `to` fails.
-    pub fn write(&self, format: Format, colour: bool, to: &mut dyn Write) -> io::Result<()> {
+    pub fn write(&self, format: OutputFormat, colour: bool, to: &mut dyn Write) -> io::Result<()> {
         match format {
             _ if self.is_written => Ok(()),
-            Format::Table => people(&self.parts, colour, to),
-            Format::Wide => people(self.wide.as_ref().unwrap_or(&self.parts), colour, to),
-            Format::Jsonl => {
+            OutputFormat::Table => write_human_readable(&self.parts, colour, to),
+            OutputFormat::Wide => write_human_readable(self.wide.as_ref().unwrap_or(&self.parts), colour, to),
+            OutputFormat::Jsonl => {
                 let listed = self.items.and_then(|key| self.json.get(key));
                 match listed {
-                    Some(Item::List(items)) => items.iter().try_for_each(|item| json_line(item, to)),
+                    Some(RecordValue::List(items)) => items.iter().try_for_each(|item| json_line(item, to)),
                     _ => json_line(&self.json, to),
                 }
             }
-            Format::Json | Format::Yaml => program(&self.json, format, to),
+            OutputFormat::Json | OutputFormat::Yaml => write_machine_readable(&self.json, format, to),
         }
     }
 }
 
-fn people(parts: &[Part], colour: bool, to: &mut dyn Write) -> io::Result<()> {
+fn write_human_readable(parts: &[OutputBlock], colour: bool, to: &mut dyn Write) -> io::Result<()> {
     for (at, part) in parts.iter().enumerate() {
         // Put a blank line around multi-line blocks.
-        let apart = |part: &Part| !matches!(part, Part::Line(_));
+        let apart = |part: &OutputBlock| !matches!(part, OutputBlock::Line(_));
         if at > 0 && (apart(part) || apart(&parts[at - 1])) {
             writeln!(to)?;
         }
@@ -188,46 +188,48 @@ fn people(parts: &[Part], colour: bool, to: &mut dyn Write) -> io::Result<()> {
 }
 
 /// Renders records as a table, truncating long values.
-pub fn rows(records: &[Record], columns: &[Column]) -> Part {
-    rows_with(records, columns, cut)
+pub fn rows(records: &[Record], columns: &[Column]) -> OutputBlock {
+    rows_with(records, columns, truncate_cell)
 }
 
 /// Renders records as a table without truncation.
-pub fn whole_rows(records: &[Record], columns: &[Column]) -> Part {
+pub fn whole_rows(records: &[Record], columns: &[Column]) -> OutputBlock {
     rows_with(records, columns, str::to_owned)
 }
 
-fn rows_with(records: &[Record], columns: &[Column], text: fn(&str) -> String) -> Part {
+fn rows_with(records: &[Record], columns: &[Column], text: fn(&str) -> String) -> OutputBlock {
     let cell = |record: &Record, path: &str| match record.get(path) {
         Some(item) => text(&item.to_string()),
         None => "-".to_owned(),
     };
     let rows = records.iter().map(|record| columns.iter().map(|(_, path)| cell(record, path)).collect());
-    Part::Rows { head: columns.iter().map(|(head, _)| *head).collect(), rows: rows.collect() }
+    OutputBlock::Rows { head: columns.iter().map(|(head, _)| *head).collect(), rows: rows.collect() }
 }
 
-impl Part {
+impl OutputBlock {
     fn write(&self, colour: bool, to: &mut dyn Write) -> io::Result<()> {
         let mut table = Table::new();
         // Do not wrap: whole lines work with grep, and wrapping would need the terminal's width.
         table.load_preset(presets::NOTHING).set_content_arrangement(ContentArrangement::Disabled);
         match self {
-            Part::Line(text) => return writeln!(to, "{}", visible(text)),
-            Part::Block(lines) => return lines.iter().try_for_each(|line| writeln!(to, "{}", visible(line))),
-            Part::Raw(text) => return to.write_all(text.as_bytes()),
-            Part::Fields(fields) => {
+            OutputBlock::Line(text) => return writeln!(to, "{}", escape_controls(text)),
+            OutputBlock::Block(lines) => {
+                return lines.iter().try_for_each(|line| writeln!(to, "{}", escape_controls(line)));
+            }
+            OutputBlock::Raw(text) => return to.write_all(text.as_bytes()),
+            OutputBlock::Fields(fields) => {
                 for (name, value) in fields {
-                    table.add_row([visible(&format!("{name}:")), visible(value)]);
+                    table.add_row([escape_controls(&format!("{name}:")), escape_controls(value)]);
                 }
             }
-            Part::Rows { head, rows } => {
+            OutputBlock::Rows { head, rows } => {
                 table.add_row(head);
                 for row in rows {
-                    table.add_row(row.iter().map(|cell| visible(cell)));
+                    table.add_row(row.iter().map(|cell| escape_controls(cell)));
                 }
             }
         }
-        let headed = matches!(self, Part::Rows { .. });
+        let headed = matches!(self, OutputBlock::Rows { .. });
         for (at, line) in table.lines().enumerate() {
             // The preset pads both sides of each cell.
             let line = line.strip_prefix(' ').unwrap_or(&line).trim_end();
@@ -244,24 +246,24 @@ impl Part {
 ///
 /// # Errors
 /// Fails if writing to `to` fails.
-pub fn program(record: &Record, format: Format, to: &mut dyn Write) -> io::Result<()> {
+pub fn write_machine_readable(record: &Record, format: OutputFormat, to: &mut dyn Write) -> io::Result<()> {
     match format {
-        Format::Yaml => to.write_all(yaml::text(record)?.as_bytes()),
-        Format::Jsonl => json_line(record, to),
-        _ => writeln!(to, "{}", safe(&serde_json::to_string_pretty(record)?)),
+        OutputFormat::Yaml => to.write_all(yaml::text(record)?.as_bytes()),
+        OutputFormat::Jsonl => json_line(record, to),
+        _ => writeln!(to, "{}", escape_json_controls(&serde_json::to_string_pretty(record)?)),
     }
 }
 
 fn json_line(item: &impl Serialize, to: &mut dyn Write) -> io::Result<()> {
-    writeln!(to, "{}", safe(&serde_json::to_string(item)?))
+    writeln!(to, "{}", escape_json_controls(&serde_json::to_string(item)?))
 }
 
 /// Escapes the terminal control characters that JSON allows unescaped. They occur only inside strings, so the value is
 /// unchanged.
-pub fn safe(text: &str) -> String {
+pub fn escape_json_controls(text: &str) -> String {
     let mut safe = String::with_capacity(text.len());
     for c in text.chars() {
-        match c != '\n' && obeyed(c) {
+        match c != '\n' && is_terminal_control(c) {
             true => safe.push_str(&format!("\\u{:04x}", u32::from(c))),
             false => safe.push(c),
         }
@@ -270,13 +272,13 @@ pub fn safe(text: &str) -> String {
 }
 
 /// Whether a terminal interprets the character instead of displaying it.
-fn obeyed(c: char) -> bool {
+fn is_terminal_control(c: char) -> bool {
     c.is_control() || matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
 /// Escapes control characters, so that untrusted text cannot control the terminal.
-pub fn visible(text: &str) -> String {
-    let spelled = |c: char| match obeyed(c) {
+pub fn escape_controls(text: &str) -> String {
+    let spelled = |c: char| match is_terminal_control(c) {
         true => c.escape_default().to_string(),
         false => c.to_string(),
     };
@@ -284,7 +286,7 @@ pub fn visible(text: &str) -> String {
 }
 
 /// Truncates the text of a table cell.
-pub fn cut(text: &str) -> String {
+pub fn truncate_cell(text: &str) -> String {
     match text.char_indices().nth(CELL_MAX_CHARS) {
         Some((at, _)) => format!("{}…", &text[..at]),
         None => text.to_owned(),

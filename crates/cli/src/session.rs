@@ -20,7 +20,7 @@ pub const FLAG: &str = "--session-token-file";
 
 /// The source of the caller's identity.
 #[derive(Clone)]
-pub enum Source {
+pub enum IdentitySource {
     /// The client certificate, with no session token.
     Certificate,
     /// A session token in the environment.
@@ -31,17 +31,17 @@ pub enum Source {
 
 /// The location of a token, which is safe to print.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Place {
+pub enum TokenLocation {
     /// In the environment.
     Variable,
     /// In this file.
     File(PathBuf),
 }
 
-impl Source {
+impl IdentitySource {
     /// Prefers the token file, then the environment variable, then the certificate.
     pub fn find(file: Option<&Path>, variable: impl Fn(&str) -> Option<OsString>) -> Self {
-        match (file, context::set(variable, VARIABLE)) {
+        match (file, context::non_empty_var(variable, VARIABLE)) {
             (Some(path), _) => Self::File(path.to_owned()),
             (None, Some(token)) => Self::Variable(token),
             (None, None) => Self::Certificate,
@@ -49,11 +49,11 @@ impl Source {
     }
 
     /// Returns the token's location, if there is a token.
-    pub fn place(&self) -> Option<Place> {
+    pub fn location(&self) -> Option<TokenLocation> {
         match self {
             Self::Certificate => None,
-            Self::Variable(_) => Some(Place::Variable),
-            Self::File(path) => Some(Place::File(path.clone())),
+            Self::Variable(_) => Some(TokenLocation::Variable),
+            Self::File(path) => Some(TokenLocation::File(path.clone())),
         }
     }
 
@@ -64,32 +64,32 @@ impl Source {
     pub fn token(&self) -> Result<Option<Token>, Error> {
         let (text, flag) = match self {
             Self::Certificate => return Ok(None),
-            Self::Variable(value) => (value.to_str().ok_or_else(unusable)?.to_owned(), VARIABLE),
+            Self::Variable(value) => (value.to_str().ok_or_else(malformed_token)?.to_owned(), VARIABLE),
             Self::File(path) => {
                 let bytes = inputs::private("session token file", path, SESSION_TOKEN_MAX_BYTES)?;
-                (bascule_model::text::decode(&bytes).map_err(|_| unusable())?, FLAG)
+                (bascule_model::text::decode(&bytes).map_err(|_| malformed_token())?, FLAG)
             }
         };
         // Token files usually end with a newline.
         match text.trim_start_matches(bascule_model::text::BOM).trim() {
             "" => Err(Error::Argument { flag, problem: "the token is empty".to_owned() }),
             token if token.bytes().all(|byte| byte.is_ascii_graphic()) => Ok(Some(Token(token.to_owned()))),
-            _ => Err(unusable()),
+            _ => Err(malformed_token()),
         }
     }
 
     /// Adds the token's location to an error that may mean the token was rejected.
-    pub fn blamed(&self, error: Error) -> Error {
-        match self.place().filter(|_| is_stranger(&error)) {
-            Some(place) => Error::SessionUnknown { place, source: Box::new(error) },
+    pub fn annotate_error(&self, error: Error) -> Error {
+        match self.location().filter(|_| is_unrecognized_caller(&error)) {
+            Some(place) => Error::SessionRejected { place, source: Box::new(error) },
             None => error,
         }
     }
 }
 
-impl fmt::Debug for Source {
+impl fmt::Debug for IdentitySource {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Source({:?})", self.place())
+        write!(f, "Source({:?})", self.location())
     }
 }
 
@@ -101,7 +101,7 @@ impl Token {
     ///
     /// # Errors
     /// Fails with [`Error::Connect`] if the token is malformed.
-    pub fn worn_by(&self, session: Session) -> Result<Session, Error> {
+    pub fn attach_to(&self, session: Session) -> Result<Session, Error> {
         session.with_session_token(&self.0).map_err(|source| Error::Connect { source })
     }
 }
@@ -114,10 +114,10 @@ impl fmt::Debug for Token {
 
 /// Whether the cluster did not recognize the caller. For a revoked session, the denial names the certificate's identity
 /// instead of the role.
-fn is_stranger(error: &Error) -> bool {
+fn is_unrecognized_caller(error: &Error) -> bool {
     let refusal = match error {
         Error::Call(failed) => &failed.source,
-        Error::AccountUnknown { source, .. } => return is_stranger(source),
+        Error::AccountUnknown { source, .. } => return is_unrecognized_caller(source),
         _ => return false,
     };
     let Failure::Refused(refusal) = refusal else { return false };
@@ -128,7 +128,7 @@ fn is_stranger(error: &Error) -> bool {
     }
 }
 
-fn unusable() -> Error {
+fn malformed_token() -> Error {
     Error::Connect { source: Failure::Token }
 }
 

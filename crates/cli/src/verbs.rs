@@ -9,14 +9,14 @@ use std::path::PathBuf;
 use bascule_api::v1::{PolicyWarning, Warning};
 use clap::{Args, Subcommand};
 
-use crate::context::Variable;
+use crate::client::ClientConnector;
+use crate::context::EnvLookup;
 use crate::error::Error;
 use crate::explain::Exit;
 use crate::inputs::Inputs;
-use crate::link::Dial;
 use crate::output::record::Record;
-use crate::output::{Format, View, policy_warning, warning};
-use crate::verbs::follow::Outlet;
+use crate::output::{CommandOutput, OutputFormat, policy_warning, warning};
+use crate::verbs::streaming::AsyncOutput;
 
 pub mod account;
 pub mod authz;
@@ -30,7 +30,6 @@ pub mod delivery;
 pub mod destination;
 pub mod event;
 pub mod folder;
-pub mod follow;
 pub mod key;
 pub mod node;
 pub mod org;
@@ -44,6 +43,7 @@ mod resource;
 pub mod role;
 pub mod rule;
 pub mod shell;
+pub mod streaming;
 pub mod tag;
 pub mod target;
 pub mod user;
@@ -54,36 +54,36 @@ pub mod whoami;
 pub static RESOURCE_TYPES: &[&crate::folder::generic::ResourceType] = &[&destination::TYPE];
 
 /// The connection settings, inputs and outputs available to a command.
-pub struct Desk {
+pub struct CliContext {
     /// Connects to the cluster.
-    pub dial: Dial,
+    pub connector: ClientConnector,
     /// Files and stdin.
     pub inputs: Inputs,
     /// The output format.
-    pub format: Format,
+    pub format: OutputFormat,
     /// Whether stderr is a terminal.
-    pub watched: bool,
+    pub stderr_is_terminal: bool,
     /// Stdout, for streamed results.
-    pub out: Outlet,
+    pub out: AsyncOutput,
     /// Stderr, for progress messages.
-    pub aside: Outlet,
+    pub stderr: AsyncOutput,
     /// The context or its file, if the command line names one.
     pub named: Option<PathBuf>,
     /// Reads an environment variable.
-    pub variable: Variable,
+    pub variable: EnvLookup,
 }
 
 #[cfg(test)]
-impl Desk {
+impl CliContext {
     /// A test instance with an empty environment that discards its output.
-    pub fn unwatched(dial: Dial, inputs: Inputs, format: Format) -> Self {
+    pub fn for_test(connector: ClientConnector, inputs: Inputs, format: OutputFormat) -> Self {
         Self {
-            dial,
+            connector,
             inputs,
             format,
-            watched: false,
+            stderr_is_terminal: false,
             out: Box::new(tokio::io::sink()),
-            aside: Box::new(tokio::io::sink()),
+            stderr: Box::new(tokio::io::sink()),
             named: None,
             variable: std::sync::Arc::new(|_| None),
         }
@@ -91,46 +91,46 @@ impl Desk {
 }
 
 /// The result of a command.
-pub struct Outcome {
+pub struct CliOutcome {
     /// The output to print.
-    pub view: View,
+    pub view: CommandOutput,
     /// The exit code.
     pub exit: Exit,
     /// The error that stopped the command after a partial result.
-    pub trouble: Option<Error>,
+    pub stop_error: Option<Error>,
     /// The command that undoes the change, if any.
     pub undo: Option<String>,
     /// Warnings about parts of a stored policy that have no effect.
     pub warnings: Vec<PolicyWarning>,
 }
 
-impl Outcome {
+impl CliOutcome {
     /// A successful result.
-    pub fn done(view: View) -> Self {
-        Self { view, exit: Exit::Done, trouble: None, undo: None, warnings: Vec::new() }
+    pub fn done(view: CommandOutput) -> Self {
+        Self { view, exit: Exit::Done, stop_error: None, undo: None, warnings: Vec::new() }
     }
 
     /// A failure with no output other than the error.
     pub fn failed(error: Error) -> Self {
         let exit = crate::explain::explain(&error).exit;
-        Self { exit, trouble: Some(error), ..Self::done(View::new(Vec::new(), Record::new())) }
+        Self { exit, stop_error: Some(error), ..Self::done(CommandOutput::new(Vec::new(), Record::new())) }
     }
 
     /// A successful change: a message for table output, and the fields and control index for JSON.
     pub fn changed(text: String, json: Record, control_index: u64) -> Self {
-        Self::done(View::line(text, json.number("ControlIndex", control_index)))
+        Self::done(CommandOutput::line(text, json.number("ControlIndex", control_index)))
     }
 
     /// Adds warnings about the stored policy.
     #[must_use]
-    pub fn warned(self, warnings: Vec<PolicyWarning>) -> Self {
-        let view = View { json: policy_warning::added(self.view.json, &warnings), ..self.view };
+    pub fn with_policy_warnings(self, warnings: Vec<PolicyWarning>) -> Self {
+        let view = CommandOutput { json: policy_warning::add_to(self.view.json, &warnings), ..self.view };
         Self { view, warnings, ..self }
     }
 
     /// Adds the undo command, unless the change was only validated.
     #[must_use]
-    pub fn undone_by(self, writing: &Writing, command: String) -> Self {
+    pub fn with_undo(self, writing: &WriteArgs, command: String) -> Self {
         Self { undo: (!writing.validate_only).then_some(command), ..self }
     }
 
@@ -143,12 +143,12 @@ impl Outcome {
 
     /// Marks the result as cut short by `error`.
     #[must_use]
-    pub fn troubled(self, error: Error) -> Self {
-        Self { exit: crate::explain::explain(&error).exit, trouble: Some(error), ..self }
+    pub fn with_error(self, error: Error) -> Self {
+        Self { exit: crate::explain::explain(&error).exit, stop_error: Some(error), ..self }
     }
 
     /// The result of a batch, with exit code 1 if any entry failed.
-    pub fn of_entries(view: View, failed_count: usize) -> Self {
+    pub fn of_entries(view: CommandOutput, failed_count: usize) -> Self {
         let exit = if failed_count == 0 { Exit::Done } else { Exit::Negative };
         Self { exit, ..Self::done(view) }
     }
@@ -182,7 +182,7 @@ pub enum Noun {
     #[command(subcommand)]
     Cluster(cluster::Verb),
     /// Revoke certificates issued by the cluster's CA, and list revoked ones.
-    #[command(subcommand, after_help = certificate::AFTER)]
+    #[command(subcommand, after_help = certificate::AFTER_HELP)]
     Certificate(certificate::Verb),
     /// Check a single node.
     #[command(subcommand)]
@@ -197,7 +197,7 @@ pub enum Noun {
     #[command(subcommand)]
     User(user::Verb),
     /// Manage the access keys that users sign requests with.
-    #[command(subcommand, after_help = key::AFTER)]
+    #[command(subcommand, after_help = key::AFTER_HELP)]
     Key(key::Verb),
     /// Manage roles, which users and rules assume temporarily.
     #[command(subcommand)]
@@ -227,10 +227,10 @@ pub enum Noun {
     #[command(subcommand)]
     Authz(authz::Verb),
     /// Show your current identity.
-    #[command(after_help = whoami::AFTER)]
+    #[command(after_help = whoami::AFTER_HELP)]
     Whoami,
     /// Preview the changes that `apply` would make, validated by the cluster.
-    Plan(folder::Plan),
+    Plan(folder::PlanArgs),
     /// Update the cluster to match a folder of YAML files.
     Apply(folder::Apply),
     /// Export the cluster's resources to a folder of YAML files, without secrets.
@@ -245,7 +245,7 @@ pub enum Noun {
 
 /// Options shared by all commands that make changes.
 #[derive(Debug, Clone, Default, Args)]
-pub struct Writing {
+pub struct WriteArgs {
     /// Run all checks without making the change
     #[arg(long)]
     pub validate_only: bool,
@@ -256,7 +256,7 @@ pub struct Writing {
 
 /// Options shared by all commands that read configuration.
 #[derive(Debug, Clone, Copy, Default, Args)]
-pub struct Reading {
+pub struct ReadArgs {
     /// Accept data up to 10 seconds old instead of confirming it with a majority of nodes
     #[arg(long)]
     pub allow_stale: bool,
@@ -266,50 +266,53 @@ pub struct Reading {
 ///
 /// # Errors
 /// Fails if the input is invalid or an API call fails.
-pub async fn run(noun: Noun, desk: &mut Desk) -> Result<Outcome, Error> {
-    let ended = dispatch(noun, desk).await;
-    if let Ok(Outcome { warnings, .. }) = &ended
+pub async fn run(noun: Noun, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    let ended = dispatch(noun, ctx).await;
+    if let Ok(CliOutcome { warnings, .. }) = &ended
         && !warnings.is_empty()
-        && desk.format.is_for_people()
+        && ctx.format.is_human_readable()
     {
         // The change is already made: a warning that cannot be written does not make the command fail.
         let lines: String = warnings.iter().map(|it| policy_warning::line(it) + "\n").collect();
-        let _ = follow::show(&mut desk.aside, lines.as_bytes()).await;
+        let _ = streaming::write_flushed(&mut ctx.stderr, lines.as_bytes()).await;
     }
-    let source = desk.dial.source();
-    let blamed = |outcome: Outcome| Outcome { trouble: outcome.trouble.map(|it| source.blamed(it)), ..outcome };
-    ended.map(blamed).map_err(|error| source.blamed(error))
+    let source = ctx.connector.source();
+    let blamed = |outcome: CliOutcome| CliOutcome {
+        stop_error: outcome.stop_error.map(|it| source.annotate_error(it)),
+        ..outcome
+    };
+    ended.map(blamed).map_err(|error| source.annotate_error(error))
 }
 
-async fn dispatch(noun: Noun, desk: &mut Desk) -> Result<Outcome, Error> {
+async fn dispatch(noun: Noun, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     match noun {
-        Noun::Whoami => Box::pin(whoami::run(desk)).await,
-        Noun::Authz(verb) => Box::pin(authz::run(verb, desk)).await,
-        Noun::Bus(verb) => Box::pin(bus::run(verb, desk)).await,
-        Noun::Rule(verb) => Box::pin(rule::run(verb, desk)).await,
-        Noun::Target(verb) => Box::pin(target::run(verb, desk)).await,
-        Noun::Destination(verb) => Box::pin(destination::run(verb, desk)).await,
-        Noun::Connection(verb) => Box::pin(connection::run(verb, desk)).await,
-        Noun::Tag(verb) => Box::pin(tag::run(verb, desk)).await,
-        Noun::Quota(verb) => Box::pin(quota::run(verb, desk)).await,
-        Noun::Cluster(verb) => Box::pin(cluster::run(verb, desk)).await,
-        Noun::Certificate(verb) => Box::pin(certificate::run(verb, desk)).await,
-        Noun::Node(verb) => Box::pin(node::run(verb, desk)).await,
-        Noun::Queue(verb) => Box::pin(queue::run(verb, desk)).await,
-        Noun::Event(verb) => Box::pin(event::run(verb, desk)).await,
-        Noun::User(verb) => Box::pin(user::run(verb, desk)).await,
-        Noun::Key(verb) => Box::pin(key::run(verb, desk)).await,
-        Noun::Role(verb) => Box::pin(role::run(verb, desk)).await,
-        Noun::Policy(verb) => Box::pin(policy::run(verb, desk)).await,
-        Noun::Org(verb) => Box::pin(org::run(verb, desk)).await,
-        Noun::Account(verb) => Box::pin(account::run(verb, desk)).await,
-        Noun::Context(verb) => context::run(verb, desk),
-        Noun::Pattern(verb) => Box::pin(pattern::run(verb, desk)).await,
-        Noun::DeadLetter(verb) => Box::pin(dead_letter::run(verb, desk)).await,
-        Noun::Delivery(verb) => Box::pin(delivery::run(verb, desk)).await,
-        Noun::Plan(it) => Box::pin(folder::show(it, desk)).await,
-        Noun::Apply(it) => Box::pin(folder::apply(it, desk)).await,
-        Noun::Export(it) => Box::pin(folder::export(it, desk)).await,
+        Noun::Whoami => Box::pin(whoami::run(ctx)).await,
+        Noun::Authz(verb) => Box::pin(authz::run(verb, ctx)).await,
+        Noun::Bus(verb) => Box::pin(bus::run(verb, ctx)).await,
+        Noun::Rule(verb) => Box::pin(rule::run(verb, ctx)).await,
+        Noun::Target(verb) => Box::pin(target::run(verb, ctx)).await,
+        Noun::Destination(verb) => Box::pin(destination::run(verb, ctx)).await,
+        Noun::Connection(verb) => Box::pin(connection::run(verb, ctx)).await,
+        Noun::Tag(verb) => Box::pin(tag::run(verb, ctx)).await,
+        Noun::Quota(verb) => Box::pin(quota::run(verb, ctx)).await,
+        Noun::Cluster(verb) => Box::pin(cluster::run(verb, ctx)).await,
+        Noun::Certificate(verb) => Box::pin(certificate::run(verb, ctx)).await,
+        Noun::Node(verb) => Box::pin(node::run(verb, ctx)).await,
+        Noun::Queue(verb) => Box::pin(queue::run(verb, ctx)).await,
+        Noun::Event(verb) => Box::pin(event::run(verb, ctx)).await,
+        Noun::User(verb) => Box::pin(user::run(verb, ctx)).await,
+        Noun::Key(verb) => Box::pin(key::run(verb, ctx)).await,
+        Noun::Role(verb) => Box::pin(role::run(verb, ctx)).await,
+        Noun::Policy(verb) => Box::pin(policy::run(verb, ctx)).await,
+        Noun::Org(verb) => Box::pin(org::run(verb, ctx)).await,
+        Noun::Account(verb) => Box::pin(account::run(verb, ctx)).await,
+        Noun::Context(verb) => context::run(verb, ctx),
+        Noun::Pattern(verb) => Box::pin(pattern::run(verb, ctx)).await,
+        Noun::DeadLetter(verb) => Box::pin(dead_letter::run(verb, ctx)).await,
+        Noun::Delivery(verb) => Box::pin(delivery::run(verb, ctx)).await,
+        Noun::Plan(it) => Box::pin(folder::show(it, ctx)).await,
+        Noun::Apply(it) => Box::pin(folder::apply(it, ctx)).await,
+        Noun::Export(it) => Box::pin(folder::export(it, ctx)).await,
         Noun::Completion(it) => Ok(shell::completion(&it)),
         Noun::Man(it) => shell::man(&it),
         Noun::Version => Ok(version::run()),
@@ -317,7 +320,7 @@ async fn dispatch(noun: Noun, desk: &mut Desk) -> Result<Outcome, Error> {
 }
 
 /// Formats the message for a change, using "would be" with `--validate-only`.
-pub fn said(writing: &Writing, noun: &str, name: &str, done: &str) -> String {
+pub fn change_message(writing: &WriteArgs, noun: &str, name: &str, done: &str) -> String {
     match writing.validate_only {
         true => format!("{noun} `{name}` would be {done}"),
         false => format!("{noun} `{name}` {done}"),
@@ -327,25 +330,25 @@ pub fn said(writing: &Writing, noun: &str, name: &str, done: &str) -> String {
 /// Returns the resource from a write response. It may be absent if the write was only validated.
 ///
 /// # Errors
-/// Fails with [`Error::AnswerLacks`].
-pub fn shown(
-    writing: &Writing,
+/// Fails with [`Error::MissingResponseField`].
+pub fn written_resource(
+    writing: &WriteArgs,
     thing: Option<Record>,
     operation: &'static str,
     field: &'static str,
 ) -> Result<Record, Error> {
     match writing.validate_only {
         true => Ok(thing.unwrap_or_default()),
-        false => held(thing, operation, field),
+        false => required_field(thing, operation, field),
     }
 }
 
 /// Returns a required field of a response.
 ///
 /// # Errors
-/// Fails with [`Error::AnswerLacks`].
-pub fn held<T>(value: Option<T>, operation: &'static str, field: &'static str) -> Result<T, Error> {
-    value.ok_or(Error::AnswerLacks { operation, field })
+/// Fails with [`Error::MissingResponseField`].
+pub fn required_field<T>(value: Option<T>, operation: &'static str, field: &'static str) -> Result<T, Error> {
+    value.ok_or(Error::MissingResponseField { operation, field })
 }
 
 #[cfg(test)]

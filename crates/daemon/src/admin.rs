@@ -14,8 +14,8 @@ use tokio::sync::watch;
 use bascule_pki::revoked::parse_serial;
 
 use crate::readiness::Readiness;
-use crate::revocations::{Holds, Standing};
-use crate::telemetry::figures::Figures;
+use crate::revocations::{RevocationScope, RevocationStatus};
+use crate::telemetry::metrics::MetricsRegistry;
 
 /// State shared by the admin listener's handlers.
 #[derive(Clone)]
@@ -23,9 +23,9 @@ pub struct Admin {
     /// Whether the node is ready.
     pub readiness: Arc<Readiness>,
     /// The node's metrics.
-    pub figures: Arc<Figures>,
+    pub metrics: Arc<MetricsRegistry>,
     /// The cluster-wide revocation status; set once the node is serving.
-    pub revocations: Arc<OnceLock<Arc<Standing>>>,
+    pub revocations: Arc<OnceLock<Arc<RevocationStatus>>>,
 }
 
 /// Serves requests until `stop` becomes true.
@@ -49,7 +49,7 @@ fn router(admin: Admin) -> Router {
 }
 
 async fn ready(State(admin): State<Admin>) -> Response {
-    match admin.readiness.ask() {
+    match admin.readiness.check() {
         Ok(()) => "ready\n".into_response(),
         Err(reason) => (StatusCode::SERVICE_UNAVAILABLE, format!("{reason}\n")).into_response(),
     }
@@ -60,16 +60,16 @@ async fn revoked(State(admin): State<Admin>, Path(serial): Path<String>) -> Resp
     let Some(serial) = parse_serial(&serial) else {
         return (StatusCode::BAD_REQUEST, "invalid serial number\n").into_response();
     };
-    let starting = || Holds::NotYet { why: "the node is starting".to_owned() };
-    match admin.revocations.get().map_or_else(starting, |standing| standing.ask(&serial)) {
-        Holds::Everywhere => "revoked on all nodes\n".into_response(),
-        Holds::Here { why } => (StatusCode::CONFLICT, format!("{why}\n")).into_response(),
-        Holds::NotYet { why } => (StatusCode::SERVICE_UNAVAILABLE, format!("{why}\n")).into_response(),
+    let starting = || RevocationScope::Pending { why: "the node is starting".to_owned() };
+    match admin.revocations.get().map_or_else(starting, |status| status.scope_of(&serial)) {
+        RevocationScope::Everywhere => "revoked on all nodes\n".into_response(),
+        RevocationScope::LocalOnly { why } => (StatusCode::CONFLICT, format!("{why}\n")).into_response(),
+        RevocationScope::Pending { why } => (StatusCode::SERVICE_UNAVAILABLE, format!("{why}\n")).into_response(),
     }
 }
 
 async fn metrics(State(admin): State<Admin>) -> Response {
-    match admin.figures.text() {
+    match admin.metrics.text() {
         Ok(text) => ([(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], text).into_response(),
         Err(error) => {
             tracing::warn!(%error, "cannot encode the metrics");
@@ -99,8 +99,8 @@ mod tests {
     async fn a_node_that_starts_is_there_and_not_ready() {
         let socket = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = socket.local_addr().unwrap();
-        let figures = Arc::new(Figures::start().unwrap());
-        let admin = Admin { readiness: Arc::default(), figures, revocations: Arc::default() };
+        let metrics = Arc::new(MetricsRegistry::start().unwrap());
+        let admin = Admin { readiness: Arc::default(), metrics, revocations: Arc::default() };
         let readiness = Arc::clone(&admin.readiness);
         let (stop, stopped) = watch::channel(false);
         let serving = tokio::spawn(serve(socket, admin, stopped));

@@ -13,27 +13,27 @@ use tokio::sync::oneshot;
 
 use bascule_api::peer::v1::{JoinAnswer, JoinRequest, Member};
 use bascule_keyring::node_keys;
-use bascule_keyring::provider::local::Local;
-use bascule_model::ambient::{Clock, Entropy, Pending, Spawn, TaskKind};
+use bascule_keyring::provider::local::LocalProvider;
+use bascule_model::ambient::{Clock, Entropy, PortFuture, Spawn, TaskKind};
 use bascule_model::uid::NodeId;
 use bascule_pki::token;
 use bascule_replication::groups::Groups;
 use bascule_replication::transport::FORMAT;
-use bascule_replication::transport::admission::{Admission, Refusal};
-use bascule_routing::viewer::Viewer;
+use bascule_replication::transport::admission::{Admission, JoinRefusal};
+use bascule_routing::view_store::ViewStore;
 use bascule_statemachine::codec::control::{AdmitNode, Command, Kind, NodeFacts};
 use bascule_statemachine::control::reply::Outcome;
 use bascule_statemachine::control::secret_hash;
-use bascule_statemachine::ports::propose::{Change, Propose};
+use bascule_statemachine::ports::propose::{ControlChange, Propose};
 
-use crate::certificates::Office;
+use crate::certificates::CertIssuer;
+use crate::data_dir::NodeIdentity;
 use crate::error::Error;
-use crate::folder::Identity;
 
 /// Handles join requests and returns credentials to admitted nodes.
-pub struct Registrar {
+pub struct JoinHandler {
     /// The identity of this node and its cluster.
-    pub identity: Identity,
+    pub identity: NodeIdentity,
     /// The data folder.
     pub data: PathBuf,
     /// The path of the root key file.
@@ -43,7 +43,7 @@ pub struct Registrar {
     /// Used to propose to the control group.
     pub groups: Arc<Groups>,
     /// Provides the current cluster membership.
-    pub viewer: Arc<Viewer>,
+    pub view_store: Arc<ViewStore>,
     /// Runs blocking file reads.
     pub spawn: Arc<dyn Spawn>,
     /// The clock.
@@ -53,7 +53,7 @@ pub struct Registrar {
 }
 
 /// The certificates and keys for a joining node. They come from local files, not from the control group.
-struct Handed {
+struct JoinCredentials {
     certificate: String,
     authority: String,
     authority_key: String,
@@ -62,9 +62,9 @@ struct Handed {
     wrapped_keys: Bytes,
 }
 
-impl Registrar {
-    async fn taken_in(&self, request: JoinRequest) -> Result<JoinAnswer, Refusal> {
-        let secret = self.checked(&request)?;
+impl JoinHandler {
+    async fn admit_node(&self, request: JoinRequest) -> Result<JoinAnswer, JoinRefusal> {
+        let secret = self.validate(&request)?;
         let facts = NodeFacts {
             address: request.address.clone(),
             api_address: request.api_address,
@@ -79,16 +79,16 @@ impl Registrar {
             zone: request.zone.clone(),
             facts: Some(facts),
         };
-        let not_now = |why: String| Refusal::NotNow { why };
+        let not_now = |why: String| JoinRefusal::Unavailable { why };
         let reply =
             self.groups.control(self.change(admit.clone())).await.map_err(|error| not_now(error.to_string()))?;
         let node = match reply.outcome {
             Outcome::Done(done) => NodeId(done.uid.0),
             Outcome::Refused(bascule_model::fault::Fault::AccessDenied { .. }) => return Err(self.denial(admit).await),
-            Outcome::Refused(fault) => return Err(Refusal::Invalid { why: fault.to_string() }),
+            Outcome::Refused(fault) => return Err(JoinRefusal::Invalid { why: fault.to_string() }),
             Outcome::Dropped => return Err(not_now("the leader changed".to_owned())),
         };
-        let handed = self.handed(node, request.certificate_request).await?;
+        let handed = self.credentials_for(node, request.certificate_request).await?;
         tracing::info!(peer = node.0, peer_zone = request.zone, address = request.address, "admitted a new node");
         Ok(JoinAnswer {
             node: node.0,
@@ -106,35 +106,35 @@ impl Registrar {
         })
     }
 
-    fn change(&self, admit: AdmitNode) -> Change {
+    fn change(&self, admit: AdmitNode) -> ControlChange {
         let account = self.identity.scope.account().number();
         let command = Command { account, kind: Some(Kind::AdmitNode(admit)), ..Command::default() };
-        Change { command, record: Bytes::new(), only_in_term: None }
+        ControlChange { command, record: Bytes::new(), only_in_term: None }
     }
 
     /// Names the token's zone only if a dry run in that zone succeeds, so a caller without a valid token learns nothing.
-    async fn denial(&self, admit: AdmitNode) -> Refusal {
-        let view = self.viewer.now();
+    async fn denial(&self, admit: AdmitNode) -> JoinRefusal {
+        let view = self.view_store.current();
         let token = view.members.tokens().find(|token| token.id == admit.token);
         let Some(zone) = token.map(|token| token.zone.clone()).filter(|zone| !zone.is_empty() && *zone != admit.zone)
         else {
-            return Refusal::Denied;
+            return JoinRefusal::Denied;
         };
         let why = format!(
             "this token is for zone `{zone}`, but this node is in zone `{}`. Correct `node.zone`, or create another token",
             admit.zone
         );
-        match self.groups.rehearse(self.change(AdmitNode { zone, ..admit })).await.map(|reply| reply.outcome) {
-            Ok(Outcome::Done(_)) => Refusal::Invalid { why },
-            _ => Refusal::Denied,
+        match self.groups.dry_run(self.change(AdmitNode { zone, ..admit })).await.map(|reply| reply.outcome) {
+            Ok(Outcome::Done(_)) => JoinRefusal::Invalid { why },
+            _ => JoinRefusal::Denied,
         }
     }
 
     /// Validates the join request and returns its token secret.
-    fn checked(&self, request: &JoinRequest) -> Result<[u8; 32], Refusal> {
-        let invalid = |why: String| Refusal::Invalid { why };
+    fn validate(&self, request: &JoinRequest) -> Result<[u8; 32], JoinRefusal> {
+        let invalid = |why: String| JoinRefusal::Invalid { why };
         if request.cluster.as_ref() != self.identity.cluster.0 {
-            return Err(Refusal::Denied);
+            return Err(JoinRefusal::Denied);
         }
         if request.format != FORMAT {
             return Err(invalid(format!(
@@ -142,7 +142,7 @@ impl Registrar {
                 request.format
             )));
         }
-        let level = self.viewer.now().cluster.as_ref().map_or(0, |cluster| cluster.level);
+        let level = self.view_store.current().cluster.as_ref().map_or(0, |cluster| cluster.level);
         if request.highest_level < level {
             return Err(invalid(format!(
                 "this cluster is at feature level {level}, but the new node supports only levels up to {}: \
@@ -151,30 +151,30 @@ impl Registrar {
                 env!("CARGO_PKG_VERSION")
             )));
         }
-        if let Some(why) = token::address_fault(&request.address) {
+        if let Some(why) = token::address_error(&request.address) {
             return Err(invalid(format!("`peers.address` `{}`: {why}", request.address)));
         }
-        request.token_secret.as_ref().try_into().map_err(|_| Refusal::Denied)
+        request.token_secret.as_ref().try_into().map_err(|_| JoinRefusal::Denied)
     }
 
     fn members(&self) -> Vec<Member> {
-        let view = self.viewer.now();
+        let view = self.view_store.current();
         let members = view.members.nodes().filter(|node| view.members.is_member(node.id));
         members.map(|node| Member { node: node.id.0, address: node.facts.address.clone() }).collect()
     }
 
-    async fn handed(&self, node: NodeId, request: String) -> Result<Handed, Refusal> {
+    async fn credentials_for(&self, node: NodeId, request: String) -> Result<JoinCredentials, JoinRefusal> {
         let (done, handed) = oneshot::channel();
         let (folder, root_key, data) = (self.folder.clone(), self.root_key.clone(), self.data.clone());
         let (clock, entropy, cluster) = (Arc::clone(&self.clock), Arc::clone(&self.entropy), self.identity.cluster);
-        let work = move || -> Result<Handed, Error> {
-            let office = Office::open(&folder, &*clock, &*entropy)?;
-            let certificate = office.sign_node(cluster, node, &request)?;
-            let root = Local::load(&root_key, &data, Arc::clone(&entropy))?;
+        let work = move || -> Result<JoinCredentials, Error> {
+            let issuer = CertIssuer::open(&folder, &*clock, &*entropy)?;
+            let certificate = issuer.sign_node(cluster, node, &request)?;
+            let root = LocalProvider::load(&root_key, &data, Arc::clone(&entropy))?;
             let path = data.join(node_keys::FILE_NAME);
             let wrapped = std::fs::read(&path).map_err(crate::error::file("read", &path))?;
-            let (authority, authority_key, revocations) = office.whole()?;
-            Ok(Handed {
+            let (authority, authority_key, revocations) = issuer.export_pem()?;
+            Ok(JoinCredentials {
                 certificate,
                 authority,
                 authority_key,
@@ -183,10 +183,10 @@ impl Registrar {
                 wrapped_keys: Bytes::from(wrapped),
             })
         };
-        self.spawn.block(TaskKind::Upkeep, Box::new(move || drop(done.send(work()))));
+        self.spawn.block(TaskKind::Maintenance, Box::new(move || drop(done.send(work()))));
         let failed = |why: String| {
             tracing::error!(why, "admitted a node, but cannot prepare its certificate and keys");
-            Refusal::NotNow {
+            JoinRefusal::Unavailable {
                 why: "the contacted node cannot issue certificates; see its log for the reason".to_owned(),
             }
         };
@@ -198,8 +198,8 @@ impl Registrar {
     }
 }
 
-impl Admission for Registrar {
-    fn admit(&self, request: JoinRequest) -> Pending<'_, Result<JoinAnswer, Refusal>> {
-        Box::pin(self.taken_in(request))
+impl Admission for JoinHandler {
+    fn admit(&self, request: JoinRequest) -> PortFuture<'_, Result<JoinAnswer, JoinRefusal>> {
+        Box::pin(self.admit_node(request))
     }
 }

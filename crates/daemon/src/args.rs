@@ -30,23 +30,23 @@ pub struct Arguments {
 #[derive(Debug, Subcommand)]
 pub enum Verb {
     /// Initialize a new cluster: create the data folder, keys and certificates. Fails if any of them already exist.
-    Init(Configured),
+    Init(ConfigArgs),
     /// Join an existing cluster with a join token, and fetch a node id, keys and a certificate. Fails if this node
     /// already has data or keys.
     Join(Join),
     /// Run a development node on loopback, with generated keys and certificates.
     Dev(Dev),
     /// Validate a configuration. Exits with 0 if it is valid and 78 if not.
-    Check(Configured),
+    Check(ConfigArgs),
     /// Check the machine, disk, certificates and ports, and suggest fixes.
     Doctor(Doctor),
     /// Check whether the running node is ready. Exits with 0 if it is and 1 if not.
-    Health(Looking),
+    Health(OptionalConfigArgs),
     /// Show the available settings or their effective values.
     Config(Config),
     /// Renew the node, server and operator certificates and re-sign the revocation list. A running daemon reloads them
     /// automatically.
-    Renew(Configured),
+    Renew(ConfigArgs),
     /// Issue a client certificate from the cluster CA. Works offline on any machine that has `authority.key`.
     Issue(Issue),
     /// Revoke a certificate issued by the cluster CA. This node rejects the certificate and notifies the other nodes.
@@ -57,7 +57,7 @@ pub enum Verb {
 
 /// Arguments that select a configuration.
 #[derive(Debug, Args)]
-pub struct Configured {
+pub struct ConfigArgs {
     /// The configuration file.
     #[arg(long, value_name = "FILE")]
     pub config: PathBuf,
@@ -71,7 +71,7 @@ pub struct Configured {
 pub struct Join {
     /// The configuration.
     #[command(flatten)]
-    pub configured: Configured,
+    pub configured: ConfigArgs,
     /// The join token from `bascule cluster token create`. Use `-` to read it from stdin, which keeps it out of the
     /// process list.
     #[arg(long, value_name = "TOKEN")]
@@ -80,7 +80,7 @@ pub struct Join {
 
 /// Arguments that locate the cluster CA: a configuration file or a `basculed dev` directory.
 #[derive(Debug, Args)]
-pub struct Founded {
+pub struct CaArgs {
     /// The configuration file.
     #[arg(long, value_name = "FILE", required_unless_present = "dev")]
     pub config: Option<PathBuf>,
@@ -98,7 +98,7 @@ pub struct Founded {
 pub struct Issue {
     /// Locates the cluster CA.
     #[command(flatten)]
-    pub founded: Founded,
+    pub founded: CaArgs,
     /// Issue the certificate for the identity `spiffe://<cluster id>/NAME`.
     #[arg(long, value_name = "NAME")]
     pub name: Option<String>,
@@ -106,7 +106,7 @@ pub struct Issue {
     #[arg(long, value_name = "DNS")]
     pub dns: Option<String>,
     /// How long the certificate is valid, at most 365d.
-    #[arg(long, value_name = "SPAN", value_parser = doctor::span, default_value = CLIENT_VALID_DEFAULT)]
+    #[arg(long, value_name = "SPAN", value_parser = doctor::parse_duration, default_value = CLIENT_VALID_DEFAULT)]
     pub valid: i64,
     /// The output directory for the certificate, key, CA certificate and context file. Existing files are never
     /// overwritten.
@@ -120,7 +120,7 @@ pub struct Issue {
 pub struct Revoke {
     /// Locates the cluster CA.
     #[command(flatten)]
-    pub founded: Founded,
+    pub founded: CaArgs,
     /// Revoke the certificate with this serial number.
     #[arg(long, value_name = "HEX")]
     pub serial: Option<String>,
@@ -131,7 +131,7 @@ pub struct Revoke {
 
 /// Arguments that select an optional configuration file.
 #[derive(Debug, Args)]
-pub struct Looking {
+pub struct OptionalConfigArgs {
     /// The configuration file [default: /etc/bascule/basculed.toml if it exists, otherwise the built-in defaults].
     #[arg(long, value_name = "FILE")]
     pub config: Option<PathBuf>,
@@ -149,7 +149,7 @@ pub struct Looking {
 pub struct Doctor {
     /// The configuration to check.
     #[command(flatten)]
-    pub looking: Looking,
+    pub looking: OptionalConfigArgs,
     /// Print the report as JSON.
     #[arg(long)]
     pub json: bool,
@@ -158,7 +158,7 @@ pub struct Doctor {
     pub fail_on: FailOn,
     /// Warn if a certificate expires within this time, for example 30d [default: 30d, or a third of the certificate's
     /// lifetime if that is shorter].
-    #[arg(long, value_name = "SPAN", value_parser = doctor::span)]
+    #[arg(long, value_name = "SPAN", value_parser = doctor::parse_duration)]
     pub cert_expiry: Option<i64>,
 }
 
@@ -186,7 +186,7 @@ pub enum ConfigVerb {
 pub struct Print {
     /// The configuration to print.
     #[command(flatten)]
-    pub configured: Configured,
+    pub configured: ConfigArgs,
     /// Print as JSON.
     #[arg(long)]
     pub json: bool,

@@ -5,9 +5,9 @@
 //! Never: replaces a file unless asked to, or drops an entry from the revocation list.
 
 pub mod issue;
-pub mod passing;
+pub mod propagation;
+pub mod renewal;
 pub mod revoke;
-pub mod upkeep;
 
 use std::fs;
 use std::io::ErrorKind;
@@ -16,15 +16,15 @@ use std::path::{Path, PathBuf};
 use bascule_model::ambient::{Clock, Entropy};
 use bascule_model::id::ClusterId;
 use bascule_model::uid::NodeId;
-use bascule_pki::authority::{Authority, Issued, Leaf, Validity};
+use bascule_pki::authority::{Authority, IssuedCert, Leaf, Validity};
 use bascule_pki::secret::{PrivateKey, write_private};
 use bascule_pki::spiffe::SpiffeId;
 use bascule_pki::{authority, inventory, node};
 
-use crate::config::settings::Tls;
+use crate::config::settings::TlsConfig;
+use crate::data_dir;
 use crate::error::{Error, file};
-use crate::folder;
-use crate::limits::{AUTHORITY_VALID_SECONDS, LEAF_EARLY_SECONDS, LEAF_VALID_SECONDS};
+use crate::limits::{AUTHORITY_VALID_SECONDS, BACKDATE_SECONDS, LEAF_VALID_SECONDS};
 
 /// File name of the CA certificate.
 pub const AUTHORITY: &str = "authority.pem";
@@ -49,15 +49,15 @@ pub const CONTEXT: &str = "context.toml";
 
 /// Whether existing files may be replaced.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Manner {
+pub enum WriteMode {
     /// Never replace a file.
-    New,
+    Create,
     /// Replace each existing file atomically.
-    Anew,
+    Replace,
 }
 
 /// Issues certificates from the cluster CA into the certificate directory.
-pub struct Office<'a> {
+pub struct CertIssuer<'a> {
     authority: Authority,
     folder: PathBuf,
     clock: &'a dyn Clock,
@@ -73,10 +73,10 @@ pub fn own_crl(folder: &Path) -> PathBuf {
 /// Returns every file that `init` writes to the certificate directory. The cluster CA and node certificate are included
 /// even if the API uses external certificates.
 #[must_use]
-pub fn files(tls: &Tls) -> Vec<PathBuf> {
+pub fn files(tls: &TlsConfig) -> Vec<PathBuf> {
     let ours = [AUTHORITY, AUTHORITY_KEY, NODE, NODE_KEY, REVOKED];
     let api = [SERVER, SERVER_KEY, OPERATOR, OPERATOR_KEY, CONTEXT];
-    let names = ours.iter().chain(api.iter().filter(|_| !tls.foreign));
+    let names = ours.iter().chain(api.iter().filter(|_| !tls.external));
     names.map(|name| tls.folder.join(name)).collect()
 }
 
@@ -90,7 +90,7 @@ pub fn spare_keys(folder: &Path) -> [PathBuf; 2] {
 ///
 /// # Errors
 /// Fails if [`operator`] fails.
-pub fn administrators(tls: &Tls, cluster: ClusterId) -> Result<Vec<String>, Error> {
+pub fn administrators(tls: &TlsConfig, cluster: ClusterId) -> Result<Vec<String>, Error> {
     if tls.operators.is_empty() {
         return Ok(vec![operator(tls, cluster)?.as_str().to_owned()]);
     }
@@ -101,29 +101,29 @@ pub fn administrators(tls: &Tls, cluster: ClusterId) -> Result<Vec<String>, Erro
 ///
 /// # Errors
 /// Fails with [`Error::Pki`] if the SPIFFE id is invalid. An id derived from the cluster id is always valid.
-pub fn operator(tls: &Tls, cluster: ClusterId) -> Result<SpiffeId, Error> {
+pub fn operator(tls: &TlsConfig, cluster: ClusterId) -> Result<SpiffeId, Error> {
     match tls.operators.first() {
         Some(id) => Ok(SpiffeId::parse(id)?),
         None => Ok(SpiffeId::parse(&format!("spiffe://{cluster}/operator"))?),
     }
 }
 
-impl<'a> Office<'a> {
+impl<'a> CertIssuer<'a> {
     /// Creates a new CA in `folder`.
     ///
     /// # Errors
     /// Fails with [`Error::File`], [`Error::Pki`] or [`Error::Entropy`].
-    pub fn found(
+    pub fn create(
         folder: &Path,
         cluster: ClusterId,
         clock: &'a dyn Clock,
         entropy: &'a dyn Entropy,
     ) -> Result<Self, Error> {
-        folder::make(folder)?;
+        data_dir::create_dir(folder)?;
         let authority =
             Authority::create(&authority::name(cluster), validity(clock, AUTHORITY_VALID_SECONDS), serial(entropy)?)?;
         write_private(&folder.join(AUTHORITY_KEY), authority.key())?;
-        folder::write_new(&folder.join(AUTHORITY), 0o644, authority.certificate_pem().as_bytes())?;
+        data_dir::write_new(&folder.join(AUTHORITY), 0o644, authority.certificate_pem().as_bytes())?;
         Ok(Self { authority, folder: folder.to_owned(), clock, entropy })
     }
 
@@ -143,8 +143,8 @@ impl<'a> Office<'a> {
     ///
     /// # Errors
     /// Fails with [`Error::File`], [`Error::Pki`] or [`Error::Entropy`].
-    pub fn node(&self, cluster: ClusterId, node: NodeId, manner: Manner) -> Result<(), Error> {
-        self.issue(&node::leaf(cluster, node, &[])?, (NODE, NODE_KEY), manner)
+    pub fn node(&self, cluster: ClusterId, node: NodeId, mode: WriteMode) -> Result<(), Error> {
+        self.issue(&node::leaf(cluster, node, &[])?, (NODE, NODE_KEY), mode)
     }
 
     /// Signs a joining node's certificate request and returns the certificate as PEM.
@@ -164,7 +164,7 @@ impl<'a> Office<'a> {
     ///
     /// # Errors
     /// Fails if the revocation list cannot be read.
-    pub fn whole(&self) -> Result<(String, String, String), Error> {
+    pub fn export_pem(&self) -> Result<(String, String, String), Error> {
         let list = own_crl(&self.folder);
         let list = match bascule_pki::pem::read(&list) {
             Ok(text) => text,
@@ -179,46 +179,47 @@ impl<'a> Office<'a> {
     ///
     /// # Errors
     /// Fails with [`Error::File`], [`Error::Pki`] or [`Error::Entropy`].
-    pub fn server(&self, names: &[String], manner: Manner) -> Result<(), Error> {
-        self.issue(&Leaf::Server(names.to_vec()), (SERVER, SERVER_KEY), manner)
+    pub fn server(&self, names: &[String], mode: WriteMode) -> Result<(), Error> {
+        self.issue(&Leaf::Server(names.to_vec()), (SERVER, SERVER_KEY), mode)
     }
 
     /// Issues the operator's certificate.
     ///
     /// # Errors
-    /// Fails like [`Office::server`].
-    pub fn operator(&self, id: SpiffeId, manner: Manner) -> Result<(), Error> {
-        self.issue(&Leaf::Client(id), (OPERATOR, OPERATOR_KEY), manner)
+    /// Fails like [`CertIssuer::server`].
+    pub fn operator(&self, id: SpiffeId, mode: WriteMode) -> Result<(), Error> {
+        self.issue(&Leaf::Client(id), (OPERATOR, OPERATOR_KEY), mode)
     }
 
     /// Issues a certificate for a receiver on this machine.
     ///
     /// # Errors
-    /// Fails like [`Office::server`].
-    pub fn receiver(&self, manner: Manner) -> Result<(), Error> {
+    /// Fails like [`CertIssuer::server`].
+    pub fn receiver(&self, mode: WriteMode) -> Result<(), Error> {
         let names = ["localhost", "127.0.0.1", "::1"].map(str::to_owned).to_vec();
-        self.issue(&Leaf::Server(names), (RECEIVER, RECEIVER_KEY), manner)
+        self.issue(&Leaf::Server(names), (RECEIVER, RECEIVER_KEY), mode)
     }
 
     /// Returns the validity period for a new certificate, capped at the CA's expiry.
     fn leaf_validity(&self) -> Result<Validity, Error> {
         let whole = validity(self.clock, LEAF_VALID_SECONDS);
-        let authority = inventory::of_pem(self.authority.certificate_pem())?;
+        let authority = inventory::parse_pem(self.authority.certificate_pem())?;
         let until = authority.first().map_or(i64::MAX, |facts| facts.not_after_unix_s);
         Ok(Validity { not_after_unix_s: whole.not_after_unix_s.min(until), ..whole })
     }
 
-    fn issue(&self, leaf: &Leaf, (certificate, key): (&str, &str), manner: Manner) -> Result<(), Error> {
+    fn issue(&self, leaf: &Leaf, (certificate, key): (&str, &str), mode: WriteMode) -> Result<(), Error> {
         let validity = self.leaf_validity()?;
-        let Issued { certificate_pem, key: secret } = self.authority.issue(leaf, validity, serial(self.entropy)?)?;
+        let IssuedCert { certificate_pem, key: secret } =
+            self.authority.issue(leaf, validity, serial(self.entropy)?)?;
         let (certificate, key) = (self.folder.join(certificate), self.folder.join(key));
-        match manner {
-            Manner::New => {
+        match mode {
+            WriteMode::Create => {
                 write_private(&key, &secret)?;
-                folder::write_new(&certificate, 0o644, certificate_pem.as_bytes())
+                data_dir::write_new(&certificate, 0o644, certificate_pem.as_bytes())
             }
-            Manner::Anew => {
-                let next = beside(&key);
+            WriteMode::Replace => {
+                let next = staging_path(&key);
                 match fs::remove_file(&next) {
                     Err(error) if error.kind() != ErrorKind::NotFound => return Err(file("removed", &next)(error)),
                     _ => {}
@@ -226,11 +227,11 @@ impl<'a> Office<'a> {
                 // Write both files before replacing either, so that a full disk cannot leave a key without its
                 // certificate.
                 write_private(&next, &secret)?;
-                let next_certificate = beside(&certificate);
-                folder::stage(&next_certificate, certificate_pem.as_bytes())
+                let next_certificate = staging_path(&certificate);
+                data_dir::stage(&next_certificate, certificate_pem.as_bytes())
                     .map_err(file("written", &next_certificate))?;
                 fs::rename(&next, &key).map_err(file("replaced", &key))?;
-                folder::take(&next_certificate, &certificate).map_err(file("replaced", &certificate))
+                data_dir::commit_staged(&next_certificate, &certificate).map_err(file("replaced", &certificate))
             }
         }
     }
@@ -257,7 +258,7 @@ pub fn endpoint(name: &str, port: u16) -> String {
     if name.contains(':') { format!("https://[{name}]:{port}") } else { format!("https://{name}:{port}") }
 }
 
-fn beside(path: &Path) -> PathBuf {
+fn staging_path(path: &Path) -> PathBuf {
     let mut name = path.as_os_str().to_owned();
     name.push(".next");
     PathBuf::from(name)
@@ -271,7 +272,7 @@ fn serial(entropy: &dyn Entropy) -> Result<[u8; 16], Error> {
 
 fn validity(clock: &dyn Clock, seconds: i64) -> Validity {
     let now = now_unix_s(clock);
-    Validity { not_before_unix_s: now - LEAF_EARLY_SECONDS, not_after_unix_s: now.saturating_add(seconds) }
+    Validity { not_before_unix_s: now - BACKDATE_SECONDS, not_after_unix_s: now.saturating_add(seconds) }
 }
 
 /// Seconds since the Unix epoch.

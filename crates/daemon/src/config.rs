@@ -11,25 +11,25 @@ use std::path::{Path, PathBuf};
 
 pub mod keys;
 pub mod layers;
-pub mod page;
-pub mod register;
+pub mod reference;
+pub mod registry;
 pub mod schema;
 pub mod settings;
-pub mod told;
+pub mod show;
 
 use crate::limits::CONFIG_LIMIT_BYTES;
-use layers::Values;
+use layers::LayeredValues;
 pub use settings::Settings;
 
 /// Where packages put the configuration file.
-pub const USUAL: &str = "/etc/bascule/basculed.toml";
+pub const DEFAULT_PATH: &str = "/etc/bascule/basculed.toml";
 
 /// Placeholders for required settings, used when a machine is checked without a configuration file.
-pub const PRESUMED: [(&str, &str); 2] = [("node.region", "us-east-1"), ("node.account", "000000000000")];
+pub const PLACEHOLDERS: [(&str, &str); 2] = [("node.region", "us-east-1"), ("node.account", "000000000000")];
 
 /// The source of a configuration value.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Place {
+pub enum ValueSource {
     /// A line of a file.
     Line(PathBuf, usize),
     /// A file as a whole.
@@ -39,50 +39,50 @@ pub enum Place {
     /// A command-line flag.
     Flag(String),
     /// The user did not set the value.
-    Unsaid,
+    Default,
 }
 
-impl fmt::Display for Place {
+impl fmt::Display for ValueSource {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Line(path, line) => write!(out, "{}:{line}", path.display()),
             Self::File(path) => write!(out, "{}", path.display()),
             Self::Variable(name) => write!(out, "environment {name}"),
             Self::Flag(text) => write!(out, "flag {text}"),
-            Self::Unsaid => out.write_str("configuration"),
+            Self::Default => out.write_str("configuration"),
         }
     }
 }
 
 /// One configuration error.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Problem {
+pub struct ConfigError {
     /// The source of the invalid value.
-    pub place: Place,
+    pub source: ValueSource,
     /// The error message.
     pub text: String,
 }
 
-impl fmt::Display for Problem {
+impl fmt::Display for ConfigError {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(out, "{}: {}", self.place, self.text)
+        write!(out, "{}: {}", self.source, self.text)
     }
 }
 
 /// All errors found in a configuration.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{}", lines(.0))]
-pub struct Refused(pub Vec<Problem>);
+pub struct InvalidConfig(pub Vec<ConfigError>);
 
-fn lines(problems: &[Problem]) -> String {
+fn lines(problems: &[ConfigError]) -> String {
     problems.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n")
 }
 
 /// The configuration sources other than the built-in defaults.
 #[derive(Debug, Clone, Default)]
-pub struct Sources {
+pub struct ConfigSources {
     /// The subcommand's own defaults, which every other source overrides.
-    pub presumed: Vec<(&'static str, String)>,
+    pub defaults: Vec<(&'static str, String)>,
     /// The configuration file.
     pub file: Option<PathBuf>,
     /// Environment variables. Only those that start with [`keys::PREFIX`] are used.
@@ -92,44 +92,44 @@ pub struct Sources {
     /// Keys whose defaults do not apply to this subcommand. They stay unset unless the user sets them.
     pub omitted: Vec<&'static str>,
     /// Values fixed by the subcommand. Setting these keys is an error.
-    pub decided: Vec<(&'static str, String)>,
+    pub forced: Vec<(&'static str, String)>,
 }
 
 /// Reads all sources.
 ///
 /// # Errors
-/// Fails with [`Refused`], which lists every error.
-pub fn read(sources: &Sources) -> Result<Settings, Refused> {
+/// Fails with [`InvalidConfig`], which lists every error.
+pub fn read(sources: &ConfigSources) -> Result<Settings, InvalidConfig> {
     settings_of(gather(sources))
 }
 
 /// Returns whether the user set the key explicitly.
 #[must_use]
-pub fn says(sources: &Sources, name: &str) -> bool {
-    gather(sources).said(name).is_some_and(|(_, place)| *place != Place::Unsaid)
+pub fn is_set(sources: &ConfigSources, name: &str) -> bool {
+    gather(sources).get(name).is_some_and(|(_, source)| *source != ValueSource::Default)
 }
 
 /// Collects the values from all sources, along with any parse errors.
-fn gather(sources: &Sources) -> Values {
-    let mut values = Values::default();
-    values.preset(&sources.presumed);
+fn gather(sources: &ConfigSources) -> LayeredValues {
+    let mut values = LayeredValues::default();
+    values.preset(&sources.defaults);
     if let Some(path) = &sources.file {
         match text_of(path) {
             Ok(text) => values.file(path, &text),
-            Err(text) => values.problem(Place::File(path.clone()), text),
+            Err(text) => values.problem(ValueSource::File(path.clone()), text),
         }
     }
     values.variables(&sources.variables);
     values.flags(&sources.flags);
-    values.decide(&sources.decided);
+    values.force(&sources.forced);
     values.omit(&sources.omitted);
     values
 }
 
-fn settings_of(values: Values) -> Result<Settings, Refused> {
+fn settings_of(values: LayeredValues) -> Result<Settings, InvalidConfig> {
     settings::build(values).map_err(|mut refused| {
-        refused.0.sort_by_key(|problem| match problem.place {
-            Place::Line(_, line) => (0, line),
+        refused.0.sort_by_key(|problem| match problem.source {
+            ValueSource::Line(_, line) => (0, line),
             _ => (1, 0),
         });
         refused

@@ -9,15 +9,15 @@ use std::sync::Arc;
 
 use bascule_model::ambient::{Clock, Entropy};
 
-use crate::ambient::System;
-use crate::certificates::{self, AUTHORITY, Manner, Office, RECEIVER};
-use crate::config::{self, Settings, Sources};
-use crate::disks::Loss;
+use crate::certificates::{self, AUTHORITY, CertIssuer, RECEIVER, WriteMode};
+use crate::config::{self, ConfigSources, Settings};
+use crate::data_dir::{self, DataDir};
+use crate::databases::LossPolicy;
 use crate::error::{Error, file};
-use crate::folder::{self, Folder};
-use crate::found::{self, Founded};
-use crate::planted::Plant;
-use crate::run::{self, Order};
+use crate::fault_injection::InjectedFault;
+use crate::init::{self, InitializedNode};
+use crate::run::{self, RunOptions};
+use crate::system::System;
 
 const DATA: &str = "data";
 const KEYS: &str = "keys/root.key";
@@ -28,7 +28,7 @@ const ADDRESSES: &str = "addresses";
 
 /// The options of `basculed dev`.
 #[derive(Debug, Clone)]
-pub struct Wish {
+pub struct DevOptions {
     /// A persistent directory. If `None`, a temporary one is created and removed on exit.
     pub folder: Option<PathBuf>,
     /// The gRPC listen address.
@@ -43,16 +43,17 @@ pub struct Wish {
 ///
 /// # Errors
 /// Fails like [`run::run`], or with [`Error::NotLoopback`].
-pub fn dev(wish: Wish, variables: Vec<(String, String)>, plant: Plant) -> Result<(), Error> {
-    let home = match &wish.folder {
+pub fn dev(options: DevOptions, variables: Vec<(String, String)>, injected_fault: InjectedFault) -> Result<(), Error> {
+    let home = match &options.folder {
         Some(folder) => {
-            let problem = |text| config::Problem { place: config::Place::Flag("--data".to_owned()), text };
-            config::layers::path(&folder.to_string_lossy()).map_err(|text| config::Refused(vec![problem(text)]))?;
-            Home::kept(folder)?
+            let problem = |text| config::ConfigError { source: config::ValueSource::Flag("--data".to_owned()), text };
+            config::layers::path(&folder.to_string_lossy())
+                .map_err(|text| config::InvalidConfig(vec![problem(text)]))?;
+            DevDirectory::persistent(folder)?
         }
-        None => Home::passing()?,
+        None => DevDirectory::temporary()?,
     };
-    let sources = sources(&home.path, &wish, variables);
+    let sources = sources(&home.path, &options, variables);
     let settings = config::read(&sources)?;
     for address in [settings.listen.grpc, settings.listen.admin] {
         if !address.ip().is_loopback() {
@@ -61,34 +62,34 @@ pub fn dev(wish: Wish, variables: Vec<(String, String)>, plant: Plant) -> Result
     }
     let folder = open(&home.path, &settings)?;
     let path = home.path.clone();
-    let bound = Box::new(move |addresses: &run::Addresses| introduce(&path, addresses));
-    run::run(Order { settings, sources, folder, loss: Loss::Refuse, plant, bound: Some(bound) })
+    let bound = Box::new(move |addresses: &run::BoundAddresses| print_next_steps(&path, addresses));
+    run::run(RunOptions { settings, sources, folder, loss: LossPolicy::Refuse, injected_fault, bound: Some(bound) })
 }
 
 /// Opens the data folder, initializing it if needed, and issues certificates for this run.
-fn open(home: &Path, settings: &Settings) -> Result<Folder, Error> {
+fn open(home: &Path, settings: &Settings) -> Result<DataDir, Error> {
     let entropy: Arc<dyn Entropy> = Arc::new(System);
-    let folder = match folder::identity(&settings.node.data) {
-        Ok(_) => Folder::open(&settings.node.data)?,
+    let folder = match data_dir::identity(&settings.node.data) {
+        Ok(_) => DataDir::open(&settings.node.data)?,
         Err(Error::NotInitialised { .. }) => {
-            let Founded { folder, .. } = found::found(settings, &System, &entropy)?;
+            let InitializedNode { folder, .. } = init::initialize(settings, &System, &entropy)?;
             folder
         }
         Err(other) => return Err(other),
     };
     // Reissue on every run, because certificates in a persistent directory may have expired.
     let identity = folder.identity()?;
-    found::renew(settings, (identity.cluster, identity.node), &System, &System)?;
-    Office::open(&home.join(PKI), &System as &dyn Clock, &System)?.receiver(Manner::Anew)?;
+    init::renew(settings, (identity.cluster, identity.node), &System, &System)?;
+    CertIssuer::open(&home.join(PKI), &System as &dyn Clock, &System)?.receiver(WriteMode::Replace)?;
     Ok(folder)
 }
 
 /// Returns the configuration of a `dev` directory, for commands such as `issue --dev`.
 #[must_use]
-pub fn kept(home: &Path, set: Vec<String>, variables: Vec<(String, String)>) -> Sources {
-    let mut sources = sources(home, &Wish { folder: None, grpc: None, admin: None, set }, variables);
+pub fn sources_for(home: &Path, set: Vec<String>, variables: Vec<(String, String)>) -> ConfigSources {
+    let mut sources = sources(home, &DevOptions { folder: None, grpc: None, admin: None, set }, variables);
     if let Some([_, admin]) = last_addresses(home) {
-        sources.presumed.push(("listen.admin", admin.to_string()));
+        sources.defaults.push(("listen.admin", admin.to_string()));
     }
     sources
 }
@@ -105,9 +106,9 @@ fn last_addresses(home: &Path) -> Option<[SocketAddr; 2]> {
     Some([grpc.parse().ok()?, admin.parse().ok()?])
 }
 
-fn sources(home: &Path, wish: &Wish, variables: Vec<(String, String)>) -> Sources {
+fn sources(home: &Path, options: &DevOptions, variables: Vec<(String, String)>) -> ConfigSources {
     let text = |path: PathBuf| path.display().to_string();
-    let presumed = [
+    let defaults = [
         ("node.region", "us-east-1"),
         ("node.account", "000000000000"),
         ("delivery.allow_private", "127.0.0.0/8,::1/128"),
@@ -120,17 +121,17 @@ fn sources(home: &Path, wish: &Wish, variables: Vec<(String, String)>) -> Source
         ("raft.election_min_ms", "150"),
         ("raft.election_max_ms", "300"),
     ];
-    let mut flags = wish.set.clone();
-    flags.extend(wish.grpc.map(|address| format!("listen.grpc={address}")));
-    flags.extend(wish.admin.map(|address| format!("listen.admin={address}")));
-    Sources {
-        presumed: presumed.map(|(key, value)| (key, value.to_owned())).to_vec(),
+    let mut flags = options.set.clone();
+    flags.extend(options.grpc.map(|address| format!("listen.grpc={address}")));
+    flags.extend(options.admin.map(|address| format!("listen.admin={address}")));
+    ConfigSources {
+        defaults: defaults.map(|(key, value)| (key, value.to_owned())).to_vec(),
         file: None,
         variables,
         flags,
         // A single node has no peers.
         omitted: vec!["listen.peer"],
-        decided: vec![
+        forced: vec![
             ("node.data", text(home.join(DATA))),
             ("keys.root", text(home.join(KEYS))),
             ("tls.folder", text(home.join(PKI))),
@@ -140,14 +141,14 @@ fn sources(home: &Path, wish: &Wish, variables: Vec<(String, String)>) -> Source
 }
 
 /// Writes the context file and prints the next steps.
-fn introduce(home: &Path, addresses: &run::Addresses) -> Result<(), Error> {
+fn print_next_steps(home: &Path, addresses: &run::BoundAddresses) -> Result<(), Error> {
     let path = home.join(ADDRESSES);
     fs::write(&path, format!("{} {}\n", addresses.grpc, addresses.admin)).map_err(file("written", &path))?;
     let context = home.join(CONTEXT);
     let endpoint = certificates::endpoint(&addresses.grpc.ip().to_string(), addresses.grpc.port());
     let text = certificates::context(&endpoint, &format!("{PKI}/"));
     let next = home.join("context.toml.next");
-    folder::replace(&context, &next, text.as_bytes()).map_err(file("written", &context))?;
+    data_dir::replace(&context, &next, text.as_bytes()).map_err(file("written", &context))?;
     let (context, receiver) = (context.display(), home.join(PKI).join(RECEIVER));
     let words = format!(
         "\nBascule is running in development mode. In another shell:\n\n  export BASCULE_CONTEXT={context}\n  bascule bus list\n\nMetrics: http://{}/metrics\nLocal HTTPS receivers can use the certificate {} and its key.\n\n",
@@ -160,31 +161,31 @@ fn introduce(home: &Path, addresses: &run::Addresses) -> Result<(), Error> {
 }
 
 /// The root directory of a development node. A temporary one is removed on drop.
-struct Home {
+struct DevDirectory {
     path: PathBuf,
-    passing: bool,
+    temporary: bool,
 }
 
-impl Home {
-    fn kept(path: &Path) -> Result<Self, Error> {
-        folder::make(path)?;
+impl DevDirectory {
+    fn persistent(path: &Path) -> Result<Self, Error> {
+        data_dir::create_dir(path)?;
         let path = path.canonicalize().map_err(file("found", path))?;
-        Ok(Self { path, passing: false })
+        Ok(Self { path, temporary: false })
     }
 
-    fn passing() -> Result<Self, Error> {
+    fn temporary() -> Result<Self, Error> {
         let mut drawn = [0; 8];
         System.fill(&mut drawn)?;
         let path = std::env::temp_dir().join(format!("basculed-dev-{:016x}", u64::from_be_bytes(drawn)));
-        folder::make(&path)?;
+        data_dir::create_dir(&path)?;
         let path = path.canonicalize().map_err(file("found", &path))?;
-        Ok(Self { path, passing: true })
+        Ok(Self { path, temporary: true })
     }
 }
 
-impl Drop for Home {
+impl Drop for DevDirectory {
     fn drop(&mut self) {
-        if self.passing
+        if self.temporary
             && let Err(error) = fs::remove_dir_all(&self.path)
         {
             tracing::warn!(%error, path = %self.path.display(), "cannot remove the temporary directory");

@@ -4,21 +4,21 @@
 //! Out: a text or JSON report on stdout, and an exit code.
 //! Never: changes anything, blocks a running daemon, or prints secrets or event contents.
 
+pub mod checks;
 pub mod finding;
-pub mod judge;
 pub mod read;
 pub mod readings;
 
 use std::sync::Arc;
 
-use crate::ambient::Air;
-use crate::ambient::System;
-use crate::config::Sources;
+use crate::config::ConfigSources;
 use crate::error::{EXIT_CONFIG, Error};
 use crate::node_settings;
-use finding::{Report, Status};
-use judge::Asked;
-use readings::Configuration;
+use crate::system::Env;
+use crate::system::System;
+use checks::CheckOptions;
+use finding::{CheckStatus, DoctorReport};
+use readings::ConfigReadings;
 
 /// Exit code if a check fails.
 const EXIT_FAIL: u8 = 2;
@@ -36,7 +36,7 @@ pub enum FailOn {
 
 /// The output format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Form {
+pub enum ReportFormat {
     /// Human-readable text.
     Text,
     /// JSON.
@@ -45,11 +45,11 @@ pub enum Form {
 
 /// The options of `basculed doctor`.
 #[derive(Debug, Clone)]
-pub struct Wish {
+pub struct DoctorOptions {
     /// The configuration sources.
-    pub sources: Sources,
+    pub sources: ConfigSources,
     /// The output format.
-    pub form: Form,
+    pub form: ReportFormat,
     /// The lowest severity that causes a non-zero exit code.
     pub fail_on: FailOn,
     /// How long before a certificate expires to warn.
@@ -60,28 +60,28 @@ pub struct Wish {
 ///
 /// # Errors
 /// Fails if the report cannot be encoded as JSON.
-pub fn doctor(wish: Wish) -> Result<(String, u8), Error> {
-    let Wish { mut sources, form, fail_on, expiry_seconds } = wish;
+pub fn doctor(options: DoctorOptions) -> Result<(String, u8), Error> {
+    let DoctorOptions { mut sources, form, fail_on, expiry_seconds } = options;
     let read = node_settings::read(&mut sources);
     let problems = read.as_ref().err().map(|refused| refused.0.iter().map(ToString::to_string).collect());
-    let configuration = Configuration { file: sources.file.clone(), problems: problems.unwrap_or_default() };
-    let air = Air { clock: Arc::new(System), entropy: Arc::new(System) };
+    let configuration = ConfigReadings { file: sources.file.clone(), problems: problems.unwrap_or_default() };
+    let air = Env { clock: Arc::new(System), entropy: Arc::new(System) };
     let readings = read::read(configuration, read.as_ref().ok(), &air);
-    let report = judge::judge(&readings, Asked { expiry_seconds });
+    let report = checks::evaluate(&readings, CheckOptions { expiry_seconds });
     let exit = if read.is_err() { EXIT_CONFIG } else { exit(&report, fail_on) };
     let text = match form {
-        Form::Text => report.text(),
-        Form::Json => report
+        ReportFormat::Text => report.text(),
+        ReportFormat::Json => report
             .json(env!("CARGO_PKG_VERSION"))
             .map_err(|error| Error::System { what: "the JSON report", source: error.into() })?,
     };
     Ok((text, exit))
 }
 
-fn exit(report: &Report, fail_on: FailOn) -> u8 {
+fn exit(report: &DoctorReport, fail_on: FailOn) -> u8 {
     match (report.verdict(), fail_on) {
-        (Status::Fail, _) => EXIT_FAIL,
-        (Status::Warn, FailOn::Warn) => EXIT_WARN,
+        (CheckStatus::Fail, _) => EXIT_FAIL,
+        (CheckStatus::Warn, FailOn::Warn) => EXIT_WARN,
         _ => 0,
     }
 }
@@ -90,7 +90,7 @@ fn exit(report: &Report, fail_on: FailOn) -> u8 {
 ///
 /// # Errors
 /// Fails with a description of the expected form.
-pub fn span(text: &str) -> Result<i64, String> {
+pub fn parse_duration(text: &str) -> Result<i64, String> {
     let refused = || "must be a whole number with a unit, `s`, `m`, `h` or `d`, for example `30d`".to_owned();
     let unit = text.chars().last().ok_or_else(refused)?;
     let size = match unit {

@@ -12,10 +12,10 @@ use std::path::PathBuf;
 use bascule_model::ambient::NoEntropy;
 use bascule_model::uid::{GroupId, NodeId};
 use bascule_replication::group::StartError;
-use bascule_replication::groups::ending::Cause;
+use bascule_replication::groups::stop_cause::GroupStopCause;
 
-use crate::ambient::Ended;
 use crate::config;
+use crate::system::TaskExit;
 
 /// `EX_CONFIG` from sysexits: restarting without a change will fail in the same way.
 pub const EXIT_CONFIG: u8 = 78;
@@ -27,10 +27,10 @@ pub const EXIT_FAILURE: u8 = 1;
 pub enum Error {
     /// The configuration is invalid.
     #[error(transparent)]
-    Config(#[from] config::Refused),
+    Config(#[from] config::InvalidConfig),
     /// `BASCULE_PLANT` names a fault that this build cannot inject.
     #[error("BASCULE_PLANT is `{value}`: {why}")]
-    Plant {
+    InjectedFault {
         /// The variable's value.
         value: String,
         /// The reason why the value is invalid.
@@ -58,7 +58,7 @@ pub enum Error {
     },
     /// Files that the command would create already exist.
     #[error("nothing was created; these paths already exist: {}", paths(present))]
-    Present {
+    PathsExist {
         /// The existing paths.
         present: Vec<PathBuf>,
     },
@@ -95,7 +95,7 @@ pub enum Error {
     },
     /// The data folder is incomplete or inconsistent.
     #[error("the data folder `{}` is incomplete or inconsistent: {why}", folder.display())]
-    NotWhole {
+    InconsistentDataDir {
         /// The data folder.
         folder: PathBuf,
         /// The inconsistency.
@@ -103,7 +103,7 @@ pub enum Error {
     },
     /// The configuration does not match the identity stored in the data folder.
     #[error("`{key}` is `{configured}`, but the data folder was initialized with `{made}`, which cannot be changed")]
-    Differs {
+    IdentityMismatch {
         /// The configuration key.
         key: &'static str,
         /// The configured value.
@@ -178,7 +178,7 @@ pub enum Error {
         "the node stopped because its data is damaged, and restarting will not help (see \
          docs/troubleshooting.md#data-damaged): {what}"
     )]
-    DamageMet {
+    DamageDetected {
         /// The first corruption error, including the file name.
         what: String,
     },
@@ -282,10 +282,10 @@ pub enum Error {
     },
     /// A critical task exited, and no cause was recorded.
     #[error("critical task `{:?}` {}", .0.kind, if .0.panicked { "panicked" } else { "exited unexpectedly" })]
-    Ended(Ended),
+    TaskExited(TaskExit),
     /// This node was removed from the cluster, or its log conflicts with what its peers have recorded.
     #[error("{why}")]
-    Outcast {
+    Removed {
         /// Why the node cannot continue under its id, and what to do.
         why: String,
     },
@@ -299,31 +299,31 @@ pub enum Error {
     },
     /// The error was already reported in the log or on stdout.
     #[error("see the log")]
-    Told {
+    AlreadyReported {
         /// The exit code.
         exit: u8,
     },
     /// The shutdown timed out.
     #[error("the shutdown did not finish within `limits.stop_ms`; the next start recovers from the logs")]
-    StopTooLong,
+    ShutdownTimeout,
 }
 
 impl Error {
     /// Returns the process exit code for this error.
     #[must_use]
-    pub const fn exit(&self) -> u8 {
+    pub const fn exit_code(&self) -> u8 {
         match self {
-            Self::Told { exit } => *exit,
+            Self::AlreadyReported { exit } => *exit,
             Self::Config(_)
-            | Self::Plant { .. }
+            | Self::InjectedFault { .. }
             | Self::NotInitialised { .. }
             | Self::DataMissing { .. }
-            | Self::Present { .. }
+            | Self::PathsExist { .. }
             | Self::NotAdmitted { .. }
             | Self::NotIssued { .. }
-            | Self::NotWhole { .. }
+            | Self::InconsistentDataDir { .. }
             | Self::NewerLevel { .. }
-            | Self::Differs { .. }
+            | Self::IdentityMismatch { .. }
             | Self::NotLoopback { .. }
             | Self::LogFolderInside { .. }
             | Self::Keys(_)
@@ -331,11 +331,11 @@ impl Error {
             | Self::Listener { .. }
             | Self::Egress(_)
             | Self::Damaged(_)
-            | Self::DamageMet { .. }
+            | Self::DamageDetected { .. }
             | Self::Loss(_)
             | Self::LossOfMember { .. }
             | Self::LossInCluster { .. }
-            | Self::Outcast { .. } => EXIT_CONFIG,
+            | Self::Removed { .. } => EXIT_CONFIG,
             Self::InUse { .. }
             | Self::NoMember { .. }
             | Self::HalfJoined { .. }
@@ -351,25 +351,29 @@ impl Error {
             | Self::Disk { .. }
             | Self::GroupStopped { .. }
             | Self::Panicked { .. }
-            | Self::Ended(_)
+            | Self::TaskExited(_)
             | Self::NotReady { .. }
-            | Self::StopTooLong => EXIT_FAILURE,
+            | Self::ShutdownTimeout => EXIT_FAILURE,
         }
     }
 
     /// Replaces a generic error, such as a task exit, with its recorded root cause: node removal, a disk failure, a
     /// panic or a group failure.
     #[must_use]
-    pub fn because(self, failure: Option<String>, cause: Option<&Cause>, panic: Option<&str>) -> Self {
-        if !matches!(self, Self::Ended(_) | Self::StopTooLong | Self::Groups(_) | Self::Rows { .. } | Self::Init { .. })
-        {
+    pub fn with_root_cause(self, failure: Option<String>, cause: Option<&GroupStopCause>, panic: Option<&str>) -> Self {
+        if !matches!(
+            self,
+            Self::TaskExited(_) | Self::ShutdownTimeout | Self::Groups(_) | Self::Rows { .. } | Self::Init { .. }
+        ) {
             return self;
         }
         match (cause, failure, panic, &self) {
-            (Some(Cause::Outcast(why)), ..) => Self::Outcast { why: why.clone() },
+            (Some(GroupStopCause::Removed(why)), ..) => Self::Removed { why: why.clone() },
             (_, Some(why), ..) => Self::Disk { why },
-            (_, _, Some(why), Self::Ended(Ended { panicked: true, .. })) => Self::Panicked { why: why.to_owned() },
-            (Some(Cause::Stopped { group, why }), _, _, Self::Ended(_)) => {
+            (_, _, Some(why), Self::TaskExited(TaskExit { panicked: true, .. })) => {
+                Self::Panicked { why: why.to_owned() }
+            }
+            (Some(GroupStopCause::Stopped { group, why }), _, _, Self::TaskExited(_)) => {
                 Self::GroupStopped { group: *group, why: why.clone() }
             }
             _ => self,

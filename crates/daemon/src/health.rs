@@ -4,7 +4,7 @@ use std::io::{self, ErrorKind, Read, Write};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream};
 use std::time::Duration;
 
-use crate::config::{self, Sources};
+use crate::config::{self, ConfigSources};
 use crate::error::Error;
 use crate::limits::{HEALTH_LIMIT_BYTES, HEALTH_LIMIT_MS};
 
@@ -12,13 +12,13 @@ use crate::limits::{HEALTH_LIMIT_BYTES, HEALTH_LIMIT_MS};
 ///
 /// # Errors
 /// Fails if the configuration is invalid, or if the node is unreachable or not ready.
-pub fn health(sources: &Sources) -> Result<(), Error> {
+pub fn health(sources: &ConfigSources) -> Result<(), Error> {
     let address = config::read(sources)?.listen.admin;
     let refused = |why: String| Error::NotReady { address, why };
     if address.port() == 0 {
         return Err(refused("`listen.admin` has port 0, so the actual port is unknown: set a fixed port".to_owned()));
     }
-    match ask(address) {
+    match query_readiness(address) {
         Ok(answer) => answer.map_err(refused),
         Err(error) => Err(refused(error.to_string())),
     }
@@ -28,8 +28,8 @@ pub fn health(sources: &Sources) -> Result<(), Error> {
 ///
 /// # Errors
 /// Fails if the connection fails or times out.
-pub fn ask(address: SocketAddr) -> io::Result<Result<(), String>> {
-    Ok(judged(&get(address, "/readyz")?))
+pub fn query_readiness(address: SocketAddr) -> io::Result<Result<(), String>> {
+    Ok(parse_readiness(&get(address, "/readyz")?))
 }
 
 /// Sends a GET request to the admin listener and returns the raw response, including headers.
@@ -60,7 +60,7 @@ fn reachable(address: SocketAddr) -> SocketAddr {
     SocketAddr::new(ip, address.port())
 }
 
-fn judged(answer: &str) -> Result<(), String> {
+fn parse_readiness(answer: &str) -> Result<(), String> {
     let mut words = answer.lines().next().unwrap_or_default().split(' ');
     let spoken = words.next().is_some_and(|word| word.starts_with("HTTP/"));
     match words.next().filter(|_| spoken) {
@@ -90,7 +90,7 @@ mod tests {
             ("", Err("the process on this port is not basculed")),
         ];
         for (answer, expected) in rows {
-            assert_eq!(judged(answer), expected.map_err(str::to_owned), "{answer}");
+            assert_eq!(parse_readiness(answer), expected.map_err(str::to_owned), "{answer}");
         }
     }
 
@@ -106,6 +106,6 @@ mod tests {
         let socket = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = socket.local_addr().unwrap();
         drop(socket);
-        assert_eq!(ask(address).unwrap_err().kind(), ErrorKind::ConnectionRefused);
+        assert_eq!(query_readiness(address).unwrap_err().kind(), ErrorKind::ConnectionRefused);
     }
 }

@@ -39,11 +39,11 @@ pub const RENEW_LIFE_PART: i64 = 3;
 /// it.
 pub const AUTHORITY_ALARM_SECONDS: i64 = 365 * 86_400;
 /// How often a node checks whether a certificate is due for renewal.
-pub const UPKEEP_INTERVAL_MS: u64 = 60_000;
+pub const RENEWAL_INTERVAL_MS: u64 = 60_000;
 /// How far new certificates are backdated, to allow for clock skew.
-pub const LEAF_EARLY_SECONDS: i64 = 300;
+pub const BACKDATE_SECONDS: i64 = 300;
 /// Polling interval for certificate files. Changed files are reloaded once they are the same in two consecutive polls.
-pub const CERTIFICATES_LOOK_INTERVAL_MS: u64 = 500;
+pub const CERTIFICATES_POLL_MS: u64 = 500;
 /// How long before a revocation list expires to start warning.
 pub const LIST_ALARM_SECONDS: i64 = 86_400;
 /// Default of `basculed issue --valid`.
@@ -51,15 +51,15 @@ pub const CLIENT_VALID_DEFAULT: &str = "90d";
 /// Maximum size of a certificate file.
 pub const PEM_LIMIT_BYTES: u64 = 1_048_576;
 /// Maximum number of revoked serial numbers in one proposal to the control group.
-pub const PASSED_ON_LIMIT_COUNT: usize = 500;
+pub const REVOCATION_BATCH_LIMIT_COUNT: usize = 500;
 /// How often a node checks its revocation list for entries that are not yet replicated.
-pub const PASS_ON_INTERVAL_MS: u64 = 500;
+pub const REVOCATION_SYNC_INTERVAL_MS: u64 = 500;
 /// Retry delay after replicating revocations has failed.
-pub const PASS_ON_PAUSE_MS: u64 = 5_000;
+pub const REVOCATION_RETRY_MS: u64 = 5_000;
 /// How long `revoke` waits for confirmation that a revocation is replicated.
-pub const PASS_ON_LIMIT_MS: u64 = 10_000;
+pub const REVOCATION_WAIT_LIMIT_MS: u64 = 10_000;
 /// How often `revoke` polls the running node.
-pub const PASS_ON_LOOK_MS: u64 = 200;
+pub const REVOCATION_POLL_MS: u64 = 200;
 /// Lifetime of the cluster CA's revocation list.
 pub const LIST_VALID_SECONDS: i64 = 30 * 86_400;
 /// Maximum number of files that the log target keeps open.
@@ -71,13 +71,13 @@ pub const VIEW_LIMIT_MS: u64 = 10_000;
 /// How long tasks get to release the databases after all services have stopped.
 pub const RELEASE_LIMIT_MS: u64 = 5_000;
 /// How long to wait for the startup error after a critical task has exited during startup.
-pub const START_WORD_LIMIT_MS: u64 = 1_000;
+pub const START_ERROR_LIMIT_MS: u64 = 1_000;
 /// Maximum size of each runtime's blocking thread pool.
 pub const BLOCKING_LIMIT_THREADS: usize = 128;
 /// How many times shutdown checks whether the databases have been released.
-pub const CLOSE_LIMIT_LOOKS: u32 = 100;
+pub const CLOSE_POLL_LIMIT_COUNT: u32 = 100;
 /// Interval at which shutdown checks whether the databases have been released.
-pub const CLOSE_LOOK_MS: u64 = 10;
+pub const CLOSE_POLL_MS: u64 = 10;
 /// Maximum number of Raft runtime threads.
 pub const RAFT_LIMIT_THREADS: usize = 4;
 /// The open file limit that the daemon requests.
@@ -89,7 +89,7 @@ pub const ADMIN_STOP_LIMIT_MS: u64 = 1_000;
 /// Maximum duration of the sync latency test in `doctor`.
 pub const PROBE_LIMIT_MS: u64 = 1_000;
 /// How often a running node checks whether its databases have reported corruption.
-pub const DAMAGE_LOOK_MS: u64 = 1_000;
+pub const DAMAGE_POLL_MS: u64 = 1_000;
 /// How long `doctor` spends verifying the rows of a stopped node.
 pub const READ_THROUGH_LIMIT_MS: u64 = 10_000;
 /// Maximum number of syncs in the sync latency test.
@@ -101,17 +101,17 @@ pub const SYNC_GOOD_US: u64 = 10_000;
 /// `doctor` fails if the median sync latency exceeds this, which is too slow for a cluster.
 pub const SYNC_BAD_US: u64 = 100_000;
 /// A median sync latency below this suggests that syncs are being ignored.
-pub const SYNC_UNREAL_US: u64 = 10;
+pub const SYNC_IMPLAUSIBLE_US: u64 = 10;
 /// `doctor` warns below this many free inodes.
 pub const INODES_WANTED_COUNT: u64 = 10_000;
 /// `doctor` fails below this many free inodes.
-pub const INODES_LEAST_COUNT: u64 = 100;
+pub const INODES_MIN_COUNT: u64 = 100;
 /// File descriptors that a node needs in addition to one per connection.
 pub const OPEN_FILES_SPARE_COUNT: u64 = 1_024;
 /// The earliest plausible system time: the start of 2026.
-pub const CLOCK_LEAST_MS: u64 = 1_767_225_600_000;
+pub const CLOCK_MIN_MS: u64 = 1_767_225_600_000;
 /// The latest plausible system time: the start of 2100.
-pub const CLOCK_MOST_MS: u64 = 4_102_444_800_000;
+pub const CLOCK_MAX_MS: u64 = 4_102_444_800_000;
 /// How long before a certificate expires `doctor` warns, capped at a third of its lifetime.
 pub const EXPIRY_WARN_SECONDS: i64 = 30 * 86_400;
 /// Maximum number of server names that `doctor` tests with a handshake.
@@ -119,7 +119,7 @@ pub const HANDSHAKE_LIMIT_NAMES: usize = 16;
 /// Timeout for one test handshake.
 pub const HANDSHAKE_LIMIT_MS: u64 = 5_000;
 /// How often a node that has never had peers checks for them.
-pub const OTHERS_LOOK_MS: u64 = 500;
+pub const PEERS_POLL_MS: u64 = 500;
 /// Maximum number of peers that `doctor` probes.
 pub const SEEDS_LIMIT_COUNT: usize = 8;
 /// Timeout for probing one peer.
@@ -127,7 +127,7 @@ pub const SEED_LIMIT_MS: u64 = 2_000;
 /// `doctor` warns if two nodes' clocks differ by more than this.
 pub const CLOCK_OFF_WARN_MS: u64 = 500;
 /// `doctor` fails above this clock difference, at which a node gives up leadership.
-pub const CLOCK_OFF_FAIL_MS: u64 = bascule_replication::limits::CLOCK_OFF_LIMIT_MS;
+pub const CLOCK_OFF_FAIL_MS: u64 = bascule_replication::limits::CLOCK_SKEW_LIMIT_MS;
 /// Timeout for the readiness request of `basculed health`.
 pub const HEALTH_LIMIT_MS: u64 = 3_000;
 /// Maximum number of bytes read from an admin listener response.
@@ -141,11 +141,11 @@ const _: () = assert!(LIST_VALID_SECONDS > 2 * LIST_ALARM_SECONDS && LIST_VALID_
 // The maximum must allow the default of `delivery.max_unconfirmed_deliveries`.
 const _: () = assert!(UNCONFIRMED_LIMIT_DELIVERIES >= 1_024);
 const _: () = assert!(LOG_TARGET_NAME_LIMIT_CHARS + 33 + ".jsonl".len() <= 255);
-const _: () = assert!(SYNC_UNREAL_US < SYNC_GOOD_US && SYNC_GOOD_US < SYNC_BAD_US);
-const _: () = assert!(INODES_LEAST_COUNT < INODES_WANTED_COUNT && CLOCK_LEAST_MS < CLOCK_MOST_MS);
+const _: () = assert!(SYNC_IMPLAUSIBLE_US < SYNC_GOOD_US && SYNC_GOOD_US < SYNC_BAD_US);
+const _: () = assert!(INODES_MIN_COUNT < INODES_WANTED_COUNT && CLOCK_MIN_MS < CLOCK_MAX_MS);
 const _: () = assert!(CLOCK_OFF_WARN_MS < CLOCK_OFF_FAIL_MS);
 /// Polling interval for free disk space, short enough that a busy node cannot write far past a threshold.
-pub const SPACE_LOOK_INTERVAL_MS: u64 = 250;
+pub const SPACE_POLL_MS: u64 = 250;
 /// How often the databases are asked to reclaim space while disk space is low.
 pub const RECLAIM_INTERVAL_MS: u64 = 60_000;
 /// Reclaiming may temporarily use 1/N of the free space.
@@ -153,13 +153,13 @@ pub const RECLAIM_SPARE_PART: u64 = 2;
 /// Minimum wait before a node that was stopped by a full disk restarts its services.
 pub const FULL_PAUSE_MS: u64 = 1_000;
 /// How often a node that was stopped by a full disk checks for free space.
-pub const FULL_LOOK_INTERVAL_MS: u64 = 500;
+pub const FULL_POLL_MS: u64 = 500;
 /// Shutdown timeout when the disk is full. It is short because pending writes cannot complete.
 pub const FULL_STOP_LIMIT_MS: u64 = 5_000;
 /// How often a starting node checks for a majority of the control group.
-pub const QUORUM_LOOK_MS: u64 = 100;
+pub const QUORUM_POLL_MS: u64 = 100;
 /// How often a starting node logs that it is waiting for a majority.
-pub const QUORUM_SAID_MS: u64 = 10_000;
+pub const QUORUM_LOG_INTERVAL_MS: u64 = 10_000;
 
 /// How long a starting node waits for a majority before it opens the API port to serve `cluster status`.
 pub const EARLY_API_AFTER_MS: u64 = 3_000;

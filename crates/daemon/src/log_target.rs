@@ -17,32 +17,32 @@ use rustix::fs::OFlags;
 use serde_json::Value;
 use serde_json::value::RawValue;
 
+use crate::data_dir;
 use crate::error::{Error, file};
-use crate::folder;
 use crate::limits::{LOG_TARGET_LIMIT_FILES, LOG_TARGET_NAME_LIMIT_CHARS};
 use crate::telemetry::line::stamp;
 
 /// One file for each log group.
-pub struct Files {
+pub struct FileSink {
     folder: PathBuf,
     clock: Arc<dyn Clock>,
-    open: Mutex<Open>,
+    open: Mutex<OpenLogFiles>,
 }
 
 /// The open files by name, each with the sequence number of its last write for LRU eviction.
 #[derive(Default)]
-struct Open {
+struct OpenLogFiles {
     files: BTreeMap<String, (File, u64)>,
     writes: u64,
 }
 
-impl Files {
+impl FileSink {
     /// Writes to `folder`, creating it if needed. It must be outside `data`, because the output is not encrypted.
     ///
     /// # Errors
     /// Fails with [`Error::LogFolderInside`] or [`Error::File`].
-    pub fn within(folder: &Path, data: &Path, clock: Arc<dyn Clock>) -> Result<Self, Error> {
-        folder::make(folder)?;
+    pub fn new(folder: &Path, data: &Path, clock: Arc<dyn Clock>) -> Result<Self, Error> {
+        data_dir::create_dir(folder)?;
         let real = folder.canonicalize().map_err(file("found", folder))?;
         let data = data.canonicalize().map_err(file("found", data))?;
         if real.starts_with(&data) {
@@ -84,7 +84,7 @@ impl Files {
     }
 }
 
-impl Sink for Files {
+impl Sink for FileSink {
     fn write(&self, line: Line<'_>) -> io::Result<()> {
         let text = render(&line, &stamp(self.clock.wall()), None);
         self.append(file_name(line.group), text.as_bytes())
@@ -92,11 +92,11 @@ impl Sink for Files {
 }
 
 /// Writes to the daemon's log regardless of the log level, because every successful delivery must appear.
-pub struct OwnLog {
+pub struct StderrSink {
     clock: Arc<dyn Clock>,
 }
 
-impl OwnLog {
+impl StderrSink {
     /// Creates a sink that writes to stderr.
     #[must_use]
     pub fn new(clock: Arc<dyn Clock>) -> Self {
@@ -104,7 +104,7 @@ impl OwnLog {
     }
 }
 
-impl Sink for OwnLog {
+impl Sink for StderrSink {
     fn write(&self, line: Line<'_>) -> io::Result<()> {
         let text = render(&line, &stamp(self.clock.wall()), Some("log target"));
         io::stderr().lock().write_all(text.as_bytes())
@@ -156,7 +156,7 @@ mod tests {
     use bascule_model::id::DeliveryId;
 
     use super::*;
-    use crate::ambient::System;
+    use crate::system::System;
 
     fn line<'a>(group: &'a str, event: &'a str) -> Line<'a> {
         Line { group, event, delivery_id: DeliveryId([5; 16]) }
@@ -204,7 +204,7 @@ mod tests {
         let outer = tempfile::tempdir().unwrap();
         let (folder, data) = (outer.path().join("logs"), outer.path().join("data"));
         std::fs::create_dir(&data).unwrap();
-        let files = Files::within(&folder, &data, Arc::new(System)).unwrap();
+        let files = FileSink::new(&folder, &data, Arc::new(System)).unwrap();
         for round in 0..2 {
             for group in 0..LOG_TARGET_LIMIT_FILES + 9 {
                 files.write(line(&format!("g{group}"), "{}")).unwrap();
@@ -227,7 +227,7 @@ mod tests {
         std::fs::create_dir(&data).unwrap();
         std::os::unix::fs::symlink(&data, outer.path().join("logs")).unwrap();
         for folder in [data.join("logs"), outer.path().join("logs/deep")] {
-            let made = Files::within(&folder, &data, Arc::new(System));
+            let made = FileSink::new(&folder, &data, Arc::new(System));
             assert!(matches!(made, Err(Error::LogFolderInside { .. })), "{}", folder.display());
         }
     }

@@ -15,47 +15,50 @@ use clap::Parser;
 use bascule_model::ambient::Entropy;
 use bascule_model::id::ClusterId;
 
-use crate::ambient::System;
 use crate::args::{
-    Arguments, Config, ConfigVerb, Configured, Dev, Doctor, Founded, Issue, Join, Looking, Print, Revoke, Verb,
+    Arguments, CaArgs, Config, ConfigArgs, ConfigVerb, Dev, Doctor, Issue, Join, OptionalConfigArgs, Print, Revoke,
+    Verb,
 };
-use crate::certificates::{issue, passing, revoke};
+use crate::certificates::{issue, propagation, revoke};
 use crate::config::keys::PREFIX;
-use crate::config::{PRESUMED, Place, Problem, Refused, Settings, Sources, USUAL, page, schema, told};
-use crate::dev::Wish;
-use crate::disks::Loss;
+use crate::config::{
+    ConfigError, ConfigSources, DEFAULT_PATH, InvalidConfig, PLACEHOLDERS, Settings, ValueSource, reference, schema,
+    show,
+};
+use crate::data_dir::{DataDir, NodeIdentity};
+use crate::databases::LossPolicy;
+use crate::dev::DevOptions;
 use crate::error::Error;
-use crate::folder::{Folder, Identity};
+use crate::fault_injection::InjectedFault;
 use crate::limits::OPEN_FILES_WANTED_COUNT;
-use crate::planted::Plant;
-use crate::run::Order;
+use crate::run::RunOptions;
+use crate::system::System;
 
 mod admin;
 mod admission;
-mod ambient;
 mod args;
-mod beginning;
+mod base_services;
+mod bootstrap;
+mod cert_watcher;
 mod certificates;
+mod cluster_init;
 mod config;
+mod data_dir;
+mod databases;
 mod dev;
-mod disks;
 mod doctor;
 mod error;
-mod folder;
-mod found;
-mod ground;
+mod fault_injection;
 mod health;
-mod house;
-mod joining;
+mod init;
+mod join;
 mod limits;
 mod log_target;
-mod lookout;
-mod lower_services;
-mod neighbours;
+mod node;
 mod node_settings;
 mod notify;
 mod peer_addresses;
-mod planted;
+mod peer_setup;
 mod readiness;
 mod renewal;
 mod revocations;
@@ -63,6 +66,7 @@ mod run;
 mod runtimes;
 mod signals;
 mod space;
+mod system;
 mod telemetry;
 mod upgrade;
 
@@ -73,13 +77,13 @@ static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 fn main() -> ExitCode {
     let arguments = Arguments::parse();
     prepare();
-    match act(arguments) {
+    match dispatch(arguments) {
         Ok(()) => ExitCode::SUCCESS,
-        Err(Error::Told { exit }) => ExitCode::from(exit),
+        Err(Error::AlreadyReported { exit }) => ExitCode::from(exit),
         Err(error) => {
             // If stderr is closed, the exit code still reports the failure.
-            let _ = writeln!(io::stderr().lock(), "basculed: {}", error.explained());
-            ExitCode::from(error.exit())
+            let _ = writeln!(io::stderr().lock(), "basculed: {}", error.with_advice());
+            ExitCode::from(error.exit_code())
         }
     }
 }
@@ -96,68 +100,68 @@ fn prepare() {
     }
 }
 
-fn act(arguments: Arguments) -> Result<(), Error> {
+fn dispatch(arguments: Arguments) -> Result<(), Error> {
     match arguments.verb {
         Some(Verb::Init(configured)) => init(configured),
-        Some(Verb::Join(wish)) => join(wish),
+        Some(Verb::Join(args)) => join(args),
         Some(Verb::Dev(Dev { data, grpc, admin, set })) => {
-            dev::dev(Wish { folder: data, grpc, admin, set }, variables()?, plant()?)
+            dev::dev(DevOptions { folder: data, grpc, admin, set }, variables()?, read_injected_fault()?)
         }
         Some(Verb::Check(configured)) => {
             config::read(&sources(configured)?)?;
-            say("the configuration is valid\n")
+            write_stdout("the configuration is valid\n")
         }
-        Some(Verb::Doctor(wish)) => look(wish),
-        Some(Verb::Health(Looking { config, set })) => health::health(&usual(config, set)?),
+        Some(Verb::Doctor(args)) => run_doctor(args),
+        Some(Verb::Health(OptionalConfigArgs { config, set })) => health::health(&sources_or_default(config, set)?),
         Some(Verb::Config(Config { what })) => configuration(what),
         Some(Verb::Renew(configured)) => renew(configured),
-        Some(Verb::Issue(wish)) => issue_one(wish),
-        Some(Verb::Revoke(wish)) => revoke_one(wish),
+        Some(Verb::Issue(args)) => issue_one(args),
+        Some(Verb::Revoke(args)) => revoke_one(args),
         Some(Verb::Version) => {
             let planted = if cfg!(feature = "planted") { " with fault injection" } else { "" };
-            say(&format!("basculed {}{planted}\n", env!("CARGO_PKG_VERSION")))
+            write_stdout(&format!("basculed {}{planted}\n", env!("CARGO_PKG_VERSION")))
         }
         None => {
-            let loss = if arguments.accept_loss { Loss::Accept } else { Loss::Refuse };
-            run_node(Configured { config: arguments.config.unwrap_or_default(), set: arguments.set }, loss)
+            let loss = if arguments.accept_loss { LossPolicy::Accept } else { LossPolicy::Refuse };
+            run_node(ConfigArgs { config: arguments.config.unwrap_or_default(), set: arguments.set }, loss)
         }
     }
 }
 
-fn run_node(configured: Configured, loss: Loss) -> Result<(), Error> {
-    let plant = plant()?;
+fn run_node(configured: ConfigArgs, loss: LossPolicy) -> Result<(), Error> {
+    let injected_fault = read_injected_fault()?;
     let mut sources = sources(configured)?;
     let settings = node_settings::read(&mut sources)?;
     node_settings::check_data_present(&settings)?;
-    let folder = Folder::open(&settings.node.data)?;
-    run::run(Order { settings, sources, folder, loss, plant, bound: None })
+    let folder = DataDir::open(&settings.node.data)?;
+    run::run(RunOptions { settings, sources, folder, loss, injected_fault, bound: None })
 }
 
-fn look(wish: Doctor) -> Result<(), Error> {
-    let Doctor { looking: Looking { config, set }, json, fail_on, cert_expiry } = wish;
-    let form = if json { doctor::Form::Json } else { doctor::Form::Text };
-    let sources = usual(config, set)?;
-    let (text, exit) = doctor::doctor(doctor::Wish { sources, form, fail_on, expiry_seconds: cert_expiry })?;
-    say(&text)?;
-    if exit == 0 { Ok(()) } else { Err(Error::Told { exit }) }
+fn run_doctor(args: Doctor) -> Result<(), Error> {
+    let Doctor { looking: OptionalConfigArgs { config, set }, json, fail_on, cert_expiry } = args;
+    let form = if json { doctor::ReportFormat::Json } else { doctor::ReportFormat::Text };
+    let sources = sources_or_default(config, set)?;
+    let (text, exit) = doctor::doctor(doctor::DoctorOptions { sources, form, fail_on, expiry_seconds: cert_expiry })?;
+    write_stdout(&text)?;
+    if exit == 0 { Ok(()) } else { Err(Error::AlreadyReported { exit }) }
 }
 
 fn configuration(what: ConfigVerb) -> Result<(), Error> {
     let text = match what {
         ConfigVerb::Schema => schema::schema(),
-        ConfigVerb::Docs => page::page(),
+        ConfigVerb::Docs => reference::page(),
         ConfigVerb::Print(Print { configured, json }) => {
-            let form = if json { told::Form::Json } else { told::Form::Toml };
-            told::told(&sources(configured)?, form)?
+            let form = if json { show::ConfigFormat::Json } else { show::ConfigFormat::Toml };
+            show::render(&sources(configured)?, form)?
         }
     };
-    say(&text)
+    write_stdout(&text)
 }
 
-fn init(configured: Configured) -> Result<(), Error> {
+fn init(configured: ConfigArgs) -> Result<(), Error> {
     let settings = config::read(&sources(configured)?)?;
     let entropy: Arc<dyn Entropy> = Arc::new(System);
-    let founded = found::found(&settings, &System, &entropy)?;
+    let founded = init::initialize(&settings, &System, &entropy)?;
     let mut text = format!(
         "cluster {} is initialized: data in {}, root key in {}\nBack up the root key separately from the \
          data: without it, the data cannot be decrypted.\n",
@@ -165,8 +169,8 @@ fn init(configured: Configured) -> Result<(), Error> {
         settings.node.data.display(),
         settings.root_key.display(),
     );
-    if !settings.tls.foreign {
-        let context = found::context(&settings)?;
+    if !settings.tls.external {
+        let context = init::context(&settings)?;
         text += &format!(
             "Certificates are in {0}. The authority.key there is needed to issue and renew certificates.\nFor \
              the operator: export BASCULE_CONTEXT={1}\n",
@@ -174,90 +178,90 @@ fn init(configured: Configured) -> Result<(), Error> {
             context.display()
         );
     }
-    say(&text)
+    write_stdout(&text)
 }
 
-fn join(wish: Join) -> Result<(), Error> {
-    let Join { configured, token } = wish;
+fn join(args: Join) -> Result<(), Error> {
+    let Join { configured, token } = args;
     let sources = sources(configured)?;
     let settings = config::read(&sources)?;
     let entropy: Arc<dyn Entropy> = Arc::new(System);
-    let number = config::says(&sources, "node.id").then_some(settings.node.id);
-    let joined = joining::join(&settings, number, &token, &entropy)?;
-    say(&joined)
+    let number = config::is_set(&sources, "node.id").then_some(settings.node.id);
+    let joined = join::join(&settings, number, &token, &entropy)?;
+    write_stdout(&joined)
 }
 
-fn renew(configured: Configured) -> Result<(), Error> {
+fn renew(configured: ConfigArgs) -> Result<(), Error> {
     let settings = config::read(&sources(configured)?)?;
-    let Identity { cluster, node, .. } = folder::identity(&settings.node.data)?;
-    let renewed = found::renew(&settings, (cluster, node), &System, &System)?.join(", ");
-    say(&format!("Renewed: {renewed}. A running node loads the new files automatically.\n"))
+    let NodeIdentity { cluster, node, .. } = data_dir::identity(&settings.node.data)?;
+    let renewed = init::renew(&settings, (cluster, node), &System, &System)?.join(", ");
+    write_stdout(&format!("Renewed: {renewed}. A running node loads the new files automatically.\n"))
 }
 
-fn issue_one(wish: Issue) -> Result<(), Error> {
-    let Issue { founded, name, dns, valid, out } = wish;
+fn issue_one(args: Issue) -> Result<(), Error> {
+    let Issue { founded, name, dns, valid, out } = args;
     let node_arguments = node_arguments(&founded);
     let endpoint = founded.dev.as_deref().and_then(dev::last_endpoint);
-    let (settings, cluster) = own_authority(founded_sources(founded)?)?;
+    let (settings, cluster) = own_authority(ca_sources(founded)?)?;
     let whose = match dns {
-        Some(dns) => issue::Whose::Dns(dns),
-        None => issue::Whose::Name(name.unwrap_or_default()),
+        Some(dns) => issue::ClientSubject::Dns(dns),
+        None => issue::ClientSubject::Name(name.unwrap_or_default()),
     };
-    let wish = issue::Wish { whose, valid_seconds: valid, out, endpoint, node_arguments };
-    say(&issue::issue(&settings, cluster, &wish, &System, &System)?)
+    let args = issue::IssueRequest { subject: whose, valid_seconds: valid, out, endpoint, node_arguments };
+    write_stdout(&issue::issue(&settings, cluster, &args, &System, &System)?)
 }
 
 /// The arguments that select the same node in another `basculed` command.
-fn node_arguments(founded: &Founded) -> Vec<String> {
+fn node_arguments(founded: &CaArgs) -> Vec<String> {
     let paths = [("--config", &founded.config), ("--dev", &founded.dev)].into_iter();
     let paths = paths.filter_map(|(flag, path)| Some([flag.to_owned(), path.as_ref()?.display().to_string()]));
     paths.chain(founded.set.iter().map(|setting| ["--set".to_owned(), setting.clone()])).flatten().collect()
 }
 
-fn revoke_one(wish: Revoke) -> Result<(), Error> {
-    let Revoke { founded, serial, certificate } = wish;
+fn revoke_one(args: Revoke) -> Result<(), Error> {
+    let Revoke { founded, serial, certificate } = args;
     // Node certificates always come from the cluster CA, so allow this even with external API certificates.
-    let settings = config::read(&founded_sources(founded)?)?;
+    let settings = config::read(&ca_sources(founded)?)?;
     let which = match certificate {
-        Some(path) => revoke::Which::Certificate(path),
-        None => revoke::Which::Serial(serial.unwrap_or_default()),
+        Some(path) => revoke::CertSelector::Certificate(path),
+        None => revoke::CertSelector::Serial(serial.unwrap_or_default()),
     };
     let revoked = revoke::revoke(&settings, &which, &System, &System)?;
-    let where_else = passing::passed_on(settings.listen.admin, &revoked.serial);
-    say(&format!("{}\n{where_else}\n", revoke::did(&revoked)))
+    let where_else = propagation::wait_for_propagation(settings.listen.admin, &revoked.serial);
+    write_stdout(&format!("{}\n{where_else}\n", revoke::summary(&revoked)))
 }
 
 /// Returns the settings and cluster id, or an error if client certificates come from an external CA.
-fn own_authority(sources: Sources) -> Result<(Settings, ClusterId), Error> {
+fn own_authority(sources: ConfigSources) -> Result<(Settings, ClusterId), Error> {
     let settings = config::read(&sources)?;
-    if settings.tls.foreign {
+    if settings.tls.external {
         let text = "client certificates come from an external CA (`tls.authorities`); issue them there".to_owned();
-        let place = Place::File(sources.file.unwrap_or_default());
-        return Err(Refused(vec![Problem { place, text }]).into());
+        let place = ValueSource::File(sources.file.unwrap_or_default());
+        return Err(InvalidConfig(vec![ConfigError { source: place, text }]).into());
     }
-    let cluster = folder::identity(&settings.node.data)?.cluster;
+    let cluster = data_dir::identity(&settings.node.data)?.cluster;
     Ok((settings, cluster))
 }
 
-fn founded_sources(founded: Founded) -> Result<Sources, Error> {
-    let Founded { config, dev, set } = founded;
+fn ca_sources(founded: CaArgs) -> Result<ConfigSources, Error> {
+    let CaArgs { config, dev, set } = founded;
     match (config, dev) {
-        (_, Some(folder)) => Ok(dev::kept(&folder, set, variables()?)),
-        (config, None) => sources(Configured { config: config.unwrap_or_default(), set }),
+        (_, Some(folder)) => Ok(dev::sources_for(&folder, set, variables()?)),
+        (config, None) => sources(ConfigArgs { config: config.unwrap_or_default(), set }),
     }
 }
 
-fn sources(configured: Configured) -> Result<Sources, Error> {
-    let Configured { config, set } = configured;
-    Ok(Sources { file: Some(config), variables: variables()?, flags: set, ..Sources::default() })
+fn sources(configured: ConfigArgs) -> Result<ConfigSources, Error> {
+    let ConfigArgs { config, set } = configured;
+    Ok(ConfigSources { file: Some(config), variables: variables()?, flags: set, ..ConfigSources::default() })
 }
 
 /// Returns sources that use the given file, else the default file, else placeholders for the required settings.
-fn usual(config: Option<PathBuf>, set: Vec<String>) -> Result<Sources, Error> {
-    let file = config.or_else(|| Some(PathBuf::from(USUAL)).filter(|path| path.is_file()));
-    let presumed = if file.is_none() { PRESUMED.to_vec() } else { Vec::new() };
-    let presumed = presumed.into_iter().map(|(key, value)| (key, value.to_owned())).collect();
-    Ok(Sources { presumed, file, variables: variables()?, flags: set, ..Sources::default() })
+fn sources_or_default(config: Option<PathBuf>, set: Vec<String>) -> Result<ConfigSources, Error> {
+    let file = config.or_else(|| Some(PathBuf::from(DEFAULT_PATH)).filter(|path| path.is_file()));
+    let defaults = if file.is_none() { PLACEHOLDERS.to_vec() } else { Vec::new() };
+    let defaults = defaults.into_iter().map(|(key, value)| (key, value.to_owned())).collect();
+    Ok(ConfigSources { defaults, file, variables: variables()?, flags: set, ..ConfigSources::default() })
 }
 
 /// Returns the `BASCULE__` environment variables.
@@ -267,7 +271,9 @@ fn variables() -> Result<Vec<(String, String)>, Error> {
         let Some(name) = name.to_str().filter(|name| name.starts_with(PREFIX)) else { continue };
         let Some(value) = value.to_str() else {
             let text = "the value is not valid UTF-8".to_owned();
-            return Err(Refused(vec![Problem { place: Place::Variable(name.to_owned()), text }]).into());
+            return Err(
+                InvalidConfig(vec![ConfigError { source: ValueSource::Variable(name.to_owned()), text }]).into()
+            );
         };
         found.push((name.to_owned(), value.to_owned()));
     }
@@ -275,13 +281,13 @@ fn variables() -> Result<Vec<(String, String)>, Error> {
     Ok(found)
 }
 
-fn plant() -> Result<Plant, Error> {
-    let value = std::env::var_os(planted::VARIABLE);
-    Plant::read(value.as_ref().map(|value| value.to_string_lossy()).as_deref())
+fn read_injected_fault() -> Result<InjectedFault, Error> {
+    let value = std::env::var_os(fault_injection::VARIABLE);
+    InjectedFault::read(value.as_ref().map(|value| value.to_string_lossy()).as_deref())
 }
 
 /// Writes to stdout, ignoring a broken pipe.
-fn say(text: &str) -> Result<(), Error> {
+fn write_stdout(text: &str) -> Result<(), Error> {
     match io::stdout().lock().write_all(text.as_bytes()) {
         Err(source) if source.kind() != io::ErrorKind::BrokenPipe => {
             Err(Error::File { verb: "written", path: PathBuf::from("standard output"), source })

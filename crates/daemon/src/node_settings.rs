@@ -1,20 +1,20 @@
 //! Reconciles a node's configuration with its data folder, in the same way for a start and for `doctor`.
 
 use crate::certificates::NODE_KEY;
-use crate::config::{self, Refused, Settings, Sources};
+use crate::config::{self, ConfigSources, InvalidConfig, Settings};
+use crate::data_dir;
 use crate::error::Error;
-use crate::folder;
 
 /// Reads the configuration. On a joined node, the values that the cluster assigned become defaults in `sources`.
 ///
 /// # Errors
 /// The configuration is invalid. Problems with the data folder are reported when it is opened.
-pub fn read(sources: &mut Sources) -> Result<Settings, Refused> {
+pub fn read(sources: &mut ConfigSources) -> Result<Settings, InvalidConfig> {
     let settings = config::read(sources)?;
-    match folder::identity(&settings.node.data) {
-        Ok(identity) if identity.begun.by_others() => {
+    match data_dir::identity(&settings.node.data) {
+        Ok(identity) if identity.begun.has_joined() => {
             let assigned = [("node.id", identity.node.0.to_string()), ("node.groups", identity.groups.to_string())];
-            sources.presumed.extend(assigned);
+            sources.defaults.extend(assigned);
             config::read(sources)
         }
         _ => Ok(settings),
@@ -27,7 +27,7 @@ pub fn read(sources: &mut Sources) -> Result<Settings, Refused> {
 /// [`Error::DataMissing`].
 pub fn check_data_present(settings: &Settings) -> Result<(), Error> {
     let has_keys = settings.root_key.exists() || settings.tls.folder.join(NODE_KEY).exists();
-    match folder::identity(&settings.node.data) {
+    match data_dir::identity(&settings.node.data) {
         Err(Error::NotInitialised { folder }) if has_keys => Err(Error::DataMissing { folder }),
         _ => Ok(()),
     }

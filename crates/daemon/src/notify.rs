@@ -11,11 +11,11 @@ pub const VARIABLE: &str = "NOTIFY_SOCKET";
 
 /// Sends notifications to systemd. Does nothing if no socket is configured.
 #[derive(Debug, Default)]
-pub struct Notify {
+pub struct SystemdNotifier {
     to: Option<(UnixDatagram, SocketAddr)>,
 }
 
-impl Notify {
+impl SystemdNotifier {
     /// Opens the named socket. A leading `@` selects the abstract namespace.
     #[must_use]
     pub fn open(name: Option<&OsStr>) -> Self {
@@ -33,25 +33,25 @@ impl Notify {
 
     /// Reports that startup or a reload has finished.
     pub fn ready(&self) {
-        self.say("READY=1\nSTATUS=serving");
+        self.send("READY=1\nSTATUS=serving");
     }
 
-    /// Reports the start of a reload; call [`Notify::ready`] when it is done. `now_us` is the monotonic time.
+    /// Reports the start of a reload; call [`SystemdNotifier::ready`] when it is done. `now_us` is the monotonic time.
     pub fn reloading(&self, now_us: u64) {
-        self.say(&format!("RELOADING=1\nMONOTONIC_USEC={now_us}\nSTATUS=reloading"));
+        self.send(&format!("RELOADING=1\nMONOTONIC_USEC={now_us}\nSTATUS=reloading"));
     }
 
     /// Reports why the node is temporarily not serving.
     pub fn waiting(&self, why: &str) {
-        self.say(&format!("STATUS={why}"));
+        self.send(&format!("STATUS={why}"));
     }
 
     /// Reports the start of shutdown.
     pub fn stopping(&self) {
-        self.say("STOPPING=1\nSTATUS=stopping");
+        self.send("STOPPING=1\nSTATUS=stopping");
     }
 
-    fn say(&self, text: &str) {
+    fn send(&self, text: &str) {
         if let Some((socket, address)) = &self.to
             && let Err(error) = socket.send_to_addr(text.as_bytes(), address)
         {
@@ -80,7 +80,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("notify");
         let socket = UnixDatagram::bind(&path).unwrap();
-        let notify = Notify::open(Some(path.as_os_str()));
+        let notify = SystemdNotifier::open(Some(path.as_os_str()));
         notify.ready();
         notify.reloading(17);
         notify.stopping();
@@ -92,6 +92,6 @@ mod tests {
         }
         let begins = ["READY=1\n", "RELOADING=1\nMONOTONIC_USEC=17\n", "STOPPING=1\n"];
         assert!(heard.iter().zip(begins).all(|(text, begin)| text.starts_with(begin)), "{heard:?}");
-        Notify::open(None).ready();
+        SystemdNotifier::open(None).ready();
     }
 }

@@ -8,9 +8,9 @@ use std::sync::Weak;
 use std::time::Duration;
 
 use bascule_model::uid::NodeId;
-use bascule_routing::viewer::Viewer;
+use bascule_routing::view_store::ViewStore;
 
-use crate::folder;
+use crate::data_dir;
 use crate::limits::{PEER_ADDRESSES_INTERVAL_MS, PEER_ADDRESSES_LIMIT_BYTES};
 
 /// The file in the data folder, with one line `ID=host:port` per member. The node itself never connects by it.
@@ -39,13 +39,13 @@ pub fn read(data: &Path) -> PeerAddresses {
 pub fn write(data: &Path, addresses: &PeerAddresses) -> io::Result<()> {
     let lines: Vec<String> = addresses.iter().map(|(id, address)| format!("{}={address}\n", id.0)).collect();
     let path = data.join(FILE);
-    folder::replace(&path, &path.with_extension("next"), lines.concat().as_bytes())
+    data_dir::replace(&path, &path.with_extension("next"), lines.concat().as_bytes())
 }
 
 /// Rewrites the file whenever the members or their addresses change, until the node stops.
-pub async fn keep_current(data: PathBuf, viewer: Weak<Viewer>) {
+pub async fn keep_current(data: PathBuf, view_store: Weak<ViewStore>) {
     let mut recorded = read(&data);
-    while let Some(current) = viewer.upgrade().map(|viewer| members(&viewer)) {
+    while let Some(current) = view_store.upgrade().map(|view_store| members(&view_store)) {
         if current != recorded {
             match write(&data, &current) {
                 Ok(()) => recorded = current,
@@ -56,8 +56,8 @@ pub async fn keep_current(data: PathBuf, viewer: Weak<Viewer>) {
     }
 }
 
-fn members(viewer: &Viewer) -> PeerAddresses {
-    let view = viewer.now();
-    let ids = view.members.nodes().map(|node| NodeId(node.id)).filter(|id| view.members.is_member(*id));
+fn members(view_store: &ViewStore) -> PeerAddresses {
+    let view = view_store.current();
+    let ids = view.members.nodes().map(|node| node.id).filter(|id| view.members.is_member(*id));
     ids.filter_map(|id| Some((id, view.members.address(id)?.to_owned()))).collect()
 }

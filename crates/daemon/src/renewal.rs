@@ -9,63 +9,63 @@ use std::time::Duration;
 
 use tokio::sync::oneshot;
 
-use bascule_ingress::endings::{Ending, Endings, Whose};
+use bascule_ingress::cert_expiry::{CertHolder, ExpiringCert, ExpiryTracker};
 use bascule_model::ambient::{Spawn, TaskKind};
 
-use crate::ambient::Air;
+use crate::certificates::renewal::{CertPurpose, CertRenewer, CertStatus, RenewalReport};
 use crate::certificates::revoke;
-use crate::certificates::upkeep::{Keeper, Kept, Purpose, Report};
-use crate::config::settings::Tls;
-use crate::folder::Identity;
-use crate::limits::{AUTHORITY_ALARM_SECONDS, UPKEEP_INTERVAL_MS};
+use crate::config::settings::TlsConfig;
+use crate::data_dir::NodeIdentity;
+use crate::limits::{AUTHORITY_ALARM_SECONDS, RENEWAL_INTERVAL_MS};
+use crate::system::Env;
 
 /// The certificate renewal service of one node.
-pub struct Renewal {
-    tls: Mutex<Tls>,
-    identity: Identity,
-    air: Air,
-    endings: Arc<Endings>,
+pub struct RenewalService {
+    tls: Mutex<TlsConfig>,
+    identity: NodeIdentity,
+    env: Env,
+    endings: Arc<ExpiryTracker>,
     /// The latest report, and the failures already logged.
-    last: Mutex<(Report, Vec<(Purpose, String)>)>,
+    last: Mutex<(RenewalReport, Vec<(CertPurpose, String)>)>,
 }
 
-impl Renewal {
+impl RenewalService {
     /// Creates the service without checking any certificates yet.
     #[must_use]
-    pub fn new(tls: Tls, identity: Identity, air: Air) -> Arc<Self> {
-        let endings = Endings::new(Arc::clone(&air.clock));
-        Arc::new(Self { tls: Mutex::new(tls), identity, air, endings, last: Mutex::default() })
+    pub fn new(tls: TlsConfig, identity: NodeIdentity, env: Env) -> Arc<Self> {
+        let endings = ExpiryTracker::new(Arc::clone(&env.clock));
+        Arc::new(Self { tls: Mutex::new(tls), identity, env, endings, last: Mutex::default() })
     }
 
     /// Returns the tracker of expiring certificates that are not renewed automatically.
     #[must_use]
-    pub const fn endings(&self) -> &Arc<Endings> {
+    pub const fn expiring(&self) -> &Arc<ExpiryTracker> {
         &self.endings
     }
 
     /// Replaces the TLS settings after a reload.
-    pub fn replace(&self, tls: Tls) {
+    pub fn replace(&self, tls: TlsConfig) {
         *self.tls.lock().unwrap_or_else(PoisonError::into_inner) = tls;
     }
 
     /// Renews the certificates that are due. Performs blocking file I/O.
-    pub fn look(&self) {
+    pub fn renew_due(&self) {
         let tls = self.tls.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let revoked = revoke::read(&tls.folder).ok().flatten().map(|list| list.revoked).unwrap_or_default();
-        let Air { clock, entropy } = &self.air;
+        let Env { clock, entropy } = &self.env;
         let (cluster, node) = (self.identity.cluster, self.identity.node);
-        let keeper = Keeper { tls: &tls, cluster, node, clock: &**clock, entropy: &**entropy };
-        let report = keeper.look(|serial| revoked.iter().any(|one| one == serial));
+        let renewer = CertRenewer { tls: &tls, cluster, node, clock: &**clock, entropy: &**entropy };
+        let report = renewer.renew_due(|serial| revoked.iter().any(|one| one == serial));
         let now = i64::try_from(clock.wall().0 / 1_000).unwrap_or(i64::MAX);
-        self.endings.own(endings(&report, now));
+        self.endings.set_own(expiring(&report, now));
         let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
-        report.tell(&tls.folder, &mut last.1);
+        report.log(&tls.folder, &mut last.1);
         last.0 = report;
     }
 
     /// Returns the expiry time of each certificate, in seconds since the Unix epoch.
     #[must_use]
-    pub fn ends(&self) -> Vec<(Purpose, i64)> {
+    pub fn expiry_times(&self) -> Vec<(CertPurpose, i64)> {
         let last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
         last.0.kept.iter().map(|kept| (kept.purpose, kept.until_unix_s)).collect()
     }
@@ -73,14 +73,14 @@ impl Renewal {
     /// Checks the certificates periodically, forever.
     pub async fn run(self: Arc<Self>, spawn: Arc<dyn Spawn>) {
         loop {
-            tokio::time::sleep(Duration::from_millis(UPKEEP_INTERVAL_MS)).await;
+            tokio::time::sleep(Duration::from_millis(RENEWAL_INTERVAL_MS)).await;
             let (done, looked) = oneshot::channel();
             let this = Arc::clone(&self);
             let look = move || {
-                this.look();
+                this.renew_due();
                 let _ = done.send(());
             };
-            spawn.block(TaskKind::Upkeep, Box::new(look));
+            spawn.block(TaskKind::Maintenance, Box::new(look));
             // A panic has already been logged; try again at the next interval.
             let _ = looked.await;
         }
@@ -88,17 +88,17 @@ impl Renewal {
 }
 
 /// Returns the expiries that need an operator: failed renewals, and a cluster CA that expires within a year.
-fn endings(report: &Report, now_unix_s: i64) -> Vec<Ending> {
-    let ending = |kept: &Kept| {
-        let whose = if kept.purpose == Purpose::Authority { Whose::Authority } else { Whose::Node };
+fn expiring(report: &RenewalReport, now_unix_s: i64) -> Vec<ExpiringCert> {
+    let ending = |kept: &CertStatus| {
+        let whose = if kept.purpose == CertPurpose::Authority { CertHolder::Authority } else { CertHolder::Node };
         let ends = kept.until_unix_s.saturating_sub(now_unix_s) < AUTHORITY_ALARM_SECONDS;
-        let is_told = if whose == Whose::Authority { ends } else { kept.trouble.is_some() };
-        is_told.then(|| Ending {
+        let is_told = if whose == CertHolder::Authority { ends } else { kept.failure.is_some() };
+        is_told.then(|| ExpiringCert {
             whose,
             identity: kept.identity.clone(),
             serial: kept.serial.clone(),
             until_unix_s: kept.until_unix_s,
-            why: kept.trouble.clone().unwrap_or_default(),
+            why: kept.failure.clone().unwrap_or_default(),
         })
     };
     report.kept.iter().filter_map(ending).collect()

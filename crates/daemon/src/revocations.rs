@@ -16,21 +16,21 @@ use bytes::Bytes;
 use tokio::sync::oneshot;
 
 use bascule_model::ambient::{Clock, Entropy, Spawn, TaskKind};
-use bascule_pki::Revoked;
+use bascule_pki::RevokedSerials;
 use bascule_pki::limits::SERIAL_MAX_BYTES;
-use bascule_pki::revoked::{hex, plain};
+use bascule_pki::revoked::{hex, normalize_serial};
 use bascule_pki::server::ServerTls;
 use bascule_routing::revocations::Revocations;
 use bascule_routing::view::View;
-use bascule_routing::viewer::Viewer;
+use bascule_routing::view_store::ViewStore;
 use bascule_statemachine::codec::control::{Command, Kind, RevokeCertificates, RevokedCertificate};
 use bascule_statemachine::control::reply::Outcome;
-use bascule_statemachine::ports::propose::{Change, Propose};
+use bascule_statemachine::ports::propose::{ControlChange, Propose};
 
-use crate::certificates::revoke::{self, Sign};
-use crate::certificates::{Office, now_unix_s, own_crl};
+use crate::certificates::revoke::{self, SignMode};
+use crate::certificates::{CertIssuer, now_unix_s, own_crl};
 use crate::error::Error;
-use crate::limits::{PASS_ON_INTERVAL_MS, PASS_ON_PAUSE_MS, PASSED_ON_LIMIT_COUNT};
+use crate::limits::{REVOCATION_BATCH_LIMIT_COUNT, REVOCATION_RETRY_MS, REVOCATION_SYNC_INTERVAL_MS};
 
 /// The reason stored with revocations that come from a node's local list.
 const REASON: &str = "revoked by `basculed revoke`";
@@ -41,9 +41,9 @@ const OLDER_BUILDS: &str = "the cluster is being upgraded from a version that do
 const LEVEL: u32 = 1;
 
 /// Enforces and replicates revocations on one node.
-pub struct Enforcer {
+pub struct RevocationEnforcer {
     /// Provides the replicated revocations.
-    pub viewer: Arc<Viewer>,
+    pub view_store: Arc<ViewStore>,
     /// The TLS configurations of the API and peer listeners.
     pub listeners: Vec<Arc<ServerTls>>,
     /// The cluster CA certificate, as PEM.
@@ -61,70 +61,72 @@ pub struct Enforcer {
     /// The source of randomness.
     pub entropy: Arc<dyn Entropy>,
     /// The status that the admin listener reports.
-    pub standing: Arc<Standing>,
+    pub status: Arc<RevocationStatus>,
 }
 
 /// Tracks whether revocations are replicated. `basculed revoke` queries it through the admin listener.
 #[derive(Default)]
-pub struct Standing(Mutex<Known>);
+pub struct RevocationStatus(Mutex<RevocationStatusInner>);
 
 #[derive(Default)]
-struct Known {
-    viewer: Weak<Viewer>,
+struct RevocationStatusInner {
+    view_store: Weak<ViewStore>,
     /// The reason why local revocations are not replicated, if any.
-    alone: Option<Alone>,
+    blocker: Option<ReplicationBlocker>,
 }
 
 /// The reason why a revocation is not replicated.
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Alone {
+enum ReplicationBlocker {
     /// The operator must act first.
-    Until(&'static str),
+    NeedsOperator(&'static str),
     /// The proposal failed and will be retried.
     Failed(String),
 }
 
 /// The nodes on which a revocation is in effect.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Holds {
+pub enum RevocationScope {
     /// Every node rejects the certificate, or will before it serves calls again.
     Everywhere,
     /// Only this node rejects the certificate until the operator acts.
-    Here {
+    LocalOnly {
         /// The reason and the required action.
         why: String,
     },
     /// Replication is pending.
-    NotYet {
+    Pending {
         /// The reason for the delay.
         why: String,
     },
 }
 
-impl Standing {
+impl RevocationStatus {
     /// Returns where the revocation of this serial number is in effect.
-    pub fn ask(&self, serial: &[u8]) -> Holds {
-        let known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let Some(viewer) = known.viewer.upgrade() else {
-            return Holds::NotYet { why: "the node is starting".to_owned() };
+    pub fn scope_of(&self, serial: &[u8]) -> RevocationScope {
+        let state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let Some(view_store) = state.view_store.upgrade() else {
+            return RevocationScope::Pending { why: "the node is starting".to_owned() };
         };
-        match (viewer.now().revocations.get(plain(serial)), &known.alone) {
-            (Some(_), _) => Holds::Everywhere,
-            (None, Some(Alone::Until(why))) => Holds::Here { why: (*why).to_owned() },
-            (None, Some(Alone::Failed(why))) => Holds::NotYet { why: why.clone() },
-            (None, None) => Holds::NotYet { why: "the revocation is still being replicated".to_owned() },
+        match (view_store.current().revocations.get(normalize_serial(serial)), &state.blocker) {
+            (Some(_), _) => RevocationScope::Everywhere,
+            (None, Some(ReplicationBlocker::NeedsOperator(why))) => {
+                RevocationScope::LocalOnly { why: (*why).to_owned() }
+            }
+            (None, Some(ReplicationBlocker::Failed(why))) => RevocationScope::Pending { why: why.clone() },
+            (None, None) => RevocationScope::Pending { why: "the revocation is still being replicated".to_owned() },
         }
     }
 
-    fn introduce(&self, viewer: &Arc<Viewer>) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).viewer = Arc::downgrade(viewer);
+    fn attach(&self, view_store: &Arc<ViewStore>) {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).view_store = Arc::downgrade(view_store);
     }
 
     /// Records why replication is blocked, and returns whether the reason changed.
-    fn alone(&self, why: Option<Alone>) -> bool {
-        let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let is_news = known.alone != why;
-        known.alone = why;
+    fn set_blocker(&self, why: Option<ReplicationBlocker>) -> bool {
+        let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_news = state.blocker != why;
+        state.blocker = why;
         is_news
     }
 }
@@ -136,7 +138,7 @@ fn is_replicated(view: &View) -> bool {
 
 /// The state of the local list when it last matched the view.
 #[derive(Clone)]
-struct Settled {
+struct SyncedCrl {
     stamp: Option<(u64, u64, i64, i64)>,
     revocations: Revocations,
     is_replicated: bool,
@@ -144,25 +146,25 @@ struct Settled {
 }
 
 /// The result of comparing the local list with the view.
-struct Compared {
+struct CrlDiff {
     /// Serial numbers that are only on the local list.
     waiting: Vec<Vec<u8>>,
-    settled: Settled,
+    settled: SyncedCrl,
     /// The error from signing the list, if any. The listeners enforce revocations without the list.
-    trouble: Option<String>,
+    failure: Option<String>,
 }
 
-impl Enforcer {
+impl RevocationEnforcer {
     /// Applies the view's revocations to all listeners immediately, without any I/O.
     pub fn apply(&self) {
-        let view = self.viewer.now();
+        let view = self.view_store.current();
         self.refuse(&view.revocations);
     }
 
     fn refuse(&self, revocations: &Revocations) {
         let serials = revocations.iter().map(|(serial, _)| serial.to_vec());
-        match Revoked::by(&self.authority, serials) {
-            Ok(revoked) => self.listeners.iter().for_each(|tls| tls.refuse(revoked.clone())),
+        match RevokedSerials::by(&self.authority, serials) {
+            Ok(revoked) => self.listeners.iter().for_each(|tls| tls.set_revoked(revoked.clone())),
             // A missing cluster CA is harmless while nothing is revoked.
             Err(_) if revocations.is_empty() => {}
             Err(error) => {
@@ -174,15 +176,15 @@ impl Enforcer {
 
     /// Runs forever, applying view changes to the listeners and syncing the local list with the control group.
     pub async fn run(self: Arc<Self>) {
-        self.standing.introduce(&self.viewer);
-        tokio::join!(self.follow(), self.exchange());
+        self.status.attach(&self.view_store);
+        tokio::join!(self.follow(), self.sync_list());
     }
 
     async fn follow(&self) {
-        let mut changes = self.viewer.changes();
+        let mut changes = self.view_store.changes();
         let mut applied = Revocations::default();
         loop {
-            let now = self.viewer.now().revocations.clone();
+            let now = self.view_store.current().revocations.clone();
             if !now.is_same(&applied) {
                 self.refuse(&now);
                 if now.len() > applied.len() {
@@ -196,45 +198,45 @@ impl Enforcer {
         }
     }
 
-    async fn exchange(self: &Arc<Self>) {
-        let mut settled: Option<Settled> = None;
-        let mut said = None;
+    async fn sync_list(self: &Arc<Self>) {
+        let mut settled: Option<SyncedCrl> = None;
+        let mut logged = None;
         loop {
-            tokio::time::sleep(Duration::from_millis(PASS_ON_INTERVAL_MS)).await;
+            tokio::time::sleep(Duration::from_millis(REVOCATION_SYNC_INTERVAL_MS)).await;
             let (done, compared) = oneshot::channel();
             let (this, before) = (Arc::clone(self), settled.clone());
             let work = move || drop(done.send(this.compare(before.as_ref())));
-            self.spawn.block(TaskKind::Upkeep, Box::new(work));
+            self.spawn.block(TaskKind::Maintenance, Box::new(work));
             // A panic has already been logged; try again at the next interval.
             let Ok(compared) = compared.await else { continue };
-            let trouble = match compared {
+            let failure = match compared {
                 Ok(None) => continue,
                 Ok(Some(compared)) => {
-                    let passed = self.pass_on(&compared.waiting).await;
-                    let trouble = passed.err().or(compared.trouble);
-                    settled = Some(compared.settled).filter(|_| trouble.is_none());
-                    trouble
+                    let passed = self.replicate(&compared.waiting).await;
+                    let failure = passed.err().or(compared.failure);
+                    settled = Some(compared.settled).filter(|_| failure.is_none());
+                    failure
                 }
                 Err(error) => Some(error.chain()),
             };
-            if let Some(why) = trouble.as_ref().filter(|why| said.as_ref() != Some(*why)) {
+            if let Some(why) = failure.as_ref().filter(|why| logged.as_ref() != Some(*why)) {
                 tracing::warn!(why, folder = %self.folder.display(), "cannot sync revoked.pem with the cluster; retrying");
             }
-            let pause = trouble.is_some();
-            said = trouble;
+            let pause = failure.is_some();
+            logged = failure;
             if pause {
-                tokio::time::sleep(Duration::from_millis(PASS_ON_PAUSE_MS)).await;
+                tokio::time::sleep(Duration::from_millis(REVOCATION_RETRY_MS)).await;
             }
         }
     }
 
     /// Adds the view's revocations to the local list, re-signs it if due, and returns the local-only entries. Returns
     /// `None` if nothing changed.
-    fn compare(&self, before: Option<&Settled>) -> Result<Option<Compared>, Error> {
-        let view = self.viewer.now();
+    fn compare(&self, before: Option<&SyncedCrl>) -> Result<Option<CrlDiff>, Error> {
+        let view = self.view_store.current();
         let (revocations, is_replicated) = (view.revocations.clone(), is_replicated(&view));
         let now = now_unix_s(&*self.clock);
-        let is_settled = |it: &Settled| {
+        let is_settled = |it: &SyncedCrl| {
             let same = it.revocations.is_same(&revocations) && it.is_replicated == is_replicated;
             same && it.stamp == self.stamp() && now < it.due_unix_s
         };
@@ -244,7 +246,7 @@ impl Enforcer {
         // Take the file's metadata before reading it, so that a concurrent write is detected next time.
         let stamp = self.stamp();
         let listed: BTreeSet<Vec<u8>> = match revoke::read(&self.folder)? {
-            Some(list) => list.revoked.iter().map(|serial| plain(serial).to_vec()).collect(),
+            Some(list) => list.revoked.iter().map(|serial| normalize_serial(serial).to_vec()).collect(),
             None => BTreeSet::new(),
         };
         // A list from an older build may contain invalid serial numbers, which would make the control group reject the
@@ -252,19 +254,19 @@ impl Enforcer {
         let is_serial = |serial: &&Vec<u8>| (1..=SERIAL_MAX_BYTES).contains(&serial.len());
         let waiting =
             listed.iter().filter(is_serial).filter(|serial| revocations.get(serial).is_none()).cloned().collect();
-        let mut settled = Settled { stamp, revocations, is_replicated, due_unix_s: i64::MAX };
-        let mut trouble = None;
+        let mut settled = SyncedCrl { stamp, revocations, is_replicated, due_unix_s: i64::MAX };
+        let mut failure = None;
         if !listed.is_empty() || !settled.revocations.is_empty() {
-            let known = settled.revocations.iter().map(|(serial, _)| serial.to_vec());
-            let signed = Office::open(&self.folder, &*self.clock, &*self.entropy)
-                .and_then(|office| office.list(known, Sign::IfDue));
+            let state = settled.revocations.iter().map(|(serial, _)| serial.to_vec());
+            let signed = CertIssuer::open(&self.folder, &*self.clock, &*self.entropy)
+                .and_then(|issuer| issuer.update_crl(state, SignMode::IfDue));
             match signed {
                 // The next comparison picks up any change to the file, including this one.
                 Ok(listed) => settled.due_unix_s = listed.map_or(i64::MAX, |listed| listed.due_unix_s),
-                Err(error) => trouble = Some(format!("the list cannot be signed: {}", error.chain())),
+                Err(error) => failure = Some(format!("the list cannot be signed: {}", error.chain())),
             }
         }
-        Ok(Some(Compared { waiting, settled, trouble }))
+        Ok(Some(CrlDiff { waiting, settled, failure }))
     }
 
     /// Returns the list file's inode, size and modification time, for change detection.
@@ -274,13 +276,13 @@ impl Enforcer {
     }
 
     /// Proposes local revocations to the control group.
-    async fn pass_on(&self, waiting: &[Vec<u8>]) -> Result<(), String> {
+    async fn replicate(&self, waiting: &[Vec<u8>]) -> Result<(), String> {
         if waiting.is_empty() {
-            self.standing.alone(None);
+            self.status.set_blocker(None);
             return Ok(());
         }
-        if !is_replicated(&self.viewer.now()) {
-            if self.standing.alone(Some(Alone::Until(OLDER_BUILDS))) {
+        if !is_replicated(&self.view_store.current()) {
+            if self.status.set_blocker(Some(ReplicationBlocker::NeedsOperator(OLDER_BUILDS))) {
                 tracing::warn!(
                     revoked = waiting.len(),
                     why = OLDER_BUILDS,
@@ -289,15 +291,15 @@ impl Enforcer {
             }
             return Ok(());
         }
-        for some in waiting.chunks(PASSED_ON_LIMIT_COUNT) {
+        for some in waiting.chunks(REVOCATION_BATCH_LIMIT_COUNT) {
             if let Err(why) = self.propose(some).await {
-                self.standing.alone(Some(Alone::Failed(why.clone())));
+                self.status.set_blocker(Some(ReplicationBlocker::Failed(why.clone())));
                 return Err(why);
             }
         }
         let serials = waiting.iter().take(8).map(|serial| hex(serial)).collect::<Vec<_>>().join(" ");
         tracing::info!(revoked = waiting.len(), serials, "replicated this node's revocations to the cluster");
-        self.standing.alone(None);
+        self.status.set_blocker(None);
         Ok(())
     }
 
@@ -310,7 +312,7 @@ impl Enforcer {
         let revoke = RevokeCertificates { certificates: serials.iter().map(certificate).collect() };
         let command =
             Command { account: self.account, kind: Some(Kind::RevokeCertificates(revoke)), ..Command::default() };
-        let change = Change { command, record: Bytes::new(), only_in_term: None };
+        let change = ControlChange { command, record: Bytes::new(), only_in_term: None };
         let failed = |why: String| format!("the control group did not accept the revocations: {why}");
         match self.propose.control(change).await.map_err(|error| failed(error.to_string()))?.outcome {
             Outcome::Done(_) => Ok(()),

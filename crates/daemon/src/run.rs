@@ -12,53 +12,53 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 
 use bascule_model::ambient::TaskKind;
-use bascule_replication::groups::ending::Ending;
+use bascule_replication::groups::stop_cause::StopCauseSlot;
 
 use crate::admin::{self, Admin};
-use crate::ambient::Air;
-use crate::ambient::{self, Ends, System};
-use crate::config::settings::Listen;
-use crate::config::{self, Settings, Sources};
-use crate::disks::{self, Disks, Loss};
+use crate::bootstrap::{self, Bootstrap};
+use crate::cert_watcher::CertWatcher;
+use crate::config::settings::ListenConfig;
+use crate::config::{self, ConfigSources, Settings};
+use crate::data_dir::DataDir;
+use crate::databases::{self, Databases, LossPolicy};
 use crate::error::Error;
-use crate::folder::Folder;
-use crate::ground::{self, Ground};
-use crate::house::House;
-use crate::limits::{ADMIN_STOP_LIMIT_MS, FULL_STOP_LIMIT_MS, RELEASE_LIMIT_MS, START_WORD_LIMIT_MS};
-use crate::lookout::Lookout;
-use crate::notify::Notify;
-use crate::planted::Plant;
+use crate::fault_injection::InjectedFault;
+use crate::limits::{ADMIN_STOP_LIMIT_MS, FULL_STOP_LIMIT_MS, RELEASE_LIMIT_MS, START_ERROR_LIMIT_MS};
+use crate::node::RunningNode;
+use crate::notify::SystemdNotifier;
 use crate::readiness::Readiness;
-use crate::revocations::Standing;
+use crate::revocations::RevocationStatus;
 use crate::runtimes::Runtimes;
-use crate::signals::{Heard, Signals, end_at_once};
+use crate::signals::{SignalAction, Signals, kill_self};
 use crate::space;
-use crate::space::wait::{self, Waited};
-use crate::telemetry::figures::{self, Figures};
-use crate::telemetry::{self, Levels};
+use crate::space::wait::{self, WaitOutcome};
+use crate::system::Env;
+use crate::system::{self, System, TaskMonitor};
+use crate::telemetry::metrics::{self, MetricsRegistry};
+use crate::telemetry::{self, LogLevelHandle};
 
 /// The parameters for running a node.
-pub struct Order {
+pub struct RunOptions {
     /// The node's settings.
     pub settings: Settings,
     /// The configuration sources, which a reload reads again.
-    pub sources: Sources,
+    pub sources: ConfigSources,
     /// The locked data folder.
-    pub folder: Folder,
+    pub folder: DataDir,
     /// What to do if the log is missing synced writes.
-    pub loss: Loss,
+    pub loss: LossPolicy,
     /// The injected fault, if any.
-    pub plant: Plant,
+    pub injected_fault: InjectedFault,
     /// Called once with the bound addresses, before the ready line is printed.
-    pub bound: Option<Bound>,
+    pub bound: Option<OnBound>,
 }
 
 /// A callback that receives the bound addresses.
-pub type Bound = Box<dyn FnOnce(&Addresses) -> Result<(), Error>>;
+pub type OnBound = Box<dyn FnOnce(&BoundAddresses) -> Result<(), Error>>;
 
 /// The bound listen addresses.
 #[derive(Debug, Clone, Copy)]
-pub struct Addresses {
+pub struct BoundAddresses {
     /// The address of the gRPC API.
     pub grpc: SocketAddr,
     /// The address for health checks and metrics.
@@ -69,202 +69,213 @@ pub struct Addresses {
 ///
 /// # Errors
 /// Fails with [`Error::Told`] after logging the cause.
-pub fn run(order: Order) -> Result<(), Error> {
-    let air = Air { clock: Arc::new(System), entropy: Arc::new(System) };
-    let (log, node) = (order.settings.log, &order.settings.node);
+pub fn run(options: RunOptions) -> Result<(), Error> {
+    let air = Env { clock: Arc::new(System), entropy: Arc::new(System) };
+    let (log, node) = (options.settings.log, &options.settings.node);
     let levels = telemetry::start(log, Arc::clone(&air.clock), node.id.0, &node.zone);
     let version = env!("CARGO_PKG_VERSION");
-    tracing::info!(version, data = %order.folder.path().display(), "starting");
-    order.plant.warn();
-    match lives(order, &air, &levels) {
+    tracing::info!(version, data = %options.folder.path().display(), "starting");
+    options.injected_fault.warn();
+    match run_with_restarts(options, &air, &levels) {
         Ok(signal) => {
             tracing::info!("stopped by {signal}; shutdown complete");
             Ok(())
         }
         Err(error) => {
-            tracing::error!(exit = error.exit(), "stopped: {}", error.explained());
-            Err(Error::Told { exit: error.exit() })
+            tracing::error!(exit = error.exit_code(), "stopped: {}", error.with_advice());
+            Err(Error::AlreadyReported { exit: error.exit_code() })
         }
     }
 }
 
 /// Runs the node, restarting it when a full disk has space again. Returns the name of the stop signal.
-fn lives(mut order: Order, air: &Air, levels: &Levels) -> Result<&'static str, Error> {
+fn run_with_restarts(mut options: RunOptions, env: &Env, levels: &LogLevelHandle) -> Result<&'static str, Error> {
     loop {
-        let mut left = Left::default();
-        let error = match live_once(&mut order, air, levels, &mut left) {
+        let mut state = RunState::default();
+        let error = match run_once(&mut options, env, levels, &mut state) {
             Ok(signal) => return Ok(signal),
             Err(error) => error,
         };
         let why = error.chain();
         // Do not wait for disk space after a stop signal.
-        if left.told || !space::is_full(&why) {
+        if state.signaled || !space::is_full(&why) {
             return Err(error);
         }
-        if let Some(addresses) = left.addresses {
+        if let Some(addresses) = state.addresses {
             // Reuse the bound ports so that clients and peers can reconnect even if port 0 was configured.
-            let Listen { grpc, peer, admin } = &mut order.settings.listen;
-            (*grpc, *admin, *peer) = (addresses.grpc, addresses.admin, left.peer.or(*peer));
+            let ListenConfig { grpc, peer, admin } = &mut options.settings.listen;
+            (*grpc, *admin, *peer) = (addresses.grpc, addresses.admin, state.peer.or(*peer));
             // `--accept-loss` applies only to the first start.
-            order.loss = Loss::Refuse;
+            options.loss = LossPolicy::Refuse;
         }
-        match wait::for_room(&order.settings, &why)? {
-            Waited::Room => {}
-            Waited::Told(signal) => return Ok(signal),
+        match wait::for_space(&options.settings, &why)? {
+            WaitOutcome::SpaceAvailable => {}
+            WaitOutcome::Signal(signal) => return Ok(signal),
         }
     }
 }
 
 /// State that outlives one run of the node.
 #[derive(Default)]
-struct Left {
-    disks: Option<Disks>,
-    addresses: Option<Addresses>,
+struct RunState {
+    databases: Option<Databases>,
+    addresses: Option<BoundAddresses>,
     peer: Option<SocketAddr>,
     /// Whether a signal stopped the run.
-    told: bool,
+    signaled: bool,
 }
 
-fn live_once(order: &mut Order, air: &Air, levels: &Levels, left: &mut Left) -> Result<&'static str, Error> {
+fn run_once(
+    options: &mut RunOptions,
+    env: &Env,
+    levels: &LogLevelHandle,
+    state: &mut RunState,
+) -> Result<&'static str, Error> {
     let refused = |source| Error::System { what: "a runtime", source };
-    let rooms = ambient::runtime("bascule-rooms", None).map_err(refused)?;
-    let raft = ambient::runtime("bascule-raft", Some(ambient::raft_threads())).map_err(refused)?;
-    let (ends, ending) = (Ends::default(), Ending::default());
-    let handles = (rooms.handle().clone(), raft.handle().clone());
-    let runtimes = Runtimes { rooms: handles.0, raft: handles.1, ends: ends.clone(), ending: ending.clone() };
-    let life = Life { order, runtimes };
-    let result = rooms.block_on(Box::pin(life.live((air.clone(), levels.clone()), left)));
+    let main = system::runtime("bascule-rooms", None).map_err(refused)?;
+    let raft = system::runtime("bascule-raft", Some(system::raft_threads())).map_err(refused)?;
+    let (monitor, ending) = (TaskMonitor::default(), StopCauseSlot::default());
+    let handles = (main.handle().clone(), raft.handle().clone());
+    let runtimes = Runtimes { main: handles.0, raft: handles.1, monitor: monitor.clone(), ending: ending.clone() };
+    let node_run = NodeRun { options, runtimes };
+    let result = main.block_on(Box::pin(node_run.run((env.clone(), levels.clone()), state)));
     // Stop all tasks before closing the databases, and close those before releasing the directory lock.
-    ends.stopping();
+    monitor.stopping();
     let limit = Duration::from_millis(RELEASE_LIMIT_MS);
     raft.shutdown_timeout(limit);
-    rooms.shutdown_timeout(limit);
-    let damage = left.disks.as_ref().and_then(Disks::damage);
-    let failure = left.disks.as_ref().and_then(Disks::failure);
-    if let Some(disks) = left.disks.take() {
-        disks.close();
+    main.shutdown_timeout(limit);
+    let damage = state.databases.as_ref().and_then(Databases::damage);
+    let failure = state.databases.as_ref().and_then(Databases::failure);
+    if let Some(databases) = state.databases.take() {
+        databases.close();
     }
-    match (damage, result.map_err(|error| error.because(failure, ending.cause(), telemetry::panic()))) {
+    match (damage, result.map_err(|error| error.with_root_cause(failure, ending.cause(), telemetry::panic()))) {
         (Some(what), Err(error)) => {
-            if !matches!(error, Error::DamageMet { .. }) {
+            if !matches!(error, Error::DamageDetected { .. }) {
                 tracing::warn!(error = error.chain(), "this error was caused by damaged data");
             }
-            Err(Error::DamageMet { what })
+            Err(Error::DamageDetected { what })
         }
         (_, result) => result,
     }
 }
 
 /// One run of the node, from start to shutdown.
-struct Life<'a> {
-    order: &'a mut Order,
+struct NodeRun<'a> {
+    options: &'a mut RunOptions,
     runtimes: Runtimes,
 }
 
 /// Process-level facilities that exist independently of the node's services.
-struct Beside {
-    air: Air,
-    levels: Levels,
-    notify: Notify,
-    figures: Arc<Figures>,
+struct ProcessContext {
+    env: Env,
+    levels: LogLevelHandle,
+    notify: SystemdNotifier,
+    metrics: Arc<MetricsRegistry>,
     readiness: Arc<Readiness>,
     /// Set once the node is serving.
-    revocations: Arc<OnceLock<Arc<Standing>>>,
+    revocations: Arc<OnceLock<Arc<RevocationStatus>>>,
 }
 
 /// The reason why a node stopped serving.
-enum Stopped {
+enum ShutdownReason {
     /// The named signal was received.
-    Told(&'static str),
+    Signal(&'static str),
     /// A critical task exited.
-    Ended(ambient::Ended),
+    TaskExited(system::TaskExit),
     /// The databases reported corruption.
     Damaged(String),
 }
 
 /// The result of a successful start.
-struct Started {
-    ground: Ground,
-    house: House,
+struct StartedNode {
+    bootstrap: Bootstrap,
+    running_node: RunningNode,
     reload_failures: Counter<u64>,
 }
 
-impl Life<'_> {
-    async fn live(mut self, (air, levels): (Air, Levels), left: &mut Left) -> Result<&'static str, Error> {
+impl NodeRun<'_> {
+    async fn run(mut self, (env, levels): (Env, LogLevelHandle), state: &mut RunState) -> Result<&'static str, Error> {
         let mut signals = Signals::catch()?;
-        let figures = Arc::new(Figures::start()?);
-        figures::watch_process(&figures.meter(), Arc::clone(&air.clock));
-        let notify = Notify::open(std::env::var_os(crate::notify::VARIABLE).as_deref());
-        let beside = Beside { air, levels, notify, figures, readiness: Arc::default(), revocations: Arc::default() };
-        let (admin, stop_admin) = self.administer(&beside).await?;
+        let metrics = Arc::new(MetricsRegistry::start()?);
+        metrics::watch_process(&metrics.meter(), Arc::clone(&env.clock));
+        let notify = SystemdNotifier::open(std::env::var_os(crate::notify::VARIABLE).as_deref());
+        let context =
+            ProcessContext { env, levels, notify, metrics, readiness: Arc::default(), revocations: Arc::default() };
+        let (admin, stop_admin) = self.start_admin(&context).await?;
         let started = {
-            let mut start = pin!(self.start(&beside, &mut left.disks));
+            let mut start = pin!(self.start(&context, &mut state.databases));
             tokio::select! {
                 started = &mut start => started?,
                 name = signals.stop() => {
                     tracing::info!(signal = name, "stopped during startup");
                     return Ok(name);
                 }
-                ended = self.runtimes.ends.first() => {
+                ended = self.runtimes.monitor.first() => {
                     tracing::warn!(kind = ?ended.kind, "a critical task exited during startup");
                     // A failing start makes its tasks exit, so wait briefly for the start's own, more specific error.
-                    let word = timeout(Duration::from_millis(START_WORD_LIMIT_MS), start).await;
-                    return Err(word.ok().and_then(Result::err).unwrap_or(Error::Ended(ended)));
+                    let start_result = timeout(Duration::from_millis(START_ERROR_LIMIT_MS), start).await;
+                    return Err(start_result.ok().and_then(Result::err).unwrap_or(Error::TaskExited(ended)));
                 }
             }
         };
-        let addresses = Addresses { grpc: started.house.grpc, admin };
-        let lower = started.house.lower();
-        let _ = beside.revocations.set(Arc::clone(&started.house.revocations));
-        (left.addresses, left.peer) = (Some(addresses), lower.peer.as_ref().map(|(address, _)| *address));
-        let clock = Arc::clone(&beside.air.clock);
-        beside.readiness.serving(&lower.groups, &lower.viewer, started.ground.identity.groups as usize, clock);
-        if let Some(bound) = self.order.bound.take() {
+        let addresses = BoundAddresses { grpc: started.running_node.grpc, admin };
+        let services = started.running_node.services();
+        let _ = context.revocations.set(Arc::clone(&started.running_node.revocations));
+        (state.addresses, state.peer) = (Some(addresses), services.peer.as_ref().map(|(address, _)| *address));
+        let clock = Arc::clone(&context.env.clock);
+        context.readiness.serving(
+            &services.groups,
+            &services.view_store,
+            started.bootstrap.identity.groups as usize,
+            clock,
+        );
+        if let Some(bound) = self.options.bound.take() {
             bound(&addresses)?;
         }
-        self.announce(&addresses);
-        beside.notify.ready();
+        self.print_ready(&addresses);
+        context.notify.ready();
         let ended = tokio::select! {
-            ended = self.serve(&mut signals, &beside, &started) => ended,
+            ended = self.serve(&mut signals, &context, &started) => ended,
             // Exit on corruption: readers would otherwise retry forever, and peers can take over.
-            what = disks::damaged(left.disks.as_ref()) => Stopped::Damaged(what),
+            what = databases::wait_for_corruption(state.databases.as_ref()) => ShutdownReason::Damaged(what),
         };
-        let full = left.disks.as_ref().and_then(Disks::failure).is_some_and(|why| space::is_full(&why));
-        left.told = matches!(ended, Stopped::Told(_));
-        beside.readiness.stopping();
-        if left.told || !full {
+        let full = state.databases.as_ref().and_then(Databases::failure).is_some_and(|why| space::is_full(&why));
+        state.signaled = matches!(ended, ShutdownReason::Signal(_));
+        context.readiness.stopping();
+        if state.signaled || !full {
             // Not sent for a full disk, because the process stays up and resumes later.
-            beside.notify.stopping();
+            context.notify.stopping();
         }
-        self.runtimes.ends.stopping();
-        let limit = self.order.settings.limits.stop;
+        self.runtimes.monitor.stopping();
+        let limit = self.options.settings.limits.stop;
         let limit = if full { limit.min(Duration::from_millis(FULL_STOP_LIMIT_MS)) } else { limit };
         let orderly = tokio::select! {
-            orderly = started.house.stop(limit) => orderly,
+            orderly = started.running_node.stop(limit) => orderly,
             name = signals.stop() => {
                 tracing::warn!(signal = name, "received a second signal and exiting immediately; the next start recovers from the logs");
-                end_at_once()
+                kill_self()
             }
         };
         stop_admin.stop().await;
         match ended {
-            Stopped::Damaged(what) => Err(Error::DamageMet { what }),
-            Stopped::Ended(ended) => Err(Error::Ended(ended)),
-            Stopped::Told(signal) if orderly => Ok(signal),
-            Stopped::Told(_) => Err(Error::StopTooLong),
+            ShutdownReason::Damaged(what) => Err(Error::DamageDetected { what }),
+            ShutdownReason::TaskExited(ended) => Err(Error::TaskExited(ended)),
+            ShutdownReason::Signal(signal) if orderly => Ok(signal),
+            ShutdownReason::Signal(_) => Err(Error::ShutdownTimeout),
         }
     }
 
     /// Starts the admin listener. It starts first so that a long recovery can be monitored.
-    async fn administer(&self, beside: &Beside) -> Result<(SocketAddr, StopAdmin), Error> {
-        let address = self.order.settings.listen.admin;
+    async fn start_admin(&self, context: &ProcessContext) -> Result<(SocketAddr, AdminHandle), Error> {
+        let address = self.options.settings.listen.admin;
         let failed = |source| Error::Socket { key: "listen.admin", address, source };
         let socket = TcpListener::bind(address).await.map_err(failed)?;
         let bound = socket.local_addr().map_err(failed)?;
         let (stop, stopped) = watch::channel(false);
         let (done, ended) = tokio::sync::oneshot::channel();
-        let (readiness, figures) = (Arc::clone(&beside.readiness), Arc::clone(&beside.figures));
-        let admin = Admin { readiness, figures, revocations: Arc::clone(&beside.revocations) };
+        let (readiness, metrics) = (Arc::clone(&context.readiness), Arc::clone(&context.metrics));
+        let admin = Admin { readiness, metrics, revocations: Arc::clone(&context.revocations) };
         let work = async move {
             if let Err(error) = admin::serve(socket, admin, stopped).await {
                 tracing::error!(%error, "the admin listener failed");
@@ -272,36 +283,50 @@ impl Life<'_> {
             let _ = done.send(());
         };
         self.runtimes.tasks().spawn(TaskKind::Listener, Box::pin(work));
-        Ok((bound, StopAdmin { stop, ended }))
+        Ok((bound, AdminHandle { stop, ended }))
     }
 
-    async fn start(&self, beside: &Beside, kept: &mut Option<Disks>) -> Result<Started, Error> {
-        let (settings, tasks) = (&self.order.settings, self.runtimes.tasks());
-        let meter = beside.figures.meter();
-        let ground = ground::lay(settings, &self.order.folder, &beside.air, self.order.plant, Arc::clone(&tasks))?;
-        let clock = Arc::clone(&beside.air.clock);
-        let reload_failures = figures::watch_certificates(&meter, &ground.tls, &ground.renewal, Arc::clone(&clock));
-        tasks.spawn(TaskKind::Upkeep, Box::pin(Arc::clone(&ground.renewal).run(Arc::clone(&tasks))));
-        let (tls, failures) = (Arc::clone(&ground.tls), reload_failures.clone());
-        let lookout = Lookout { tls, clock, spawn: Arc::clone(&tasks), failures };
+    async fn start(&self, context: &ProcessContext, kept: &mut Option<Databases>) -> Result<StartedNode, Error> {
+        let (settings, tasks) = (&self.options.settings, self.runtimes.tasks());
+        let meter = context.metrics.meter();
+        let bootstrap = bootstrap::load(
+            settings,
+            &self.options.folder,
+            &context.env,
+            self.options.injected_fault,
+            Arc::clone(&tasks),
+        )?;
+        let clock = Arc::clone(&context.env.clock);
+        let reload_failures =
+            metrics::watch_certificates(&meter, &bootstrap.tls, &bootstrap.renewal, Arc::clone(&clock));
+        tasks.spawn(TaskKind::Maintenance, Box::pin(Arc::clone(&bootstrap.renewal).run(Arc::clone(&tasks))));
+        let (tls, failures) = (Arc::clone(&bootstrap.tls), reload_failures.clone());
+        let watcher = CertWatcher { tls, clock, spawn: Arc::clone(&tasks), failures };
         // This is a critical task: without it, the listener would miss updated revocation lists.
-        tasks.spawn(TaskKind::Listener, Box::pin(lookout.watch()));
-        let identity = &ground.identity;
+        tasks.spawn(TaskKind::Listener, Box::pin(watcher.watch()));
+        let identity = &bootstrap.identity;
         tracing::info!(cluster = %identity.cluster, groups = identity.groups, "loaded keys and certificates");
-        let how = (self.order.loss, self.order.plant.sync(), settings.compression);
-        let clock = Arc::clone(&beside.air.clock);
-        let disks =
-            kept.insert(Disks::open((&self.order.folder, identity), &ground.seal, clock, how, meter.clone(), &*tasks)?);
+        let how = (self.options.loss, self.options.injected_fault.sync(), settings.compression);
+        let clock = Arc::clone(&context.env.clock);
+        let databases = kept.insert(Databases::open(
+            (&self.options.folder, identity),
+            &bootstrap.cipher,
+            clock,
+            how,
+            meter.clone(),
+            &*tasks,
+        )?);
         tracing::info!("the databases are open");
-        let stood = (&ground, &*disks);
-        let house = House::build(settings, &self.order.folder, stood, &beside.air, &meter, &self.runtimes).await?;
-        Ok(Started { ground, house, reload_failures })
+        let storage = (&bootstrap, &*databases);
+        let running_node =
+            RunningNode::build(settings, &self.options.folder, storage, &context.env, &meter, &self.runtimes).await?;
+        Ok(StartedNode { bootstrap, running_node, reload_failures })
     }
 
     /// Prints the ready line, the only output on stdout.
-    fn announce(&self, addresses: &Addresses) {
-        let data = serde_json::Value::String(self.order.settings.node.data.display().to_string());
-        let Addresses { grpc, admin } = addresses;
+    fn print_ready(&self, addresses: &BoundAddresses) {
+        let data = serde_json::Value::String(self.options.settings.node.data.display().to_string());
+        let BoundAddresses { grpc, admin } = addresses;
         let line = format!("{{\"event\":\"ready\",\"grpc\":\"{grpc}\",\"admin\":\"{admin}\",\"data\":{data}}}");
         let mut out = std::io::stdout().lock();
         if let Err(error) = writeln!(out, "{line}").and_then(|()| out.flush()) {
@@ -311,39 +336,44 @@ impl Life<'_> {
     }
 
     /// Handles reloads until a stop signal arrives or a critical task exits.
-    async fn serve(&mut self, signals: &mut Signals, beside: &Beside, started: &Started) -> Stopped {
+    async fn serve(
+        &mut self,
+        signals: &mut Signals,
+        context: &ProcessContext,
+        started: &StartedNode,
+    ) -> ShutdownReason {
         loop {
             tokio::select! {
                 heard = signals.any() => match heard {
-                    Heard::Stop(name) => {
+                    SignalAction::Stop(name) => {
                         tracing::info!(signal = name, "stopping");
-                        return Stopped::Told(name);
+                        return ShutdownReason::Signal(name);
                     }
-                    Heard::Reload => self.reload(beside, started),
+                    SignalAction::Reload => self.reload(context, started),
                 },
-                ended = self.runtimes.ends.first() => {
+                ended = self.runtimes.monitor.first() => {
                     tracing::warn!(kind = ?ended.kind, panicked = ended.panicked, "critical task exited; stopping");
-                    return Stopped::Ended(ended);
+                    return ShutdownReason::TaskExited(ended);
                 }
             }
         }
     }
 
     /// Reloads the log level and certificates. On an error, the previous values stay in use.
-    fn reload(&mut self, beside: &Beside, started: &Started) {
-        beside.notify.reloading(System.monotonic_us());
-        let tls = &started.ground.tls;
-        let certificates = match config::read(&self.order.sources) {
+    fn reload(&mut self, context: &ProcessContext, started: &StartedNode) {
+        context.notify.reloading(System.monotonic_us());
+        let tls = &started.bootstrap.tls;
+        let certificates = match config::read(&self.options.sources) {
             Ok(next) => {
-                beside.levels.set(next.log.level);
+                context.levels.set(next.log.level);
                 tracing::info!(from = %next.log.level, "log level set");
-                let replaced = tls.replace(ground::source(&next.tls));
+                let replaced = tls.replace(bootstrap::source(&next.tls));
                 if replaced.is_ok() {
-                    started.ground.renewal.replace(next.tls.clone());
-                    self.order.settings.tls.clone_from(&next.tls);
+                    started.bootstrap.renewal.replace(next.tls.clone());
+                    self.options.settings.tls.clone_from(&next.tls);
                 }
-                self.order.settings.log.level = next.log.level;
-                let rest = unlike(&self.order.settings, &next);
+                self.options.settings.log.level = next.log.level;
+                let rest = changed_sections(&self.options.settings, &next);
                 if !rest.is_empty() {
                     tracing::warn!(
                         sections = rest.join(" "),
@@ -371,15 +401,15 @@ impl Life<'_> {
                 );
             }
         }
-        if let Some(files) = &started.ground.files {
+        if let Some(files) = &started.bootstrap.files {
             files.reopen();
         }
-        beside.notify.ready();
+        context.notify.ready();
     }
 }
 
 /// Returns the sections with changes that a reload does not apply.
-fn unlike(now: &Settings, next: &Settings) -> Vec<&'static str> {
+fn changed_sections(now: &Settings, next: &Settings) -> Vec<&'static str> {
     let timing = now.timing != next.timing || now.start_limit != next.start_limit;
     let pairs = [
         ("node", now.node != next.node),
@@ -397,12 +427,12 @@ fn unlike(now: &Settings, next: &Settings) -> Vec<&'static str> {
 }
 
 /// A handle for stopping the admin listener, which stops last.
-struct StopAdmin {
+struct AdminHandle {
     stop: watch::Sender<bool>,
     ended: tokio::sync::oneshot::Receiver<()>,
 }
 
-impl StopAdmin {
+impl AdminHandle {
     async fn stop(self) {
         self.stop.send_replace(true);
         // Use a timeout so that a scraper's open connection cannot delay the exit.

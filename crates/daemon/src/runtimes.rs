@@ -5,39 +5,39 @@ use std::sync::Arc;
 use tokio::runtime::Handle;
 
 use bascule_model::ambient::Spawn;
-use bascule_replication::groups::ending::Ending;
+use bascule_replication::groups::stop_cause::StopCauseSlot;
 
-use crate::ambient::{self, Ends, Tasks};
+use crate::system::{self, TaskMonitor, TaskSpawner};
 
 /// The two runtimes. Raft has its own so that load on other services cannot delay heartbeats.
 #[derive(Clone)]
 pub struct Runtimes {
     /// The runtime for everything except Raft.
-    pub rooms: Handle,
+    pub main: Handle,
     /// The Raft runtime.
     pub raft: Handle,
     /// Records unexpected exits of critical tasks.
-    pub ends: Ends,
+    pub monitor: TaskMonitor,
     /// Records why the groups stopped.
-    pub ending: Ending,
+    pub ending: StopCauseSlot,
 }
 
 impl Runtimes {
     /// Returns a spawner for the main runtime.
     #[must_use]
     pub fn tasks(&self) -> Arc<dyn Spawn> {
-        Arc::new(Tasks::on(&self.rooms, &self.ends, ambient::Leads::Terms))
+        Arc::new(TaskSpawner::on(&self.main, &self.monitor, system::LeaderTaskLifetime::Terms))
     }
 
     /// Returns a spawner for main runtime tasks that must run as long as the daemon.
     #[must_use]
-    pub fn lasting(&self) -> Arc<dyn Spawn> {
-        Arc::new(Tasks::on(&self.rooms, &self.ends, ambient::Leads::Groups))
+    pub fn permanent_tasks(&self) -> Arc<dyn Spawn> {
+        Arc::new(TaskSpawner::on(&self.main, &self.monitor, system::LeaderTaskLifetime::Groups))
     }
 
     /// Returns a spawner for the Raft runtime.
     #[must_use]
     pub fn groups(&self) -> Arc<dyn Spawn> {
-        Arc::new(Tasks::on(&self.raft, &self.ends, ambient::Leads::Groups))
+        Arc::new(TaskSpawner::on(&self.raft, &self.monitor, system::LeaderTaskLifetime::Groups))
     }
 }

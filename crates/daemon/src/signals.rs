@@ -36,18 +36,18 @@ impl Signals {
     }
 
     /// Waits for a signal of any kind.
-    pub async fn any(&mut self) -> Heard {
+    pub async fn any(&mut self) -> SignalAction {
         tokio::select! {
-            _ = self.terminate.recv() => Heard::Stop("SIGTERM"),
-            _ = self.interrupt.recv() => Heard::Stop("SIGINT"),
-            _ = self.hangup.recv() => Heard::Reload,
+            _ = self.terminate.recv() => SignalAction::Stop("SIGTERM"),
+            _ = self.interrupt.recv() => SignalAction::Stop("SIGINT"),
+            _ = self.hangup.recv() => SignalAction::Reload,
         }
     }
 }
 
 /// The action that a signal requests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Heard {
+pub enum SignalAction {
     /// Stop; contains the signal's name.
     Stop(&'static str),
     /// Reload the configuration.
@@ -55,7 +55,7 @@ pub enum Heard {
 }
 
 /// Kills the process immediately, without running destructors or exit handlers.
-pub fn end_at_once() -> ! {
+pub fn kill_self() -> ! {
     // A normal exit would wait for the databases' threads.
     let _ = kill_process(getpid(), Sent::KILL);
     std::process::abort()

@@ -12,35 +12,35 @@ use std::path::Path;
 use rustix::fs::statvfs;
 
 use bascule_model::size;
-use bascule_statemachine::ports::space::{Space, Stage};
+use bascule_statemachine::ports::disk_space::{DataDisk, DiskPressure};
 
 /// Hysteresis: returning to a better stage needs about 1/N more free space than the threshold, which prevents flapping.
-const SPARE_PART: u64 = 16;
+const HYSTERESIS_DIVISOR: u64 = 16;
 
 /// A free space threshold: a percentage of the disk, a size, or the smaller of the two.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Limit {
+pub struct SpaceThreshold {
     percent: Option<u64>,
     bytes: Option<u64>,
 }
 
 /// The three free space thresholds.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Limits {
+pub struct SpaceThresholds {
     /// Below this threshold the node warns.
-    pub warn: Limit,
+    pub warn: SpaceThreshold,
     /// Below this threshold the node rejects new events.
-    pub refuse: Limit,
+    pub refuse: SpaceThreshold,
     /// Below this threshold the node pauses all writes.
-    pub pause: Limit,
+    pub pause: SpaceThreshold,
 }
 
-impl Limit {
+impl SpaceThreshold {
     /// Parses `10%`, `5GiB` or `10%,5GiB`.
     ///
     /// # Errors
     /// Fails with a description of the expected form.
-    pub fn read(text: &str) -> Result<Self, String> {
+    pub fn parse(text: &str) -> Result<Self, String> {
         let wanted = || {
             format!(
                 "is `{text}`, but must be a percentage up to 90% (`10%`), a size (`5GiB`, `512MiB`), or both \
@@ -51,7 +51,7 @@ impl Limit {
         for part in text.split(',').map(str::trim) {
             let (place, value) = match part.strip_suffix('%') {
                 Some(percent) => (&mut limit.percent, percent.parse().ok().filter(|percent| *percent <= 90)),
-                None => (&mut limit.bytes, size::read(part)),
+                None => (&mut limit.bytes, size::parse(part)),
             };
             if place.is_some() || value.is_none() {
                 return Err(wanted());
@@ -69,12 +69,13 @@ impl Limit {
     }
 }
 
-impl Limits {
+impl SpaceThresholds {
     /// Returns the first pair of thresholds that is in the wrong order for every disk size.
     #[must_use]
-    pub fn disorder(&self) -> Option<(&'static str, &'static str)> {
+    pub fn misordered(&self) -> Option<(&'static str, &'static str)> {
         let sizes = (24..=50).map(|power| 1_u64 << power);
-        let always = |less: Limit, more: Limit| sizes.clone().all(|total| less.of(total) > more.of(total));
+        let always =
+            |less: SpaceThreshold, more: SpaceThreshold| sizes.clone().all(|total| less.of(total) > more.of(total));
         if always(self.refuse, self.warn) {
             return Some(("storage.refuse_free", "storage.warn_free"));
         }
@@ -83,30 +84,30 @@ impl Limits {
 
     /// Computes the disk stage from the free space and the previous stage `before`.
     #[must_use]
-    pub fn judge(&self, free_bytes: u64, total_bytes: u64, before: Stage) -> Space {
+    pub fn classify(&self, free_bytes: u64, total_bytes: u64, before: DiskPressure) -> DataDisk {
         let pause = self.pause.of(total_bytes);
         let refuse = self.refuse.of(total_bytes).max(pause);
         let warn = self.warn.of(total_bytes).max(refuse);
         let at = |free: u64| match free {
-            _ if free < pause => Stage::Paused,
-            _ if free < refuse => Stage::Refusing,
-            _ if free < warn => Stage::Low,
-            _ => Stage::Ample,
+            _ if free < pause => DiskPressure::Paused,
+            _ if free < refuse => DiskPressure::Refusing,
+            _ if free < warn => DiskPressure::Low,
+            _ => DiskPressure::Ample,
         };
         // Move to a better stage only if it would still apply with slightly less free space.
-        let leaves = at(free_bytes.saturating_sub(free_bytes / SPARE_PART));
+        let leaves = at(free_bytes.saturating_sub(free_bytes / HYSTERESIS_DIVISOR));
         let stage = at(free_bytes).max(leaves.min(before));
-        Space { free_bytes, total_bytes, refuse_below_bytes: refuse, stage }
+        DataDisk { free_bytes, total_bytes, refuse_below_bytes: refuse, stage }
     }
 
     /// Measures the disk that contains `data` and computes its stage.
     ///
     /// # Errors
     /// Fails if the file system statistics cannot be read.
-    pub fn look(&self, data: &Path, before: Stage) -> Result<Space, String> {
+    pub fn measure(&self, data: &Path, before: DiskPressure) -> Result<DataDisk, String> {
         let seen = statvfs(data).map_err(|error| format!("cannot inspect `{}`: {error}", data.display()))?;
         let of = |blocks: u64| blocks.saturating_mul(seen.f_frsize);
-        Ok(self.judge(of(seen.f_bavail), of(seen.f_blocks), before))
+        Ok(self.classify(of(seen.f_bavail), of(seen.f_blocks), before))
     }
 }
 
@@ -123,9 +124,9 @@ mod tests {
     const MIB: u64 = 1 << 20;
     const GIB: u64 = 1 << 30;
 
-    fn limits(warn: &str, refuse: &str, pause: &str) -> Limits {
-        let read = |text| Limit::read(text).unwrap();
-        Limits { warn: read(warn), refuse: read(refuse), pause: read(pause) }
+    fn limits(warn: &str, refuse: &str, pause: &str) -> SpaceThresholds {
+        let read = |text| SpaceThreshold::parse(text).unwrap();
+        SpaceThresholds { warn: read(warn), refuse: read(refuse), pause: read(pause) }
     }
 
     #[test]
@@ -138,13 +139,13 @@ mod tests {
             ("0%", 0, 0),
             ("0", 0, 0),
         ] {
-            let limit = Limit::read(text).unwrap();
+            let limit = SpaceThreshold::parse(text).unwrap();
             let near = |found: u64, expected: u64| found.abs_diff(expected) <= 100;
             assert!(near(limit.of(GIB), on_a_small_disk), "{text}: {}", limit.of(GIB));
             assert!(near(limit.of(1_024 * GIB), on_a_large_one), "{text}: {}", limit.of(1_024 * GIB));
         }
         for text in ["", "much", "91%", "-1%", "10%,20%", "1GiB,2GiB", "10%,", "5GB", "1.5GiB"] {
-            let refused = Limit::read(text).unwrap_err();
+            let refused = SpaceThreshold::parse(text).unwrap_err();
             assert!(refused.contains(&format!("`{text}`")) && refused.contains("10%,5GiB"), "{refused}");
         }
     }
@@ -160,7 +161,7 @@ mod tests {
             ("10%", "5GiB", "1GiB", None),
             ("0", "0", "0", None),
         ] {
-            let found = limits(warn, refuse, pause).disorder().map(|(name, _)| name);
+            let found = limits(warn, refuse, pause).misordered().map(|(name, _)| name);
             assert_eq!(found, expected, "{warn} {refuse} {pause}");
         }
     }
@@ -168,7 +169,7 @@ mod tests {
     #[test]
     fn free_space_decides_what_is_still_written() {
         let limits = limits("300MiB", "200MiB", "100MiB");
-        use Stage::{Ample, Low, Paused, Refusing};
+        use DiskPressure::{Ample, Low, Paused, Refusing};
         for (free_mib, before, expected) in [
             (300, Ample, Ample),
             (299, Ample, Low),
@@ -187,7 +188,7 @@ mod tests {
             (321, Low, Ample),
             (400, Paused, Ample),
         ] {
-            let space = limits.judge(free_mib * MIB, GIB, before);
+            let space = limits.classify(free_mib * MIB, GIB, before);
             assert_eq!(space.stage, expected, "{free_mib} MiB after {before:?}");
             assert_eq!(space.refuse_below_bytes, 200 * MIB);
         }
@@ -204,9 +205,9 @@ mod tests {
     #[test]
     fn the_disk_of_a_folder_is_looked_at() {
         let folder = tempfile::tempdir().unwrap();
-        let space = limits("0", "0", "0").look(folder.path(), Stage::Ample).unwrap();
-        assert!(space.total_bytes > 0 && space.free_bytes <= space.total_bytes && space.stage == Stage::Ample);
-        let missing = limits("0", "0", "0").look(&folder.path().join("none"), Stage::Ample).unwrap_err();
+        let space = limits("0", "0", "0").measure(folder.path(), DiskPressure::Ample).unwrap();
+        assert!(space.total_bytes > 0 && space.free_bytes <= space.total_bytes && space.stage == DiskPressure::Ample);
+        let missing = limits("0", "0", "0").measure(&folder.path().join("none"), DiskPressure::Ample).unwrap_err();
         assert!(missing.contains("none"), "{missing}");
     }
 }

@@ -4,9 +4,9 @@
 //! Out: log lines, metrics in Prometheus text format.
 //! Never: logs a field named like a secret, logs third-party debug output, or writes to stdout.
 
-pub mod figures;
 pub mod groups;
 pub mod line;
+pub mod metrics;
 
 use std::io::IsTerminal;
 use std::panic::PanicHookInfo;
@@ -20,17 +20,17 @@ use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{Layer, Registry, fmt, reload};
 
-use crate::config::settings::{Format, Log};
+use crate::config::settings::{LogFormat, LoggingConfig};
 use crate::limits::PANIC_LIMIT_CHARS;
-use line::Lines;
+use line::LineFormatter;
 
 /// A handle for changing the log level at run time.
 #[derive(Clone)]
-pub struct Levels {
+pub struct LogLevelHandle {
     handle: reload::Handle<Targets, Registry>,
 }
 
-impl Levels {
+impl LogLevelHandle {
     /// Sets the minimum log level.
     pub fn set(&self, level: Level) {
         // Fails only if the subscriber has been dropped.
@@ -40,19 +40,19 @@ impl Levels {
 
 /// Initializes logging for this process. Log lines include `node` and `zone`.
 #[must_use]
-pub fn start(log: Log, clock: Arc<dyn Clock>, node: u64, zone: &str) -> Levels {
+pub fn start(log: LoggingConfig, clock: Arc<dyn Clock>, node: u64, zone: &str) -> LogLevelHandle {
     let json = match log.format {
-        Format::Json => true,
-        Format::Text => false,
-        Format::Auto => !std::io::stderr().is_terminal(),
+        LogFormat::Json => true,
+        LogFormat::Text => false,
+        LogFormat::Auto => !std::io::stderr().is_terminal(),
     };
     let (filter, handle) = reload::Layer::new(filter(log.level));
-    let lines = Lines::new(clock, json, node, zone);
+    let lines = LineFormatter::new(clock, json, node, zone);
     let layer = fmt::layer().event_format(lines).with_writer(std::io::stderr).with_filter(filter);
     // Only tests initialize logging twice; the first subscriber stays active.
     let _ = tracing_subscriber::registry().with(layer).try_init();
     std::panic::set_hook(Box::new(panicked));
-    Levels { handle }
+    LogLevelHandle { handle }
 }
 
 /// Applies `level` to Bascule's crates only. At verbose levels, other libraries log headers and frames that contain

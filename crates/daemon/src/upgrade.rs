@@ -4,10 +4,10 @@ use std::io;
 use std::path::PathBuf;
 
 use bascule_model::time::Millis;
-use bascule_replication::upgrade::{Hold, HoldFile};
+use bascule_replication::upgrade::{HoldFile, UpgradeHold};
 use serde::{Deserialize, Serialize};
 
-use crate::folder;
+use crate::data_dir;
 
 /// The upgrade hold file. Builds without feature levels ignore it, so it does not prevent a rollback.
 pub struct UpgradeFile {
@@ -16,7 +16,7 @@ pub struct UpgradeFile {
 
 /// The file's JSON contents.
 #[derive(Default, Serialize, Deserialize)]
-struct Written {
+struct HoldJson {
     #[serde(default)]
     held: bool,
     #[serde(default)]
@@ -33,23 +33,23 @@ impl UpgradeFile {
 
 impl HoldFile for UpgradeFile {
     /// Treats an unreadable file as absent; the node then learns the hold state from its peers.
-    fn read(&self) -> Hold {
-        let read = || -> io::Result<Written> { Ok(serde_json::from_slice(&std::fs::read(&self.path)?)?) };
+    fn read(&self) -> UpgradeHold {
+        let read = || -> io::Result<HoldJson> { Ok(serde_json::from_slice(&std::fs::read(&self.path)?)?) };
         let written = read().unwrap_or_else(|error| {
             if error.kind() != io::ErrorKind::NotFound {
                 let path = self.path.display();
                 tracing::warn!(%error, %path, "cannot read the upgrade hold file; assuming no hold until a peer reports one");
             }
-            Written::default()
+            HoldJson::default()
         });
-        Hold { held: written.held, changed: Millis(written.held_changed_ms) }
+        UpgradeHold { held: written.held, changed: Millis(written.held_changed_ms) }
     }
 
-    fn write(&self, hold: Hold) -> io::Result<()> {
-        let written = Written { held: hold.held, held_changed_ms: hold.changed.0 };
+    fn write(&self, hold: UpgradeHold) -> io::Result<()> {
+        let written = HoldJson { held: hold.held, held_changed_ms: hold.changed.0 };
         let mut bytes = serde_json::to_vec(&written)?;
         bytes.push(b'\n');
-        folder::replace(&self.path, &self.path.with_extension("next"), &bytes)
+        data_dir::replace(&self.path, &self.path.with_extension("next"), &bytes)
     }
 }
 
@@ -62,12 +62,12 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("upgrade");
         let file = UpgradeFile::at(path.clone());
-        assert_eq!(file.read(), Hold::default());
-        for hold in [Hold { held: true, changed: Millis(7) }, Hold { held: false, changed: Millis(9) }] {
+        assert_eq!(file.read(), UpgradeHold::default());
+        for hold in [UpgradeHold { held: true, changed: Millis(7) }, UpgradeHold { held: false, changed: Millis(9) }] {
             file.write(hold).unwrap();
             assert_eq!(file.read(), hold);
         }
         std::fs::write(&path, b"{").unwrap();
-        assert_eq!(file.read(), Hold::default());
+        assert_eq!(file.read(), UpgradeHold::default());
     }
 }

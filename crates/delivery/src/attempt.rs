@@ -9,80 +9,83 @@ use bascule_model::id::DeliveryId;
 use bascule_model::target::HttpParameters;
 use bascule_model::time::Millis;
 use bascule_model::uid::GroupId;
-use bascule_routing::error::SealError;
-use bascule_routing::rights::invoking::{About, Leave, rule_arn};
-use bascule_routing::transform::{self, Refused, Transform};
-use bascule_routing::vault::Place;
+use bascule_routing::authorizer::target_authz::{DeliveryPermission, EventAttributes, rule_arn};
+use bascule_routing::error::PayloadCryptoError;
+use bascule_routing::payload_crypto::FrameBinding;
+use bascule_routing::transform::{self, Transform, TransformError};
 use bascule_routing::view::{Lane, View};
 use bascule_statemachine::codec::payload::Payload;
 use bascule_statemachine::shard::read;
 use bascule_statemachine::shard::stored::StoredEvent;
-use bascule_targets::attempted::{Attempted, Scope};
-use bascule_targets::code::Code;
-use bascule_targets::kind::{Order, TargetKind};
-use bascule_targets::{kinds, rights};
+use bascule_targets::code::DeadLetterCode;
+use bascule_targets::kind::{Invocation, TargetKind};
+use bascule_targets::outcome::{AttemptOutcome, DeliveryScope};
+use bascule_targets::{authorization, kinds};
 
-use crate::book::Start;
-use crate::context::Context;
+use crate::context::DeliveryContext;
+use crate::delivery_state::AttemptStart;
 use crate::limits::{PAYLOADS_LIMIT_BYTES, VIEW_LIMIT_MS};
 
 /// Makes one attempt, records its metrics and returns the outcome.
 pub(crate) async fn attempt(
-    context: &Context,
+    context: &DeliveryContext,
     (group, term): (GroupId, u64),
-    start: Start,
+    start: AttemptStart,
     over: &AtomicBool,
-) -> Attempted {
+) -> AttemptOutcome {
     let began = context.clock.boot();
-    let (kind, attempted) = one(context, (group, term), start, over).await;
+    let (kind, attempted) = deliver(context, (group, term), start, over).await;
     context.meters.attempted(kind, &attempted, context.clock.boot().since(began));
     attempted
 }
 
 /// Returns the target kind for metrics (`none` if not yet known) and the outcome.
-async fn one(
-    context: &Context,
+async fn deliver(
+    context: &DeliveryContext,
     (group, term): (GroupId, u64),
-    start: Start,
+    start: AttemptStart,
     over: &AtomicBool,
-) -> (&'static str, Attempted) {
+) -> (&'static str, AttemptOutcome) {
     let Ok(loading) = context.loading.acquire().await else {
-        return ("none", Attempted::internal("the node is shutting down"));
+        return ("none", AttemptOutcome::internal("the node is shutting down"));
     };
     let event = match load(context, group, start) {
         Ok(Some(event)) => event,
         // The row is gone, so the delivery has already been completed elsewhere.
-        Ok(None) => return ("none", Attempted::Settled),
-        Err(error) => return ("none", Attempted::internal(&error)),
+        Ok(None) => return ("none", AttemptOutcome::Settled),
+        Err(error) => return ("none", AttemptOutcome::internal(&error)),
     };
     let Some(view) = context.viewer.reached_within(event.stamped_at(), VIEW_LIMIT_MS).await else {
-        return ("none", Attempted::internal("this node's view has not caught up with the event's match stamp"));
+        return ("none", AttemptOutcome::internal("this node's view has not caught up with the event's match stamp"));
     };
     let Some(lane) = view.lane(start.target).cloned() else {
-        return ("none", Attempted::Cancelled);
+        return ("none", AttemptOutcome::Cancelled);
     };
     let kind = kinds::of(&lane.target.arn).map_or("other", TargetKind::label);
     // Do not decrypt the payload for a target that may not receive it.
-    let leave = rights::leave(&view, &lane, context.clock.wall());
-    if let Leave::Never(refused) = leave {
-        return (kind, Attempted::Forbidden { scope: Scope::Lane, index: view.index, message: refused.told });
+    let permission = authorization::permission(&view, &lane, context.clock.wall());
+    if let DeliveryPermission::Never(refused) = permission {
+        return (
+            kind,
+            AttemptOutcome::Forbidden { scope: DeliveryScope::Lane, index: view.index, message: refused.public_reason },
+        );
     }
     let bytes = event.frame.len() * 2;
     let permits = u32::try_from(bytes.min(PAYLOADS_LIMIT_BYTES)).unwrap_or(u32::MAX);
     let Ok(_payload) = context.payloads.acquire_many(permits).await else {
-        return (kind, Attempted::internal("the node is shutting down"));
+        return (kind, AttemptOutcome::internal("the node is shutting down"));
     };
     drop(loading);
-    let place = Place::of_event(&event);
-    let payload = match context.vault.open(&view, place, &event.frame).await {
+    let place = FrameBinding::of_event(&event);
+    let payload = match context.crypto.decrypt(&view, place, &event.frame).await {
         Ok(payload) => payload,
-        Err(error) if error.is_final() => return (kind, Attempted::Undecryptable),
-        Err(error @ (SealError::Key { .. } | SealError::NoKey)) => {
-            return (kind, Attempted::NoKey { message: error.to_string() });
+        Err(error) if error.is_final() => return (kind, AttemptOutcome::Undecryptable),
+        Err(error @ (PayloadCryptoError::Key { .. } | PayloadCryptoError::NoKey)) => {
+            return (kind, AttemptOutcome::NoKey { message: error.to_string() });
         }
-        Err(error) => return (kind, Attempted::internal(&error)),
+        Err(error) => return (kind, AttemptOutcome::internal(&error)),
     };
-    let view = match still(context, view, &lane, &leave, &payload) {
+    let view = match reauthorize(context, view, &lane, &permission, &payload) {
         Ok(view) => view,
         Err(refused) => return (kind, refused),
     };
@@ -91,58 +94,74 @@ async fn one(
         context.attempts.record(start.target, &attempted, context.clock.wall());
         (kind, attempted)
     };
-    let (payload, http) = match made(&view, &lane, payload, event.accepted.0) {
+    let (payload, http) = match build_request(&view, &lane, payload, event.accepted.0) {
         Ok(made) => made,
         Err(refused) => return recorded(refused),
     };
     let delivery = DeliveryId::of(event.arrival, start.target);
     if over.load(Ordering::Acquire) {
         // Leadership has ended. The outcome could not be recorded, and the next leader will make the attempt.
-        return (kind, Attempted::Settled);
+        return (kind, AttemptOutcome::Settled);
     }
     if !context.may_attempt(group, term) {
         // Decrypting and transforming can be slow, so another node may lead the group by now.
-        return (kind, Attempted::Held { message: "a majority has not confirmed this node's leadership".to_owned() });
+        return (
+            kind,
+            AttemptOutcome::Postponed { message: "a majority has not confirmed this node's leadership".to_owned() },
+        );
     }
     let (target, sequence) = (start.target, start.sequence);
-    let order = Order { group, term, target, sequence, view, delivery, place, hops, payload, http: &http };
+    let order =
+        Invocation { group, term, target, sequence, view, delivery, binding: place, hops, payload, http: &http };
     recorded(context.callers.call(&lane.target, order).await)
 }
 
 /// Rechecks permissions after decryption, which can be slow, and returns the latest view. Checks the original `lane`
 /// even if it has changed, because that is the target being called.
-fn still(
-    context: &Context,
+fn reauthorize(
+    context: &DeliveryContext,
     asked: Arc<View>,
     lane: &Lane,
-    leave: &Leave,
+    permission: &DeliveryPermission,
     payload: &Payload,
-) -> Result<Arc<View>, Attempted> {
-    let view = context.viewer.now();
+) -> Result<Arc<View>, AttemptOutcome> {
+    let view = context.viewer.current();
     if view.lane(lane.uid).is_none() {
-        return Err(Attempted::Cancelled);
+        return Err(AttemptOutcome::Cancelled);
     }
-    if view.index == asked.index && *leave == Leave::Every {
+    if view.index == asked.index && *permission == DeliveryPermission::AllEvents {
         return Ok(asked);
     }
-    let about = std::str::from_utf8(&payload.body).ok().and_then(About::of);
-    match rights::deliverable(&view, lane, about.as_ref(), context.clock.wall()) {
+    let about = std::str::from_utf8(&payload.body).ok().and_then(EventAttributes::of);
+    match authorization::authorize_delivery(&view, lane, about.as_ref(), context.clock.wall()) {
         Ok(()) => Ok(view),
         // If the whole lane is now denied, the next attempt or permission check detects it.
-        Err(refused) => Err(Attempted::Forbidden { scope: Scope::Single, index: view.index, message: refused.told }),
+        Err(refused) => Err(AttemptOutcome::Forbidden {
+            scope: DeliveryScope::Single,
+            index: view.index,
+            message: refused.public_reason,
+        }),
     }
 }
 
 /// Builds the payload and HTTP parameters for the target.
-fn made(view: &View, lane: &Lane, payload: Payload, accepted_ms: u64) -> Result<(Payload, HttpParameters), Attempted> {
-    let refused = |refused: &Refused| {
+fn build_request(
+    view: &View,
+    lane: &Lane,
+    payload: Payload,
+    accepted_ms: u64,
+) -> Result<(Payload, HttpParameters), AttemptOutcome> {
+    let refused = |refused: &TransformError| {
         let code = match refused {
-            Refused::Missing | Refused::NotJson(_) => Code::InvalidJson,
-            Refused::TooLong | Refused::TooMuch | Refused::Parameter(_) => Code::InvalidParameter,
+            TransformError::Missing | TransformError::NotJson(_) => DeadLetterCode::InvalidJson,
+            TransformError::TooLong | TransformError::ReadBudgetExceeded | TransformError::Parameter(_) => {
+                DeadLetterCode::InvalidParameter
+            }
         };
-        Attempted::Refused { code, message: refused.to_string() }
+        AttemptOutcome::Refused { code, message: refused.to_string() }
     };
-    let event = std::str::from_utf8(&payload.body).map_err(|_| Attempted::internal("the event is not valid UTF-8"))?;
+    let event =
+        std::str::from_utf8(&payload.body).map_err(|_| AttemptOutcome::internal("the event is not valid UTF-8"))?;
     let http = transform::parameters(&lane.target.http, event).map_err(|error| refused(&error))?;
     if lane.transform == Transform::Event {
         return Ok((payload, http));
@@ -152,17 +171,17 @@ fn made(view: &View, lane: &Lane, payload: Payload, accepted_ms: u64) -> Result<
 }
 
 /// Applies the target's input transformation to the event.
-fn transformed(view: &View, lane: &Lane, event: &str, accepted_ms: u64) -> Result<String, Refused> {
+fn transformed(view: &View, lane: &Lane, event: &str, accepted_ms: u64) -> Result<String, TransformError> {
     let arn = rule_arn(view, lane).map(|arn| arn.to_string()).unwrap_or_default();
     let rule_name = view.rule(lane.rule).map(|rule| rule.name.as_str().to_owned()).unwrap_or_default();
-    let about = transform::About { rule_arn: &arn, rule_name: &rule_name, accepted: Millis(accepted_ms) };
+    let about = transform::TransformContext { rule_arn: &arn, rule_name: &rule_name, accepted: Millis(accepted_ms) };
     lane.transform.apply(event, about)
 }
 
 fn load(
-    context: &Context,
+    context: &DeliveryContext,
     group: GroupId,
-    start: Start,
+    start: AttemptStart,
 ) -> Result<Option<StoredEvent>, bascule_statemachine::shard::Error> {
     let rows = context.tables.view(group)?;
     read::event(&*rows, start.sequence)

@@ -14,9 +14,9 @@ use bascule_model::uid::{Sequence, Uid};
 use bascule_statemachine::ports::tables::Read;
 use bascule_statemachine::shard::{Error, read};
 
-use crate::context::Context;
-use crate::desk::queue_depth;
-use crate::leads::Leads;
+use crate::context::DeliveryContext;
+use crate::leader_queries::queue_depth;
+use crate::leadership::Leadership;
 use crate::limits::{BACKLOG_INTERVAL_MS, BACKLOG_PAUSE_FACTOR};
 
 #[derive(Default)]
@@ -63,15 +63,20 @@ impl BacklogGauges {
     }
 
     /// Samples until `stop`. A scrape never reads the database.
-    pub(crate) async fn run(self, context: Arc<Context>, leads: Arc<Leads>, mut stop: watch::Receiver<bool>) {
+    pub(crate) async fn run(
+        self,
+        context: Arc<DeliveryContext>,
+        leadership: Arc<Leadership>,
+        mut stop: watch::Receiver<bool>,
+    ) {
         loop {
             let began = context.clock.boot();
             let (done, sampled) = oneshot::channel();
             let work = {
-                let (context, leads, stop) = (Arc::clone(&context), Arc::clone(&leads), stop.clone());
-                move || drop(done.send(sample(&context, &leads, &stop)))
+                let (context, leadership, stop) = (Arc::clone(&context), Arc::clone(&leadership), stop.clone());
+                move || drop(done.send(sample(&context, &leadership, &stop)))
             };
-            context.spawn.block(TaskKind::Upkeep, Box::new(work));
+            context.spawn.block(TaskKind::Maintenance, Box::new(work));
             match sampled.await {
                 Ok(Ok(Some(backlog))) => self.record(&backlog),
                 Ok(Err(error)) => tracing::warn!(%error, "cannot read the backlog; its metrics keep their last values"),
@@ -89,23 +94,27 @@ impl BacklogGauges {
 }
 
 /// Reads the backlog. Returns `None` if the node is stopping, so that the databases can be closed.
-fn sample(context: &Context, leads: &Leads, stop: &watch::Receiver<bool>) -> Result<Option<Backlog>, Error> {
-    let (view, mut backlog) = (context.viewer.now(), Backlog::default());
-    for group in leads.led() {
-        let Some(term) = leads.term(group) else { continue };
+fn sample(
+    context: &DeliveryContext,
+    leadership: &Leadership,
+    stop: &watch::Receiver<bool>,
+) -> Result<Option<Backlog>, Error> {
+    let (view, mut backlog) = (context.viewer.current(), Backlog::default());
+    for group in leadership.led() {
+        let Some(term) = leadership.term(group) else { continue };
         let (rows, now) = (context.tables.view(group)?, context.propose.time(group, term));
         for queue in view.every_queue() {
             if *stop.borrow() {
                 return Ok(None);
             }
-            let depth = queue_depth(&*rows, Uid(queue.uid), now)?;
+            let depth = queue_depth(&*rows, queue.uid, now)?;
             backlog.messages += depth.size.map_or(depth.visible + depth.in_flight, |size| size.messages);
             if depth.oldest_ms > 0 {
                 backlog.message_age_ms = backlog.message_age_ms.max(now.since(Millis(depth.oldest_ms)));
             }
         }
         for bus in view.every_bus() {
-            backlog.dead_letters += read::counts(&*rows, Uid(bus.row.uid))?.held;
+            backlog.dead_letters += read::counts(&*rows, bus.uid)?.held;
         }
         if let Some(accepted) = oldest_pending(&*rows)? {
             backlog.pending_age_ms = backlog.pending_age_ms.max(now.since(accepted));
@@ -116,7 +125,7 @@ fn sample(context: &Context, leads: &Leads, stop: &watch::Receiver<bool>) -> Res
 
 /// When the oldest pending event was accepted. It is at the watermark, or it is some target's first parked delivery.
 fn oldest_pending(rows: &dyn Read) -> Result<Option<Millis>, Error> {
-    let mut oldest = read::owed_above(rows, Sequence(0), 1)?.first().map(|event| event.sequence);
+    let mut oldest = read::pending_events(rows, Sequence(0), 1)?.first().map(|event| event.sequence);
     let mut from = Uid(0);
     while let Some(target) = read::referenced(rows, from)? {
         let parked = read::refs_of(rows, target, Sequence(0), 1)?.first().map(|(sequence, _)| *sequence);
@@ -124,5 +133,5 @@ fn oldest_pending(rows: &dyn Read) -> Result<Option<Millis>, Error> {
         from = Uid(target.0 + 1);
     }
     let Some(sequence) = oldest else { return Ok(None) };
-    Ok(read::event(rows, sequence)?.map(|row| Millis(row.accepted_ms)))
+    Ok(read::event(rows, sequence)?.map(|event| event.accepted))
 }

@@ -10,31 +10,31 @@ use bascule_model::ambient::{Clock, Entropy, Spawn};
 use bascule_model::rate::Buckets;
 use bascule_model::time::BootMillis;
 use bascule_model::uid::{GroupId, Uid};
-use bascule_routing::put::Put;
-use bascule_routing::vault::Vault;
+use bascule_routing::payload_crypto::PayloadCrypto;
+use bascule_routing::put::EventPublisher;
 use bascule_routing::view::View;
-use bascule_routing::viewer::Viewer;
+use bascule_routing::view_store::ViewStore;
 use bascule_statemachine::ports::propose::Propose;
 use bascule_statemachine::ports::tables::Tables;
-use bascule_targets::kinds::{self, Callers};
+use bascule_targets::kinds::{self, Invokers};
 
 use crate::last_attempts::AttemptTracker;
-use crate::meters::Meters;
+use crate::metrics::DeliveryMetrics;
 
 /// The shared delivery context of a node.
-pub(crate) struct Context {
+pub(crate) struct DeliveryContext {
     pub(crate) tables: Arc<dyn Tables>,
     pub(crate) propose: Arc<dyn Propose>,
-    pub(crate) viewer: Arc<Viewer>,
-    pub(crate) vault: Arc<Vault>,
-    pub(crate) put: Arc<Put>,
+    pub(crate) viewer: Arc<ViewStore>,
+    pub(crate) crypto: Arc<PayloadCrypto>,
+    pub(crate) put: Arc<EventPublisher>,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) entropy: Arc<dyn Entropy>,
     pub(crate) spawn: Arc<dyn Spawn>,
-    pub(crate) callers: Callers,
+    pub(crate) callers: Invokers,
     /// Rate limits of targets, shared by all lanes and groups on this node.
     pub(crate) rates: Mutex<Buckets<Uid>>,
-    pub(crate) meters: Meters,
+    pub(crate) meters: DeliveryMetrics,
     pub(crate) attempts: Arc<AttemptTracker>,
     pub(crate) unconfirmed_limit: usize,
     /// Limits concurrent reads of event rows.
@@ -45,11 +45,11 @@ pub(crate) struct Context {
     pub(crate) forbidden: Mutex<BTreeSet<Uid>>,
 }
 
-impl Context {
+impl DeliveryContext {
     /// Whether attempts may start: this node holds the lease for `term`, can write outcomes, and has a fresh view.
     pub(crate) fn may_attempt(&self, group: GroupId, term: u64) -> bool {
         !self.propose.is_paused()
-            && self.propose.holds(group, term)
+            && self.propose.holds_lease(group, term)
             && self.viewer.freshness().check(self.clock.boot()).is_ok()
     }
 

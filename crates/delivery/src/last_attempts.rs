@@ -7,8 +7,8 @@ use parking_lot::Mutex;
 use bascule_model::time::Millis;
 use bascule_model::uid::Uid;
 use bascule_routing::view::View;
-use bascule_statemachine::ports::ask::LastAttempts;
-use bascule_targets::attempted::Attempted;
+use bascule_statemachine::ports::query::LastAttempts;
+use bascule_targets::outcome::AttemptOutcome;
 
 use crate::limits::ERROR_MESSAGE_LIMIT_CHARS;
 
@@ -17,22 +17,24 @@ use crate::limits::ERROR_MESSAGE_LIMIT_CHARS;
 pub(crate) struct AttemptTracker(Mutex<BTreeMap<Uid, LastAttempts>>);
 
 impl AttemptTracker {
-    pub(crate) fn record(&self, target: Uid, attempted: &Attempted, now: Millis) {
+    pub(crate) fn record(&self, target: Uid, attempted: &AttemptOutcome, now: Millis) {
         match attempted {
-            Attempted::Taken | Attempted::Settled => self.0.lock().entry(target).or_default().succeeded_ms = now.0,
-            Attempted::Failed { code, message, .. } | Attempted::Refused { code, message } => {
-                let error_code = code.word().to_owned();
+            AttemptOutcome::Accepted | AttemptOutcome::Settled => {
+                self.0.lock().entry(target).or_default().succeeded_ms = now.0
+            }
+            AttemptOutcome::Failed { code, message, .. } | AttemptOutcome::Refused { code, message } => {
+                let error_code = code.as_str().to_owned();
                 let error_message = message.chars().take(ERROR_MESSAGE_LIMIT_CHARS).collect();
                 let mut targets = self.0.lock();
                 let last = targets.entry(target).or_default();
                 *last = LastAttempts { succeeded_ms: last.succeeded_ms, failed_ms: now.0, error_code, error_message };
             }
             // The target was not called.
-            Attempted::Held { .. }
-            | Attempted::Forbidden { .. }
-            | Attempted::Cancelled
-            | Attempted::Undecryptable
-            | Attempted::NoKey { .. } => {}
+            AttemptOutcome::Postponed { .. }
+            | AttemptOutcome::Forbidden { .. }
+            | AttemptOutcome::Cancelled
+            | AttemptOutcome::Undecryptable
+            | AttemptOutcome::NoKey { .. } => {}
         }
     }
 

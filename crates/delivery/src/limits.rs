@@ -1,6 +1,6 @@
 //! Limits, timeouts and intervals of delivery.
 
-use bascule_statemachine::limits::DETACH_OWED_LIMIT_ROWS;
+use bascule_statemachine::limits::DETACH_PENDING_LIMIT_ROWS;
 use bascule_targets::limits::{HTTP_BODY_LIMIT_MS, HTTP_LIMIT_MS};
 
 /// Maximum events above the watermark that a group keeps in memory (ids and times, no payloads).
@@ -28,7 +28,7 @@ pub const REFS_CHUNK_ROWS: usize = 256;
 /// References due further ahead than this are not loaded yet.
 pub const REFS_AHEAD_MS: u64 = 1_000;
 /// Interval for checking the age of references that are not in memory.
-pub const REFS_AGE_LOOK_MS: u64 = 10_000;
+pub const REFS_AGE_CHECK_MS: u64 = 10_000;
 /// Events per read. Small, because each row includes the payload.
 pub const EVENTS_CHUNK_ROWS: usize = 16;
 /// How often outcomes are written, if there are any.
@@ -42,9 +42,9 @@ pub const COMMANDS_LIMIT_BYTES: usize = 1_048_576;
 /// Maximum commands per proposal. A log entry allows slightly more.
 pub const COMMANDS_LIMIT_COUNT: usize = 900;
 /// Pause before rescanning a lane's references, per hundred that were skipped as not yet due.
-pub const REFS_REST_MS_PER_HUNDRED: u64 = 10;
+pub const REFS_RESCAN_MS_PER_HUNDRED: u64 = 10;
 /// Minimum pause before rescanning a lane's references.
-pub const REFS_REST_LEAST_MS: u64 = 100;
+pub const REFS_RESCAN_MIN_MS: u64 = 100;
 /// Maximum number of tracked rate-limited resources, such as API destinations.
 pub const RATES_LIMIT_TARGETS: usize = 65_536;
 /// Maximum concurrent reads of event rows for attempts.
@@ -56,9 +56,9 @@ pub const STOP_LIMIT_MS: u64 = 7_000;
 /// How long an attempt waits for the view to reach its event's match stamp.
 pub const VIEW_LIMIT_MS: u64 = 5_000;
 /// Initial pause before a failed dispatcher restarts. It doubles after each failure.
-pub const BROKEN_PAUSE_MS: u64 = 1_000;
+pub const RESTART_PAUSE_MS: u64 = 1_000;
 /// Maximum pause before a failed dispatcher restarts.
-pub const BROKEN_PAUSE_LONGEST_MS: u64 = 60_000;
+pub const RESTART_PAUSE_MAX_MS: u64 = 60_000;
 /// Maximum length of a dead letter's error message.
 pub const ERROR_MESSAGE_LIMIT_CHARS: usize = 1_024;
 /// Maximum rows counted for a status report. Beyond this, the count is a lower bound.
@@ -66,34 +66,34 @@ pub const COUNT_LIMIT_ROWS: usize = 10_000;
 /// Maximum stored events examined per event id and bus. Duplicates occur only if a bus-to-bus delivery was repeated.
 pub const ARRIVALS_LIMIT_ROWS: usize = 16;
 /// Minimum interval between permission checks while the view changes.
-pub const RIGHTS_LOOK_LEAST_MS: u64 = 250;
+pub const PERMISSION_CHECK_MIN_MS: u64 = 250;
 /// Maximum interval between permission checks, because policy conditions can depend on the time.
-pub const RIGHTS_LOOK_MS: u64 = 10_000;
+pub const PERMISSION_CHECK_MS: u64 = 10_000;
 /// Delay before retrying a proposal to a busy group.
 pub const BUSY_PAUSE_MS: u64 = 20;
 /// Interval for sending tombstones of deleted buses and queues.
-pub const BURIAL_INTERVAL_MS: u64 = 500;
+pub const TOMBSTONE_SYNC_INTERVAL_MS: u64 = 500;
 /// Interval for deleting expired messages.
 pub const RETENTION_INTERVAL_MS: u64 = 5_000;
 /// Rows per queue or bus examined in one retention step.
 pub const RETENTION_CHUNK_ROWS: usize = 256;
 
-const _: () = assert!(WINDOW_LIMIT_EVENTS <= DETACH_OWED_LIMIT_ROWS);
+const _: () = assert!(WINDOW_LIMIT_EVENTS <= DETACH_PENDING_LIMIT_ROWS);
 const _: () = assert!(LANE_BEHIND_LIMIT_EVENTS < WINDOW_LIMIT_EVENTS);
 const _: () = assert!(LANE_REFS_LIMIT_DELIVERIES + WINDOW_LIMIT_EVENTS <= LANE_HELD_LIMIT_DELIVERIES);
 // A permission change must take effect within a second of reaching the view.
-const _: () = assert!(RIGHTS_LOOK_LEAST_MS < 1_000 && RIGHTS_LOOK_LEAST_MS < RIGHTS_LOOK_MS);
+const _: () = assert!(PERMISSION_CHECK_MIN_MS < 1_000 && PERMISSION_CHECK_MIN_MS < PERMISSION_CHECK_MS);
 const _: () = assert!(PAYLOADS_LIMIT_BYTES <= u32::MAX as usize);
 // An attempt that started before the stop must have time to finish.
 const _: () = assert!(STOP_LIMIT_MS > HTTP_LIMIT_MS + HTTP_BODY_LIMIT_MS);
 /// Interval for checking scheduled rules, whose resolution is one minute.
-pub const CLOCK_INTERVAL_MS: u64 = 500;
+pub const SCHEDULER_INTERVAL_MS: u64 = 500;
 /// Messages deleted per purge step. Small, because apply reads each one with its payload.
 pub const PURGE_CHUNK_ROWS: usize = 64;
 /// Maximum rules firing concurrently.
-pub const CLOCK_LIMIT_RULES: usize = 32;
+pub const SCHEDULER_LIMIT_RULES: usize = 32;
 /// Maximum delay before retrying a rule that failed to fire.
-pub const CLOCK_RETRY_LIMIT_MS: u64 = 60_000;
+pub const SCHEDULER_RETRY_LIMIT_MS: u64 = 60_000;
 /// The shortest pause between two samples of the backlog metrics.
 pub const BACKLOG_INTERVAL_MS: u64 = 5_000;
 /// The pause is at least this many times as long as the last sample took, which limits sampling to 2 % of one core.

@@ -17,7 +17,7 @@ const LONGEST_BACKOFF_MS: u64 = 480_000;
 /// Consecutive failed first attempts that open the circuit breaker.
 const BREAKER_FAILURES: u32 = 10;
 /// Number of deliveries considered when choosing a probe.
-const PROBE_LOOK_DELIVERIES: usize = 64;
+const PROBE_CANDIDATE_DELIVERIES: usize = 64;
 /// How long the breaker stays open the first time; each failed probe doubles it.
 const BREAKER_FIRST_MS: u64 = 1_000;
 /// Maximum time that the breaker stays open.
@@ -33,7 +33,7 @@ const _: () = assert!(FIRST_BACKOFF_MS <= LONGEST_BACKOFF_MS && BREAKER_FIRST_MS
 
 /// The limits of a lane.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Limits {
+pub struct LaneLimits {
     /// Maximum deliveries in memory, waiting or in flight. The rest stay on disk.
     pub held: usize,
     /// Maximum concurrent attempts.
@@ -48,7 +48,7 @@ pub struct Limits {
 
 /// A pending delivery.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Owed {
+pub struct PendingDelivery {
     /// The event's sequence.
     pub sequence: Sequence,
     /// When the event was accepted; its age counts from here.
@@ -64,13 +64,13 @@ pub struct Owed {
 /// The lane is at capacity. The caller must add the delivery again later.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("the lane is full with {0} deliveries")]
-pub struct Full(pub usize);
+pub struct LaneFull(pub usize);
 
 /// The outcome of an attempt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Report {
+pub enum AttemptReport {
     /// The target accepted the event.
-    Taken,
+    Delivered,
     /// The attempt failed with a retryable error.
     Failed {
         /// The delay that the target requested with `Retry-After`, if any.
@@ -91,11 +91,11 @@ pub enum Report {
 
 /// The next state of a delivery after an attempt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Verdict {
+pub enum RetryDecision {
     /// Delivered, and removed from the lane.
     Done,
     /// Stays in the lane for a retry.
-    Again {
+    Retry {
         /// Attempts so far.
         attempts: u32,
         /// When the retry is due.
@@ -106,13 +106,13 @@ pub enum Verdict {
         /// Attempts so far.
         attempts: u32,
         /// The retry limit that was reached, or `None` for a permanent rejection.
-        exhausted: Option<Exhausted>,
+        exhausted: Option<ExhaustedLimit>,
     },
 }
 
 /// The retry limit that was reached, as in EventBridge's `EXHAUSTED_RETRY_CONDITION`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Exhausted {
+pub enum ExhaustedLimit {
     /// `MaximumRetryAttempts`.
     Attempts,
     /// `MaximumEventAgeInSeconds`.
@@ -126,14 +126,14 @@ enum Breaker {
     Probing { last_ms: u64 },
 }
 
-/// A lane's deliveries and when each is due. Memory is bounded by [`Limits::held`].
+/// A lane's deliveries and when each is due. Memory is bounded by [`LaneLimits::held`].
 #[derive(Debug, Clone)]
-pub struct Lane {
-    limits: Limits,
-    waiting: BTreeMap<(Millis, Sequence), Owed>,
+pub struct LanePacer {
+    limits: LaneLimits,
+    waiting: BTreeMap<(Millis, Sequence), PendingDelivery>,
     /// An index into `waiting` by sequence number. The first entry is the oldest event.
     dues: BTreeMap<Sequence, Millis>,
-    open: BTreeMap<Sequence, Owed>,
+    open: BTreeMap<Sequence, PendingDelivery>,
     breaker: Breaker,
     /// No attempt starts before this time, because the target asked for a pause.
     quiet_until: Millis,
@@ -143,10 +143,10 @@ pub struct Lane {
     rate: Bucket,
 }
 
-impl Lane {
+impl LanePacer {
     /// An empty lane.
     #[must_use]
-    pub fn new(limits: Limits) -> Self {
+    pub fn new(limits: LaneLimits) -> Self {
         Self {
             limits,
             waiting: BTreeMap::new(),
@@ -160,7 +160,7 @@ impl Lane {
     }
 
     /// Replaces the limits, keeping all deliveries.
-    pub const fn limit(&mut self, limits: Limits) {
+    pub const fn limit(&mut self, limits: LaneLimits) {
         self.limits = limits;
     }
 
@@ -169,18 +169,18 @@ impl Lane {
         self.take(sequence).is_some()
     }
 
-    fn take(&mut self, sequence: Sequence) -> Option<Owed> {
+    fn take(&mut self, sequence: Sequence) -> Option<PendingDelivery> {
         let due = self.dues.remove(&sequence)?;
         self.waiting.remove(&(due, sequence))
     }
 
     /// Iterates over waiting deliveries, latest due time first.
-    pub fn waiting_last_first(&self) -> impl Iterator<Item = &Owed> {
+    pub fn waiting_last_first(&self) -> impl Iterator<Item = &PendingDelivery> {
         self.waiting.values().rev()
     }
 
     /// Removes and returns the oldest waiting delivery if it exceeds the maximum age.
-    pub fn expire(&mut self, now: Millis) -> Option<Owed> {
+    pub fn expire(&mut self, now: Millis) -> Option<PendingDelivery> {
         let (sequence, due) = self.dues.first_key_value()?;
         let oldest = self.waiting.get(&(*due, *sequence))?;
         if now.since(oldest.accepted) <= self.limits.age_ms {
@@ -199,15 +199,15 @@ impl Lane {
     /// Adds a delivery, unless it is already in the lane.
     ///
     /// # Errors
-    /// Fails if the lane has reached [`Limits::held`].
-    pub fn accept(&mut self, owed: Owed) -> Result<(), Full> {
-        if self.open.contains_key(&owed.sequence) || self.dues.contains_key(&owed.sequence) {
+    /// Fails if the lane has reached [`LaneLimits::held`].
+    pub fn accept(&mut self, pending: PendingDelivery) -> Result<(), LaneFull> {
+        if self.open.contains_key(&pending.sequence) || self.dues.contains_key(&pending.sequence) {
             return Ok(());
         }
         if self.held() >= self.limits.held {
-            return Err(Full(self.held()));
+            return Err(LaneFull(self.held()));
         }
-        self.wait(owed);
+        self.wait(pending);
         Ok(())
     }
 
@@ -219,7 +219,7 @@ impl Lane {
 
     /// Whether the lane has no pacing state to keep: no failures, no pause and a full token bucket.
     #[must_use]
-    pub fn is_calm(&self, now: Millis) -> bool {
+    pub fn is_at_rest(&self, now: Millis) -> bool {
         matches!(self.breaker, Breaker::Closed { failures: 0 }) && self.quiet_until <= now && self.rate.is_full(now.0)
     }
 
@@ -230,14 +230,14 @@ impl Lane {
     }
 
     /// Starts the next due attempt, if any. The caller must report its outcome.
-    pub fn next(&mut self, now: Millis) -> Option<Owed> {
+    pub fn next(&mut self, now: Millis) -> Option<PendingDelivery> {
         if self.start_at(now)? > now {
             return None;
         }
-        let mut owed = self.take(self.first(now)?)?;
-        owed.attempts = owed.attempts.saturating_add(1);
-        owed.refused = false;
-        self.open.insert(owed.sequence, owed);
+        let mut pending = self.take(self.first(now)?)?;
+        pending.attempts = pending.attempts.saturating_add(1);
+        pending.refused = false;
+        self.open.insert(pending.sequence, pending);
         if let Breaker::Open { last_ms, .. } = self.breaker {
             self.breaker = Breaker::Probing { last_ms };
         }
@@ -245,85 +245,97 @@ impl Lane {
             // `start_at` has already checked that a token is available.
             let _ = self.rate.take(rate_per_s, 1, now.0);
         }
-        Some(owed)
+        Some(pending)
     }
 
-    /// Returns when [`Lane::next`] can next start an attempt, or `None` until a delivery is added or reported.
+    /// Returns when [`LanePacer::next`] can next start an attempt, or `None` until a delivery is added or reported.
     #[must_use]
     pub fn wake_at(&self, now: Millis) -> Option<Millis> {
         self.start_at(now)
     }
 
     /// Records an attempt's outcome, using 64 random bits for jitter. Returns `None` if that attempt is not in flight.
-    pub fn report(&mut self, sequence: Sequence, report: Report, now: Millis, chance: u64) -> Option<Verdict> {
-        let owed = self.open.remove(&sequence)?;
+    pub fn report(
+        &mut self,
+        sequence: Sequence,
+        report: AttemptReport,
+        now: Millis,
+        random_value: u64,
+    ) -> Option<RetryDecision> {
+        let pending = self.open.remove(&sequence)?;
         Some(match report {
-            Report::Taken => {
+            AttemptReport::Delivered => {
                 self.breaker = Breaker::Closed { failures: 0 };
-                Verdict::Done
+                RetryDecision::Done
             }
-            Report::Refused => {
+            AttemptReport::Refused => {
                 // The target is responding, and may well accept other events.
                 self.breaker = Breaker::Closed { failures: 0 };
-                Verdict::Dead { attempts: owed.attempts, exhausted: None }
+                RetryDecision::Dead { attempts: pending.attempts, exhausted: None }
             }
-            Report::Failed { retry_after_ms, quiet_ms } => {
+            AttemptReport::Failed { retry_after_ms, quiet_ms } => {
                 self.quiet_until = self.quiet_until.max(now.plus(quiet_ms.min(QUIET_LONGEST_MS)));
-                self.failed(owed, retry_after_ms, now, chance)
+                self.failed(pending, retry_after_ms, now, random_value)
             }
-            Report::Held => self.held_up(owed, now, chance),
-            Report::Forbidden { wait_ms } => self.forbidden(owed, wait_ms, now),
+            AttemptReport::Held => self.held_up(pending, now, random_value),
+            AttemptReport::Forbidden { wait_ms } => self.forbidden(pending, wait_ms, now),
         })
     }
 
-    fn failed(&mut self, mut owed: Owed, retry_after_ms: Option<u64>, now: Millis, chance: u64) -> Verdict {
-        self.trip(now, owed.attempts);
+    fn failed(
+        &mut self,
+        mut pending: PendingDelivery,
+        retry_after_ms: Option<u64>,
+        now: Millis,
+        random_value: u64,
+    ) -> RetryDecision {
+        self.trip(now, pending.attempts);
         let asked_ms = retry_after_ms.unwrap_or(0).min(RETRY_AFTER_LONGEST_MS);
-        owed.due = now.plus(backoff_ms(owed.attempts, chance).max(asked_ms));
-        let exhausted = if owed.attempts > self.limits.retries {
-            Some(Exhausted::Attempts)
-        } else if owed.due.since(owed.accepted) > self.limits.age_ms {
+        pending.due = now.plus(backoff_ms(pending.attempts, random_value).max(asked_ms));
+        let exhausted = if pending.attempts > self.limits.retries {
+            Some(ExhaustedLimit::Attempts)
+        } else if pending.due.since(pending.accepted) > self.limits.age_ms {
             // The retry would exceed the maximum age, so give up now.
-            Some(Exhausted::Age)
+            Some(ExhaustedLimit::Age)
         } else {
             None
         };
         if exhausted.is_some() {
-            return Verdict::Dead { attempts: owed.attempts, exhausted };
+            return RetryDecision::Dead { attempts: pending.attempts, exhausted };
         }
-        self.wait(owed);
-        Verdict::Again { attempts: owed.attempts, due: owed.due }
+        self.wait(pending);
+        RetryDecision::Retry { attempts: pending.attempts, due: pending.due }
     }
 
-    fn held_up(&mut self, mut owed: Owed, now: Millis, chance: u64) -> Verdict {
+    fn held_up(&mut self, mut pending: PendingDelivery, now: Millis, random_value: u64) -> RetryDecision {
         if let Breaker::Probing { last_ms } = self.breaker {
             // The probe never reached the target, so another one is needed.
             self.breaker = Breaker::Open { until: now.plus(HELD_BACKOFF_MS), last_ms };
         }
-        owed.attempts = owed.attempts.saturating_sub(1);
-        owed.due = now.plus(HELD_BACKOFF_MS + chance % HELD_BACKOFF_MS);
-        self.wait(owed);
-        Verdict::Again { attempts: owed.attempts, due: owed.due }
+        pending.attempts = pending.attempts.saturating_sub(1);
+        pending.due = now.plus(HELD_BACKOFF_MS + random_value % HELD_BACKOFF_MS);
+        self.wait(pending);
+        RetryDecision::Retry { attempts: pending.attempts, due: pending.due }
     }
 
-    fn forbidden(&mut self, mut owed: Owed, wait_ms: Option<u64>, now: Millis) -> Verdict {
+    fn forbidden(&mut self, mut pending: PendingDelivery, wait_ms: Option<u64>, now: Millis) -> RetryDecision {
         if let Breaker::Probing { last_ms } = self.breaker {
             // The probe never reached the target, so another one is needed.
             self.breaker = Breaker::Open { until: now, last_ms };
         }
-        owed.attempts = owed.attempts.saturating_sub(1);
-        owed.due = now.plus(wait_ms.unwrap_or(0));
-        owed.refused = wait_ms.is_some();
-        self.wait(owed);
-        Verdict::Again { attempts: owed.attempts, due: owed.due }
+        pending.attempts = pending.attempts.saturating_sub(1);
+        pending.due = now.plus(wait_ms.unwrap_or(0));
+        pending.refused = wait_ms.is_some();
+        self.wait(pending);
+        RetryDecision::Retry { attempts: pending.attempts, due: pending.due }
     }
 
     /// Makes all denied deliveries due now.
-    pub fn hurry(&mut self, now: Millis) {
-        let refused = self.waiting.values().filter(|owed| owed.refused && owed.due > now);
-        for owed in refused.copied().collect::<Vec<_>>() {
-            self.take(owed.sequence);
-            self.wait(Owed { due: now, ..owed });
+    pub fn retry_denied(&mut self, now: Millis) {
+        let refused = self.waiting.values().filter(|pending| pending.refused && pending.due > now);
+        for pending in refused.copied().collect::<Vec<_>>() {
+            self.take(pending.sequence);
+            self.wait(PendingDelivery { due: now, ..pending });
         }
     }
 
@@ -338,16 +350,16 @@ impl Lane {
         self.open.len()
     }
 
-    fn wait(&mut self, owed: Owed) {
-        self.dues.insert(owed.sequence, owed.due);
-        self.waiting.insert((owed.due, owed.sequence), owed);
+    fn wait(&mut self, pending: PendingDelivery) {
+        self.dues.insert(pending.sequence, pending.due);
+        self.waiting.insert((pending.due, pending.sequence), pending);
     }
 
     /// Picks the earliest due delivery. For a probe, prefers one near the front that has not failed before.
     fn first(&self, now: Millis) -> Option<Sequence> {
-        let looked = if matches!(self.breaker, Breaker::Open { .. }) { PROBE_LOOK_DELIVERIES } else { 1 };
-        let due = self.waiting.values().take(looked).take_while(|owed| owed.due <= now);
-        due.min_by_key(|owed| (owed.attempts > 0, owed.due, owed.sequence)).map(|owed| owed.sequence)
+        let looked = if matches!(self.breaker, Breaker::Open { .. }) { PROBE_CANDIDATE_DELIVERIES } else { 1 };
+        let due = self.waiting.values().take(looked).take_while(|pending| pending.due <= now);
+        due.min_by_key(|pending| (pending.attempts > 0, pending.due, pending.sequence)).map(|pending| pending.sequence)
     }
 
     fn trip(&mut self, now: Millis, attempts: u32) {
@@ -385,11 +397,11 @@ impl Lane {
 }
 
 /// Returns the capped exponential backoff after `attempts` attempts, with jitter between half and all of it.
-fn backoff_ms(attempts: u32, chance: u64) -> u64 {
+fn backoff_ms(attempts: u32, random_value: u64) -> u64 {
     let doublings = attempts.saturating_sub(1).min(32);
     let whole_ms = (FIRST_BACKOFF_MS << doublings).min(LONGEST_BACKOFF_MS);
     let half_ms = whole_ms / 2;
-    half_ms + chance % (whole_ms - half_ms + 1)
+    half_ms + random_value % (whole_ms - half_ms + 1)
 }
 
 #[cfg(test)]

@@ -12,15 +12,15 @@ use bascule_statemachine::limits::{BUS_DEAD_LETTERS_KEPT_MS, EXPIRE_LIMIT_ROWS};
 use bascule_statemachine::shard::read;
 use bascule_statemachine::shard::reply::Reply;
 
-use crate::context::Context;
-use crate::leads::Leads;
+use crate::context::DeliveryContext;
+use crate::leadership::Leadership;
 use crate::limits::{RETENTION_CHUNK_ROWS, RETENTION_INTERVAL_MS};
 
 const _: () = assert!(2 * RETENTION_CHUNK_ROWS <= EXPIRE_LIMIT_ROWS);
 
 /// Runs until `stop` is set. To keep idle rounds cheap, an expired row after a full chunk of newer rows is deleted only
 /// later.
-pub(crate) async fn run(context: &Context, leads: &Leads, mut stop: watch::Receiver<bool>) {
+pub(crate) async fn run(context: &DeliveryContext, leadership: &Leadership, mut stop: watch::Receiver<bool>) {
     let mut ticks = tokio::time::interval(Duration::from_millis(RETENTION_INTERVAL_MS));
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
@@ -28,12 +28,12 @@ pub(crate) async fn run(context: &Context, leads: &Leads, mut stop: watch::Recei
             _ = ticks.tick() => {}
             _ = stop.wait_for(|stop| *stop) => return,
         }
-        let view = context.viewer.now();
+        let view = context.viewer.current();
         context.callers.forget_deleted(&view);
         context.attempts.forget_deleted(&view);
-        let kept = kept(&view);
-        for group in leads.led() {
-            let Some(term) = leads.term(group) else { continue };
+        let kept = retention_periods(&view);
+        for group in leadership.led() {
+            let Some(term) = leadership.term(group) else { continue };
             let now = context.propose.time(group, term);
             for (uid, kept_ms) in &kept {
                 if let Err(why) = expire(context, group, now, *uid, *kept_ms).await {
@@ -45,18 +45,18 @@ pub(crate) async fn run(context: &Context, leads: &Leads, mut stop: watch::Recei
 }
 
 /// Returns the retention period of each queue and each bus's dead-letter table.
-fn kept(view: &View) -> Vec<(Uid, u64)> {
+fn retention_periods(view: &View) -> Vec<(Uid, u64)> {
     let queues = view.every_queue().map(|queue| (queue.uid, u64::from(queue.settings.retention_s) * 1_000));
     let buses = view.every_bus().map(|bus| (bus.uid, BUS_DEAD_LETTERS_KEPT_MS));
     queues.chain(buses).collect()
 }
 
-async fn expire(context: &Context, group: GroupId, now: Millis, uid: Uid, kept_ms: u64) -> Result<(), String> {
+async fn expire(context: &DeliveryContext, group: GroupId, now: Millis, uid: Uid, kept_ms: u64) -> Result<(), String> {
     loop {
         let items = {
             let rows = context.tables.view(group).map_err(|error| error.to_string())?;
             let before_ms = now.0.saturating_sub(kept_ms);
-            read::laid_before(&*rows, uid, before_ms, RETENTION_CHUNK_ROWS).map_err(|error| error.to_string())?
+            read::stored_before(&*rows, uid, before_ms, RETENTION_CHUNK_ROWS).map_err(|error| error.to_string())?
         };
         if items.is_empty() {
             return Ok(());
@@ -106,6 +106,6 @@ mod tests {
         };
         let letters = BUS_DEAD_LETTERS_KEPT_MS;
         let expected = [(Uid(1), letters), (Uid(2), letters), (Uid(3), 3_000), (Uid(4), 4_000)];
-        assert_eq!(BTreeMap::from_iter(kept(&View::of(ControlIndex(9), state))), BTreeMap::from(expected));
+        assert_eq!(BTreeMap::from_iter(retention_periods(&View::of(ControlIndex(9), state))), BTreeMap::from(expected));
     }
 }

@@ -11,28 +11,28 @@ use bascule_model::ambient::{Clock, Entropy, Spawn, TaskKind};
 use bascule_model::rate::Buckets;
 use bascule_model::uid::GroupId;
 use bascule_pki::client::OutboundConfig;
-use bascule_routing::put::Put;
-use bascule_routing::vault::Vault;
-use bascule_routing::viewer::Viewer;
-use bascule_statemachine::ports::ask::Ask;
+use bascule_routing::payload_crypto::PayloadCrypto;
+use bascule_routing::put::EventPublisher;
+use bascule_routing::view_store::ViewStore;
 use bascule_statemachine::ports::propose::Propose;
+use bascule_statemachine::ports::query::LeaderQueries;
 use bascule_statemachine::ports::tables::Tables;
 use bascule_targets::egress::Egress;
 use bascule_targets::http::Http;
 use bascule_targets::kind;
-use bascule_targets::kinds::Callers;
+use bascule_targets::kinds::Invokers;
 use bascule_targets::log::Sink;
 
 use crate::backlog::BacklogGauges;
-use crate::context::Context;
-use crate::follower::Follower;
-use crate::leads::{Lead, Leads};
+use crate::context::DeliveryContext;
+use crate::dispatcher::Dispatcher;
+use crate::leadership::{GroupLeadership, Leadership};
 use crate::limits::{LOADING_LIMIT_ATTEMPTS, PAYLOADS_LIMIT_BYTES, RATES_LIMIT_TARGETS};
-use crate::meters::Meters;
-use crate::{burial, clock, retention};
+use crate::metrics::DeliveryMetrics;
+use crate::{retention, scheduler, tombstone_sync};
 
 /// The operator's delivery settings.
-pub struct Settings {
+pub struct DeliverySettings {
     /// Maximum attempts in flight plus uncommitted outcomes per group. This many deliveries can be repeated after a
     /// crash.
     pub unconfirmed_limit_deliveries: usize,
@@ -41,21 +41,21 @@ pub struct Settings {
 }
 
 /// The dependencies of the delivery service.
-pub struct Ports {
+pub struct DeliveryPorts {
     /// The groups that this node leads.
-    pub leads: Arc<Leads>,
+    pub leadership: Arc<Leadership>,
     /// The groups' rows.
     pub tables: Arc<dyn Tables>,
     /// Proposes commands to the groups.
     pub propose: Arc<dyn Propose>,
     /// Queries group leaders, local or remote.
-    pub ask: Arc<dyn Ask>,
+    pub ask: Arc<dyn LeaderQueries>,
     /// The view.
-    pub viewer: Arc<Viewer>,
+    pub viewer: Arc<ViewStore>,
     /// Decrypts events for their targets.
-    pub vault: Arc<Vault>,
+    pub crypto: Arc<PayloadCrypto>,
     /// Puts events on other buses.
-    pub put: Arc<Put>,
+    pub put: Arc<EventPublisher>,
     /// The clock.
     pub clock: Arc<dyn Clock>,
     /// Randomness for jitter.
@@ -72,12 +72,12 @@ pub struct Ports {
 
 /// The delivery service.
 pub struct Service {
-    context: Arc<Context>,
-    leads: Arc<Leads>,
+    context: Arc<DeliveryContext>,
+    leadership: Arc<Leadership>,
     backlog: BacklogGauges,
 }
 
-struct Running {
+struct RunningDispatcher {
     term: u64,
     ended: oneshot::Receiver<()>,
 }
@@ -85,82 +85,87 @@ struct Running {
 impl Service {
     /// Creates the service without starting it.
     #[must_use]
-    pub fn new(settings: Settings, ports: Ports) -> Self {
+    pub fn new(settings: DeliverySettings, ports: DeliveryPorts) -> Self {
         let http = Http::new(ports.outbound, settings.egress, Arc::clone(&ports.spawn));
-        let callers = Callers::new(&Arc::new(kind::Ports {
+        let callers = Invokers::new(&Arc::new(kind::TargetPorts {
             tables: Arc::clone(&ports.tables),
             propose: Arc::clone(&ports.propose),
             ask: ports.ask,
-            vault: Arc::clone(&ports.vault),
+            crypto: Arc::clone(&ports.crypto),
             put: Arc::clone(&ports.put),
             clock: Arc::clone(&ports.clock),
             http,
             log: ports.log,
         }));
-        let context = Arc::new(Context {
+        let context = Arc::new(DeliveryContext {
             tables: ports.tables,
             propose: ports.propose,
             viewer: ports.viewer,
-            vault: ports.vault,
+            crypto: ports.crypto,
             put: ports.put,
             clock: ports.clock,
             entropy: ports.entropy,
             spawn: ports.spawn,
             callers,
             rates: Mutex::new(Buckets::new(RATES_LIMIT_TARGETS)),
-            meters: Meters::new(&ports.meter),
-            attempts: Arc::clone(&ports.leads.attempts),
+            meters: DeliveryMetrics::new(&ports.meter),
+            attempts: Arc::clone(&ports.leadership.attempts),
             unconfirmed_limit: settings.unconfirmed_limit_deliveries,
             loading: Semaphore::new(LOADING_LIMIT_ATTEMPTS),
             payloads: Semaphore::new(PAYLOADS_LIMIT_BYTES),
             forbidden: Mutex::default(),
         });
-        Self { context, leads: ports.leads, backlog: BacklogGauges::new(&ports.meter) }
+        Self { context, leadership: ports.leadership, backlog: BacklogGauges::new(&ports.meter) }
     }
 
     /// Delivers until `stop` is set, then waits for all dispatchers to write their outcomes.
     pub async fn run(self, mut stop: watch::Receiver<bool>) {
-        let (context, burying) = (Arc::clone(&self.context), stop.clone());
-        let burial = async move { burial::run(&context, burying).await };
-        self.context.spawn.spawn(TaskKind::Leading, Box::pin(burial));
-        let (context, keeping, leads) = (Arc::clone(&self.context), stop.clone(), Arc::clone(&self.leads));
-        let retention = async move { retention::run(&context, &leads, keeping).await };
+        let (context, tombstone_stop) = (Arc::clone(&self.context), stop.clone());
+        let tombstones = async move { tombstone_sync::run(&context, tombstone_stop).await };
+        self.context.spawn.spawn(TaskKind::Leading, Box::pin(tombstones));
+        let (context, keeping, leadership) = (Arc::clone(&self.context), stop.clone(), Arc::clone(&self.leadership));
+        let retention = async move { retention::run(&context, &leadership, keeping).await };
         self.context.spawn.spawn(TaskKind::Leading, Box::pin(retention));
         let (context, ticking) = (Arc::clone(&self.context), stop.clone());
-        let clock = async move { clock::run(&context, ticking).await };
+        let clock = async move { scheduler::run(&context, ticking).await };
         self.context.spawn.spawn(TaskKind::Leading, Box::pin(clock));
-        let sampler = self.backlog.clone().run(Arc::clone(&self.context), Arc::clone(&self.leads), stop.clone());
-        self.context.spawn.spawn(TaskKind::Upkeep, Box::pin(sampler));
-        let mut leads = self.leads.watch();
-        let mut running: BTreeMap<GroupId, Running> = BTreeMap::new();
+        let sampler = self.backlog.clone().run(Arc::clone(&self.context), Arc::clone(&self.leadership), stop.clone());
+        self.context.spawn.spawn(TaskKind::Maintenance, Box::pin(sampler));
+        let mut leadership = self.leadership.watch();
+        let mut running: BTreeMap<GroupId, RunningDispatcher> = BTreeMap::new();
         loop {
-            let now = leads.borrow_and_update().clone();
+            let now = leadership.borrow_and_update().clone();
             for (group, lead) in now {
                 if running.get(&group).is_none_or(|running| running.term != lead.term) {
-                    running.insert(group, self.follow(group, lead, stop.clone()));
+                    running.insert(group, self.start_dispatcher(group, lead, stop.clone()));
                 }
             }
             tokio::select! {
-                changed = leads.changed() => if changed.is_err() { break },
+                changed = leadership.changed() => if changed.is_err() { break },
                 _ = stop.wait_for(|stop| *stop) => break,
             }
         }
-        for (_, Running { ended, .. }) in running {
+        for (_, RunningDispatcher { ended, .. }) in running {
             // Success and error both mean that the dispatcher has exited.
             let _ = ended.await;
         }
     }
 
-    fn follow(&self, group: GroupId, lead: Lead, stop: watch::Receiver<bool>) -> Running {
+    fn start_dispatcher(
+        &self,
+        group: GroupId,
+        lead: GroupLeadership,
+        stop: watch::Receiver<bool>,
+    ) -> RunningDispatcher {
         let term = lead.term;
         let (done, ended) = oneshot::channel();
-        let follower = Follower::new(Arc::clone(&self.context), group, lead, self.leads.watch(), stop);
+        let dispatcher = Dispatcher::new(Arc::clone(&self.context), group, lead, self.leadership.watch(), stop);
         let work = async move {
-            follower.run().await;
+            dispatcher.run().await;
             // The receiver is dropped when a later term starts.
             let _ = done.send(());
         };
         self.context.spawn.spawn(TaskKind::Leading, Box::pin(work));
-        Running { term, ended }
+        RunningDispatcher { term, ended }
     }
 }

@@ -6,14 +6,14 @@
 //! Never: invoking a target, accessing storage directly, proposing for an unauthorized caller, or serving a unary call
 //! without a deadline.
 
-pub mod endings;
-mod family;
+pub mod cert_expiry;
+mod errors;
+mod handlers;
 pub mod limits;
 pub mod listener;
 pub mod operation;
 mod page;
-pub mod rooms;
+pub mod services;
 pub mod stack;
 mod stored_reasons;
 mod warnings;
-mod wire;

@@ -8,26 +8,26 @@ pub const HANDSHAKE_LIMIT_MS: u64 = 5_000;
 pub const ADDRESS_LIMIT_HANDSHAKES: usize = 256;
 /// Interval between checks of all connections. A client whose certificate is no longer valid is disconnected within
 /// this interval plus the reload time.
-pub const LOOK_INTERVAL_MS: u64 = 1_000;
+pub const CONNECTION_CHECK_INTERVAL_MS: u64 = 1_000;
 /// Number of connections to check before yielding to other tasks.
-pub const LOOKS_TURN_LIMIT_CONNECTIONS: usize = 32;
+pub const CHECK_BATCH_LIMIT_CONNECTIONS: usize = 32;
 /// Timeout for receiving a complete HTTP/2 preface, header block or other non-data frame.
 pub const UNFINISHED_LIMIT_MS: u64 = 10_000;
 /// Maximum control frames (settings, pings, resets and so on) per connection and window. It is high because some
 /// clients send a ping with every message.
-pub const EMPTY_FRAMES_LIMIT_COUNT: u32 = 20_000;
+pub const CONTROL_FRAMES_LIMIT_COUNT: u32 = 20_000;
 /// The window in which control frames are counted.
-pub const EMPTY_FRAMES_WINDOW_MS: u64 = 10_000;
+pub const CONTROL_FRAMES_WINDOW_MS: u64 = 10_000;
 /// How long before its client certificate expires a connection is drained, at most.
-pub const RETIRE_EARLY_LIMIT_MS: u64 = 60_000;
+pub const DRAIN_EARLY_LIMIT_MS: u64 = 60_000;
 /// For certificates close to expiry, the lead time for draining is the validity remaining at the handshake divided by
 /// this.
-pub const RETIRE_EARLY_PART: u64 = 4;
+pub const DRAIN_EARLY_PART: u64 = 4;
 /// Connections are drained early by up to the maximum age divided by this, so that clients do not all reconnect at
 /// once.
-pub const RETIRE_SPREAD_PART: u64 = 10;
+pub const DRAIN_JITTER_PART: u64 = 10;
 /// Time that a draining connection has to finish its calls before it is aborted.
-pub const RETIRE_GRACE_MS: u64 = 65_000;
+pub const DRAIN_GRACE_MS: u64 = 65_000;
 /// Server-side timeout for receiving a request that has no deadline.
 pub const ARRIVAL_LIMIT_MS: u64 = 65_000;
 /// Maximum concurrent calls per connection.
@@ -74,7 +74,7 @@ pub const RECEIPT_LIMIT_CHARS: usize = 1_024;
 /// Maximum total size of the messages in one response.
 pub const RECEIVE_LIMIT_BYTES: usize = 3 * 1_024 * 1_024;
 /// Maximum total size of the events in one page of dead letters.
-pub const LETTERS_LIMIT_BYTES: usize = 3 * 1_024 * 1_024;
+pub const DEAD_LETTERS_LIMIT_BYTES: usize = 3 * 1_024 * 1_024;
 /// Retry delay suggested to clients when the node is overloaded.
 pub const BUSY_RETRY_MS: u64 = 250;
 /// Retry delay suggested to clients when a disk is nearly full, which takes longer to fix.
@@ -86,7 +86,7 @@ pub const NODE_LIMIT_SUBSCRIPTIONS: usize = 1_024;
 /// Retry delay suggested before reopening a stream, which gives a restarting node time to come back.
 pub const STREAM_RETRY_MS: u64 = 1_000;
 /// Interval between checks for streams whose client has stopped reading.
-pub const STALL_LOOK_INTERVAL_MS: u64 = 1_000;
+pub const STALL_CHECK_INTERVAL_MS: u64 = 1_000;
 /// A stream that is not polled for this long is stalled: its client's flow-control window is full.
 pub const STALLED_LIMIT_MS: u64 = 300_000;
 /// The stall timeout during shutdown.
@@ -98,13 +98,13 @@ pub const SUBSCRIBE_LIMIT_CREDITS: u32 = SUBSCRIBE_CREDITS_MAX_COUNT;
 /// Maximum receipt handles per request on a stream.
 pub const SUBSCRIBE_LIMIT_RECEIPTS: usize = 100;
 /// Interval at which an idle subscription rechecks its caller, its queue and the group leaders.
-pub const SUBSCRIBE_LOOK_INTERVAL_MS: u64 = 10_000;
+pub const SUBSCRIBE_CHECK_INTERVAL_MS: u64 = 10_000;
 /// Initial backoff after a failed poll. It doubles with each failure.
 pub const SUBSCRIBE_PAUSE_FIRST_MS: u64 = 250;
 /// Maximum backoff after failed polls.
 pub const SUBSCRIBE_PAUSE_LIMIT_MS: u64 = 4_000;
 /// Delay before messages that could not be decrypted become visible again.
-pub const SUBSCRIBE_GIVEN_BACK_MS: u64 = 4_000;
+pub const SUBSCRIBE_REDELIVERY_MS: u64 = 4_000;
 /// Default rate of a tail, in events per second.
 pub const TAIL_DEFAULT_RATE_EVENTS: u32 = 100;
 /// Maximum rate of a tail, in events per second.
@@ -112,9 +112,9 @@ pub const TAIL_LIMIT_RATE_EVENTS: u32 = 1_000;
 /// Minimum interval between a tail's reports of skipped events.
 pub const TAIL_SKIPPED_INTERVAL_MS: u64 = 1_000;
 /// Bytes that a tail scans without sending an event before it yields to other tasks.
-pub const TAIL_TURN_LIMIT_BYTES: usize = 64 * 1_024;
+pub const TAIL_SCAN_LIMIT_BYTES: usize = 64 * 1_024;
 /// Interval at which an idle tail rechecks its caller and its bus.
-pub const TAIL_LOOK_INTERVAL_MS: u64 = 10_000;
+pub const TAIL_CHECK_INTERVAL_MS: u64 = 10_000;
 
 /// Maximum attempts for a change that conflicts with concurrent changes.
 pub const CONFLICTS_LIMIT_COUNT: u32 = 3;
@@ -160,15 +160,15 @@ pub const STATEMENT_ID_LIMIT_CHARS: usize = 64;
 pub const NAME_TEXT_LIMIT_CHARS: usize = 256;
 
 /// A client certificate is reported if it expires within this time.
-pub const ENDING_SECONDS: i64 = 30 * 86_400;
+pub const EXPIRY_WARNING_SECONDS: i64 = 30 * 86_400;
 /// For a short-lived certificate, the warning period is its lifetime divided by this.
-pub const ENDING_LIFE_PART: i64 = 3;
+pub const EXPIRY_LIFETIME_PART: i64 = 3;
 /// Interval between expiry warnings for the same client.
-pub const ENDING_AGAIN_SECONDS: i64 = 86_400;
+pub const EXPIRY_REPEAT_SECONDS: i64 = 86_400;
 /// How long an expired client certificate stays in the list.
-pub const ENDING_FORGOTTEN_SECONDS: i64 = 7 * 86_400;
+pub const EXPIRED_RETENTION_SECONDS: i64 = 7 * 86_400;
 /// Maximum number of expiring client certificates that are tracked.
-pub const ENDINGS_LIMIT_COUNT: usize = 1_000;
+pub const EXPIRING_CERTS_LIMIT_COUNT: usize = 1_000;
 /// Maximum size of the PEM certificate in a revocation request.
 pub const CERTIFICATE_LIMIT_BYTES: usize = 65_536;
 /// Maximum length of a join token id.
@@ -178,9 +178,9 @@ pub const JOIN_TOKEN_MEMBERS_LIMIT_COUNT: usize = 16;
 
 // Idle streams must wake often enough not to count as stalled.
 const _: () =
-    assert!(TAIL_LOOK_INTERVAL_MS * 3 < STALLED_LIMIT_MS && SUBSCRIBE_LOOK_INTERVAL_MS * 3 < STALLED_LIMIT_MS);
+    assert!(TAIL_CHECK_INTERVAL_MS * 3 < STALLED_LIMIT_MS && SUBSCRIBE_CHECK_INTERVAL_MS * 3 < STALLED_LIMIT_MS);
 // Neither timeout may interrupt a call that is still within its deadline.
-const _: () = assert!(RETIRE_GRACE_MS > ATTEMPT_DEADLINE_MAX_MS && ARRIVAL_LIMIT_MS > ATTEMPT_DEADLINE_MAX_MS);
+const _: () = assert!(DRAIN_GRACE_MS > ATTEMPT_DEADLINE_MAX_MS && ARRIVAL_LIMIT_MS > ATTEMPT_DEADLINE_MAX_MS);
 const _: () = assert!(CONNECTION_LIMIT_SUBSCRIPTIONS < CONNECTION_LIMIT_STREAMS as usize);
 const _: () = assert!(CONNECTION_LIMIT_SUBSCRIPTIONS < NODE_LIMIT_SUBSCRIPTIONS);
 const _: () = assert!(NAME_TEXT_LIMIT_CHARS >= bascule_model::limits::BUS_NAME_LIMIT_CHARS);

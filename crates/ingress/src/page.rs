@@ -8,10 +8,10 @@ use bascule_api::status::Refusal;
 use bascule_keyring::mac::{HandleKeys, HandleKind, MAC_BYTES};
 use bascule_model::name::AccountId;
 
+use crate::errors;
 use crate::limits::{PAGE_LIMIT_ITEMS, PAGE_TOKEN_LIMIT_CHARS};
 use crate::operation::Operation;
-use crate::stack::Permitted;
-use crate::wire;
+use crate::stack::Authorized;
 
 /// A requested page.
 #[derive(Debug)]
@@ -25,12 +25,16 @@ pub(crate) struct Page {
 
 impl Page {
     /// Validates the page size and token length. The token's signature is verified later, when the keys are available.
-    pub(crate) fn check(permit: &Permitted, size: u32, token: String, filters: &[&str]) -> Result<Self, Refusal> {
+    pub(crate) fn check(permit: &Authorized, size: u32, token: String, filters: &[&str]) -> Result<Self, Refusal> {
         let size = match usize::try_from(size) {
             Ok(0) => PAGE_LIMIT_ITEMS,
             Ok(size) if size <= PAGE_LIMIT_ITEMS => size,
             _ => {
-                return Err(wire::field("page_size", format!("it must be 0 to {PAGE_LIMIT_ITEMS}"), &size.to_string()));
+                return Err(errors::field(
+                    "page_size",
+                    format!("it must be 0 to {PAGE_LIMIT_ITEMS}"),
+                    &size.to_string(),
+                ));
             }
         };
         if token.len() > PAGE_TOKEN_LIMIT_CHARS {
@@ -51,7 +55,7 @@ impl Page {
         }
         let bytes = URL_SAFE_NO_PAD.decode(&self.token).map_err(|_| refused())?;
         let (name, mac) = bytes.split_last_chunk::<MAC_BYTES>().ok_or_else(refused)?;
-        if !keys.verify(HandleKind::Page, &self.clear(name), mac) {
+        if !keys.verify(HandleKind::Page, &self.signed_bytes(name), mac) {
             return Err(refused());
         }
         String::from_utf8(name.to_vec()).map_err(|_| refused())
@@ -59,7 +63,7 @@ impl Page {
 
     /// Returns the token for the page that starts after `name`.
     pub(crate) fn token(&self, keys: &HandleKeys, name: &str) -> String {
-        let mac = keys.sign(HandleKind::Page, &self.clear(name.as_bytes()));
+        let mac = keys.sign(HandleKind::Page, &self.signed_bytes(name.as_bytes()));
         URL_SAFE_NO_PAD.encode([name.as_bytes(), &mac].concat())
     }
 
@@ -86,7 +90,7 @@ impl Page {
         Ok((page, token))
     }
 
-    fn clear(&self, name: &[u8]) -> Vec<u8> {
+    fn signed_bytes(&self, name: &[u8]) -> Vec<u8> {
         let mut bytes = Vec::new();
         let account = self.account.number().to_be_bytes();
         let operation = self.operation.name().as_bytes();

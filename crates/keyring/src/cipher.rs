@@ -7,7 +7,7 @@ use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKe
 use aws_lc_rs::{constant_time, digest as sha, hkdf, hmac};
 use zeroize::Zeroizing;
 
-use crate::error::{Error, OpenError};
+use crate::error::{DecryptError, Error};
 use crate::secret::Secret;
 
 /// Bytes of an AES-256-GCM tag.
@@ -49,18 +49,23 @@ impl Subkey {
     }
 
     /// Encrypts `plain_then_cipher` in place. `counter` must never be reused with this subkey.
-    pub(crate) fn seal(
+    pub(crate) fn encrypt(
         &self,
         counter: u64,
         associated: &[u8],
         plain_then_cipher: &mut [u8],
     ) -> Result<[u8; TAG_BYTES], Error> {
-        seal(&self.key, counter, associated, plain_then_cipher)
+        encrypt(&self.key, counter, associated, plain_then_cipher)
     }
 
     /// Decrypts a ciphertext that is followed by its tag.
-    pub(crate) fn open(&self, counter: u64, associated: &[u8], sealed: &[u8]) -> Result<Zeroizing<Vec<u8>>, OpenError> {
-        open(&self.key, counter, associated, sealed)
+    pub(crate) fn decrypt(
+        &self,
+        counter: u64,
+        associated: &[u8],
+        encrypted: &[u8],
+    ) -> Result<Zeroizing<Vec<u8>>, DecryptError> {
+        decrypt(&self.key, counter, associated, encrypted)
     }
 }
 
@@ -79,20 +84,20 @@ impl hkdf::KeyType for Length {
 }
 
 /// Encrypts with a single-use key, which makes a zero nonce safe.
-pub(crate) fn seal_once(key: &Secret, associated: &[u8], body: &mut [u8]) -> Result<[u8; TAG_BYTES], Error> {
-    seal(&gcm(key.expose())?, 0, associated, body)
+pub(crate) fn encrypt_once(key: &Secret, associated: &[u8], body: &mut [u8]) -> Result<[u8; TAG_BYTES], Error> {
+    encrypt(&gcm(key.expose())?, 0, associated, body)
 }
 
-/// Decrypts the output of [`seal_once`]. Returns `unready` if the library rejects the key, because that must not be
+/// Decrypts the output of [`encrypt_once`]. Returns `unready` if the library rejects the key, because that must not be
 /// reported as corrupt data.
-pub(crate) fn open_once(
+pub(crate) fn decrypt_once(
     key: &Secret,
     associated: &[u8],
-    sealed: &[u8],
-    unready: OpenError,
-) -> Result<Zeroizing<Vec<u8>>, OpenError> {
+    encrypted: &[u8],
+    unready: DecryptError,
+) -> Result<Zeroizing<Vec<u8>>, DecryptError> {
     let key = gcm(key.expose()).map_err(|_| unready)?;
-    open(&key, 0, associated, sealed)
+    decrypt(&key, 0, associated, encrypted)
 }
 
 /// Computes SHA-256 over `label` and `parts`, each length-prefixed.
@@ -154,17 +159,24 @@ fn gcm(key: &[u8]) -> Result<LessSafeKey, Error> {
     UnboundKey::new(&AES_256_GCM, key).map(LessSafeKey::new).map_err(|_| Error::CipherRefused)
 }
 
-fn seal(key: &LessSafeKey, counter: u64, associated: &[u8], body: &mut [u8]) -> Result<[u8; TAG_BYTES], Error> {
+fn encrypt(key: &LessSafeKey, counter: u64, associated: &[u8], body: &mut [u8]) -> Result<[u8; TAG_BYTES], Error> {
     let tag = key
         .seal_in_place_separate_tag(nonce(counter), Aad::from(associated), body)
         .map_err(|_| Error::CipherRefused)?;
     tag.as_ref().try_into().map_err(|_| Error::CipherRefused)
 }
 
-fn open(key: &LessSafeKey, counter: u64, associated: &[u8], sealed: &[u8]) -> Result<Zeroizing<Vec<u8>>, OpenError> {
-    let mut body = Zeroizing::new(sealed.to_vec());
-    let length =
-        key.open_in_place(nonce(counter), Aad::from(associated), &mut body).map_err(|_| OpenError::Unauthentic)?.len();
+fn decrypt(
+    key: &LessSafeKey,
+    counter: u64,
+    associated: &[u8],
+    encrypted: &[u8],
+) -> Result<Zeroizing<Vec<u8>>, DecryptError> {
+    let mut body = Zeroizing::new(encrypted.to_vec());
+    let length = key
+        .open_in_place(nonce(counter), Aad::from(associated), &mut body)
+        .map_err(|_| DecryptError::Unauthentic)?
+        .len();
     body.truncate(length);
     Ok(body)
 }

@@ -37,7 +37,7 @@ impl RecordKind {
 
 /// A frame's context, which together with the format is its associated data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Context {
+pub struct FrameContext {
     /// The cluster.
     pub cluster: ClusterId,
     /// The bus that the event was put on, or the resource that owns the data.
@@ -54,7 +54,7 @@ pub struct Context {
 pub(crate) const CONTEXT_BYTES: usize = LABEL.len() + 1 + 16 + 8 + 16 + 1 + 16;
 const LABEL: &[u8; 13] = b"bascule frame";
 
-impl Context {
+impl FrameContext {
     /// Encodes all fields at a fixed width so that the encoding is unambiguous.
     pub(crate) fn encode(&self, format: u8) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(CONTEXT_BYTES);

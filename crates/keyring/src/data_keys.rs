@@ -11,34 +11,34 @@ use parking_lot::RwLock;
 use crate::cipher::Subkey;
 use crate::error::Error;
 use crate::limits::{DATA_KEY_LIMIT_SUBKEYS, DATA_KEYS_LIMIT_KEYS};
-use crate::provider::{KeyContext, Provider, WrappedKey};
+use crate::provider::{KeyContext, KeyProvider, WrappedKey};
 use crate::secret::{KeyId, Secret};
 use crate::subkeys::Subkeys;
 
 /// Size of a frame's salt.
-pub(crate) const SEALER_BYTES: usize = 32;
+pub(crate) const SALT_BYTES: usize = 32;
 
 /// A key that wraps content keys. It is zeroed on drop.
 #[derive(Debug)]
 pub struct DataKey {
     id: KeyId,
     secret: Secret,
-    seen: Subkeys<SEALER_BYTES>,
+    subkeys: Subkeys<SALT_BYTES>,
 }
 
 impl DataKey {
     /// Creates a key from its id and secret.
     #[must_use]
     pub fn new(id: KeyId, secret: Secret) -> Self {
-        Self { id, secret, seen: Subkeys::new(DATA_KEY_LIMIT_SUBKEYS) }
+        Self { id, secret, subkeys: Subkeys::new(DATA_KEY_LIMIT_SUBKEYS) }
     }
 
     /// Generates a random key and id.
     ///
     /// # Errors
     /// Fails if no random bytes are available.
-    pub fn draw(entropy: &dyn Entropy) -> Result<Self, NoEntropy> {
-        Ok(Self::new(KeyId::draw(entropy)?, Secret::draw(entropy)?))
+    pub fn generate(entropy: &dyn Entropy) -> Result<Self, NoEntropy> {
+        Ok(Self::new(KeyId::generate(entropy)?, Secret::generate(entropy)?))
     }
 
     /// Returns the key's public id.
@@ -54,16 +54,16 @@ impl DataKey {
     }
 
     /// Returns the subkey for a salt, from the cache or newly derived. The derivation includes the key id.
-    pub(crate) fn subkey(&self, sealer: &[u8; SEALER_BYTES]) -> Result<Arc<Subkey>, Error> {
-        match self.seen.get(sealer) {
+    pub(crate) fn subkey(&self, salt: &[u8; SALT_BYTES]) -> Result<Arc<Subkey>, Error> {
+        match self.subkeys.get(salt) {
             Some(subkey) => Ok(subkey),
-            None => Subkey::derive(&self.secret, sealer, "bascule data subkey", self.id.as_bytes()).map(Arc::new),
+            None => Subkey::derive(&self.secret, salt, "bascule data subkey", self.id.as_bytes()).map(Arc::new),
         }
     }
 
-    pub(crate) fn remember(&self, sealer: [u8; SEALER_BYTES], subkey: &Arc<Subkey>) {
-        if self.seen.get(&sealer).is_none() {
-            self.seen.remember(sealer, subkey);
+    pub(crate) fn remember(&self, salt: [u8; SALT_BYTES], subkey: &Arc<Subkey>) {
+        if self.subkeys.get(&salt).is_none() {
+            self.subkeys.remember(salt, subkey);
         }
     }
 }
@@ -71,13 +71,13 @@ impl DataKey {
 /// This node's cache of unwrapped data keys, by id.
 #[derive(Debug)]
 pub struct DataKeys {
-    keys: RwLock<BTreeMap<KeyId, Held>>,
+    keys: RwLock<BTreeMap<KeyId, CachedKey>>,
     uses: AtomicU64,
     limit_keys: usize,
 }
 
 #[derive(Debug)]
-struct Held {
+struct CachedKey {
     key: Arc<DataKey>,
     since: BootMillis,
     last_use: AtomicU64,
@@ -97,26 +97,26 @@ impl DataKeys {
     }
 
     /// Unwraps and caches a key, evicting the least recently used one if the cache is full. `now` is recorded for
-    /// [`DataKeys::drop_held_before`]. May block on the provider.
+    /// [`DataKeys::evict_cached_before`]. May block on the provider.
     ///
     /// # Errors
-    /// Fails like [`Provider::unwrap`].
+    /// Fails like [`KeyProvider::unwrap`].
     pub fn insert(
         &self,
-        provider: &dyn Provider,
+        provider: &dyn KeyProvider,
         context: &KeyContext,
         wrapped: &WrappedKey,
         now: BootMillis,
     ) -> Result<Arc<DataKey>, Error> {
         let key = Arc::new(DataKey::new(context.key, provider.unwrap(context, wrapped)?));
-        self.hold(key.clone(), now);
+        self.cache(key.clone(), now);
         Ok(key)
     }
 
     /// Caches an unwrapped key, such as a newly generated one.
-    pub fn hold(&self, key: Arc<DataKey>, now: BootMillis) {
+    pub fn cache(&self, key: Arc<DataKey>, now: BootMillis) {
         let mut keys = self.keys.write();
-        let held = Held { since: now, last_use: AtomicU64::new(self.tick()), key };
+        let held = CachedKey { since: now, last_use: AtomicU64::new(self.tick()), key };
         keys.insert(held.key.id, held);
         while keys.len() > self.limit_keys {
             let idle = keys.values().min_by_key(|held| held.last_use.load(Ordering::Relaxed)).map(|held| held.key.id);
@@ -142,7 +142,7 @@ impl DataKeys {
     }
 
     /// Evicts all keys cached before `then`, so that disabling a key at the provider takes effect.
-    pub fn drop_held_before(&self, then: BootMillis) {
+    pub fn evict_cached_before(&self, then: BootMillis) {
         self.keys.write().retain(|_, held| held.since >= then);
     }
 
@@ -171,20 +171,20 @@ impl DataKeys {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::Steps;
+    use crate::testing::CounterEntropy;
 
     fn drawn(count: u64) -> Vec<Arc<DataKey>> {
-        (0..count).map(|seed| Arc::new(DataKey::draw(&Steps::new(seed)).unwrap())).collect()
+        (0..count).map(|seed| Arc::new(DataKey::generate(&CounterEntropy::new(seed)).unwrap())).collect()
     }
 
     #[test]
     fn a_full_cache_drops_the_idle_key() {
         let keys = DataKeys::with_limit(2);
         let drawn = drawn(3);
-        keys.hold(drawn[0].clone(), BootMillis(1));
-        keys.hold(drawn[1].clone(), BootMillis(2));
+        keys.cache(drawn[0].clone(), BootMillis(1));
+        keys.cache(drawn[1].clone(), BootMillis(2));
         assert!(keys.get(drawn[0].id()).is_some());
-        keys.hold(drawn[2].clone(), BootMillis(3));
+        keys.cache(drawn[2].clone(), BootMillis(3));
         let here: Vec<bool> = drawn.iter().map(|key| keys.get(key.id()).is_some()).collect();
         assert_eq!(here, [true, false, true]);
     }
@@ -194,9 +194,9 @@ mod tests {
         let keys = DataKeys::default();
         let drawn = drawn(3);
         for (key, now) in drawn.iter().zip([10, 20, 30]) {
-            keys.hold(key.clone(), BootMillis(now));
+            keys.cache(key.clone(), BootMillis(now));
         }
-        keys.drop_held_before(BootMillis(20));
+        keys.evict_cached_before(BootMillis(20));
         assert!(keys.get(drawn[0].id()).is_none() && keys.get(drawn[1].id()).is_some());
         assert!(keys.remove(drawn[1].id()) && !keys.remove(drawn[1].id()));
         assert_eq!(keys.len(), 1);
@@ -209,7 +209,7 @@ mod tests {
     fn debug_prints_no_secret() {
         let key = Arc::new(DataKey::new(KeyId::from_random([1; 12]), Secret::new([0xab; 32])));
         let keys = DataKeys::default();
-        keys.hold(key, BootMillis(0));
+        keys.cache(key, BootMillis(0));
         let text = format!("{keys:?}").to_lowercase();
         assert!(!text.contains("171") && !text.contains("abab"), "{text}");
     }

@@ -9,7 +9,7 @@ use crate::secret::KeyId;
 
 /// The reason why a frame, row or record could not be decrypted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub enum OpenError {
+pub enum DecryptError {
     /// The data was altered, truncated, or encrypted for another context. This error is permanent.
     #[error("decryption failed: the data is corrupt or was encrypted for another context")]
     Unauthentic,
@@ -35,7 +35,7 @@ pub enum Error {
     Entropy(#[from] NoEntropy),
     /// Decryption failed.
     #[error(transparent)]
-    Open(#[from] OpenError),
+    Decrypt(#[from] DecryptError),
     /// A frame needs at least one slot.
     #[error("cannot encrypt without a data key")]
     NoSlots,
@@ -97,7 +97,7 @@ pub enum Error {
     },
     /// The key file is accessible to users other than its owner.
     #[error("key file `{}` must be readable only by its owner, but has mode `{mode:04o}`; run `chmod 0600` on it", path.display())]
-    KeyFileOpen {
+    KeyFileExposed {
         /// The file.
         path: PathBuf,
         /// Its permission bits.

@@ -10,9 +10,9 @@ use bytes::Bytes;
 use zeroize::Zeroizing;
 
 use crate::cipher::{self, COMMITMENT_BYTES, Subkey, TAG_BYTES};
-use crate::context::Context;
-use crate::data_keys::{DataKey, SEALER_BYTES};
-use crate::error::{Error, OpenError};
+use crate::context::FrameContext;
+use crate::data_keys::{DataKey, SALT_BYTES};
+use crate::error::{DecryptError, Error};
 use crate::limits::{FRAME_LIMIT_SLOTS, PAYLOAD_LIMIT_BYTES};
 use crate::secret::{KeyId, Secret};
 
@@ -25,7 +25,7 @@ pub(crate) const PLAIN_FORMAT: u8 = 0xf0;
 const HEAD_BYTES: usize = 2;
 const COUNTER_BYTES: usize = 8;
 /// Size of a slot's unencrypted, authenticated header.
-const CLEAR_BYTES: usize = KeyId::LEN_BYTES + SEALER_BYTES + COUNTER_BYTES + COMMITMENT_BYTES;
+const CLEAR_BYTES: usize = KeyId::LEN_BYTES + SALT_BYTES + COUNTER_BYTES + COMMITMENT_BYTES;
 const WRAPPED_BYTES: usize = Secret::LEN_BYTES + TAG_BYTES;
 /// Bytes of one slot.
 pub const SLOT_BYTES: usize = CLEAR_BYTES + WRAPPED_BYTES;
@@ -39,17 +39,17 @@ pub const fn overhead_bytes(slots: usize) -> usize {
 /// Decrypts a frame using the first slot whose key `lookup` provides. `context` must match the one used for encryption.
 ///
 /// # Errors
-/// Fails with [`OpenError`], of which only `Unauthentic` is permanent.
-pub fn open(
+/// Fails with [`DecryptError`], of which only `Unauthentic` is permanent.
+pub fn decrypt(
     frame: &[u8],
-    context: &Context,
+    context: &FrameContext,
     lookup: impl Fn(KeyId) -> Option<Arc<DataKey>>,
-) -> Result<Zeroizing<Vec<u8>>, OpenError> {
+) -> Result<Zeroizing<Vec<u8>>, DecryptError> {
     #[cfg(feature = "planted-faults")]
     if let Some((&PLAIN_FORMAT, plain)) = frame.split_first() {
         return Ok(Zeroizing::new(plain.to_vec()));
     }
-    let parsed = Parsed::read(frame)?;
+    let parsed = ParsedFrame::read(frame)?;
     let mut first_missing = None;
     for slot in parsed.slots() {
         let id = slot.key_id()?;
@@ -59,17 +59,17 @@ pub fn open(
         };
         let associated = context.encode(FORMAT);
         let content = slot.unwrap(&associated, &key)?;
-        return cipher::open_once(&content, &associated, parsed.payload, OpenError::KeyUnavailable { key: id });
+        return cipher::decrypt_once(&content, &associated, parsed.payload, DecryptError::KeyUnavailable { key: id });
     }
-    Err(first_missing.map_or(OpenError::Unauthentic, |key| OpenError::KeyUnavailable { key }))
+    Err(first_missing.map_or(DecryptError::Unauthentic, |key| DecryptError::KeyUnavailable { key }))
 }
 
 /// Returns the key ids of a frame's slots, in order, without authenticating them.
 ///
 /// # Errors
 /// Fails if the frame is malformed or has an unknown format.
-pub fn key_ids(frame: &[u8]) -> Result<Vec<KeyId>, OpenError> {
-    Parsed::read(frame)?.slots().map(|slot| slot.key_id()).collect()
+pub fn key_ids(frame: &[u8]) -> Result<Vec<KeyId>, DecryptError> {
+    ParsedFrame::read(frame)?.slots().map(|slot| slot.key_id()).collect()
 }
 
 /// Returns a copy of the frame with only the slot for `key`. It needs no key or randomness, so the state machine can
@@ -82,7 +82,7 @@ pub fn keep_slot(frame: &[u8], key: KeyId) -> Result<Bytes, Error> {
     if frame.first() == Some(&PLAIN_FORMAT) {
         return Ok(Bytes::copy_from_slice(frame));
     }
-    let parsed = Parsed::read(frame)?;
+    let parsed = ParsedFrame::read(frame)?;
     for slot in parsed.slots() {
         if slot.key_id()? == key {
             let mut copy = Vec::with_capacity(HEAD_BYTES + SLOT_BYTES + parsed.payload.len());
@@ -110,7 +110,7 @@ pub(crate) fn assemble(
     }
     let start = frame.len();
     frame.extend_from_slice(payload);
-    let tag = cipher::seal_once(content, associated, &mut frame[start..])?;
+    let tag = cipher::encrypt_once(content, associated, &mut frame[start..])?;
     frame.extend_from_slice(&tag);
     Ok(Bytes::from(frame))
 }
@@ -120,19 +120,19 @@ pub(crate) fn make_slot(
     associated: &[u8],
     content: &Secret,
     key: KeyId,
-    (sealer, counter): (&[u8; SEALER_BYTES], u64),
+    (salt, counter): (&[u8; SALT_BYTES], u64),
     (subkey, commitment): (&Subkey, &[u8; COMMITMENT_BYTES]),
 ) -> Result<[u8; SLOT_BYTES], Error> {
     let mut clear = Vec::with_capacity(CLEAR_BYTES);
     clear.extend_from_slice(key.as_bytes());
-    clear.extend_from_slice(sealer);
+    clear.extend_from_slice(salt);
     clear.extend_from_slice(&counter.to_be_bytes());
     clear.extend_from_slice(commitment);
     let mut slot = [0; SLOT_BYTES];
     slot[..CLEAR_BYTES].copy_from_slice(&clear);
     slot[CLEAR_BYTES..SLOT_BYTES - TAG_BYTES].copy_from_slice(content.expose());
     let associated = [associated, &clear].concat();
-    let tag = subkey.seal(counter, &associated, &mut slot[CLEAR_BYTES..SLOT_BYTES - TAG_BYTES])?;
+    let tag = subkey.encrypt(counter, &associated, &mut slot[CLEAR_BYTES..SLOT_BYTES - TAG_BYTES])?;
     slot[SLOT_BYTES - TAG_BYTES..].copy_from_slice(&tag);
     Ok(slot)
 }
@@ -142,57 +142,57 @@ pub(crate) const fn too_many(count: usize) -> Error {
 }
 
 /// The parts of a frame, not yet authenticated.
-struct Parsed<'a> {
+struct ParsedFrame<'a> {
     slots: &'a [u8],
     payload: &'a [u8],
 }
 
-impl<'a> Parsed<'a> {
-    fn read(frame: &'a [u8]) -> Result<Self, OpenError> {
+impl<'a> ParsedFrame<'a> {
+    fn read(frame: &'a [u8]) -> Result<Self, DecryptError> {
         match frame.first() {
             Some(&FORMAT) => {}
-            Some(&version) => return Err(OpenError::UnknownVersion { version }),
-            None => return Err(OpenError::Unauthentic),
+            Some(&version) => return Err(DecryptError::UnknownVersion { version }),
+            None => return Err(DecryptError::Unauthentic),
         }
-        let count = usize::from(*frame.get(1).ok_or(OpenError::Unauthentic)?);
+        let count = usize::from(*frame.get(1).ok_or(DecryptError::Unauthentic)?);
         if count == 0 || count > FRAME_LIMIT_SLOTS {
-            return Err(OpenError::Unauthentic);
+            return Err(DecryptError::Unauthentic);
         }
         let (slots, payload) =
-            frame[HEAD_BYTES..].split_at_checked(count * SLOT_BYTES).ok_or(OpenError::Unauthentic)?;
+            frame[HEAD_BYTES..].split_at_checked(count * SLOT_BYTES).ok_or(DecryptError::Unauthentic)?;
         if payload.len() < TAG_BYTES || payload.len() > PAYLOAD_LIMIT_BYTES + TAG_BYTES {
-            return Err(OpenError::Unauthentic);
+            return Err(DecryptError::Unauthentic);
         }
         Ok(Self { slots, payload })
     }
 
-    fn slots(&self) -> impl Iterator<Item = Slot<'a>> + use<'a> {
-        self.slots.as_chunks().0.iter().map(Slot)
+    fn slots(&self) -> impl Iterator<Item = KeySlot<'a>> + use<'a> {
+        self.slots.as_chunks().0.iter().map(KeySlot)
     }
 }
 
 /// One slot, not yet authenticated.
-struct Slot<'a>(&'a [u8; SLOT_BYTES]);
+struct KeySlot<'a>(&'a [u8; SLOT_BYTES]);
 
-impl Slot<'_> {
-    fn key_id(&self) -> Result<KeyId, OpenError> {
-        KeyId::from_slice(&self.0[..KeyId::LEN_BYTES]).ok_or(OpenError::Unauthentic)
+impl KeySlot<'_> {
+    fn key_id(&self) -> Result<KeyId, DecryptError> {
+        KeyId::from_slice(&self.0[..KeyId::LEN_BYTES]).ok_or(DecryptError::Unauthentic)
     }
 
     /// Authenticates the slot and unwraps the content key with `key`.
-    fn unwrap(&self, associated: &[u8], key: &DataKey) -> Result<Secret, OpenError> {
+    fn unwrap(&self, associated: &[u8], key: &DataKey) -> Result<Secret, DecryptError> {
         let (clear, wrapped) = self.0.split_at(CLEAR_BYTES);
         let rest = &clear[KeyId::LEN_BYTES..];
-        let (sealer, rest) = rest.split_first_chunk::<SEALER_BYTES>().ok_or(OpenError::Unauthentic)?;
-        let (counter, commitment) = rest.split_first_chunk::<COUNTER_BYTES>().ok_or(OpenError::Unauthentic)?;
-        let subkey = key.subkey(sealer).map_err(|_| OpenError::KeyUnavailable { key: key.id() })?;
+        let (salt, rest) = rest.split_first_chunk::<SALT_BYTES>().ok_or(DecryptError::Unauthentic)?;
+        let (counter, commitment) = rest.split_first_chunk::<COUNTER_BYTES>().ok_or(DecryptError::Unauthentic)?;
+        let subkey = key.subkey(salt).map_err(|_| DecryptError::KeyUnavailable { key: key.id() })?;
         if !subkey.commits_to(commitment) {
-            return Err(OpenError::Unauthentic);
+            return Err(DecryptError::Unauthentic);
         }
         let associated = [associated, clear].concat();
-        let content = subkey.open(u64::from_be_bytes(*counter), &associated, wrapped)?;
-        key.remember(*sealer, &subkey);
-        Secret::from_slice(&content).ok_or(OpenError::Unauthentic)
+        let content = subkey.decrypt(u64::from_be_bytes(*counter), &associated, wrapped)?;
+        key.remember(*salt, &subkey);
+        Secret::from_slice(&content).ok_or(DecryptError::Unauthentic)
     }
 }
 

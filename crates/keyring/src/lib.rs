@@ -5,10 +5,11 @@
 //! Never: reuses a nonce, puts a secret in a message or `Debug` output, stores an unwrapped key in the data folder, or
 //! falls back to another key.
 
-pub mod atrest;
+pub mod at_rest;
 mod cipher;
 pub mod context;
 pub mod data_keys;
+pub mod encryptor;
 pub mod error;
 pub mod frame;
 pub mod limits;
@@ -16,7 +17,6 @@ pub mod mac;
 pub mod node_keys;
 mod nonce;
 pub mod provider;
-pub mod sealer;
 pub mod secret;
 pub mod session;
 mod subkeys;

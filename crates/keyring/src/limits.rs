@@ -1,7 +1,7 @@
 //! The limits of this crate. Each name ends with its unit.
 
 /// Maximum number of frames or rows encrypted with one salt before a new one is generated.
-pub const SEALER_LIMIT_FRAMES: u64 = 1 << 32;
+pub const SALT_LIMIT_FRAMES: u64 = 1 << 32;
 /// Maximum payload of one frame, which is enough for any Raft entry.
 pub const PAYLOAD_LIMIT_BYTES: usize = 2 * 1024 * 1024;
 /// Maximum slots per frame: one for the bus and one for each archive with its own key.
@@ -20,6 +20,6 @@ pub const NODE_KEYS_LIMIT_BYTES: usize = 64 + 2 * WRAPPED_LIMIT_BYTES;
 pub const SESSION_TOKEN_LIMIT_BYTES: usize = 6 * 1024;
 
 // The counter must fit in the 32 bits that a row's header has for it.
-const _: () = assert!(SEALER_LIMIT_FRAMES <= 1 << 32);
+const _: () = assert!(SALT_LIMIT_FRAMES <= 1 << 32);
 // The count of slots is one byte.
 const _: () = assert!(FRAME_LIMIT_SLOTS <= u8::MAX as usize);

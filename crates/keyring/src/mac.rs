@@ -143,8 +143,8 @@ mod tests {
             (HandleKeys::new(&old, None), HandleKind::Receipt, b"handle", &mac[..15], false),
             (HandleKeys::new(&old, None), HandleKind::Receipt, b"handle", &[], false),
         ];
-        for (place, (keys, kind, clear, mac, expected)) in rows.into_iter().enumerate() {
-            assert_eq!(keys.verify(kind, clear, mac), expected, "row {place}");
+        for (location, (keys, kind, clear, mac, expected)) in rows.into_iter().enumerate() {
+            assert_eq!(keys.verify(kind, clear, mac), expected, "row {location}");
         }
         for bit in 0..MAC_BYTES * 8 {
             let mut altered = mac;

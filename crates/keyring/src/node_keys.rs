@@ -12,10 +12,10 @@ use bascule_model::id::ClusterId;
 use bascule_model::uid::Uid;
 
 use crate::cipher;
-use crate::error::{Error, OpenError};
+use crate::error::{DecryptError, Error};
 use crate::limits::NODE_KEYS_LIMIT_BYTES;
 use crate::provider::local::{io_at, parent, read_up_to, sync_folder, write_new};
-use crate::provider::{KeyContext, KeyPurpose, Provider, WrappedKey};
+use crate::provider::{KeyContext, KeyProvider, KeyPurpose, WrappedKey};
 use crate::secret::{KeyId, Secret};
 
 /// The file's name in the data folder.
@@ -39,8 +39,8 @@ impl NodeKeys {
     ///
     /// # Errors
     /// Fails if no random bytes are available.
-    pub fn draw(entropy: &dyn Entropy) -> Result<Self, NoEntropy> {
-        Ok(Self { at_rest: Secret::draw(entropy)?, index: Secret::draw(entropy)? })
+    pub fn generate(entropy: &dyn Entropy) -> Result<Self, NoEntropy> {
+        Ok(Self { at_rest: Secret::generate(entropy)?, index: Secret::generate(entropy)? })
     }
 
     /// Wraps the keys with `root`, then writes and syncs the `keys` file in `data_folder`. Never overwrites a file.
@@ -51,7 +51,7 @@ impl NodeKeys {
         &self,
         data_folder: &Path,
         cluster: ClusterId,
-        root: &dyn Provider,
+        root: &dyn KeyProvider,
         entropy: &dyn Entropy,
     ) -> Result<(), Error> {
         let path = data_folder.join(FILE_NAME);
@@ -67,7 +67,7 @@ impl NodeKeys {
         &self,
         data_folder: &Path,
         cluster: ClusterId,
-        root: &dyn Provider,
+        root: &dyn KeyProvider,
         entropy: &dyn Entropy,
     ) -> Result<(), Error> {
         let path = data_folder.join(FILE_NAME);
@@ -88,7 +88,7 @@ impl NodeKeys {
     /// # Errors
     /// Fails with [`Error::NotAKeyFile`] if the file is corrupt or belongs to another cluster, or on an I/O or provider
     /// error.
-    pub fn load(data_folder: &Path, cluster: ClusterId, root: &dyn Provider) -> Result<Self, Error> {
+    pub fn load(data_folder: &Path, cluster: ClusterId, root: &dyn KeyProvider) -> Result<Self, Error> {
         let path = data_folder.join(FILE_NAME);
         let mut buffer = vec![0; NODE_KEYS_LIMIT_BYTES + 1];
         let length = File::open(&path).and_then(|mut file| read_up_to(&mut file, &mut buffer)).map_err(io_at(&path))?;
@@ -100,12 +100,12 @@ impl NodeKeys {
         })
     }
 
-    fn render(&self, cluster: ClusterId, root: &dyn Provider, entropy: &dyn Entropy) -> Result<Vec<u8>, Error> {
+    fn render(&self, cluster: ClusterId, root: &dyn KeyProvider, entropy: &dyn Entropy) -> Result<Vec<u8>, Error> {
         let mut bytes = MAGIC.to_vec();
         bytes.push(FORMAT);
         bytes.extend_from_slice(&cluster.0);
         for (secret, purpose) in [(&self.at_rest, KeyPurpose::AtRest), (&self.index, KeyPurpose::Index)] {
-            let id = KeyId::draw(entropy)?;
+            let id = KeyId::generate(entropy)?;
             let wrapped = root.wrap(&context(cluster, id, purpose), secret)?;
             let length = u32::try_from(wrapped.as_bytes().len()).map_err(|_| Error::CipherRefused)?;
             bytes.extend_from_slice(id.as_bytes());
@@ -128,20 +128,20 @@ fn check(bytes: &[u8]) -> [u8; CHECK_BYTES] {
     first
 }
 
-type Entry = (KeyId, WrappedKey);
+type WrappedEntry = (KeyId, WrappedKey);
 
 /// Parses the at-rest and index keys. Returns `None` for a corrupt file and an error for an unknown format.
-fn parse(bytes: &[u8], cluster: ClusterId) -> Result<Option<[Entry; 2]>, Error> {
+fn parse(bytes: &[u8], cluster: ClusterId) -> Result<Option<[WrappedEntry; 2]>, Error> {
     let Some((format, _)) = bytes.strip_prefix(MAGIC).and_then(|rest| rest.split_first()) else {
         return Ok(None);
     };
     if *format != FORMAT {
-        return Err(OpenError::UnknownVersion { version: *format }.into());
+        return Err(DecryptError::UnknownVersion { version: *format }.into());
     }
     Ok(parse_first(bytes, cluster))
 }
 
-fn parse_first(bytes: &[u8], cluster: ClusterId) -> Option<[Entry; 2]> {
+fn parse_first(bytes: &[u8], cluster: ClusterId) -> Option<[WrappedEntry; 2]> {
     let (body, sum) = bytes.split_last_chunk::<CHECK_BYTES>()?;
     if check(body) != *sum {
         return None;
@@ -152,7 +152,7 @@ fn parse_first(bytes: &[u8], cluster: ClusterId) -> Option<[Entry; 2]> {
     rest.is_empty().then_some([at_rest, index])
 }
 
-fn entry(bytes: &[u8]) -> Option<(Entry, &[u8])> {
+fn entry(bytes: &[u8]) -> Option<(WrappedEntry, &[u8])> {
     let (id, rest) = bytes.split_first_chunk::<{ KeyId::LEN_BYTES }>()?;
     let (length, rest) = rest.split_first_chunk::<4>()?;
     let (form, rest) = rest.split_at_checked(usize::try_from(u32::from_be_bytes(*length)).ok()?)?;

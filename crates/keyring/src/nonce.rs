@@ -7,30 +7,30 @@ use std::sync::Arc;
 use bascule_model::ambient::{Entropy, NoEntropy};
 use parking_lot::Mutex;
 
-use crate::limits::SEALER_LIMIT_FRAMES;
+use crate::limits::SALT_LIMIT_FRAMES;
 
 /// A salt of `N` random bytes and its use counter. Neither is ever restored from disk for further encryption.
 pub(crate) struct Nonces<const N: usize> {
     entropy: Arc<dyn Entropy>,
-    state: Mutex<State<N>>,
+    state: Mutex<NonceState<N>>,
     limit_frames: u64,
 }
 
-struct State<const N: usize> {
-    sealer: [u8; N],
+struct NonceState<const N: usize> {
+    salt: [u8; N],
     next: u64,
 }
 
 impl<const N: usize> Nonces<N> {
     /// Generates the first salt.
     pub(crate) fn start(entropy: Arc<dyn Entropy>) -> Result<Self, NoEntropy> {
-        Self::with_limit(entropy, SEALER_LIMIT_FRAMES)
+        Self::with_limit(entropy, SALT_LIMIT_FRAMES)
     }
 
     fn with_limit(entropy: Arc<dyn Entropy>, limit_frames: u64) -> Result<Self, NoEntropy> {
-        let mut sealer = [0; N];
-        entropy.fill(&mut sealer)?;
-        Ok(Self { entropy, state: Mutex::new(State { sealer, next: 0 }), limit_frames })
+        let mut salt = [0; N];
+        entropy.fill(&mut salt)?;
+        Ok(Self { entropy, state: Mutex::new(NonceState { salt, next: 0 }), limit_frames })
     }
 
     /// Returns an unused salt and counter pair.
@@ -40,13 +40,13 @@ impl<const N: usize> Nonces<N> {
     pub(crate) fn take(&self) -> Result<([u8; N], u64), NoEntropy> {
         let mut state = self.state.lock();
         if state.next >= self.limit_frames {
-            let mut sealer = [0; N];
-            self.entropy.fill(&mut sealer)?;
-            *state = State { sealer, next: 0 };
+            let mut salt = [0; N];
+            self.entropy.fill(&mut salt)?;
+            *state = NonceState { salt, next: 0 };
         }
         let counter = state.next;
         state.next += 1;
-        Ok((state.sealer, counter))
+        Ok((state.salt, counter))
     }
 
     pub(crate) fn entropy(&self) -> &dyn Entropy {
@@ -66,13 +66,13 @@ mod tests {
     use std::sync::atomic::Ordering;
 
     use super::*;
-    use crate::testing::Steps;
+    use crate::testing::CounterEntropy;
 
     #[test]
     fn a_spent_sealer_is_replaced() {
-        let nonces = Nonces::<16>::with_limit(Arc::new(Steps::new(1)), 3).unwrap();
+        let nonces = Nonces::<16>::with_limit(Arc::new(CounterEntropy::new(1)), 3).unwrap();
         let taken: Vec<_> = (0..9).map(|_| nonces.take().unwrap()).collect();
-        let sealers: BTreeSet<_> = taken.iter().map(|(sealer, _)| *sealer).collect();
+        let sealers: BTreeSet<_> = taken.iter().map(|(salt, _)| *salt).collect();
         assert_eq!(sealers.len(), 3);
         assert_eq!(taken.iter().map(|(_, counter)| *counter).collect::<Vec<_>>(), [0, 1, 2, 0, 1, 2, 0, 1, 2]);
         assert_eq!(taken.iter().collect::<BTreeSet<_>>().len(), 9);
@@ -80,7 +80,7 @@ mod tests {
 
     #[test]
     fn without_entropy_a_spent_sealer_seals_no_more() {
-        let steps = Arc::new(Steps::new(1));
+        let steps = Arc::new(CounterEntropy::new(1));
         let nonces = Nonces::<16>::with_limit(steps.clone(), 1).unwrap();
         nonces.take().unwrap();
         steps.dry.store(true, Ordering::Relaxed);
@@ -88,6 +88,6 @@ mod tests {
         assert_eq!(nonces.take(), Err(NoEntropy));
         steps.dry.store(false, Ordering::Relaxed);
         assert_eq!(nonces.take().unwrap().1, 0);
-        assert!(Nonces::<16>::start(Arc::new(Steps::dried())).is_err());
+        assert!(Nonces::<16>::start(Arc::new(CounterEntropy::exhausted())).is_err());
     }
 }

@@ -72,7 +72,7 @@ impl WrappedKey {
 }
 
 /// Wraps and unwraps keys. Calls may block, so run them through `Spawn::block`.
-pub trait Provider: Send + Sync {
+pub trait KeyProvider: Send + Sync {
     /// Returns the provider's name, as used in errors and configuration.
     fn name(&self) -> &'static str;
 
@@ -82,7 +82,7 @@ pub trait Provider: Send + Sync {
     /// Fails with [`Error::ProviderUnavailable`] or [`Error::Entropy`].
     fn wrap(&self, context: &KeyContext, secret: &Secret) -> Result<WrappedKey, Error>;
 
-    /// Unwraps the output of [`Provider::wrap`] for the same `context`.
+    /// Unwraps the output of [`KeyProvider::wrap`] for the same `context`.
     ///
     /// # Errors
     /// Fails permanently with [`Error::WrongWrap`], or recoverably with [`Error::OtherProviderKey`],

@@ -39,7 +39,7 @@ impl Secret {
     ///
     /// # Errors
     /// Fails if no random bytes are available.
-    pub fn draw(entropy: &dyn Entropy) -> Result<Self, NoEntropy> {
+    pub fn generate(entropy: &dyn Entropy) -> Result<Self, NoEntropy> {
         let mut secret = Self([0; Self::LEN_BYTES]);
         entropy.fill(&mut secret.0)?;
         Ok(secret)
@@ -81,7 +81,7 @@ impl KeyId {
     ///
     /// # Errors
     /// Fails if no random bytes are available.
-    pub fn draw(entropy: &dyn Entropy) -> Result<Self, NoEntropy> {
+    pub fn generate(entropy: &dyn Entropy) -> Result<Self, NoEntropy> {
         let mut random = [0; RANDOM_BYTES];
         entropy.fill(&mut random)?;
         Ok(Self::from_random(random))

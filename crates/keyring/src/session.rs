@@ -12,7 +12,7 @@ use bascule_model::id::ClusterId;
 use zeroize::Zeroizing;
 
 use crate::cipher::{self, COMMITMENT_BYTES, Subkey, TAG_BYTES};
-use crate::error::{Error, OpenError};
+use crate::error::{DecryptError, Error};
 use crate::limits::SESSION_TOKEN_LIMIT_BYTES;
 use crate::secret::Secret;
 
@@ -40,43 +40,43 @@ impl SessionKeys {
     ///
     /// # Errors
     /// Fails with [`Error::Entropy`], or with [`Error::CipherRefused`] if the claims are too large.
-    pub fn seal(&self, bearer: &str, claims: &[u8]) -> Result<Vec<u8>, Error> {
+    pub fn encrypt(&self, bearer: &str, claims: &[u8]) -> Result<Vec<u8>, Error> {
         if claims.len() + HEAD_BYTES + TAG_BYTES > SESSION_TOKEN_LIMIT_BYTES {
             return Err(Error::CipherRefused);
         }
         let mut salt = [0; SALT_BYTES];
         self.entropy.fill(&mut salt)?;
         let subkey = self.subkey(&salt)?;
-        let mut sealed = Vec::with_capacity(HEAD_BYTES + claims.len() + TAG_BYTES);
-        sealed.push(FORMAT);
-        sealed.extend_from_slice(&salt);
-        sealed.extend_from_slice(subkey.commitment());
-        sealed.extend_from_slice(claims);
-        let tag = subkey.seal(0, &associated(bearer), &mut sealed[HEAD_BYTES..])?;
-        sealed.extend_from_slice(&tag);
-        Ok(sealed)
+        let mut encrypted = Vec::with_capacity(HEAD_BYTES + claims.len() + TAG_BYTES);
+        encrypted.push(FORMAT);
+        encrypted.extend_from_slice(&salt);
+        encrypted.extend_from_slice(subkey.commitment());
+        encrypted.extend_from_slice(claims);
+        let tag = subkey.encrypt(0, &associated(bearer), &mut encrypted[HEAD_BYTES..])?;
+        encrypted.extend_from_slice(&tag);
+        Ok(encrypted)
     }
 
     /// Decrypts a token presented by the certificate identity `bearer`.
     ///
     /// # Errors
-    /// Fails with [`OpenError::Unauthentic`] if the token is malformed or belongs to another cluster or bearer, or with
-    /// [`OpenError::UnknownVersion`].
-    pub fn open(&self, bearer: &str, token: &[u8]) -> Result<Zeroizing<Vec<u8>>, OpenError> {
-        let (&format, rest) = token.split_first().ok_or(OpenError::Unauthentic)?;
+    /// Fails with [`DecryptError::Unauthentic`] if the token is malformed or belongs to another cluster or bearer, or with
+    /// [`DecryptError::UnknownVersion`].
+    pub fn decrypt(&self, bearer: &str, token: &[u8]) -> Result<Zeroizing<Vec<u8>>, DecryptError> {
+        let (&format, rest) = token.split_first().ok_or(DecryptError::Unauthentic)?;
         if format != FORMAT {
-            return Err(OpenError::UnknownVersion { version: format });
+            return Err(DecryptError::UnknownVersion { version: format });
         }
         if token.len() > SESSION_TOKEN_LIMIT_BYTES {
-            return Err(OpenError::Unauthentic);
+            return Err(DecryptError::Unauthentic);
         }
-        let (salt, rest) = rest.split_first_chunk::<SALT_BYTES>().ok_or(OpenError::Unauthentic)?;
-        let (commitment, body) = rest.split_first_chunk::<COMMITMENT_BYTES>().ok_or(OpenError::Unauthentic)?;
-        let subkey = self.subkey(salt).map_err(|_| OpenError::Unauthentic)?;
+        let (salt, rest) = rest.split_first_chunk::<SALT_BYTES>().ok_or(DecryptError::Unauthentic)?;
+        let (commitment, body) = rest.split_first_chunk::<COMMITMENT_BYTES>().ok_or(DecryptError::Unauthentic)?;
+        let subkey = self.subkey(salt).map_err(|_| DecryptError::Unauthentic)?;
         if !subkey.commits_to(commitment) {
-            return Err(OpenError::Unauthentic);
+            return Err(DecryptError::Unauthentic);
         }
-        subkey.open(0, &associated(bearer), body)
+        subkey.decrypt(0, &associated(bearer), body)
     }
 
     fn subkey(&self, salt: &[u8; SALT_BYTES]) -> Result<Subkey, Error> {
@@ -97,50 +97,50 @@ impl fmt::Debug for SessionKeys {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::Steps;
+    use crate::testing::CounterEntropy;
 
     const BEARER: &str = "spiffe://shop.test/orders";
 
     fn keys(cluster: u8, secret: u8) -> SessionKeys {
-        SessionKeys::new(ClusterId([cluster; 16]), &Secret::new([secret; 32]), Arc::new(Steps::new(3)))
+        SessionKeys::new(ClusterId([cluster; 16]), &Secret::new([secret; 32]), Arc::new(CounterEntropy::new(3)))
     }
 
     #[test]
     fn a_token_opens_beside_its_bearer_alone() {
         let own = keys(1, 1);
-        let token = own.seal(BEARER, b"claims").unwrap();
-        assert_eq!(own.open(BEARER, &token).unwrap().as_slice(), b"claims");
+        let token = own.encrypt(BEARER, b"claims").unwrap();
+        assert_eq!(own.decrypt(BEARER, &token).unwrap().as_slice(), b"claims");
         // The same claims never make the same token.
-        assert_ne!(own.seal(BEARER, b"claims").unwrap(), token);
+        assert_ne!(own.encrypt(BEARER, b"claims").unwrap(), token);
         for other in ["", "spiffe://shop.test/order", "spiffe://shop.test/orders/", "dns:shop.test"] {
-            assert!(matches!(own.open(other, &token), Err(OpenError::Unauthentic)), "{other}");
+            assert!(matches!(own.decrypt(other, &token), Err(DecryptError::Unauthentic)), "{other}");
         }
         // A token from another cluster or key is rejected.
-        assert!(matches!(keys(2, 1).open(BEARER, &token), Err(OpenError::Unauthentic)));
-        assert!(matches!(keys(1, 2).open(BEARER, &token), Err(OpenError::Unauthentic)));
+        assert!(matches!(keys(2, 1).decrypt(BEARER, &token), Err(DecryptError::Unauthentic)));
+        assert!(matches!(keys(1, 2).decrypt(BEARER, &token), Err(DecryptError::Unauthentic)));
     }
 
     #[test]
     fn no_bit_of_a_token_may_differ() {
         let own = keys(1, 1);
-        let token = own.seal(BEARER, b"claims of a role").unwrap();
+        let token = own.encrypt(BEARER, b"claims of a role").unwrap();
         for at in 0..token.len() {
             for bit in 0..8 {
                 let mut other = token.clone();
                 other[at] ^= 1 << bit;
-                assert!(own.open(BEARER, &other).is_err(), "{at} {bit}");
+                assert!(own.decrypt(BEARER, &other).is_err(), "{at} {bit}");
             }
-            assert!(own.open(BEARER, &token[..at]).is_err(), "{at}");
+            assert!(own.decrypt(BEARER, &token[..at]).is_err(), "{at}");
         }
-        assert!(own.open(BEARER, &[&token[..], &[0]].concat()).is_err());
+        assert!(own.decrypt(BEARER, &[&token[..], &[0]].concat()).is_err());
     }
 
     #[test]
     fn claims_that_are_too_long_make_no_token() {
         let own = keys(1, 1);
         let most = SESSION_TOKEN_LIMIT_BYTES - HEAD_BYTES - TAG_BYTES;
-        let token = own.seal(BEARER, &vec![7; most]).unwrap();
-        assert!(own.open(BEARER, &token).is_ok());
-        assert!(own.seal(BEARER, &vec![7; most + 1]).is_err());
+        let token = own.encrypt(BEARER, &vec![7; most]).unwrap();
+        assert!(own.decrypt(BEARER, &token).is_ok());
+        assert!(own.encrypt(BEARER, &vec![7; most + 1]).is_err());
     }
 }

@@ -10,33 +10,33 @@ use crate::cipher::Subkey;
 
 /// Cached subkeys by salt.
 pub(crate) struct Subkeys<const N: usize> {
-    seen: RwLock<Seen<N>>,
+    subkeys: RwLock<SubkeyEntries<N>>,
     limit_subkeys: usize,
 }
 
-struct Seen<const N: usize> {
-    by_sealer: BTreeMap<[u8; N], Arc<Subkey>>,
+struct SubkeyEntries<const N: usize> {
+    by_salt: BTreeMap<[u8; N], Arc<Subkey>>,
     order: VecDeque<[u8; N]>,
 }
 
 impl<const N: usize> Subkeys<N> {
     pub(crate) fn new(limit_subkeys: usize) -> Self {
-        Self { seen: RwLock::new(Seen { by_sealer: BTreeMap::new(), order: VecDeque::new() }), limit_subkeys }
+        Self { subkeys: RwLock::new(SubkeyEntries { by_salt: BTreeMap::new(), order: VecDeque::new() }), limit_subkeys }
     }
 
-    pub(crate) fn get(&self, sealer: &[u8; N]) -> Option<Arc<Subkey>> {
-        self.seen.read().by_sealer.get(sealer).cloned()
+    pub(crate) fn get(&self, salt: &[u8; N]) -> Option<Arc<Subkey>> {
+        self.subkeys.read().by_salt.get(salt).cloned()
     }
 
     /// Caches a subkey. Call this only for authenticated salts, so that forged ones cannot evict real ones.
-    pub(crate) fn remember(&self, sealer: [u8; N], subkey: &Arc<Subkey>) {
-        let mut seen = self.seen.write();
-        if seen.by_sealer.insert(sealer, subkey.clone()).is_none() {
-            seen.order.push_back(sealer);
+    pub(crate) fn remember(&self, salt: [u8; N], subkey: &Arc<Subkey>) {
+        let mut subkeys = self.subkeys.write();
+        if subkeys.by_salt.insert(salt, subkey.clone()).is_none() {
+            subkeys.order.push_back(salt);
         }
-        while seen.order.len() > self.limit_subkeys {
-            if let Some(oldest) = seen.order.pop_front() {
-                seen.by_sealer.remove(&oldest);
+        while subkeys.order.len() > self.limit_subkeys {
+            if let Some(oldest) = subkeys.order.pop_front() {
+                subkeys.by_salt.remove(&oldest);
             }
         }
     }
@@ -57,11 +57,11 @@ mod tests {
     fn the_oldest_goes_first() {
         let subkeys = Subkeys::<1>::new(2);
         let secret = Secret::new([1; 32]);
-        for sealer in [[1], [2], [2], [3]] {
-            let subkey = Subkey::derive(&secret, &sealer, "x", &[]).unwrap();
-            subkeys.remember(sealer, &Arc::new(subkey));
+        for salt in [[1], [2], [2], [3]] {
+            let subkey = Subkey::derive(&secret, &salt, "x", &[]).unwrap();
+            subkeys.remember(salt, &Arc::new(subkey));
         }
-        let left: Vec<bool> = [[1], [2], [3]].iter().map(|sealer| subkeys.get(sealer).is_some()).collect();
+        let left: Vec<bool> = [[1], [2], [3]].iter().map(|salt| subkeys.get(salt).is_some()).collect();
         assert_eq!(left, [false, true, true]);
     }
 }

@@ -6,25 +6,25 @@ use bascule_model::ambient::{Entropy, NoEntropy};
 
 use crate::cipher;
 
-pub(crate) struct Steps {
+pub(crate) struct CounterEntropy {
     seed: u64,
     next: AtomicU64,
     pub(crate) dry: AtomicBool,
 }
 
-impl Steps {
+impl CounterEntropy {
     pub(crate) fn new(seed: u64) -> Self {
         Self { seed, next: AtomicU64::new(0), dry: AtomicBool::new(false) }
     }
 
-    pub(crate) fn dried() -> Self {
+    pub(crate) fn exhausted() -> Self {
         let steps = Self::new(0);
         steps.dry.store(true, Ordering::Relaxed);
         steps
     }
 }
 
-impl Entropy for Steps {
+impl Entropy for CounterEntropy {
     fn fill(&self, buffer: &mut [u8]) -> Result<(), NoEntropy> {
         if self.dry.load(Ordering::Relaxed) {
             return Err(NoEntropy);

@@ -6,7 +6,7 @@ use std::pin::Pin;
 use crate::time::{BootMillis, Millis};
 
 /// A boxed future, as returned by the traits between crates.
-pub type Pending<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
+pub type PortFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// Provides wall-clock time for timestamps, and boot time for leases and durations.
 pub trait Clock: Send + Sync {
@@ -33,7 +33,7 @@ pub struct NoEntropy;
 /// Spawns tasks tagged with a [`TaskKind`], so that the daemon decides how to handle their failure.
 pub trait Spawn: Send + Sync {
     /// Spawns `work`, which runs until it finishes or the daemon stops.
-    fn spawn(&self, kind: TaskKind, work: Pending<'static, ()>);
+    fn spawn(&self, kind: TaskKind, work: PortFuture<'static, ()>);
     /// Runs `work` on a thread that may block.
     fn block(&self, kind: TaskKind, work: Box<dyn FnOnce() + Send>);
 }
@@ -54,7 +54,7 @@ pub enum TaskKind {
     /// Syncs the Raft logs. The daemon stops if it exits, since no write could be acknowledged.
     Sync,
     /// Maintenance that can be retried later. A failure is logged.
-    Upkeep,
+    Maintenance,
     /// Keeps a consistent set of rows available while it is being read. A failure aborts the read.
     Pinned,
     /// Sends heartbeats to peers. The daemon stops if it exits, and restarting with the same node id would not help.

@@ -71,7 +71,7 @@ impl Scope {
     ///
     /// # Errors
     /// Fails with a [`Fault::Invalid`] that names `field`.
-    pub fn check_here(&self, field: &str, what: &str, arn: &Arn) -> Result<(), Fault> {
+    pub fn check_local(&self, field: &str, what: &str, arn: &Arn) -> Result<(), Fault> {
         let reason = if arn.partition != self.partition {
             format!(
                 "{what} says partition {}, but this cluster's is {}. Correct the ARN.",
@@ -187,7 +187,7 @@ impl Arn {
         if self.service != "sqs" || self.resource.contains(['/', ':']) {
             return Ok(None);
         }
-        self.name_here(&self.resource, QueueName::parse)
+        self.scoped_name(&self.resource, QueueName::parse)
     }
 
     /// Returns the bus's name, or `None` if this is not a bus ARN.
@@ -195,7 +195,7 @@ impl Arn {
     /// # Errors
     /// Fails if the name is invalid, or the ARN has no region or account.
     pub fn bus_name(&self) -> Result<Option<BusName>, Fault> {
-        self.resource_of("events", "event-bus").map_or(Ok(None), |name| self.name_here(name, BusName::parse))
+        self.resource_of("events", "event-bus").map_or(Ok(None), |name| self.scoped_name(name, BusName::parse))
     }
 
     /// Returns the API destination's name, or `None` if this is not an API destination ARN.
@@ -204,7 +204,7 @@ impl Arn {
     /// Fails if the name is invalid, or the ARN has no region or account.
     pub fn destination_name(&self) -> Result<Option<DestinationName>, Fault> {
         let name = self.resource_of("events", "api-destination").map(before_uuid);
-        name.map_or(Ok(None), |name| self.name_here(name, DestinationName::parse))
+        name.map_or(Ok(None), |name| self.scoped_name(name, DestinationName::parse))
     }
 
     /// Returns the text after `kind/` or `kind:`, if the service and resource type match.
@@ -214,7 +214,7 @@ impl Arn {
         (self.service == service && found == kind).then_some(name)
     }
 
-    fn name_here<T>(&self, name: &str, parse: impl FnOnce(&str) -> Result<T, Fault>) -> Result<Option<T>, Fault> {
+    fn scoped_name<T>(&self, name: &str, parse: impl FnOnce(&str) -> Result<T, Fault>) -> Result<Option<T>, Fault> {
         if self.scope().is_none() {
             return Err(Fault::invalid("Arn", "it must include a region and an account", &self.to_string()));
         }
@@ -385,7 +385,7 @@ mod tests {
             ),
             ("arn:aws:sqs::000000000000:q", "It has no region; this cluster's is us-east-1. Correct the ARN."),
         ] {
-            let checked = scope().check_here("Arn", "It", &Arn::parse("Arn", text).unwrap());
+            let checked = scope().check_local("Arn", "It", &Arn::parse("Arn", text).unwrap());
             let expected = (!told.is_empty()).then(|| Fault::invalid("Arn", told, text));
             assert_eq!(checked.err(), expected, "{text}");
         }

@@ -24,11 +24,11 @@ impl Bus {
     /// # Errors
     /// Fails with [`Fault::Invalid`] if validation fails.
     pub fn check(&self) -> Result<(), Fault> {
-        Fault::unless_at_most("Description", &self.description, DESCRIPTION_LIMIT_CHARS)?;
+        Fault::check_max_chars("Description", &self.description, DESCRIPTION_LIMIT_CHARS)?;
         let Some(key) = &self.key_identifier else {
             return Ok(());
         };
-        Fault::unless_at_most("KmsKeyIdentifier", key, KEY_IDENTIFIER_LIMIT_CHARS)?;
+        Fault::check_max_chars("KmsKeyIdentifier", key, KEY_IDENTIFIER_LIMIT_CHARS)?;
         if !key.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'-' | b'/' | b':')) {
             return Err(Fault::invalid("KmsKeyIdentifier", r"it must match `[a-zA-Z0-9_\-/:]*`", key));
         }

@@ -5,7 +5,7 @@ use std::fmt;
 use crate::destination::Method;
 use crate::fault::{Fault, Kind};
 use crate::limits::{
-    DESCRIPTION_LIMIT_CHARS, HTTP_PARAMETERS_LIMIT_PARAMETERS, SIGNING_SECRET_LEAST_CHARS, SIGNING_SECRET_LIMIT_CHARS,
+    DESCRIPTION_LIMIT_CHARS, HTTP_PARAMETERS_LIMIT_PARAMETERS, SIGNING_SECRET_LIMIT_CHARS, SIGNING_SECRET_MIN_CHARS,
     SIGNING_SECRETS_LIMIT_SECRETS,
 };
 use crate::name::ConnectionName;
@@ -131,7 +131,7 @@ impl Auth {
 
 /// The part of a request that carries a parameter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Place {
+pub enum ParameterLocation {
     /// A header.
     Header,
     /// The query.
@@ -144,7 +144,7 @@ pub enum Place {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Parameter {
     /// The part of the request that carries the parameter.
-    pub place: Place,
+    pub place: ParameterLocation,
     /// The parameter's name.
     pub name: String,
     /// The value, redacted in debug output even if it is not a secret.
@@ -192,7 +192,7 @@ impl Connection {
     /// # Errors
     /// Fails with [`Fault::Invalid`] if validation fails.
     pub fn check(&self) -> Result<(), Fault> {
-        Fault::unless_at_most("Description", &self.description, DESCRIPTION_LIMIT_CHARS)?;
+        Fault::check_max_chars("Description", &self.description, DESCRIPTION_LIMIT_CHARS)?;
         let missing = |field: &str| Err(Fault::invalid(field, "it must not be empty", ""));
         match &self.auth {
             Auth::ApiKey { header, .. } if header.is_empty() => return missing("ApiKeyName"),
@@ -207,7 +207,7 @@ impl Connection {
             Auth::Signing { secrets } => check_signing(secrets)?,
             _ => {}
         }
-        for place in [Place::Header, Place::Query, Place::Body] {
+        for place in [ParameterLocation::Header, ParameterLocation::Query, ParameterLocation::Body] {
             let count = self.parameters.iter().filter(|parameter| parameter.place == place).count();
             if count > HTTP_PARAMETERS_LIMIT_PARAMETERS {
                 let reason = format!(
@@ -233,7 +233,7 @@ fn check_signing(secrets: &[Secret]) -> Result<(), Fault> {
         // Padded base64: the length is a multiple of 4, and only the last two characters may be `=`.
         let whole = body.len().is_multiple_of(4) && !body.trim_end_matches('=').contains('=');
         let padded = body.len() - body.trim_end_matches('=').len() <= 2;
-        let long = (SIGNING_SECRET_LEAST_CHARS..=SIGNING_SECRET_LIMIT_CHARS).contains(&body.len());
+        let long = (SIGNING_SECRET_MIN_CHARS..=SIGNING_SECRET_LIMIT_CHARS).contains(&body.len());
         if !long || !whole || !padded || !body.bytes().all(plain) {
             let reason = "it must be `whsec_` followed by 24 to 64 bytes in base64";
             return Err(Fault::invalid("SigningSecrets", reason, "[hidden]"));
@@ -257,7 +257,7 @@ mod tests {
 
     fn connection(auth: Auth, parameters: usize) -> Connection {
         let value = Secret::new("s3cret".to_owned());
-        let parameter = Parameter { place: Place::Body, name: "n".to_owned(), value, hidden: true };
+        let parameter = Parameter { place: ParameterLocation::Body, name: "n".to_owned(), value, hidden: true };
         let name = ConnectionName::parse("c").unwrap();
         Connection { name, description: String::new(), auth, parameters: vec![parameter; parameters] }
     }

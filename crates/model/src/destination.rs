@@ -66,7 +66,7 @@ pub struct Destination {
 /// # Errors
 /// Fails with [`Fault::Invalid`] if validation fails.
 pub fn check_endpoint(endpoint: &str) -> Result<(), Fault> {
-    Fault::unless_at_most("InvocationEndpoint", endpoint, ENDPOINT_LIMIT_CHARS)?;
+    Fault::check_max_chars("InvocationEndpoint", endpoint, ENDPOINT_LIMIT_CHARS)?;
     let refused = |reason: &str| Err(Fault::invalid("InvocationEndpoint", reason, endpoint));
     let Some(rest) = endpoint.strip_prefix("https://") else {
         return refused("it must begin with `https://`");

@@ -251,7 +251,7 @@ impl Fault {
     ///
     /// # Errors
     /// Fails with [`Fault::Invalid`] if validation fails.
-    pub fn unless_at_most(field: &str, text: &str, max: usize) -> Result<(), Self> {
+    pub fn check_max_chars(field: &str, text: &str, max: usize) -> Result<(), Self> {
         if text.chars().count() > max {
             return Err(Self::invalid(field, format!("it must have at most {max} characters"), text));
         }
@@ -278,7 +278,7 @@ mod tests {
         ] {
             assert_eq!(fault.to_string(), message);
         }
-        assert_eq!(Fault::unless_at_most("D", "äöü", 3), Ok(()));
-        assert!(Fault::unless_at_most("D", "äöü", 2).is_err());
+        assert_eq!(Fault::check_max_chars("D", "äöü", 3), Ok(()));
+        assert!(Fault::check_max_chars("D", "äöü", 2).is_err());
     }
 }

@@ -6,7 +6,7 @@ use sha2::{Digest, Sha256};
 
 use crate::uid::Uid;
 
-macro_rules! sixteen {
+macro_rules! define_id {
     ($name:ident, $what:literal) => {
         #[doc = $what]
         #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
@@ -40,10 +40,10 @@ macro_rules! sixteen {
     };
 }
 
-sixteen!(ClusterId, "A cluster's id, generated once by `init`.");
-sixteen!(EventId, "An event's permanent id: a version 4 UUID for a published event.");
-sixteen!(ArrivalId, "Identifies an event's arrival on a bus: the event id, or the delivery id if forwarded.");
-sixteen!(DeliveryId, "Identifies the delivery of one event to one target, across retries and failover.");
+define_id!(ClusterId, "A cluster's id, generated once by `init`.");
+define_id!(EventId, "An event's permanent id: a version 4 UUID for a published event.");
+define_id!(ArrivalId, "Identifies an event's arrival on a bus: the event id, or the delivery id if forwarded.");
+define_id!(DeliveryId, "Identifies the delivery of one event to one target, across retries and failover.");
 
 impl EventId {
     /// Marks 16 random bytes as a version 4 UUID (RFC 9562 section 5.4).

@@ -15,7 +15,7 @@ pub const CLUSTER_NODES_LIMIT_COUNT: u32 = 64;
 /// Maximum number of outstanding join tokens.
 pub const JOIN_TOKENS_LIMIT_COUNT: u32 = 64;
 /// Minimum lifetime of a join token.
-pub const JOIN_TOKEN_LEAST_SECONDS: u32 = 60;
+pub const JOIN_TOKEN_MIN_SECONDS: u32 = 60;
 /// Maximum lifetime of a join token.
 pub const JOIN_TOKEN_LIMIT_SECONDS: u32 = 86_400;
 /// Maximum length of a node's address, `host:port`.
@@ -59,7 +59,7 @@ pub const HTTP_PARAMETERS_LIMIT_PARAMETERS: usize = 100;
 /// Maximum signing secrets per connection: the current one, and one more for rotation.
 pub const SIGNING_SECRETS_LIMIT_SECRETS: usize = 2;
 /// Minimum length of a signing secret without its prefix: 24 bytes in base64.
-pub const SIGNING_SECRET_LEAST_CHARS: usize = 32;
+pub const SIGNING_SECRET_MIN_CHARS: usize = 32;
 /// Maximum length of a signing secret without its prefix: 64 bytes in base64.
 pub const SIGNING_SECRET_LIMIT_CHARS: usize = 88;
 /// Maximum length of an API destination's endpoint.
@@ -70,7 +70,7 @@ pub const DESTINATION_RATE_DEFAULT_PER_SECOND: u32 = 300;
 /// Maximum retries of one delivery.
 pub const RETRY_ATTEMPTS_LIMIT_ATTEMPTS: u32 = 185;
 /// Lower bound of a retry policy's maximum event age.
-pub const EVENT_AGE_LEAST_SECONDS: u32 = 60;
+pub const EVENT_AGE_MIN_SECONDS: u32 = 60;
 /// Upper bound of a retry policy's maximum event age.
 pub const EVENT_AGE_LIMIT_SECONDS: u32 = 86_400;
 
@@ -95,7 +95,7 @@ pub const VISIBILITY_LIMIT_SECONDS: u32 = 43_200;
 /// Default visibility timeout.
 pub const VISIBILITY_DEFAULT_SECONDS: u32 = 30;
 /// Minimum message retention period.
-pub const RETENTION_LEAST_SECONDS: u32 = 60;
+pub const RETENTION_MIN_SECONDS: u32 = 60;
 /// Maximum message retention period.
 pub const RETENTION_LIMIT_SECONDS: u32 = 1_209_600;
 /// Default message retention period.
@@ -110,7 +110,7 @@ pub const PATH_LIMIT_CHARS: usize = 512;
 /// Maximum length of a role's, user's or policy's description (`API_CreateRole`, `API_CreatePolicy`).
 pub const PRINCIPAL_DESCRIPTION_LIMIT_CHARS: usize = 1_000;
 /// Lower bound of a role's maximum session duration (`API_CreateRole`).
-pub const SESSION_LEAST_SECONDS: u32 = 3_600;
+pub const SESSION_MIN_SECONDS: u32 = 3_600;
 /// Upper bound of a role's maximum session duration (`API_CreateRole`).
 pub const SESSION_LIMIT_SECONDS: u32 = 43_200;
 /// Maximum roles per account (`reference_iam-quotas`).
@@ -129,7 +129,7 @@ pub const USER_IDENTITIES_LIMIT_COUNT: usize = 5;
 /// Maximum access keys per user, including disabled ones (`reference_iam-quotas`).
 pub const USER_ACCESS_KEYS_LIMIT_COUNT: u32 = 2;
 /// Minimum length of an access key id (`API_UpdateAccessKey`).
-pub const ACCESS_KEY_ID_LEAST_CHARS: usize = 16;
+pub const ACCESS_KEY_ID_MIN_CHARS: usize = 16;
 /// Maximum length of an access key's id (`API_UpdateAccessKey`).
 pub const ACCESS_KEY_ID_LIMIT_CHARS: usize = 128;
 /// Maximum length of a certificate identity, from SPIFFE-ID, section 2.3.
@@ -170,12 +170,12 @@ pub const ACCOUNT_NAME_LIMIT_CHARS: usize = 50;
 /// Maximum length of an invalid value quoted in an error.
 pub const FAULT_VALUE_LIMIT_CHARS: usize = 128;
 
-const _: () = assert!(EVENT_AGE_LEAST_SECONDS < EVENT_AGE_LIMIT_SECONDS);
+const _: () = assert!(EVENT_AGE_MIN_SECONDS < EVENT_AGE_LIMIT_SECONDS);
 const _: () = assert!(VISIBILITY_DEFAULT_SECONDS <= VISIBILITY_LIMIT_SECONDS);
-const _: () = assert!(RETENTION_LEAST_SECONDS <= RETENTION_DEFAULT_SECONDS);
+const _: () = assert!(RETENTION_MIN_SECONDS <= RETENTION_DEFAULT_SECONDS);
 const _: () = assert!(RETENTION_DEFAULT_SECONDS <= RETENTION_LIMIT_SECONDS);
-const _: () = assert!(SESSION_LEAST_SECONDS < SESSION_LIMIT_SECONDS);
-const _: () = assert!(ACCESS_KEY_ID_LEAST_CHARS < ACCESS_KEY_ID_LIMIT_CHARS);
+const _: () = assert!(SESSION_MIN_SECONDS < SESSION_LIMIT_SECONDS);
+const _: () = assert!(ACCESS_KEY_ID_MIN_CHARS < ACCESS_KEY_ID_LIMIT_CHARS);
 const _: () = assert!(ROLE_INLINE_LIMIT_CHARS <= DOCUMENT_LIMIT_BYTES);
 const _: () = assert!(RESOURCE_POLICY_LIMIT_CHARS <= DOCUMENT_LIMIT_BYTES);
 // A root, unit or account must always have one policy of each type, so replacing it needs a second slot.

@@ -4,7 +4,7 @@ use std::fmt;
 
 use crate::fault::Fault;
 use crate::limits::{
-    ACCESS_KEY_ID_LEAST_CHARS, ACCESS_KEY_ID_LIMIT_CHARS, BUS_NAME_LIMIT_CHARS, NAME_LIMIT_CHARS,
+    ACCESS_KEY_ID_LIMIT_CHARS, ACCESS_KEY_ID_MIN_CHARS, BUS_NAME_LIMIT_CHARS, NAME_LIMIT_CHARS,
     POLICY_NAME_LIMIT_CHARS, PRINCIPAL_NAME_LIMIT_CHARS, QUEUE_NAME_LIMIT_CHARS, ZONE_NAME_LIMIT_CHARS,
 };
 
@@ -154,7 +154,7 @@ impl AccessKeyId {
     /// # Errors
     /// Fails if the length or a character is not allowed.
     pub fn parse(text: &str) -> Result<Self, Fault> {
-        let (least, most) = (ACCESS_KEY_ID_LEAST_CHARS, ACCESS_KEY_ID_LIMIT_CHARS);
+        let (least, most) = (ACCESS_KEY_ID_MIN_CHARS, ACCESS_KEY_ID_LIMIT_CHARS);
         let letter = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'_';
         if !(least..=most).contains(&text.len()) || !text.bytes().all(letter) {
             let reason = format!("it must be {least} to {most} of `A-Za-z0-9_`");

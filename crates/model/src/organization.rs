@@ -9,11 +9,11 @@ use crate::name::AccountId;
 /// The alphabet of generated ids.
 const LETTERS: &[u8; 36] = b"abcdefghijklmnopqrstuvwxyz0123456789";
 
-fn drawn(random: &[u8]) -> String {
+fn random_suffix(random: &[u8]) -> String {
     random.iter().map(|byte| char::from(LETTERS[usize::from(*byte) % LETTERS.len()])).collect()
 }
 
-fn is_drawn(text: &str, chars: usize) -> bool {
+fn is_id_suffix(text: &str, chars: usize) -> bool {
     text.len() == chars && text.bytes().all(|byte| LETTERS.contains(&byte))
 }
 
@@ -50,7 +50,7 @@ impl OrganizationId {
     /// Fails with [`Fault::Invalid`] if validation fails.
     pub fn parse(text: &str) -> Result<Self, Fault> {
         match text.strip_prefix("o-") {
-            Some(rest) if is_drawn(rest, 10) => Ok(Self(text.to_owned())),
+            Some(rest) if is_id_suffix(rest, 10) => Ok(Self(text.to_owned())),
             _ => Err(Fault::invalid("OrganizationId", "it must match `o-[a-z0-9]{10}`", text)),
         }
     }
@@ -58,7 +58,7 @@ impl OrganizationId {
     /// Generates an id from ten random bytes.
     #[must_use]
     pub fn from_random(random: [u8; 10]) -> Self {
-        Self(format!("o-{}", drawn(&random)))
+        Self(format!("o-{}", random_suffix(&random)))
     }
 }
 
@@ -69,7 +69,7 @@ impl RootId {
     /// Fails with [`Fault::Invalid`] if validation fails.
     pub fn parse(text: &str) -> Result<Self, Fault> {
         match text.strip_prefix("r-") {
-            Some(rest) if is_drawn(rest, 4) => Ok(Self(text.to_owned())),
+            Some(rest) if is_id_suffix(rest, 4) => Ok(Self(text.to_owned())),
             _ => Err(Fault::invalid("RootId", "it must match `r-[a-z0-9]{4}`", text)),
         }
     }
@@ -77,7 +77,7 @@ impl RootId {
     /// Generates an id from four random bytes.
     #[must_use]
     pub fn from_random(random: [u8; 4]) -> Self {
-        Self(format!("r-{}", drawn(&random)))
+        Self(format!("r-{}", random_suffix(&random)))
     }
 }
 
@@ -88,7 +88,7 @@ impl UnitId {
     /// Fails with [`Fault::Invalid`] if validation fails.
     pub fn parse(text: &str) -> Result<Self, Fault> {
         match text.strip_prefix("ou-").and_then(|rest| rest.split_once('-')) {
-            Some((root, own)) if is_drawn(root, 4) && is_drawn(own, 8) => Ok(Self(text.to_owned())),
+            Some((root, own)) if is_id_suffix(root, 4) && is_id_suffix(own, 8) => Ok(Self(text.to_owned())),
             _ => Err(Fault::invalid("OrganizationalUnitId", "it must match `ou-[a-z0-9]{4}-[a-z0-9]{8}`", text)),
         }
     }
@@ -96,7 +96,7 @@ impl UnitId {
     /// Generates the id of a unit under `root` from eight random bytes.
     #[must_use]
     pub fn from_random(root: &RootId, random: [u8; 8]) -> Self {
-        Self(format!("ou-{}-{}", &root.0[2..], drawn(&random)))
+        Self(format!("ou-{}-{}", &root.0[2..], random_suffix(&random)))
     }
 
     /// Whether the unit belongs to the tree of `root`.
@@ -108,7 +108,7 @@ impl UnitId {
 
 /// A node of the organization tree, to which control policies can be attached.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Node {
+pub enum OrganizationNode {
     /// The root.
     Root(RootId),
     /// A unit.
@@ -117,7 +117,7 @@ pub enum Node {
     Account(AccountId),
 }
 
-impl Node {
+impl OrganizationNode {
     /// Parses the id of a root, unit or account.
     ///
     /// # Errors
@@ -131,7 +131,7 @@ impl Node {
     }
 }
 
-impl fmt::Display for Node {
+impl fmt::Display for OrganizationNode {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Root(id) => id.fmt(out),
@@ -193,7 +193,10 @@ mod tests {
             ("12345678901", false),
             ("", false),
         ] {
-            assert_eq!(Node::parse("TargetId", text).map(|node| node.to_string()).ok().as_deref() == Some(text), good);
+            assert_eq!(
+                OrganizationNode::parse("TargetId", text).map(|node| node.to_string()).ok().as_deref() == Some(text),
+                good
+            );
         }
         for bad in ["", "o-", "o-jjjjjjjjj", "o-jjjjjjjjjjj", "o-JJJJJJJJJJ", "jjjjjjjjjjjj"] {
             assert!(OrganizationId::parse(bad).is_err(), "{bad}");

@@ -24,7 +24,7 @@ impl PolicyKind {
     pub const ALL: [Self; 3] = [Self::Identity, Self::ServiceControl, Self::ResourceControl];
 
     /// The type's path segment in a control policy ARN; `None` for identity policies.
-    const fn step(self) -> Option<&'static str> {
+    const fn arn_segment(self) -> Option<&'static str> {
         match self {
             Self::Identity => None,
             Self::ServiceControl => Some("service_control_policy"),
@@ -47,7 +47,7 @@ impl PolicyKind {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum PolicyOwner {
     /// Built in: compiled into the program and not stored. Its ARN has the account `aws`.
-    Shipped,
+    BuiltIn,
     /// An account.
     Account(AccountId),
     /// The organization, through its management account.
@@ -90,16 +90,16 @@ impl PolicyArn {
 
     /// The ARN of a built-in policy.
     #[must_use]
-    pub fn shipped(partition: &str, kind: PolicyKind, name: PolicyName) -> Self {
+    pub fn builtin(partition: &str, kind: PolicyKind, name: PolicyName) -> Self {
         let partition = partition.to_owned();
-        Self { partition, kind, owner: PolicyOwner::Shipped, path: NO_PATH.to_owned(), name }
+        Self { partition, kind, owner: PolicyOwner::BuiltIn, path: NO_PATH.to_owned(), name }
     }
 
     /// The ARN of the built-in full-access control policy of `kind`; `None` for [`PolicyKind::Identity`].
     #[must_use]
     pub fn full_access(partition: &str, kind: PolicyKind) -> Option<Self> {
         let name = PolicyName::parse(kind.full_access()?).ok()?;
-        Some(Self::shipped(partition, kind, name))
+        Some(Self::builtin(partition, kind, name))
     }
 
     /// Reads an ARN.
@@ -130,20 +130,21 @@ impl PolicyArn {
         let (kind, owner, path) = match service {
             "iam" => {
                 check_path(&path).map_err(|_| refused())?;
-                let owner = account.map_or(PolicyOwner::Shipped, PolicyOwner::Account);
+                let owner = account.map_or(PolicyOwner::BuiltIn, PolicyOwner::Account);
                 (PolicyKind::Identity, owner, path)
             }
             "organizations" => {
                 let steps: Vec<&str> = path.split('/').collect();
                 let (owner, step) = match (account, &steps[..]) {
-                    (None, ["", step, ""]) => (PolicyOwner::Shipped, *step),
+                    (None, ["", step, ""]) => (PolicyOwner::BuiltIn, *step),
                     (Some(account), ["", id, step, ""]) => {
                         let id = OrganizationId::parse(id).map_err(|_| refused())?;
                         (PolicyOwner::Organization(account, id), *step)
                     }
                     _ => return Err(refused()),
                 };
-                let kind = PolicyKind::ALL.into_iter().find(|kind| kind.step() == Some(step)).ok_or_else(refused)?;
+                let kind =
+                    PolicyKind::ALL.into_iter().find(|kind| kind.arn_segment() == Some(step)).ok_or_else(refused)?;
                 (kind, owner, NO_PATH.to_owned())
             }
             _ => return Err(refused()),
@@ -185,14 +186,14 @@ impl PolicyArn {
 impl fmt::Display for PolicyArn {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { partition, kind, owner, path, name } = self;
-        match (owner, kind.step()) {
+        match (owner, kind.arn_segment()) {
             (PolicyOwner::Organization(account, id), step) => {
                 let step = step.unwrap_or_default();
                 write!(out, "arn:{partition}:organizations::{account}:policy/{id}/{step}/{name}")
             }
             (_, Some(step)) => write!(out, "arn:{partition}:organizations::aws:policy/{step}/{name}"),
             (PolicyOwner::Account(account), None) => write!(out, "arn:{partition}:iam::{account}:policy{path}{name}"),
-            (PolicyOwner::Shipped, None) => write!(out, "arn:{partition}:iam::aws:policy{path}{name}"),
+            (PolicyOwner::BuiltIn, None) => write!(out, "arn:{partition}:iam::aws:policy{path}{name}"),
         }
     }
 }

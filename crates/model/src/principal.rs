@@ -1,9 +1,7 @@
 //! Validates the paths and descriptions of roles and users, and role session durations.
 
 use crate::fault::Fault;
-use crate::limits::{
-    PATH_LIMIT_CHARS, PRINCIPAL_DESCRIPTION_LIMIT_CHARS, SESSION_LEAST_SECONDS, SESSION_LIMIT_SECONDS,
-};
+use crate::limits::{PATH_LIMIT_CHARS, PRINCIPAL_DESCRIPTION_LIMIT_CHARS, SESSION_LIMIT_SECONDS, SESSION_MIN_SECONDS};
 
 /// The default path.
 pub const NO_PATH: &str = "/";
@@ -33,7 +31,7 @@ pub fn check_path(path: &str) -> Result<(), Fault> {
 /// # Errors
 /// Fails with [`Fault::Invalid`] if validation fails.
 pub fn check_description(text: &str) -> Result<(), Fault> {
-    Fault::unless_at_most("Description", text, PRINCIPAL_DESCRIPTION_LIMIT_CHARS)
+    Fault::check_max_chars("Description", text, PRINCIPAL_DESCRIPTION_LIMIT_CHARS)
 }
 
 /// Checks how long a role's sessions may last: 3,600 to 43,200 s.
@@ -41,8 +39,8 @@ pub fn check_description(text: &str) -> Result<(), Fault> {
 /// # Errors
 /// Fails with [`Fault::Invalid`] if validation fails.
 pub fn check_session(seconds: u32) -> Result<(), Fault> {
-    if !(SESSION_LEAST_SECONDS..=SESSION_LIMIT_SECONDS).contains(&seconds) {
-        let reason = format!("it must be {SESSION_LEAST_SECONDS} to {SESSION_LIMIT_SECONDS}");
+    if !(SESSION_MIN_SECONDS..=SESSION_LIMIT_SECONDS).contains(&seconds) {
+        let reason = format!("it must be {SESSION_MIN_SECONDS} to {SESSION_LIMIT_SECONDS}");
         return Err(Fault::invalid("MaxSessionDuration", reason, &seconds.to_string()));
     }
     Ok(())

@@ -4,7 +4,7 @@ use crate::arn::Arn;
 use crate::fault::Fault;
 use crate::limits::{
     QUEUE_LIMIT_BYTES, QUEUE_MESSAGES_LIMIT_COUNT, RECEIVES_LIMIT_COUNT, RETENTION_DEFAULT_SECONDS,
-    RETENTION_LEAST_SECONDS, RETENTION_LIMIT_SECONDS, VISIBILITY_DEFAULT_SECONDS, VISIBILITY_LIMIT_SECONDS,
+    RETENTION_LIMIT_SECONDS, RETENTION_MIN_SECONDS, VISIBILITY_DEFAULT_SECONDS, VISIBILITY_LIMIT_SECONDS,
 };
 use crate::name::QueueName;
 
@@ -54,7 +54,7 @@ impl Queue {
             (
                 "MessageRetentionPeriod",
                 seconds(self.retention_s),
-                seconds(RETENTION_LEAST_SECONDS),
+                seconds(RETENTION_MIN_SECONDS),
                 seconds(RETENTION_LIMIT_SECONDS),
             ),
             ("MaxMessages", self.max_messages, 0, QUEUE_MESSAGES_LIMIT_COUNT),

@@ -77,7 +77,7 @@ impl Rule {
     /// # Errors
     /// Fails with [`Fault::Invalid`], and [`Fault::LimitExceeded`] for a pattern over its quota.
     pub fn check(&self, quotas: &Quotas) -> Result<(), Fault> {
-        Fault::unless_at_most("Description", &self.description, DESCRIPTION_LIMIT_CHARS)?;
+        Fault::check_max_chars("Description", &self.description, DESCRIPTION_LIMIT_CHARS)?;
         if self.pattern.is_none() && self.schedule.is_none() {
             let reason = "Parameter(s) EventPattern or ScheduleExpression must be specified.";
             return Err(Fault::invalid("EventPattern", reason, ""));
@@ -95,7 +95,7 @@ impl Rule {
         let Some(schedule) = &self.schedule else {
             return Ok(());
         };
-        Fault::unless_at_most("ScheduleExpression", schedule, SCHEDULE_LIMIT_CHARS)?;
+        Fault::check_max_chars("ScheduleExpression", schedule, SCHEDULE_LIMIT_CHARS)?;
         if !self.bus.is_default() {
             let reason = "ScheduleExpression is supported only on the default event bus.";
             return Err(Fault::invalid("ScheduleExpression", reason, schedule));

@@ -5,7 +5,7 @@ const UNITS: [(&str, u64); 4] = [("TiB", 1 << 40), ("GiB", 1 << 30), ("MiB", 1 <
 
 /// Formats a size with one decimal place: `1.5 GiB`.
 #[must_use]
-pub fn show(bytes: u64) -> String {
+pub fn format(bytes: u64) -> String {
     match UNITS.iter().find(|(_, size)| bytes >= *size) {
         Some((unit, size)) => format!("{:.1} {unit}", bytes as f64 / *size as f64),
         None => format!("{bytes} bytes"),
@@ -14,7 +14,7 @@ pub fn show(bytes: u64) -> String {
 
 /// Parses a whole number with an optional binary unit: `5GiB`, `512 MiB`, `1048576`. Returns `None` if invalid.
 #[must_use]
-pub fn read(text: &str) -> Option<u64> {
+pub fn parse(text: &str) -> Option<u64> {
     let text = text.trim();
     let (number, unit) = text.split_at(text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len()));
     let size = match unit.trim_start() {
@@ -46,10 +46,10 @@ mod tests {
             ("5GB", None),
             ("99999999999TiB", None),
         ] {
-            assert_eq!(read(text), bytes, "{text}");
+            assert_eq!(parse(text), bytes, "{text}");
         }
         for (bytes, text) in [(0, "0 bytes"), (1_023, "1023 bytes"), (1_536, "1.5 KiB"), (5 << 30, "5.0 GiB")] {
-            assert_eq!(show(bytes), text);
+            assert_eq!(format(bytes), text);
         }
     }
 }

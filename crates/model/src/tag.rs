@@ -14,7 +14,7 @@ pub fn check<'a>(tags: impl IntoIterator<Item = (&'a str, &'a str)>) -> Result<(
     let mut keys = BTreeSet::new();
     for (key, value) in tags {
         check_key(key)?;
-        Fault::unless_at_most("Tags.Value", value, TAG_VALUE_LIMIT_CHARS)?;
+        Fault::check_max_chars("Tags.Value", value, TAG_VALUE_LIMIT_CHARS)?;
         if !keys.insert(key) {
             return Err(Fault::invalid("Tags.Key", "each key may appear only once", key));
         }
@@ -32,7 +32,7 @@ pub fn check<'a>(tags: impl IntoIterator<Item = (&'a str, &'a str)>) -> Result<(
 /// # Errors
 /// Fails with [`Fault::Invalid`] if validation fails.
 pub fn check_key(key: &str) -> Result<(), Fault> {
-    Fault::unless_at_most("Tags.Key", key, TAG_KEY_LIMIT_CHARS)?;
+    Fault::check_max_chars("Tags.Key", key, TAG_KEY_LIMIT_CHARS)?;
     if key.is_empty() {
         return Err(Fault::invalid("Tags.Key", "it must not be empty", key));
     }

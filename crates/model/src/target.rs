@@ -3,7 +3,7 @@
 use crate::arn::Arn;
 use crate::fault::Fault;
 use crate::limits::{
-    EVENT_AGE_LEAST_SECONDS, EVENT_AGE_LIMIT_SECONDS, HTTP_PARAMETERS_LIMIT_PARAMETERS, INPUT_LIMIT_CHARS,
+    EVENT_AGE_LIMIT_SECONDS, EVENT_AGE_MIN_SECONDS, HTTP_PARAMETERS_LIMIT_PARAMETERS, INPUT_LIMIT_CHARS,
     INPUT_PATH_LIMIT_CHARS, INPUT_PATHS_LIMIT_PATHS, RETRY_ATTEMPTS_LIMIT_ATTEMPTS,
 };
 use crate::name::TargetId;
@@ -25,8 +25,8 @@ impl RetryPolicy {
             let reason = format!("it must be 0 to {RETRY_ATTEMPTS_LIMIT_ATTEMPTS}");
             return Err(Fault::invalid("MaximumRetryAttempts", reason, &attempts.to_string()));
         }
-        if !(EVENT_AGE_LEAST_SECONDS..=EVENT_AGE_LIMIT_SECONDS).contains(&age_s) {
-            let reason = format!("it must be {EVENT_AGE_LEAST_SECONDS} to {EVENT_AGE_LIMIT_SECONDS}");
+        if !(EVENT_AGE_MIN_SECONDS..=EVENT_AGE_LIMIT_SECONDS).contains(&age_s) {
+            let reason = format!("it must be {EVENT_AGE_MIN_SECONDS} to {EVENT_AGE_LIMIT_SECONDS}");
             return Err(Fault::invalid("MaximumEventAgeInSeconds", reason, &age_s.to_string()));
         }
         Ok(Self { attempts, age_s })
@@ -148,8 +148,8 @@ impl Target {
     fn check_input(&self) -> Result<(), Fault> {
         match &self.input {
             Input::Event => Ok(()),
-            Input::Constant(text) => Fault::unless_at_most("Input", text, INPUT_LIMIT_CHARS),
-            Input::Path(path) => Fault::unless_at_most("InputPath", path, INPUT_PATH_LIMIT_CHARS),
+            Input::Constant(text) => Fault::check_max_chars("Input", text, INPUT_LIMIT_CHARS),
+            Input::Path(path) => Fault::check_max_chars("InputPath", path, INPUT_PATH_LIMIT_CHARS),
             Input::Template { paths, template } => {
                 if paths.len() > INPUT_PATHS_LIMIT_PATHS {
                     let reason = format!("at most {INPUT_PATHS_LIMIT_PATHS} paths are allowed");
@@ -160,12 +160,12 @@ impl Target {
                     if variable.is_empty() || !variable.bytes().all(plain) {
                         return Err(Fault::invalid("InputPathsMap", r"a key must match `[A-Za-z0-9\_\-]+`", variable));
                     }
-                    Fault::unless_at_most("InputPathsMap", path, INPUT_PATH_LIMIT_CHARS)?;
+                    Fault::check_max_chars("InputPathsMap", path, INPUT_PATH_LIMIT_CHARS)?;
                 }
                 if template.is_empty() {
                     return Err(Fault::invalid("InputTemplate", "it must not be empty", ""));
                 }
-                Fault::unless_at_most("InputTemplate", template, INPUT_LIMIT_CHARS)
+                Fault::check_max_chars("InputTemplate", template, INPUT_LIMIT_CHARS)
             }
         }
     }

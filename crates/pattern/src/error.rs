@@ -185,7 +185,7 @@ pub enum Invalid {
 
 /// A complexity limit that a pattern exceeds.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{} {what}, the limit is {limit}", place(field, *found))]
+#[error("{} {what}, the limit is {limit}", describe_count(field, *found))]
 pub struct Excess {
     /// The field's dotted path, or empty for the top level of the pattern.
     pub field: String,
@@ -197,7 +197,7 @@ pub struct Excess {
     pub limit: usize,
 }
 
-fn place(field: &str, found: usize) -> String {
+fn describe_count(field: &str, found: usize) -> String {
     if field.is_empty() { format!("the pattern has {found}") } else { format!("`{field}` has {found}") }
 }
 

@@ -51,7 +51,7 @@ pub struct Event {
     pub(crate) irregular: bool,
 }
 
-struct Open {
+struct OpenContainer {
     node: u32,
     depth: u32,
     element: u32,
@@ -61,7 +61,7 @@ struct Open {
     seen: HashSet<u32>,
 }
 
-impl Open {
+impl OpenContainer {
     fn new(node: u32, depth: u32, element: u32, array: Option<(u32, u32)>) -> Self {
         Self { node, depth, element, array, seen: HashSet::new() }
     }
@@ -84,7 +84,7 @@ impl Event {
         let root = Element { parent: 0, array: u32::MAX, index: 0, depth: 0 };
         let mut event =
             Self { nodes: HashMap::new(), leaves: vec![Vec::new()], elements: vec![root], irregular: false };
-        let mut open = vec![Open::new(0, 0, 0, None)];
+        let mut open = vec![OpenContainer::new(0, 0, 0, None)];
         let (mut arrays, mut place) = (0, (0, 0));
         while let Some(token) = reader.next()? {
             let Some(around) = open.last_mut() else { break };
@@ -114,12 +114,12 @@ impl Event {
             };
             let value = match value {
                 Token::ObjectStart => {
-                    open.push(Open::new(node, depth, element, None));
+                    open.push(OpenContainer::new(node, depth, element, None));
                     continue;
                 }
                 Token::ArrayStart => {
                     event.irregular |= in_array;
-                    open.push(Open::new(node, depth, element, Some((arrays, 0))));
+                    open.push(OpenContainer::new(node, depth, element, Some((arrays, 0))));
                     arrays += 1;
                     continue;
                 }

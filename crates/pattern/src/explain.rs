@@ -26,18 +26,18 @@ pub struct Mismatch {
     /// The field's matchers, in pattern syntax.
     pub expected: String,
     /// The event's actual values.
-    pub found: Found,
+    pub found: ActualValues,
 }
 
 /// The content of the event at a field's path.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Found {
+pub enum ActualValues {
     /// No value.
     Nothing,
     /// Values that no matcher accepts.
     Values(Values),
     /// A value matches, but is in a different array element than the preceding fields.
-    Apart(Values),
+    OtherElement(Values),
 }
 
 /// Some values as JSON.
@@ -56,7 +56,7 @@ pub struct Values {
 pub fn explain(pattern: &Pattern, event: &Event) -> Result<Option<Explanation>, TooManyCombinations> {
     let mut mismatches: Vec<Mismatch> = Vec::new();
     for conjunction in &pattern.alternatives {
-        let Some(mismatch) = first(conjunction, event)? else { return Ok(None) };
+        let Some(mismatch) = first_mismatch(conjunction, event)? else { return Ok(None) };
         if !mismatches.contains(&mismatch) {
             mismatches.push(mismatch);
         }
@@ -66,7 +66,7 @@ pub fn explain(pattern: &Pattern, event: &Event) -> Result<Option<Explanation>, 
 
 /// Adds fields in path order and returns the first that makes the match fail. Uses the evaluator, so that matching is
 /// defined in one place.
-fn first(conjunction: &Conjunction, event: &Event) -> Result<Option<Mismatch>, TooManyCombinations> {
+fn first_mismatch(conjunction: &Conjunction, event: &Event) -> Result<Option<Mismatch>, TooManyCombinations> {
     let mut so_far = Pattern { alternatives: vec![Conjunction::new()] };
     for (path, matchers) in conjunction {
         so_far.alternatives[0].insert(path.clone(), matchers.clone());
@@ -81,11 +81,11 @@ fn mismatch(path: &Path, matchers: &[Matcher], event: &Event) -> Result<Mismatch
     let alone = Conjunction::from([(path.clone(), matchers.to_vec())]);
     let leaves = event.at(path);
     let found = if leaves.is_empty() {
-        Found::Nothing
+        ActualValues::Nothing
     } else if (Pattern { alternatives: vec![alone] }).matches(event)? {
-        Found::Apart(values(leaves))
+        ActualValues::OtherElement(values(leaves))
     } else {
-        Found::Values(values(leaves))
+        ActualValues::Values(values(leaves))
     };
     Ok(Mismatch { path: joined(path), expected: list(matchers), found })
 }
@@ -119,12 +119,14 @@ impl Display for Mismatch {
     }
 }
 
-impl Display for Found {
+impl Display for ActualValues {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Found::Nothing => f.write_str("no value"),
-            Found::Values(values) => write!(f, "{values}"),
-            Found::Apart(values) => write!(f, "{values}, but not in the same array element as the preceding fields"),
+            ActualValues::Nothing => f.write_str("no value"),
+            ActualValues::Values(values) => write!(f, "{values}"),
+            ActualValues::OtherElement(values) => {
+                write!(f, "{values}, but not in the same array element as the preceding fields")
+            }
         }
     }
 }
@@ -163,7 +165,7 @@ pub(crate) fn matcher(it: &Matcher) -> String {
         Matcher::String(text) => quoted(text),
         Matcher::Address(it) => format!("\"{}\"", address(*it)),
         Matcher::Exists(exists) => format!("{{\"exists\":{exists}}}"),
-        Matcher::AnythingBut(others) => format!("{{\"anything-but\":{}}}", but(others)),
+        Matcher::AnythingBut(others) => format!("{{\"anything-but\":{}}}", anything_but_operand(others)),
         Matcher::Prefix(text) => format!("{{\"prefix\":{}}}", quoted(text)),
         Matcher::Suffix(text) => format!("{{\"suffix\":{}}}", quoted(text)),
         Matcher::EqualsIgnoreCase(text) => format!("{{\"equals-ignore-case\":{}}}", quoted(text)),
@@ -176,7 +178,7 @@ pub(crate) fn matcher(it: &Matcher) -> String {
 }
 
 /// Formats the operand of `anything-but`: a list of values, or an operator with its operands.
-fn but(others: &[Matcher]) -> String {
+fn anything_but_operand(others: &[Matcher]) -> String {
     let operator = |name: &str, texts: Vec<String>| format!("{{\"{name}\":[{}]}}", texts.join(","));
     let texts = |of: fn(&Matcher) -> Option<String>| others.iter().filter_map(of).collect::<Vec<_>>();
     match others.first() {

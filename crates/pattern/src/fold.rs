@@ -28,19 +28,19 @@ fn follow<'p>(
     pattern.try_fold(from, |place, character| {
         step(place, character).or_else(|| {
             let plain = std::str::from_utf8(character).ok()?.chars().next()?;
-            let lower = step(place, Form::of(plain.to_lowercase()).bytes());
-            lower.or_else(|| step(place, Form::of(plain.to_uppercase()).bytes()))
+            let lower = step(place, CaseForm::of(plain.to_lowercase()).bytes());
+            lower.or_else(|| step(place, CaseForm::of(plain.to_uppercase()).bytes()))
         })
     })
 }
 
 /// The lower-case or upper-case form of a character.
-struct Form {
+struct CaseForm {
     all: [u8; FORM_MAX_BYTES],
     len: usize,
 }
 
-impl Form {
+impl CaseForm {
     fn of(characters: impl Iterator<Item = char>) -> Self {
         let mut form = Self { all: [0; FORM_MAX_BYTES], len: 0 };
         for character in characters {

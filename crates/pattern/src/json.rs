@@ -30,7 +30,7 @@ pub enum Token<'t> {
 }
 
 #[derive(Clone, Copy, PartialEq)]
-enum Wants {
+enum ExpectedToken {
     Value,
     /// After `[`: a value or `]`.
     ValueOrEnd,
@@ -48,12 +48,12 @@ pub struct Reader<'t> {
     at: usize,
     /// For each open container, whether it is an object.
     objects: Vec<bool>,
-    wants: Wants,
+    wants: ExpectedToken,
 }
 
 impl<'t> Reader<'t> {
     pub fn new(text: &'t str) -> Self {
-        Self { text, at: 0, objects: Vec::new(), wants: Wants::Value }
+        Self { text, at: 0, objects: Vec::new(), wants: ExpectedToken::Value }
     }
 
     /// The number of bytes read so far.
@@ -63,15 +63,15 @@ impl<'t> Reader<'t> {
 
     /// Returns the next token, or `None` after the first top-level value.
     pub fn next(&mut self) -> Result<Option<Token<'t>>, Invalid> {
-        if self.wants == Wants::Nothing {
+        if self.wants == ExpectedToken::Nothing {
             return Ok(None);
         }
-        if self.wants == Wants::CommaOrEnd {
+        if self.wants == ExpectedToken::CommaOrEnd {
             let object = self.objects.last() == Some(&true);
             match self.peek()? {
                 ',' => {
                     self.at += 1;
-                    self.wants = if object { Wants::Key } else { Wants::Value };
+                    self.wants = if object { ExpectedToken::Key } else { ExpectedToken::Value };
                 }
                 found if found == Self::closing(object) => return self.close(object).map(Some),
                 found => {
@@ -83,9 +83,9 @@ impl<'t> Reader<'t> {
         }
         let found = self.peek()?;
         match self.wants {
-            Wants::KeyOrEnd if found == '}' => self.close(true).map(Some),
-            Wants::ValueOrEnd if found == ']' => self.close(false).map(Some),
-            Wants::KeyOrEnd | Wants::Key => self.key(found).map(Some),
+            ExpectedToken::KeyOrEnd if found == '}' => self.close(true).map(Some),
+            ExpectedToken::ValueOrEnd if found == ']' => self.close(false).map(Some),
+            ExpectedToken::KeyOrEnd | ExpectedToken::Key => self.key(found).map(Some),
             _ => self.value(found).map(Some),
         }
     }
@@ -102,7 +102,7 @@ impl<'t> Reader<'t> {
     }
 
     fn after(&mut self) {
-        self.wants = if self.objects.is_empty() { Wants::Nothing } else { Wants::CommaOrEnd };
+        self.wants = if self.objects.is_empty() { ExpectedToken::Nothing } else { ExpectedToken::CommaOrEnd };
     }
 
     /// Skips whitespace and returns the next character.
@@ -123,7 +123,7 @@ impl<'t> Reader<'t> {
                 return Err(Invalid::Character { found, expected: "a colon to separate field name and value" });
             }
         }
-        self.wants = Wants::Value;
+        self.wants = ExpectedToken::Value;
         Ok(Token::Key(key))
     }
 
@@ -135,7 +135,7 @@ impl<'t> Reader<'t> {
                 }
                 self.at += 1;
                 self.objects.push(found == '{');
-                self.wants = if found == '{' { Wants::KeyOrEnd } else { Wants::ValueOrEnd };
+                self.wants = if found == '{' { ExpectedToken::KeyOrEnd } else { ExpectedToken::ValueOrEnd };
                 return Ok(if found == '{' { Token::ObjectStart } else { Token::ArrayStart });
             }
             '"' => Token::String(self.string()?),

@@ -19,7 +19,7 @@ pub const PATTERN_USUAL_CHARS: usize = 2_048;
 /// Maximum number of wildcards in a string that are followed by the same character.
 pub const WILDCARD_LIMIT_REPEATS: usize = 4;
 /// Maximum visits to array elements per match. Applies only to events with repeated keys or nested arrays.
-pub const ELEMENTS_LIMIT_LOOKS: usize = 250_000;
+pub const ELEMENTS_LIMIT_VISITS: usize = 250_000;
 /// Maximum number of values that an explanation shows per field.
 pub const EXPLAINED_VALUES_MAX_COUNT: usize = 3;
 /// Longest text that an explanation shows.

@@ -9,7 +9,7 @@ use crate::cost;
 use crate::error::Invalid;
 use crate::explain;
 use crate::limits::{COMBINATIONS_USUAL_COUNT, PATTERN_USUAL_CHARS};
-use crate::lint::envelope::{Place, Share};
+use crate::lint::envelope::{FieldSchema, MatchExtent};
 use crate::parse;
 
 mod alternatives;
@@ -37,7 +37,7 @@ pub struct Finding {
 /// # Errors
 /// Fails if the pattern is invalid.
 pub fn lint(text: &str) -> Result<Vec<Finding>, Invalid> {
-    let (pattern, replaced) = parse::whole(text)?;
+    let (pattern, replaced) = parse::pattern_with_replaced(text)?;
     let mut findings = Findings::default();
     for path in &replaced {
         let message = "this field appears again, later or inside `$or`, and the later condition replaces the earlier one; \
@@ -53,20 +53,20 @@ pub fn lint(text: &str) -> Result<Vec<Finding>, Invalid> {
         );
         findings.add(Code::PatternLong, &[], message);
     }
-    let shares: Vec<Share> = pattern.alternatives.iter().map(envelope::share).collect();
-    if shares.contains(&Share::All) {
+    let shares: Vec<MatchExtent> = pattern.alternatives.iter().map(envelope::share).collect();
+    if shares.contains(&MatchExtent::All) {
         let message =
             "the pattern matches every event on the bus; if that is not intended, add a condition such as `source`";
         findings.add(Code::MatchesEverything, &[], message);
     } else {
-        if shares.iter().all(|share| *share == Share::None) {
+        if shares.iter().all(|share| *share == MatchExtent::None) {
             let message = "the pattern cannot match any event on a bus; see the other findings for what to change";
             findings.add(Code::MatchesNothing, &[], message);
         }
         for (path, lists) in cost::lists(&pattern.alternatives) {
-            lists.iter().for_each(|matchers| field::look(path, matchers, &mut findings));
+            lists.iter().for_each(|matchers| field::check(path, matchers, &mut findings));
         }
-        combinations(&pattern, &shares, &mut findings);
+        check_alternatives(&pattern, &shares, &mut findings);
     }
     findings.0.sort_by_key(|finding| std::cmp::Reverse(finding.code.severity()));
     Ok(findings.0)
@@ -86,10 +86,10 @@ impl Findings {
 }
 
 /// Runs the checks that apply to whole alternatives.
-fn combinations(pattern: &Pattern, shares: &[Share], findings: &mut Findings) {
-    let live = || pattern.alternatives.iter().zip(shares).filter(|(_, share)| **share != Share::None);
+fn check_alternatives(pattern: &Pattern, shares: &[MatchExtent], findings: &mut Findings) {
+    let live = || pattern.alternatives.iter().zip(shares).filter(|(_, share)| **share != MatchExtent::None);
     for (alternative, _) in live() {
-        above(alternative, findings);
+        check_nested_fields(alternative, findings);
     }
     if live().any(|(alternative, _)| !alternative.iter().any(|(_, matchers)| matchers.iter().all(field::is_selective)))
     {
@@ -113,7 +113,7 @@ fn combinations(pattern: &Pattern, shares: &[Share], findings: &mut Findings) {
             findings.add(Code::AlternativeCovered, &[], "two `$or` alternatives are identical; remove one");
             continue;
         };
-        let (own, other) = (told(&own), told(&alternatives::differing(wide, narrow)));
+        let (own, other) = (format_fields(&own), format_fields(&alternatives::differing(wide, narrow)));
         let message = match other.is_empty() {
             true => format!(
                 "the `$or` alternative with {own} is redundant, because it only adds conditions to another \
@@ -129,16 +129,16 @@ fn combinations(pattern: &Pattern, shares: &[Share], findings: &mut Findings) {
 }
 
 /// Formats fields in pattern syntax.
-fn told(fields: &[(&Path, &[Matcher])]) -> String {
+fn format_fields(fields: &[(&Path, &[Matcher])]) -> String {
     let one =
         |(path, matchers): &(&Path, &[Matcher])| format!("`{}: {}`", explain::joined(path), explain::list(matchers));
     fields.iter().map(one).collect::<Vec<_>>().join(" and ")
 }
 
 /// Reports conditions on both a field and a field nested in it. Nested fields sort directly after their parent.
-fn above(alternative: &Conjunction, findings: &mut Findings) {
+fn check_nested_fields(alternative: &Conjunction, findings: &mut Findings) {
     for ((path, matchers), (next, _)) in alternative.iter().zip(alternative.iter().skip(1)) {
-        if !next.starts_with(path) || Place::of(path) != Place::Anything {
+        if !next.starts_with(path) || FieldSchema::of(path) != FieldSchema::Anything {
             continue;
         }
         let below = explain::joined(next);

@@ -8,7 +8,7 @@
 //! An event is read 64 bytes at a time (`block`). Its bytes are classified (`bytes`, `plane`) and validated
 //! (`grammar`), which yields bitmaps of its structure (`marks`). `scan` follows the `paths` that rules use and collects
 //! their `leaves`. `search` looks up their keys (`anchor`) in a `segment`, where `build` has indexed each rule by its
-//! most selective field (`census`). It then checks each candidate's remaining conditions (`code`, `elements`,
+//! most selective field (`selectivity`). It then checks each candidate's remaining conditions (`bytecode`, `elements`,
 //! `except`). An update adds a small new `part` and marks deleted rules (`gone`), so earlier copies of the matcher are
 //! unaffected.
 //!
@@ -26,14 +26,12 @@ mod anchor;
 mod avx2;
 mod block;
 mod build;
+mod bytecode;
 mod bytes;
-mod census;
-mod code;
 mod decimal;
 mod elements;
 mod except;
 mod filter;
-mod gone;
 mod grammar;
 mod hash;
 mod leaves;
@@ -45,9 +43,11 @@ mod paths;
 mod plane;
 mod posting;
 mod ranges;
+mod removed;
 mod scan;
 mod search;
 mod segment;
+mod selectivity;
 mod table;
 mod text;
 
@@ -61,15 +61,15 @@ use crate::ast::Pattern;
 use crate::error::{BadEvent, TooManyCombinations};
 use crate::event::Event;
 use crate::limits::{MERGE_NOW_LIMIT_RULES, PART_LIMIT_RATIO, SCRATCH_KEPT_BYTES, SCRATCH_KEPT_EVENTS};
-use crate::matcher::block::Machine;
-use crate::matcher::leaves::{Leaves, Seen};
-use crate::matcher::marks::{Asked, Marks, Source};
-use crate::matcher::order::Order;
+use crate::matcher::block::SelectedKernel;
+use crate::matcher::leaves::{Leaves, ScannedEvent};
+use crate::matcher::marks::{LazyOutlines, Marks, OutlineSource};
+use crate::matcher::order::BitmapSorter;
 use crate::matcher::part::Part;
-use crate::matcher::paths::{Node, Paths};
+use crate::matcher::paths::{PathId, Paths};
 use crate::matcher::scan::{Scan, Stack};
-use crate::matcher::search::Work;
-use crate::matcher::text::Broken;
+use crate::matcher::search::SearchScratch;
+use crate::matcher::text::MalformedJson;
 
 /// A set of rules that are matched together. Clones are cheap and share their data.
 #[derive(Debug, Clone, Default)]
@@ -83,7 +83,7 @@ pub struct Matcher {
 
 /// An event field that is passed directly instead of as JSON.
 #[derive(Debug, Clone, Copy)]
-pub enum Known<'e> {
+pub enum EnvelopeValue<'e> {
     /// A string.
     Text(&'e str),
     /// An array of strings.
@@ -100,7 +100,7 @@ pub struct Merge {
 
 /// The result of a merge job.
 #[derive(Debug)]
-pub struct Merged {
+pub struct MergeResult {
     from: usize,
     pieces: Vec<Part>,
     part: Part,
@@ -110,11 +110,11 @@ pub struct Merged {
 impl Merge {
     /// Merges the parts. Takes seconds for a million rules.
     #[must_use]
-    pub fn run(self) -> Merged {
+    pub fn run(self) -> MergeResult {
         let Self { from, parts: pieces, mut paths } = self;
         let rules: BTreeMap<u32, Arc<Pattern>> = pieces.iter().flat_map(Part::rules).cloned().collect();
         let part = Part::build(rules.into_iter().collect(), &mut paths);
-        Merged { from, pieces, part, paths }
+        MergeResult { from, pieces, part, paths }
     }
 }
 
@@ -124,8 +124,8 @@ pub struct Scratch {
     marks: Marks,
     leaves: Leaves,
     stack: Stack,
-    work: Work,
-    order: Order,
+    work: SearchScratch,
+    order: BitmapSorter,
     /// Events since the last check of the buffer sizes. `most_bytes` is the size of the largest of them.
     events: u32,
     most_bytes: usize,
@@ -138,8 +138,8 @@ impl Scratch {
         self.most_bytes = self.most_bytes.max(text.len());
         if self.events == SCRATCH_KEPT_EVENTS {
             if self.marks.heap_bytes() > 4 * self.most_bytes.max(SCRATCH_KEPT_BYTES) {
-                self.leaves.give_back();
-                self.work.give_back();
+                self.leaves.release_buffers();
+                self.work.release_buffers();
                 (self.marks, self.stack) = (Marks::default(), Stack::default());
             }
             (self.events, self.most_bytes) = (0, 0);
@@ -174,9 +174,13 @@ impl Matcher {
 
     /// Removes rules, then adds or replaces rules by number. The cost is proportional to the changed rules, plus an
     /// occasional small merge; see [`Matcher::merge`].
-    pub fn change(&mut self, gone: impl IntoIterator<Item = u32>, new: impl IntoIterator<Item = (u32, Arc<Pattern>)>) {
+    pub fn change(
+        &mut self,
+        removed: impl IntoIterator<Item = u32>,
+        new: impl IntoIterator<Item = (u32, Arc<Pattern>)>,
+    ) {
         let new: BTreeMap<u32, Arc<Pattern>> = new.into_iter().collect();
-        for number in gone.into_iter().chain(new.keys().copied()) {
+        for number in removed.into_iter().chain(new.keys().copied()) {
             self.parts.iter_mut().for_each(|part| part.remove(number));
         }
         let (held, mut at) = (self.held, 0);
@@ -187,12 +191,12 @@ impl Matcher {
         if !new.is_empty() {
             self.parts.push(Part::build(new.into_iter().collect(), &mut self.paths));
         }
-        self.unite(MERGE_NOW_LIMIT_RULES);
+        self.merge_now(MERGE_NOW_LIMIT_RULES);
     }
 
     /// Whether [`Matcher::merge`] would return a job.
     #[must_use]
-    pub fn is_unsettled(&self) -> bool {
+    pub fn needs_merge(&self) -> bool {
         self.held == 0 && self.due(usize::MAX).is_some()
     }
 
@@ -209,19 +213,19 @@ impl Matcher {
 
     /// Installs a merge result, omitting rules removed in the meantime. Returns false and changes nothing if the result
     /// belongs to another matcher.
-    pub fn merged(&mut self, merged: Merged) -> bool {
+    pub fn merged(&mut self, merged: MergeResult) -> bool {
         let known = self.replace(merged);
         if known {
             self.held = 0;
             self.parts.retain(|part| part.len() > 0);
-            self.unite(MERGE_NOW_LIMIT_RULES);
+            self.merge_now(MERGE_NOW_LIMIT_RULES);
         }
         known
     }
 
     /// Runs all due merges synchronously. Costs at most as much as a full build.
     pub fn settle(&mut self) {
-        self.unite(usize::MAX);
+        self.merge_now(usize::MAX);
     }
 
     /// Returns the index from which all parts should be merged, if that merges at most `limit` rules.
@@ -234,14 +238,14 @@ impl Matcher {
             if behind > limit {
                 break;
             }
-            if crowded || part.is_worn() {
+            if crowded || part.needs_rebuild() {
                 from = Some(at);
             }
         }
         from
     }
 
-    fn unite(&mut self, limit: usize) {
+    fn merge_now(&mut self, limit: usize) {
         while let Some(merge) = self.pieces(limit) {
             self.replace(merge.run());
         }
@@ -255,15 +259,15 @@ impl Matcher {
     }
 
     /// Replaces the source parts of a merge with its result. Returns false if they are not present.
-    fn replace(&mut self, Merged { from, pieces, mut part, paths }: Merged) -> bool {
+    fn replace(&mut self, MergeResult { from, pieces, mut part, paths }: MergeResult) -> bool {
         let end = from + pieces.len();
         let known = self.parts.get(from..end);
-        if !known.is_some_and(|known| known.iter().zip(&pieces).all(|(known, piece)| known.is_of(piece))) {
+        if !known.is_some_and(|known| known.iter().zip(&pieces).all(|(known, piece)| known.shares_segment(piece))) {
             return false;
         }
         let newer = self.parts.split_off(end);
         for (now, before) in self.parts.drain(from..).zip(&pieces) {
-            now.gone_since(before).for_each(|number| part.remove(number));
+            now.removed_since(before).for_each(|number| part.remove(number));
         }
         self.parts.extend((part.len() > 0).then_some(part));
         if from > 0 {
@@ -283,7 +287,7 @@ impl Matcher {
     /// Fails if the event is not a JSON object or needs too many comparisons of array elements.
     pub fn find(&self, text: &str, scratch: &mut Scratch, out: &mut Vec<u32>) -> Result<(), Unmatched> {
         scratch.begin(text, self.paths.len());
-        self.read(text, (Paths::ROOT, 0), scratch).map_err(|Broken| broken(text))?;
+        self.read(text, (Paths::ROOT, 0), scratch).map_err(|MalformedJson| parse_error(text))?;
         self.search(text, scratch, out)
     }
 
@@ -294,9 +298,9 @@ impl Matcher {
     pub fn find_early(&self, text: &str, scratch: &mut Scratch, out: &mut Vec<u32>) -> Result<(), Unmatched> {
         scratch.begin(text, self.paths.len());
         let Scratch { marks, leaves, stack, .. } = scratch;
-        let (machine, source) = (marks.machine, Asked { marks, text: text.as_bytes() });
+        let (machine, source) = (marks.machine, LazyOutlines { marks, text: text.as_bytes() });
         scan(machine, Scan::new(&self.paths, leaves, stack, source, text.as_bytes()), Paths::ROOT)
-            .map_err(|Broken| BadEvent { why: "unexpected end of input".to_owned() })?;
+            .map_err(|MalformedJson| BadEvent { why: "unexpected end of input".to_owned() })?;
         self.search(text, scratch, out)
     }
 
@@ -307,25 +311,24 @@ impl Matcher {
     /// Fails if `text` is not a JSON object or needs too many comparisons of array elements.
     pub fn find_in(
         &self,
-        fields: &[(&str, Known<'_>)],
+        fields: &[(&str, EnvelopeValue<'_>)],
         (key, text): (&str, &str),
         scratch: &mut Scratch,
         out: &mut Vec<u32>,
     ) -> Result<(), Unmatched> {
         scratch.begin(text, self.paths.len());
         for (key, known) in fields {
-            if let Some(node) = self.paths.child(Paths::ROOT, key.as_bytes()).filter(|node| self.paths.is_asked(*node))
-            {
-                scratch.leaves.known(node, *known);
+            if let Some(node) = self.paths.child(Paths::ROOT, key.as_bytes()).filter(|node| self.paths.is_used(*node)) {
+                scratch.leaves.envelope_field(node, *known);
             }
         }
         let node = self.paths.child(Paths::ROOT, key.as_bytes()).unwrap_or(paths::OUTSIDE);
-        self.read(text, (node, 1), scratch).map_err(|Broken| broken(text))?;
+        self.read(text, (node, 1), scratch).map_err(|MalformedJson| parse_error(text))?;
         self.search(text, scratch, out)
     }
 
     /// Validates and scans `text` as the value at `node`, nested `around` objects deep.
-    fn read(&self, text: &str, (node, around): (Node, usize), scratch: &mut Scratch) -> Result<(), Broken> {
+    fn read(&self, text: &str, (node, around): (PathId, usize), scratch: &mut Scratch) -> Result<(), MalformedJson> {
         let Scratch { marks, leaves, stack, .. } = scratch;
         let (machine, source) = (marks.machine, marks.read(text.as_bytes(), around)?);
         scan(machine, Scan::new(&self.paths, leaves, stack, source, text.as_bytes()), node)
@@ -333,11 +336,11 @@ impl Matcher {
 
     fn search(&self, text: &str, scratch: &mut Scratch, out: &mut Vec<u32>) -> Result<(), Unmatched> {
         out.clear();
-        let seen = Seen { text: text.as_bytes(), leaves: &scratch.leaves };
+        let seen = ScannedEvent { text: text.as_bytes(), leaves: &scratch.leaves };
         for part in &self.parts {
-            part.segment.find(&part.gone, seen, &self.paths, &mut scratch.work, out)?;
+            part.segment.find(&part.removed, seen, &self.paths, &mut scratch.work, out)?;
         }
-        scratch.order.ascend(out);
+        scratch.order.sort_dedup(out);
         Ok(())
     }
 
@@ -361,16 +364,16 @@ impl Matcher {
 }
 
 /// Scans with the widest instructions available.
-fn scan<S: Source>(machine: Machine, scan: Scan<'_, '_, S>, node: Node) -> Result<(), Broken> {
+fn scan<S: OutlineSource>(machine: SelectedKernel, scan: Scan<'_, '_, S>, node: PathId) -> Result<(), MalformedJson> {
     match machine {
         #[cfg(target_arch = "x86_64")]
-        Machine::Avx2(kernel) => kernel.object(scan, node),
-        Machine::Portable(_) => scan.object(node),
+        SelectedKernel::Avx2(kernel) => kernel.object(scan, node),
+        SelectedKernel::Portable(_) => scan.object(node),
     }
 }
 
 /// Returns the reference parser's error for `text`.
-fn broken(text: &str) -> BadEvent {
+fn parse_error(text: &str) -> BadEvent {
     match Event::parse(text) {
         Err(reason) => reason,
         // The parsers disagree, which would be a bug. Reject the event anyway.

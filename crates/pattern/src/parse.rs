@@ -31,11 +31,11 @@ pub const RESERVED: [&[u8]; 9] = [
 
 /// See [`Pattern::parse`].
 pub fn pattern(text: &str) -> Result<Pattern, Invalid> {
-    whole(text).map(|(pattern, _)| pattern)
+    pattern_with_replaced(text).map(|(pattern, _)| pattern)
 }
 
 /// Parses a pattern and also returns the paths whose condition was replaced by a later one.
-pub fn whole(text: &str) -> Result<(Pattern, Vec<Path>), Invalid> {
+pub fn pattern_with_replaced(text: &str) -> Result<(Pattern, Vec<Path>), Invalid> {
     read(&mut Parser::new(text))
 }
 
@@ -144,7 +144,7 @@ impl<'t> Parser<'t> {
     fn put(&mut self, alternatives: &mut Alternatives, matchers: &[Matcher]) -> Result<(), Invalid> {
         let bytes = cost::bytes(&self.path, matchers);
         // Check the limit before allocating the copies.
-        self.take(bytes * alternatives.all.len())?;
+        self.reserve_bytes(bytes * alternatives.all.len())?;
         alternatives.bytes += bytes * alternatives.all.len();
         let mut is_replaced = false;
         for alternative in &mut alternatives.all {
@@ -160,7 +160,7 @@ impl<'t> Parser<'t> {
         Ok(())
     }
 
-    fn take(&mut self, bytes: usize) -> Result<(), Invalid> {
+    fn reserve_bytes(&mut self, bytes: usize) -> Result<(), Invalid> {
         self.taken_bytes += bytes;
         if self.taken_bytes <= PATTERN_LIMIT_BYTES {
             return Ok(());
@@ -179,7 +179,7 @@ impl<'t> Parser<'t> {
         loop {
             match self.token()? {
                 Token::ObjectStart => {
-                    self.take(before.bytes)?;
+                    self.reserve_bytes(before.bytes)?;
                     let mut more = self.object(before.clone(), true)?;
                     alternatives.all.append(&mut more.all);
                     alternatives.bytes += more.bytes;
@@ -275,7 +275,7 @@ impl<'t> Parser<'t> {
         }
         let first = match self.token()? {
             Token::String(text) => lossy(&text),
-            other => return Err(Invalid::NumericMember { found: shown(&other) }),
+            other => return Err(Invalid::NumericMember { found: token_text(&other) }),
         };
         match first.as_str() {
             "=" => {
@@ -302,7 +302,7 @@ impl<'t> Parser<'t> {
         let second = match self.token()? {
             Token::ArrayEnd => return Ok(Matcher::Numeric(Range { bottom: Some(bottom), top: None })),
             Token::String(text) => lossy(&text),
-            other => return Err(Invalid::NumericMember { found: shown(&other) }),
+            other => return Err(Invalid::NumericMember { found: token_text(&other) }),
         };
         let operator = match second.as_str() {
             "<" => "<",
@@ -368,8 +368,8 @@ impl<'t> Parser<'t> {
 
     fn anything_but_operator(&mut self, name: &[u8]) -> Result<Vec<Matcher>, Invalid> {
         let (build, wrong): (Build, _) = match name {
-            b"prefix" => (|text| filled(text, Matcher::Prefix), Invalid::NotAString { operator: "prefix/suffix" }),
-            b"suffix" => (|text| filled(text, Matcher::Suffix), Invalid::NotAString { operator: "prefix/suffix" }),
+            b"prefix" => (|text| non_empty(text, Matcher::Prefix), Invalid::NotAString { operator: "prefix/suffix" }),
+            b"suffix" => (|text| non_empty(text, Matcher::Suffix), Invalid::NotAString { operator: "prefix/suffix" }),
             b"equals-ignore-case" => (|text| Ok(Matcher::EqualsIgnoreCase(text)), Invalid::AnythingButFolded),
             b"wildcard" => {
                 (|text| wildcard::read(&text).map(Matcher::Wildcard), Invalid::NotAString { operator: "wildcard" })
@@ -395,7 +395,7 @@ impl<'t> Parser<'t> {
     }
 }
 
-fn filled(text: Text, matcher: fn(Text) -> Matcher) -> Result<Matcher, Invalid> {
+fn non_empty(text: Text, matcher: fn(Text) -> Matcher) -> Result<Matcher, Invalid> {
     if text.is_empty() { Err(Invalid::EmptyAffix) } else { Ok(matcher(text)) }
 }
 
@@ -416,7 +416,7 @@ fn operand(text: &str, operator: &'static str) -> Result<f64, Invalid> {
     }
 }
 
-fn shown(token: &Token<'_>) -> String {
+fn token_text(token: &Token<'_>) -> String {
     match token {
         Token::Number(text) => (*text).to_owned(),
         Token::Boolean(value) => value.to_string(),

@@ -57,7 +57,7 @@ pub enum Leaf {
 
 /// A newly issued leaf certificate and its key.
 #[derive(Debug, Clone)]
-pub struct Issued {
+pub struct IssuedCert {
     /// The leaf certificate as PEM, without the CA certificate.
     pub certificate_pem: String,
     /// The leaf's private key.
@@ -80,7 +80,7 @@ impl Authority {
     /// # Errors
     /// Fails with [`Error::BadValidity`] or [`Error::Issue`].
     pub fn create(name: &str, validity: Validity, serial: [u8; 16]) -> Result<Self, Error> {
-        let mut params = blank(validity, serial)?;
+        let mut params = base_params(validity, serial)?;
         params.distinguished_name = named(name);
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
@@ -100,18 +100,18 @@ impl Authority {
         const WHAT: &str = "CA certificate";
         let bad = || Error::BadPem { what: WHAT };
         let der = CertificateDer::from_pem_slice(certificate_pem.as_bytes()).map_err(|_| bad())?;
-        let facts = inventory::of_der(&der)?;
-        facts.hold_at(now_unix_s)?;
+        let info = inventory::parse_der(&der)?;
+        info.check_valid_at(now_unix_s)?;
         let pair = KeyPair::from_pem(key.expose_pem()).map_err(|_| Error::BadPem { what: "private key" })?;
         let (_, parsed) = X509Certificate::from_der(&der).map_err(|_| bad())?;
         if !parsed.is_ca() {
-            return Err(Error::NotAuthority { subject: facts.subject });
+            return Err(Error::NotAuthority { subject: info.subject });
         }
         if parsed.public_key().subject_public_key.data.as_ref() != pair.public_key_raw() {
             return Err(Error::KeyMismatch);
         }
         let issuer = Issuer::from_ca_cert_der(&der, pair).map_err(Error::Issue)?;
-        let crl_may_begin_unix_s = facts.not_before_unix_s;
+        let crl_may_begin_unix_s = info.not_before_unix_s;
         Ok(Self { certificate_pem: certificate_pem.to_owned(), key, issuer, crl_may_begin_unix_s })
     }
 
@@ -131,11 +131,11 @@ impl Authority {
     /// # Errors
     /// Fails with [`Error::BadName`] for an invalid DNS name or IP address, [`Error::BadIdentity`] for an invalid
     /// client name, [`Error::BadValidity`] or [`Error::Issue`].
-    pub fn issue(&self, leaf: &Leaf, validity: Validity, serial: [u8; 16]) -> Result<Issued, Error> {
+    pub fn issue(&self, leaf: &Leaf, validity: Validity, serial: [u8; 16]) -> Result<IssuedCert, Error> {
         let params = params(leaf, validity, serial)?;
         let pair = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(Error::Issue)?;
         let certificate = params.signed_by(&pair, &self.issuer).map_err(Error::Issue)?;
-        Ok(Issued { certificate_pem: certificate.pem(), key: PrivateKey::from_pem(pair.serialize_pem())? })
+        Ok(IssuedCert { certificate_pem: certificate.pem(), key: PrivateKey::from_pem(pair.serialize_pem())? })
     }
 
     /// Signs a PEM certificate request and returns the certificate as PEM. Only the request's public key is used; the
@@ -159,7 +159,7 @@ impl Authority {
     }
 
     /// Signs a revocation list and returns it as PEM. `revoked` contains serial numbers in the form used by
-    /// [`crate::inventory::Facts`]. `number` must increase with each list. The end of `validity` becomes the next
+    /// [`crate::inventory::CertInfo`]. `number` must increase with each list. The end of `validity` becomes the next
     /// update time.
     ///
     /// # Errors
@@ -198,7 +198,7 @@ impl fmt::Debug for Authority {
 
 /// Builds the parameters of a leaf certificate.
 fn params(leaf: &Leaf, validity: Validity, serial: [u8; 16]) -> Result<CertificateParams, Error> {
-    let mut params = blank(validity, serial)?;
+    let mut params = base_params(validity, serial)?;
     let (names, spiffe): (&[String], _) = match leaf {
         Leaf::Server(names) => (names, None),
         Leaf::Client(id) => (&[], Some(id)),
@@ -213,13 +213,13 @@ fn params(leaf: &Leaf, validity: Validity, serial: [u8; 16]) -> Result<Certifica
         return Err(Error::BadName { name: String::new() });
     }
     for name in names {
-        params.subject_alt_names.push(alternative(name)?);
+        params.subject_alt_names.push(subject_alt_name(name)?);
     }
     if let Some(id) = spiffe {
         let uri = id.as_str().try_into().map_err(Error::Issue)?;
         params.subject_alt_names.push(SanType::URI(uri));
     }
-    params.extended_key_usages = uses(leaf);
+    params.extended_key_usages = key_usages(leaf);
     // The common name is informational, but some TLS libraries treat it as a host name if there is no DNS name.
     // Certificates with a SPIFFE ID therefore get one that is not a valid host name.
     params.distinguished_name = named(spiffe.map_or_else(|| names[0].as_str(), |_| CALLER_OR_NODE));
@@ -232,7 +232,7 @@ fn params(leaf: &Leaf, validity: Validity, serial: [u8; 16]) -> Result<Certifica
 /// Returns the extended key usages. A SPIFFE certificate must have both or neither (X.509-SVID, section 4.4); a
 /// client's has no DNS name, so it cannot impersonate a server. A client certificate with a DNS name could, so it gets
 /// client authentication only.
-fn uses(leaf: &Leaf) -> Vec<ExtendedKeyUsagePurpose> {
+fn key_usages(leaf: &Leaf) -> Vec<ExtendedKeyUsagePurpose> {
     use ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
     match leaf {
         Leaf::Server(_) => vec![ServerAuth],
@@ -244,7 +244,7 @@ fn uses(leaf: &Leaf) -> Vec<ExtendedKeyUsagePurpose> {
 /// Common name of certificates with a SPIFFE ID.
 const CALLER_OR_NODE: &str = "a caller or node of bascule";
 
-fn blank(validity: Validity, mut serial: [u8; 16]) -> Result<CertificateParams, Error> {
+fn base_params(validity: Validity, mut serial: [u8; 16]) -> Result<CertificateParams, Error> {
     let (not_before, not_after) = span(validity)?;
     let mut params = CertificateParams::default();
     params.not_before = not_before;
@@ -271,7 +271,7 @@ fn named(name: &str) -> DistinguishedName {
     subject
 }
 
-fn alternative(name: &str) -> Result<SanType, Error> {
+fn subject_alt_name(name: &str) -> Result<SanType, Error> {
     let bad = || Error::BadName { name: name.to_owned() };
     match rustls::pki_types::ServerName::try_from(name).map_err(|_| bad())? {
         rustls::pki_types::ServerName::IpAddress(address) => Ok(SanType::IpAddress(address.into())),
@@ -282,5 +282,5 @@ fn alternative(name: &str) -> Result<SanType, Error> {
 /// Whether a server certificate can be issued for this host name or IP address.
 #[must_use]
 pub fn is_server_name(name: &str) -> bool {
-    alternative(name).is_ok()
+    subject_alt_name(name).is_ok()
 }

@@ -14,9 +14,9 @@ use tokio_rustls::TlsConnector;
 use bascule_model::ambient::Clock;
 
 use crate::error::{Error, handshake};
-use crate::inventory::{self, Facts};
-use crate::material::{Material, Source, Timer, alpn, now_unix_s, provider, trust};
-use crate::server::own_pair;
+use crate::inventory::{self, CertInfo};
+use crate::material::{ClockAdapter, TlsMaterial, TlsSource, alpn, now_unix_s, provider, trust};
+use crate::server::key_pair_error;
 use crate::stream::TlsStream;
 
 /// The configuration that [`outbound`] returns. The alias lets other crates use it without depending on rustls.
@@ -62,20 +62,20 @@ pub fn outbound(roots: Roots<'_>, clock: &Arc<dyn Clock>) -> Result<OutboundConf
 ///
 /// # Errors
 /// Fails like [`crate::server::ServerTls::load`].
-pub fn mutual(source: &Source, clock: &Arc<dyn Clock>) -> Result<Arc<ClientConfig>, Error> {
-    Ok(Loaded::from_source(source, clock)?.config)
+pub fn mutual(source: &TlsSource, clock: &Arc<dyn Clock>) -> Result<Arc<ClientConfig>, Error> {
+    Ok(LoadedClientTls::from_source(source, clock)?.config)
 }
 
 /// A reloadable mutual TLS client configuration.
 pub struct ClientTls {
-    current: ArcSwap<Loaded>,
-    source: Mutex<Source>,
+    current: ArcSwap<LoadedClientTls>,
+    source: Mutex<TlsSource>,
     clock: Arc<dyn Clock>,
 }
 
-struct Loaded {
+struct LoadedClientTls {
     config: Arc<ClientConfig>,
-    leaf: Facts,
+    leaf: CertInfo,
 }
 
 impl ClientTls {
@@ -83,8 +83,8 @@ impl ClientTls {
     ///
     /// # Errors
     /// Fails like [`mutual`].
-    pub fn load(source: Source, clock: Arc<dyn Clock>) -> Result<Self, Error> {
-        let first = Loaded::from_source(&source, &clock)?;
+    pub fn load(source: TlsSource, clock: Arc<dyn Clock>) -> Result<Self, Error> {
+        let first = LoadedClientTls::from_source(&source, &clock)?;
         Ok(Self { current: ArcSwap::from_pointee(first), source: Mutex::new(source), clock })
     }
 
@@ -94,7 +94,7 @@ impl ClientTls {
     /// Fails like [`mutual`], and keeps the previous configuration.
     pub fn reload(&self) -> Result<(), Error> {
         let source = self.source.lock().unwrap_or_else(PoisonError::into_inner);
-        self.current.store(Arc::new(Loaded::from_source(&source, &self.clock)?));
+        self.current.store(Arc::new(LoadedClientTls::from_source(&source, &self.clock)?));
         Ok(())
     }
 
@@ -104,7 +104,7 @@ impl ClientTls {
     }
 
     /// Returns details of the current leaf certificate, for expiry metrics.
-    pub fn leaf(&self) -> Facts {
+    pub fn leaf(&self) -> CertInfo {
         self.current.load().leaf.clone()
     }
 
@@ -132,17 +132,19 @@ impl fmt::Debug for ClientTls {
     }
 }
 
-impl Loaded {
-    fn from_source(source: &Source, clock: &Arc<dyn Clock>) -> Result<Self, Error> {
-        let Material { chain, key, roots, crls, .. } = source.load(now_unix_s(clock.as_ref()))?;
-        let leaf = inventory::of_der(chain.first().ok_or(Error::Empty { what: "certificate chain" })?)?;
+impl LoadedClientTls {
+    fn from_source(source: &TlsSource, clock: &Arc<dyn Clock>) -> Result<Self, Error> {
+        let TlsMaterial { chain, key, roots, crls, .. } = source.load(now_unix_s(clock.as_ref()))?;
+        let leaf = inventory::parse_der(chain.first().ok_or(Error::Empty { what: "certificate chain" })?)?;
         let mut verifier = WebPkiServerVerifier::builder_with_provider(roots, provider());
         if !crls.is_empty() {
             verifier = verifier.with_crls(crls).enforce_revocation_expiration();
         }
         let verifier = verifier.build().map_err(|error| Error::Tls(rustls::Error::General(error.to_string())))?;
-        let mut config =
-            versions(clock)?.with_webpki_verifier(verifier).with_client_auth_cert(chain, key).map_err(own_pair)?;
+        let mut config = versions(clock)?
+            .with_webpki_verifier(verifier)
+            .with_client_auth_cert(chain, key)
+            .map_err(key_pair_error)?;
         config.alpn_protocols = alpn();
         config.resumption = Resumption::disabled();
         config.enable_early_data = false;
@@ -155,7 +157,7 @@ fn versions(clock: &Arc<dyn Clock>) -> Result<ConfigBuilder<ClientConfig, WantsV
 }
 
 /// Returns a builder restricted to TLS 1.3, for connections between nodes.
-pub(crate) fn newest_only(clock: &Arc<dyn Clock>) -> Result<ConfigBuilder<ClientConfig, WantsVerifier>, Error> {
+pub(crate) fn tls13_only(clock: &Arc<dyn Clock>) -> Result<ConfigBuilder<ClientConfig, WantsVerifier>, Error> {
     of_versions(&[&rustls::version::TLS13], clock)
 }
 
@@ -163,7 +165,7 @@ fn of_versions(
     versions: &[&'static SupportedProtocolVersion],
     clock: &Arc<dyn Clock>,
 ) -> Result<ConfigBuilder<ClientConfig, WantsVerifier>, Error> {
-    ClientConfig::builder_with_details(provider(), Arc::new(Timer(Arc::clone(clock))))
+    ClientConfig::builder_with_details(provider(), Arc::new(ClockAdapter(Arc::clone(clock))))
         .with_protocol_versions(versions)
         .map_err(Error::Tls)
 }

@@ -144,7 +144,7 @@ pub enum Error {
     Tls(#[source] rustls::Error),
     /// One side rejected the handshake.
     #[error("the handshake was refused: {0}")]
-    Refused(Refusal),
+    Refused(HandshakeRejection),
     /// The connection broke during the handshake.
     #[error("the connection broke during the handshake")]
     Handshake(#[source] io::Error),
@@ -158,7 +158,7 @@ pub enum Error {
 
 /// The reason why a handshake was rejected. The set is fixed so that it can be a metric label.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
-pub enum Refusal {
+pub enum HandshakeRejection {
     /// The peer presented no certificate.
     #[error("no certificate was presented")]
     NoCertificate,
@@ -188,7 +188,7 @@ pub enum Refusal {
     Protocol,
 }
 
-impl Refusal {
+impl HandshakeRejection {
     /// Classifies an error from the TLS library.
     pub(crate) fn of(error: &rustls::Error) -> Self {
         use rustls::CertificateError as C;
@@ -220,7 +220,7 @@ impl Refusal {
 /// Classifies a handshake I/O error as a TLS rejection or a broken connection.
 pub(crate) fn handshake(error: io::Error) -> Error {
     match error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>()) {
-        Some(inner) => Error::Refused(Refusal::of(inner)),
+        Some(inner) => Error::Refused(HandshakeRejection::of(inner)),
         None => Error::Handshake(error),
     }
 }

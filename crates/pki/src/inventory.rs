@@ -6,11 +6,11 @@ use x509_parser::prelude::{CertificateRevocationList, FromDer, GeneralName, X509
 
 use crate::error::Error;
 use crate::peer::sha256;
-use crate::revoked::plain;
+use crate::revoked::normalize_serial;
 
 /// The unverified details of a certificate.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Facts {
+pub struct CertInfo {
     /// The subject, for display only. Do not use it as an identity.
     pub subject: String,
     /// The raw big-endian serial number.
@@ -25,12 +25,12 @@ pub struct Facts {
     pub uris: Vec<String>,
 }
 
-impl Facts {
+impl CertInfo {
     /// Checks that the certificate is valid at `now_unix_s`.
     ///
     /// # Errors
     /// Fails with [`Error::Expired`] or [`Error::NotYetValid`].
-    pub fn hold_at(&self, now_unix_s: i64) -> Result<(), Error> {
+    pub fn check_valid_at(&self, now_unix_s: i64) -> Result<(), Error> {
         let subject = self.subject.clone();
         if now_unix_s > self.not_after_unix_s {
             return Err(Error::Expired { subject, not_after_unix_s: self.not_after_unix_s, now_unix_s });
@@ -46,9 +46,9 @@ impl Facts {
 ///
 /// # Errors
 /// Fails if a certificate cannot be parsed.
-pub fn of_pem(pem: &str) -> Result<Vec<Facts>, Error> {
+pub fn parse_pem(pem: &str) -> Result<Vec<CertInfo>, Error> {
     CertificateDer::pem_slice_iter(pem.as_bytes())
-        .map(|item| of_der(&item.map_err(|_| Error::BadPem { what: "certificate" })?))
+        .map(|item| parse_der(&item.map_err(|_| Error::BadPem { what: "certificate" })?))
         .collect()
 }
 
@@ -63,7 +63,7 @@ pub fn fingerprint_sha256(pem: &str) -> Result<[u8; 32], Error> {
 
 /// The unverified details of a revocation list.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ListFacts {
+pub struct CrlInfo {
     /// The CRL number, which increases with each list from a CA.
     pub number: u64,
     /// The expiry time, in seconds since the Unix epoch.
@@ -76,7 +76,7 @@ pub struct ListFacts {
 ///
 /// # Errors
 /// Fails if the list is missing, malformed, or lacks a CRL number or next update time.
-pub fn of_list(pem: &str) -> Result<ListFacts, Error> {
+pub fn parse_crl(pem: &str) -> Result<CrlInfo, Error> {
     let bad = || Error::BadPem { what: "revocation list" };
     let der = CertificateRevocationListDer::from_pem_slice(pem.as_bytes()).map_err(|_| bad())?;
     let (_, list) = CertificateRevocationList::from_der(der.as_ref()).map_err(|_| bad())?;
@@ -87,7 +87,7 @@ pub fn of_list(pem: &str) -> Result<ListFacts, Error> {
         _ => return Err(bad()),
     };
     let revoked = list.iter_revoked_certificates().map(|revoked| revoked.raw_serial().to_vec()).collect();
-    Ok(ListFacts { number, until_unix_s: list.next_update().ok_or_else(bad)?.timestamp(), revoked })
+    Ok(CrlInfo { number, until_unix_s: list.next_update().ok_or_else(bad)?.timestamp(), revoked })
 }
 
 /// The issuer, serial number and identity of a certificate.
@@ -109,9 +109,9 @@ pub fn issuance(pem: &str) -> Result<Issuance, Error> {
     let bad = || Error::BadPem { what: "certificate" };
     let der = CertificateDer::from_pem_slice(pem.as_bytes()).map_err(|_| bad())?;
     let (_, certificate) = X509Certificate::from_der(&der).map_err(|_| bad())?;
-    let Facts { serial, uris, dns, .. } = of_der(&der)?;
+    let CertInfo { serial, uris, dns, .. } = parse_der(&der)?;
     let identity = uris.into_iter().chain(dns).next().unwrap_or_default();
-    Ok(Issuance { issuer: certificate.issuer().to_string(), serial: plain(&serial).to_vec(), identity })
+    Ok(Issuance { issuer: certificate.issuer().to_string(), serial: normalize_serial(&serial).to_vec(), identity })
 }
 
 /// Returns the DER-encoded subject of the first certificate, which is the issuer name in certificates that it signs.
@@ -139,10 +139,10 @@ pub(crate) fn issuer_and_serial(der: &CertificateDer<'_>) -> Result<(Vec<u8>, Ve
     Ok((certificate.issuer().as_raw().to_vec(), certificate.raw_serial().to_vec()))
 }
 
-pub(crate) fn of_der(der: &CertificateDer<'_>) -> Result<Facts, Error> {
+pub(crate) fn parse_der(der: &CertificateDer<'_>) -> Result<CertInfo, Error> {
     let bad = || Error::BadPem { what: "certificate" };
     let (_, certificate) = X509Certificate::from_der(der).map_err(|_| bad())?;
-    let mut facts = Facts {
+    let mut info = CertInfo {
         subject: certificate.subject().to_string(),
         serial: certificate.raw_serial().to_vec(),
         not_before_unix_s: certificate.validity().not_before.timestamp(),
@@ -153,11 +153,11 @@ pub(crate) fn of_der(der: &CertificateDer<'_>) -> Result<Facts, Error> {
     if let Some(names) = certificate.subject_alternative_name().map_err(|_| bad())? {
         for name in &names.value.general_names {
             match name {
-                GeneralName::DNSName(dns) => facts.dns.push((*dns).to_owned()),
-                GeneralName::URI(uri) => facts.uris.push((*uri).to_owned()),
+                GeneralName::DNSName(dns) => info.dns.push((*dns).to_owned()),
+                GeneralName::URI(uri) => info.uris.push((*uri).to_owned()),
                 _ => {}
             }
         }
     }
-    Ok(facts)
+    Ok(info)
 }

@@ -15,13 +15,13 @@ use tokio_rustls::TlsConnector;
 use bascule_model::ambient::Clock;
 use bascule_model::id::ClusterId;
 
-use crate::client::newest_only;
-use crate::error::{Error, Refusal, handshake};
+use crate::client::tls13_only;
+use crate::error::{Error, HandshakeRejection, handshake};
 use crate::inventory;
 use crate::material::provider;
 use crate::node;
 use crate::peer::sha256;
-use crate::peering::{JOIN, fresh, within};
+use crate::peering::{JOIN, within, without_resumption};
 use crate::spiffe::SpiffeId;
 use crate::stream::TlsStream;
 
@@ -38,18 +38,18 @@ impl JoinTls {
     /// # Errors
     /// Fails if the TLS library rejects the configuration.
     pub fn new(cluster: ClusterId, authority_sha256: [u8; 32], clock: &Arc<dyn Clock>) -> Result<Self, Error> {
-        let pinned = Pinned { cluster, authority_sha256, provider: provider() };
+        let pinned = PinnedCaVerifier { cluster, authority_sha256, provider: provider() };
         // A custom verifier is needed because the CA is known only by its fingerprint, and the responding node is not
         // known in advance.
-        let wanting = newest_only(clock)?.dangerous().with_custom_certificate_verifier(Arc::new(pinned));
-        let config = Arc::new(fresh(wanting.with_no_client_auth(), JOIN));
+        let builder = tls13_only(clock)?.dangerous().with_custom_certificate_verifier(Arc::new(pinned));
+        let config = Arc::new(without_resumption(builder.with_no_client_auth(), JOIN));
         Ok(Self { config, name: format!("join.{cluster}.bascule.internal") })
     }
 
     /// Performs the handshake within `limit`.
     ///
     /// # Errors
-    /// Fails with [`Refusal::UnknownAuthority`] if the server has another CA, [`Refusal::WrongUse`] if it is not a node
+    /// Fails with [`HandshakeRejection::UnknownAuthority`] if the server has another CA, [`HandshakeRejection::WrongUse`] if it is not a node
     /// of the cluster, [`Error::HandshakeTimeout`] or [`Error::Handshake`].
     pub async fn connect(&self, tcp: TcpStream, limit: Duration) -> Result<TlsStream, Error> {
         let shake = async {
@@ -58,7 +58,7 @@ impl JoinTls {
             let shaken = TlsConnector::from(Arc::clone(&self.config)).connect(name, tcp).await;
             let stream = shaken.map_err(handshake)?;
             if stream.get_ref().1.alpn_protocol() != Some(JOIN) {
-                return Err(Error::Refused(Refusal::Protocol));
+                return Err(Error::Refused(HandshakeRejection::Protocol));
             }
             Ok(TlsStream(Box::new(stream.into())))
         };
@@ -74,13 +74,13 @@ impl fmt::Debug for JoinTls {
 
 /// Verifies that a server is a node of the cluster, using a pinned CA fingerprint.
 #[derive(Debug)]
-struct Pinned {
+struct PinnedCaVerifier {
     cluster: ClusterId,
     authority_sha256: [u8; 32],
     provider: Arc<CryptoProvider>,
 }
 
-impl Pinned {
+impl PinnedCaVerifier {
     /// Finds the pinned CA in the presented chain, checks its validity period, and builds a verifier that trusts it.
     fn verifier(
         &self,
@@ -89,9 +89,9 @@ impl Pinned {
     ) -> Result<Arc<WebPkiServerVerifier>, rustls::Error> {
         let is_pinned = |der: &&CertificateDer<'_>| sha256(der).is_ok_and(|hash| hash == self.authority_sha256);
         let authority = above.iter().find(is_pinned).ok_or(CertificateError::UnknownIssuer)?;
-        let facts = inventory::of_der(authority).map_err(|_| CertificateError::BadEncoding)?;
+        let info = inventory::parse_der(authority).map_err(|_| CertificateError::BadEncoding)?;
         // The TLS library does not check a root CA's validity period.
-        let holds = facts.hold_at(i64::try_from(now.as_secs()).unwrap_or(i64::MAX));
+        let holds = info.check_valid_at(i64::try_from(now.as_secs()).unwrap_or(i64::MAX));
         holds.map_err(|_| CertificateError::Expired)?;
         let mut roots = RootCertStore::empty();
         roots.add(authority.clone().into_owned())?;
@@ -101,15 +101,15 @@ impl Pinned {
 
     /// Derives the expected node DNS name from the leaf's SPIFFE ID.
     fn name(&self, leaf: &CertificateDer<'_>) -> Result<ServerName<'static>, CertificateError> {
-        let facts = inventory::of_der(leaf).map_err(|_| CertificateError::BadEncoding)?;
-        let [uri] = facts.uris.as_slice() else { return Err(CertificateError::NotValidForName) };
-        let node = SpiffeId::parse(uri).and_then(|id| node::named(self.cluster, &id));
+        let info = inventory::parse_der(leaf).map_err(|_| CertificateError::BadEncoding)?;
+        let [uri] = info.uris.as_slice() else { return Err(CertificateError::NotValidForName) };
+        let node = SpiffeId::parse(uri).and_then(|id| node::id_of_spiffe(self.cluster, &id));
         let name = node::dns_name(self.cluster, node.map_err(|_| CertificateError::NotValidForName)?);
         ServerName::try_from(name).map_err(|_| CertificateError::NotValidForName)
     }
 }
 
-impl ServerCertVerifier for Pinned {
+impl ServerCertVerifier for PinnedCaVerifier {
     fn verify_server_cert(
         &self,
         end_entity: &CertificateDer<'_>,

@@ -10,7 +10,7 @@ use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, OtherError, SignatureScheme};
 use x509_parser::prelude::{FromDer, GeneralName, X509Certificate};
 
-use crate::error::{Error, Refusal};
+use crate::error::{Error, HandshakeRejection};
 use crate::identity::{self, PeerIdentity};
 use crate::inventory;
 
@@ -23,14 +23,14 @@ use crate::inventory;
 /// - It has a malformed alternative name, which could hide a second identity.
 ///
 /// # Errors
-/// Fails with [`Refusal::SigningCertificate`] or [`Refusal::WrongUse`], or with [`Error::BadPem`] if the certificate is
+/// Fails with [`HandshakeRejection::SigningCertificate`] or [`HandshakeRejection::WrongUse`], or with [`Error::BadPem`] if the certificate is
 /// malformed.
-pub(crate) fn of_caller(der: &CertificateDer<'_>) -> Result<(), Error> {
+pub(crate) fn check_client_cert(der: &CertificateDer<'_>) -> Result<(), Error> {
     let bad = || Error::BadPem { what: "certificate" };
     let (_, certificate) = X509Certificate::from_der(der).map_err(|_| bad())?;
     let key = certificate.key_usage().map_err(|_| bad())?.map(|usage| usage.value);
     if certificate.is_ca() || key.is_some_and(|key| key.key_cert_sign() || key.crl_sign()) {
-        return Err(Error::Refused(Refusal::SigningCertificate));
+        return Err(Error::Refused(HandshakeRejection::SigningCertificate));
     }
     let names = certificate.subject_alternative_name().map_err(|_| bad())?;
     let mut names = names.iter().flat_map(|names| &names.value.general_names);
@@ -42,15 +42,15 @@ pub(crate) fn of_caller(der: &CertificateDer<'_>) -> Result<(), Error> {
         None => is_workload(der)?,
     };
     let signs_handshakes = key.is_none_or(|key| key.digital_signature());
-    if is_for_clients && signs_handshakes { Ok(()) } else { Err(Error::Refused(Refusal::WrongUse)) }
+    if is_for_clients && signs_handshakes { Ok(()) } else { Err(Error::Refused(HandshakeRejection::WrongUse)) }
 }
 
 fn is_workload(der: &CertificateDer<'_>) -> Result<bool, Error> {
-    let facts = inventory::of_der(der)?;
-    Ok(matches!(identity::of(&facts.uris, &facts.dns), Ok(PeerIdentity::Spiffe(_))))
+    let info = inventory::parse_der(der)?;
+    Ok(matches!(identity::of(&info.uris, &info.dns), Ok(PeerIdentity::Spiffe(_))))
 }
 
-/// Adds [`of_caller`] to the TLS library's verification, so that a rejected client receives a TLS alert.
+/// Adds [`check_client_cert`] to the TLS library's verification, so that a rejected client receives a TLS alert.
 #[derive(Debug)]
 pub(crate) struct CallerVerifier(pub(crate) Arc<dyn ClientCertVerifier>);
 
@@ -65,7 +65,7 @@ impl ClientCertVerifier for CallerVerifier {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, rustls::Error> {
-        let refused = || match of_caller(end_entity) {
+        let refused = || match check_client_cert(end_entity) {
             Ok(()) => None,
             Err(Error::Refused(why)) => Some(CertificateError::Other(OtherError(Arc::new(why)))),
             Err(_) => Some(CertificateError::BadEncoding),

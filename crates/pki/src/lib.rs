@@ -28,9 +28,9 @@ pub mod stream;
 pub mod token;
 mod watch;
 
-pub use error::{Error, Refusal};
-pub use material::Source;
-pub use revoked::Revoked;
+pub use error::{Error, HandshakeRejection};
+pub use material::TlsSource;
+pub use revoked::RevokedSerials;
 
 #[cfg(test)]
 mod tests;

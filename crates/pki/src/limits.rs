@@ -18,7 +18,7 @@ pub const SERIAL_MAX_BYTES: usize = 20;
 /// Most hexadecimal digits accepted for a serial number, allowing for leading zeros.
 pub const PARSED_SERIAL_MAX_CHARS: usize = 64;
 /// Number of polls after which files that failed to load are retried even if unchanged.
-pub const REFUSED_LOOKS_COUNT: u32 = 10;
+pub const RETRY_AFTER_POLLS_COUNT: u32 = 10;
 /// Largest certificate signing request, as PEM.
 pub const REQUEST_MAX_BYTES: usize = 8 * 1_024;
 /// Longest join token. The maximum number of members with the longest addresses fits.

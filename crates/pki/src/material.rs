@@ -15,12 +15,12 @@ use bascule_model::ambient::Clock;
 
 use crate::error::Error;
 use crate::inventory;
-use crate::revoked::{self, Revoked};
+use crate::revoked::{self, RevokedSerials};
 use crate::secret::{PrivateKey, read_public};
 
 /// The source of TLS material. Each reload reads it again.
 #[derive(Debug, Clone)]
-pub enum Source {
+pub enum TlsSource {
     /// PEM files. The key file's mode must be `0600` or stricter.
     Files {
         /// The chain, leaf first.
@@ -49,7 +49,7 @@ pub enum Source {
 }
 
 /// Parsed TLS material that was valid when loaded.
-pub(crate) struct Material {
+pub(crate) struct TlsMaterial {
     pub(crate) chain: Vec<CertificateDer<'static>>,
     pub(crate) key: PrivateKeyDer<'static>,
     pub(crate) roots: Arc<RootCertStore>,
@@ -57,56 +57,57 @@ pub(crate) struct Material {
     pub(crate) authorities: Vec<CertificateDer<'static>>,
     pub(crate) crls: Vec<CertificateRevocationListDer<'static>>,
     /// The entries of the cluster CA's revocation list.
-    pub(crate) revoked: Vec<Revoked>,
+    pub(crate) revoked: Vec<RevokedSerials>,
     /// The earliest expiry among `crls`, or `i64::MAX` if there are none.
     pub(crate) crls_until_unix_s: i64,
     /// The earliest and latest expiry among the CAs.
     pub(crate) roots_until_unix_s: (i64, i64),
 }
 
-impl Source {
-    pub(crate) fn load(&self, now_unix_s: i64) -> Result<Material, Error> {
+impl TlsSource {
+    pub(crate) fn load(&self, now_unix_s: i64) -> Result<TlsMaterial, Error> {
         match self {
-            Self::Pem { chain, key, authorities, crls } => judge(chain, key, authorities, crls, now_unix_s),
+            Self::Pem { chain, key, authorities, crls } => validate(chain, key, authorities, crls, now_unix_s),
             Self::Files { chain, key, authorities, crls, own_crl } => {
                 let mut crls = crls.iter().map(|path| read_public(path)).collect::<Result<Vec<_>, _>>()?;
                 // The cluster CA's list is optional, but if it exists it must be readable.
                 let mut revoked = Vec::new();
                 if let Some(path) = own_crl.as_ref().filter(|path| path.symlink_metadata().is_ok()) {
                     let list = read_public(path)?;
-                    revoked = revoked::of_lists(&list)?;
+                    revoked = revoked::parse_crls(&list)?;
                     // Once any list is configured, the TLS library requires one for every CA.
                     if !crls.is_empty() {
                         crls.push(list);
                     }
                 }
                 let (chain, authorities) = (read_public(chain)?, read_public(authorities)?);
-                let material = judge(&chain, &PrivateKey::read(key)?, &authorities, &crls, now_unix_s)?;
-                Ok(Material { revoked, ..material })
+                let material = validate(&chain, &PrivateKey::read(key)?, &authorities, &crls, now_unix_s)?;
+                Ok(TlsMaterial { revoked, ..material })
             }
         }
     }
 }
 
-fn judge(
+fn validate(
     chain: &str,
     key: &PrivateKey,
     authorities: &str,
     crls: &[String],
     now_unix_s: i64,
-) -> Result<Material, Error> {
+) -> Result<TlsMaterial, Error> {
     let chain = certificates(chain, "certificate chain")?;
     for certificate in &chain {
-        inventory::of_der(certificate)?.hold_at(now_unix_s)?;
+        inventory::parse_der(certificate)?.check_valid_at(now_unix_s)?;
     }
     let (crls, crls_until_unix_s) = revocations(crls)?;
     let mut store = RootCertStore::empty();
     let roots_until_unix_s = trust(&mut store, authorities, now_unix_s)?;
-    let holds = |der: &CertificateDer<'_>| inventory::of_der(der).is_ok_and(|facts| facts.hold_at(now_unix_s).is_ok());
+    let holds =
+        |der: &CertificateDer<'_>| inventory::parse_der(der).is_ok_and(|info| info.check_valid_at(now_unix_s).is_ok());
     let authorities = certificates(authorities, "CA bundle")?.into_iter().filter(holds).collect();
     let roots = Arc::new(store);
     let (key, revoked) = (key.der()?, Vec::new());
-    Ok(Material { chain, key, roots, authorities, crls, revoked, crls_until_unix_s, roots_until_unix_s })
+    Ok(TlsMaterial { chain, key, roots, authorities, crls, revoked, crls_until_unix_s, roots_until_unix_s })
 }
 
 /// Adds a bundle's currently valid CAs to `store` and returns their earliest and latest expiry. The TLS library does
@@ -115,14 +116,14 @@ pub(crate) fn trust(store: &mut RootCertStore, bundle: &str, now_unix_s: i64) ->
     const WHAT: &str = "CA bundle";
     let (mut first, mut last) = (i64::MAX, None);
     for authority in certificates(bundle, WHAT)? {
-        let facts = inventory::of_der(&authority)?;
-        if let Err(error) = facts.hold_at(now_unix_s) {
+        let info = inventory::parse_der(&authority)?;
+        if let Err(error) = info.check_valid_at(now_unix_s) {
             tracing::warn!(%error, "ignoring a CA certificate that has expired or is not valid yet");
             continue;
         }
         store.add(authority).map_err(Error::Tls)?;
-        first = first.min(facts.not_after_unix_s);
-        last = last.max(Some(facts.not_after_unix_s));
+        first = first.min(info.not_after_unix_s);
+        last = last.max(Some(info.not_after_unix_s));
     }
     last.map(|last| (first, last)).ok_or(Error::Empty { what: WHAT })
 }
@@ -177,15 +178,15 @@ pub(crate) fn now_unix_s(clock: &dyn Clock) -> i64 {
 }
 
 /// Adapts a [`Clock`] to the TLS library's time provider.
-pub(crate) struct Timer(pub(crate) Arc<dyn Clock>);
+pub(crate) struct ClockAdapter(pub(crate) Arc<dyn Clock>);
 
-impl TimeProvider for Timer {
+impl TimeProvider for ClockAdapter {
     fn current_time(&self) -> Option<UnixTime> {
         Some(UnixTime::since_unix_epoch(std::time::Duration::from_millis(self.0.wall().0)))
     }
 }
 
-impl fmt::Debug for Timer {
+impl fmt::Debug for ClockAdapter {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Timer")
     }

@@ -5,7 +5,7 @@ use bascule_model::uid::NodeId;
 
 use crate::authority::Leaf;
 use crate::error::Error;
-use crate::peer::Peer;
+use crate::peer::TlsPeer;
 use crate::spiffe::SpiffeId;
 
 /// The DNS suffix reserved for node names.
@@ -49,12 +49,12 @@ pub fn leaf(cluster: ClusterId, node: NodeId, names: &[String]) -> Result<Leaf, 
 ///
 /// # Errors
 /// Fails with [`Error::NotOneUri`], [`Error::BadSpiffe`] or [`Error::NotNode`].
-pub fn of(cluster: ClusterId, peer: &Peer) -> Result<NodeId, Error> {
-    named(cluster, &peer.spiffe()?)
+pub fn id_of_peer(cluster: ClusterId, peer: &TlsPeer) -> Result<NodeId, Error> {
+    id_of_spiffe(cluster, &peer.spiffe()?)
 }
 
 /// Parses the node id from a SPIFFE ID of this cluster.
-pub(crate) fn named(cluster: ClusterId, id: &SpiffeId) -> Result<NodeId, Error> {
+pub(crate) fn id_of_spiffe(cluster: ClusterId, id: &SpiffeId) -> Result<NodeId, Error> {
     if id.trust_domain() != cluster.to_string() {
         return Err(refused(id, "it belongs to another cluster"));
     }
@@ -78,7 +78,7 @@ mod tests {
 
     fn check(id: &str, expected: Result<u64, &str>) {
         let id = id.replace("CLUSTER", &CLUSTER.to_string());
-        let got = SpiffeId::parse(&id).and_then(|id| named(CLUSTER, &id)).map(|node| node.0);
+        let got = SpiffeId::parse(&id).and_then(|id| id_of_spiffe(CLUSTER, &id)).map(|node| node.0);
         match (&got, expected) {
             (Ok(node), Ok(wanted)) => assert_eq!(*node, wanted, "{id}"),
             (Err(error), Err(part)) => assert!(error.to_string().contains(part), "{id}: {error}"),
@@ -107,7 +107,7 @@ mod tests {
             check(id, Err(part));
         }
         let id = spiffe_id(CLUSTER, NodeId(3)).unwrap();
-        assert_eq!(named(CLUSTER, &id).unwrap(), NodeId(3));
+        assert_eq!(id_of_spiffe(CLUSTER, &id).unwrap(), NodeId(3));
         assert!(spiffe_id(CLUSTER, NodeId(0)).is_err());
     }
 

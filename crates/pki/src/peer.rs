@@ -14,7 +14,7 @@ use crate::spiffe::SpiffeId;
 
 /// A verified peer. It keeps the presented chain so that an open connection can be verified again.
 #[derive(Debug, Clone)]
-pub struct Peer {
+pub struct TlsPeer {
     /// SHA-256 of the leaf's DER.
     pub fingerprint_sha256: [u8; 32],
     /// The leaf's serial number, big-endian.
@@ -33,7 +33,7 @@ pub struct Peer {
     generation: Arc<AtomicU64>,
 }
 
-impl Peer {
+impl TlsPeer {
     /// The peer's SPIFFE ID.
     ///
     /// # Errors
@@ -65,20 +65,20 @@ impl Peer {
     }
 
     pub(crate) fn from_chain(chain: &[CertificateDer<'_>], generation: u64) -> Result<Self, Error> {
-        let leaf = chain.first().ok_or(Error::Refused(crate::error::Refusal::NoCertificate))?;
-        leaf::of_caller(leaf)?;
-        let facts = inventory::of_der(leaf)?;
-        let mut until = facts.not_after_unix_s;
+        let leaf = chain.first().ok_or(Error::Refused(crate::error::HandshakeRejection::NoCertificate))?;
+        leaf::check_client_cert(leaf)?;
+        let info = inventory::parse_der(leaf)?;
+        let mut until = info.not_after_unix_s;
         for above in &chain[1..] {
-            until = until.min(inventory::of_der(above)?.not_after_unix_s);
+            until = until.min(inventory::parse_der(above)?.not_after_unix_s);
         }
         Ok(Self {
             fingerprint_sha256: sha256(leaf)?,
-            serial: facts.serial,
-            not_before_unix_s: facts.not_before_unix_s,
-            not_after_unix_s: facts.not_after_unix_s,
-            dns: facts.dns,
-            uris: facts.uris,
+            serial: info.serial,
+            not_before_unix_s: info.not_before_unix_s,
+            not_after_unix_s: info.not_after_unix_s,
+            dns: info.dns,
+            uris: info.uris,
             issuer: inventory::issuer_and_serial(leaf)?.0,
             chain: chain.iter().map(|der| der.clone().into_owned()).collect(),
             chain_until_unix_s: until,

@@ -19,12 +19,12 @@ use bascule_model::ambient::Clock;
 use bascule_model::id::ClusterId;
 use bascule_model::uid::NodeId;
 
-use crate::client::newest_only;
-use crate::error::{Error, Refusal, handshake};
-use crate::material::{Material, Source};
+use crate::client::tls13_only;
+use crate::error::{Error, HandshakeRejection, handshake};
+use crate::material::{TlsMaterial, TlsSource};
 use crate::node;
-use crate::peer::Peer;
-use crate::server::{Audience, ServerTls, own_pair, unasking};
+use crate::peer::TlsPeer;
+use crate::server::{Audience, ServerTls, key_pair_error, without_client_auth};
 use crate::stream::TlsStream;
 
 /// The ALPN protocol for traffic between nodes.
@@ -39,14 +39,14 @@ pub struct PeerTls {
 }
 
 /// The extra configurations of a peer listener: one for joining nodes and one for outgoing connections.
-pub(crate) struct Peering {
+pub(crate) struct PeerConfigs {
     join: Arc<rustls::ServerConfig>,
     calling: Arc<ClientConfig>,
 }
 
 /// An accepted connection on the peer port.
 #[derive(Debug)]
-pub enum Arrival<G> {
+pub enum AcceptedConnection<G> {
     /// A node of the cluster.
     Node {
         /// The peer's node id.
@@ -54,7 +54,7 @@ pub enum Arrival<G> {
         /// The connection.
         stream: TlsStream,
         /// Its certificate, for [`PeerTls::recheck`].
-        peer: Peer,
+        peer: TlsPeer,
     },
     /// A client without a certificate, which may only send a join request.
     Joining {
@@ -70,7 +70,7 @@ impl PeerTls {
     ///
     /// # Errors
     /// Fails like [`ServerTls::load`].
-    pub fn load(cluster: ClusterId, source: Source, clock: Arc<dyn Clock>) -> Result<Self, Error> {
+    pub fn load(cluster: ClusterId, source: TlsSource, clock: Arc<dyn Clock>) -> Result<Self, Error> {
         let listening = Arc::new(ServerTls::load_for(Audience::Peers, source, clock)?);
         Ok(Self { cluster, listening })
     }
@@ -91,19 +91,23 @@ impl PeerTls {
     /// cryptographic work is done.
     ///
     /// # Errors
-    /// Fails with [`Error::Refused`] ([`Refusal::Protocol`] for an unknown protocol or no free join slot), an identity
+    /// Fails with [`Error::Refused`] ([`HandshakeRejection::Protocol`] for an unknown protocol or no free join slot), an identity
     /// error such as [`Error::NotNode`], [`Error::HandshakeTimeout`] or [`Error::Handshake`].
     pub async fn accept<G>(
         &self,
         tcp: TcpStream,
         limit: Duration,
         joining: impl FnOnce() -> Option<G> + Send,
-    ) -> Result<Arrival<G>, Error> {
-        within(limit, Box::pin(self.shake(tcp, joining))).await
+    ) -> Result<AcceptedConnection<G>, Error> {
+        within(limit, Box::pin(self.server_handshake(tcp, joining))).await
     }
 
-    async fn shake<G>(&self, tcp: TcpStream, joining: impl FnOnce() -> Option<G>) -> Result<Arrival<G>, Error> {
-        const NO: Error = Error::Refused(Refusal::Protocol);
+    async fn server_handshake<G>(
+        &self,
+        tcp: TcpStream,
+        joining: impl FnOnce() -> Option<G>,
+    ) -> Result<AcceptedConnection<G>, Error> {
+        const NO: Error = Error::Refused(HandshakeRejection::Protocol);
         let hello = LazyConfigAcceptor::new(Acceptor::default(), tcp).await.map_err(handshake)?;
         let offered = only_protocol(&hello.client_hello()).ok_or(NO)?;
         // Load the configuration after the ClientHello, so that a slow client cannot pin an old one.
@@ -112,17 +116,17 @@ impl PeerTls {
             PEER => {
                 let stream = hello.into_stream(Arc::clone(&loaded.config)).await.map_err(handshake)?;
                 let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
-                let peer = Peer::from_chain(chain, loaded.generation)?;
+                let peer = TlsPeer::from_chain(chain, loaded.generation)?;
                 // Apply any reload that happened during the handshake.
                 self.recheck(&peer)?;
-                let node = node::of(self.cluster, &peer)?;
-                Ok(Arrival::Node { node, stream: TlsStream(Box::new(stream.into())), peer })
+                let node = node::id_of_peer(self.cluster, &peer)?;
+                Ok(AcceptedConnection::Node { node, stream: TlsStream(Box::new(stream.into())), peer })
             }
             JOIN => {
                 let guard = joining().ok_or(NO)?;
                 let peering = loaded.peering.as_ref().ok_or(NO)?;
                 let stream = hello.into_stream(Arc::clone(&peering.join)).await.map_err(handshake)?;
-                Ok(Arrival::Joining { stream: TlsStream(Box::new(stream.into())), guard })
+                Ok(AcceptedConnection::Joining { stream: TlsStream(Box::new(stream.into())), guard })
             }
             _ => Err(NO),
         }
@@ -132,27 +136,27 @@ impl PeerTls {
     /// first data, because in TLS 1.3 a rejected client certificate shows only then.
     ///
     /// # Errors
-    /// Fails with [`Refusal::WrongUse`] if the server is another node, [`Refusal::ByPeer`] if it rejects this node,
+    /// Fails with [`HandshakeRejection::WrongUse`] if the server is another node, [`HandshakeRejection::ByPeer`] if it rejects this node,
     /// [`Error::HandshakeTimeout`] or [`Error::Handshake`].
-    pub async fn connect(&self, tcp: TcpStream, node: NodeId, limit: Duration) -> Result<(TlsStream, Peer), Error> {
-        within(limit, Box::pin(self.call(tcp, node))).await
+    pub async fn connect(&self, tcp: TcpStream, node: NodeId, limit: Duration) -> Result<(TlsStream, TlsPeer), Error> {
+        within(limit, Box::pin(self.client_handshake(tcp, node))).await
     }
 
-    async fn call(&self, tcp: TcpStream, node: NodeId) -> Result<(TlsStream, Peer), Error> {
+    async fn client_handshake(&self, tcp: TcpStream, node: NodeId) -> Result<(TlsStream, TlsPeer), Error> {
         let loaded = self.listening.loaded();
-        let peering = loaded.peering.as_ref().ok_or(Error::Refused(Refusal::Protocol))?;
+        let peering = loaded.peering.as_ref().ok_or(Error::Refused(HandshakeRejection::Protocol))?;
         let name = node::dns_name(self.cluster, node);
         let server = ServerName::try_from(name.clone()).map_err(|_| Error::BadName { name })?;
         let shaken = TlsConnector::from(Arc::clone(&peering.calling)).connect(server, tcp).await;
         let mut stream = shaken.map_err(handshake)?;
         if stream.get_ref().1.alpn_protocol() != Some(PEER) {
-            return Err(Error::Refused(Refusal::Protocol));
+            return Err(Error::Refused(HandshakeRejection::Protocol));
         }
         let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
-        let peer = Peer::from_chain(chain, loaded.generation)?;
+        let peer = TlsPeer::from_chain(chain, loaded.generation)?;
         // A certificate could combine a node's DNS name with another identity, so check the SPIFFE ID too.
-        if node::of(self.cluster, &peer)? != node {
-            return Err(Error::Refused(Refusal::WrongUse));
+        if node::id_of_peer(self.cluster, &peer)? != node {
+            return Err(Error::Refused(HandshakeRejection::WrongUse));
         }
         // The library's verifier does not know the cluster's revocations.
         self.recheck(&peer)?;
@@ -166,7 +170,7 @@ impl PeerTls {
     ///
     /// # Errors
     /// Fails with [`Error::Refused`] if the connection must be closed.
-    pub fn recheck(&self, peer: &Peer) -> Result<(), Error> {
+    pub fn recheck(&self, peer: &TlsPeer) -> Result<(), Error> {
         self.listening.recheck(peer)
     }
 }
@@ -177,25 +181,25 @@ impl fmt::Debug for PeerTls {
     }
 }
 
-impl Peering {
-    pub(crate) fn of(material: &Material, clock: &Arc<dyn Clock>) -> Result<Self, Error> {
-        let Material { chain, key, roots, authorities, crls, .. } = material;
+impl PeerConfigs {
+    pub(crate) fn of(material: &TlsMaterial, clock: &Arc<dyn Clock>) -> Result<Self, Error> {
+        let TlsMaterial { chain, key, roots, authorities, crls, .. } = material;
         // Send the CA certificate with the chain, because a joining node has only its fingerprint.
         let whole = chain.iter().chain(authorities).cloned().collect();
-        let join = unasking(whole, key.clone_key(), JOIN, clock)?;
+        let join = without_client_auth(whole, key.clone_key(), JOIN, clock)?;
         let mut verifier = WebPkiServerVerifier::builder_with_provider(Arc::clone(roots), crate::material::provider());
         if !crls.is_empty() {
             verifier = verifier.with_crls(crls.iter().cloned()).enforce_revocation_expiration();
         }
         let verifier = verifier.build().map_err(|error| Error::Tls(rustls::Error::General(error.to_string())))?;
-        let wanting = newest_only(clock)?.with_webpki_verifier(verifier);
-        let calling = wanting.with_client_auth_cert(chain.clone(), key.clone_key()).map_err(own_pair)?;
-        Ok(Self { join, calling: Arc::new(fresh(calling, PEER)) })
+        let builder = tls13_only(clock)?.with_webpki_verifier(verifier);
+        let calling = builder.with_client_auth_cert(chain.clone(), key.clone_key()).map_err(key_pair_error)?;
+        Ok(Self { join, calling: Arc::new(without_resumption(calling, PEER)) })
     }
 }
 
 /// Restricts a client configuration to one ALPN protocol and disables resumption.
-pub(crate) fn fresh(mut config: ClientConfig, protocol: &[u8]) -> ClientConfig {
+pub(crate) fn without_resumption(mut config: ClientConfig, protocol: &[u8]) -> ClientConfig {
     config.alpn_protocols = vec![protocol.to_vec()];
     config.resumption = Resumption::disabled();
     config.enable_early_data = false;

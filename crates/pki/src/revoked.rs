@@ -21,21 +21,21 @@ use crate::limits::{PARSED_SERIAL_MAX_CHARS, SERIAL_MAX_BYTES};
 
 /// The serial numbers that one CA has revoked.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Revoked {
+pub struct RevokedSerials {
     /// The CA's DER-encoded name, as it appears in the issuer field.
     issuer: Vec<u8>,
     /// Serial numbers without leading zeros.
     serials: BTreeSet<Vec<u8>>,
 }
 
-impl Revoked {
+impl RevokedSerials {
     /// Creates the set for the CA with the given PEM certificate.
     ///
     /// # Errors
     /// Fails if the CA certificate cannot be parsed.
     pub fn by(authority_pem: &str, serials: impl IntoIterator<Item = Vec<u8>>) -> Result<Self, Error> {
         let issuer = inventory::subject_der(authority_pem)?;
-        Ok(Self { issuer, serials: serials.into_iter().map(|serial| plain(&serial).to_vec()).collect() })
+        Ok(Self { issuer, serials: serials.into_iter().map(|serial| normalize_serial(&serial).to_vec()).collect() })
     }
 
     /// Returns whether the set belongs to the CA with this DER-encoded name.
@@ -44,8 +44,8 @@ impl Revoked {
     }
 
     /// Returns whether the set contains the certificate with this issuer and serial number.
-    pub(crate) fn names(&self, issuer: &[u8], serial: &[u8]) -> bool {
-        self.issuer == issuer && self.serials.contains(plain(serial))
+    pub(crate) fn contains(&self, issuer: &[u8], serial: &[u8]) -> bool {
+        self.issuer == issuer && self.serials.contains(normalize_serial(serial))
     }
 }
 
@@ -53,14 +53,15 @@ impl Revoked {
 ///
 /// # Errors
 /// Fails if a list is malformed or the input contains no list.
-pub(crate) fn of_lists(pem: &str) -> Result<Vec<Revoked>, Error> {
+pub(crate) fn parse_crls(pem: &str) -> Result<Vec<RevokedSerials>, Error> {
     const WHAT: &str = "revocation list";
     let mut all = Vec::new();
     for item in CertificateRevocationListDer::pem_slice_iter(pem.as_bytes()) {
         let list = item.map_err(|_| Error::BadPem { what: WHAT })?;
         let (_, list) = CertificateRevocationList::from_der(list.as_ref()).map_err(|_| Error::BadPem { what: WHAT })?;
-        let serials = list.iter_revoked_certificates().map(|revoked| plain(revoked.raw_serial()).to_vec()).collect();
-        all.push(Revoked { issuer: list.issuer().as_raw().to_vec(), serials });
+        let serials =
+            list.iter_revoked_certificates().map(|revoked| normalize_serial(revoked.raw_serial()).to_vec()).collect();
+        all.push(RevokedSerials { issuer: list.issuer().as_raw().to_vec(), serials });
     }
     if all.is_empty() { Err(Error::Empty { what: WHAT }) } else { Ok(all) }
 }
@@ -75,7 +76,7 @@ pub fn parse_serial(text: &str) -> Option<Vec<u8>> {
     let even = if digits.len() % 2 == 1 { format!("0{digits}") } else { digits };
     let pairs = even.as_bytes().chunks(2).map(|pair| std::str::from_utf8(pair).unwrap_or_default());
     let bytes = pairs.map(|pair| u8::from_str_radix(pair, 16)).collect::<Result<Vec<_>, _>>().ok()?;
-    let serial = plain(&bytes).to_vec();
+    let serial = normalize_serial(&bytes).to_vec();
     (1..=SERIAL_MAX_BYTES).contains(&serial.len()).then_some(serial)
 }
 
@@ -87,39 +88,40 @@ pub fn hex(serial: &[u8]) -> String {
 
 /// Strips leading zeros, which depend on the encoding, from a serial number.
 #[must_use]
-pub fn plain(serial: &[u8]) -> &[u8] {
+pub fn normalize_serial(serial: &[u8]) -> &[u8] {
     let zeros = serial.iter().take_while(|byte| **byte == 0).count();
     serial.get(zeros..).unwrap_or_default()
 }
 
 /// The revocations that a listener enforces outside the TLS library.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Denied {
+pub(crate) struct DenyList {
     /// Revocations from the source's files.
-    pub(crate) listed: Arc<[Revoked]>,
+    pub(crate) listed: Arc<[RevokedSerials]>,
     /// Revocations from the cluster, shared by all configuration generations.
-    pub(crate) told: Arc<ArcSwap<Revoked>>,
+    pub(crate) replicated: Arc<ArcSwap<RevokedSerials>>,
 }
 
-impl Denied {
-    pub(crate) fn holds(&self, issuer: &[u8], serial: &[u8]) -> bool {
-        self.listed.iter().any(|revoked| revoked.names(issuer, serial)) || self.told.load().names(issuer, serial)
+impl DenyList {
+    pub(crate) fn contains(&self, issuer: &[u8], serial: &[u8]) -> bool {
+        self.listed.iter().any(|revoked| revoked.contains(issuer, serial))
+            || self.replicated.load().contains(issuer, serial)
     }
 }
 
 /// Wraps a verifier and rejects revoked certificates during the handshake, so that the client gets the reason.
-pub(crate) struct Verifier {
+pub(crate) struct RevocationVerifier {
     pub(crate) chain: Arc<dyn ClientCertVerifier>,
-    pub(crate) denied: Denied,
+    pub(crate) denied: DenyList,
 }
 
-impl fmt::Debug for Verifier {
+impl fmt::Debug for RevocationVerifier {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Verifier").finish_non_exhaustive()
     }
 }
 
-impl ClientCertVerifier for Verifier {
+impl ClientCertVerifier for RevocationVerifier {
     fn offer_client_auth(&self) -> bool {
         self.chain.offer_client_auth()
     }
@@ -141,7 +143,7 @@ impl ClientCertVerifier for Verifier {
         let verified = self.chain.verify_client_cert(leaf, above, now)?;
         let unreadable = |_| rustls::Error::InvalidCertificate(CertificateError::BadEncoding);
         let (issuer, serial) = inventory::issuer_and_serial(leaf).map_err(unreadable)?;
-        if self.denied.holds(&issuer, &serial) {
+        if self.denied.contains(&issuer, &serial) {
             return Err(rustls::Error::InvalidCertificate(CertificateError::Revoked));
         }
         Ok(verified)

@@ -70,7 +70,7 @@ impl fmt::Debug for PrivateKey {
 ///
 /// # Errors
 /// Fails if there is no certificate or the key type is unsupported.
-pub fn belongs(key: &PrivateKey, certificate_pem: &str) -> Result<bool, Error> {
+pub fn matches_certificate(key: &PrivateKey, certificate_pem: &str) -> Result<bool, Error> {
     let pair = KeyPair::from_pem(key.expose_pem()).map_err(|_| Error::BadPem { what: "private key" })?;
     Ok(inventory::public_key(certificate_pem)? == pair.public_key_raw())
 }

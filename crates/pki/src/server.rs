@@ -14,25 +14,25 @@ use tokio_rustls::LazyConfigAcceptor;
 
 use bascule_model::ambient::Clock;
 
-use crate::error::{Error, Refusal, handshake};
-use crate::inventory::{self, Facts};
+use crate::error::{Error, HandshakeRejection, handshake};
+use crate::inventory::{self, CertInfo};
 use crate::leaf::CallerVerifier;
-use crate::material::{Material, Source, Timer, alpn, now_unix_s, provider};
-use crate::peer::Peer;
-use crate::peering::Peering;
-use crate::revoked::{Denied, Revoked, Verifier};
+use crate::material::{ClockAdapter, TlsMaterial, TlsSource, alpn, now_unix_s, provider};
+use crate::peer::TlsPeer;
+use crate::peering::PeerConfigs;
+use crate::revoked::{DenyList, RevocationVerifier, RevokedSerials};
 use crate::stream::TlsStream;
-use crate::watch::{Watch, stamps};
+use crate::watch::{FileWatch, stamps};
 
 /// A listener's TLS. Cheap to share behind an `Arc`; accepts never wait for a reload.
 pub struct ServerTls {
-    current: ArcSwap<Loaded>,
+    current: ArcSwap<LoadedServerTls>,
     // Locked for a whole reload so that concurrent reloads cannot finish out of order.
-    source: Mutex<(Source, Watch)>,
+    source: Mutex<(TlsSource, FileWatch)>,
     clock: Arc<dyn Clock>,
     audience: Audience,
     // The cluster's revocations, shared by the current and all future configurations.
-    revoked: Arc<ArcSwap<Revoked>>,
+    revoked: Arc<ArcSwap<RevokedSerials>>,
 }
 
 /// The kind of client that a listener serves.
@@ -45,13 +45,13 @@ pub(crate) enum Audience {
 }
 
 /// One generation of the TLS configuration. No session state is carried over from earlier generations.
-pub(crate) struct Loaded {
+pub(crate) struct LoadedServerTls {
     pub(crate) config: Arc<ServerConfig>,
     /// The extra configurations of a peer listener.
-    pub(crate) peering: Option<Peering>,
+    pub(crate) peering: Option<PeerConfigs>,
     verifier: Arc<dyn ClientCertVerifier>,
-    denied: Denied,
-    leaf: Facts,
+    denied: DenyList,
+    leaf: CertInfo,
     crls_until_unix_s: i64,
     roots_until_unix_s: (i64, i64),
     pub(crate) generation: u64,
@@ -63,22 +63,22 @@ impl ServerTls {
     ///
     /// # Errors
     /// Fails if the material is unreadable, invalid or expired.
-    pub fn load(source: Source, clock: Arc<dyn Clock>) -> Result<Self, Error> {
+    pub fn load(source: TlsSource, clock: Arc<dyn Clock>) -> Result<Self, Error> {
         Self::load_for(Audience::Callers, source, clock)
     }
 
     /// Like [`ServerTls::load`], for the given audience.
-    pub(crate) fn load_for(audience: Audience, source: Source, clock: Arc<dyn Clock>) -> Result<Self, Error> {
-        let mut watch = Watch::default();
-        watch.reading(stamps(&source));
-        let revoked = Arc::<ArcSwap<Revoked>>::default();
-        let first = Loaded::from_source(&source, &clock, audience, &revoked, 1)?;
+    pub(crate) fn load_for(audience: Audience, source: TlsSource, clock: Arc<dyn Clock>) -> Result<Self, Error> {
+        let mut watch = FileWatch::default();
+        watch.mark_loaded(stamps(&source));
+        let revoked = Arc::<ArcSwap<RevokedSerials>>::default();
+        let first = LoadedServerTls::from_source(&source, &clock, audience, &revoked, 1)?;
         let (current, source) = (ArcSwap::from_pointee(first), Mutex::new((source, watch)));
         Ok(Self { current, source, clock, audience, revoked })
     }
 
     /// The configuration in use now.
-    pub(crate) fn loaded(&self) -> Arc<Loaded> {
+    pub(crate) fn loaded(&self) -> Arc<LoadedServerTls> {
         self.current.load_full()
     }
 
@@ -105,7 +105,7 @@ impl ServerTls {
         let now = now_unix_s(self.clock.as_ref());
         // Once the last CA has expired, a reload cannot help; `recheck` rejects all clients.
         let ended = now > first && now <= last;
-        if !watch.look(stamps(source)) && !ended {
+        if !watch.poll(stamps(source)) && !ended {
             return Ok(false);
         }
         self.swap(source, watch).map(|()| true)
@@ -115,9 +115,9 @@ impl ServerTls {
     ///
     /// # Errors
     /// Fails like [`ServerTls::load`], and keeps the previous source and configuration.
-    pub fn replace(&self, source: Source) -> Result<(), Error> {
+    pub fn replace(&self, source: TlsSource) -> Result<(), Error> {
         let mut held = self.source.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut watch = Watch::default();
+        let mut watch = FileWatch::default();
         self.swap(&source, &mut watch)?;
         *held = (source, watch);
         Ok(())
@@ -125,11 +125,11 @@ impl ServerTls {
 
     /// Replaces the cluster's revocation set; the source's revocation lists still apply. New handshakes see it
     /// immediately, and open connections at their next [`ServerTls::recheck`].
-    pub fn refuse(&self, revoked: Revoked) {
+    pub fn set_revoked(&self, revoked: RevokedSerials) {
         self.revoked.store(Arc::new(revoked));
     }
 
-    /// Returns whether this listener trusts the CA passed to [`ServerTls::refuse`]. If not, those revocations have no
+    /// Returns whether this listener trusts the CA passed to [`ServerTls::set_revoked`]. If not, those revocations have no
     /// effect here.
     #[must_use]
     pub fn trusts_revoking_authority(&self) -> bool {
@@ -142,8 +142,8 @@ impl ServerTls {
     ///
     /// # Errors
     /// Fails with [`Error::Refused`], [`Error::HandshakeTimeout`], or [`Error::Handshake`] if the connection breaks.
-    pub async fn accept(&self, tcp: TcpStream, limit: Duration) -> Result<(TlsStream, Peer), Error> {
-        match tokio::time::timeout(limit, Box::pin(self.shake(tcp))).await {
+    pub async fn accept(&self, tcp: TcpStream, limit: Duration) -> Result<(TlsStream, TlsPeer), Error> {
+        match tokio::time::timeout(limit, Box::pin(self.server_handshake(tcp))).await {
             Ok(done) => done,
             Err(_) => Err(Error::HandshakeTimeout { limit_ms: limit.as_millis() }),
         }
@@ -154,33 +154,33 @@ impl ServerTls {
     ///
     /// # Errors
     /// Fails with [`Error::Refused`] if the connection must be closed.
-    pub fn recheck(&self, peer: &Peer) -> Result<(), Error> {
+    pub fn recheck(&self, peer: &TlsPeer) -> Result<(), Error> {
         let now = now_unix_s(self.clock.as_ref());
         let loaded = self.current.load();
         // The TLS library does not check a root CA's expiry.
         if now > loaded.roots_until_unix_s.1 {
-            return Err(Error::Refused(Refusal::NotValidNow));
+            return Err(Error::Refused(HandshakeRejection::NotValidNow));
         }
-        if loaded.denied.holds(peer.issuer(), &peer.serial) {
-            return Err(Error::Refused(Refusal::Revoked));
+        if loaded.denied.contains(peer.issuer(), &peer.serial) {
+            return Err(Error::Refused(HandshakeRejection::Revoked));
         }
         if peer.generation() == loaded.generation && now <= peer.chain_until_unix_s() && now < loaded.crls_until_unix_s
         {
             return Ok(());
         }
-        let (leaf, above) = peer.chain().split_first().ok_or(Error::Refused(Refusal::NoCertificate))?;
+        let (leaf, above) = peer.chain().split_first().ok_or(Error::Refused(HandshakeRejection::NoCertificate))?;
         let time = UnixTime::since_unix_epoch(Duration::from_secs(now.unsigned_abs()));
         match loaded.verifier.verify_client_cert(leaf, above, time) {
             Ok(_) => {
                 peer.accepted_by(loaded.generation);
                 Ok(())
             }
-            Err(error) => Err(Error::Refused(Refusal::of(&error))),
+            Err(error) => Err(Error::Refused(HandshakeRejection::of(&error))),
         }
     }
 
     /// Returns details of the current leaf certificate, for expiry metrics.
-    pub fn leaf(&self) -> Facts {
+    pub fn leaf(&self) -> CertInfo {
         self.current.load().leaf.clone()
     }
 
@@ -196,28 +196,28 @@ impl ServerTls {
         self.current.load().generation
     }
 
-    fn swap(&self, source: &Source, watch: &mut Watch) -> Result<(), Error> {
+    fn swap(&self, source: &TlsSource, watch: &mut FileWatch) -> Result<(), Error> {
         // Record the files' metadata before reading them, so that a concurrent write is detected next time.
-        watch.reading(stamps(source));
-        match Loaded::from_source(source, &self.clock, self.audience, &self.revoked, self.generation() + 1) {
+        watch.mark_loaded(stamps(source));
+        match LoadedServerTls::from_source(source, &self.clock, self.audience, &self.revoked, self.generation() + 1) {
             Ok(next) => {
                 self.current.store(Arc::new(next));
                 Ok(())
             }
             Err(error) => {
-                watch.refused();
+                watch.mark_failed();
                 Err(error)
             }
         }
     }
 
-    async fn shake(&self, tcp: TcpStream) -> Result<(TlsStream, Peer), Error> {
+    async fn server_handshake(&self, tcp: TcpStream) -> Result<(TlsStream, TlsPeer), Error> {
         let hello = LazyConfigAcceptor::new(Acceptor::default(), tcp).await.map_err(handshake)?;
         // Load the configuration after the ClientHello, so that a slow client cannot pin an old one.
         let loaded = self.current.load_full();
         let stream = hello.into_stream(Arc::clone(&loaded.config)).await.map_err(handshake)?;
         let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
-        let peer = Peer::from_chain(chain, loaded.generation)?;
+        let peer = TlsPeer::from_chain(chain, loaded.generation)?;
         // Apply any reload that happened during the handshake.
         self.recheck(&peer)?;
         Ok((TlsStream(Box::new(stream.into())), peer))
@@ -230,21 +230,21 @@ impl fmt::Debug for ServerTls {
     }
 }
 
-impl Loaded {
+impl LoadedServerTls {
     fn from_source(
-        source: &Source,
+        source: &TlsSource,
         clock: &Arc<dyn Clock>,
         audience: Audience,
-        told: &Arc<ArcSwap<Revoked>>,
+        replicated: &Arc<ArcSwap<RevokedSerials>>,
         generation: u64,
     ) -> Result<Self, Error> {
         let material = source.load(now_unix_s(clock.as_ref()))?;
         let peering = match audience {
             Audience::Callers => None,
-            Audience::Peers => Some(Peering::of(&material, clock)?),
+            Audience::Peers => Some(PeerConfigs::of(&material, clock)?),
         };
-        let Material { chain, key, roots, crls, revoked, crls_until_unix_s, roots_until_unix_s, .. } = material;
-        let leaf = inventory::of_der(chain.first().ok_or(Error::Empty { what: "certificate chain" })?)?;
+        let TlsMaterial { chain, key, roots, crls, revoked, crls_until_unix_s, roots_until_unix_s, .. } = material;
+        let leaf = inventory::parse_der(chain.first().ok_or(Error::Empty { what: "certificate chain" })?)?;
         let mut verifier = WebPkiClientVerifier::builder_with_provider(roots, provider());
         if !crls.is_empty() {
             // Expiry is not enforced by default, which would let an attacker keep an old list in place.
@@ -252,40 +252,40 @@ impl Loaded {
         }
         let verifier = verifier.build().map_err(|error| Error::Tls(rustls::Error::General(error.to_string())))?;
         let chain_alone: Arc<dyn ClientCertVerifier> = Arc::new(CallerVerifier(verifier));
-        let denied = Denied { listed: revoked.into(), told: Arc::clone(told) };
+        let denied = DenyList { listed: revoked.into(), replicated: Arc::clone(replicated) };
         let verifier: Arc<dyn ClientCertVerifier> =
-            Arc::new(Verifier { chain: Arc::clone(&chain_alone), denied: denied.clone() });
+            Arc::new(RevocationVerifier { chain: Arc::clone(&chain_alone), denied: denied.clone() });
         let (versions, protocols) = match audience {
             Audience::Callers => (&[&rustls::version::TLS13, &rustls::version::TLS12][..], alpn()),
             Audience::Peers => (&[&rustls::version::TLS13][..], vec![crate::peering::PEER.to_vec()]),
         };
-        let wanting = versioned(versions, clock)?.with_client_cert_verifier(Arc::clone(&verifier));
-        let config = unresumed(wanting.with_single_cert(chain, key).map_err(own_pair)?, protocols);
+        let builder = versioned(versions, clock)?.with_client_cert_verifier(Arc::clone(&verifier));
+        let config = without_resumption(builder.with_single_cert(chain, key).map_err(key_pair_error)?, protocols);
         Ok(Self { config, peering, verifier, denied, leaf, crls_until_unix_s, roots_until_unix_s, generation })
     }
 }
 
 /// Builds a server configuration without client authentication, used only for join requests.
-pub(crate) fn unasking(
+pub(crate) fn without_client_auth(
     chain: Vec<CertificateDer<'static>>,
     key: PrivateKeyDer<'static>,
     protocol: &[u8],
     clock: &Arc<dyn Clock>,
 ) -> Result<Arc<ServerConfig>, Error> {
-    let wanting = versioned(&[&rustls::version::TLS13], clock)?.with_no_client_auth();
-    Ok(unresumed(wanting.with_single_cert(chain, key).map_err(own_pair)?, vec![protocol.to_vec()]))
+    let builder = versioned(&[&rustls::version::TLS13], clock)?.with_no_client_auth();
+    Ok(without_resumption(builder.with_single_cert(chain, key).map_err(key_pair_error)?, vec![protocol.to_vec()]))
 }
 
 fn versioned(
     versions: &[&'static SupportedProtocolVersion],
     clock: &Arc<dyn Clock>,
 ) -> Result<ConfigBuilder<ServerConfig, WantsVerifier>, Error> {
-    ServerConfig::builder_with_details(provider(), Arc::new(Timer(Arc::clone(clock))))
+    ServerConfig::builder_with_details(provider(), Arc::new(ClockAdapter(Arc::clone(clock))))
         .with_protocol_versions(versions)
         .map_err(Error::Tls)
 }
 
-fn unresumed(mut config: ServerConfig, protocols: Vec<Vec<u8>>) -> Arc<ServerConfig> {
+fn without_resumption(mut config: ServerConfig, protocols: Vec<Vec<u8>>) -> Arc<ServerConfig> {
     config.alpn_protocols = protocols;
     config.session_storage = Arc::new(NoServerSessionStorage {});
     config.send_tls13_tickets = 0;
@@ -294,7 +294,7 @@ fn unresumed(mut config: ServerConfig, protocols: Vec<Vec<u8>>) -> Arc<ServerCon
 }
 
 /// Maps an error from loading a chain and key, recognizing a key mismatch.
-pub(crate) fn own_pair(error: rustls::Error) -> Error {
+pub(crate) fn key_pair_error(error: rustls::Error) -> Error {
     match error {
         rustls::Error::InconsistentKeys(_) => Error::KeyMismatch,
         other => Error::Tls(other),

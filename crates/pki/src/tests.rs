@@ -14,16 +14,16 @@ use tokio_rustls::TlsConnector;
 use bascule_model::ambient::Clock;
 use bascule_model::time::{BootMillis, Millis};
 
-use crate::authority::{Authority, Issued, Leaf, Validity};
+use crate::authority::{Authority, IssuedCert, Leaf, Validity};
 use crate::client::{self, ClientTls, Roots};
 use crate::inventory;
-use crate::material::{Timer, provider};
-use crate::peer::Peer;
+use crate::material::{ClockAdapter, provider};
+use crate::peer::TlsPeer;
 use crate::secret::{PrivateKey, write_private};
 use crate::server::ServerTls;
 use crate::spiffe::SpiffeId;
 use crate::stream::TlsStream;
-use crate::{Error, Refusal, Source};
+use crate::{Error, HandshakeRejection, TlsSource};
 
 pub(crate) const NOW: i64 = 1_900_000_000;
 pub(crate) const DAY: i64 = 86_400;
@@ -33,9 +33,9 @@ pub(crate) const OVER: Validity = Validity { not_before_unix_s: NOW - DAY, not_a
 pub(crate) const V13: &SupportedProtocolVersion = &rustls::version::TLS13;
 pub(crate) const V12: &SupportedProtocolVersion = &rustls::version::TLS12;
 
-pub(crate) struct Hand(pub(crate) AtomicU64);
+pub(crate) struct ManualClock(pub(crate) AtomicU64);
 
-impl Clock for Hand {
+impl Clock for ManualClock {
     fn wall(&self) -> Millis {
         Millis(self.0.load(Ordering::SeqCst))
     }
@@ -44,25 +44,25 @@ impl Clock for Hand {
     }
 }
 
-pub(crate) fn hand() -> Arc<Hand> {
-    Arc::new(Hand(AtomicU64::new(NOW as u64 * 1_000)))
+pub(crate) fn manual_clock() -> Arc<ManualClock> {
+    Arc::new(ManualClock(AtomicU64::new(NOW as u64 * 1_000)))
 }
 
 pub(crate) fn authority(name: &str) -> Authority {
     Authority::create(name, LONG, [7; 16]).unwrap()
 }
 
-pub(crate) fn server_leaf(ca: &Authority, serial: u8) -> Issued {
+pub(crate) fn server_leaf(ca: &Authority, serial: u8) -> IssuedCert {
     let names = vec!["node.test".to_owned(), "127.0.0.1".to_owned()];
     ca.issue(&Leaf::Server(names), LONG, [serial; 16]).unwrap()
 }
 
-pub(crate) fn client_leaf(ca: &Authority, validity: Validity, serial: u8) -> Issued {
+pub(crate) fn client_leaf(ca: &Authority, validity: Validity, serial: u8) -> IssuedCert {
     ca.issue(&Leaf::Client(SpiffeId::parse("spiffe://td.test/app").unwrap()), validity, [serial; 16]).unwrap()
 }
 
-pub(crate) fn source(own: &Issued, trusted: &Authority, crls: &[String]) -> Source {
-    Source::Pem {
+pub(crate) fn source(own: &IssuedCert, trusted: &Authority, crls: &[String]) -> TlsSource {
+    TlsSource::Pem {
         chain: own.certificate_pem.clone(),
         key: own.key.clone(),
         authorities: trusted.certificate_pem().to_owned(),
@@ -70,19 +70,19 @@ pub(crate) fn source(own: &Issued, trusted: &Authority, crls: &[String]) -> Sour
     }
 }
 
-pub(crate) fn server(ca: &Authority, crls: &[String], clock: &Arc<Hand>) -> Arc<ServerTls> {
+pub(crate) fn server(ca: &Authority, crls: &[String], clock: &Arc<ManualClock>) -> Arc<ServerTls> {
     Arc::new(ServerTls::load(source(&server_leaf(ca, 1), ca, crls), Arc::clone(clock) as Arc<dyn Clock>).unwrap())
 }
 
 /// Builds a typical third-party client that offers one TLS version and caches sessions.
-pub(crate) fn stranger(
+pub(crate) fn foreign_client(
     ca: &Authority,
-    own: Option<&Issued>,
+    own: Option<&IssuedCert>,
     version: &'static SupportedProtocolVersion,
 ) -> Arc<ClientConfig> {
     let mut store = rustls::RootCertStore::empty();
     crate::material::trust(&mut store, ca.certificate_pem(), NOW).unwrap();
-    let builder = ClientConfig::builder_with_details(provider(), Arc::new(Timer(hand())))
+    let builder = ClientConfig::builder_with_details(provider(), Arc::new(ClockAdapter(manual_clock())))
         .with_protocol_versions(&[version])
         .unwrap()
         .with_root_certificates(store);
@@ -99,7 +99,10 @@ pub(crate) fn stranger(
 }
 
 /// Runs one handshake, exchanges one byte each way, and returns the server's result.
-pub(crate) async fn shake(server: &ServerTls, config: &Arc<ClientConfig>) -> Result<(TlsStream, Peer), Error> {
+pub(crate) async fn run_handshake(
+    server: &ServerTls,
+    config: &Arc<ClientConfig>,
+) -> Result<(TlsStream, TlsPeer), Error> {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let calling = async {
@@ -122,8 +125,8 @@ pub(crate) async fn shake(server: &ServerTls, config: &Arc<ClientConfig>) -> Res
     tokio::join!(serving, calling).0
 }
 
-pub(crate) async fn refusal(server: &ServerTls, config: &Arc<ClientConfig>) -> Option<Refusal> {
-    match shake(server, config).await {
+pub(crate) async fn refusal(server: &ServerTls, config: &Arc<ClientConfig>) -> Option<HandshakeRejection> {
+    match run_handshake(server, config).await {
         Ok(_) => None,
         Err(Error::Refused(reason)) => Some(reason),
         Err(other) => panic!("{other:?}"),
@@ -133,10 +136,10 @@ pub(crate) async fn refusal(server: &ServerTls, config: &Arc<ClientConfig>) -> O
 #[tokio::test]
 async fn clients_are_judged_by_their_certificate() {
     let (ca, other) = (authority("ours"), authority("theirs"));
-    let clock = hand();
+    let clock = manual_clock();
     let good = client_leaf(&ca, LONG, 2);
     let revoked = client_leaf(&ca, LONG, 3);
-    let serial = inventory::of_pem(&revoked.certificate_pem).unwrap()[0].serial.clone();
+    let serial = inventory::parse_pem(&revoked.certificate_pem).unwrap()[0].serial.clone();
     let list = |until| {
         let span = Validity { not_before_unix_s: NOW - DAY, not_after_unix_s: until };
         ca.revocation_list(std::slice::from_ref(&serial), 1, span).unwrap()
@@ -152,24 +155,29 @@ async fn clients_are_judged_by_their_certificate() {
     for version in [V12, V13] {
         let rows = [
             ("right", &plain, Some(&good), None),
-            ("none", &plain, None, Some(Refusal::NoCertificate)),
-            ("other authority", &plain, Some(&client_leaf(&other, LONG, 4)), Some(Refusal::UnknownAuthority)),
+            ("none", &plain, None, Some(HandshakeRejection::NoCertificate)),
+            (
+                "other authority",
+                &plain,
+                Some(&client_leaf(&other, LONG, 4)),
+                Some(HandshakeRejection::UnknownAuthority),
+            ),
             (
                 "same name, other key",
                 &plain,
                 Some(&client_leaf(&authority("ours"), LONG, 4)),
-                Some(Refusal::UnknownAuthority),
+                Some(HandshakeRejection::UnknownAuthority),
             ),
-            ("expired", &plain, Some(&client_leaf(&ca, OVER, 5)), Some(Refusal::NotValidNow)),
-            ("a server's leaf", &plain, Some(&server_as_client), Some(Refusal::WrongUse)),
+            ("expired", &plain, Some(&client_leaf(&ca, OVER, 5)), Some(HandshakeRejection::NotValidNow)),
+            ("a server's leaf", &plain, Some(&server_as_client), Some(HandshakeRejection::WrongUse)),
             ("revoked, no list", &plain, Some(&revoked), None),
-            ("revoked", &listed, Some(&revoked), Some(Refusal::Revoked)),
+            ("revoked", &listed, Some(&revoked), Some(HandshakeRejection::Revoked)),
             ("not on the list", &listed, Some(&good), None),
-            ("stale list", &stale, Some(&good), Some(Refusal::UnknownStatus)),
-            ("no list covers it", &uncovered, Some(&good), Some(Refusal::UnknownStatus)),
+            ("stale list", &stale, Some(&good), Some(HandshakeRejection::UnknownStatus)),
+            ("no list covers it", &uncovered, Some(&good), Some(HandshakeRejection::UnknownStatus)),
         ];
         for (name, server, own, expected) in rows {
-            let got = refusal(server, &stranger(&ca, own, version)).await;
+            let got = refusal(server, &foreign_client(&ca, own, version)).await;
             assert_eq!(got, expected, "{name} {version:?}");
         }
     }
@@ -178,20 +186,20 @@ async fn clients_are_judged_by_their_certificate() {
 #[tokio::test]
 async fn a_handshake_agrees_on_what_the_house_wants() {
     let ca = authority("ours");
-    let server = server(&ca, &[], &hand());
+    let server = server(&ca, &[], &manual_clock());
     let leaf = client_leaf(&ca, LONG, 2);
     // TLS 1.2 has no post-quantum key exchange.
     for (version, said, hybrid) in [(V13, "TLSv1_3", true), (V12, "TLSv1_2", false)] {
-        let config = stranger(&ca, Some(&leaf), version);
+        let config = foreign_client(&ca, Some(&leaf), version);
         for round in 0..2 {
-            let (stream, peer) = shake(&server, &config).await.unwrap();
+            let (stream, peer) = run_handshake(&server, &config).await.unwrap();
             assert_eq!(stream.version(), Some(said));
             assert_eq!(stream.key_exchange().unwrap() == "X25519MLKEM768", hybrid, "{:?}", stream.key_exchange());
             assert_eq!(stream.alpn(), Some(&b"h2"[..]));
             assert!(!stream.resumed(), "{said}, round {round}");
             assert_eq!(peer.spiffe().unwrap().as_str(), "spiffe://td.test/app");
             assert_eq!(peer.not_after_unix_s, LONG.not_after_unix_s);
-            assert_eq!(peer.serial, inventory::of_pem(&leaf.certificate_pem).unwrap()[0].serial);
+            assert_eq!(peer.serial, inventory::parse_pem(&leaf.certificate_pem).unwrap()[0].serial);
         }
     }
 }
@@ -201,8 +209,8 @@ async fn a_reload_swaps_and_a_bad_one_keeps_the_old() {
     let folder = tempfile::tempdir().unwrap();
     let at = |name: &str| folder.path().join(name);
     let (old, new) = (authority("old"), authority("new"));
-    let clock = hand();
-    let put = |own: &Issued, trusted: &Authority| {
+    let clock = manual_clock();
+    let put = |own: &IssuedCert, trusted: &Authority| {
         std::fs::write(at("chain"), &own.certificate_pem).unwrap();
         std::fs::write(at("ca"), trusted.certificate_pem()).unwrap();
         let _ = std::fs::remove_file(at("key"));
@@ -210,10 +218,10 @@ async fn a_reload_swaps_and_a_bad_one_keeps_the_old() {
     };
     put(&server_leaf(&old, 1), &old);
     let files =
-        Source::Files { chain: at("chain"), key: at("key"), authorities: at("ca"), crls: vec![], own_crl: None };
+        TlsSource::Files { chain: at("chain"), key: at("key"), authorities: at("ca"), crls: vec![], own_crl: None };
     let server = ServerTls::load(files, clock.clone()).unwrap();
-    let caller = stranger(&old, Some(&client_leaf(&old, LONG, 2)), V13);
-    let (_live, peer) = shake(&server, &caller).await.unwrap();
+    let caller = foreign_client(&old, Some(&client_leaf(&old, LONG, 2)), V13);
+    let (_live, peer) = run_handshake(&server, &caller).await.unwrap();
     assert!(server.recheck(&peer).is_ok());
 
     std::fs::write(at("chain"), server_leaf(&old, 3).certificate_pem).unwrap();
@@ -227,21 +235,22 @@ async fn a_reload_swaps_and_a_bad_one_keeps_the_old() {
     put(&server_leaf(&old, 4), &new);
     server.reload().unwrap();
     assert_eq!(server.generation(), 2);
-    assert_eq!(refusal(&server, &caller).await, Some(Refusal::UnknownAuthority));
-    assert!(matches!(server.recheck(&peer), Err(Error::Refused(Refusal::UnknownAuthority))));
-    assert_eq!(refusal(&server, &stranger(&old, Some(&client_leaf(&new, LONG, 5)), V13)).await, None);
+    assert_eq!(refusal(&server, &caller).await, Some(HandshakeRejection::UnknownAuthority));
+    assert!(matches!(server.recheck(&peer), Err(Error::Refused(HandshakeRejection::UnknownAuthority))));
+    assert_eq!(refusal(&server, &foreign_client(&old, Some(&client_leaf(&new, LONG, 5)), V13)).await, None);
 }
 
 #[tokio::test]
 async fn a_live_peer_is_cut_when_its_certificate_ends() {
     let ca = authority("ours");
-    let clock = hand();
+    let clock = manual_clock();
     let server = server(&ca, &[], &clock);
     let short = Validity { not_before_unix_s: NOW - 1, not_after_unix_s: NOW + 60 };
-    let (_live, peer) = shake(&server, &stranger(&ca, Some(&client_leaf(&ca, short, 2)), V13)).await.unwrap();
+    let (_live, peer) =
+        run_handshake(&server, &foreign_client(&ca, Some(&client_leaf(&ca, short, 2)), V13)).await.unwrap();
     assert!(server.recheck(&peer).is_ok());
     clock.0.store((NOW + 61) as u64 * 1_000, Ordering::SeqCst);
-    assert!(matches!(server.recheck(&peer), Err(Error::Refused(Refusal::NotValidNow))));
+    assert!(matches!(server.recheck(&peer), Err(Error::Refused(HandshakeRejection::NotValidNow))));
 }
 
 #[tokio::test]
@@ -249,14 +258,14 @@ async fn a_silent_client_is_cut_in_time() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let _silent = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
     let (tcp, _) = listener.accept().await.unwrap();
-    let done = server(&authority("ours"), &[], &hand()).accept(tcp, Duration::from_millis(50)).await;
+    let done = server(&authority("ours"), &[], &manual_clock()).accept(tcp, Duration::from_millis(50)).await;
     assert!(matches!(done, Err(Error::HandshakeTimeout { limit_ms: 50 })));
 }
 
 #[tokio::test]
 async fn our_own_client_judges_the_server_too() {
     let (ca, other) = (authority("ours"), authority("theirs"));
-    let clock = hand();
+    let clock = manual_clock();
     let server = server(&ca, &[], &clock);
     let node = ca
         .issue(&Leaf::Node(vec!["n2.test".into()], SpiffeId::parse("spiffe://td.test/n2").unwrap()), LONG, [8; 16])
@@ -264,8 +273,8 @@ async fn our_own_client_judges_the_server_too() {
     for (trusted, name, expected) in [
         (&ca, "node.test", None),
         (&ca, "127.0.0.1", None),
-        (&ca, "else.test", Some(Refusal::WrongUse)),
-        (&other, "node.test", Some(Refusal::UnknownAuthority)),
+        (&ca, "else.test", Some(HandshakeRejection::WrongUse)),
+        (&other, "node.test", Some(HandshakeRejection::UnknownAuthority)),
     ] {
         let client = ClientTls::load(source(&node, trusted, &[]), clock.clone()).unwrap();
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -279,7 +288,7 @@ async fn our_own_client_judges_the_server_too() {
             }
             (Err(Error::Refused(got)), Some(wanted)) => {
                 assert_eq!(got, wanted, "{name}");
-                assert!(matches!(served, Err(Error::Refused(Refusal::ByPeer))), "{name}");
+                assert!(matches!(served, Err(Error::Refused(HandshakeRejection::ByPeer))), "{name}");
             }
             (called, expected) => panic!("{name}: {called:?} {expected:?}"),
         }
@@ -289,11 +298,11 @@ async fn our_own_client_judges_the_server_too() {
 #[test]
 fn material_that_does_not_hold_is_refused() {
     let ca = authority("ours");
-    let clock: Arc<dyn Clock> = hand();
+    let clock: Arc<dyn Clock> = manual_clock();
     let (a, b) = (server_leaf(&ca, 1), server_leaf(&ca, 2));
     let over = ca.issue(&Leaf::Server(vec!["node.test".into()]), OVER, [3; 16]).unwrap();
-    let mixed = Issued { certificate_pem: a.certificate_pem.clone(), key: b.key.clone() };
-    let load = |own: &Issued| ServerTls::load(source(own, &ca, &[]), clock.clone()).map(|_| ());
+    let mixed = IssuedCert { certificate_pem: a.certificate_pem.clone(), key: b.key.clone() };
+    let load = |own: &IssuedCert| ServerTls::load(source(own, &ca, &[]), clock.clone()).map(|_| ());
     assert!(load(&a).is_ok());
     assert!(matches!(load(&mixed), Err(Error::KeyMismatch)));
     assert!(matches!(load(&over), Err(Error::Expired { .. })));
@@ -309,7 +318,7 @@ fn an_authority_is_taken_up_only_with_its_own_key() {
     let (ca, other) = (authority("ours"), authority("theirs"));
     let again = Authority::from_pem(ca.certificate_pem(), ca.key().clone(), NOW).unwrap();
     let leaf = client_leaf(&again, LONG, 2);
-    assert_eq!(inventory::of_pem(&leaf.certificate_pem).unwrap()[0].uris, ["spiffe://td.test/app"]);
+    assert_eq!(inventory::parse_pem(&leaf.certificate_pem).unwrap()[0].uris, ["spiffe://td.test/app"]);
     let taken = |pem: &str, key: &PrivateKey, now| Authority::from_pem(pem, key.clone(), now).map(|_| ());
     assert!(matches!(taken(ca.certificate_pem(), other.key(), NOW), Err(Error::KeyMismatch)));
     assert!(matches!(taken(ca.certificate_pem(), ca.key(), NOW + 31 * DAY), Err(Error::Expired { .. })));
@@ -342,7 +351,7 @@ fn a_key_file_is_its_owners_alone() {
     let shown = format!(
         "{key:?} {:?} {:?}",
         authority("x"),
-        source(&Issued { certificate_pem: String::new(), key: key.clone() }, &authority("y"), &[])
+        source(&IssuedCert { certificate_pem: String::new(), key: key.clone() }, &authority("y"), &[])
     );
     assert!(!shown.contains(secret) && !shown.contains("PRIVATE"), "{shown}");
 }
@@ -360,7 +369,7 @@ fn a_peer_with_other_than_one_uri_is_nobody() {
         params.extended_key_usages = vec![rcgen::ExtendedKeyUsagePurpose::ClientAuth];
         params.subject_alt_names.extend(uris.iter().map(|uri| SanType::URI((*uri).try_into().unwrap())));
         let made = params.self_signed(&KeyPair::generate().unwrap()).unwrap();
-        let peer = Peer::from_chain(&[made.der().clone()], 1).unwrap();
+        let peer = TlsPeer::from_chain(&[made.der().clone()], 1).unwrap();
         assert_ne!(peer.fingerprint_sha256, [0; 32]);
         match (peer.spiffe(), expected) {
             (Ok(id), Ok(path)) => assert_eq!(id.path(), path),
@@ -371,15 +380,19 @@ fn a_peer_with_other_than_one_uri_is_nobody() {
 }
 
 /// Issues a leaf with arbitrary alternative names and usages, and a subject that claims to be the operator.
-pub(crate) fn odd(ca: &Authority, names: Vec<rcgen::SanType>, uses: &[rcgen::ExtendedKeyUsagePurpose]) -> Issued {
-    shaped(ca, |params| {
+pub(crate) fn leaf_with_names(
+    ca: &Authority,
+    names: Vec<rcgen::SanType>,
+    uses: &[rcgen::ExtendedKeyUsagePurpose],
+) -> IssuedCert {
+    custom_leaf(ca, |params| {
         params.subject_alt_names = names;
         params.extended_key_usages = uses.to_vec();
     })
 }
 
 /// Issues a leaf whose parameters are modified by `change`.
-pub(crate) fn shaped(ca: &Authority, change: impl FnOnce(&mut rcgen::CertificateParams)) -> Issued {
+pub(crate) fn custom_leaf(ca: &Authority, change: impl FnOnce(&mut rcgen::CertificateParams)) -> IssuedCert {
     use rcgen::{CertificateParams, DnType, Issuer, KeyPair};
     let mut params = CertificateParams::default();
     params.distinguished_name.push(DnType::CommonName, "spiffe://td.test/operator");
@@ -391,7 +404,7 @@ pub(crate) fn shaped(ca: &Authority, change: impl FnOnce(&mut rcgen::Certificate
     let issuer = Issuer::from_ca_cert_pem(ca.certificate_pem(), issuer).unwrap();
     let pair = KeyPair::generate().unwrap();
     let made = params.signed_by(&pair, &issuer).unwrap();
-    Issued { certificate_pem: made.pem(), key: PrivateKey::from_pem(pair.serialize_pem()).unwrap() }
+    IssuedCert { certificate_pem: made.pem(), key: PrivateKey::from_pem(pair.serialize_pem()).unwrap() }
 }
 
 #[tokio::test]
@@ -399,7 +412,7 @@ async fn a_certificate_is_its_one_name_or_nobody() {
     use rcgen::ExtendedKeyUsagePurpose::{Any, ClientAuth, CodeSigning, ServerAuth};
     use rcgen::SanType::{DnsName, Rfc822Name, URI};
     let ca = authority("ours");
-    let server = server(&ca, &[], &hand());
+    let server = server(&ca, &[], &manual_clock());
     let uri = |text: &str| URI(text.try_into().unwrap());
     let dns = |text: &str| DnsName(text.try_into().unwrap());
     let mail = Rfc822Name("operator@td.test".try_into().unwrap());
@@ -419,8 +432,8 @@ async fn a_certificate_is_its_one_name_or_nobody() {
         (vec![dns("*.test")], Err("wildcard")),
     ];
     for (names, expected) in rows {
-        let leaf = odd(&ca, names.clone(), &[ClientAuth]);
-        let (_, peer) = shake(&server, &stranger(&ca, Some(&leaf), V13)).await.unwrap();
+        let leaf = leaf_with_names(&ca, names.clone(), &[ClientAuth]);
+        let (_, peer) = run_handshake(&server, &foreign_client(&ca, Some(&leaf), V13)).await.unwrap();
         let told = peer.identities().map(|id| id.as_str().to_owned()).map_err(|error| error.to_string());
         match (told, expected) {
             (Ok(name), Ok(wanted)) => assert_eq!(name, wanted),
@@ -431,13 +444,13 @@ async fn a_certificate_is_its_one_name_or_nobody() {
     for (uses, expected) in [
         (&[ClientAuth][..], None),
         (&[ClientAuth, ServerAuth], None),
-        (&[ServerAuth], Some(Refusal::WrongUse)),
-        (&[CodeSigning], Some(Refusal::WrongUse)),
-        (&[Any], Some(Refusal::WrongUse)),
+        (&[ServerAuth], Some(HandshakeRejection::WrongUse)),
+        (&[CodeSigning], Some(HandshakeRejection::WrongUse)),
+        (&[Any], Some(HandshakeRejection::WrongUse)),
     ] {
         for version in [V12, V13] {
-            let leaf = odd(&ca, vec![uri("spiffe://td.test/a")], uses);
-            let got = refusal(&server, &stranger(&ca, Some(&leaf), version)).await;
+            let leaf = leaf_with_names(&ca, vec![uri("spiffe://td.test/a")], uses);
+            let got = refusal(&server, &foreign_client(&ca, Some(&leaf), version)).await;
             assert_eq!(got, expected, "{uses:?} {version:?}");
         }
     }
@@ -451,7 +464,7 @@ fn names_that_are_no_text_are_not_passed_over() {
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
         let content = [&[0x30, names.len() as u8], names].concat();
         params.custom_extensions = vec![CustomExtension::from_oid_content(&[2, 5, 29, 17], content)];
-        Peer::from_chain(&[params.self_signed(&KeyPair::generate().unwrap()).unwrap().der().clone()], 1)
+        TlsPeer::from_chain(&[params.self_signed(&KeyPair::generate().unwrap()).unwrap().der().clone()], 1)
     };
     let one = b"\x86\x0dspiffe://td/a";
     assert_eq!(peer(one).unwrap().identities().unwrap().as_str(), "spiffe://td/a");
@@ -467,13 +480,13 @@ async fn changed_files_are_noticed_once_they_stand() {
     let folder = tempfile::tempdir().unwrap();
     let at = |name: &str| folder.path().join(name);
     let ca = authority("ours");
-    let clock = hand();
+    let clock = manual_clock();
     let leaf = client_leaf(&ca, LONG, 2);
     let own = server_leaf(&ca, 1);
     std::fs::write(at("chain"), &own.certificate_pem).unwrap();
     std::fs::write(at("ca"), ca.certificate_pem()).unwrap();
     write_private(&at("key"), &own.key).unwrap();
-    let files = Source::Files {
+    let files = TlsSource::Files {
         chain: at("chain"),
         key: at("key"),
         authorities: at("ca"),
@@ -481,13 +494,13 @@ async fn changed_files_are_noticed_once_they_stand() {
         own_crl: Some(at("crl")),
     };
     let server = ServerTls::load(files, clock.clone()).unwrap();
-    let caller = stranger(&ca, Some(&leaf), V13);
-    let (_live, peer) = shake(&server, &caller).await.unwrap();
+    let caller = foreign_client(&ca, Some(&leaf), V13);
+    let (_live, peer) = run_handshake(&server, &caller).await.unwrap();
     assert!(!server.refresh().unwrap());
-    let serial = inventory::of_pem(&leaf.certificate_pem).unwrap()[0].serial.clone();
+    let serial = inventory::parse_pem(&leaf.certificate_pem).unwrap()[0].serial.clone();
     let list = ca.revocation_list(std::slice::from_ref(&serial), 7, LONG).unwrap();
-    let facts = inventory::of_list(&list).unwrap();
-    assert_eq!((facts.number, facts.until_unix_s, facts.revoked), (7, LONG.not_after_unix_s, vec![serial]));
+    let info = inventory::parse_crl(&list).unwrap();
+    assert_eq!((info.number, info.until_unix_s, info.revoked), (7, LONG.not_after_unix_s, vec![serial]));
 
     // A truncated list is reported once and not retried immediately.
     std::fs::write(at("crl"), &list[..list.len() / 2]).unwrap();
@@ -498,8 +511,8 @@ async fn changed_files_are_noticed_once_they_stand() {
     std::fs::write(at("crl"), &list).unwrap();
     assert!(!server.refresh().unwrap());
     assert!(server.refresh().unwrap() && server.generation() == 2);
-    assert!(matches!(server.recheck(&peer), Err(Error::Refused(Refusal::Revoked))));
-    assert_eq!(refusal(&server, &caller).await, Some(Refusal::Revoked));
+    assert!(matches!(server.recheck(&peer), Err(Error::Refused(HandshakeRejection::Revoked))));
+    assert_eq!(refusal(&server, &caller).await, Some(HandshakeRejection::Revoked));
     assert!(!server.refresh().unwrap());
     // Removing the list file removes its revocations.
     std::fs::remove_file(at("crl")).unwrap();
@@ -511,10 +524,10 @@ async fn changed_files_are_noticed_once_they_stand() {
 async fn an_authority_that_ends_vouches_for_nobody() {
     let short = Validity { not_before_unix_s: NOW - DAY, not_after_unix_s: NOW + 60 };
     let (brief, long) = (Authority::create("brief", short, [7; 16]).unwrap(), authority("long"));
-    let clock = hand();
+    let clock = manual_clock();
     let own = server_leaf(&long, 1);
     let both = format!("{}{}", brief.certificate_pem(), long.certificate_pem());
-    let texts = |authorities: &str| Source::Pem {
+    let texts = |authorities: &str| TlsSource::Pem {
         chain: own.certificate_pem.clone(),
         key: own.key.clone(),
         authorities: authorities.to_owned(),
@@ -526,24 +539,24 @@ async fn an_authority_that_ends_vouches_for_nobody() {
     let config = |version| {
         let mut store = rustls::RootCertStore::empty();
         crate::material::trust(&mut store, long.certificate_pem(), NOW).unwrap();
-        let mut config = ClientConfig::clone(&stranger(&brief, Some(&leaf), version));
+        let mut config = ClientConfig::clone(&foreign_client(&brief, Some(&leaf), version));
         config.dangerous().set_certificate_verifier(
             rustls::client::WebPkiServerVerifier::builder_with_provider(Arc::new(store), provider()).build().unwrap(),
         );
         Arc::new(config)
     };
-    let (_live, of_two) = shake(&two, &config(V13)).await.unwrap();
-    let (_live, of_one) = shake(&one, &config(V13)).await.unwrap();
+    let (_live, of_two) = run_handshake(&two, &config(V13)).await.unwrap();
+    let (_live, of_one) = run_handshake(&one, &config(V13)).await.unwrap();
     assert!(two.recheck(&of_two).is_ok() && one.recheck(&of_one).is_ok() && !two.refresh().unwrap());
     clock.0.store((NOW + 61) as u64 * 1_000, Ordering::SeqCst);
     // With two CAs, the next refresh drops the expired one. With only one, nothing can be reloaded.
     assert!(two.refresh().unwrap());
-    assert!(matches!(two.recheck(&of_two), Err(Error::Refused(Refusal::UnknownAuthority))));
+    assert!(matches!(two.recheck(&of_two), Err(Error::Refused(HandshakeRejection::UnknownAuthority))));
     assert!(!one.refresh().unwrap());
     for server in [&one, &two] {
         for version in [V12, V13] {
             assert!(refusal(server, &config(version)).await.is_some(), "{version:?}");
         }
     }
-    assert!(matches!(one.recheck(&of_one), Err(Error::Refused(Refusal::NotValidNow))));
+    assert!(matches!(one.recheck(&of_one), Err(Error::Refused(HandshakeRejection::NotValidNow))));
 }

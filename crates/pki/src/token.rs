@@ -58,7 +58,7 @@ impl Token {
         if members.is_empty() || members.len() > TOKEN_MEMBERS_MAX_COUNT {
             return Err(refused("it lists no members or too many"));
         }
-        if members.iter().any(|member| address_fault(member).is_some()) {
+        if members.iter().any(|member| address_error(member).is_some()) {
             return Err(refused("a member address is not a valid `host:port`"));
         }
         Ok(Self { cluster, id, secret, authority_sha256, expires_unix_s, members })
@@ -81,7 +81,7 @@ impl Token {
         if check(rest)? != *sum {
             return Err(refused("it is incomplete or was altered: copy the whole token"));
         }
-        Reading(rest).token()
+        TokenReader(rest).token()
     }
 
     /// Encodes the token as one line of ASCII. It contains the secret, so display it only once.
@@ -94,10 +94,10 @@ impl Token {
         bytes.extend_from_slice(&self.secret[..]);
         bytes.extend_from_slice(&self.authority_sha256);
         bytes.extend_from_slice(&self.expires_unix_s.to_be_bytes());
-        short(&mut bytes, self.id.as_bytes());
+        push_prefixed(&mut bytes, self.id.as_bytes());
         bytes.push(u8::try_from(self.members.len()).unwrap_or(u8::MAX));
         for member in &self.members {
-            short(&mut bytes, member.as_bytes());
+            push_prefixed(&mut bytes, member.as_bytes());
         }
         let sum = check(&bytes)?;
         bytes.extend_from_slice(&sum);
@@ -155,7 +155,7 @@ impl fmt::Debug for Token {
 /// Returns why a `host:port` address is invalid, if it is. The host must be a DNS name, an IPv4 address or a bracketed
 /// IPv6 address, and the port must not be 0.
 #[must_use]
-pub fn address_fault(address: &str) -> Option<&'static str> {
+pub fn address_error(address: &str) -> Option<&'static str> {
     if address.len() > ADDRESS_MAX_BYTES {
         return Some("it is too long");
     }
@@ -171,7 +171,7 @@ pub fn address_fault(address: &str) -> Option<&'static str> {
     (!fits).then_some("the host name is invalid")
 }
 
-fn short(bytes: &mut Vec<u8>, text: &[u8]) {
+fn push_prefixed(bytes: &mut Vec<u8>, text: &[u8]) {
     // The limits on ids and addresses keep the length within one byte.
     bytes.push(u8::try_from(text.len()).unwrap_or(u8::MAX));
     bytes.extend_from_slice(text);
@@ -189,9 +189,9 @@ const fn refused(reason: &'static str) -> Error {
 }
 
 /// A cursor over the remaining token bytes.
-struct Reading<'a>(&'a [u8]);
+struct TokenReader<'a>(&'a [u8]);
 
-impl Reading<'_> {
+impl TokenReader<'_> {
     fn token(mut self) -> Result<Token, Error> {
         let [format] = self.take()?;
         if format != FORMAT {
@@ -295,12 +295,12 @@ mod tests {
             assert!(token(id, members).unwrap_err().to_string().contains(part), "{id} {members:?}");
         }
         for good in ["a:1", "a.b-c_d:65535", "10.0.0.1:6473", "[2001:db8::1]:6473"] {
-            assert_eq!(address_fault(good), None, "{good}");
+            assert_eq!(address_error(good), None, "{good}");
         }
         for bad in ["", "a", ":1", "a:", "a:0", "a:65536", "a:+1", "a:1:2", "::1:5", "[::1:5", "[a]:5", "a b:1", "ä:1"]
         {
-            assert!(address_fault(bad).is_some(), "{bad}");
+            assert!(address_error(bad).is_some(), "{bad}");
         }
-        assert!(address_fault(&format!("{}:1", "a".repeat(300))).is_some());
+        assert!(address_error(&format!("{}:1", "a".repeat(300))).is_some());
     }
 }

@@ -8,21 +8,21 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use crate::limits::REFUSED_LOOKS_COUNT;
-use crate::material::Source;
+use crate::limits::RETRY_AFTER_POLLS_COUNT;
+use crate::material::TlsSource;
 
 /// A file's metadata at one poll, or `None` if the file does not exist.
-pub(crate) type Stamp = Option<(u64, u64, u64, i64, i64, i64, i64)>;
+pub(crate) type FileVersion = Option<(u64, u64, u64, i64, i64, i64, i64)>;
 
 /// Tracks changes to a source's files.
 #[derive(Debug, Default)]
-pub(crate) struct Watch {
-    seen: Vec<Stamp>,
-    standing: Standing,
+pub(crate) struct FileWatch {
+    seen: Vec<FileVersion>,
+    state: WatchState,
 }
 
 #[derive(Debug, Default, PartialEq, Eq)]
-enum Standing {
+enum WatchState {
     /// The current files have been loaded.
     #[default]
     Read,
@@ -32,39 +32,39 @@ enum Standing {
     Refused(u32),
 }
 
-impl Watch {
+impl FileWatch {
     /// Records the metadata of the files that are about to be loaded.
-    pub(crate) fn reading(&mut self, stamps: Vec<Stamp>) {
-        *self = Self { seen: stamps, standing: Standing::Read };
+    pub(crate) fn mark_loaded(&mut self, stamps: Vec<FileVersion>) {
+        *self = Self { seen: stamps, state: WatchState::Read };
     }
 
     /// Records a failed load. It is retried after a delay, because some errors depend on the time.
-    pub(crate) fn refused(&mut self) {
-        self.standing = Standing::Refused(0);
+    pub(crate) fn mark_failed(&mut self) {
+        self.state = WatchState::Refused(0);
     }
 
     /// Processes one poll and returns whether to reload.
-    pub(crate) fn look(&mut self, stamps: Vec<Stamp>) -> bool {
+    pub(crate) fn poll(&mut self, stamps: Vec<FileVersion>) -> bool {
         if stamps != self.seen {
-            *self = Self { seen: stamps, standing: Standing::Changed };
+            *self = Self { seen: stamps, state: WatchState::Changed };
             return false;
         }
-        match &mut self.standing {
-            Standing::Read => false,
-            Standing::Changed => true,
-            Standing::Refused(looks) => {
-                *looks += 1;
-                *looks >= REFUSED_LOOKS_COUNT
+        match &mut self.state {
+            WatchState::Read => false,
+            WatchState::Changed => true,
+            WatchState::Refused(polls) => {
+                *polls += 1;
+                *polls >= RETRY_AFTER_POLLS_COUNT
             }
         }
     }
 }
 
 /// Returns the current metadata of a source's files. An in-memory source has none.
-pub(crate) fn stamps(source: &Source) -> Vec<Stamp> {
+pub(crate) fn stamps(source: &TlsSource) -> Vec<FileVersion> {
     match source {
-        Source::Pem { .. } => Vec::new(),
-        Source::Files { chain, key, authorities, crls, own_crl } => {
+        TlsSource::Pem { .. } => Vec::new(),
+        TlsSource::Files { chain, key, authorities, crls, own_crl } => {
             let given = [chain, key, authorities].into_iter().chain(crls).chain(own_crl);
             given.map(|path| stamp(path)).collect()
         }
@@ -73,47 +73,47 @@ pub(crate) fn stamps(source: &Source) -> Vec<Stamp> {
 
 /// Returns a file's metadata, following symbolic links. The inode reveals a replacement, and the timestamps reveal
 /// writes.
-fn stamp(path: &Path) -> Stamp {
-    let facts = fs::metadata(path).ok()?;
-    let (changed, written) = ((facts.ctime(), facts.ctime_nsec()), (facts.mtime(), facts.mtime_nsec()));
-    Some((facts.dev(), facts.ino(), facts.size(), changed.0, changed.1, written.0, written.1))
+fn stamp(path: &Path) -> FileVersion {
+    let info = fs::metadata(path).ok()?;
+    let (changed, written) = ((info.ctime(), info.ctime_nsec()), (info.mtime(), info.mtime_nsec()));
+    Some((info.dev(), info.ino(), info.size(), changed.0, changed.1, written.0, written.1))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn at(second: i64) -> Vec<Stamp> {
+    fn at(second: i64) -> Vec<FileVersion> {
         vec![Some((1, 1, 1, second, 0, second, 0)), None]
     }
 
     #[test]
     fn files_are_read_once_they_stand_still() {
-        let mut watch = Watch::default();
-        watch.reading(at(1));
-        assert!(!watch.look(at(1)));
+        let mut watch = FileWatch::default();
+        watch.mark_loaded(at(1));
+        assert!(!watch.poll(at(1)));
         // The files change twice and then stay the same.
         for (second, expected) in [(2, false), (3, false), (3, true), (3, true)] {
-            assert_eq!(watch.look(at(second)), expected, "{second}");
+            assert_eq!(watch.poll(at(second)), expected, "{second}");
         }
-        watch.reading(at(3));
-        assert!(!watch.look(at(3)));
+        watch.mark_loaded(at(3));
+        assert!(!watch.poll(at(3)));
         // Deleting a file is also a change.
-        assert!(!watch.look(vec![None, None]));
-        assert!(watch.look(vec![None, None]));
+        assert!(!watch.poll(vec![None, None]));
+        assert!(watch.poll(vec![None, None]));
     }
 
     #[test]
     fn what_is_refused_is_read_again_after_a_while() {
-        let mut watch = Watch::default();
-        watch.reading(at(1));
-        watch.refused();
-        let reads = (0..REFUSED_LOOKS_COUNT).filter(|_| watch.look(at(1))).count();
+        let mut watch = FileWatch::default();
+        watch.mark_loaded(at(1));
+        watch.mark_failed();
+        let reads = (0..RETRY_AFTER_POLLS_COUNT).filter(|_| watch.poll(at(1))).count();
         assert_eq!(reads, 1);
         // A change triggers a retry without the delay.
-        watch.reading(at(1));
-        watch.refused();
-        assert!(!watch.look(at(2)));
-        assert!(watch.look(at(2)));
+        watch.mark_loaded(at(1));
+        watch.mark_failed();
+        assert!(!watch.poll(at(2)));
+        assert!(watch.poll(at(2)));
     }
 }

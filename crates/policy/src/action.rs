@@ -1,12 +1,12 @@
 //! Reads the entries of `Action`.
 
-use crate::kind::Version;
-use crate::template::{Template, Wildcards};
+use crate::kind::LanguageVersion;
+use crate::template::{PolicyTemplate, Wildcards};
 
 /// Reads an entry of `Action`: `*`, or `service:name` with wildcards in the name. Kept in lower case.
-pub fn read(text: &str) -> Result<Template, String> {
+pub fn read(text: &str) -> Result<PolicyTemplate, String> {
     // Actions have no variables in any version.
-    let template = Template::read(text, Version::V2008, Wildcards::Count)?.lowered();
+    let template = PolicyTemplate::read(text, LanguageVersion::V2008, Wildcards::Active)?.lowered();
     if template.is_everything() {
         return Ok(template);
     }

@@ -4,12 +4,12 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 /// `address/bits`, or one address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Block {
+pub enum CidrBlock {
     V4(u32, u32),
     V6(u128, u128),
 }
 
-impl Block {
+impl CidrBlock {
     /// Parses a CIDR block, ignoring any host bits.
     pub fn read(text: &str) -> Option<Self> {
         let (address, bits) = match text.split_once('/') {

@@ -6,10 +6,10 @@ use std::borrow::Cow;
 
 use bascule_model::name::AccountId;
 
-use crate::kind::Version;
-use crate::meter::Metered;
-use crate::piece::{Case, Piece};
-use crate::template::{Fit, Template, Wildcards};
+use crate::kind::LanguageVersion;
+use crate::meter::MeteredRequest;
+use crate::piece::{Case, TemplatePiece};
+use crate::template::{PolicyTemplate, TemplateMatch, Wildcards};
 
 /// Colons between the six parts. The sixth may have more of its own.
 const COLONS: usize = 5;
@@ -19,30 +19,30 @@ const PARTS_STEPS: usize = 16;
 /// An operand of the ARN operators. A wildcard never matches across one of the first five colons.
 #[derive(Debug, Clone)]
 pub enum ArnPattern {
-    Parts(Box<[Template]>),
+    Parts(Box<[PolicyTemplate]>),
     /// A pattern whose colons come from a variable, so it can be split only after substitution.
-    Later(Template),
+    Deferred(PolicyTemplate),
 }
 
 impl ArnPattern {
     /// Parses a pattern. The error describes the expected form.
-    pub fn read(text: &str, version: Version) -> Result<Self, String> {
-        let template = Template::read(text, version, Wildcards::Count)?;
+    pub fn read(text: &str, version: LanguageVersion) -> Result<Self, String> {
+        let template = PolicyTemplate::read(text, version, Wildcards::Active)?;
         match template.split(COLONS) {
             Some(parts) => Ok(Self::Parts(parts.into())),
-            None if template.has_variables() => Ok(Self::Later(template)),
+            None if template.has_variables() => Ok(Self::Deferred(template)),
             None => Err("it must be `arn:partition:service:region:account:resource`".to_owned()),
         }
     }
 
-    pub fn fits(&self, value: &str, request: &Metered<'_, '_>) -> Fit {
+    pub fn matches(&self, value: &str, request: &MeteredRequest<'_, '_>) -> TemplateMatch {
         match self {
-            Self::Parts(parts) => fits_parts(parts, value, request),
-            Self::Later(template) => match template.resolved(request) {
+            Self::Parts(parts) => matches_parts(parts, value, request),
+            Self::Deferred(template) => match template.resolved(request) {
                 Err(unfilled) => unfilled,
                 Ok(resolved) => match resolved.split(COLONS) {
-                    Some(parts) => fits_parts(&parts, value, request),
-                    None => Fit::No,
+                    Some(parts) => matches_parts(&parts, value, request),
+                    None => TemplateMatch::No,
                 },
             },
         }
@@ -54,20 +54,20 @@ pub fn is_arn(value: &str) -> bool {
     value.starts_with("arn:") && value.bytes().filter(|byte| *byte == b':').count() >= COLONS
 }
 
-fn fits_parts(parts: &[Template], value: &str, request: &Metered<'_, '_>) -> Fit {
-    request.pay(PARTS_STEPS);
-    let mut all = Fit::Yes;
+fn matches_parts(parts: &[PolicyTemplate], value: &str, request: &MeteredRequest<'_, '_>) -> TemplateMatch {
+    request.charge(PARTS_STEPS);
+    let mut all = TemplateMatch::Yes;
     let mut values = value.splitn(COLONS + 1, ':');
     for part in parts {
-        let Some(value) = values.next() else { return Fit::No };
-        match part.fits(value, Case::Sensitive, request) {
-            Fit::Yes => {}
+        let Some(value) = values.next() else { return TemplateMatch::No };
+        match part.matches(value, Case::Sensitive, request) {
+            TemplateMatch::Yes => {}
             // One mismatched part decides the result.
-            Fit::No | Fit::Unresolved => return Fit::No,
-            Fit::Unclear => all = Fit::Unclear,
+            TemplateMatch::No | TemplateMatch::Unresolved => return TemplateMatch::No,
+            TemplateMatch::Indeterminate => all = TemplateMatch::Indeterminate,
         }
     }
-    if values.next().is_some() { Fit::No } else { all }
+    if values.next().is_some() { TemplateMatch::No } else { all }
 }
 
 /// Pads an incomplete ARN to six parts with `*`, so `arn:aws:sqs` matches every queue. AWS does this only in identity
@@ -82,23 +82,23 @@ pub fn completed(text: &str) -> Cow<'_, str> {
 }
 
 /// Parses a `Resource` entry: `*`, or an ARN with wildcards anywhere and variables only in the sixth part.
-pub fn read_resource(text: &str, version: Version) -> Result<Template, String> {
-    let template = Template::read(text, version, Wildcards::Count)?;
+pub fn read_resource(text: &str, version: LanguageVersion) -> Result<PolicyTemplate, String> {
+    let template = PolicyTemplate::read(text, version, Wildcards::Active)?;
     if template.is_everything() {
         return Ok(template);
     }
     const FORM: &str = "it must be `*` or `arn:partition:service:region:account:resource`";
     let Some(parts) = template.split(COLONS) else { return Err(FORM.to_owned()) };
     let mut heads = parts.iter().take(COLONS);
-    if heads.clone().any(|part| part.pieces().iter().any(|piece| matches!(piece, Piece::Variable(_)))) {
+    if heads.clone().any(|part| part.pieces().iter().any(|piece| matches!(piece, TemplatePiece::Variable(_)))) {
         return Err("variables are allowed only in the sixth part of an ARN".to_owned());
     }
-    if heads.next().and_then(Template::literal) != Some("arn") {
+    if heads.next().and_then(PolicyTemplate::literal) != Some("arn") {
         return Err(FORM.to_owned());
     }
     let word = |letter: char| letter.is_ascii_alphanumeric() || matches!(letter, '-' | '_');
     for (part, name) in heads.zip(["partition", "service", "region", "account"]) {
-        let plain = |piece: &Piece| !matches!(piece, Piece::Text(text) if !text.chars().all(word));
+        let plain = |piece: &TemplatePiece| !matches!(piece, TemplatePiece::Text(text) if !text.chars().all(word));
         if !part.pieces().iter().all(plain) {
             return Err(format!("its {name} may contain only letters, digits, `-`, `_` and wildcards"));
         }
@@ -112,7 +112,7 @@ pub fn read_resource(text: &str, version: Version) -> Result<Template, String> {
             return Err("its account must have twelve digits".to_owned());
         }
     }
-    if parts.last().and_then(Template::literal) == Some("") {
+    if parts.last().and_then(PolicyTemplate::literal) == Some("") {
         return Err("its resource is empty".to_owned());
     }
     Ok(template)
@@ -121,7 +121,7 @@ pub fn read_resource(text: &str, version: Version) -> Result<Template, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Kind, Policy};
+    use crate::{DocumentKind, Policy};
 
     #[test]
     fn short_arns_are_completed() {
@@ -146,7 +146,7 @@ mod tests {
                 let one = format!(r#"{{"Effect":"Allow","Action":"*","{form}Resource":{resource}}}"#);
                 for statement in [one.clone(), format!("[{one}]")] {
                     let text = format!(r#"{{"Version":"2012-10-17","Statement":{statement}}}"#);
-                    assert!(Policy::parse(Kind::Identity, "", &text).is_ok(), "{text}");
+                    assert!(Policy::parse(DocumentKind::Identity, "", &text).is_ok(), "{text}");
                     assert_eq!(Policy::has_short_arn(&text), short, "{text}");
                 }
             }

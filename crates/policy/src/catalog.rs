@@ -7,7 +7,7 @@ use crate::key;
 
 /// A resource type, described by its ARN format. Upper-case words are placeholders; see `lint::shape`.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Resource {
+pub struct ResourceType {
     /// Service, region and account: `events:REGION:ACCOUNT`.
     pub head: &'static str,
     /// The possible formats of the rest of the ARN.
@@ -16,26 +16,27 @@ pub struct Resource {
 
 const REGIONAL_EVENTS: &str = "events:REGION:ACCOUNT";
 
-const BUS: &Resource = &Resource { head: REGIONAL_EVENTS, forms: &["event-bus/NAME", "event-bus/aws.partner/PATH"] };
-const RULE: &Resource =
-    &Resource { head: REGIONAL_EVENTS, forms: &["rule/NAME", "rule/NAME/NAME", "rule/aws.partner/PATH"] };
-const DESTINATION: &Resource = &Resource { head: REGIONAL_EVENTS, forms: &["api-destination/NAME"] };
-const CONNECTION: &Resource = &Resource { head: REGIONAL_EVENTS, forms: &["connection/NAME"] };
-const QUEUE: &Resource = &Resource { head: "sqs:REGION:ACCOUNT", forms: &["QUEUE"] };
-const LOG_GROUP: &Resource = &Resource { head: "logs:REGION:ACCOUNT", forms: &["log-group:TEXT"] };
-const USER: &Resource = &Resource { head: "iam::ACCOUNT", forms: &["user/PATH"] };
-const ROLE: &Resource = &Resource { head: "iam::ACCOUNT", forms: &["role/PATH"] };
-const POLICY: &Resource = &Resource { head: "iam::OWNER", forms: &["policy/PATH"] };
-const ROOT: &Resource = &Resource { head: "organizations::ACCOUNT", forms: &["root/ID"] };
-const UNIT: &Resource = &Resource { head: "organizations::ACCOUNT", forms: &["ou/ID"] };
-const ACCOUNT: &Resource = &Resource { head: "organizations::ACCOUNT", forms: &["account/ID"] };
-const CONTROL_POLICY: &Resource = &Resource { head: "organizations::OWNER", forms: &["policy/PATH"] };
-const CLUSTER: &Resource = &Resource { head: "bascule:REGION:ACCOUNT", forms: &["cluster/ID"] };
-const NODE: &Resource = &Resource { head: "bascule:REGION:ACCOUNT", forms: &["node/ID"] };
-const TARGET: &Resource = &Resource { head: "bascule:REGION:ACCOUNT", forms: &["target/TEXT"] };
+const BUS: &ResourceType =
+    &ResourceType { head: REGIONAL_EVENTS, forms: &["event-bus/NAME", "event-bus/aws.partner/PATH"] };
+const RULE: &ResourceType =
+    &ResourceType { head: REGIONAL_EVENTS, forms: &["rule/NAME", "rule/NAME/NAME", "rule/aws.partner/PATH"] };
+const DESTINATION: &ResourceType = &ResourceType { head: REGIONAL_EVENTS, forms: &["api-destination/NAME"] };
+const CONNECTION: &ResourceType = &ResourceType { head: REGIONAL_EVENTS, forms: &["connection/NAME"] };
+const QUEUE: &ResourceType = &ResourceType { head: "sqs:REGION:ACCOUNT", forms: &["QUEUE"] };
+const LOG_GROUP: &ResourceType = &ResourceType { head: "logs:REGION:ACCOUNT", forms: &["log-group:TEXT"] };
+const USER: &ResourceType = &ResourceType { head: "iam::ACCOUNT", forms: &["user/PATH"] };
+const ROLE: &ResourceType = &ResourceType { head: "iam::ACCOUNT", forms: &["role/PATH"] };
+const POLICY: &ResourceType = &ResourceType { head: "iam::OWNER", forms: &["policy/PATH"] };
+const ROOT: &ResourceType = &ResourceType { head: "organizations::ACCOUNT", forms: &["root/ID"] };
+const UNIT: &ResourceType = &ResourceType { head: "organizations::ACCOUNT", forms: &["ou/ID"] };
+const ACCOUNT: &ResourceType = &ResourceType { head: "organizations::ACCOUNT", forms: &["account/ID"] };
+const CONTROL_POLICY: &ResourceType = &ResourceType { head: "organizations::OWNER", forms: &["policy/PATH"] };
+const CLUSTER: &ResourceType = &ResourceType { head: "bascule:REGION:ACCOUNT", forms: &["cluster/ID"] };
+const NODE: &ResourceType = &ResourceType { head: "bascule:REGION:ACCOUNT", forms: &["node/ID"] };
+const TARGET: &ResourceType = &ResourceType { head: "bascule:REGION:ACCOUNT", forms: &["target/TEXT"] };
 
 /// Every kind of resource.
-pub const RESOURCES: &[&Resource] = &[
+pub const RESOURCES: &[&ResourceType] = &[
     BUS,
     RULE,
     DESTINATION,
@@ -56,21 +57,25 @@ pub const RESOURCES: &[&Resource] = &[
 
 /// Actions of one service that apply to the same resource types. Actions without a resource type are authorized against
 /// `*`.
-pub struct Group {
+pub struct ActionGroup {
     /// The service.
     pub service: &'static str,
     /// The resource types that the actions apply to.
-    pub on: &'static [&'static Resource],
+    pub on: &'static [&'static ResourceType],
     /// The action names.
     pub names: &'static [&'static str],
 }
 
-const fn group(service: &'static str, on: &'static [&'static Resource], names: &'static [&'static str]) -> Group {
-    Group { service, on, names }
+const fn group(
+    service: &'static str,
+    on: &'static [&'static ResourceType],
+    names: &'static [&'static str],
+) -> ActionGroup {
+    ActionGroup { service, on, names }
 }
 
 /// Every action.
-pub const ACTIONS: &[Group] = &[
+pub const ACTIONS: &[ActionGroup] = &[
     group(
         "events",
         &[BUS],

@@ -5,38 +5,38 @@
 use std::cmp::Ordering;
 use std::net::IpAddr;
 
-use crate::address::Block;
+use crate::address::CidrBlock;
 use crate::arn::{self, ArnPattern};
 use crate::binary;
+use crate::datetime::PolicyTime;
 use crate::decimal::Decimal;
-use crate::key::Key;
-use crate::meter::Metered;
-use crate::moment::Moment;
+use crate::key::ConditionKey;
+use crate::meter::MeteredRequest;
 use crate::piece::Case;
-use crate::request::{Found, Request, Value};
-use crate::template::{Fit, Template};
+use crate::request::{KeyLookup, Request, Value};
+use crate::template::{PolicyTemplate, TemplateMatch};
 use crate::truth::{self, Truth};
 
 /// One key under one operator.
 #[derive(Debug, Clone)]
 pub struct Condition {
     pub operator: Operator,
-    pub key: Key,
+    pub key: ConditionKey,
     pub operands: Operands,
 }
 
 /// A parsed condition operator.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Operator {
-    pub set: Set,
-    pub test: Test,
+    pub set: SetOperator,
+    pub test: ComparisonKind,
     pub negated: bool,
     pub if_exists: bool,
 }
 
 /// How many of a request's values must pass.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Set {
+pub enum SetOperator {
     /// No set operator: the key must have a single value.
     Single,
     /// `ForAllValues:`
@@ -47,7 +47,7 @@ pub enum Set {
 
 /// The kind of comparison.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Test {
+pub enum ComparisonKind {
     Text,
     TextIgnoringCase,
     TextLike,
@@ -73,11 +73,11 @@ pub enum Relation {
 /// A policy's values, at least one.
 #[derive(Debug, Clone)]
 pub enum Operands {
-    Texts(Box<[Template]>),
+    Texts(Box<[PolicyTemplate]>),
     Numbers(Box<[Box<str>]>),
-    Dates(Box<[Moment]>),
+    Dates(Box<[PolicyTime]>),
     Bytes(Box<[Box<[u8]>]>),
-    Blocks(Box<[Block]>),
+    Blocks(Box<[CidrBlock]>),
     Arns(Box<[ArnPattern]>),
     Nulls(Box<[bool]>),
 }
@@ -110,30 +110,30 @@ impl Relation {
 
 impl Condition {
     /// Evaluates the condition for `request`.
-    pub fn holds(&self, request: &Metered<'_, '_>) -> Truth {
+    pub fn evaluate(&self, request: &MeteredRequest<'_, '_>) -> Truth {
         let found = self.key.find(request);
-        if !request.pay_search() || !request.pay(found.count()) {
-            return Truth::Unclear;
+        if !request.charge_lookup() || !request.charge(found.count()) {
+            return Truth::Indeterminate;
         }
-        if matches!(found, Found::Unclear) {
-            return Truth::Unclear;
+        if matches!(found, KeyLookup::Ambiguous) {
+            return Truth::Indeterminate;
         }
         if let Operands::Nulls(wanted) = &self.operands {
             let null = is_null(found);
             return Truth::of(wanted.contains(&null));
         }
         let missing = match self.operator.set {
-            Set::Single => matches!(found, Found::Nothing),
-            Set::All | Set::Any => is_null(found),
+            SetOperator::Single => matches!(found, KeyLookup::Missing),
+            SetOperator::All | SetOperator::Any => is_null(found),
         };
         if missing {
-            return Truth::of(self.operator.if_exists || self.holds_of_nothing());
+            return Truth::of(self.operator.if_exists || self.result_if_missing());
         }
         match self.operator.set {
             // Several values without a set operator cannot be evaluated.
-            Set::Single => found.only().map_or(Truth::Unclear, |value| self.passes(value, request)),
-            Set::All => truth::all(found.iter().map(|value| self.passes(value, request))),
-            Set::Any => truth::any(found.iter().map(|value| self.passes(value, request))),
+            SetOperator::Single => found.only().map_or(Truth::Indeterminate, |value| self.passes(value, request)),
+            SetOperator::All => truth::all(found.iter().map(|value| self.passes(value, request))),
+            SetOperator::Any => truth::any(found.iter().map(|value| self.passes(value, request))),
         }
     }
 
@@ -143,112 +143,111 @@ impl Condition {
     }
 
     /// Returns the result for a missing key: true only for a negated operator. Set operators treat it as an empty set.
-    fn holds_of_nothing(&self) -> bool {
+    fn result_if_missing(&self) -> bool {
         match self.operator.set {
-            Set::Single => self.operator.negated,
-            Set::All => true,
-            Set::Any => false,
+            SetOperator::Single => self.operator.negated,
+            SetOperator::All => true,
+            SetOperator::Any => false,
         }
     }
 
     /// Several values of a policy are alternatives; for a negated operator none of them may match.
-    fn passes(&self, value: Value<'_>, request: &Metered<'_, '_>) -> Truth {
+    fn passes(&self, value: Value<'_>, request: &MeteredRequest<'_, '_>) -> Truth {
         let matches = self.matches(value, request);
         if self.operator.negated { matches.not() } else { matches }
     }
 
-    fn matches(&self, value: Value<'_>, request: &Metered<'_, '_>) -> Truth {
+    fn matches(&self, value: Value<'_>, request: &MeteredRequest<'_, '_>) -> Truth {
         let scratch;
         let text = match value {
             Value::Text(text) => text,
             // The string form of any non-string value fits in the scratch buffer.
             other => {
-                scratch = other.shown();
+                scratch = other.formatted();
                 scratch.text()
             }
         };
-        if !request.pay(self.operands.steps(text)) {
-            return Truth::Unclear;
+        if !request.charge(self.operands.steps(text)) {
+            return Truth::Indeterminate;
         }
         match (&self.operands, self.operator.test) {
-            (Operands::Texts(texts), Test::Bool) => matches_bool(texts, text, request),
-            (Operands::Texts(texts), Test::TextIgnoringCase) => {
+            (Operands::Texts(texts), ComparisonKind::Bool) => matches_bool(texts, text, request),
+            (Operands::Texts(texts), ComparisonKind::TextIgnoringCase) => {
                 truth::any(texts.iter().map(|own| matched(own.equals_folded(text, request))))
             }
             (Operands::Texts(texts), _) => {
-                truth::any(texts.iter().map(|own| matched(own.fits(text, Case::Sensitive, request))))
+                truth::any(texts.iter().map(|own| matched(own.matches(text, Case::Sensitive, request))))
             }
-            (Operands::Arns(_), _) if !arn::is_arn(text) => Truth::Unclear,
-            (Operands::Arns(arns), _) => truth::any(arns.iter().map(|own| matched(own.fits(text, request)))),
-            (Operands::Numbers(numbers), Test::Number(relation)) => matches_number(numbers, relation, text),
-            (Operands::Dates(dates), Test::Date(relation)) => matches_date(dates, relation, value),
+            (Operands::Arns(_), _) if !arn::is_arn(text) => Truth::Indeterminate,
+            (Operands::Arns(arns), _) => truth::any(arns.iter().map(|own| matched(own.matches(text, request)))),
+            (Operands::Numbers(numbers), ComparisonKind::Number(relation)) => matches_number(numbers, relation, text),
+            (Operands::Dates(dates), ComparisonKind::Date(relation)) => matches_date(dates, relation, value),
             (Operands::Bytes(bytes), _) => matches_bytes(bytes, value),
             (Operands::Blocks(blocks), _) => matches_address(blocks, value),
             // The parser never produces other combinations.
-            (Operands::Numbers(_) | Operands::Dates(_) | Operands::Nulls(_), _) => Truth::Unclear,
+            (Operands::Numbers(_) | Operands::Dates(_) | Operands::Nulls(_), _) => Truth::Indeterminate,
         }
     }
 }
 
 /// A variable without a value matches nothing, so a negated condition is true (`reference_policies_variables`, policy
 /// variables with no value).
-const fn matched(fit: Fit) -> Truth {
+const fn matched(fit: TemplateMatch) -> Truth {
     match fit {
-        Fit::Yes => Truth::Yes,
-        Fit::No | Fit::Unresolved => Truth::No,
-        Fit::Unclear => Truth::Unclear,
+        TemplateMatch::Yes => Truth::Yes,
+        TemplateMatch::No | TemplateMatch::Unresolved => Truth::No,
+        TemplateMatch::Indeterminate => Truth::Indeterminate,
     }
 }
 
 /// Returns whether there are no values or only empty strings
 /// (`reference_policies_condition-single-vs-multi-valued-context-keys`).
-fn is_null(found: Found<'_>) -> bool {
+fn is_null(found: KeyLookup<'_>) -> bool {
     match found {
-        Found::Unclear => false,
+        KeyLookup::Ambiguous => false,
         other => other.iter().all(|value| value == Value::Text("")),
     }
 }
 
-fn matches_bool(texts: &[Template], text: &str, request: &Metered<'_, '_>) -> Truth {
+fn matches_bool(texts: &[PolicyTemplate], text: &str, request: &MeteredRequest<'_, '_>) -> Truth {
     if !text.eq_ignore_ascii_case("true") && !text.eq_ignore_ascii_case("false") {
-        return Truth::Unclear;
+        return Truth::Indeterminate;
     }
-    truth::any(texts.iter().map(|own| matched(own.fits(text, Case::Ignored, request))))
+    truth::any(texts.iter().map(|own| matched(own.matches(text, Case::Ignored, request))))
 }
 
 fn matches_number(numbers: &[Box<str>], relation: Relation, text: &str) -> Truth {
-    let Some(value) = Decimal::read(text) else { return Truth::Unclear };
+    let Some(value) = Decimal::read(text) else { return Truth::Indeterminate };
     let holds = |own: &str| Decimal::read(own).is_some_and(|own| relation.holds(value.compare(&own)));
     Truth::of(numbers.iter().any(|own| holds(own)))
 }
 
-fn matches_date(dates: &[Moment], relation: Relation, value: Value<'_>) -> Truth {
+fn matches_date(dates: &[PolicyTime], relation: Relation, value: Value<'_>) -> Truth {
     let moment = match value {
-        Value::Time(time) => Some(Moment::of(time)),
-        Value::Epoch(time) => i64::try_from(time.0 / 1000).ok().map(Moment::of_seconds),
-        Value::Number(seconds) => Some(Moment::of_seconds(seconds)),
-        Value::Text(text) => Moment::read(text),
+        Value::Time(time) => Some(PolicyTime::of(time)),
+        Value::Epoch(time) => i64::try_from(time.0 / 1000).ok().map(PolicyTime::of_seconds),
+        Value::Number(seconds) => Some(PolicyTime::of_seconds(seconds)),
+        Value::Text(text) => PolicyTime::read(text),
         _ => None,
     };
-    moment.map_or(Truth::Unclear, |moment| Truth::of(dates.iter().any(|own| relation.holds(moment.cmp(own)))))
+    moment.map_or(Truth::Indeterminate, |moment| Truth::of(dates.iter().any(|own| relation.holds(moment.cmp(own)))))
 }
 
 fn matches_bytes(bytes: &[Box<[u8]>], value: Value<'_>) -> Truth {
     match value {
         Value::Bytes(value) => Truth::of(bytes.iter().any(|own| **own == *value)),
         // A string value in the request is also base64.
-        Value::Text(text) => {
-            binary::decode(text).map_or(Truth::Unclear, |value| Truth::of(bytes.iter().any(|own| **own == *value)))
-        }
-        _ => Truth::Unclear,
+        Value::Text(text) => binary::decode(text)
+            .map_or(Truth::Indeterminate, |value| Truth::of(bytes.iter().any(|own| **own == *value))),
+        _ => Truth::Indeterminate,
     }
 }
 
-fn matches_address(blocks: &[Block], value: Value<'_>) -> Truth {
+fn matches_address(blocks: &[CidrBlock], value: Value<'_>) -> Truth {
     let address = match value {
         Value::Address(address) => Some(address),
         Value::Text(text) => text.parse::<IpAddr>().ok(),
         _ => None,
     };
-    address.map_or(Truth::Unclear, |address| Truth::of(blocks.iter().any(|own| own.contains(address))))
+    address.map_or(Truth::Indeterminate, |address| Truth::of(blocks.iter().any(|own| own.contains(address))))
 }

@@ -6,24 +6,24 @@
 
 use std::sync::Arc;
 
-use crate::decision::{Decision, Denial, Grant, Layer, Source};
-use crate::index::Asked;
-use crate::kind::Kind;
-use crate::meter::Metered;
-use crate::policy::{Deny, Policy, Reach};
+use crate::decision::{Decision, Denial, Grant, Layer, StatementRef};
+use crate::index::RequestHashes;
+use crate::kind::DocumentKind;
+use crate::meter::MeteredRequest;
+use crate::policy::{DenyCause, Policy, PrincipalMatch};
 use crate::request::{PrincipalKind, Request};
 
 /// Control policies attached to one node of an organisation's tree. Each level has to allow.
-pub type Level = Box<[Arc<Policy>]>;
+pub type ControlLevel = Box<[Arc<Policy>]>;
 
 /// All policies that apply to one decision.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Layers<'a> {
     /// Service control policies from the root of the caller's organisation down to its account. Empty where none apply:
     /// no organisation, or its management account.
-    pub scps: &'a [Level],
+    pub scps: &'a [ControlLevel],
     /// Resource control policies from the organization root down to the resource's account.
-    pub rcps: &'a [Level],
+    pub rcps: &'a [ControlLevel],
     /// The resource's policies. A deny in any of them wins.
     pub resource: &'a [Arc<Policy>],
     /// Whether the resource's policies must allow same-account requests.
@@ -46,7 +46,7 @@ pub enum Consent {
     Explicit,
 }
 
-/// Decides a request and never fails: a `Deny` that cannot be evaluated applies, and such an `Allow` does not. It
+/// Decides a request and never fails: a `DenyCause` that cannot be evaluated applies, and such an `Allow` does not. It
 /// allocates only for an ARN operand that is a whole-ARN variable, or a case-insensitive comparison with a variable.
 /// Work is bounded by [`DECISION_LIMIT_STEPS`](crate::limits::DECISION_LIMIT_STEPS).
 pub fn decide<'a>(request: &Request<'_>, layers: &Layers<'a>) -> Decision<'a> {
@@ -57,18 +57,21 @@ pub fn decide<'a>(request: &Request<'_>, layers: &Layers<'a>) -> Decision<'a> {
 }
 
 fn evaluate<'a>(request: &Request<'_>, layers: &Layers<'a>) -> Result<Grant<'a>, Denial<'a>> {
-    let judge = Judge { request: Metered::of(request, layers.boundary.is_some()), asked: Asked::of(request) };
+    let evaluator = LayerEvaluator {
+        request: MeteredRequest::of(request, layers.boundary.is_some()),
+        request_hashes: RequestHashes::of(request),
+    };
     let is_service = matches!(request.principal.kind, PrincipalKind::Service { .. });
     // Service control policies do not apply to service principals.
     let scps = if is_service { &[][..] } else { layers.scps };
     // Evaluate every layer first, because an explicit deny overrides all allows.
-    let scp = judge.levels(Layer::Scp, scps)?;
-    let rcp = judge.levels(Layer::Rcp, layers.rcps)?;
-    let resource = judge.layer(Layer::Resource, layers.resource.iter().map(|policy| &**policy))?;
-    let caller = Caller {
-        identity: judge.layer(Layer::Identity, layers.identity.iter().map(|policy| &**policy))?,
-        boundary: judge.optional(Layer::Boundary, layers.boundary.map(std::iter::once))?,
-        session: judge.optional(Layer::Session, layers.session.map(|all| all.iter().map(|policy| &**policy)))?,
+    let scp = evaluator.levels(Layer::Scp, scps)?;
+    let rcp = evaluator.levels(Layer::Rcp, layers.rcps)?;
+    let resource = evaluator.layer(Layer::Resource, layers.resource.iter().map(|policy| &**policy))?;
+    let caller = CallerPermissions {
+        identity: evaluator.layer(Layer::Identity, layers.identity.iter().map(|policy| &**policy))?,
+        boundary: evaluator.optional(Layer::Boundary, layers.boundary.map(std::iter::once))?,
+        session: evaluator.optional(Layer::Session, layers.session.map(|all| all.iter().map(|policy| &**policy)))?,
     };
     scp?;
     rcp?;
@@ -83,29 +86,31 @@ fn evaluate<'a>(request: &Request<'_>, layers: &Layers<'a>) -> Result<Grant<'a>,
         return Ok(Grant { identity: caller.allows(request)?, resource });
     }
     match resource {
-        Some((source, Reach::Direct)) => Ok(Grant { identity: None, resource: Some(source) }),
-        Some((source, Reach::Role)) => {
+        Some((source, PrincipalMatch::Direct)) => Ok(Grant { identity: None, resource: Some(source) }),
+        Some((source, PrincipalMatch::Role)) => {
             caller.limits_allow()?;
             Ok(Grant { identity: None, resource: Some(source) })
         }
         None if layers.consent == Consent::Explicit => Err(implicit),
         // A resource policy that names only the account delegates to that account's identity policies.
-        Some((_, Reach::Account)) | None => Ok(Grant { identity: caller.allows(request)?, resource: consents }),
+        Some((_, PrincipalMatch::Account)) | None => {
+            Ok(Grant { identity: caller.allows(request)?, resource: consents })
+        }
     }
 }
 
 /// What the caller's own policies allow.
-struct Caller<'a> {
-    identity: Option<(Source<'a>, Reach)>,
-    boundary: Limit<'a>,
-    session: Limit<'a>,
+struct CallerPermissions<'a> {
+    identity: Option<(StatementRef<'a>, PrincipalMatch)>,
+    boundary: LayerResult<'a>,
+    session: LayerResult<'a>,
 }
 
 /// The result of a layer that can only restrict permissions.
-type Limit<'a> = Result<(), Denial<'a>>;
+type LayerResult<'a> = Result<(), Denial<'a>>;
 
-impl<'a> Caller<'a> {
-    fn allows(&self, request: &Request<'_>) -> Result<Option<Source<'a>>, Denial<'a>> {
+impl<'a> CallerPermissions<'a> {
+    fn allows(&self, request: &Request<'_>) -> Result<Option<StatementRef<'a>>, Denial<'a>> {
         let identity = self.identity.map(|(source, _)| source);
         // The root user needs no identity policy.
         let is_root = matches!(request.principal.kind, PrincipalKind::Root { .. });
@@ -116,36 +121,36 @@ impl<'a> Caller<'a> {
         Ok(identity)
     }
 
-    fn limits_allow(&self) -> Limit<'a> {
+    fn limits_allow(&self) -> LayerResult<'a> {
         self.boundary?;
         self.session
     }
 }
 
-struct Judge<'q, 'r> {
-    request: Metered<'q, 'r>,
-    asked: Asked,
+struct LayerEvaluator<'q, 'r> {
+    request: MeteredRequest<'q, 'r>,
+    request_hashes: RequestHashes,
 }
 
-impl Judge<'_, '_> {
+impl LayerEvaluator<'_, '_> {
     /// Returns the layer's allowing statement with the most direct principal match, or `Err` if a statement denies.
     fn layer<'a>(
         &self,
         layer: Layer,
         policies: impl Iterator<Item = &'a Policy>,
-    ) -> Result<Option<(Source<'a>, Reach)>, Denial<'a>> {
-        let mut best: Option<(Source<'a>, Reach)> = None;
+    ) -> Result<Option<(StatementRef<'a>, PrincipalMatch)>, Denial<'a>> {
+        let mut best: Option<(StatementRef<'a>, PrincipalMatch)> = None;
         for policy in policies {
-            if !fits(layer, policy.kind()) {
+            if !is_valid_in_layer(layer, policy.kind()) {
                 return Err(Denial::Unusable { layer, policy });
             }
-            let judgement = policy.judge(&self.request, &self.asked);
-            let source = |statement| Source { layer, policy, statement };
+            let judgement = policy.evaluate(&self.request, &self.request_hashes);
+            let source = |statement| StatementRef { layer, policy, statement };
             match judgement.deny {
                 None => {}
-                Some(Deny::Statement(at)) => return Err(Denial::Explicit(source(at))),
-                Some(Deny::Unclear(at)) => return Err(Denial::Unclear(source(at))),
-                Some(Deny::Unreadable) => return Err(Denial::Unusable { layer, policy }),
+                Some(DenyCause::Statement(at)) => return Err(Denial::Explicit(source(at))),
+                Some(DenyCause::Indeterminate(at)) => return Err(Denial::Indeterminate(source(at))),
+                Some(DenyCause::Unreadable) => return Err(Denial::Unusable { layer, policy }),
             }
             if let Some((at, reach)) = judgement.allow
                 && best.is_none_or(|(_, before)| before < reach)
@@ -158,7 +163,7 @@ impl Judge<'_, '_> {
 
     /// Evaluates control policies. The outer `Err` is an explicit deny; the inner `Err` is the first level without an
     /// allow.
-    fn levels<'a>(&self, layer: Layer, levels: &'a [Level]) -> Result<Limit<'a>, Denial<'a>> {
+    fn levels<'a>(&self, layer: Layer, levels: &'a [ControlLevel]) -> Result<LayerResult<'a>, Denial<'a>> {
         let mut all = Ok(());
         for (at, level) in levels.iter().enumerate() {
             if self.layer(layer, level.iter().map(|policy| &**policy))?.is_none() && all.is_ok() {
@@ -173,7 +178,7 @@ impl Judge<'_, '_> {
         &self,
         layer: Layer,
         policies: Option<impl Iterator<Item = &'a Policy>>,
-    ) -> Result<Limit<'a>, Denial<'a>> {
+    ) -> Result<LayerResult<'a>, Denial<'a>> {
         let Some(policies) = policies else { return Ok(Ok(())) };
         let allowed = self.layer(layer, policies)?.is_some();
         Ok(if allowed { Ok(()) } else { Err(Denial::Implicit { layer, level: None }) })
@@ -182,15 +187,15 @@ impl Judge<'_, '_> {
 
 /// Returns whether a policy kind is valid in a layer. An identity policy used as a resource policy, for example, would
 /// apply to everyone.
-pub(crate) const fn fits(layer: Layer, kind: Kind) -> bool {
+pub(crate) const fn is_valid_in_layer(layer: Layer, kind: DocumentKind) -> bool {
     matches!(
         (layer, kind),
-        (Layer::Scp, Kind::Scp)
-            | (Layer::Rcp, Kind::Rcp)
-            | (Layer::Resource, Kind::Resource | Kind::Trust)
-            | (Layer::Identity, Kind::Identity)
+        (Layer::Scp, DocumentKind::Scp)
+            | (Layer::Rcp, DocumentKind::Rcp)
+            | (Layer::Resource, DocumentKind::Resource | DocumentKind::Trust)
+            | (Layer::Identity, DocumentKind::Identity)
             // A managed policy can also be a session policy or a permissions boundary.
-            | (Layer::Boundary, Kind::Boundary | Kind::Identity)
-            | (Layer::Session, Kind::Session | Kind::Identity)
+            | (Layer::Boundary, DocumentKind::Boundary | DocumentKind::Identity)
+            | (Layer::Session, DocumentKind::Session | DocumentKind::Identity)
     )
 }

@@ -37,13 +37,13 @@ impl<'t> Decimal<'t> {
         match (self.negative, other.negative) {
             (false, true) => Ordering::Greater,
             (true, false) => Ordering::Less,
-            (false, false) => self.size(other),
-            (true, true) => other.size(self),
+            (false, false) => self.compare_magnitude(other),
+            (true, true) => other.compare_magnitude(self),
         }
     }
 
     /// Compares absolute values. Without leading zeros, the longer integer part is the greater.
-    fn size(&self, other: &Decimal<'_>) -> Ordering {
+    fn compare_magnitude(&self, other: &Decimal<'_>) -> Ordering {
         let whole = self.whole.len().cmp(&other.whole.len()).then_with(|| self.whole.cmp(other.whole));
         whole.then_with(|| self.fraction.cmp(other.fraction))
     }

@@ -26,18 +26,18 @@ impl Decision<'_> {
 #[derive(Debug, Clone, Copy)]
 pub struct Grant<'a> {
     /// The allowing identity policy statement, if one was needed. The root user needs none.
-    pub identity: Option<Source<'a>>,
+    pub identity: Option<StatementRef<'a>>,
     /// The allowing resource policy statement, if any.
-    pub resource: Option<Source<'a>>,
+    pub resource: Option<StatementRef<'a>>,
 }
 
 /// The reason for a denial.
 #[derive(Debug, Clone, Copy)]
 pub enum Denial<'a> {
     /// A statement denies.
-    Explicit(Source<'a>),
+    Explicit(StatementRef<'a>),
     /// A `Deny` statement might apply but cannot be evaluated.
-    Unclear(Source<'a>),
+    Indeterminate(StatementRef<'a>),
     /// A policy cannot be parsed or is of the wrong kind for its layer.
     Unusable {
         /// The policy's layer.
@@ -80,7 +80,7 @@ impl Layer {
 
     /// Returns the layer's name for messages.
     #[must_use]
-    pub const fn word(self) -> &'static str {
+    pub const fn label(self) -> &'static str {
         match self {
             Self::Scp => "service control policy",
             Self::Rcp => "resource control policy",
@@ -94,13 +94,13 @@ impl Layer {
 
 impl fmt::Display for Layer {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        out.write_str(self.word())
+        out.write_str(self.label())
     }
 }
 
 /// One statement of one policy.
 #[derive(Debug, Clone, Copy)]
-pub struct Source<'a> {
+pub struct StatementRef<'a> {
     /// The policy's layer.
     pub layer: Layer,
     /// The policy.
@@ -109,7 +109,7 @@ pub struct Source<'a> {
     pub statement: usize,
 }
 
-impl<'a> Source<'a> {
+impl<'a> StatementRef<'a> {
     /// The statement's `Sid`, if it has one.
     #[must_use]
     pub fn sid(&self) -> Option<&'a str> {
@@ -117,7 +117,7 @@ impl<'a> Source<'a> {
     }
 }
 
-impl fmt::Display for Source<'_> {
+impl fmt::Display for StatementRef<'_> {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.sid() {
             Some(sid) => write!(out, "statement `{sid}` of {} `{}`", self.layer, self.policy.name()),
@@ -130,7 +130,7 @@ impl fmt::Display for Denial<'_> {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Explicit(source) => write!(out, "denied by {source}"),
-            Self::Unclear(source) => write!(out, "denied because {source} is a Deny that cannot be evaluated"),
+            Self::Indeterminate(source) => write!(out, "denied because {source} is a Deny that cannot be evaluated"),
             Self::Unusable { layer, policy } => {
                 write!(out, "denied because {layer} `{}` cannot be evaluated", policy.name())
             }

@@ -1,11 +1,11 @@
 //! Policy validation errors, each with its location, the value found and what is allowed.
 
-use crate::kind::Kind;
+use crate::kind::DocumentKind;
 
 /// The reason why a policy is invalid. Paths look like `Statement[0].Condition.StringEquals.aws:SourceArn[1]`, and long
 /// values are truncated.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Invalid {
+pub enum InvalidPolicy {
     /// The document is not valid JSON.
     #[error("policy is not valid JSON at byte `{at}`: {reason}")]
     Json {
@@ -16,9 +16,9 @@ pub enum Invalid {
     },
     /// The policy exceeds a size limit.
     #[error("{kind} policy has `{found}` {unit}, the limit is {limit}")]
-    Large {
+    TooLarge {
         /// The policy kind.
-        kind: Kind,
+        kind: DocumentKind,
         /// The actual size.
         found: usize,
         /// The unit: `bytes`, `characters` or `statements`.
@@ -28,7 +28,7 @@ pub enum Invalid {
     },
     /// Objects or arrays are nested too deeply.
     #[error("policy nests deeper than {limit} at byte `{at}`")]
-    Deep {
+    TooDeep {
         /// Offset in bytes.
         at: usize,
         /// The limit.

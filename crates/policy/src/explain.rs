@@ -1,9 +1,9 @@
 //! Explains why each statement did or did not apply to a request. Intended only for account and cluster administrators.
 
 use crate::condition::Condition;
-use crate::decide::{Layers, Level, decide};
-use crate::decision::{Decision, Layer, Source};
-use crate::meter::Metered;
+use crate::decide::{ControlLevel, Layers, decide};
+use crate::decision::{Decision, Layer, StatementRef};
+use crate::meter::MeteredRequest;
 use crate::policy::Policy;
 use crate::request::Request;
 use crate::truth::Truth;
@@ -14,23 +14,23 @@ pub struct Explanation<'a> {
     /// The decision.
     pub decision: Decision<'a>,
     /// The statements that match the action, from all layers in IAM's order.
-    pub statements: Vec<Considered<'a>>,
+    pub statements: Vec<EvaluatedStatement<'a>>,
 }
 
 /// One statement and its evaluation result.
 #[derive(Debug)]
-pub struct Considered<'a> {
+pub struct EvaluatedStatement<'a> {
     /// The statement.
-    pub source: Source<'a>,
+    pub source: StatementRef<'a>,
     /// For control policies the level, counted from the root of the organisation.
     pub level: Option<usize>,
     /// The evaluation result.
-    pub outcome: Outcome<'a>,
+    pub outcome: StatementResult<'a>,
 }
 
 /// The result of evaluating a statement.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Outcome<'a> {
+pub enum StatementResult<'a> {
     /// The statement applies.
     Applies,
     /// The principal does not match.
@@ -39,29 +39,29 @@ pub enum Outcome<'a> {
     OtherResources,
     /// The action or resource cannot be evaluated: a variable has no value, a value is too long, or the step limit was
     /// reached. A `Deny` then applies, and an `Allow` does not.
-    Unclear,
+    Indeterminate,
     /// These conditions are not met.
-    Conditions(Vec<Unmet<'a>>),
+    Conditions(Vec<UnmetCondition<'a>>),
 }
 
 /// A condition that is not met.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Unmet<'a> {
+pub struct UnmetCondition<'a> {
     /// The key, as written in the policy.
     pub key: &'a str,
     /// The reason.
-    pub why: Why,
+    pub why: UnmetReason,
 }
 
 /// The reason why a condition is not met.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Why {
+pub enum UnmetReason {
     /// The request has no value for the key.
     Missing,
     /// The request's value does not match.
-    Other,
+    Mismatch,
     /// The request's value does not suit the operator, or the step limit was reached.
-    Unclear,
+    Indeterminate,
 }
 
 impl<'a> Explanation<'a> {
@@ -70,8 +70,8 @@ impl<'a> Explanation<'a> {
     pub fn missing_keys(&self) -> Vec<&'a str> {
         let mut keys: Vec<&'a str> = Vec::new();
         for considered in &self.statements {
-            let Outcome::Conditions(unmet) = &considered.outcome else { continue };
-            for unmet in unmet.iter().filter(|unmet| unmet.why == Why::Missing) {
+            let StatementResult::Conditions(unmet) = &considered.outcome else { continue };
+            for unmet in unmet.iter().filter(|unmet| unmet.why == UnmetReason::Missing) {
                 if !keys.iter().any(|key| key.eq_ignore_ascii_case(unmet.key)) {
                     keys.push(unmet.key);
                 }
@@ -86,9 +86,9 @@ impl<'a> Explanation<'a> {
 #[must_use]
 pub fn explain<'a>(request: &Request<'_>, layers: &Layers<'a>) -> Explanation<'a> {
     let mut statements = Vec::new();
-    let metered = Metered::of(request, layers.boundary.is_some());
+    let metered = MeteredRequest::of(request, layers.boundary.is_some());
     let mut add = |layer, level, policy: &'a Policy| consider(&metered, layer, level, policy, &mut statements);
-    let each_level = |levels: &'a [Level]| {
+    let each_level = |levels: &'a [ControlLevel]| {
         levels.iter().enumerate().flat_map(|(at, level)| level.iter().map(move |policy| (Some(at), &**policy)))
     };
     each_level(layers.scps).for_each(|(at, policy)| add(Layer::Scp, at, policy));
@@ -101,41 +101,43 @@ pub fn explain<'a>(request: &Request<'_>, layers: &Layers<'a>) -> Explanation<'a
 }
 
 fn consider<'a>(
-    request: &Metered<'_, '_>,
+    request: &MeteredRequest<'_, '_>,
     layer: Layer,
     level: Option<usize>,
     policy: &'a Policy,
-    into: &mut Vec<Considered<'a>>,
+    into: &mut Vec<EvaluatedStatement<'a>>,
 ) {
     for (at, statement) in policy.statements().iter().enumerate() {
-        let action = statement.is_about_action(request);
+        let action = statement.matches_action(request);
         if action == Truth::No {
             continue;
         }
-        let outcome = if statement.reach(request).is_none() {
-            Outcome::OtherPrincipals
+        let outcome = if statement.match_principal(request).is_none() {
+            StatementResult::OtherPrincipals
         } else {
-            let about = action.min(statement.is_about_resource(request));
-            let unmet: Vec<Unmet<'a>> =
+            let about = action.min(statement.matches_resource(request));
+            let unmet: Vec<UnmetCondition<'a>> =
                 statement.conditions.iter().filter_map(|condition| unmet(condition, request)).collect();
             match about {
-                Truth::No => Outcome::OtherResources,
-                _ if unmet.iter().any(|one| one.why != Why::Unclear) => Outcome::Conditions(unmet),
-                Truth::Unclear => Outcome::Unclear,
-                Truth::Yes if unmet.is_empty() => Outcome::Applies,
-                Truth::Yes => Outcome::Conditions(unmet),
+                Truth::No => StatementResult::OtherResources,
+                _ if unmet.iter().any(|one| one.why != UnmetReason::Indeterminate) => {
+                    StatementResult::Conditions(unmet)
+                }
+                Truth::Indeterminate => StatementResult::Indeterminate,
+                Truth::Yes if unmet.is_empty() => StatementResult::Applies,
+                Truth::Yes => StatementResult::Conditions(unmet),
             }
         };
-        into.push(Considered { source: Source { layer, policy, statement: at }, level, outcome });
+        into.push(EvaluatedStatement { source: StatementRef { layer, policy, statement: at }, level, outcome });
     }
 }
 
-fn unmet<'a>(condition: &'a Condition, request: &Metered<'_, '_>) -> Option<Unmet<'a>> {
-    let why = match condition.holds(request) {
+fn unmet<'a>(condition: &'a Condition, request: &MeteredRequest<'_, '_>) -> Option<UnmetCondition<'a>> {
+    let why = match condition.evaluate(request) {
         Truth::Yes => return None,
-        Truth::Unclear => Why::Unclear,
-        Truth::No if condition.is_missing(request) => Why::Missing,
-        Truth::No => Why::Other,
+        Truth::Indeterminate => UnmetReason::Indeterminate,
+        Truth::No if condition.is_missing(request) => UnmetReason::Missing,
+        Truth::No => UnmetReason::Mismatch,
     };
-    Some(Unmet { key: condition.key.name(), why })
+    Some(UnmetCondition { key: condition.key.name(), why })
 }

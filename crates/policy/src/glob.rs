@@ -2,8 +2,8 @@
 //! bounds the work by the product of both lengths. Every step is metered, and a result is valid only if the budget is
 //! not exhausted.
 
-use crate::meter::Metered;
-use crate::piece::{Case, Piece};
+use crate::meter::MeteredRequest;
+use crate::piece::{Case, TemplatePiece};
 
 /// Bytes compared per metered step.
 const COMPARED_BYTES: usize = 16;
@@ -11,41 +11,47 @@ const COMPARED_BYTES: usize = 16;
 const SEARCHED_BYTES: usize = 2;
 
 /// Returns whether `value` matches `pieces`. `texts` are the variable values by index, and are matched literally.
-pub fn fits(pieces: &[Piece], texts: &[&str], value: &str, case: Case, meter: &Metered<'_, '_>) -> bool {
-    let trial = Trial { texts, value, case, meter };
-    let mut stretches = pieces.split(|piece| *piece == Piece::Many);
-    let Some(mut at) = stretches.next().and_then(|first| trial.end_of(first, 0)) else { return false };
-    let Some(mut stretch) = stretches.next() else { return at == value.len() };
-    for next in stretches {
-        match trial.first_end_of(stretch, at) {
+pub fn is_match(
+    pieces: &[TemplatePiece],
+    texts: &[&str],
+    value: &str,
+    case: Case,
+    meter: &MeteredRequest<'_, '_>,
+) -> bool {
+    let matcher = GlobMatcher { texts, value, case, meter };
+    let mut segments = pieces.split(|piece| *piece == TemplatePiece::Many);
+    let Some(mut at) = segments.next().and_then(|first| matcher.end_of(first, 0)) else { return false };
+    let Some(mut segment) = segments.next() else { return at == value.len() };
+    for next in segments {
+        match matcher.first_end_of(segment, at) {
             Some(end) => at = end,
             None => return false,
         }
-        stretch = next;
+        segment = next;
     }
-    trial.ends_with(stretch, at)
+    matcher.ends_with(segment, at)
 }
 
-struct Trial<'t> {
+struct GlobMatcher<'t> {
     texts: &'t [&'t str],
     value: &'t str,
     case: Case,
-    meter: &'t Metered<'t, 't>,
+    meter: &'t MeteredRequest<'t, 't>,
 }
 
-impl<'t> Trial<'t> {
-    fn text<'p: 't>(&self, piece: &'p Piece) -> Option<&'t str> {
+impl<'t> GlobMatcher<'t> {
+    fn text<'p: 't>(&self, piece: &'p TemplatePiece) -> Option<&'t str> {
         match piece {
-            Piece::Text(text) => Some(text),
-            Piece::Variable(at) => self.texts.get(*at).copied(),
-            Piece::One | Piece::Many => None,
+            TemplatePiece::Text(text) => Some(text),
+            TemplatePiece::Variable(at) => self.texts.get(*at).copied(),
+            TemplatePiece::One | TemplatePiece::Many => None,
         }
     }
 
     /// Matches a segment at `from`, which must be a character boundary, and returns its end offset.
-    fn end_of<'p: 't>(&self, stretch: &'p [Piece], from: usize) -> Option<usize> {
+    fn end_of<'p: 't>(&self, segment: &'p [TemplatePiece], from: usize) -> Option<usize> {
         let (mut at, mut tried) = (from, 1_usize);
-        let mut pieces = stretch.iter();
+        let mut pieces = segment.iter();
         let fits = pieces.all(|piece| {
             tried += 1;
             let rest = &self.value[at..];
@@ -59,7 +65,7 @@ impl<'t> Trial<'t> {
             at += width.unwrap_or_default();
             width.is_some()
         });
-        self.meter.pay(tried);
+        self.meter.charge(tried);
         fits.then_some(at)
     }
 
@@ -71,19 +77,19 @@ impl<'t> Trial<'t> {
         same.then_some(text.len())
     }
 
-    fn first_end_of<'p: 't>(&self, stretch: &'p [Piece], from: usize) -> Option<usize> {
+    fn first_end_of<'p: 't>(&self, segment: &'p [TemplatePiece], from: usize) -> Option<usize> {
         let mut at = from;
-        let least: usize = stretch.iter().map(|piece| self.text(piece).map_or(1, str::len)).sum();
-        self.meter.pay(stretch.len());
-        while self.value.len() - at >= least && !self.meter.is_spent() {
+        let least: usize = segment.iter().map(|piece| self.text(piece).map_or(1, str::len)).sum();
+        self.meter.charge(segment.len());
+        while self.value.len() - at >= least && !self.meter.is_exhausted() {
             if self.case == Case::Sensitive
-                && let Some(text) = stretch.first().and_then(|piece| self.text(piece))
+                && let Some(text) = segment.first().and_then(|piece| self.text(piece))
             {
                 let ahead = self.value[at..].find(text);
-                self.meter.pay(ahead.unwrap_or(self.value.len() - at) / SEARCHED_BYTES);
+                self.meter.charge(ahead.unwrap_or(self.value.len() - at) / SEARCHED_BYTES);
                 at += ahead?;
             }
-            if let Some(end) = self.end_of(stretch, at) {
+            if let Some(end) = self.end_of(segment, at) {
                 return Some(end);
             }
             at += self.value[at..].chars().next()?.len_utf8();
@@ -93,14 +99,14 @@ impl<'t> Trial<'t> {
 
     /// Matches a segment against the end of the value. A segment has a fixed character count, so there is only one
     /// candidate position.
-    fn ends_with<'p: 't>(&self, stretch: &'p [Piece], from: usize) -> bool {
-        let count: usize = stretch.iter().map(|piece| self.text(piece).map_or(1, |text| text.chars().count())).sum();
-        self.meter.pay(stretch.len() + count);
+    fn ends_with<'p: 't>(&self, segment: &'p [TemplatePiece], from: usize) -> bool {
+        let count: usize = segment.iter().map(|piece| self.text(piece).map_or(1, |text| text.chars().count())).sum();
+        self.meter.charge(segment.len() + count);
         let rest = &self.value[from..];
         let start = match count.checked_sub(1) {
             None => return true,
             Some(before) => rest.char_indices().nth_back(before).map(|(at, _)| from + at),
         };
-        start.and_then(|start| self.end_of(stretch, start)) == Some(self.value.len())
+        start.and_then(|start| self.end_of(segment, start)) == Some(self.value.len())
     }
 }

@@ -1,21 +1,21 @@
 //! Indexes a policy's statements by action and principal so that evaluation skips unrelated ones.
 
-use crate::piece::Piece;
+use crate::piece::TemplatePiece;
 use crate::principal::PrincipalPattern;
 use crate::request::{PrincipalKind, Request};
 use crate::statement::Statement;
-use crate::template::Template;
+use crate::template::PolicyTemplate;
 
 /// Statements by a hash of principal and action. A collision only costs time, because each candidate is evaluated in
 /// full.
 #[derive(Debug, Clone)]
-pub struct Index {
+pub struct StatementIndex {
     /// Each hash with its range in `statements`, sorted by hash.
-    places: Box<[(u64, u32, u32)]>,
+    ranges: Box<[(u64, u32, u32)]>,
     statements: Box<[u32]>,
 }
 
-impl Index {
+impl StatementIndex {
     pub fn of(statements: &[Statement]) -> Self {
         let mut pairs = Vec::new();
         for (at, statement) in (0_u32..).zip(statements) {
@@ -27,37 +27,38 @@ impl Index {
         }
         pairs.sort_unstable();
         pairs.dedup();
-        let mut places: Vec<(u64, u32, u32)> = Vec::new();
+        let mut ranges: Vec<(u64, u32, u32)> = Vec::new();
         for (at, (hash, _)) in (0_u32..).zip(&pairs) {
-            match places.last_mut() {
+            match ranges.last_mut() {
                 Some((last, _, end)) if last == hash => *end = at + 1,
-                _ => places.push((*hash, at, at + 1)),
+                _ => ranges.push((*hash, at, at + 1)),
             }
         }
-        Self { places: places.into(), statements: pairs.into_iter().map(|(_, at)| at).collect() }
+        Self { ranges: ranges.into(), statements: pairs.into_iter().map(|(_, at)| at).collect() }
     }
 
     /// Returns the statements that might match the request, possibly with duplicates.
-    pub fn candidates(&self, asked: &Asked) -> impl Iterator<Item = usize> {
-        let principals = asked.principals.iter().flatten();
-        let hashes = principals.flat_map(|principal| asked.actions.iter().map(|action| joined(*principal, *action)));
+    pub fn candidates(&self, request_hashes: &RequestHashes) -> impl Iterator<Item = usize> {
+        let principals = request_hashes.principals.iter().flatten();
+        let hashes =
+            principals.flat_map(|principal| request_hashes.actions.iter().map(|action| joined(*principal, *action)));
         hashes.flat_map(|hash| self.of_hash(hash)).map(|at| usize::try_from(*at).unwrap_or(usize::MAX))
     }
 
     fn of_hash(&self, hash: u64) -> &[u32] {
-        let found = self.places.binary_search_by_key(&hash, |(own, ..)| *own).ok().map(|at| self.places[at]);
+        let found = self.ranges.binary_search_by_key(&hash, |(own, ..)| *own).ok().map(|at| self.ranges[at]);
         found.map_or(&[], |(_, from, to)| &self.statements[from as usize..to as usize])
     }
 }
 
 /// A request's index hashes, computed once for all policies.
 #[derive(Debug, Clone, Copy)]
-pub struct Asked {
+pub struct RequestHashes {
     principals: [Option<u64>; 4],
     actions: [u64; 3],
 }
 
-impl Asked {
+impl RequestHashes {
     pub fn of(request: &Request<'_>) -> Self {
         let who = &request.principal;
         let [one, other] = match who.kind {
@@ -105,9 +106,9 @@ fn action_hashes(statement: &Statement) -> Vec<u64> {
     statement.actions.items.iter().map(action_hash).collect()
 }
 
-fn action_hash(action: &Template) -> u64 {
+fn action_hash(action: &PolicyTemplate) -> u64 {
     let start = match action.pieces().first() {
-        Some(Piece::Text(text)) => text,
+        Some(TemplatePiece::Text(text)) => text,
         _ => return ANYTHING,
     };
     match (action.literal(), start.split_once(':')) {
@@ -144,7 +145,7 @@ mod tests {
     use std::fmt::Write as _;
 
     use super::*;
-    use crate::kind::Kind;
+    use crate::kind::DocumentKind;
     use crate::policy::Policy;
 
     #[test]
@@ -168,9 +169,9 @@ mod tests {
         }
         statements.pop();
         let text = format!(r#"{{"Statement":[{statements}]}}"#);
-        let policy = Policy::parse_within(Kind::Resource, "p", &text, usize::MAX).unwrap();
-        let index = Index::of(policy.statements());
-        let mut sizes: Vec<u32> = index.places.iter().map(|(_, from, to)| to - from).collect();
+        let policy = Policy::parse_within(DocumentKind::Resource, "p", &text, usize::MAX).unwrap();
+        let index = StatementIndex::of(policy.statements());
+        let mut sizes: Vec<u32> = index.ranges.iter().map(|(_, from, to)| to - from).collect();
         sizes.sort_unstable();
         let own = usize::try_from(EACH).unwrap();
         assert_eq!((sizes.len(), sizes[3 * own - 1], sizes[3 * own]), (4 * own, 1, 2));

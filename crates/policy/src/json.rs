@@ -1,24 +1,24 @@
 //! A strict JSON parser. It keeps duplicate keys so that the policy parser can reject them, and keeps numbers as
 //! written.
 
-use crate::error::Invalid;
+use crate::error::InvalidPolicy;
 use crate::limits::DOCUMENT_LIMIT_DEPTH;
 
 /// A JSON value.
 #[derive(Debug, Clone, PartialEq)]
-pub enum Node {
+pub enum JsonNode {
     Null,
     Boolean(bool),
     Number(String),
     Text(String),
-    List(Vec<Node>),
+    List(Vec<JsonNode>),
     /// In order, repeated keys included.
-    Object(Vec<(String, Node)>),
+    Object(Vec<(String, JsonNode)>),
 }
 
-impl Node {
+impl JsonNode {
     /// Returns the value's type name for messages.
-    pub fn word(&self) -> &'static str {
+    pub fn type_name(&self) -> &'static str {
         match self {
             Self::Null => "null",
             Self::Boolean(_) => "a boolean",
@@ -31,8 +31,8 @@ impl Node {
 }
 
 /// Parses `text` as exactly one JSON value.
-pub fn read(text: &str) -> Result<Node, Invalid> {
-    let mut reader = Reader { text, at: 0 };
+pub fn read(text: &str) -> Result<JsonNode, InvalidPolicy> {
+    let mut reader = StrictJsonParser { text, at: 0 };
     let node = reader.value(0)?;
     match reader.peek() {
         None => Ok(node),
@@ -55,14 +55,14 @@ pub fn characters_without_space(text: &str) -> usize {
     count
 }
 
-struct Reader<'t> {
+struct StrictJsonParser<'t> {
     text: &'t str,
     at: usize,
 }
 
-impl Reader<'_> {
-    fn refused(&self, reason: &'static str) -> Invalid {
-        Invalid::Json { at: self.at, reason }
+impl StrictJsonParser<'_> {
+    fn refused(&self, reason: &'static str) -> InvalidPolicy {
+        InvalidPolicy::Json { at: self.at, reason }
     }
 
     fn byte(&self) -> Option<u8> {
@@ -84,24 +84,24 @@ impl Reader<'_> {
     }
 
     /// Recurses no deeper than the limit.
-    fn value(&mut self, depth: usize) -> Result<Node, Invalid> {
+    fn value(&mut self, depth: usize) -> Result<JsonNode, InvalidPolicy> {
         match self.peek() {
             Some(b'{' | b'[') if depth == DOCUMENT_LIMIT_DEPTH => {
-                Err(Invalid::Deep { at: self.at, limit: DOCUMENT_LIMIT_DEPTH })
+                Err(InvalidPolicy::TooDeep { at: self.at, limit: DOCUMENT_LIMIT_DEPTH })
             }
             Some(b'{') => self.object(depth + 1),
             Some(b'[') => self.list(depth + 1),
-            Some(b'"') => self.string().map(Node::Text),
+            Some(b'"') => self.string().map(JsonNode::Text),
             Some(b'-' | b'0'..=b'9') => self.number(),
             _ => self.word(),
         }
     }
 
-    fn object(&mut self, depth: usize) -> Result<Node, Invalid> {
+    fn object(&mut self, depth: usize) -> Result<JsonNode, InvalidPolicy> {
         self.at += 1;
         let mut members = Vec::new();
         if self.takes(b'}') {
-            return Ok(Node::Object(members));
+            return Ok(JsonNode::Object(members));
         }
         loop {
             if self.peek() != Some(b'"') {
@@ -113,7 +113,7 @@ impl Reader<'_> {
             }
             members.push((key, self.value(depth)?));
             if self.takes(b'}') {
-                return Ok(Node::Object(members));
+                return Ok(JsonNode::Object(members));
             }
             if !self.takes(b',') {
                 return Err(self.refused("expected a comma or `}`"));
@@ -121,16 +121,16 @@ impl Reader<'_> {
         }
     }
 
-    fn list(&mut self, depth: usize) -> Result<Node, Invalid> {
+    fn list(&mut self, depth: usize) -> Result<JsonNode, InvalidPolicy> {
         self.at += 1;
         let mut items = Vec::new();
         if self.takes(b']') {
-            return Ok(Node::List(items));
+            return Ok(JsonNode::List(items));
         }
         loop {
             items.push(self.value(depth)?);
             if self.takes(b']') {
-                return Ok(Node::List(items));
+                return Ok(JsonNode::List(items));
             }
             if !self.takes(b',') {
                 return Err(self.refused("expected a comma or `]`"));
@@ -138,9 +138,11 @@ impl Reader<'_> {
         }
     }
 
-    fn word(&mut self) -> Result<Node, Invalid> {
+    fn word(&mut self) -> Result<JsonNode, InvalidPolicy> {
         let rest = &self.text[self.at..];
-        for (word, node) in [("null", Node::Null), ("true", Node::Boolean(true)), ("false", Node::Boolean(false))] {
+        for (word, node) in
+            [("null", JsonNode::Null), ("true", JsonNode::Boolean(true)), ("false", JsonNode::Boolean(false))]
+        {
             if rest.starts_with(word) {
                 self.at += word.len();
                 return Ok(node);
@@ -149,7 +151,7 @@ impl Reader<'_> {
         Err(self.refused("expected a value"))
     }
 
-    fn digits(&mut self) -> Result<(), Invalid> {
+    fn digits(&mut self) -> Result<(), InvalidPolicy> {
         let from = self.at;
         while self.byte().is_some_and(|byte| byte.is_ascii_digit()) {
             self.at += 1;
@@ -157,7 +159,7 @@ impl Reader<'_> {
         if self.at == from { Err(self.refused("expected a digit")) } else { Ok(()) }
     }
 
-    fn number(&mut self) -> Result<Node, Invalid> {
+    fn number(&mut self) -> Result<JsonNode, InvalidPolicy> {
         let from = self.at;
         self.at += usize::from(self.byte() == Some(b'-'));
         let zero = self.byte() == Some(b'0');
@@ -175,10 +177,10 @@ impl Reader<'_> {
             self.at += usize::from(matches!(self.byte(), Some(b'+' | b'-')));
             self.digits()?;
         }
-        Ok(Node::Number(self.text[from..self.at].to_owned()))
+        Ok(JsonNode::Number(self.text[from..self.at].to_owned()))
     }
 
-    fn string(&mut self) -> Result<String, Invalid> {
+    fn string(&mut self) -> Result<String, InvalidPolicy> {
         self.at += 1;
         let mut out = String::new();
         loop {
@@ -202,7 +204,7 @@ impl Reader<'_> {
         }
     }
 
-    fn escape(&mut self) -> Result<char, Invalid> {
+    fn escape(&mut self) -> Result<char, InvalidPolicy> {
         self.at += 1;
         let letter = match self.byte() {
             Some(byte @ (b'"' | b'\\' | b'/')) => char::from(byte),
@@ -219,7 +221,7 @@ impl Reader<'_> {
     }
 
     /// Parses a Unicode escape, starting at the `u`.
-    fn scalar(&mut self) -> Result<char, Invalid> {
+    fn scalar(&mut self) -> Result<char, InvalidPolicy> {
         let first = self.unit()?;
         if !(0xD800..0xDC00).contains(&first) {
             return char::from_u32(first).ok_or_else(|| self.refused("unpaired UTF-16 surrogate"));
@@ -234,11 +236,11 @@ impl Reader<'_> {
             .ok_or_else(|| self.refused("unpaired UTF-16 surrogate"))
     }
 
-    fn unit(&mut self) -> Result<u32, Invalid> {
+    fn unit(&mut self) -> Result<u32, InvalidPolicy> {
         let digits = self.text.get(self.at + 1..self.at + 5);
         let unit = digits.filter(|_| self.byte() == Some(b'u')).and_then(hexadecimal);
         self.at += 5;
-        unit.ok_or(Invalid::Json { at: self.at - 5, reason: "expected four hexadecimal digits" })
+        unit.ok_or(InvalidPolicy::Json { at: self.at - 5, reason: "expected four hexadecimal digits" })
     }
 }
 
@@ -255,8 +257,8 @@ mod tests {
     fn numbers_stay_as_they_are_written() {
         for text in ["0", "-0", "7", "10", "-120", "0.5", "-0.050", "12.25", "1e5", "1E5", "1e+05", "1e-5", "-1.5E-10"]
         {
-            assert_eq!(read(text), Ok(Node::Number(text.to_owned())), "{text}");
-            let listed = Node::List(vec![Node::Number(text.to_owned()), Node::Null]);
+            assert_eq!(read(text), Ok(JsonNode::Number(text.to_owned())), "{text}");
+            let listed = JsonNode::List(vec![JsonNode::Number(text.to_owned()), JsonNode::Null]);
             assert_eq!(read(&format!(" [ {text} , null ] ")), Ok(listed), "{text}");
         }
         let refused = [
@@ -275,7 +277,7 @@ mod tests {
             ("--1", 1, "expected a digit"),
         ];
         for (text, at, reason) in refused {
-            assert_eq!(read(text), Err(Invalid::Json { at, reason }), "{text}");
+            assert_eq!(read(text), Err(InvalidPolicy::Json { at, reason }), "{text}");
         }
     }
 
@@ -291,8 +293,8 @@ mod tests {
             ("\"ä€😀\u{7F}\"", "ä€😀\u{7F}"),
         ];
         for (text, expected) in rows {
-            assert_eq!(read(text), Ok(Node::Text(expected.to_owned())), "{text}");
-            let object = Node::Object(vec![(expected.to_owned(), Node::Boolean(true))]);
+            assert_eq!(read(text), Ok(JsonNode::Text(expected.to_owned())), "{text}");
+            let object = JsonNode::Object(vec![(expected.to_owned(), JsonNode::Boolean(true))]);
             assert_eq!(read(&format!("{{{text}:true}}")), Ok(object), "{text}");
         }
         let half = "unpaired UTF-16 surrogate";
@@ -313,21 +315,21 @@ mod tests {
             (r#""\ud800\n""#, 8, digits),
         ];
         for (text, at, reason) in refused {
-            assert_eq!(read(text), Err(Invalid::Json { at, reason }), "{text}");
+            assert_eq!(read(text), Err(InvalidPolicy::Json { at, reason }), "{text}");
         }
     }
 
     #[test]
     fn words_lists_and_objects_are_read_to_their_ends() {
-        let number = |text: &str| Node::Number(text.to_owned());
+        let number = |text: &str| JsonNode::Number(text.to_owned());
         let rows = [
-            ("null", Node::Null),
-            ("true", Node::Boolean(true)),
-            (" false\r\n\t", Node::Boolean(false)),
-            ("[]", Node::List(vec![])),
-            ("{ }", Node::Object(vec![])),
-            ("[1,[2]]", Node::List(vec![number("1"), Node::List(vec![number("2")])])),
-            ("{\"a\":1,\"a\":2}", Node::Object(vec![("a".to_owned(), number("1")), ("a".to_owned(), number("2"))])),
+            ("null", JsonNode::Null),
+            ("true", JsonNode::Boolean(true)),
+            (" false\r\n\t", JsonNode::Boolean(false)),
+            ("[]", JsonNode::List(vec![])),
+            ("{ }", JsonNode::Object(vec![])),
+            ("[1,[2]]", JsonNode::List(vec![number("1"), JsonNode::List(vec![number("2")])])),
+            ("{\"a\":1,\"a\":2}", JsonNode::Object(vec![("a".to_owned(), number("1")), ("a".to_owned(), number("2"))])),
         ];
         for (text, expected) in rows {
             assert_eq!(read(text), Ok(expected), "{text}");
@@ -347,13 +349,16 @@ mod tests {
             ("{}{}", 2, "unexpected text after the policy"),
         ];
         for (text, at, reason) in refused {
-            assert_eq!(read(text), Err(Invalid::Json { at, reason }), "{text}");
+            assert_eq!(read(text), Err(InvalidPolicy::Json { at, reason }), "{text}");
         }
         let deep = |count: usize| format!("{}{}", "[".repeat(count), "]".repeat(count));
         assert!(read(&deep(DOCUMENT_LIMIT_DEPTH)).is_ok());
         let at = DOCUMENT_LIMIT_DEPTH;
-        assert_eq!(read(&deep(at + 1)), Err(Invalid::Deep { at, limit: DOCUMENT_LIMIT_DEPTH }));
-        assert_eq!(read(&"{\"a\":".repeat(at + 1)), Err(Invalid::Deep { at: 5 * at, limit: DOCUMENT_LIMIT_DEPTH }));
+        assert_eq!(read(&deep(at + 1)), Err(InvalidPolicy::TooDeep { at, limit: DOCUMENT_LIMIT_DEPTH }));
+        assert_eq!(
+            read(&"{\"a\":".repeat(at + 1)),
+            Err(InvalidPolicy::TooDeep { at: 5 * at, limit: DOCUMENT_LIMIT_DEPTH })
+        );
     }
 
     #[test]

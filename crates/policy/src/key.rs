@@ -2,18 +2,18 @@
 //! (`reference_policies_elements_condition`).
 
 use crate::limits::KEY_LIMIT_CHARS;
-use crate::request::{Found, PrincipalKind, Request, Tag, Value};
+use crate::request::{KeyLookup, PrincipalKind, Request, Tag, Value};
 
 /// The key of a condition or variable.
 #[derive(Debug, Clone)]
-pub struct Key {
+pub struct ConditionKey {
     name: Box<str>,
-    place: Place,
+    source: KeySource,
 }
 
 /// The source of a key's value. The request's context list cannot override a built-in key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Place {
+enum KeySource {
     CurrentTime,
     EpochTime,
     TokenIssueTime,
@@ -37,35 +37,35 @@ enum Place {
 }
 
 /// The built-in keys (`reference_policies_condition-keys`).
-const PLACES: [(&str, Place); 17] = [
-    ("aws:CurrentTime", Place::CurrentTime),
-    ("aws:EpochTime", Place::EpochTime),
-    ("aws:TokenIssueTime", Place::TokenIssueTime),
-    ("aws:PrincipalArn", Place::PrincipalArn),
-    ("aws:PrincipalAccount", Place::PrincipalAccount),
-    ("aws:PrincipalOrgID", Place::PrincipalOrgId),
-    ("aws:PrincipalOrgPaths", Place::PrincipalOrgPaths),
-    ("aws:PrincipalType", Place::PrincipalType),
-    ("aws:PrincipalIsAWSService", Place::PrincipalIsService),
-    ("aws:PrincipalServiceName", Place::PrincipalServiceName),
+const BUILTIN_KEYS: [(&str, KeySource); 17] = [
+    ("aws:CurrentTime", KeySource::CurrentTime),
+    ("aws:EpochTime", KeySource::EpochTime),
+    ("aws:TokenIssueTime", KeySource::TokenIssueTime),
+    ("aws:PrincipalArn", KeySource::PrincipalArn),
+    ("aws:PrincipalAccount", KeySource::PrincipalAccount),
+    ("aws:PrincipalOrgID", KeySource::PrincipalOrgId),
+    ("aws:PrincipalOrgPaths", KeySource::PrincipalOrgPaths),
+    ("aws:PrincipalType", KeySource::PrincipalType),
+    ("aws:PrincipalIsAWSService", KeySource::PrincipalIsService),
+    ("aws:PrincipalServiceName", KeySource::PrincipalServiceName),
     // The services here have one name each.
-    ("aws:PrincipalServiceNamesList", Place::PrincipalServiceName),
-    ("aws:userid", Place::UserId),
-    ("aws:username", Place::UserName),
-    ("aws:ResourceAccount", Place::ResourceAccount),
-    ("aws:ResourceOrgID", Place::ResourceOrgId),
-    ("aws:ResourceOrgPaths", Place::ResourceOrgPaths),
-    ("aws:TagKeys", Place::TagKeys),
+    ("aws:PrincipalServiceNamesList", KeySource::PrincipalServiceName),
+    ("aws:userid", KeySource::UserId),
+    ("aws:username", KeySource::UserName),
+    ("aws:ResourceAccount", KeySource::ResourceAccount),
+    ("aws:ResourceOrgID", KeySource::ResourceOrgId),
+    ("aws:ResourceOrgPaths", KeySource::ResourceOrgPaths),
+    ("aws:TagKeys", KeySource::TagKeys),
 ];
 
 /// Key prefixes that are followed by a tag key.
-const TAGS: [(&str, Place); 3] = [
-    ("aws:PrincipalTag/", Place::PrincipalTag),
-    ("aws:ResourceTag/", Place::ResourceTag),
-    ("aws:RequestTag/", Place::RequestTag),
+const TAGS: [(&str, KeySource); 3] = [
+    ("aws:PrincipalTag/", KeySource::PrincipalTag),
+    ("aws:ResourceTag/", KeySource::ResourceTag),
+    ("aws:RequestTag/", KeySource::RequestTag),
 ];
 
-impl Key {
+impl ConditionKey {
     /// Parses `prefix:name`. The error describes the expected form.
     pub fn read(text: &str) -> Result<Self, String> {
         let fine = |letter: char| !letter.is_control() && !matches!(letter, '*' | '?' | '$' | '{' | '}' | '\'');
@@ -73,12 +73,12 @@ impl Key {
         if prefix.is_none() || !text.chars().all(fine) || text.chars().count() > KEY_LIMIT_CHARS {
             return Err(format!("it must be `prefix:name` with up to {KEY_LIMIT_CHARS} characters"));
         }
-        let whole = PLACES.iter().find(|(name, _)| name.eq_ignore_ascii_case(text)).map(|(_, place)| *place);
-        let tag = TAGS.iter().find(|(name, _)| tag_key(text, name).is_some()).map(|(_, place)| *place);
+        let whole = BUILTIN_KEYS.iter().find(|(name, _)| name.eq_ignore_ascii_case(text)).map(|(_, source)| *source);
+        let tag = TAGS.iter().find(|(name, _)| tag_key(text, name).is_some()).map(|(_, source)| *source);
         if TAGS.iter().any(|(name, _)| tag_key(text, name) == Some("")) {
             return Err("a tag key must follow the slash".to_owned());
         }
-        Ok(Self { name: text.into(), place: whole.or(tag).unwrap_or(Place::Listed) })
+        Ok(Self { name: text.into(), source: whole.or(tag).unwrap_or(KeySource::Listed) })
     }
 
     /// Returns the key as written in the policy.
@@ -87,75 +87,79 @@ impl Key {
     }
 
     /// Looks up the key's values in `request`.
-    pub fn find<'r>(&self, request: &Request<'r>) -> Found<'r> {
+    pub fn find<'r>(&self, request: &Request<'r>) -> KeyLookup<'r> {
         let who = &request.principal;
         let owner = &request.resource;
-        let text = |text: Option<&'r str>| text.map_or(Found::Nothing, |text| Found::One(Value::Text(text)));
-        match self.place {
-            Place::CurrentTime => Found::One(Value::Time(request.now)),
-            Place::EpochTime => Found::One(Value::Epoch(request.now)),
-            Place::TokenIssueTime => match who.kind {
-                PrincipalKind::Session { issued, .. } => Found::One(Value::Time(issued)),
-                _ => Found::Nothing,
+        let text = |text: Option<&'r str>| text.map_or(KeyLookup::Missing, |text| KeyLookup::One(Value::Text(text)));
+        match self.source {
+            KeySource::CurrentTime => KeyLookup::One(Value::Time(request.now)),
+            KeySource::EpochTime => KeyLookup::One(Value::Epoch(request.now)),
+            KeySource::TokenIssueTime => match who.kind {
+                PrincipalKind::Session { issued, .. } => KeyLookup::One(Value::Time(issued)),
+                _ => KeyLookup::Missing,
             },
-            Place::PrincipalArn => text(who.kind.arn()),
-            Place::PrincipalAccount => who.account.map_or(Found::Nothing, |id| Found::One(Value::Account(id))),
-            Place::PrincipalOrgId => text(who.org.map(|org| org.id)),
-            Place::PrincipalOrgPaths => text(who.org.map(|org| org.path).filter(|path| !path.is_empty())),
-            Place::PrincipalType => text(who.kind.word()),
-            Place::PrincipalIsService => Found::One(Value::Bool(matches!(who.kind, PrincipalKind::Service { .. }))),
-            Place::PrincipalServiceName => match who.kind {
+            KeySource::PrincipalArn => text(who.kind.arn()),
+            KeySource::PrincipalAccount => {
+                who.account.map_or(KeyLookup::Missing, |id| KeyLookup::One(Value::Account(id)))
+            }
+            KeySource::PrincipalOrgId => text(who.org.map(|org| org.id)),
+            KeySource::PrincipalOrgPaths => text(who.org.map(|org| org.path).filter(|path| !path.is_empty())),
+            KeySource::PrincipalType => text(who.kind.type_name()),
+            KeySource::PrincipalIsService => {
+                KeyLookup::One(Value::Bool(matches!(who.kind, PrincipalKind::Service { .. })))
+            }
+            KeySource::PrincipalServiceName => match who.kind {
                 PrincipalKind::Service { name } => text(Some(name)),
-                _ => Found::Nothing,
+                _ => KeyLookup::Missing,
             },
-            Place::PrincipalTag => self.tag(who.tags, "aws:PrincipalTag/"),
-            Place::UserId => text(Some(who.id).filter(|id| !id.is_empty())),
-            Place::UserName => match who.kind {
+            KeySource::PrincipalTag => self.tag(who.tags, "aws:PrincipalTag/"),
+            KeySource::UserId => text(Some(who.id).filter(|id| !id.is_empty())),
+            KeySource::UserName => match who.kind {
                 PrincipalKind::User { name, .. } => text(Some(name)),
-                _ => Found::Nothing,
+                _ => KeyLookup::Missing,
             },
-            Place::ResourceAccount => Found::One(Value::Account(owner.account)),
-            Place::ResourceOrgId => text(owner.org.map(|org| org.id)),
-            Place::ResourceOrgPaths => text(owner.org.map(|org| org.path)),
-            Place::ResourceTag => self.tag(owner.tags, "aws:ResourceTag/"),
-            Place::RequestTag => self.tag(request.tags, "aws:RequestTag/"),
-            Place::TagKeys if request.tags.is_empty() => Found::Nothing,
-            Place::TagKeys => Found::Keys(request.tags),
-            Place::Listed => self.listed(request),
+            KeySource::ResourceAccount => KeyLookup::One(Value::Account(owner.account)),
+            KeySource::ResourceOrgId => text(owner.org.map(|org| org.id)),
+            KeySource::ResourceOrgPaths => text(owner.org.map(|org| org.path)),
+            KeySource::ResourceTag => self.tag(owner.tags, "aws:ResourceTag/"),
+            KeySource::RequestTag => self.tag(request.tags, "aws:RequestTag/"),
+            KeySource::TagKeys if request.tags.is_empty() => KeyLookup::Missing,
+            KeySource::TagKeys => KeyLookup::Keys(request.tags),
+            KeySource::Listed => self.listed(request),
         }
     }
 
-    fn listed<'r>(&self, request: &Request<'r>) -> Found<'r> {
+    fn listed<'r>(&self, request: &Request<'r>) -> KeyLookup<'r> {
         let mut found = request.context.iter().filter(|(name, _)| name.eq_ignore_ascii_case(&self.name));
         match (found.next(), found.next()) {
-            (None, _) => Found::Nothing,
+            (None, _) => KeyLookup::Missing,
             (Some((_, values)), None) => values.found(),
             // The key appears twice, so its value is ambiguous.
-            (Some(_), Some(_)) => Found::Unclear,
+            (Some(_), Some(_)) => KeyLookup::Ambiguous,
         }
     }
 
-    fn tag<'r>(&self, tags: &'r [Tag<'r>], prefix: &str) -> Found<'r> {
+    fn tag<'r>(&self, tags: &'r [Tag<'r>], prefix: &str) -> KeyLookup<'r> {
         let wanted = tag_key(&self.name, prefix).unwrap_or_default();
         let mut found = tags.iter().filter(|(key, _)| key.eq_ignore_ascii_case(wanted));
         match (found.next(), found.next()) {
-            (None, _) => Found::Nothing,
-            (Some((_, value)), None) => Found::One(Value::Text(value)),
+            (None, _) => KeyLookup::Missing,
+            (Some((_, value)), None) => KeyLookup::One(Value::Text(value)),
             // Two tag keys differ only in case, so the value is ambiguous.
-            (Some(_), Some(_)) => Found::Unclear,
+            (Some(_), Some(_)) => KeyLookup::Ambiguous,
         }
     }
 }
 
 /// Returns whether the key is a built-in key or a tag key.
-pub fn is_of_every_request(text: &str) -> bool {
-    PLACES.iter().any(|(name, _)| name.eq_ignore_ascii_case(text))
+pub fn is_builtin(text: &str) -> bool {
+    BUILTIN_KEYS.iter().any(|(name, _)| name.eq_ignore_ascii_case(text))
         || TAGS.iter().any(|(name, _)| tag_key(text, name).is_some())
 }
 
 /// The names of the keys that every request has.
 pub fn names() -> impl Iterator<Item = &'static str> {
-    PLACES.iter().map(|(name, _)| *name)
+    BUILTIN_KEYS.iter().map(|(name, _)| *name)
 }
 
 fn tag_key<'t>(text: &'t str, prefix: &str) -> Option<&'t str> {

@@ -4,7 +4,7 @@ use std::fmt;
 
 /// The kind of a policy, which determines the elements it may contain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum Kind {
+pub enum DocumentKind {
     /// Attached to a user, group or role.
     Identity,
     /// Attached to a bus, archive, registry or queue.
@@ -21,14 +21,14 @@ pub enum Kind {
     Session,
 }
 
-impl Kind {
+impl DocumentKind {
     /// Every kind.
     pub const ALL: [Self; 7] =
         [Self::Identity, Self::Resource, Self::Trust, Self::Scp, Self::Rcp, Self::Boundary, Self::Session];
 
     /// Returns the kind's name for messages.
     #[must_use]
-    pub const fn word(self) -> &'static str {
+    pub const fn label(self) -> &'static str {
         match self {
             Self::Identity => "identity",
             Self::Resource => "resource",
@@ -53,15 +53,15 @@ impl Kind {
     }
 }
 
-impl fmt::Display for Kind {
+impl fmt::Display for DocumentKind {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        out.write_str(self.word())
+        out.write_str(self.label())
     }
 }
 
 /// Version of the policy language: `reference_policies_elements_version`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Version {
+pub enum LanguageVersion {
     /// Does not support variables. This is the default.
     V2008,
     /// Supports variables.

@@ -1,6 +1,6 @@
 //! The limits of this crate. Limits that come from AWS name their documentation page.
 
-use crate::kind::Kind;
+use crate::kind::DocumentKind;
 
 /// Maximum size of a managed policy or permissions boundary, excluding whitespace (`reference_iam-quotas`).
 pub const MANAGED_LIMIT_CHARS: usize = 6_144;
@@ -44,12 +44,12 @@ const _: () = assert!(RESOURCE_LIMIT_CHARS <= DOCUMENT_LIMIT_BYTES);
 
 /// Returns the default character limit for a policy of `kind`.
 #[must_use]
-pub const fn document_limit_chars(kind: Kind) -> usize {
+pub const fn document_limit_chars(kind: DocumentKind) -> usize {
     match kind {
-        Kind::Identity | Kind::Boundary => MANAGED_LIMIT_CHARS,
-        Kind::Resource => RESOURCE_LIMIT_CHARS,
-        Kind::Trust => TRUST_LIMIT_CHARS,
-        Kind::Scp | Kind::Rcp => CONTROL_LIMIT_CHARS,
-        Kind::Session => SESSION_LIMIT_CHARS,
+        DocumentKind::Identity | DocumentKind::Boundary => MANAGED_LIMIT_CHARS,
+        DocumentKind::Resource => RESOURCE_LIMIT_CHARS,
+        DocumentKind::Trust => TRUST_LIMIT_CHARS,
+        DocumentKind::Scp | DocumentKind::Rcp => CONTROL_LIMIT_CHARS,
+        DocumentKind::Session => SESSION_LIMIT_CHARS,
     }
 }

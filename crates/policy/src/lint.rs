@@ -14,16 +14,16 @@ use std::fmt;
 
 use bascule_model::arn::Scope;
 
-use crate::catalog::Resource;
-use crate::json::{self, Node};
-use crate::kind::Version;
+use crate::catalog::ResourceType;
+use crate::json::{self, JsonNode};
+use crate::kind::LanguageVersion;
 use crate::limits::{FINDINGS_LIMIT_COUNT, REPEATED_VALUE_MAX_CHARS};
-use crate::members::{Members, member};
-use crate::path::{Path, cut};
+use crate::members::{ObjectMembers, member};
+use crate::path::{DocumentPath, excerpt};
 
 /// The kind of a lint finding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Code {
+pub enum LintCode {
     /// There is no such action.
     ActionUnknown,
     /// The service does not exist in Bascule, but may exist in AWS.
@@ -40,7 +40,7 @@ pub enum Code {
     KeyUnknown,
 }
 
-impl Code {
+impl LintCode {
     /// Every code.
     pub const ALL: [Self; 7] = [
         Self::ActionUnknown,
@@ -83,7 +83,7 @@ impl Code {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Finding {
     /// The kind of finding.
-    pub code: Code,
+    pub code: LintCode,
     /// The location, such as `Statement[0].Action[1]`.
     pub place: String,
     /// The value, truncated to 96 characters.
@@ -101,56 +101,56 @@ impl fmt::Display for Finding {
 /// Lints a policy. Returns no findings if `text` is not a policy. With a `scope`, also flags ARNs in other regions.
 #[must_use]
 pub fn findings(text: &str, scope: Option<&Scope>) -> Vec<Finding> {
-    let Ok(Node::Object(policy)) = json::read(text) else { return Vec::new() };
+    let Ok(JsonNode::Object(policy)) = json::read(text) else { return Vec::new() };
     let version = match member(&policy, "Version") {
-        Some(Node::Text(version)) if version == "2012-10-17" => Version::V2012,
-        _ => Version::V2008,
+        Some(JsonNode::Text(version)) if version == "2012-10-17" => LanguageVersion::V2012,
+        _ => LanguageVersion::V2008,
     };
-    let mut linting = Linting { version, scope, found: Vec::new() };
-    let path = Path::Root.field("Statement");
+    let mut linter = Linter { version, scope, found: Vec::new() };
+    let path = DocumentPath::Root.field("Statement");
     match member(&policy, "Statement") {
-        Some(Node::List(statements)) => {
-            statements.iter().enumerate().for_each(|(at, statement)| linting.statement(statement, &path.item(at)));
+        Some(JsonNode::List(statements)) => {
+            statements.iter().enumerate().for_each(|(at, statement)| linter.statement(statement, &path.item(at)));
         }
-        Some(single) => linting.statement(single, &path),
+        Some(single) => linter.statement(single, &path),
         None => {}
     }
-    linting.found
+    linter.found
 }
 
-struct Linting<'a> {
-    version: Version,
+struct Linter<'a> {
+    version: LanguageVersion,
     scope: Option<&'a Scope>,
     found: Vec<Finding>,
 }
 
 /// An action or resource entry that can match something, with its resource types.
-struct Sound {
+struct MatchableEntry {
     place: String,
     text: String,
     /// Whether the entry is `*`.
     is_on_everything: bool,
-    on: Vec<&'static Resource>,
+    on: Vec<&'static ResourceType>,
 }
 
-impl Linting<'_> {
-    fn statement(&mut self, node: &Node, path: &Path<'_>) {
-        let Node::Object(members) = node else { return };
+impl Linter<'_> {
+    fn statement(&mut self, node: &JsonNode, path: &DocumentPath<'_>) {
+        let JsonNode::Object(members) = node else { return };
         if self.found.len() >= FINDINGS_LIMIT_COUNT {
             return;
         }
-        let denies = matches!(member(members, "Effect"), Some(Node::Text(effect)) if effect == "Deny");
-        let in_vain = if denies { "it denies nothing" } else { "it allows nothing" };
-        let actions = self.each(members, path, "Action", |lint, text, path| lint.action(text, path, in_vain));
-        let resources = self.each(members, path, "Resource", |lint, text, path| lint.resource(text, path, in_vain));
+        let denies = matches!(member(members, "Effect"), Some(JsonNode::Text(effect)) if effect == "Deny");
+        let consequence = if denies { "it denies nothing" } else { "it allows nothing" };
+        let actions = self.each(members, path, "Action", |lint, text, path| lint.action(text, path, consequence));
+        let resources = self.each(members, path, "Resource", |lint, text, path| lint.resource(text, path, consequence));
         // Also check the exclusion lists.
         let excepts = "it excludes nothing";
         self.each(members, path, "NotAction", |lint, text, path| lint.action(text, path, excepts));
         self.each(members, path, "NotResource", |lint, text, path| lint.resource(text, path, excepts));
         if !actions.is_empty() && !resources.is_empty() {
-            self.together(&actions, &resources, in_vain);
+            self.check_applicability(&actions, &resources, consequence);
         }
-        if let Some(Node::Object(operators)) = member(members, "Condition") {
+        if let Some(JsonNode::Object(operators)) = member(members, "Condition") {
             self.conditions(operators, &path.field("Condition"));
         }
     }
@@ -158,17 +158,17 @@ impl Linting<'_> {
     /// Checks each string of an element and returns those that can match something.
     fn each(
         &mut self,
-        members: &Members,
-        path: &Path<'_>,
+        members: &ObjectMembers,
+        path: &DocumentPath<'_>,
         element: &'static str,
-        look: impl Fn(&mut Self, &str, &Path<'_>) -> Option<Sound>,
-    ) -> Vec<Sound> {
+        look: impl Fn(&mut Self, &str, &DocumentPath<'_>) -> Option<MatchableEntry>,
+    ) -> Vec<MatchableEntry> {
         let path = path.field(element);
         match member(members, element) {
-            Some(Node::Text(text)) => look(self, text, &path).into_iter().collect(),
-            Some(Node::List(items)) => {
+            Some(JsonNode::Text(text)) => look(self, text, &path).into_iter().collect(),
+            Some(JsonNode::List(items)) => {
                 let texts = items.iter().enumerate().filter_map(|(at, item)| match item {
-                    Node::Text(text) => Some((at, text)),
+                    JsonNode::Text(text) => Some((at, text)),
                     _ => None,
                 });
                 texts.filter_map(|(at, text)| look(self, text, &path.item(at))).collect()
@@ -178,8 +178,8 @@ impl Linting<'_> {
     }
 
     /// Checks that the statement's actions apply to its resources.
-    fn together(&mut self, actions: &[Sound], resources: &[Sound], in_vain: &str) {
-        let meet = |action: &Sound, resource: &Sound| {
+    fn check_applicability(&mut self, actions: &[MatchableEntry], resources: &[MatchableEntry], consequence: &str) {
+        let meet = |action: &MatchableEntry, resource: &MatchableEntry| {
             resource.is_on_everything
                 || action.is_on_everything
                 || action.on.iter().any(|one| resource.on.contains(one))
@@ -187,37 +187,40 @@ impl Linting<'_> {
         let mut idle = 0;
         for resource in resources.iter().filter(|resource| !actions.iter().any(|action| meet(action, resource))) {
             idle += 1;
-            let names = actions.iter().map(|action| format!("`{}`", cut(&action.text))).collect::<Vec<_>>();
+            let names = actions.iter().map(|action| format!("`{}`", excerpt(&action.text))).collect::<Vec<_>>();
             let message = match &names[..] {
                 [one] => {
-                    format!("{one} does not apply to this resource type, so {in_vain}; {}", asked_on(&actions[0]))
+                    format!(
+                        "{one} does not apply to this resource type, so {consequence}; {}",
+                        describe_resource_types(&actions[0])
+                    )
                 }
-                _ => format!("none of the statement's actions applies to this resource type, so {in_vain} there"),
+                _ => format!("none of the statement's actions applies to this resource type, so {consequence} there"),
             };
-            self.find(Code::ActionNotOnResource, &resource.place, &resource.text, message);
+            self.find(LintCode::ActionNotOnResource, &resource.place, &resource.text, message);
         }
         if idle == resources.len() {
             return;
         }
         for action in actions.iter().filter(|action| !resources.iter().any(|resource| meet(action, resource))) {
-            let name = cut(&action.text);
+            let name = excerpt(&action.text);
             let message = format!(
-                "`{name}` does not apply to any of the statement's resources, so {in_vain}; {}",
-                asked_on(action)
+                "`{name}` does not apply to any of the statement's resources, so {consequence}; {}",
+                describe_resource_types(action)
             );
-            self.find(Code::ActionNotOnResource, &action.place, &action.text, message);
+            self.find(LintCode::ActionNotOnResource, &action.place, &action.text, message);
         }
     }
 
-    fn find(&mut self, code: Code, place: impl fmt::Display, value: &str, message: String) {
+    fn find(&mut self, code: LintCode, place: impl fmt::Display, value: &str, message: String) {
         if self.found.len() < FINDINGS_LIMIT_COUNT {
-            self.found.push(Finding { code, place: place.to_string(), value: cut(value), message });
+            self.found.push(Finding { code, place: place.to_string(), value: excerpt(value), message });
         }
     }
 }
 
 /// Describes the resource types that an action applies to.
-fn asked_on(action: &Sound) -> String {
+fn describe_resource_types(action: &MatchableEntry) -> String {
     if action.on.is_empty() {
         return "the action has no resource type and requires `\"Resource\": \"*\"`".to_owned();
     }

@@ -8,7 +8,7 @@ use crate::request::Request;
 
 /// A request with its remaining step budget. One step is roughly one pattern piece tried at one position.
 #[derive(Debug)]
-pub struct Metered<'q, 'r> {
+pub struct MeteredRequest<'q, 'r> {
     request: &'q Request<'r>,
     /// Whether the principal has a permissions boundary.
     pub bounded: bool,
@@ -17,19 +17,19 @@ pub struct Metered<'q, 'r> {
     left: Cell<usize>,
 }
 
-impl<'q, 'r> Metered<'q, 'r> {
+impl<'q, 'r> MeteredRequest<'q, 'r> {
     pub const fn of(request: &'q Request<'r>, bounded: bool) -> Self {
         let tags = request.tags.len() + request.principal.tags.len() + request.resource.tags.len();
         Self { request, bounded, search: 1 + request.context.len() + tags, left: Cell::new(DECISION_LIMIT_STEPS) }
     }
 
     /// Charges one key lookup. Returns `false` if the budget is exhausted.
-    pub fn pay_search(&self) -> bool {
-        self.pay(self.search)
+    pub fn charge_lookup(&self) -> bool {
+        self.charge(self.search)
     }
 
     /// Charges `steps`. Returns `false` once the budget is exhausted, after which all comparisons are indeterminate.
-    pub fn pay(&self, steps: usize) -> bool {
+    pub fn charge(&self, steps: usize) -> bool {
         let left = self.left.get().saturating_sub(steps);
         self.left.set(left);
         left > 0
@@ -37,16 +37,16 @@ impl<'q, 'r> Metered<'q, 'r> {
 
     /// Returns the number of steps used.
     #[cfg(test)]
-    pub const fn paid(&self) -> usize {
+    pub const fn used(&self) -> usize {
         DECISION_LIMIT_STEPS - self.left.get()
     }
 
-    pub const fn is_spent(&self) -> bool {
+    pub const fn is_exhausted(&self) -> bool {
         self.left.get() == 0
     }
 }
 
-impl<'r> Deref for Metered<'_, 'r> {
+impl<'r> Deref for MeteredRequest<'_, 'r> {
     type Target = Request<'r>;
 
     fn deref(&self) -> &Request<'r> {

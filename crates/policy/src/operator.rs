@@ -1,37 +1,37 @@
 //! Names of condition operators: `reference_policies_elements_condition_operators`.
 
-use crate::condition::{Operator, Relation, Set, Test};
+use crate::condition::{ComparisonKind, Operator, Relation, SetOperator};
 
 /// Each operator's name, comparison kind, and whether it is negated.
-const OPERATORS: [(&str, Test, bool); 27] = [
-    ("StringEquals", Test::Text, false),
-    ("StringNotEquals", Test::Text, true),
-    ("StringEqualsIgnoreCase", Test::TextIgnoringCase, false),
-    ("StringNotEqualsIgnoreCase", Test::TextIgnoringCase, true),
-    ("StringLike", Test::TextLike, false),
-    ("StringNotLike", Test::TextLike, true),
-    ("NumericEquals", Test::Number(Relation::Equal), false),
-    ("NumericNotEquals", Test::Number(Relation::Equal), true),
-    ("NumericLessThan", Test::Number(Relation::Less), false),
-    ("NumericLessThanEquals", Test::Number(Relation::LessOrEqual), false),
-    ("NumericGreaterThan", Test::Number(Relation::Greater), false),
-    ("NumericGreaterThanEquals", Test::Number(Relation::GreaterOrEqual), false),
-    ("DateEquals", Test::Date(Relation::Equal), false),
-    ("DateNotEquals", Test::Date(Relation::Equal), true),
-    ("DateLessThan", Test::Date(Relation::Less), false),
-    ("DateLessThanEquals", Test::Date(Relation::LessOrEqual), false),
-    ("DateGreaterThan", Test::Date(Relation::Greater), false),
-    ("DateGreaterThanEquals", Test::Date(Relation::GreaterOrEqual), false),
-    ("Bool", Test::Bool, false),
-    ("BinaryEquals", Test::Binary, false),
-    ("IpAddress", Test::Address, false),
-    ("NotIpAddress", Test::Address, true),
+const OPERATORS: [(&str, ComparisonKind, bool); 27] = [
+    ("StringEquals", ComparisonKind::Text, false),
+    ("StringNotEquals", ComparisonKind::Text, true),
+    ("StringEqualsIgnoreCase", ComparisonKind::TextIgnoringCase, false),
+    ("StringNotEqualsIgnoreCase", ComparisonKind::TextIgnoringCase, true),
+    ("StringLike", ComparisonKind::TextLike, false),
+    ("StringNotLike", ComparisonKind::TextLike, true),
+    ("NumericEquals", ComparisonKind::Number(Relation::Equal), false),
+    ("NumericNotEquals", ComparisonKind::Number(Relation::Equal), true),
+    ("NumericLessThan", ComparisonKind::Number(Relation::Less), false),
+    ("NumericLessThanEquals", ComparisonKind::Number(Relation::LessOrEqual), false),
+    ("NumericGreaterThan", ComparisonKind::Number(Relation::Greater), false),
+    ("NumericGreaterThanEquals", ComparisonKind::Number(Relation::GreaterOrEqual), false),
+    ("DateEquals", ComparisonKind::Date(Relation::Equal), false),
+    ("DateNotEquals", ComparisonKind::Date(Relation::Equal), true),
+    ("DateLessThan", ComparisonKind::Date(Relation::Less), false),
+    ("DateLessThanEquals", ComparisonKind::Date(Relation::LessOrEqual), false),
+    ("DateGreaterThan", ComparisonKind::Date(Relation::Greater), false),
+    ("DateGreaterThanEquals", ComparisonKind::Date(Relation::GreaterOrEqual), false),
+    ("Bool", ComparisonKind::Bool, false),
+    ("BinaryEquals", ComparisonKind::Binary, false),
+    ("IpAddress", ComparisonKind::Address, false),
+    ("NotIpAddress", ComparisonKind::Address, true),
     // Equals and Like are the same for ARNs.
-    ("ArnEquals", Test::Arn, false),
-    ("ArnLike", Test::Arn, false),
-    ("ArnNotEquals", Test::Arn, true),
-    ("ArnNotLike", Test::Arn, true),
-    ("Null", Test::Null, false),
+    ("ArnEquals", ComparisonKind::Arn, false),
+    ("ArnLike", ComparisonKind::Arn, false),
+    ("ArnNotEquals", ComparisonKind::Arn, true),
+    ("ArnNotLike", ComparisonKind::Arn, true),
+    ("Null", ComparisonKind::Null, false),
 ];
 
 /// Describes the valid operators in error messages.
@@ -41,16 +41,16 @@ pub const KNOWN: &str = "the condition operators of IAM (all except `Null` allow
 /// Reads an operator's name.
 pub fn read(name: &str) -> Option<Operator> {
     let (set, rest) = match name.split_once(':') {
-        None => (Set::Single, name),
-        Some(("ForAllValues", rest)) => (Set::All, rest),
-        Some(("ForAnyValue", rest)) => (Set::Any, rest),
+        None => (SetOperator::Single, name),
+        Some(("ForAllValues", rest)) => (SetOperator::All, rest),
+        Some(("ForAnyValue", rest)) => (SetOperator::Any, rest),
         Some(_) => return None,
     };
     let (base, if_exists) = rest.strip_suffix("IfExists").map_or((rest, false), |base| (base, true));
     let (_, test, negated) = OPERATORS.iter().find(|(known, ..)| *known == base)?;
     let operator = Operator { set, test: *test, negated: *negated, if_exists };
     // `Null` already tests for the key's presence, so it allows neither a set prefix nor `IfExists`.
-    (*test != Test::Null || set == Set::Single && !if_exists).then_some(operator)
+    (*test != ComparisonKind::Null || set == SetOperator::Single && !if_exists).then_some(operator)
 }
 
 /// Returns each base operator name and whether it is negated.

@@ -2,7 +2,7 @@
 
 /// One element of a template.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Piece {
+pub enum TemplatePiece {
     Text(Box<str>),
     /// `?`: one character.
     One,

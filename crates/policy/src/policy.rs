@@ -1,25 +1,25 @@
 //! A compiled policy and its evaluation against one request.
 
-use crate::error::Invalid;
-use crate::index::{Asked, Index};
-use crate::kind::Kind;
+use crate::error::InvalidPolicy;
+use crate::index::{RequestHashes, StatementIndex};
+use crate::kind::DocumentKind;
 use crate::limits::document_limit_chars;
-use crate::meter::Metered;
+use crate::meter::MeteredRequest;
 use crate::piece::Case;
 use crate::principal::PrincipalPattern;
 use crate::read;
 use crate::request::{PrincipalKind, Request};
-use crate::statement::{Effect, Listed, Statement};
-use crate::template::{Fit, Template};
+use crate::statement::{Effect, NegatableList, Statement};
+use crate::template::{PolicyTemplate, TemplateMatch};
 use crate::truth::{self, Truth};
 
 /// A compiled, immutable policy.
 #[derive(Debug, Clone)]
 pub struct Policy {
     name: Box<str>,
-    kind: Kind,
+    kind: DocumentKind,
     statements: Box<[Statement]>,
-    index: Index,
+    index: StatementIndex,
     readable: bool,
 }
 
@@ -27,8 +27,8 @@ impl Policy {
     /// Parses a JSON policy. `name` identifies it in decisions: an ARN or an inline policy's name.
     ///
     /// # Errors
-    /// Fails with [`Invalid`], which gives the location and reason.
-    pub fn parse(kind: Kind, name: &str, text: &str) -> Result<Self, Invalid> {
+    /// Fails with [`InvalidPolicy`], which gives the location and reason.
+    pub fn parse(kind: DocumentKind, name: &str, text: &str) -> Result<Self, InvalidPolicy> {
         Self::parse_within(kind, name, text, document_limit_chars(kind))
     }
 
@@ -36,10 +36,10 @@ impl Policy {
     /// [`bascule_model::limits`].
     ///
     /// # Errors
-    /// Fails with [`Invalid`], which gives the location and reason.
-    pub fn parse_within(kind: Kind, name: &str, text: &str, limit_chars: usize) -> Result<Self, Invalid> {
+    /// Fails with [`InvalidPolicy`], which gives the location and reason.
+    pub fn parse_within(kind: DocumentKind, name: &str, text: &str, limit_chars: usize) -> Result<Self, InvalidPolicy> {
         let statements = read::document(kind, text, limit_chars)?;
-        let index = Index::of(&statements);
+        let index = StatementIndex::of(&statements);
         Ok(Self { name: name.into(), kind, statements: statements.into(), index, readable: true })
     }
 
@@ -53,8 +53,8 @@ impl Policy {
     /// Creates a placeholder for a stored policy that this build cannot parse. It denies every request, because the
     /// original might contain any `Deny`.
     #[must_use]
-    pub fn unreadable(kind: Kind, name: &str) -> Self {
-        Self { name: name.into(), kind, statements: Box::default(), index: Index::of(&[]), readable: false }
+    pub fn unreadable(kind: DocumentKind, name: &str) -> Self {
+        Self { name: name.into(), kind, statements: Box::default(), index: StatementIndex::of(&[]), readable: false }
     }
 
     /// Returns the name used in decisions.
@@ -65,7 +65,7 @@ impl Policy {
 
     /// Returns the policy kind.
     #[must_use]
-    pub const fn kind(&self) -> Kind {
+    pub const fn kind(&self) -> DocumentKind {
         self.kind
     }
 
@@ -76,19 +76,19 @@ impl Policy {
     }
 
     /// Returns the indexes of the statements that might match the request.
-    pub(crate) fn candidates(&self, asked: &Asked) -> impl Iterator<Item = usize> {
-        self.index.candidates(asked)
+    pub(crate) fn candidates(&self, request_hashes: &RequestHashes) -> impl Iterator<Item = usize> {
+        self.index.candidates(request_hashes)
     }
 
     /// Evaluates the policy for `request`, using its precomputed index hashes.
-    pub(crate) fn judge(&self, request: &Metered<'_, '_>, asked: &Asked) -> Judgement {
-        let mut judgement = Judgement { deny: None, allow: None };
+    pub(crate) fn evaluate(&self, request: &MeteredRequest<'_, '_>, request_hashes: &RequestHashes) -> PolicyResult {
+        let mut judgement = PolicyResult { deny: None, allow: None };
         if !self.readable {
-            return Judgement { deny: Some(Deny::Unreadable), allow: None };
+            return PolicyResult { deny: Some(DenyCause::Unreadable), allow: None };
         }
-        for at in self.candidates(asked) {
+        for at in self.candidates(request_hashes) {
             let Some(statement) = self.statements.get(at) else { continue };
-            let Some(reach) = statement.reach(request) else { continue };
+            let Some(reach) = statement.match_principal(request) else { continue };
             match statement.effect {
                 // An equally direct allow has already been found.
                 Effect::Allow if judgement.allow.is_some_and(|(_, before)| before >= reach) => {}
@@ -96,9 +96,9 @@ impl Policy {
                 Effect::Allow => {}
                 Effect::Deny => match statement.applies(request) {
                     Truth::No => {}
-                    Truth::Unclear => judgement.deny = judgement.deny.or(Some(Deny::Unclear(at))),
+                    Truth::Indeterminate => judgement.deny = judgement.deny.or(Some(DenyCause::Indeterminate(at))),
                     Truth::Yes => {
-                        judgement.deny = Some(Deny::Statement(at));
+                        judgement.deny = Some(DenyCause::Statement(at));
                         break;
                     }
                 },
@@ -110,26 +110,26 @@ impl Policy {
 
 /// The result of evaluating one policy.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Judgement {
-    pub(crate) deny: Option<Deny>,
+pub(crate) struct PolicyResult {
+    pub(crate) deny: Option<DenyCause>,
     /// The allowing statement with the most direct principal match.
-    pub(crate) allow: Option<(usize, Reach)>,
+    pub(crate) allow: Option<(usize, PrincipalMatch)>,
 }
 
 /// Why a policy denies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Deny {
+pub(crate) enum DenyCause {
     /// The `Deny` statement at this index applies.
     Statement(usize),
     /// The `Deny` statement at this index cannot be evaluated.
-    Unclear(usize),
+    Indeterminate(usize),
     Unreadable,
 }
 
 /// How directly a statement names a principal, in ascending order. Within one account, this determines which other
 /// policies must also allow (`reference_policies_evaluation-logic`, resource-based policies and implicit denies).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Reach {
+pub(crate) enum PrincipalMatch {
     /// Through the account, so the principal's identity policies decide.
     Account,
     /// Through the role, so the boundary and session policies still apply.
@@ -140,75 +140,83 @@ pub(crate) enum Reach {
 
 impl Statement {
     /// Returns how directly the statement matches the request's principal, or `None` if it does not.
-    pub(crate) fn reach(&self, request: &Metered<'_, '_>) -> Option<Reach> {
-        let Some(Listed { negated, items }) = &self.principals else { return Some(Reach::Direct) };
+    pub(crate) fn match_principal(&self, request: &MeteredRequest<'_, '_>) -> Option<PrincipalMatch> {
+        let Some(NegatableList { negated, items }) = &self.principals else { return Some(PrincipalMatch::Direct) };
         if *negated {
             // `NotPrincipal` never exempts a principal with a permissions boundary
             // (`reference_policies_elements_notprincipal`).
-            return (request.bounded || !is_spared(items, request)).then_some(Reach::Direct);
+            return (request.bounded || !is_exempt(items, request)).then_some(PrincipalMatch::Direct);
         }
-        items.iter().filter_map(|pattern| reach(pattern, request)).max()
+        items.iter().filter_map(|pattern| match_principal(pattern, request)).max()
     }
 
     /// Evaluates the action, resource and conditions.
-    pub(crate) fn applies(&self, request: &Metered<'_, '_>) -> Truth {
-        let action = self.is_about_action(request);
+    pub(crate) fn applies(&self, request: &MeteredRequest<'_, '_>) -> Truth {
+        let action = self.matches_action(request);
         if action == Truth::No {
             return Truth::No;
         }
-        let resource = self.is_about_resource(request);
+        let resource = self.matches_resource(request);
         if resource == Truth::No {
             return Truth::No;
         }
-        action.min(resource).min(truth::all(self.conditions.iter().map(|condition| condition.holds(request))))
+        action.min(resource).min(truth::all(self.conditions.iter().map(|condition| condition.evaluate(request))))
     }
 
-    pub(crate) fn is_about_action(&self, request: &Metered<'_, '_>) -> Truth {
-        self.actions.hold(request.action, Case::Ignored, request)
+    pub(crate) fn matches_action(&self, request: &MeteredRequest<'_, '_>) -> Truth {
+        self.actions.matches(request.action, Case::Ignored, request)
     }
 
-    pub(crate) fn is_about_resource(&self, request: &Metered<'_, '_>) -> Truth {
+    pub(crate) fn matches_resource(&self, request: &MeteredRequest<'_, '_>) -> Truth {
         let Some(resources) = &self.resources else { return Truth::Yes };
-        resources.hold(request.resource.arn, Case::Sensitive, request)
+        resources.matches(request.resource.arn, Case::Sensitive, request)
     }
 }
 
-impl Listed<Template> {
+impl NegatableList<PolicyTemplate> {
     /// Returns whether `value` matches the list, inverted for `NotAction` and `NotResource`.
-    fn hold(&self, value: &str, case: Case, request: &Metered<'_, '_>) -> Truth {
-        let fits = |own: &Template| match own.fits(value, case, request) {
-            Fit::Yes => Truth::Yes,
-            Fit::No => Truth::No,
+    fn matches(&self, value: &str, case: Case, request: &MeteredRequest<'_, '_>) -> Truth {
+        let fits = |own: &PolicyTemplate| match own.matches(value, case, request) {
+            TemplateMatch::Yes => Truth::Yes,
+            TemplateMatch::No => Truth::No,
             // A variable without a value matches no resource. AWS does not document the effect in `NotResource`, so
             // that case is indeterminate.
-            Fit::Unresolved if !self.negated => Truth::No,
-            Fit::Unresolved | Fit::Unclear => Truth::Unclear,
+            TemplateMatch::Unresolved if !self.negated => Truth::No,
+            TemplateMatch::Unresolved | TemplateMatch::Indeterminate => Truth::Indeterminate,
         };
         let listed = truth::any(self.items.iter().map(fits));
         if self.negated { listed.not() } else { listed }
     }
 }
 
-fn reach(pattern: &PrincipalPattern, request: &Request<'_>) -> Option<Reach> {
+fn match_principal(pattern: &PrincipalPattern, request: &Request<'_>) -> Option<PrincipalMatch> {
     let who = &request.principal;
     match (pattern, who.kind) {
-        (PrincipalPattern::Any, _) => Some(Reach::Direct),
+        (PrincipalPattern::Any, _) => Some(PrincipalMatch::Direct),
         (PrincipalPattern::Account(account), kind) if who.account == Some(*account) => {
-            Some(if matches!(kind, PrincipalKind::Root { .. }) { Reach::Direct } else { Reach::Account })
+            Some(if matches!(kind, PrincipalKind::Root { .. }) {
+                PrincipalMatch::Direct
+            } else {
+                PrincipalMatch::Account
+            })
         }
-        (PrincipalPattern::Arn(own), PrincipalKind::User { arn, .. }) => (**own == *arn).then_some(Reach::Direct),
+        (PrincipalPattern::Arn(own), PrincipalKind::User { arn, .. }) => {
+            (**own == *arn).then_some(PrincipalMatch::Direct)
+        }
         (PrincipalPattern::Arn(own), PrincipalKind::Session { role_arn, session_arn, .. }) => {
-            let direct = (**own == *session_arn).then_some(Reach::Direct);
-            direct.or((**own == *role_arn).then_some(Reach::Role))
+            let direct = (**own == *session_arn).then_some(PrincipalMatch::Direct);
+            direct.or((**own == *role_arn).then_some(PrincipalMatch::Role))
         }
-        (PrincipalPattern::Service(own), PrincipalKind::Service { name }) => (**own == *name).then_some(Reach::Direct),
+        (PrincipalPattern::Service(own), PrincipalKind::Service { name }) => {
+            (**own == *name).then_some(PrincipalMatch::Direct)
+        }
         _ => None,
     }
 }
 
 /// Returns whether `NotPrincipal` exempts the principal, which requires listing its account and role too
 /// (`reference_policies_elements_notprincipal`).
-fn is_spared(items: &[PrincipalPattern], request: &Request<'_>) -> bool {
+fn is_exempt(items: &[PrincipalPattern], request: &Request<'_>) -> bool {
     let who = &request.principal;
     let has = |text: &str| items.iter().any(|item| matches!(item, PrincipalPattern::Arn(own) if **own == *text));
     let account =

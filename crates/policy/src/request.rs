@@ -9,7 +9,7 @@ use bascule_model::time::Millis;
 /// A tag's key and value.
 pub type Tag<'a> = (&'a str, &'a str);
 /// A condition key's name and its values.
-pub type Entry<'a> = (&'a str, Values<'a>);
+pub type ContextPair<'a> = (&'a str, Values<'a>);
 
 /// An authorization request. Condition keys for the principal, resource, tags and time come from its fields, and all
 /// others from `context`.
@@ -27,7 +27,7 @@ pub struct Request<'a> {
     pub tags: &'a [Tag<'a>],
     /// Other condition keys, such as `aws:SourceIp` or `events:source`. Entries for built-in keys are ignored, and a
     /// duplicate key cannot be evaluated.
-    pub context: &'a [Entry<'a>],
+    pub context: &'a [ContextPair<'a>],
 }
 
 /// The caller of a request.
@@ -38,7 +38,7 @@ pub struct Principal<'a> {
     /// The principal's account, or `None` for a service.
     pub account: Option<AccountId>,
     /// The account's position in its organization.
-    pub org: Option<Membership<'a>>,
+    pub org: Option<OrgMembership<'a>>,
     /// The principal and session tags (`aws:PrincipalTag/*`).
     pub tags: &'a [Tag<'a>],
     /// The unique id (`aws:userid`), or an empty string.
@@ -88,7 +88,7 @@ impl<'a> PrincipalKind<'a> {
     }
 
     /// Returns `aws:PrincipalType`.
-    pub(crate) const fn word(&self) -> Option<&'static str> {
+    pub(crate) const fn type_name(&self) -> Option<&'static str> {
         match self {
             Self::Root { .. } => Some("Account"),
             Self::User { .. } => Some("User"),
@@ -100,7 +100,7 @@ impl<'a> PrincipalKind<'a> {
 
 /// An account's position in an organization.
 #[derive(Debug, Clone, Copy)]
-pub struct Membership<'a> {
+pub struct OrgMembership<'a> {
     /// For example `o-a1b2c3d4e5`.
     pub id: &'a str,
     /// For example `o-a1b2c3d4e5/r-ab12/ou-ab12-11111111/`, down to the account's parent. Empty if it is not known.
@@ -115,7 +115,7 @@ pub struct Resource<'a> {
     /// The owning account.
     pub account: AccountId,
     /// The owning account's position in its organization.
-    pub org: Option<Membership<'a>>,
+    pub org: Option<OrgMembership<'a>>,
     /// The resource's tags (`aws:ResourceTag/*`).
     pub tags: &'a [Tag<'a>],
 }
@@ -130,12 +130,12 @@ pub enum Values<'a> {
 }
 
 impl<'a> Values<'a> {
-    pub(crate) const fn found(self) -> Found<'a> {
+    pub(crate) const fn found(self) -> KeyLookup<'a> {
         match self {
-            Self::One(value) => Found::One(value),
-            Self::Many([]) => Found::Nothing,
-            Self::Many([only]) => Found::One(Value::Text(only)),
-            Self::Many(several) => Found::Many(several),
+            Self::One(value) => KeyLookup::One(value),
+            Self::Many([]) => KeyLookup::Missing,
+            Self::Many([only]) => KeyLookup::One(Value::Text(only)),
+            Self::Many(several) => KeyLookup::Many(several),
         }
     }
 }
@@ -171,14 +171,14 @@ impl<'a> Value<'a> {
     }
 
     /// Formats a non-string value as text. Bytes produce an empty string.
-    pub(crate) fn shown(&self) -> Scratch {
-        let mut scratch = Scratch::default();
+    pub(crate) fn formatted(&self) -> TextBuffer {
+        let mut scratch = TextBuffer::default();
         // Text that is too long for the buffer is omitted.
         let _ = match self {
             Self::Text(text) => scratch.write_str(text),
             Self::Bool(value) => write!(scratch, "{value}"),
             Self::Number(value) => write!(scratch, "{value}"),
-            Self::Time(time) => crate::moment::write(&mut scratch, *time),
+            Self::Time(time) => crate::datetime::write(&mut scratch, *time),
             Self::Epoch(time) => write!(scratch, "{}", time.0 / 1000),
             Self::Address(address) => write!(scratch, "{address}"),
             Self::Account(account) => write!(scratch, "{account}"),
@@ -190,17 +190,17 @@ impl<'a> Value<'a> {
 
 /// The result of looking up a condition key in a request.
 #[derive(Debug, Clone, Copy)]
-pub(crate) enum Found<'r> {
-    Nothing,
+pub(crate) enum KeyLookup<'r> {
+    Missing,
     One(Value<'r>),
     Many(&'r [&'r str]),
     /// The keys of these tags.
     Keys(&'r [Tag<'r>]),
     /// The key has conflicting entries.
-    Unclear,
+    Ambiguous,
 }
 
-impl<'r> Found<'r> {
+impl<'r> KeyLookup<'r> {
     /// The value, if there is exactly one.
     pub(crate) fn only(self) -> Option<Value<'r>> {
         match self {
@@ -213,7 +213,7 @@ impl<'r> Found<'r> {
     /// Returns the number of values.
     pub(crate) const fn count(self) -> usize {
         match self {
-            Self::Nothing | Self::Unclear => 0,
+            Self::Missing | Self::Ambiguous => 0,
             Self::One(_) => 1,
             Self::Many(many) => many.len(),
             Self::Keys(keys) => keys.len(),
@@ -222,7 +222,7 @@ impl<'r> Found<'r> {
 
     pub(crate) fn iter(self) -> impl Iterator<Item = Value<'r>> {
         let (one, many, keys): (Option<Value<'r>>, &[&str], &[Tag<'_>]) = match self {
-            Self::Nothing | Self::Unclear => (None, &[], &[]),
+            Self::Missing | Self::Ambiguous => (None, &[], &[]),
             Self::One(value) => (Some(value), &[], &[]),
             Self::Many(many) => (None, many, &[]),
             Self::Keys(keys) => (None, &[], keys),
@@ -234,24 +234,24 @@ impl<'r> Found<'r> {
 
 /// A small stack buffer for formatted values. The longest is a 39-byte IPv6 address.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Scratch {
+pub(crate) struct TextBuffer {
     bytes: [u8; 48],
     len: usize,
 }
 
-impl Default for Scratch {
+impl Default for TextBuffer {
     fn default() -> Self {
         Self { bytes: [0; 48], len: 0 }
     }
 }
 
-impl Scratch {
+impl TextBuffer {
     pub(crate) fn text(&self) -> &str {
         std::str::from_utf8(&self.bytes[..self.len]).unwrap_or_default()
     }
 }
 
-impl fmt::Write for Scratch {
+impl fmt::Write for TextBuffer {
     fn write_str(&mut self, text: &str) -> fmt::Result {
         let end = self.len + text.len();
         let place = self.bytes.get_mut(self.len..end).ok_or(fmt::Error)?;

@@ -2,7 +2,7 @@
 
 use crate::condition::Condition;
 use crate::principal::PrincipalPattern;
-use crate::template::Template;
+use crate::template::PolicyTemplate;
 
 /// What a statement does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -19,10 +19,10 @@ pub struct Statement {
     pub(crate) sid: Option<Box<str>>,
     pub(crate) effect: Effect,
     /// `None` where the kind of policy names no principals.
-    pub(crate) principals: Option<Listed<PrincipalPattern>>,
-    pub(crate) actions: Listed<Template>,
+    pub(crate) principals: Option<NegatableList<PrincipalPattern>>,
+    pub(crate) actions: NegatableList<PolicyTemplate>,
     /// `None` in trust policies, which apply to the role that they are attached to.
-    pub(crate) resources: Option<Listed<Template>>,
+    pub(crate) resources: Option<NegatableList<PolicyTemplate>>,
     pub(crate) conditions: Box<[Condition]>,
 }
 
@@ -42,7 +42,7 @@ impl Statement {
 
 /// The items of a statement element, and whether the element is negated, as in `NotAction`.
 #[derive(Debug, Clone)]
-pub(crate) struct Listed<T> {
+pub(crate) struct NegatableList<T> {
     pub(crate) negated: bool,
     pub(crate) items: Box<[T]>,
 }

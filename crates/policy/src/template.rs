@@ -5,12 +5,12 @@
 //! active. Here they are literal, so that a crafted name cannot widen a policy.
 
 use crate::glob;
-use crate::key::Key;
-use crate::kind::Version;
+use crate::key::ConditionKey;
+use crate::kind::LanguageVersion;
 use crate::limits::{TEXT_LIMIT_BYTES, VARIABLES_LIMIT_COUNT, WILDCARD_VALUE_LIMIT_BYTES};
-use crate::meter::Metered;
-use crate::piece::{Case, Piece};
-use crate::request::{Found, Scratch};
+use crate::meter::MeteredRequest;
+use crate::piece::{Case, TemplatePiece};
+use crate::request::{KeyLookup, TextBuffer};
 
 /// The step cost of an allocation.
 const ALLOCATION_STEPS: usize = 64;
@@ -21,43 +21,43 @@ const FOLDING_STEPS: usize = 16;
 
 #[derive(Debug, Clone)]
 struct Variable {
-    key: Key,
+    key: ConditionKey,
     default: Option<Box<str>>,
 }
 
 /// Whether `*` and `?` are wildcards or literal characters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Wildcards {
-    Count,
-    AreText,
+    Active,
+    Literal,
 }
 
 /// The result of matching a value against a template.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Fit {
+pub enum TemplateMatch {
     Yes,
     No,
     /// A variable has no value.
     Unresolved,
     /// The match cannot be evaluated: a variable has several values, the value is too long for wildcards, or the step
     /// budget is exhausted.
-    Unclear,
+    Indeterminate,
 }
 
 /// A parsed policy string with wildcards and variables.
 #[derive(Debug, Clone)]
-pub struct Template {
-    pieces: Box<[Piece]>,
+pub struct PolicyTemplate {
+    pieces: Box<[TemplatePiece]>,
     variables: Box<[Variable]>,
 }
 
 /// A variable's value: borrowed from the request, or formatted into a stack buffer.
-enum Filled<'r> {
+enum VariableValue<'r> {
     Text(&'r str),
-    Short(Scratch),
+    Short(TextBuffer),
 }
 
-impl Filled<'_> {
+impl VariableValue<'_> {
     fn text(&self) -> &str {
         match self {
             Self::Text(text) => text,
@@ -66,17 +66,18 @@ impl Filled<'_> {
     }
 }
 
-impl Template {
+impl PolicyTemplate {
     /// Parses a policy string. The error describes the violated rule.
-    pub fn read(text: &str, version: Version, wildcards: Wildcards) -> Result<Self, String> {
+    pub fn read(text: &str, version: LanguageVersion, wildcards: Wildcards) -> Result<Self, String> {
         if text.len() > TEXT_LIMIT_BYTES {
             return Err(format!("it has {} bytes, the limit is {TEXT_LIMIT_BYTES}", text.len()));
         }
-        let mut building = Building { wildcards, text: String::new(), pieces: Vec::new(), variables: Vec::new() };
+        let mut building =
+            TemplateBuilder { wildcards, text: String::new(), pieces: Vec::new(), variables: Vec::new() };
         let mut rest = text;
         while let Some(letter) = rest.chars().next() {
             rest = match rest.strip_prefix("${") {
-                Some(inside) if version == Version::V2012 => building.variable(inside)?,
+                Some(inside) if version == LanguageVersion::V2012 => building.variable(inside)?,
                 _ => {
                     building.letter(letter);
                     &rest[letter.len_utf8()..]
@@ -90,12 +91,12 @@ impl Template {
     pub fn literal(&self) -> Option<&str> {
         match &*self.pieces {
             [] => Some(""),
-            [Piece::Text(text)] => Some(text),
+            [TemplatePiece::Text(text)] => Some(text),
             _ => None,
         }
     }
 
-    pub fn pieces(&self) -> &[Piece] {
+    pub fn pieces(&self) -> &[TemplatePiece] {
         &self.pieces
     }
 
@@ -105,95 +106,99 @@ impl Template {
 
     /// Returns whether the template is `*`.
     pub fn is_everything(&self) -> bool {
-        *self.pieces == [Piece::Many]
+        *self.pieces == [TemplatePiece::Many]
     }
 
     /// Matches `value` against the template.
-    pub fn fits(&self, value: &str, case: Case, request: &Metered<'_, '_>) -> Fit {
-        if !request.pay(1) {
-            return Fit::Unclear;
+    pub fn matches(&self, value: &str, case: Case, request: &MeteredRequest<'_, '_>) -> TemplateMatch {
+        if !request.charge(1) {
+            return TemplateMatch::Indeterminate;
         }
         if self.is_everything() {
-            return Fit::Yes;
+            return TemplateMatch::Yes;
         }
-        if let [Piece::Text(own)] = &*self.pieces {
+        if let [TemplatePiece::Text(own)] = &*self.pieces {
             // Fast path: most templates are literals, and most mismatches already differ in length.
             let same = match case {
                 Case::Sensitive => **own == *value,
                 Case::Ignored => own.eq_ignore_ascii_case(value),
             };
-            return if same { Fit::Yes } else { Fit::No };
+            return if same { TemplateMatch::Yes } else { TemplateMatch::No };
         }
         if self.variables.is_empty() {
-            return self.tried(value, case, &[], request);
+            return self.match_glob(value, case, &[], request);
         }
-        let mut filled = [const { Filled::Text("") }; VARIABLES_LIMIT_COUNT];
+        let mut filled = [const { VariableValue::Text("") }; VARIABLES_LIMIT_COUNT];
         if let Err(unfilled) = self.fill(&mut filled, request) {
             return unfilled;
         }
-        self.tried(value, case, &filled.each_ref().map(Filled::text), request)
+        self.match_glob(value, case, &filled.each_ref().map(VariableValue::text), request)
     }
 
-    fn tried(&self, value: &str, case: Case, texts: &[&str], request: &Metered<'_, '_>) -> Fit {
+    fn match_glob(&self, value: &str, case: Case, texts: &[&str], request: &MeteredRequest<'_, '_>) -> TemplateMatch {
         // The length limit applies only with wildcards; otherwise a single pass decides.
-        let wild = || self.pieces.iter().any(|piece| matches!(piece, Piece::One | Piece::Many));
+        let wild = || self.pieces.iter().any(|piece| matches!(piece, TemplatePiece::One | TemplatePiece::Many));
         if value.len() > WILDCARD_VALUE_LIMIT_BYTES && wild() {
-            return Fit::Unclear;
+            return TemplateMatch::Indeterminate;
         }
-        let fits = glob::fits(&self.pieces, texts, value, case, request);
+        let fits = glob::is_match(&self.pieces, texts, value, case, request);
         match fits {
-            _ if request.is_spent() => Fit::Unclear,
-            true => Fit::Yes,
-            false => Fit::No,
+            _ if request.is_exhausted() => TemplateMatch::Indeterminate,
+            true => TemplateMatch::Yes,
+            false => TemplateMatch::No,
         }
     }
 
     /// Looks up each variable's value, falling back to its default.
-    fn fill<'r>(&'r self, filled: &mut [Filled<'r>], request: &Metered<'_, 'r>) -> Result<(), Fit> {
+    fn fill<'r>(
+        &'r self,
+        filled: &mut [VariableValue<'r>],
+        request: &MeteredRequest<'_, 'r>,
+    ) -> Result<(), TemplateMatch> {
         self.variables.iter().zip(filled).try_for_each(|(variable, place)| {
-            if !request.pay_search() || !request.pay(VARIABLE_STEPS) {
-                return Err(Fit::Unclear);
+            if !request.charge_lookup() || !request.charge(VARIABLE_STEPS) {
+                return Err(TemplateMatch::Indeterminate);
             }
             let found = variable.key.find(request);
             *place = match (found.only(), found, &variable.default) {
                 (Some(value), ..) => match value.borrowed() {
-                    Some(text) => Filled::Text(text),
-                    None => Filled::Short(value.shown()),
+                    Some(text) => VariableValue::Text(text),
+                    None => VariableValue::Short(value.formatted()),
                 },
-                (None, Found::Nothing, Some(default)) => Filled::Text(default),
-                (None, Found::Nothing, None) => return Err(Fit::Unresolved),
-                (None, ..) => return Err(Fit::Unclear),
+                (None, KeyLookup::Missing, Some(default)) => VariableValue::Text(default),
+                (None, KeyLookup::Missing, None) => return Err(TemplateMatch::Unresolved),
+                (None, ..) => return Err(TemplateMatch::Indeterminate),
             };
             Ok(())
         })
     }
 
     /// Returns an allocated copy with the variables substituted. Fails if a variable has no value or several.
-    pub fn resolved(&self, request: &Metered<'_, '_>) -> Result<Self, Fit> {
-        request.pay(ALLOCATION_STEPS * (1 + self.pieces.len()));
-        let mut filled = [const { Filled::Text("") }; VARIABLES_LIMIT_COUNT];
+    pub fn resolved(&self, request: &MeteredRequest<'_, '_>) -> Result<Self, TemplateMatch> {
+        request.charge(ALLOCATION_STEPS * (1 + self.pieces.len()));
+        let mut filled = [const { VariableValue::Text("") }; VARIABLES_LIMIT_COUNT];
         self.fill(&mut filled, request)?;
-        let length = |piece: &Piece| match piece {
-            Piece::Variable(at) => filled.get(*at).map_or(0, |text| text.text().len()),
-            Piece::Text(text) => text.len(),
-            Piece::One | Piece::Many => 0,
+        let length = |piece: &TemplatePiece| match piece {
+            TemplatePiece::Variable(at) => filled.get(*at).map_or(0, |text| text.text().len()),
+            TemplatePiece::Text(text) => text.len(),
+            TemplatePiece::One | TemplatePiece::Many => 0,
         };
-        if !request.pay(self.pieces.iter().map(length).sum()) {
-            return Err(Fit::Unclear);
+        if !request.charge(self.pieces.iter().map(length).sum()) {
+            return Err(TemplateMatch::Indeterminate);
         }
-        let plain = |piece: &Piece| match piece {
-            Piece::Variable(at) => Piece::Text(filled.get(*at).map_or("", Filled::text).into()),
+        let plain = |piece: &TemplatePiece| match piece {
+            TemplatePiece::Variable(at) => TemplatePiece::Text(filled.get(*at).map_or("", VariableValue::text).into()),
             other => other.clone(),
         };
         Ok(Self { pieces: self.pieces.iter().map(plain).collect(), variables: Box::default() })
     }
 
     /// Compares with `value`, ignoring Unicode case.
-    pub fn equals_folded(&self, value: &str, request: &Metered<'_, '_>) -> Fit {
+    pub fn equals_folded(&self, value: &str, request: &MeteredRequest<'_, '_>) -> TemplateMatch {
         // The comparison stops at the end of the shorter string.
         let read = self.literal().map_or(value.len(), |own| own.len().min(value.len()));
-        if !request.pay(FOLDING_STEPS + 2 * read) {
-            return Fit::Unclear;
+        if !request.charge(FOLDING_STEPS + 2 * read) {
+            return TemplateMatch::Indeterminate;
         }
         let equal = match self.literal() {
             Some(own) => folded(own).eq(folded(value)),
@@ -202,12 +207,12 @@ impl Template {
                 Err(unfilled) => return unfilled,
             },
         };
-        if equal { Fit::Yes } else { Fit::No }
+        if equal { TemplateMatch::Yes } else { TemplateMatch::No }
     }
 
     fn texts(&self) -> impl Iterator<Item = &str> {
         self.pieces.iter().filter_map(|piece| match piece {
-            Piece::Text(text) => Some(&**text),
+            TemplatePiece::Text(text) => Some(&**text),
             _ => None,
         })
     }
@@ -216,7 +221,7 @@ impl Template {
     pub fn split(&self, cuts: usize) -> Option<Vec<Self>> {
         let mut parts = vec![Vec::new()];
         for piece in &self.pieces {
-            let Piece::Text(text) = piece else {
+            let TemplatePiece::Text(text) = piece else {
                 parts.last_mut()?.push(piece.clone());
                 continue;
             };
@@ -224,15 +229,15 @@ impl Template {
             while parts.len() <= cuts
                 && let Some((before, after)) = rest.split_once(':')
             {
-                parts.last_mut()?.push(Piece::Text(before.into()));
+                parts.last_mut()?.push(TemplatePiece::Text(before.into()));
                 parts.push(Vec::new());
                 rest = after;
             }
-            parts.last_mut()?.push(Piece::Text(rest.into()));
+            parts.last_mut()?.push(TemplatePiece::Text(rest.into()));
         }
-        let whole = |pieces: Vec<Piece>| {
-            let varies = pieces.iter().any(|piece| matches!(piece, Piece::Variable(_)));
-            let says = |piece: &Piece| !matches!(piece, Piece::Text(text) if text.is_empty());
+        let whole = |pieces: Vec<TemplatePiece>| {
+            let varies = pieces.iter().any(|piece| matches!(piece, TemplatePiece::Variable(_)));
+            let says = |piece: &TemplatePiece| !matches!(piece, TemplatePiece::Text(text) if text.is_empty());
             Self {
                 pieces: pieces.into_iter().filter(says).collect(),
                 // A part without variables must not fail because another part's variable is unset.
@@ -245,7 +250,7 @@ impl Template {
     /// Converts the literal text to lower case, for case-insensitive names.
     pub fn lowered(mut self) -> Self {
         for piece in &mut self.pieces {
-            if let Piece::Text(text) = piece {
+            if let TemplatePiece::Text(text) = piece {
                 text.make_ascii_lowercase();
             }
         }
@@ -257,33 +262,33 @@ fn folded(text: &str) -> impl Iterator<Item = char> {
     text.chars().flat_map(char::to_lowercase)
 }
 
-struct Building {
+struct TemplateBuilder {
     wildcards: Wildcards,
     text: String,
-    pieces: Vec<Piece>,
+    pieces: Vec<TemplatePiece>,
     variables: Vec<Variable>,
 }
 
-impl Building {
+impl TemplateBuilder {
     fn letter(&mut self, letter: char) {
         match letter {
-            '*' if self.wildcards == Wildcards::Count => self.piece(Piece::Many),
-            '?' if self.wildcards == Wildcards::Count => self.piece(Piece::One),
+            '*' if self.wildcards == Wildcards::Active => self.piece(TemplatePiece::Many),
+            '?' if self.wildcards == Wildcards::Active => self.piece(TemplatePiece::One),
             other => self.text.push(other),
         }
     }
 
-    fn piece(&mut self, piece: Piece) {
+    fn piece(&mut self, piece: TemplatePiece) {
         self.flush();
         // `**` is equivalent to `*`.
-        if piece != Piece::Many || self.pieces.last() != Some(&Piece::Many) {
+        if piece != TemplatePiece::Many || self.pieces.last() != Some(&TemplatePiece::Many) {
             self.pieces.push(piece);
         }
     }
 
     fn flush(&mut self) {
         if !self.text.is_empty() {
-            self.pieces.push(Piece::Text(std::mem::take(&mut self.text).into()));
+            self.pieces.push(TemplatePiece::Text(std::mem::take(&mut self.text).into()));
         }
     }
 
@@ -297,19 +302,19 @@ impl Building {
             self.text.push_str(name);
             return Ok(rest);
         }
-        let key = Key::read(name).map_err(|reason| format!("invalid variable key: {reason}"))?;
+        let key = ConditionKey::read(name).map_err(|reason| format!("invalid variable key: {reason}"))?;
         if self.variables.len() == VARIABLES_LIMIT_COUNT {
             return Err(format!("it has more than {VARIABLES_LIMIT_COUNT} variables"));
         }
         let at = self.variables.len();
         self.variables.push(Variable { key, default: default.map(Into::into) });
-        self.piece(Piece::Variable(at));
+        self.piece(TemplatePiece::Variable(at));
         Ok(rest)
     }
 
-    fn done(mut self) -> Template {
+    fn done(mut self) -> PolicyTemplate {
         self.flush();
-        Template { pieces: self.pieces.into(), variables: self.variables.into() }
+        PolicyTemplate { pieces: self.pieces.into(), variables: self.variables.into() }
     }
 }
 

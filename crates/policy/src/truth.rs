@@ -5,7 +5,7 @@
 pub enum Truth {
     No,
     /// Cannot be evaluated: an Allow does not apply, a Deny does.
-    Unclear,
+    Indeterminate,
     Yes,
 }
 
@@ -17,7 +17,7 @@ impl Truth {
     pub const fn not(self) -> Self {
         match self {
             Self::No => Self::Yes,
-            Self::Unclear => Self::Unclear,
+            Self::Indeterminate => Self::Indeterminate,
             Self::Yes => Self::No,
         }
     }

@@ -5,27 +5,27 @@
 
 use bascule_model::time::{BootMillis, Millis};
 
-use crate::limits::{CLOCK_OFF_LIMIT_MS, HEARD_LIMIT_MS};
+use crate::limits::{CLOCK_SKEW_LIMIT_MS, PEER_INFO_TTL_MS};
 
 /// One reading of a node's wall clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Reading {
+pub struct ClockReading {
     /// The wall-clock time.
     pub wall: Millis,
     /// This node's boot clock at the time of the reading, accurate to the duration of the call.
     pub boot: BootMillis,
 }
 
-impl Reading {
+impl ClockReading {
     fn at(self, boot: BootMillis) -> Option<u64> {
         let age = boot.since(self.boot);
-        (age <= HEARD_LIMIT_MS).then(|| self.wall.0.saturating_add(age))
+        (age <= PEER_INFO_TTL_MS).then(|| self.wall.0.saturating_add(age))
     }
 }
 
 /// Returns the median of `own` and the peers' clocks, or `None` without recent readings from a majority of `voters`.
 #[must_use]
-pub fn median(own: Reading, peers: &[Reading], voters: usize) -> Option<Millis> {
+pub fn median(own: ClockReading, peers: &[ClockReading], voters: usize) -> Option<Millis> {
     let mut times: Vec<u64> = peers.iter().filter_map(|peer| peer.at(own.boot)).collect();
     times.push(own.wall.0);
     if times.len() < voters / 2 + 1 {
@@ -38,9 +38,9 @@ pub fn median(own: Reading, peers: &[Reading], voters: usize) -> Option<Millis> 
 
 /// Returns the clock skew in milliseconds if it exceeds the limit for a leader.
 #[must_use]
-pub fn off(wall: Millis, median: Millis) -> Option<u64> {
+pub fn excessive_skew(wall: Millis, median: Millis) -> Option<u64> {
     let off_ms = wall.0.abs_diff(median.0);
-    (off_ms > CLOCK_OFF_LIMIT_MS).then_some(off_ms)
+    (off_ms > CLOCK_SKEW_LIMIT_MS).then_some(off_ms)
 }
 
 #[cfg(test)]
@@ -54,9 +54,9 @@ mod tests {
             let boot = BootMillis(100_000);
             let peers: Vec<_> = peers
                 .iter()
-                .map(|(wall, age)| Reading { wall: Millis(*wall), boot: BootMillis(100_000 - age) })
+                .map(|(wall, age)| ClockReading { wall: Millis(*wall), boot: BootMillis(100_000 - age) })
                 .collect();
-            let own = Reading { wall: Millis(own), boot };
+            let own = ClockReading { wall: Millis(own), boot };
             assert_eq!(median(own, &peers, voters), expected.map(Millis), "{voters} {own:?} {peers:?}");
         };
         check(1, 500, &[], Some(500));
@@ -67,15 +67,15 @@ mod tests {
         check(3, 0, &[(700, 0), (702, 0)], Some(700));
         check(3, 700, &[(9_999_999, 0), (702, 0)], Some(702));
         check(3, 700, &[(700, 1_000), (690, 20)], Some(710));
-        check(3, 700, &[(700, HEARD_LIMIT_MS + 1)], None);
+        check(3, 700, &[(700, PEER_INFO_TTL_MS + 1)], None);
         check(5, 1, &[(700, 0), (2, 0), (710, 0), (720, 0)], Some(700));
         check(5, 1, &[(700, 0)], None);
     }
 
     #[test]
     fn two_seconds_are_too_much() {
-        assert_eq!(off(Millis(10_000), Millis(8_000)), None);
-        assert_eq!(off(Millis(10_001), Millis(8_000)), Some(2_001));
-        assert_eq!(off(Millis(5_999), Millis(8_000)), Some(2_001));
+        assert_eq!(excessive_skew(Millis(10_000), Millis(8_000)), None);
+        assert_eq!(excessive_skew(Millis(10_001), Millis(8_000)), Some(2_001));
+        assert_eq!(excessive_skew(Millis(5_999), Millis(8_000)), Some(2_001));
     }
 }

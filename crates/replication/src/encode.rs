@@ -24,7 +24,7 @@ pub enum EncodeError {
     },
     /// The decoded value is invalid.
     #[error("invalid Raft {what}: {why}")]
-    Impossible {
+    Invalid {
         /// Log id, vote, membership or entry.
         what: &'static str,
         /// Why the value is invalid.
@@ -192,7 +192,7 @@ pub fn read_payload(bytes: &Bytes, clear: bool) -> Result<raft::Payload, EncodeE
         Some(Payload::Blank(Blank {})) => Ok(raft::Payload::Blank),
         Some(Payload::Normal(bytes)) => Ok(raft::Payload::Normal(raft::Proposal { bytes, clear })),
         Some(Payload::Membership(wire)) => our_membership(wire).map(raft::Payload::Membership),
-        None => Err(EncodeError::Impossible { what: "entry", why: "it has no payload".to_owned() }),
+        None => Err(EncodeError::Invalid { what: "entry", why: "it has no payload".to_owned() }),
     }
 }
 
@@ -222,7 +222,7 @@ fn our_membership(wire: Membership) -> Result<raft::Membership, EncodeError> {
         return Ok(raft::Membership::default());
     }
     raft::Membership::new(configs, peers)
-        .map_err(|error| EncodeError::Impossible { what: "membership", why: error.to_string() })
+        .map_err(|error| EncodeError::Invalid { what: "membership", why: error.to_string() })
 }
 
 #[cfg(test)]
@@ -266,7 +266,7 @@ mod tests {
         ));
         assert!(matches!(
             read_payload(&Bytes::from_static(&[1]), false),
-            Err(EncodeError::Impossible { what: "entry", .. })
+            Err(EncodeError::Invalid { what: "entry", .. })
         ));
     }
 }

@@ -19,21 +19,21 @@ use openraft::impls::ProgressResponder;
 use openraft::{Instant, Raft, RaftMetrics, ReadPolicy, SnapshotPolicy};
 
 use bascule_model::uid::{GroupId, NodeId};
-use bascule_statemachine::ports::follow::Follow;
 use bascule_statemachine::ports::propose::ProposeError;
+use bascule_statemachine::ports::shard_observer::ShardObserver;
 
+use crate::counters::{GroupCounters, GroupCounts};
 use crate::limits::{PROPOSE_LIMIT_MS, SNAPSHOT_LIMIT_MS};
 use crate::logstore::LogStore;
-use crate::machine::{Answer, GroupMachine, Machine, Place};
-use crate::network::Network;
+use crate::machine::{ApplyReply, EntryPosition, GroupMachine, Machine};
+use crate::network::RaftNetworkAdapter;
 use crate::peers::Peers;
 use crate::raft::{LogId, Peer, Proposal, Types};
-use crate::row_digest::{Difference, Digest};
+use crate::row_digest::{DigestMismatch, RowDigest};
 use crate::snapshot::GroupSnapshots;
-use crate::tally::{Counts, Tally};
 
 pub(crate) use inbound::Inbound;
-pub use members::{Members, Replica, Role, Standing};
+pub use members::{LogProgress, Members, RaftRole, ReplicaProgress};
 
 /// Raft timeouts of a group. The defaults suit a cluster that spans zones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -81,14 +81,14 @@ pub struct Group<M: Machine> {
     timing: Timing,
     /// The last term in which this node started a leadership transfer, or zero.
     offered: Arc<AtomicU64>,
-    tally: Arc<Tally>,
+    counters: Arc<GroupCounters>,
 }
 
 impl<M: Machine> Clone for Group<M> {
     fn clone(&self) -> Self {
-        let (offered, tally) = (Arc::clone(&self.offered), Arc::clone(&self.tally));
+        let (offered, counters) = (Arc::clone(&self.offered), Arc::clone(&self.counters));
         let (raft, snapshots) = (self.raft.clone(), self.snapshots.clone());
-        Self { id: self.id, raft, snapshots, timing: self.timing, offered, tally }
+        Self { id: self.id, raft, snapshots, timing: self.timing, offered, counters }
     }
 }
 
@@ -106,17 +106,18 @@ impl<M: Machine> Group<M> {
         peers: Arc<dyn Peers>,
     ) -> Result<Self, StartError> {
         let config = config(id, timing)?;
-        let network = Network::new(peers, id, node, Duration::from_millis(timing.election_max_ms), machine.tally());
+        let network =
+            RaftNetworkAdapter::new(peers, id, node, Duration::from_millis(timing.election_max_ms), machine.tally());
         let snapshots = machine.snapshots();
         let started = Raft::new(node.0, Arc::new(config), network, log, machine).await;
         let raft = started.map_err(|fatal| stopped(id, &fatal))?;
-        Ok(Self { id, raft, snapshots, timing, offered: Arc::default(), tally: Arc::default() })
+        Ok(Self { id, raft, snapshots, timing, offered: Arc::default(), counters: Arc::default() })
     }
 
     /// Attaches the counters that the group's log and state machine update.
     #[must_use]
-    pub fn counted_by(self, tally: Arc<Tally>) -> Self {
-        Self { tally, ..self }
+    pub fn with_counters(self, counters: Arc<GroupCounters>) -> Self {
+        Self { counters, ..self }
     }
 
     /// Returns the group's id.
@@ -136,21 +137,21 @@ impl<M: Machine> Group<M> {
 
     /// Returns the group's counters on this node since startup.
     #[must_use]
-    pub fn counts(&self) -> Counts {
-        self.tally.counts()
+    pub fn counts(&self) -> GroupCounts {
+        self.counters.counts()
     }
 
     /// Returns the digest of the latest log range that this node has hashed completely.
-    pub(crate) fn last_digest(&self) -> Option<Digest> {
-        self.tally.digests().last()
+    pub(crate) fn last_digest(&self) -> Option<RowDigest> {
+        self.counters.digests().last()
     }
 
     /// Compares a peer's digest with the local one. Returns the mismatches found since the last call.
-    pub(crate) fn compare_digest(&self, node: NodeId, theirs: Digest) -> Vec<(NodeId, Difference)> {
-        let mut digests = self.tally.digests();
-        digests.heard(node, theirs);
-        let found = digests.take_found();
-        found.iter().for_each(|_| self.tally.differs());
+    pub(crate) fn compare_digest(&self, node: NodeId, theirs: RowDigest) -> Vec<(NodeId, DigestMismatch)> {
+        let mut digests = self.counters.digests();
+        digests.compare(node, theirs);
+        let found = digests.take_mismatches();
+        found.iter().for_each(|_| self.counters.count_mismatch());
         found
     }
 
@@ -158,7 +159,7 @@ impl<M: Machine> Group<M> {
     ///
     /// # Errors
     /// Fails if the group has stopped.
-    pub async fn form(&self, node: NodeId, peer: Peer) -> Result<(), StartError> {
+    pub async fn initialize(&self, node: NodeId, peer: Peer) -> Result<(), StartError> {
         match self.raft.initialize(BTreeMap::from([(node.0, peer)])).await {
             Ok(()) => {
                 // openraft publishes the membership shortly after it responds. Wait, or callers would see a group
@@ -176,7 +177,7 @@ impl<M: Machine> Group<M> {
     ///
     /// # Errors
     /// Fails if this node is not the leader within `limit`.
-    pub async fn led(&self, node: NodeId, limit: Duration) -> Result<u64, StartError> {
+    pub async fn wait_for_leadership(&self, node: NodeId, limit: Duration) -> Result<u64, StartError> {
         let leads = self.raft.wait(Some(limit)).current_leader(node.0, "leading").await;
         leads.map_err(|error| stopped(self.id, &error))?;
         // The new term's blank entry is applied after all previously committed entries.
@@ -190,7 +191,7 @@ impl<M: Machine> Group<M> {
     /// Returns the current term if this node is the leader. Every put calls this for every group, so it avoids copying.
     #[must_use]
     pub fn term(&self) -> Option<u64> {
-        led_in(&self.raft.metrics().borrow_watched())
+        leader_term(&self.raft.metrics().borrow_watched())
     }
 
     /// Returns the leader's node id, if known.
@@ -200,12 +201,12 @@ impl<M: Machine> Group<M> {
     }
 
     /// Whether `node` is a member, according to this node's log.
-    pub(crate) fn takes_part(&self, node: NodeId) -> bool {
+    pub(crate) fn is_member(&self, node: NodeId) -> bool {
         self.raft.metrics().borrow_watched().membership_config.membership().get_node(&node.0).is_some()
     }
 
     /// Waits until `leader` is no longer the known leader. Never returns if the group has stopped.
-    pub async fn left_by(&self, leader: NodeId) {
+    pub async fn wait_for_leader_change(&self, leader: NodeId) {
         let mut metrics = self.raft.metrics();
         while metrics.borrow_watched().current_leader == Some(leader.0) {
             if metrics.changed().await.is_err() {
@@ -217,16 +218,16 @@ impl<M: Machine> Group<M> {
     /// Returns the current term if this node holds the leader lease, during which no other node can lead. Every
     /// delivery attempt calls this, so it avoids copying.
     #[must_use]
-    pub fn holds(&self) -> Option<u64> {
-        self.holds_within(self.lease())
+    pub fn lease_term(&self) -> Option<u64> {
+        self.lease_term_within(self.lease())
     }
 
-    /// Like `holds`, but a majority must also have confirmed leadership within the last `limit`.
+    /// Like `lease_term`, but a majority must also have confirmed leadership within the last `limit`.
     #[must_use]
-    pub(crate) fn holds_within(&self, limit: Duration) -> Option<u64> {
+    pub(crate) fn lease_term_within(&self, limit: Duration) -> Option<u64> {
         let metrics = self.raft.metrics();
         let now = metrics.borrow_watched();
-        let term = led_in(&now)?;
+        let term = leader_term(&now)?;
         // A transfer voids the lease: the new leader can be elected before the lease expires.
         if self.offered.load(Ordering::Acquire) == term {
             return None;
@@ -253,7 +254,7 @@ impl<M: Machine> Group<M> {
         &self,
         proposal: Proposal,
         only_in_term: Option<u64>,
-    ) -> Result<(Place, Answer), ProposeError> {
+    ) -> Result<(EntryPosition, ApplyReply), ProposeError> {
         self.submit(proposal, only_in_term).await?.await
     }
 
@@ -265,7 +266,8 @@ impl<M: Machine> Group<M> {
         &self,
         proposal: Proposal,
         only_in_term: Option<u64>,
-    ) -> Result<impl Future<Output = Result<(Place, Answer), ProposeError>> + Send + 'static, ProposeError> {
+    ) -> Result<impl Future<Output = Result<(EntryPosition, ApplyReply), ProposeError>> + Send + 'static, ProposeError>
+    {
         let group = self.id;
         let unknown = move |why: String| ProposeError::Unknown { group, why };
         let (responder, complete) = ProgressResponder::complete_only();
@@ -283,8 +285,9 @@ impl<M: Machine> Group<M> {
             let done = tokio::time::timeout(limit, complete).await.map_err(late)?;
             match done.map_err(|_| unknown("the group stopped".to_owned()))? {
                 Ok(done) => {
-                    let place = Place { index: done.log_id.index(), term: done.log_id.committed_leader_id().term };
-                    Ok((place, done.data))
+                    let position =
+                        EntryPosition { index: done.log_id.index(), term: done.log_id.committed_leader_id().term };
+                    Ok((position, done.data))
                 }
                 Err(ClientWriteError::ForwardToLeader(to)) => {
                     Err(ProposeError::NotLeading { group, leader: to.leader_id.map(NodeId) })
@@ -328,33 +331,33 @@ impl<M: Machine> Group<M> {
         }
     }
 
-    /// Notifies `follow` when this node gains or loses leadership, until the group stops. Leadership counts from the
+    /// Notifies `observer` when this node gains or loses leadership, until the group stops. Leadership counts from the
     /// first applied entry of the term.
-    pub async fn watch_lead(self, follow: Arc<dyn Follow>) {
+    pub async fn watch_leadership(self, observer: Arc<dyn ShardObserver>) {
         let mut metrics = self.raft.metrics();
-        let mut told: Option<u64> = None;
+        let mut reported_term: Option<u64> = None;
         loop {
             let (leads, ended) = {
                 let now = metrics.borrow_watched();
                 let applied = now.last_applied.as_ref().map(|last| last.committed_leader_id().term);
                 let leads = (now.state.is_leader() && applied == Some(now.current_term)).then_some(now.current_term);
                 // Report nothing between the election and the first applied entry.
-                (leads, !now.state.is_leader() || told.is_some_and(|term| term != now.current_term))
+                (leads, !now.state.is_leader() || reported_term.is_some_and(|term| term != now.current_term))
             };
-            if told.is_some() && ended {
-                follow.stopped(self.id);
-                told = None;
+            if reported_term.is_some() && ended {
+                observer.stopped(self.id);
+                reported_term = None;
             }
-            if let Some(term) = leads.filter(|term| told != Some(*term)) {
-                follow.leading(self.id, term);
-                told = Some(term);
+            if let Some(term) = leads.filter(|term| reported_term != Some(*term)) {
+                observer.leading(self.id, term);
+                reported_term = Some(term);
             }
             if metrics.changed().await.is_err() {
                 break;
             }
         }
-        if told.is_some() {
-            follow.stopped(self.id);
+        if reported_term.is_some() {
+            observer.stopped(self.id);
         }
     }
 
@@ -380,7 +383,7 @@ impl<M: Machine> Group<M> {
     }
 
     /// Waits until the group stops, for any reason.
-    pub(crate) async fn ended(self) {
+    pub(crate) async fn wait_until_stopped(self) {
         let mut metrics = self.raft.metrics();
         while metrics.changed().await.is_ok() {}
     }
@@ -394,7 +397,7 @@ impl<M: Machine> Group<M> {
 }
 
 /// Returns the term if `metrics` show that their node is the elected leader.
-fn led_in(metrics: &RaftMetrics<Types>) -> Option<u64> {
+fn leader_term(metrics: &RaftMetrics<Types>) -> Option<u64> {
     let vote = &metrics.vote;
     (vote.committed && vote.leader_id.voted_for == metrics.id).then_some(vote.leader_id.term)
 }
@@ -404,7 +407,7 @@ fn stopped(group: GroupId, why: &impl ToString) -> StartError {
 }
 
 /// Returns how long a Raft heartbeat can be postponed without triggering an election, allowing for openraft's tick.
-fn spared(timing: Timing) -> Option<u64> {
+fn heartbeat_min_interval(timing: Timing) -> Option<u64> {
     let Timing { heartbeat_ms, election_min_ms, .. } = timing;
     let room_ms = election_min_ms.saturating_sub(heartbeat_ms + heartbeat_ms.div_ceil(4) + 1);
     Some(heartbeat_ms.min(room_ms)).filter(|spared| *spared > 0)
@@ -425,7 +428,7 @@ fn config(group: GroupId, timing: Timing) -> Result<openraft::Config, StartError
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: u64::MAX,
         // Skip heartbeats while appends show that the leader is alive, if the election timeout allows it.
-        heartbeat_min_interval: spared(timing),
+        heartbeat_min_interval: heartbeat_min_interval(timing),
         install_snapshot_timeout: SNAPSHOT_LIMIT_MS,
         ..openraft::Config::default()
     };

@@ -5,25 +5,25 @@
 //! Never: retries a proposal that may have been written.
 
 mod agreed_time;
-mod conductor;
-mod elsewhere;
-pub mod ending;
-pub mod figures;
-mod gate;
-mod greeting_rounds;
-mod greetings;
+mod disk_space;
+mod forwarding;
 mod hand_over;
-mod lately;
+mod handshake_gate;
+mod heartbeat;
+mod heartbeat_loop;
+mod inbound;
+mod last_heard;
+mod leader_transfer;
+pub mod log_compaction;
 mod lost_entries;
-mod offers;
+pub mod metrics;
 mod overview;
-mod reception;
-mod sleep;
-mod space;
+mod rebalancer;
 mod states;
-mod unanswered;
+pub mod stop_cause;
+mod suspend_detector;
+mod unresponsive_peers;
 mod upgrade;
-pub mod upkeep;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
@@ -34,7 +34,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, watch};
 
-use bascule_model::ambient::{Clock, Pending, Spawn, TaskKind};
+use bascule_model::ambient::{Clock, PortFuture, Spawn, TaskKind};
 use bascule_model::id::ClusterId;
 use bascule_model::time::{BootMillis, Millis};
 use bascule_model::uid::{ControlIndex, GroupId, NodeId};
@@ -44,46 +44,46 @@ use bascule_statemachine::codec::shard::Command;
 use bascule_statemachine::control;
 use bascule_statemachine::control::reply::Reply as ControlReply;
 use bascule_statemachine::overlay::Overlay;
-use bascule_statemachine::ports::ask::Ask;
-use bascule_statemachine::ports::follow::Follow;
+use bascule_statemachine::ports::disk_space::{DiskPressure, DiskShortage};
 use bascule_statemachine::ports::log::Log;
-use bascule_statemachine::ports::propose::{Change, Led, Propose, ProposeError};
+use bascule_statemachine::ports::propose::{ControlChange, LedGroup, Propose, ProposeError};
+use bascule_statemachine::ports::query::LeaderQueries;
+use bascule_statemachine::ports::shard_observer::ShardObserver;
 use bascule_statemachine::ports::snapshots::Snapshots;
-use bascule_statemachine::ports::space::{Shortage, Stage};
 use bascule_statemachine::ports::tables::Tables;
 use bascule_statemachine::ports::views::Views;
 use bascule_statemachine::shard::reply::Reply as ShardReply;
 
+use crate::counters::GroupCounters;
 use crate::encode;
 use crate::group::{Group, StartError, Timing};
-use crate::groups::ending::{Cause, Ending};
-use crate::groups::gate::{Gate, Gated};
-use crate::groups::lately::Lately;
-use crate::groups::offers::Offers;
-use crate::groups::sleep::Sleep;
-use crate::groups::space::Spaces;
-use crate::groups::unanswered::Unanswered;
-use crate::groups::upgrade::Remembered;
-use crate::groups::upkeep::Retention;
-use crate::known::Known;
+use crate::groups::disk_space::DiskSpaceState;
+use crate::groups::handshake_gate::{GatedPeers, HandshakeGate};
+use crate::groups::last_heard::LastHeard;
+use crate::groups::leader_transfer::TransferThrottle;
+use crate::groups::log_compaction::LogRetention;
+use crate::groups::stop_cause::{GroupStopCause, StopCauseSlot};
+use crate::groups::suspend_detector::SuspendDetector;
+use crate::groups::unresponsive_peers::UnresponsivePeers;
+use crate::groups::upgrade::UpgradeTracker;
 use crate::limits::{
-    CONTROL_OPEN_LIMIT_COMMANDS, ENTRY_LIMIT_BYTES, GROUP_WAITING_LIMIT_BYTES, HEARD_LIMIT_MS, LEAD_HEARD_LIMIT_MS,
+    CONTROL_OPEN_LIMIT_COMMANDS, ENTRY_LIMIT_BYTES, GROUP_WAITING_LIMIT_BYTES, LEADER_INFO_TTL_MS, PEER_INFO_TTL_MS,
 };
 use crate::logstore::LogStore;
-use crate::machine::{Answer, GroupMachine, Machine};
+use crate::machine::{ApplyReply, GroupMachine, Machine};
 use crate::machines::{ControlMachine, ShardMachine};
+use crate::peer_table::PeerTable;
 use crate::peers::Peers;
-use crate::proposer::Handle;
+use crate::proposer::ProposerHandle;
 use crate::raft::{Peer, Proposal};
-use crate::rounds::Rounds;
+use crate::read_index_batch::ReadIndexBatcher;
 use crate::runtime;
-use crate::tally::Tally;
-use crate::time::{GroupTime, Heard, Times};
+use crate::time::{GroupTime, PeerTime, TimeSources};
 use crate::upgrade::HoldFile;
 
 /// The identity that a node advertises in its heartbeats.
 #[derive(Debug, Clone)]
-pub struct Face {
+pub struct AdvertisedIdentity {
     /// The cluster.
     pub cluster: ClusterId,
     /// The node's build version.
@@ -96,18 +96,18 @@ pub struct Face {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Formation {
     /// This node initialized the cluster. A group without a log is initialized with this node as its only voter.
-    Founded,
+    Initialized,
     /// This node joined a cluster. A group without a log waits for its leader to send one.
     Joined,
 }
 
 /// Settings for the Raft groups of a node.
 #[derive(Debug, Clone)]
-pub struct Settings {
+pub struct GroupsSettings {
     /// This node.
     pub node: NodeId,
     /// The identity sent in heartbeats.
-    pub face: Face,
+    pub advertised: AdvertisedIdentity,
     /// How this node became part of the cluster.
     pub formation: Formation,
     /// This node's address and zone.
@@ -115,7 +115,7 @@ pub struct Settings {
     /// Timing of every group.
     pub timing: Timing,
     /// How much log each group keeps.
-    pub retention: Retention,
+    pub retention: LogRetention,
     /// The shard groups, ascending.
     pub shards: Vec<GroupId>,
     /// How long a group may take to elect a leader at startup.
@@ -124,7 +124,7 @@ pub struct Settings {
 
 /// The dependencies of the groups.
 #[derive(Clone)]
-pub struct Ports {
+pub struct GroupsPorts {
     /// Log storage.
     pub log: Arc<dyn Log>,
     /// Row storage.
@@ -138,25 +138,25 @@ pub struct Ports {
     /// Receives the control group's changes.
     pub views: Arc<dyn Views>,
     /// Receives the shard groups' leadership changes and effects.
-    pub follow: Arc<dyn Follow>,
+    pub observer: Arc<dyn ShardObserver>,
     /// The transport to other nodes.
     pub peers: Arc<dyn Peers>,
     /// Persists across restarts whether an upgrade is on hold.
     pub upgrade: Arc<dyn HoldFile>,
     /// Records the cause if the groups stop unexpectedly.
-    pub ending: Ending,
+    pub ending: StopCauseSlot,
 }
 
 struct Shard {
     group: Group<ShardMachine>,
-    handle: Handle,
-    heard: Arc<Lately>,
+    handle: ProposerHandle,
+    heard: Arc<LastHeard>,
 }
 
 struct Control {
     group: Group<ControlMachine>,
     time: Arc<GroupTime>,
-    heard: Arc<Lately>,
+    heard: Arc<LastHeard>,
     open: Semaphore,
 }
 
@@ -166,35 +166,35 @@ pub struct Groups {
     /// Requests are not forwarded to a leader that has been silent for this long.
     silence_limit_ms: u64,
     started: BootMillis,
-    face: Face,
+    advertised: AdvertisedIdentity,
     /// Wall-clock time at which this process started.
     began_ms: u64,
-    known: Known,
-    gate: Arc<Gate>,
-    times: Arc<Times>,
+    known: PeerTable,
+    gate: Arc<HandshakeGate>,
+    times: Arc<TimeSources>,
     control: Control,
     shards: BTreeMap<GroupId, Shard>,
     tables: Arc<dyn Tables>,
     clock: Arc<dyn Clock>,
     peers: Arc<dyn Peers>,
-    rounds: Rounds,
-    unanswered: Unanswered,
-    offers: Mutex<Offers>,
+    rounds: ReadIndexBatcher,
+    unanswered: UnresponsivePeers,
+    offers: Mutex<TransferThrottle>,
     /// Handles peers' queries about groups led by this node; set once all services have started. Weak, because the
     /// handler owns the groups and a cycle would keep the databases open.
-    desk: OnceLock<Weak<dyn Ask>>,
-    sleep: Sleep,
-    upgrade: Remembered,
-    spaces: Arc<Spaces>,
-    ending: Ending,
+    query_handler: OnceLock<Weak<dyn LeaderQueries>>,
+    sleep: SuspendDetector,
+    upgrade: UpgradeTracker,
+    spaces: Arc<DiskSpaceState>,
+    ending: StopCauseSlot,
     stop: watch::Sender<bool>,
 }
 
 /// Rebuilds the view from the control group's rows and returns their control index.
-fn rebuild(ports: &Ports) -> Result<ControlIndex, StartError> {
+fn rebuild(ports: &GroupsPorts) -> Result<ControlIndex, StartError> {
     let broken = |why: String| StartError::Stopped { group: GroupId::CONTROL, why };
     let rows = ports.tables.view(GroupId::CONTROL).map_err(|error| broken(error.to_string()))?;
-    control::state::unless_newer(&*rows).map_err(|error| broken(error.to_string()))?;
+    control::state::check_level_supported(&*rows).map_err(|error| broken(error.to_string()))?;
     let state = control::state::all(&*rows).map_err(|error| broken(error.to_string()))?;
     let applied = ports.tables.applied(GroupId::CONTROL).map_err(|error| broken(error.to_string()))?;
     let index = if applied.log_id.is_empty() {
@@ -208,10 +208,10 @@ fn rebuild(ports: &Ports) -> Result<ControlIndex, StartError> {
 }
 
 /// Wraps the transport in a handshake gate that starts closed for all peers.
-fn gated(ports: Ports, timing: Timing) -> (Arc<Gate>, Ports) {
-    let gate = Arc::new(Gate::new(Arc::clone(&ports.clock), timing.election_max_ms));
-    let peers = Gated { gate: Arc::clone(&gate), peers: Arc::clone(&ports.peers) };
-    (gate, Ports { peers: Arc::new(peers), ..ports })
+fn gated(ports: GroupsPorts, timing: Timing) -> (Arc<HandshakeGate>, GroupsPorts) {
+    let gate = Arc::new(HandshakeGate::new(Arc::clone(&ports.clock), timing.election_max_ms));
+    let peers = GatedPeers { gate: Arc::clone(&gate), peers: Arc::clone(&ports.peers) };
+    (gate, GroupsPorts { peers: Arc::new(peers), ..ports })
 }
 
 impl Groups {
@@ -220,31 +220,33 @@ impl Groups {
     ///
     /// # Errors
     /// Fails if any group does not start.
-    pub async fn start(settings: &Settings, ports: Ports) -> Result<Arc<Self>, StartError> {
+    pub async fn start(settings: &GroupsSettings, ports: GroupsPorts) -> Result<Arc<Self>, StartError> {
         let at = rebuild(&ports)?;
-        let times = Times::new(Arc::clone(&ports.clock), Arc::clone(&ports.tables));
+        let times = TimeSources::new(Arc::clone(&ports.clock), Arc::clone(&ports.tables));
         let (gate, ports) = gated(ports, settings.timing);
         let machine = ControlMachine::new(Arc::clone(&ports.views), at);
         let control = start(settings, &ports, GroupId::CONTROL, machine).await?;
         let node_waiting = Arc::new(AtomicUsize::new(0));
         let mut shards = BTreeMap::new();
         for id in &settings.shards {
-            let machine = ShardMachine::new(*id, Arc::clone(&ports.follow));
+            let machine = ShardMachine::new(*id, Arc::clone(&ports.observer));
             let group = start(settings, &ports, *id, machine).await?;
             let time = GroupTime::new(*id, Arc::clone(&times));
-            let (handle, proposer) = Handle::new(group.clone(), *id, Arc::clone(&node_waiting), time);
+            let (handle, proposer) = ProposerHandle::new(group.clone(), *id, Arc::clone(&node_waiting), time);
             ports.spawn.spawn(TaskKind::Proposer, Box::pin(proposer.run()));
             shards.insert(*id, Shard { group, handle, heard: Arc::default() });
         }
-        if alone(&control, settings).await? {
-            times.heard(Heard::Alone);
+        if wait_if_only_voter(&control, settings).await? {
+            times.set_peer_time(PeerTime::Alone);
         }
         for shard in shards.values() {
-            alone(&shard.group, settings).await?;
+            wait_if_only_voter(&shard.group, settings).await?;
             // Leadership is reported only after an entry of the new term is applied, so rows lost in a crash have been
             // restored from the log by then.
-            let watched = shard.group.clone().watch_lead(Arc::clone(&ports.follow));
-            ports.spawn.spawn(TaskKind::Leading, Box::pin(noted(watched, shard.group.clone(), ports.ending.clone())));
+            let watched = shard.group.clone().watch_leadership(Arc::clone(&ports.observer));
+            ports
+                .spawn
+                .spawn(TaskKind::Leading, Box::pin(record_failure(watched, shard.group.clone(), ports.ending.clone())));
         }
         let (stop, stopped) = watch::channel(false);
         let control = Control {
@@ -254,16 +256,17 @@ impl Groups {
             open: Semaphore::new(CONTROL_OPEN_LIMIT_COMMANDS),
         };
         // The node also exits if the control group stops, because its view would no longer be updated.
-        let ended = noted(control.group.clone().ended(), control.group.clone(), ports.ending.clone());
+        let ended =
+            record_failure(control.group.clone().wait_until_stopped(), control.group.clone(), ports.ending.clone());
         ports.spawn.spawn(TaskKind::Leading, Box::pin(ended));
-        let sleep = Sleep::new(ports.clock.boot(), runtime::now());
+        let sleep = SuspendDetector::new(ports.clock.boot(), runtime::now());
         let groups = Arc::new(Self {
             node: settings.node,
             silence_limit_ms: settings.timing.election_min_ms,
             started: ports.clock.boot(),
-            face: settings.face.clone(),
+            advertised: settings.advertised.clone(),
             began_ms: ports.clock.wall().0,
-            known: Known::default(),
+            known: PeerTable::default(),
             gate,
             times,
             control,
@@ -271,20 +274,20 @@ impl Groups {
             tables: ports.tables,
             clock: ports.clock,
             peers: ports.peers,
-            rounds: Rounds::default(),
-            unanswered: Unanswered::default(),
+            rounds: ReadIndexBatcher::default(),
+            unanswered: UnresponsivePeers::default(),
             offers: Mutex::default(),
-            desk: OnceLock::new(),
+            query_handler: OnceLock::new(),
             sleep,
-            upgrade: Remembered::new(ports.upgrade),
+            upgrade: UpgradeTracker::new(ports.upgrade),
             spaces: Arc::default(),
             ending: ports.ending,
             stop,
         });
-        let upkeep = upkeep::run(Arc::clone(&groups), settings.retention, stopped.clone());
-        ports.spawn.spawn(TaskKind::Upkeep, Box::pin(upkeep));
-        ports.spawn.spawn(TaskKind::Membership, Box::pin(greeting_rounds::run(Arc::clone(&groups), stopped.clone())));
-        ports.spawn.spawn(TaskKind::Upkeep, Box::pin(conductor::run(Arc::clone(&groups), stopped)));
+        let upkeep = log_compaction::run(Arc::clone(&groups), settings.retention, stopped.clone());
+        ports.spawn.spawn(TaskKind::Maintenance, Box::pin(upkeep));
+        ports.spawn.spawn(TaskKind::Membership, Box::pin(heartbeat_loop::run(Arc::clone(&groups), stopped.clone())));
+        ports.spawn.spawn(TaskKind::Maintenance, Box::pin(rebalancer::run(Arc::clone(&groups), stopped)));
         Ok(groups)
     }
 
@@ -343,25 +346,25 @@ impl Groups {
     /// Returns a shard group's leader, if known.
     pub(crate) fn shard_leader(&self, group: GroupId) -> Option<NodeId> {
         let shard = self.shards.get(&group)?;
-        self.led_by(group, &shard.group, &shard.heard)
+        self.live_leader(group, &shard.group, &shard.heard)
     }
 
     /// The other nodes that lead a shard group.
     pub(crate) fn leaders(&self) -> BTreeSet<NodeId> {
-        let leaders = self.shards.iter().filter_map(|(id, shard)| self.led_by(*id, &shard.group, &shard.heard));
+        let leaders = self.shards.iter().filter_map(|(id, shard)| self.live_leader(*id, &shard.group, &shard.heard));
         leaders.filter(|leader| *leader != self.node).collect()
     }
 
     /// Sets the handler for peers' queries about groups led by this node. Until it is set, peers get a "no leader"
     /// response.
-    pub fn introduce(&self, desk: &Arc<dyn Ask>) {
+    pub fn set_query_handler(&self, query_handler: &Arc<dyn LeaderQueries>) {
         // A node sets its handler only once, so a second call can be ignored.
-        let _ = self.desk.set(Arc::downgrade(desk));
+        let _ = self.query_handler.set(Arc::downgrade(query_handler));
     }
 
     /// Returns the group's leader if it is this node or was heard from recently. A request sent to a partitioned or
     /// paused leader would have an unknown outcome.
-    fn led_by<M: Machine>(&self, id: GroupId, group: &Group<M>, heard: &Lately) -> Option<NodeId> {
+    fn live_leader<M: Machine>(&self, id: GroupId, group: &Group<M>, heard: &LastHeard) -> Option<NodeId> {
         let now = self.clock.boot();
         let is_here = |leader: &NodeId| *leader == self.node || heard.within(now, self.silence_limit_ms);
         if let Some(leader) = group.leader().filter(is_here) {
@@ -369,15 +372,15 @@ impl Groups {
         }
         // A replica learns about elections from Raft sooner than from node heartbeats, so ignore those. The exception
         // is a long silence, which may mean that this replica was removed without notice.
-        let is_left = now.since(self.started) > HEARD_LIMIT_MS && !heard.within(now, HEARD_LIMIT_MS);
-        if group.takes_part(self.node) && !is_left {
+        let is_left = now.since(self.started) > PEER_INFO_TTL_MS && !heard.within(now, PEER_INFO_TTL_MS);
+        if group.is_member(self.node) && !is_left {
             return None;
         }
-        self.known.leader(id, now, LEAD_HEARD_LIMIT_MS).filter(|leader| *leader != self.node)
+        self.known.leader(id, now, LEADER_INFO_TTL_MS).filter(|leader| *leader != self.node)
     }
 
     /// Proposes a change to the control group, which this node must lead.
-    async fn change_here(&self, change: Change) -> Result<ControlReply, ProposeError> {
+    async fn change_locally(&self, change: ControlChange) -> Result<ControlReply, ProposeError> {
         let group = GroupId::CONTROL;
         let Ok(_permit) = self.control.open.try_acquire() else {
             return Err(ProposeError::Busy { group, waiting_bytes: 0, limit_bytes: GROUP_WAITING_LIMIT_BYTES });
@@ -396,20 +399,20 @@ impl Groups {
         }
         let proposal = Proposal { bytes, clear: false };
         match self.control.group.propose(proposal, change.only_in_term).await? {
-            (_, Answer::Control(reply)) => Ok(reply),
+            (_, ApplyReply::Control(reply)) => Ok(reply),
             _ => Err(ProposeError::Unknown { group, why: "the state machine returned no reply".to_owned() }),
         }
     }
 }
 
 impl Groups {
-    async fn try_out(&self, change: Change) -> Result<ControlReply, ProposeError> {
-        self.unless_too_new(&change.command)?;
+    async fn apply_dry_run(&self, change: ControlChange) -> Result<ControlReply, ProposeError> {
+        self.check_feature_level(&change.command)?;
         let group = GroupId::CONTROL;
         let broken = |why: String| ProposeError::Unknown { group, why };
         let index = self.barrier().await?;
         let rows = self.tables.view(group).map_err(|error| broken(error.to_string()))?;
-        let place = control::Place { index: index + 1, term: self.control.group.term().unwrap_or_default() };
+        let place = control::ControlPosition { index: index + 1, term: self.control.group.term().unwrap_or_default() };
         let time_ms = self.clock.wall().0;
         let entry = Entry { time_ms, only_in_term: 0, command: Some(change.command), record: change.record };
         // The overlay is discarded, so nothing is written.
@@ -420,12 +423,12 @@ impl Groups {
 }
 
 impl Propose for Groups {
-    fn rehearse(&self, change: Change) -> Pending<'_, Result<ControlReply, ProposeError>> {
-        Box::pin(self.try_out(change))
+    fn dry_run(&self, change: ControlChange) -> PortFuture<'_, Result<ControlReply, ProposeError>> {
+        Box::pin(self.apply_dry_run(change))
     }
 
-    fn control(&self, change: Change) -> Pending<'_, Result<ControlReply, ProposeError>> {
-        Box::pin(self.change_anywhere(change))
+    fn control(&self, change: ControlChange) -> PortFuture<'_, Result<ControlReply, ProposeError>> {
+        Box::pin(self.route_change(change))
     }
 
     fn shard(
@@ -433,15 +436,15 @@ impl Propose for Groups {
         group: GroupId,
         only_in_term: Option<u64>,
         commands: Vec<Command>,
-    ) -> Pending<'_, Result<Vec<ShardReply>, ProposeError>> {
-        Box::pin(self.commands_anywhere(group, only_in_term, commands))
+    ) -> PortFuture<'_, Result<Vec<ShardReply>, ProposeError>> {
+        Box::pin(self.route_commands(group, only_in_term, commands))
     }
 
-    fn led(&self) -> Vec<Led> {
+    fn led_groups(&self) -> Vec<LedGroup> {
         let led = self.shards.iter().filter_map(|(id, shard)| {
             let waiting_bytes = shard.handle.waiting_bytes();
             let term = shard.group.term()?;
-            Some(Led { group: *id, term, waiting_bytes, limit_bytes: GROUP_WAITING_LIMIT_BYTES })
+            Some(LedGroup { group: *id, term, waiting_bytes, limit_bytes: GROUP_WAITING_LIMIT_BYTES })
         });
         led.collect()
     }
@@ -450,32 +453,32 @@ impl Propose for Groups {
         self.control.group.term()
     }
 
-    fn control_barrier(&self) -> Pending<'_, Result<u64, ProposeError>> {
+    fn control_barrier(&self) -> PortFuture<'_, Result<u64, ProposeError>> {
         Box::pin(self.barrier())
     }
 
-    fn elsewhere(&self) -> Vec<GroupId> {
+    fn remote_groups(&self) -> Vec<GroupId> {
         let now = self.clock.boot();
         let away = self.shards.iter().filter_map(|(id, shard)| {
-            let leader = self.led_by(*id, &shard.group, &shard.heard).filter(|leader| *leader != self.node)?;
-            Some((self.unanswered.owes(leader, now), *id))
+            let leader = self.live_leader(*id, &shard.group, &shard.heard).filter(|leader| *leader != self.node)?;
+            Some((self.unanswered.is_overdue(leader, now), *id))
         });
         let mut away: Vec<_> = away.collect();
         away.sort_unstable();
         away.into_iter().map(|(_, id)| id).collect()
     }
 
-    fn holds(&self, group: GroupId, term: u64) -> bool {
+    fn holds_lease(&self, group: GroupId, term: u64) -> bool {
         let awake = self.sleep.awake(self.clock.boot(), runtime::now());
-        self.shards.get(&group).and_then(|shard| shard.group.holds_within(awake)) == Some(term)
+        self.shards.get(&group).and_then(|shard| shard.group.lease_term_within(awake)) == Some(term)
     }
 
-    fn short(&self, group: GroupId) -> Option<Shortage> {
-        self.short(group)
+    fn disk_shortage(&self, group: GroupId) -> Option<DiskShortage> {
+        self.disk_shortage(group)
     }
 
     fn is_paused(&self) -> bool {
-        self.stage() == Stage::Paused
+        self.stage() == DiskPressure::Paused
     }
 
     fn time(&self, group: GroupId, term: u64) -> Millis {
@@ -490,37 +493,37 @@ impl Propose for Groups {
 }
 
 /// Runs `work`, which ends when the group stops, then records the group's failure, if any.
-async fn noted<M: Machine>(work: impl Future<Output = ()>, group: Group<M>, ending: Ending) {
+async fn record_failure<M: Machine>(work: impl Future<Output = ()>, group: Group<M>, ending: StopCauseSlot) {
     work.await;
     if let Some(why) = group.failure() {
-        ending.because(Cause::Stopped { group: group.id(), why });
+        ending.record(GroupStopCause::Stopped { group: group.id(), why });
     }
 }
 
 /// If this node is the group's only voter, waits until it is the leader and returns true.
-async fn alone<M: Machine>(group: &Group<M>, settings: &Settings) -> Result<bool, StartError> {
-    let alone = group.members().is_alone(settings.node);
+async fn wait_if_only_voter<M: Machine>(group: &Group<M>, settings: &GroupsSettings) -> Result<bool, StartError> {
+    let alone = group.members().is_only_voter(settings.node);
     if alone {
-        group.led(settings.node, settings.start_limit).await?;
+        group.wait_for_leadership(settings.node, settings.start_limit).await?;
     }
     Ok(alone)
 }
 
 async fn start<M: Machine>(
-    settings: &Settings,
-    ports: &Ports,
+    settings: &GroupsSettings,
+    ports: &GroupsPorts,
     id: GroupId,
     machine: M,
 ) -> Result<Group<M>, StartError> {
-    let tally = Arc::new(Tally::default());
-    let log = LogStore::new(Arc::clone(&ports.log), id).counting(settings.node, Arc::clone(&tally));
+    let counters = Arc::new(GroupCounters::default());
+    let log = LogStore::new(Arc::clone(&ports.log), id).with_counters(settings.node, Arc::clone(&counters));
     let (tables, snapshots) = (Arc::clone(&ports.tables), Arc::clone(&ports.snapshots));
     let machine = GroupMachine::new(tables, snapshots, Arc::clone(&ports.spawn), id, machine);
-    let machine = machine.counting(Arc::clone(&tally));
+    let machine = machine.with_counters(Arc::clone(&counters));
     let peers = Arc::clone(&ports.peers);
-    let group = Group::start(id, settings.node, settings.timing, log, machine, peers).await?.counted_by(tally);
-    if settings.formation == Formation::Founded {
-        group.form(settings.node, settings.peer.clone()).await?;
+    let group = Group::start(id, settings.node, settings.timing, log, machine, peers).await?.with_counters(counters);
+    if settings.formation == Formation::Initialized {
+        group.initialize(settings.node, settings.peer.clone()).await?;
     }
     Ok(group)
 }

@@ -1,34 +1,34 @@
 //! Runs the node's Raft groups on top of the storage ports. This is the only crate that uses openraft.
 //!
 //! In: the `Log`, `Tables` and `Snapshots` ports, the state machines of `statemachine`, and peer RPCs.
-//! Out: the `Propose`, `Ask` and `Cluster` ports, which forward to leaders as needed, and calls to the `Views` and
-//! `Follow` ports.
+//! Out: the `Propose`, `LeaderQueries` and `Cluster` ports, which forward to leaders as needed, and calls to the `Views` and
+//! `ShardObserver` ports.
 //! Never: RocksDB, openraft's own serialization, or decisions that belong to a state machine.
 
-pub mod alone;
 pub mod clocks;
+pub mod counters;
 pub mod encode;
 pub mod group;
 pub mod groups;
-pub mod known;
+pub mod leader_router;
 pub mod limits;
 pub mod logstore;
 pub mod machine;
 pub mod machines;
 pub mod network;
+pub mod no_peers;
 pub mod peer_codec;
+pub mod peer_table;
 pub mod peers;
 pub mod placement;
 mod proposer;
-pub mod questions;
 pub mod raft;
-mod rounds;
+mod read_index_batch;
 pub mod row_digest;
 pub mod runtime;
 pub mod snapshot;
-mod stamp;
-pub mod tally;
 mod time;
+mod timestamp;
 pub mod transport;
 pub mod upgrade;
 mod wire;

@@ -26,15 +26,15 @@ pub const CONTROL_OPEN_LIMIT_COMMANDS: usize = 256;
 /// How far a leader's timestamps may run ahead of its boot clock.
 pub const STAMP_AHEAD_LIMIT_MS: u64 = 2_000;
 /// Interval between log compaction checks.
-pub const UPKEEP_INTERVAL_MS: u64 = 1_000;
+pub const COMPACTION_INTERVAL_MS: u64 = 1_000;
 /// With low disk space: log bytes after which a group's rows are flushed.
-pub const PRESSED_UNFLUSHED_BYTES: u64 = 1_048_576;
+pub const LOW_DISK_UNFLUSHED_BYTES: u64 = 1_048_576;
 /// With low disk space: log bytes kept for an unresponsive replica.
-pub const PRESSED_ABSENT_BYTES: u64 = 64 * 1_048_576;
+pub const LOW_DISK_ABSENT_BYTES: u64 = 64 * 1_048_576;
 /// With low disk space: log bytes kept for a replica that responds but lags.
-pub const PRESSED_PRESENT_BYTES: u64 = 1_024 * 1_048_576;
+pub const LOW_DISK_PRESENT_BYTES: u64 = 1_024 * 1_048_576;
 /// With low disk space: flushed entries kept for the next leader.
-pub const PRESSED_NEAR_ENTRIES: u64 = 16;
+pub const LOW_DISK_NEAR_ENTRIES: u64 = 16;
 /// Consecutive compaction checks without progress before a replica is reported as stalled.
 pub const STALLED_LIMIT_TIMES: u32 = 30;
 
@@ -42,9 +42,9 @@ pub const STALLED_LIMIT_TIMES: u32 = 30;
 pub const PROPOSE_LIMIT_MS: u64 = 5_000;
 /// A leader that has not responded to any proposal for this long is tried last. Much longer than a replicated write,
 /// but shorter than failure detection.
-pub const ANSWER_OWED_LIMIT_MS: u64 = 100;
+pub const RESPONSE_OVERDUE_MS: u64 = 100;
 /// An unresponsive leader is tried normally again once nothing has been sent to it for this long.
-pub const ANSWER_OWED_FORGOTTEN_MS: u64 = 10_000;
+pub const UNRESPONSIVE_RESET_MS: u64 = 10_000;
 /// The snapshot timeout given to openraft, which passes it back without enforcing it. A transfer can take as long as
 /// its connection stays up.
 pub const SNAPSHOT_LIMIT_MS: u64 = 10 * 60 * 1_000;
@@ -53,24 +53,24 @@ pub const SNAPSHOT_PAUSE_MS: u64 = 500;
 /// Consecutive interruptions without progress before a snapshot is abandoned and must start over. That is 30 seconds if
 /// the peer rejects it, or 150 seconds if the peer does not respond.
 pub const SNAPSHOT_LIMIT_BREAKS: u32 = 60;
-/// How many intervals of [`UPKEEP_INTERVAL_MS`] a receiver keeps a partial snapshot from a silent sender. The sender
+/// How many intervals of [`COMPACTION_INTERVAL_MS`] a receiver keeps a partial snapshot from a silent sender. The sender
 /// may be busy with another group's snapshot.
-pub const UNFINISHED_LIMIT_LOOKS: u32 = 600;
+pub const PARTIAL_SNAPSHOT_LIMIT_TIMES: u32 = 600;
 /// How long a control change or linearizable read waits for a leader: twice the maximum election timeout plus 500 ms.
 pub const LEADER_WAIT_LIMIT_MS: u64 = 2_300;
 /// How long a linearizable read waits for a follower to apply the required entries.
 pub const READ_APPLY_LIMIT_MS: u64 = 2_000;
 /// Timeout for a query to a group's leader.
-pub const ASK_LIMIT_MS: u64 = 5_000;
+pub const QUERY_LIMIT_MS: u64 = 5_000;
 /// How long a query waits for its group to have a leader. Longer than a leadership transfer, but shorter than callers'
 /// timeouts.
-pub const ASK_LEADER_LIMIT_MS: u64 = 700;
+pub const QUERY_LEADER_WAIT_LIMIT_MS: u64 = 700;
 /// Timeout for asking a peer which of its groups have visible messages.
 pub const HINT_LIMIT_MS: u64 = 500;
 /// Interval between node heartbeats.
-pub const GREET_INTERVAL_MS: u64 = 1_000;
+pub const HEARTBEAT_INTERVAL_MS: u64 = 1_000;
 /// Timeout for a heartbeat. A slower one would also be useless as a clock reading.
-pub const GREET_LIMIT_MS: u64 = 900;
+pub const HEARTBEAT_LIMIT_MS: u64 = 900;
 /// How long a Raft RPC waits for the first heartbeat with its peer. Roughly the timeout of a vote request.
 pub const GATE_WAIT_LIMIT_MS: u64 = 300;
 /// How long the gate stays closed for peers that have responded, in case a slower peer reports lost entries. Shorter
@@ -81,23 +81,23 @@ pub const OWN_STATE_LIMIT_MS: u64 = 50;
 /// Consecutive checks that must find entries missing before the loss is confirmed.
 pub const BEHIND_LIMIT_TIMES: u32 = 3;
 /// How long a peer's heartbeat data stays valid.
-pub const HEARD_LIMIT_MS: u64 = 5_000;
+pub const PEER_INFO_TTL_MS: u64 = 5_000;
 /// How long a node without a replica trusts a peer's report that it leads a group. Allows for two heartbeats and a late
 /// third.
-pub const LEAD_HEARD_LIMIT_MS: u64 = 3_000;
+pub const LEADER_INFO_TTL_MS: u64 = 3_000;
 /// Maximum difference between a leader's clock and the cluster median before it gives up leadership.
-pub const CLOCK_OFF_LIMIT_MS: u64 = 2_000;
+pub const CLOCK_SKEW_LIMIT_MS: u64 = 2_000;
 /// How many entries a replica may lag and still count as caught up. This many can be in flight under load.
 pub const CAUGHT_UP_LIMIT_ENTRIES: u64 = 256;
 /// Interval at which a leader compares its group with the desired assignment.
-pub const CONDUCT_INTERVAL_MS: u64 = 500;
+pub const REBALANCE_INTERVAL_MS: u64 = 500;
 /// Timeout for one rebalancing step.
 pub const STEP_LIMIT_MS: u64 = 10_000;
 /// Pause before the next leadership transfer after one that failed or did not last.
 pub const HAND_OVER_PAUSE_MS: u64 = 15_000;
 /// Leadership counts as stable after this long. Longer than a stopping node, or one with a skewed clock, can appear
 /// healthy.
-pub const LEAD_SETTLED_MS: u64 = 2_000;
+pub const LEADER_STABLE_MS: u64 = 2_000;
 /// A log with more entries than this is compacted at startup. A node that restarts often might otherwise never reach
 /// the byte threshold.
 pub const KEPT_AT_START_LIMIT_ENTRIES: u64 = 10_000;
@@ -106,9 +106,9 @@ pub const REPLICAS_COUNT: usize = 3;
 /// The format version of logs, tables, commands and peer RPCs in this build.
 pub const FORMAT: u32 = 1;
 /// Interval for polling a group that has no leader.
-pub const LEADER_LOOK_MS: u64 = 25;
+pub const LEADER_POLL_MS: u64 = 25;
 
-const _: () = assert!(GREET_LIMIT_MS < GREET_INTERVAL_MS && GREET_INTERVAL_MS < HEARD_LIMIT_MS);
-const _: () = assert!(GATHER_LIMIT_MS < GATE_WAIT_LIMIT_MS && GATE_WAIT_LIMIT_MS < GREET_LIMIT_MS);
+const _: () = assert!(HEARTBEAT_LIMIT_MS < HEARTBEAT_INTERVAL_MS && HEARTBEAT_INTERVAL_MS < PEER_INFO_TTL_MS);
+const _: () = assert!(GATHER_LIMIT_MS < GATE_WAIT_LIMIT_MS && GATE_WAIT_LIMIT_MS < HEARTBEAT_LIMIT_MS);
 const _: () = assert!(ENTRY_SOFT_BYTES <= ENTRY_LIMIT_BYTES && ENTRY_LIMIT_BYTES <= GROUP_WAITING_LIMIT_BYTES);
 const _: () = assert!(GROUP_WAITING_LIMIT_BYTES <= NODE_WAITING_LIMIT_BYTES);

@@ -14,10 +14,10 @@ use tokio::sync::oneshot;
 use bascule_model::uid::{GroupId, NodeId};
 use bascule_statemachine::ports::log::{Log, LogError, Record};
 
+use crate::counters::GroupCounters;
 use crate::encode;
 use crate::limits::RECENT_LIMIT_BYTES;
 use crate::raft::{Entry, LogId, Payload, Types, Vote};
-use crate::tally::Tally;
 
 /// Maximum bytes returned by one read of the log.
 const READ_LIMIT_BYTES: usize = 2 << 20;
@@ -27,21 +27,21 @@ const READ_LIMIT_BYTES: usize = 2 << 20;
 pub struct LogStore {
     log: Arc<dyn Log>,
     group: GroupId,
-    recent: Arc<Mutex<Recent>>,
+    recent: Arc<Mutex<TailCache>>,
     /// This node, used to count the elections that it starts.
     node: NodeId,
-    tally: Arc<Tally>,
+    counters: Arc<GroupCounters>,
 }
 
 /// A cache of the newest entries. Apply and each follower's replication read them immediately, and would otherwise each
 /// load, verify and decode them.
 #[derive(Default)]
-struct Recent {
+struct TailCache {
     entries: VecDeque<Entry>,
     bytes: usize,
 }
 
-impl Recent {
+impl TailCache {
     fn push(&mut self, entry: Entry) {
         // Reset the cache on a gap, because the disk may hold entries that it lacks.
         if self.entries.back().is_some_and(|last| last.log_id.index() + 1 != entry.log_id.index()) {
@@ -96,13 +96,13 @@ impl LogStore {
     /// The log of `group`.
     #[must_use]
     pub fn new(log: Arc<dyn Log>, group: GroupId) -> Self {
-        Self { log, group, recent: Arc::default(), node: NodeId(0), tally: Arc::default() }
+        Self { log, group, recent: Arc::default(), node: NodeId(0), counters: Arc::default() }
     }
 
     /// Attaches this node's id and the group's counters.
     #[must_use]
-    pub fn counting(self, node: NodeId, tally: Arc<Tally>) -> Self {
-        Self { node, tally, ..self }
+    pub fn with_counters(self, node: NodeId, counters: Arc<GroupCounters>) -> Self {
+        Self { node, counters, ..self }
     }
 
     fn read(&self, from: u64, to: u64, limit_bytes: usize) -> io::Result<Vec<Entry>> {
@@ -197,7 +197,7 @@ impl RaftLogStorage<Types> for LogStore {
             .await
             .map_err(|_| io::Error::other("the log sync thread exited before the vote was written to disk"))?;
         result.map_err(io::Error::other)?;
-        self.tally.voted(vote, self.node.0);
+        self.counters.voted(vote, self.node.0);
         Ok(())
     }
 
@@ -218,7 +218,7 @@ impl RaftLogStorage<Types> for LogStore {
         let entries: Vec<Entry> = entries.into_iter().collect();
         let records: Vec<Record> = entries.iter().map(record).collect();
         let bytes: usize = records.iter().map(|record| record.payload.len()).sum();
-        self.tally.appended(records.len() as u64, bytes as u64);
+        self.counters.appended(records.len() as u64, bytes as u64);
         let synced =
             Box::new(move |result: Result<(), LogError>| callback.io_completed(result.map_err(io::Error::other)));
         self.log.append(self.group, records, synced).map_err(io::Error::other)?;
@@ -249,7 +249,7 @@ mod tests {
         Entry { log_id: LogId::new_term_index(term, index), payload }
     }
 
-    fn check(recent: &Recent, from: u64, to: u64, limit_bytes: usize, expected: Option<&[u64]>) {
+    fn check(recent: &TailCache, from: u64, to: u64, limit_bytes: usize, expected: Option<&[u64]>) {
         let found = recent.read(from, to, limit_bytes);
         let found: Option<Vec<u64>> = found.map(|found| found.iter().map(|entry| entry.log_id.index()).collect());
         assert_eq!(found.as_deref(), expected, "{from}..{to}, {limit_bytes} bytes");
@@ -259,7 +259,7 @@ mod tests {
 
     #[test]
     fn the_end_of_the_log_is_told_and_nothing_else() {
-        let mut recent = Recent::default();
+        let mut recent = TailCache::default();
         check(&recent, 0, 9, 1_000, None);
         (5..9).for_each(|index| recent.push(entry(1, index, 100)));
         check(&recent, 4, 9, 9_000, None);

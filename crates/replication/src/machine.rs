@@ -14,21 +14,21 @@ use bascule_statemachine::codec::CodecError;
 use bascule_statemachine::control::reply::Reply as ControlReply;
 use bascule_statemachine::overlay::Overlay;
 use bascule_statemachine::ports::snapshots::Snapshots;
-use bascule_statemachine::ports::tables::{Applied, Batch, Read, TableError, Tables};
+use bascule_statemachine::ports::tables::{AppliedState, Batch, Read, TableError, Tables};
 use bascule_statemachine::shard::reply::Reply as ShardReply;
 use bascule_statemachine::{control, shard};
 
+use crate::counters::GroupCounters;
 use crate::encode;
 use crate::raft::{Entry, LogId, Payload, SnapshotMeta, StoredMembership, Types};
 use crate::snapshot::{GroupSnapshot, GroupSnapshots, SnapshotRows, applied_state};
-use crate::tally::Tally;
 
 /// Maximum number of entries applied in one batch.
-const STRETCH_LIMIT_ENTRIES: usize = 64;
+const APPLY_BATCH_LIMIT_ENTRIES: usize = 64;
 
 /// The state machine's reply to one entry. Opaque to openraft.
 #[derive(Debug, Clone, PartialEq)]
-pub enum Answer {
+pub enum ApplyReply {
     /// No reply, for a blank or membership entry.
     Nothing,
     /// The control state machine's reply.
@@ -39,7 +39,7 @@ pub enum Answer {
 
 /// An entry's position in the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Place {
+pub struct EntryPosition {
     /// Index in the group's log.
     pub index: u64,
     /// The term whose leader wrote it.
@@ -97,18 +97,18 @@ pub trait Machine: Send + Sync + 'static {
     fn apply(
         &self,
         rows: &mut Overlay<'_>,
-        place: Place,
+        position: EntryPosition,
         command: &Bytes,
-    ) -> Result<(Answer, Self::Effects), ApplyError>;
+    ) -> Result<(ApplyReply, Self::Effects), ApplyError>;
 
     /// Called after a snapshot has replaced all rows, with the position of its last applied entry.
     ///
     /// # Errors
     /// [`ApplyError`]; the group then stops.
-    fn installed(&self, rows: &dyn Read, place: Place) -> Result<(), ApplyError>;
+    fn installed(&self, rows: &dyn Read, position: EntryPosition) -> Result<(), ApplyError>;
 
     /// Called once the rows up to and including the given position are readable, before any reply is sent.
-    fn written(&self, place: Place, effects: Vec<Self::Effects>);
+    fn written(&self, position: EntryPosition, effects: Vec<Self::Effects>);
 }
 
 /// A group's tables and state machine.
@@ -117,7 +117,7 @@ pub struct GroupMachine<M: Machine> {
     snapshots: GroupSnapshots,
     group: GroupId,
     machine: M,
-    tally: Arc<Tally>,
+    counters: Arc<GroupCounters>,
 }
 
 impl<M: Machine> GroupMachine<M> {
@@ -131,18 +131,18 @@ impl<M: Machine> GroupMachine<M> {
         machine: M,
     ) -> Self {
         let snapshots = GroupSnapshots::new(snapshots, spawn, group);
-        Self { tables, snapshots, group, machine, tally: Arc::default() }
+        Self { tables, snapshots, group, machine, counters: Arc::default() }
     }
 
     /// Attaches the group's counters.
     #[must_use]
-    pub fn counting(self, tally: Arc<Tally>) -> Self {
-        Self { tally, ..self }
+    pub fn with_counters(self, counters: Arc<GroupCounters>) -> Self {
+        Self { counters, ..self }
     }
 
     /// The counters of its group.
-    pub(crate) fn tally(&self) -> Arc<Tally> {
-        Arc::clone(&self.tally)
+    pub(crate) fn tally(&self) -> Arc<GroupCounters> {
+        Arc::clone(&self.counters)
     }
 
     /// Returns the snapshot handle, used to receive snapshots from peers.
@@ -152,14 +152,14 @@ impl<M: Machine> GroupMachine<M> {
     }
 
     /// Applies consecutive entries, writes them as one batch, then sends the replies.
-    fn apply_stretch(&self, stretch: Vec<EntryResponder<Types>>) -> io::Result<()> {
+    fn apply_batch(&self, stretch: Vec<EntryResponder<Types>>) -> io::Result<()> {
         let Some((last, _)) = stretch.last() else {
             return Ok(());
         };
-        let place = place(last);
+        let position = entry_position(last);
         let mut applied = self.tables.applied(self.group).map_err(io::Error::other)?;
         applied.log_id = encode::log_id(&last.log_id);
-        let mut answers: Vec<(Option<ApplyResponder<Types>>, Answer)> = Vec::with_capacity(stretch.len());
+        let mut answers: Vec<(Option<ApplyResponder<Types>>, ApplyReply)> = Vec::with_capacity(stretch.len());
         let mut effects = Vec::new();
         let batch = {
             let below = self.tables.view(self.group).map_err(io::Error::other)?;
@@ -167,30 +167,30 @@ impl<M: Machine> GroupMachine<M> {
             for (entry, responder) in stretch {
                 let mut changes = Batch::default();
                 let answer = match &entry.payload {
-                    Payload::Blank => Answer::Nothing,
+                    Payload::Blank => ApplyReply::Nothing,
                     Payload::Membership(membership) => {
                         let stored = StoredMembership::new(Some(entry.log_id), membership.clone());
                         applied.membership = encode::stored_membership(&stored);
-                        Answer::Nothing
+                        ApplyReply::Nothing
                     }
                     Payload::Normal(proposal) => {
                         // Use a separate layer, so that this entry's changes can be hashed independently of the batch.
                         let mut layer = Overlay::over(&rows);
-                        let done = self.machine.apply(&mut layer, self::place(&entry), &proposal.bytes);
+                        let done = self.machine.apply(&mut layer, self::entry_position(&entry), &proposal.bytes);
                         let (answer, effect) = done.map_err(io::Error::other)?;
                         effects.push(effect);
                         changes = layer.into_batch();
                         answer
                     }
                 };
-                self.tally.digests().applied(entry.log_id.index(), &changes);
-                rows.take(changes);
+                self.counters.digests().applied(entry.log_id.index(), &changes);
+                rows.merge(changes);
                 answers.push((responder, answer));
             }
             rows.into_batch()
         };
         self.commit(batch, applied)?;
-        self.machine.written(place, effects);
+        self.machine.written(position, effects);
         for (responder, answer) in answers {
             if let Some(responder) = responder {
                 responder.send(answer);
@@ -199,13 +199,13 @@ impl<M: Machine> GroupMachine<M> {
         Ok(())
     }
 
-    fn commit(&self, batch: Batch, applied: Applied) -> io::Result<()> {
+    fn commit(&self, batch: Batch, applied: AppliedState) -> io::Result<()> {
         self.tables.commit(self.group, batch, applied).map_err(io::Error::other)
     }
 }
 
-fn place(entry: &Entry) -> Place {
-    Place { index: entry.log_id.index(), term: entry.log_id.committed_leader_id().term }
+fn entry_position(entry: &Entry) -> EntryPosition {
+    EntryPosition { index: entry.log_id.index(), term: entry.log_id.committed_leader_id().term }
 }
 
 impl<M: Machine> RaftStateMachine<Types> for GroupMachine<M> {
@@ -220,9 +220,9 @@ impl<M: Machine> RaftStateMachine<Types> for GroupMachine<M> {
     where
         Strm: Stream<Item = io::Result<EntryResponder<Types>>> + Unpin + OptionalSend,
     {
-        let mut stretches = entries.chunks(STRETCH_LIMIT_ENTRIES);
+        let mut stretches = entries.chunks(APPLY_BATCH_LIMIT_ENTRIES);
         while let Some(stretch) = stretches.next().await {
-            self.apply_stretch(stretch.into_iter().collect::<io::Result<_>>()?)?;
+            self.apply_batch(stretch.into_iter().collect::<io::Result<_>>()?)?;
         }
         Ok(())
     }
@@ -233,13 +233,13 @@ impl<M: Machine> RaftStateMachine<Types> for GroupMachine<M> {
 
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, rows: SnapshotRows) -> io::Result<()> {
         let log_id = meta.last_log_id.as_ref().map(encode::log_id).unwrap_or_default();
-        let applied = Applied { log_id, membership: encode::stored_membership(&meta.last_membership) };
+        let applied = AppliedState { log_id, membership: encode::stored_membership(&meta.last_membership) };
         self.snapshots.install(rows, applied).await.map_err(io::Error::other)?;
-        self.tally.installed_snapshot();
+        self.counters.installed_snapshot();
         let Some(last) = &meta.last_log_id else { return Ok(()) };
-        let place = Place { index: last.index(), term: last.committed_leader_id().term };
+        let position = EntryPosition { index: last.index(), term: last.committed_leader_id().term };
         let rows = self.tables.view(self.group).map_err(io::Error::other)?;
-        self.machine.installed(&*rows, place).map_err(io::Error::other)
+        self.machine.installed(&*rows, position).map_err(io::Error::other)
     }
 
     async fn get_current_snapshot(&mut self) -> io::Result<Option<GroupSnapshot>> {

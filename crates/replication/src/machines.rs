@@ -8,12 +8,12 @@ use bytes::Bytes;
 use bascule_model::uid::{ControlIndex, GroupId};
 use bascule_statemachine::codec;
 use bascule_statemachine::overlay::Overlay;
-use bascule_statemachine::ports::follow::Follow;
+use bascule_statemachine::ports::shard_observer::ShardObserver;
 use bascule_statemachine::ports::tables::Read;
 use bascule_statemachine::ports::views::Views;
 use bascule_statemachine::{control, shard};
 
-use crate::machine::{Answer, ApplyError, Machine, Place};
+use crate::machine::{ApplyError, ApplyReply, EntryPosition, Machine};
 
 /// The control machine.
 pub struct ControlMachine {
@@ -36,35 +36,35 @@ impl Machine for ControlMachine {
     fn apply(
         &self,
         rows: &mut Overlay<'_>,
-        place: Place,
+        position: EntryPosition,
         command: &Bytes,
-    ) -> Result<(Answer, Self::Effects), ApplyError> {
-        let index = place.index;
+    ) -> Result<(ApplyReply, Self::Effects), ApplyError> {
+        let index = position.index;
         let entry =
             codec::decode(command).map_err(|source| ApplyError::Codec { group: GroupId::CONTROL, index, source })?;
-        let at = control::Place { index, term: place.term };
+        let at = control::ControlPosition { index, term: position.term };
         let (reply, effects) =
             control::apply(rows, at, &entry).map_err(|source| ApplyError::Control { index, source })?;
         // Use this entry's index: the reply to a repeated request carries the original entry's index.
         let here = control::index_of(rows, index).map_err(|source| ApplyError::Control { index, source })?;
-        Ok((Answer::Control(reply), (here, effects)))
+        Ok((ApplyReply::Control(reply), (here, effects)))
     }
 
-    fn installed(&self, rows: &dyn Read, place: Place) -> Result<(), ApplyError> {
-        let failed = |source| ApplyError::Control { index: place.index, source };
+    fn installed(&self, rows: &dyn Read, position: EntryPosition) -> Result<(), ApplyError> {
+        let failed = |source| ApplyError::Control { index: position.index, source };
         let state = control::state::all(rows).map_err(failed)?;
-        let at = control::index_of(rows, place.index).map_err(failed)?;
+        let at = control::index_of(rows, position.index).map_err(failed)?;
         self.incarnation.store(at.incarnation(), Ordering::Release);
         self.views.rebuild(at, state);
         Ok(())
     }
 
-    fn written(&self, place: Place, effects: Vec<Self::Effects>) {
+    fn written(&self, position: EntryPosition, effects: Vec<Self::Effects>) {
         if let Some((last, _)) = effects.last() {
             self.incarnation.store(last.incarnation(), Ordering::Release);
         }
         // Report blank entries too, because readers may be waiting for the group's last index.
-        let Some(index) = ControlIndex::new(self.incarnation.load(Ordering::Acquire), place.index) else {
+        let Some(index) = ControlIndex::new(self.incarnation.load(Ordering::Acquire), position.index) else {
             return;
         };
         self.views.applied(index, effects.into_iter().flat_map(|(_, effects)| effects).collect());
@@ -74,14 +74,14 @@ impl Machine for ControlMachine {
 /// A shard group's machine.
 pub struct ShardMachine {
     group: GroupId,
-    follow: Arc<dyn Follow>,
+    observer: Arc<dyn ShardObserver>,
 }
 
 impl ShardMachine {
     /// The machine of `group`.
     #[must_use]
-    pub fn new(group: GroupId, follow: Arc<dyn Follow>) -> Self {
-        Self { group, follow }
+    pub fn new(group: GroupId, observer: Arc<dyn ShardObserver>) -> Self {
+        Self { group, observer }
     }
 }
 
@@ -91,23 +91,23 @@ impl Machine for ShardMachine {
     fn apply(
         &self,
         rows: &mut Overlay<'_>,
-        place: Place,
+        position: EntryPosition,
         command: &Bytes,
-    ) -> Result<(Answer, Self::Effects), ApplyError> {
-        let (group, index) = (self.group, place.index);
+    ) -> Result<(ApplyReply, Self::Effects), ApplyError> {
+        let (group, index) = (self.group, position.index);
         let entry = codec::decode(command).map_err(|source| ApplyError::Codec { group, index, source })?;
         // A failure can leave a partial change in `rows`, which is this entry's own layer.
         let applied =
-            shard::apply(rows, place.term, &entry).map_err(|source| ApplyError::Shard { group, index, source })?;
-        Ok((Answer::Shard(applied.replies), applied.effects))
+            shard::apply(rows, position.term, &entry).map_err(|source| ApplyError::Shard { group, index, source })?;
+        Ok((ApplyReply::Shard(applied.replies), applied.effects))
     }
 
     // Nothing to do: only leaders act on effects, and a leader never receives a snapshot.
-    fn installed(&self, _: &dyn Read, _: Place) -> Result<(), ApplyError> {
+    fn installed(&self, _: &dyn Read, _: EntryPosition) -> Result<(), ApplyError> {
         Ok(())
     }
 
-    fn written(&self, place: Place, effects: Vec<Self::Effects>) {
-        self.follow.applied(self.group, place.index, effects.concat());
+    fn written(&self, position: EntryPosition, effects: Vec<Self::Effects>) {
+        self.observer.applied(self.group, position.index, effects.concat());
     }
 }

@@ -21,17 +21,17 @@ use bascule_model::uid::{GroupId, NodeId};
 use bascule_statemachine::ports::snapshots::{Chunk, Cursor};
 use bascule_statemachine::ports::tables::TableError;
 
+use crate::counters::GroupCounters;
 use crate::encode::{self, EncodeError};
 use crate::limits::{SNAPSHOT_LIMIT_BREAKS, SNAPSHOT_PAUSE_MS};
-use crate::peers::{Flow, PeerError, Peers};
+use crate::peers::{PeerError, PeerStream, Peers};
 use crate::raft::{Peer, Types, Vote};
 use crate::snapshot::{GroupSnapshot, PinnedRows, SnapshotRows};
-use crate::tally::Tally;
-use crate::wire::{self, Campaign};
+use crate::wire::{self, VoteKind};
 
 /// Creates one group's connections to its peers.
 #[derive(Clone)]
-pub struct Network {
+pub struct RaftNetworkAdapter {
     peers: Arc<dyn Peers>,
     group: GroupId,
     node: NodeId,
@@ -39,34 +39,40 @@ pub struct Network {
     append_limit: Duration,
     /// Timeout for a vote request. Generous, because responses across zones can be slow.
     vote_limit: Duration,
-    tally: Arc<Tally>,
+    counters: Arc<GroupCounters>,
 }
 
-impl Network {
+impl RaftNetworkAdapter {
     /// Creates the network of `group` on `node`. Timeouts derive from `election_max`, the group's maximum election
     /// timeout.
     #[must_use]
-    pub fn new(peers: Arc<dyn Peers>, group: GroupId, node: NodeId, election_max: Duration, tally: Arc<Tally>) -> Self {
-        Self { peers, group, node, append_limit: election_max, vote_limit: election_max / 2, tally }
+    pub fn new(
+        peers: Arc<dyn Peers>,
+        group: GroupId,
+        node: NodeId,
+        election_max: Duration,
+        counters: Arc<GroupCounters>,
+    ) -> Self {
+        Self { peers, group, node, append_limit: election_max, vote_limit: election_max / 2, counters }
     }
 }
 
-impl RaftNetworkFactory<Types> for Network {
-    type Network = Connection;
+impl RaftNetworkFactory<Types> for RaftNetworkAdapter {
+    type Network = RaftConnection;
 
     // Ignore the membership's address, which may be stale. The transport knows the current one.
-    async fn new_client(&mut self, target: u64, _: &Peer) -> Connection {
-        Connection { network: self.clone(), target: NodeId(target) }
+    async fn new_client(&mut self, target: u64, _: &Peer) -> RaftConnection {
+        RaftConnection { network: self.clone(), target: NodeId(target) }
     }
 }
 
 /// One group's connection to one peer.
-pub struct Connection {
-    network: Network,
+pub struct RaftConnection {
+    network: RaftNetworkAdapter,
     target: NodeId,
 }
 
-impl Connection {
+impl RaftConnection {
     async fn within<T>(
         &self,
         limit: Duration,
@@ -76,11 +82,11 @@ impl Connection {
         match tokio::time::timeout(limit, call).await {
             Ok(Ok(answer)) => Ok(answer),
             Ok(Err(error)) => Err(failed(error)),
-            Err(_) => Err(self.late(action, limit)),
+            Err(_) => Err(self.timeout_error(action, limit)),
         }
     }
 
-    fn late(&self, action: RPCTypes, timeout: Duration) -> RPCError<Types> {
+    fn timeout_error(&self, action: RPCTypes, timeout: Duration) -> RPCError<Types> {
         Timeout { action, id: self.network.node.0, target: self.target.0, timeout }.into()
     }
 
@@ -96,7 +102,7 @@ impl Connection {
                 Ok(SnapshotAnswer { missing: Some(SnapshotMissing { cursor }), .. }) => {
                     // Counted only once the peer responds: Raft keeps offering snapshots to a peer that is down.
                     if !std::mem::replace(&mut counted, true) {
-                        self.network.tally.sends_snapshot();
+                        self.network.counters.sends_snapshot();
                     }
                     if cursor != reached {
                         tracing::info!(%group, peer = peer.0, breaks, "resuming an interrupted snapshot");
@@ -125,12 +131,12 @@ impl Connection {
     async fn campaign(
         &self,
         request: &VoteRequest<Types>,
-        campaign: Campaign,
+        campaign: VoteKind,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
         let request = wire::campaign(self.network.group, request, campaign);
         let call = self.network.peers.vote(self.target, request);
         let answer = self.within(self.network.vote_limit, RPCTypes::Vote, call).await?;
-        wire::read_voted(answer).map_err(|error| strange(&error))
+        wire::read_voted(answer).map_err(|error| invalid_response(&error))
     }
 }
 
@@ -144,7 +150,7 @@ fn failed(error: PeerError) -> RPCError<Types> {
     }
 }
 
-fn strange(error: &EncodeError) -> RPCError<Types> {
+fn invalid_response(error: &EncodeError) -> RPCError<Types> {
     Unreachable::from_string(error.to_string()).into()
 }
 
@@ -153,8 +159,8 @@ fn streaming(error: RPCError<Types>) -> StreamingError<Types> {
 }
 
 /// Streams append responses, and ends with an error if an outstanding request times out.
-fn timely(
-    answers: Flow<Result<bascule_api::peer::v1::AppendAnswer, PeerError>>,
+fn with_response_timeout(
+    answers: PeerStream<Result<bascule_api::peer::v1::AppendAnswer, PeerError>>,
     sent: Arc<AtomicU64>,
     connection: (NodeId, NodeId),
     limit: Duration,
@@ -177,7 +183,8 @@ fn timely(
                 };
                 came += 1;
                 let read = next.map_err(failed);
-                let read = read.and_then(|answer| wire::read_appended(answer).map_err(|error| strange(&error)));
+                let read =
+                    read.and_then(|answer| wire::read_appended(answer).map_err(|error| invalid_response(&error)));
                 let goes_on = matches!(read, Ok(Ok(_)));
                 return Some((read, goes_on.then_some((answers, came))));
             }
@@ -185,7 +192,7 @@ fn timely(
     })
 }
 
-impl RaftNetworkV2<Types> for Connection {
+impl RaftNetworkV2<Types> for RaftConnection {
     type SnapshotData = SnapshotRows;
 
     async fn append_entries(
@@ -224,7 +231,8 @@ impl RaftNetworkV2<Types> for Connection {
             });
             let call = self.network.peers.append(self.target, Box::pin(requests));
             let answers = self.within(limit, RPCTypes::AppendEntries, call).await?;
-            let answers: BoxStream<'s, _> = Box::pin(timely(answers, sent, (self.network.node, self.target), limit));
+            let answers: BoxStream<'s, _> =
+                Box::pin(with_response_timeout(answers, sent, (self.network.node, self.target), limit));
             Ok(answers)
         })
     }
@@ -234,7 +242,7 @@ impl RaftNetworkV2<Types> for Connection {
         request: VoteRequest<Types>,
         _: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
-        self.campaign(&request, Campaign::Vote).await
+        self.campaign(&request, VoteKind::Vote).await
     }
 
     // openraft's default implementation always grants, which would defeat pre-vote.
@@ -243,7 +251,7 @@ impl RaftNetworkV2<Types> for Connection {
         request: VoteRequest<Types>,
         _: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
-        self.campaign(&request, Campaign::Tentative).await
+        self.campaign(&request, VoteKind::PreVote).await
     }
 
     async fn full_snapshot(
@@ -273,7 +281,7 @@ impl RaftNetworkV2<Types> for Connection {
             closed = cancel => Err(closed.into()),
             answer = sent => {
                 let answer = answer.map_err(|error| streaming(failed(error)))?;
-                let vote = wire::read_vote(answer.vote).map_err(|error| streaming(strange(&error)))?;
+                let vote = wire::read_vote(answer.vote).map_err(|error| streaming(invalid_response(&error)))?;
                 Ok(SnapshotResponse::new(vote))
             }
         }
@@ -301,7 +309,7 @@ fn parts(
     head: &SnapshotHead,
     chunks: impl Stream<Item = Result<Chunk, TableError>> + Send + 'static,
     peer: NodeId,
-) -> Flow<Result<SnapshotPart, PeerError>> {
+) -> PeerStream<Result<SnapshotPart, PeerError>> {
     let head = SnapshotPart { head: Some(head.clone()), chunk: Chunk::new() };
     let broken = move |error: TableError| PeerError::Broken { peer, why: error.to_string() };
     let chunks = chunks.map(move |chunk| chunk.map(|chunk| SnapshotPart { head: None, chunk }).map_err(broken));

@@ -8,11 +8,11 @@ use bytes::Bytes;
 use bascule_api::peer::v1::{AskAnswer, AskRequest, ProposeAnswer, ProposeRequest, propose_answer};
 use bascule_model::uid::{GroupId, NodeId};
 use bascule_statemachine::codec;
-use bascule_statemachine::codec::form::FormError;
+use bascule_statemachine::codec::validate::InvalidMessage;
 use bascule_statemachine::control::reply::Reply as ControlReply;
-use bascule_statemachine::ports::ask::question::Question;
-use bascule_statemachine::ports::ask::wire::write_answer;
-use bascule_statemachine::ports::propose::{Change, ProposeError};
+use bascule_statemachine::ports::propose::{ControlChange, ProposeError};
+use bascule_statemachine::ports::query::forwarded::ForwardedQuery;
+use bascule_statemachine::ports::query::wire::write_response;
 use bascule_statemachine::shard::forward;
 
 use crate::peers::{AskResult, ControlResult, PeerError, Peers, ShardProposal, ShardResult};
@@ -21,7 +21,10 @@ use crate::peers::{AskResult, ControlResult, PeerError, Peers, ShardProposal, Sh
 ///
 /// # Errors
 /// The error of `call`.
-pub async fn send_change<F>(change: Change, call: impl FnOnce(ProposeRequest) -> F) -> Result<ControlResult, PeerError>
+pub async fn send_change<F>(
+    change: ControlChange,
+    call: impl FnOnce(ProposeRequest) -> F,
+) -> Result<ControlResult, PeerError>
 where
     F: Future<Output = Result<ProposeAnswer, PeerError>>,
 {
@@ -52,26 +55,26 @@ where
 ///
 /// # Errors
 /// The error of `call`.
-pub async fn send_question<F>(question: Question, call: impl FnOnce(AskRequest) -> F) -> Result<AskResult, PeerError>
+pub async fn send_question<F>(query: ForwardedQuery, call: impl FnOnce(AskRequest) -> F) -> Result<AskResult, PeerError>
 where
     F: Future<Output = Result<AskAnswer, PeerError>>,
 {
-    let response = call(AskRequest { question: question.write() }).await?;
-    Ok(question.read_answer(&response.answer))
+    let response = call(AskRequest { question: query.write() }).await?;
+    Ok(query.read_response(&response.answer))
 }
 
 /// If the response cannot be decoded, the outcome is unknown: the leader may have committed the proposal.
 fn decode_response<T>(
     group: GroupId,
     response: ProposeAnswer,
-    decode: impl FnOnce(&Bytes) -> Result<T, FormError>,
+    decode: impl FnOnce(&Bytes) -> Result<T, InvalidMessage>,
 ) -> Result<T, ProposeError> {
     let replies = match response.result {
         Some(propose_answer::Result::Replies(bytes)) => decode(&bytes),
         Some(propose_answer::Result::Error(bytes)) => return Err(ProposeError::read(group, &bytes)),
-        None => Err(FormError::Missing { what: "a result" }),
+        None => Err(InvalidMessage::Missing { what: "a result" }),
     };
-    replies.map_err(|error| ProposeError::unread(group, &error))
+    replies.map_err(|error| ProposeError::undecodable(group, &error))
 }
 
 /// Decodes a proposal from `peer`, passes it to `local` and encodes the result. An invalid proposal never reaches `local`.
@@ -85,15 +88,15 @@ pub async fn serve_proposal(
 ) -> Result<ProposeAnswer, PeerError> {
     let group = GroupId(request.group);
     let only_in_term = (request.only_in_term > 0).then_some(request.only_in_term);
-    let reject = |error: FormError| {
+    let reject = |error: InvalidMessage| {
         tracing::warn!(peer = peer.0, %group, why = %error, "rejected a proposal from a peer: cannot decode it");
         // Every build reads this as "nothing was written".
         ProposeError::NotLeading { group, leader: None }
     };
     let replies = if group == GroupId::CONTROL {
-        match Change::read(&request.commands) {
+        match ControlChange::read(&request.commands) {
             Ok(change) => {
-                let change = Change { only_in_term: change.only_in_term.or(only_in_term), ..change };
+                let change = ControlChange { only_in_term: change.only_in_term.or(only_in_term), ..change };
                 local.propose_control(peer, change).await?.map(|reply| codec::encode(&reply.to_wire()))
             }
             Err(error) => Err(reject(error)),
@@ -119,9 +122,9 @@ pub async fn serve_proposal(
 /// # Errors
 /// [`PeerError::Refused`] if the question is invalid, or the error of `local`.
 pub async fn serve_question(local: &dyn Peers, peer: NodeId, request: AskRequest) -> Result<AskAnswer, PeerError> {
-    let question =
-        Question::read(&request.question).map_err(|error| PeerError::Refused { peer, why: error.to_string() })?;
-    Ok(AskAnswer { answer: write_answer(&local.ask(peer, question).await?) })
+    let query =
+        ForwardedQuery::read(&request.question).map_err(|error| PeerError::Refused { peer, why: error.to_string() })?;
+    Ok(AskAnswer { answer: write_response(&local.ask(peer, query).await?) })
 }
 
 #[cfg(test)]

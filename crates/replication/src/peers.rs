@@ -11,17 +11,17 @@ use bascule_api::peer::v1::{
     AppendAnswer, AppendRequest, GreetAnswer, GreetRequest, HandOverAnswer, HandOverRequest, ReadIndexAnswer,
     ReadIndexRequest, SnapshotAnswer, SnapshotPart, TransferAnswer, TransferRequest, VoteAnswer, VoteRequest,
 };
-use bascule_model::ambient::Pending;
+use bascule_model::ambient::PortFuture;
 use bascule_model::uid::{GroupId, NodeId};
 use bascule_statemachine::codec::shard::Command;
 use bascule_statemachine::control::reply::Reply as ControlReply;
-use bascule_statemachine::ports::ask::AskError;
-use bascule_statemachine::ports::ask::question::{Answer, Question};
-use bascule_statemachine::ports::propose::{Change, ProposeError};
+use bascule_statemachine::ports::propose::{ControlChange, ProposeError};
+use bascule_statemachine::ports::query::LeaderQueryError;
+use bascule_statemachine::ports::query::forwarded::{ForwardedQuery, QueryResponse};
 use bascule_statemachine::shard::reply::Reply as ShardReply;
 
 /// A stream of messages to or from a peer.
-pub type Flow<T> = Pin<Box<dyn Stream<Item = T> + Send>>;
+pub type PeerStream<T> = Pin<Box<dyn Stream<Item = T> + Send>>;
 
 /// Commands for one log entry of a shard group.
 #[derive(Debug, Clone, PartialEq)]
@@ -39,7 +39,7 @@ pub type ControlResult = Result<ControlReply, ProposeError>;
 /// The leader's response to a [`ShardProposal`]: one reply for each command.
 pub type ShardResult = Result<Vec<ShardReply>, ProposeError>;
 /// The leader's response to a question.
-pub type AskResult = Result<Answer, AskError>;
+pub type AskResult = Result<QueryResponse, LeaderQueryError>;
 
 /// An error in a peer RPC.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -79,7 +79,7 @@ pub enum PeerError {
 impl PeerError {
     /// Whether it is certain that the peer did nothing.
     #[must_use]
-    pub const fn nothing_done(&self) -> bool {
+    pub const fn had_no_effect(&self) -> bool {
         !matches!(self, Self::Broken { .. })
     }
 }
@@ -92,37 +92,38 @@ pub trait Peers: Send + Sync + 'static {
     fn append(
         &self,
         peer: NodeId,
-        requests: Flow<AppendRequest>,
-    ) -> Pending<'_, Result<Flow<Result<AppendAnswer, PeerError>>, PeerError>>;
+        requests: PeerStream<AppendRequest>,
+    ) -> PortFuture<'_, Result<PeerStream<Result<AppendAnswer, PeerError>>, PeerError>>;
 
     /// Requests a vote or a pre-vote.
-    fn vote(&self, peer: NodeId, request: VoteRequest) -> Pending<'_, Result<VoteAnswer, PeerError>>;
+    fn vote(&self, peer: NodeId, request: VoteRequest) -> PortFuture<'_, Result<VoteAnswer, PeerError>>;
 
     /// Streams a snapshot and responds once it is installed. If the sender fails, it ends the stream with an error.
     fn snapshot(
         &self,
         peer: NodeId,
-        parts: Flow<Result<SnapshotPart, PeerError>>,
-    ) -> Pending<'_, Result<SnapshotAnswer, PeerError>>;
+        parts: PeerStream<Result<SnapshotPart, PeerError>>,
+    ) -> PortFuture<'_, Result<SnapshotAnswer, PeerError>>;
 
     /// Tells the receiver to start an election.
-    fn transfer(&self, peer: NodeId, request: TransferRequest) -> Pending<'_, Result<TransferAnswer, PeerError>>;
+    fn transfer(&self, peer: NodeId, request: TransferRequest) -> PortFuture<'_, Result<TransferAnswer, PeerError>>;
 
     /// Exchanges a node heartbeat.
-    fn greet(&self, peer: NodeId, request: GreetRequest) -> Pending<'_, Result<GreetAnswer, PeerError>>;
+    fn heartbeat(&self, peer: NodeId, request: GreetRequest) -> PortFuture<'_, Result<GreetAnswer, PeerError>>;
 
     /// Proposes a change to the control group, which the receiver leads.
-    fn propose_control(&self, peer: NodeId, change: Change) -> Pending<'_, Result<ControlResult, PeerError>>;
+    fn propose_control(&self, peer: NodeId, change: ControlChange) -> PortFuture<'_, Result<ControlResult, PeerError>>;
 
     /// Proposes commands to a shard group that the receiver leads.
-    fn propose_shard(&self, peer: NodeId, proposal: ShardProposal) -> Pending<'_, Result<ShardResult, PeerError>>;
+    fn propose_shard(&self, peer: NodeId, proposal: ShardProposal) -> PortFuture<'_, Result<ShardResult, PeerError>>;
 
     /// Gets the index for a linearizable read of the control group.
-    fn read_index(&self, peer: NodeId, request: ReadIndexRequest) -> Pending<'_, Result<ReadIndexAnswer, PeerError>>;
+    fn read_index(&self, peer: NodeId, request: ReadIndexRequest)
+    -> PortFuture<'_, Result<ReadIndexAnswer, PeerError>>;
 
     /// Forwards a query to a group's leader.
-    fn ask(&self, peer: NodeId, question: Question) -> Pending<'_, Result<AskResult, PeerError>>;
+    fn ask(&self, peer: NodeId, query: ForwardedQuery) -> PortFuture<'_, Result<AskResult, PeerError>>;
 
     /// Asks the receiver to transfer a group's leadership.
-    fn hand_over(&self, peer: NodeId, request: HandOverRequest) -> Pending<'_, Result<HandOverAnswer, PeerError>>;
+    fn hand_over(&self, peer: NodeId, request: HandOverRequest) -> PortFuture<'_, Result<HandOverAnswer, PeerError>>;
 }

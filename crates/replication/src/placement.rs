@@ -30,9 +30,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use bascule_model::uid::{GroupId, NodeId};
 use bascule_statemachine::codec::control::NodeState;
 use bascule_statemachine::control::topology::ClusterNode;
-use bascule_statemachine::ports::cluster::{Assignment, Plan};
+use bascule_statemachine::ports::cluster::{Assignment, RebalancePlan};
 
-pub use step::{Membership, next_step};
+pub use step::{CurrentMembership, next_step};
 
 /// Number of control group voters, given enough nodes.
 const CONTROL_VOTERS_COUNT: usize = 5;
@@ -41,7 +41,7 @@ const VOTERS_COUNT: usize = 3;
 
 /// The properties of a node that matter for placement.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Node {
+pub struct PlacementNode {
     /// Its id.
     pub id: NodeId,
     /// Its zone.
@@ -50,7 +50,7 @@ pub struct Node {
     pub state: NodeState,
 }
 
-impl Node {
+impl PlacementNode {
     /// The part of a cluster node that placement uses.
     #[must_use]
     pub fn of(node: &ClusterNode) -> Self {
@@ -65,17 +65,17 @@ impl Node {
 /// Plans the control group and the shard groups `shards`. Each shard group should have `replicas` voters, an odd
 /// number. Returns an empty plan if no node is usable.
 #[must_use]
-pub fn plan(nodes: &[Node], shards: &[GroupId], current: &[Assignment], replicas: usize) -> Plan {
-    let ground = Ground::of(nodes);
-    if ground.nodes.is_empty() {
-        return Plan::default();
+pub fn plan(nodes: &[PlacementNode], shards: &[GroupId], current: &[Assignment], replicas: usize) -> RebalancePlan {
+    let usable_nodes = UsableNodes::of(nodes);
+    if usable_nodes.nodes.is_empty() {
+        return RebalancePlan::default();
     }
     let old: BTreeMap<GroupId, &Assignment> = current.iter().map(|assignment| (assignment.group, assignment)).collect();
-    let placed = replicas::place(&ground, shards, &old, replicas);
-    let leaders = leaders::choose(&ground, &placed, &old);
-    let mut plan = Plan::default();
+    let placed = replicas::place(&usable_nodes, shards, &old, replicas);
+    let leaders = leaders::choose(&usable_nodes, &placed, &old);
+    let mut plan = RebalancePlan::default();
     for (group, voters) in placed {
-        let learners = followers(&ground, group, &voters);
+        let learners = learners_of(&usable_nodes, group, &voters);
         let first = leaders.get(&group).copied();
         let rest = voters.iter().copied().filter(|node| Some(*node) != first);
         let assignment = Assignment { group, voters: first.into_iter().chain(rest).collect(), learners };
@@ -96,19 +96,19 @@ fn is_same(a: &Assignment, b: &Assignment) -> bool {
 }
 
 /// Returns a group's learners.
-fn followers(ground: &Ground<'_>, group: GroupId, voters: &BTreeSet<NodeId>) -> BTreeSet<NodeId> {
-    let all = group == GroupId::CONTROL || ground.nodes.len() < VOTERS_COUNT;
-    let others = ground.nodes.keys().copied().filter(|node| !voters.contains(node));
+fn learners_of(usable_nodes: &UsableNodes<'_>, group: GroupId, voters: &BTreeSet<NodeId>) -> BTreeSet<NodeId> {
+    let all = group == GroupId::CONTROL || usable_nodes.nodes.len() < VOTERS_COUNT;
+    let others = usable_nodes.nodes.keys().copied().filter(|node| !voters.contains(node));
     if all { others.collect() } else { BTreeSet::new() }
 }
 
 /// The usable nodes.
-struct Ground<'nodes> {
-    nodes: BTreeMap<NodeId, &'nodes Node>,
+struct UsableNodes<'nodes> {
+    nodes: BTreeMap<NodeId, &'nodes PlacementNode>,
 }
 
-impl<'nodes> Ground<'nodes> {
-    fn of(nodes: &'nodes [Node]) -> Self {
+impl<'nodes> UsableNodes<'nodes> {
+    fn of(nodes: &'nodes [PlacementNode]) -> Self {
         Self { nodes: nodes.iter().filter(|node| node.is_usable()).map(|node| (node.id, node)).collect() }
     }
 
@@ -134,7 +134,7 @@ impl<'nodes> Ground<'nodes> {
     }
 
     /// How many of `voters` are in the zone of `node`.
-    fn beside(&self, voters: &BTreeSet<NodeId>, node: NodeId) -> usize {
+    fn voters_in_zone(&self, voters: &BTreeSet<NodeId>, node: NodeId) -> usize {
         let zone = self.zone(node);
         voters.iter().filter(|voter| self.zone(**voter) == zone).count()
     }

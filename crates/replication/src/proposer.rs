@@ -9,7 +9,7 @@ use futures_util::stream::FuturesUnordered;
 use prost::Message;
 use tokio::sync::{mpsc, oneshot};
 
-use bascule_model::ambient::Pending;
+use bascule_model::ambient::PortFuture;
 use bascule_model::time::Millis;
 use bascule_model::uid::GroupId;
 use bascule_statemachine::codec;
@@ -22,30 +22,30 @@ use crate::limits::{
     ENTRY_LIMIT_BYTES, ENTRY_LIMIT_COMMANDS, ENTRY_SOFT_BYTES, GROUP_OPEN_LIMIT_ENTRIES, GROUP_WAITING_LIMIT_BYTES,
     GROUP_WAITING_LIMIT_CALLS, NODE_WAITING_LIMIT_BYTES,
 };
-use crate::machine::Answer;
+use crate::machine::ApplyReply;
 use crate::machines::ShardMachine;
 use crate::raft::Proposal;
 use crate::time::GroupTime;
 
-type Replied = oneshot::Sender<Result<Vec<Reply>, ProposeError>>;
+type ReplySender = oneshot::Sender<Result<Vec<Reply>, ProposeError>>;
 
 /// The commands of one call.
-struct Call {
+struct ProposalCall {
     commands: Vec<Command>,
     bytes: usize,
     only_in_term: Option<u64>,
-    replied: Replied,
+    replied: ReplySender,
 }
 
 /// Counts the pending bytes of one group and of the whole node.
 #[derive(Debug)]
-pub(crate) struct Waiting {
+pub(crate) struct PendingBytes {
     group: AtomicUsize,
     node: Arc<AtomicUsize>,
 }
 
-impl Waiting {
-    fn take(&self, group: GroupId, bytes: usize) -> Result<(), ProposeError> {
+impl PendingBytes {
+    fn reserve(&self, group: GroupId, bytes: usize) -> Result<(), ProposeError> {
         let busy = |waiting_bytes, limit_bytes| Err(ProposeError::Busy { group, waiting_bytes, limit_bytes });
         let here = self.group.fetch_add(bytes, Ordering::AcqRel);
         if here + bytes > GROUP_WAITING_LIMIT_BYTES {
@@ -54,13 +54,13 @@ impl Waiting {
         }
         let node = self.node.fetch_add(bytes, Ordering::AcqRel);
         if node + bytes > NODE_WAITING_LIMIT_BYTES {
-            self.give(bytes);
+            self.release(bytes);
             return busy(node, NODE_WAITING_LIMIT_BYTES);
         }
         Ok(())
     }
 
-    fn give(&self, bytes: usize) {
+    fn release(&self, bytes: usize) {
         self.group.fetch_sub(bytes, Ordering::AcqRel);
         self.node.fetch_sub(bytes, Ordering::AcqRel);
     }
@@ -68,14 +68,14 @@ impl Waiting {
 
 /// Submits commands to a proposer. Cheap to clone.
 #[derive(Clone)]
-pub(crate) struct Handle {
+pub(crate) struct ProposerHandle {
     group: GroupId,
-    calls: mpsc::Sender<Call>,
-    waiting: Arc<Waiting>,
+    calls: mpsc::Sender<ProposalCall>,
+    waiting: Arc<PendingBytes>,
     time: Arc<GroupTime>,
 }
 
-impl Handle {
+impl ProposerHandle {
     /// A handle and the proposer that serves it.
     pub(crate) fn new(
         group: Group<ShardMachine>,
@@ -84,7 +84,7 @@ impl Handle {
         time: Arc<GroupTime>,
     ) -> (Self, Proposer) {
         let (send, calls) = mpsc::channel(GROUP_WAITING_LIMIT_CALLS);
-        let waiting = Arc::new(Waiting { group: AtomicUsize::new(0), node });
+        let waiting = Arc::new(PendingBytes { group: AtomicUsize::new(0), node });
         let handle = Self { group: id, calls: send, waiting: Arc::clone(&waiting), time: Arc::clone(&time) };
         (handle, Proposer { id, group, calls, held: None, waiting, time })
     }
@@ -108,11 +108,11 @@ impl Handle {
         if bytes > ENTRY_LIMIT_BYTES - 64 || commands.len() > ENTRY_LIMIT_COMMANDS {
             return Err(ProposeError::TooLarge { group, bytes, limit_bytes: ENTRY_LIMIT_BYTES });
         }
-        self.waiting.take(group, bytes)?;
+        self.waiting.reserve(group, bytes)?;
         let (replied, reply) = oneshot::channel();
-        let call = Call { commands, bytes, only_in_term, replied };
+        let call = ProposalCall { commands, bytes, only_in_term, replied };
         if let Err(refused) = self.calls.try_send(call) {
-            self.waiting.give(bytes);
+            self.waiting.release(bytes);
             return Err(match refused {
                 mpsc::error::TrySendError::Full(_) => {
                     let waiting_bytes = self.waiting_bytes();
@@ -129,17 +129,17 @@ impl Handle {
 pub(crate) struct Proposer {
     id: GroupId,
     group: Group<ShardMachine>,
-    calls: mpsc::Receiver<Call>,
+    calls: mpsc::Receiver<ProposalCall>,
     /// A call that did not fit into the previous entry.
-    held: Option<Call>,
-    waiting: Arc<Waiting>,
+    held: Option<ProposalCall>,
+    waiting: Arc<PendingBytes>,
     time: Arc<GroupTime>,
 }
 
 impl Proposer {
     /// Runs until all handles are dropped.
     pub(crate) async fn run(mut self) {
-        let mut open: FuturesUnordered<Pending<'static, ()>> = FuturesUnordered::new();
+        let mut open: FuturesUnordered<PortFuture<'static, ()>> = FuturesUnordered::new();
         loop {
             // A call that could not join the previous batch, because of its size or term, does not wait for that batch.
             if open.len() >= GROUP_OPEN_LIMIT_ENTRIES + usize::from(self.held.is_some()) {
@@ -166,7 +166,7 @@ impl Proposer {
     }
 
     /// Batches the calls that are already queued, without waiting for more.
-    fn gather(&mut self, first: Call) -> Vec<Call> {
+    fn gather(&mut self, first: ProposalCall) -> Vec<ProposalCall> {
         let (only_in_term, mut bytes, mut commands) = (first.only_in_term, first.bytes, first.commands.len());
         let mut batch = vec![first];
         while bytes < ENTRY_SOFT_BYTES && commands < ENTRY_LIMIT_COMMANDS {
@@ -185,7 +185,7 @@ impl Proposer {
         batch
     }
 
-    async fn submit(&mut self, batch: Vec<Call>) -> Option<Pending<'static, ()>> {
+    async fn submit(&mut self, batch: Vec<ProposalCall>) -> Option<PortFuture<'static, ()>> {
         let only_in_term = batch.first().and_then(|call| call.only_in_term);
         let term = only_in_term.or_else(|| self.group.term()).unwrap_or_default();
         let time = self.time.now(term);
@@ -202,10 +202,10 @@ impl Proposer {
         match self.group.submit(Proposal { bytes, clear }, only_in_term).await {
             Ok(answer) => Some(Box::pin(async move {
                 let answer = answer.await.map(|(_, answer)| answer);
-                hand_out(id, callers, answer, &waiting);
+                send_replies(id, callers, answer, &waiting);
             })),
             Err(error) => {
-                hand_out(id, callers, Err(error), &waiting);
+                send_replies(id, callers, Err(error), &waiting);
                 None
             }
         }
@@ -218,23 +218,23 @@ fn is_clear(command: &Command) -> bool {
     match &command.kind {
         Some(Kind::Append(_) | Kind::Checkpoint(_) | Kind::Attach(_) | Kind::Receive(_) | Kind::Settle(_)) => true,
         Some(Kind::Tombstone(_) | Kind::Enqueue(_) | Kind::Expire(_) | Kind::Measure(_)) => true,
-        Some(Kind::Detach(detach)) => detach.owed.iter().all(|owed| owed.fault.is_empty()),
+        Some(Kind::Detach(detach)) => detach.pending.iter().all(|owed| owed.fault.is_empty()),
         Some(Kind::DeadLetter(_)) | None => false,
     }
 }
 
-fn hand_out(
+fn send_replies(
     group: GroupId,
-    callers: VecDeque<(Replied, usize, usize)>,
-    answer: Result<Answer, ProposeError>,
-    waiting: &Waiting,
+    callers: VecDeque<(ReplySender, usize, usize)>,
+    answer: Result<ApplyReply, ProposeError>,
+    waiting: &PendingBytes,
 ) {
     let mut answer = answer.map(|answer| match answer {
-        Answer::Shard(replies) => replies.into_iter(),
-        Answer::Nothing | Answer::Control(_) => Vec::new().into_iter(),
+        ApplyReply::Shard(replies) => replies.into_iter(),
+        ApplyReply::Nothing | ApplyReply::Control(_) => Vec::new().into_iter(),
     });
     for (replied, count, bytes) in callers {
-        waiting.give(bytes);
+        waiting.release(bytes);
         let mine = match &mut answer {
             Ok(replies) => {
                 let mine: Vec<Reply> = replies.take(count).collect();

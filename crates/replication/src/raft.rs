@@ -35,7 +35,7 @@ openraft::declare_raft_types!(
     /// The openraft configuration of all groups: standard Raft with one leader per term.
     pub Types:
         D = Proposal,
-        R = crate::machine::Answer,
+        R = crate::machine::ApplyReply,
         NodeId = u64,
         Node = Peer,
         LeaderId = LeaderId<u64, u64>,

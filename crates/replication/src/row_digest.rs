@@ -15,7 +15,7 @@ const WINDOWS_LIMIT_COUNT: usize = 1_024;
 
 /// A hash of the row changes in one window.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Digest {
+pub struct RowDigest {
     /// The last entry of the window.
     pub index: u64,
     /// The digest.
@@ -24,7 +24,7 @@ pub struct Digest {
 
 /// A range of entries for which two replicas stored different rows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Difference {
+pub struct DigestMismatch {
     /// The first index of the range.
     pub from: u64,
     /// The last index of the range.
@@ -59,20 +59,20 @@ fn of(index: u64, changes: &Batch) -> u64 {
 
 /// The windows of one group at this node.
 #[derive(Debug, Default)]
-pub struct Digests {
+pub struct RowDigests {
     /// Completed windows, oldest first.
-    windows: VecDeque<Digest>,
+    windows: VecDeque<RowDigest>,
     /// The last added index and the running sum. `None` if this node missed the start of the window.
-    open: Option<Digest>,
+    open: Option<RowDigest>,
     /// Peers' digests of windows that this node has not completed yet.
-    waiting: BTreeMap<NodeId, Digest>,
+    waiting: BTreeMap<NodeId, RowDigest>,
     /// The last window compared with each peer. Peers repeat a digest until their next window completes.
     compared: BTreeMap<NodeId, u64>,
     /// Mismatches that have not been reported yet.
-    found: Vec<(NodeId, Difference)>,
+    found: Vec<(NodeId, DigestMismatch)>,
 }
 
-impl Digests {
+impl RowDigests {
     /// Adds an entry's changes, in log order. After a gap, hashing resumes at the next window.
     pub fn applied(&mut self, index: u64, changes: &Batch) {
         let begins = index % WINDOW_ENTRIES == 1;
@@ -81,7 +81,7 @@ impl Digests {
             _ if begins => 0,
             _ => return self.open = None,
         };
-        let open = Digest { index, value: sum.wrapping_add(of(index, changes)) };
+        let open = RowDigest { index, value: sum.wrapping_add(of(index, changes)) };
         self.open = Some(open);
         if index.is_multiple_of(WINDOW_ENTRIES) {
             if self.windows.len() == WINDOWS_LIMIT_COUNT {
@@ -97,12 +97,12 @@ impl Digests {
 
     /// Returns the digest of the last completed window.
     #[must_use]
-    pub fn last(&self) -> Option<Digest> {
+    pub fn last(&self) -> Option<RowDigest> {
         self.windows.back().copied()
     }
 
     /// Compares a peer's digest, now or once this node completes that window.
-    pub fn heard(&mut self, node: NodeId, theirs: Digest) {
+    pub fn compare(&mut self, node: NodeId, theirs: RowDigest) {
         match self.windows.binary_search_by_key(&theirs.index, |ours| ours.index) {
             Ok(_) if self.compared.insert(node, theirs.index) == Some(theirs.index) => {}
             Ok(place) => {
@@ -117,20 +117,20 @@ impl Digests {
     }
 
     /// Returns the mismatches found since the last call.
-    pub fn take_found(&mut self) -> Vec<(NodeId, Difference)> {
+    pub fn take_mismatches(&mut self) -> Vec<(NodeId, DigestMismatch)> {
         std::mem::take(&mut self.found)
     }
 }
 
-fn differs(ours: Digest, theirs: Digest) -> Option<Difference> {
+fn differs(ours: RowDigest, theirs: RowDigest) -> Option<DigestMismatch> {
     let same = ours.index != theirs.index || ours.value == theirs.value;
-    (!same).then_some(Difference { from: ours.index + 1 - WINDOW_ENTRIES, to: ours.index })
+    (!same).then_some(DigestMismatch { from: ours.index + 1 - WINDOW_ENTRIES, to: ours.index })
 }
 
 #[cfg(test)]
 mod tests {
     use bascule_statemachine::key::{Key, Part};
-    use bascule_statemachine::register::Table;
+    use bascule_statemachine::table_ids::Table;
     use bytes::Bytes;
 
     use super::*;
@@ -142,8 +142,8 @@ mod tests {
     }
 
     /// Applies entries. The one at index `other` stores a different row.
-    fn applied(entries: std::ops::RangeInclusive<u64>, other: u64) -> Digests {
-        let mut digests = Digests::default();
+    fn applied(entries: std::ops::RangeInclusive<u64>, other: u64) -> RowDigests {
+        let mut digests = RowDigests::default();
         for index in entries {
             digests.applied(index, &changes(index, if index == other { b"other" } else { b"row" }));
         }
@@ -157,28 +157,28 @@ mod tests {
         let theirs = applied(30..=200, 0);
         assert_eq!(theirs.windows, [ours.windows[1], ours.windows[2]]);
         for digest in &theirs.windows {
-            ours.heard(TWO, *digest);
+            ours.compare(TWO, *digest);
         }
-        assert_eq!(ours.take_found(), []);
+        assert_eq!(ours.take_mismatches(), []);
     }
 
     #[test]
     fn a_difference_is_found_whoever_is_ahead() {
-        let difference = vec![(TWO, Difference { from: 65, to: 128 })];
+        let difference = vec![(TWO, DigestMismatch { from: 65, to: 128 })];
         let theirs = applied(1..=130, 100).last().unwrap();
         let mut ahead = applied(1..=300, 0);
-        ahead.heard(TWO, theirs);
-        assert_eq!(ahead.take_found(), difference);
+        ahead.compare(TWO, theirs);
+        assert_eq!(ahead.take_mismatches(), difference);
         // The peer repeats the digest every second.
-        ahead.heard(TWO, theirs);
-        assert_eq!(ahead.take_found(), []);
+        ahead.compare(TWO, theirs);
+        assert_eq!(ahead.take_mismatches(), []);
         let mut behind = applied(1..=70, 0);
-        behind.heard(TWO, theirs);
-        assert_eq!(behind.take_found(), []);
+        behind.compare(TWO, theirs);
+        assert_eq!(behind.take_mismatches(), []);
         for index in 71..=300 {
             behind.applied(index, &changes(index, b"row"));
         }
-        assert_eq!(behind.take_found(), difference);
+        assert_eq!(behind.take_mismatches(), difference);
         assert!(behind.waiting.is_empty());
     }
 

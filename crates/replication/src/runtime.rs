@@ -37,9 +37,9 @@ pub struct Runtime(TokioRuntime);
 
 /// The current thread's random number generator.
 #[derive(Debug, Clone)]
-pub struct Chance;
+pub struct RaftRng;
 
-impl TryRng for Chance {
+impl TryRng for RaftRng {
     type Error = Infallible;
 
     fn try_next_u32(&mut self) -> Result<u32, Infallible> {
@@ -72,9 +72,9 @@ impl AsyncRuntime for Runtime {
     type Instant = <TokioRuntime as AsyncRuntime>::Instant;
     type TimeoutError = <TokioRuntime as AsyncRuntime>::TimeoutError;
     type Timeout<R, T: Future<Output = R> + OptionalSend> = <TokioRuntime as AsyncRuntime>::Timeout<R, T>;
-    type ThreadLocalRng = Chance;
+    type ThreadLocalRng = RaftRng;
     type Mpsc = <TokioRuntime as AsyncRuntime>::Mpsc;
-    type Watch = watch::InOrder;
+    type Watch = watch::FifoWatch;
     type Oneshot = <TokioRuntime as AsyncRuntime>::Oneshot;
     type Mutex<T: OptionalSend + 'static> = <TokioRuntime as AsyncRuntime>::Mutex<T>;
 
@@ -106,8 +106,8 @@ impl AsyncRuntime for Runtime {
         TokioRuntime::is_panic(error)
     }
 
-    fn thread_rng() -> Chance {
-        Chance
+    fn thread_rng() -> RaftRng {
+        RaftRng
     }
 
     fn new(threads: usize) -> Self {

@@ -11,21 +11,21 @@ use openraft::StorageError;
 use openraft::storage::{RaftSnapshotBuilder, RaftStateMachine};
 use openraft::testing::log::{StoreBuilder, Suite};
 
-use bascule_model::ambient::{Pending, Spawn, TaskKind};
+use bascule_model::ambient::{PortFuture, Spawn, TaskKind};
 use bascule_model::uid::{GroupId, NodeId, Sequence};
 use bascule_statemachine::key::{Key, Part};
 use bascule_statemachine::overlay::{InMemory, Overlay};
-use bascule_statemachine::ports::log::{Log, LogError, Record, State, Synced};
+use bascule_statemachine::ports::log::{Log, LogError, Record, State, SyncCallback};
 use bascule_statemachine::ports::propose::ProposeError;
-use bascule_statemachine::ports::snapshots::{Chunk, Cursor, Install, Pinned, Snapshots};
-use bascule_statemachine::ports::tables::{Applied, Batch, Read, TableError, Tables};
-use bascule_statemachine::register::Table;
+use bascule_statemachine::ports::snapshots::{Chunk, Cursor, PinnedSnapshot, SnapshotSink, Snapshots};
+use bascule_statemachine::ports::tables::{AppliedState, Batch, Read, TableError, Tables};
 use bascule_statemachine::shard::reply::Reply;
+use bascule_statemachine::table_ids::Table;
 
-use crate::alone::Alone;
 use crate::group::{Group, StartError, Timing};
 use crate::logstore::LogStore;
-use crate::machine::{Answer, ApplyError, GroupMachine, Machine, Place};
+use crate::machine::{ApplyError, ApplyReply, EntryPosition, GroupMachine, Machine};
+use crate::no_peers::NoPeers;
 use crate::raft::{Entry, LogId, Payload, Peer, Proposal, Types};
 
 mod peers;
@@ -58,13 +58,13 @@ impl Log for MemoryLog {
         Ok(found)
     }
 
-    fn append(&self, _: GroupId, new: Vec<Record>, synced: Synced) -> Result<(), LogError> {
+    fn append(&self, _: GroupId, new: Vec<Record>, synced: SyncCallback) -> Result<(), LogError> {
         self.state.lock().unwrap().0.extend(new.into_iter().map(|record| (record.index, record)));
         synced(Ok(()));
         Ok(())
     }
 
-    fn save_vote(&self, _: GroupId, vote: Bytes, synced: Synced) -> Result<(), LogError> {
+    fn save_vote(&self, _: GroupId, vote: Bytes, synced: SyncCallback) -> Result<(), LogError> {
         self.state.lock().unwrap().1.vote = Some(vote);
         synced(Ok(()));
         Ok(())
@@ -94,7 +94,7 @@ const CHUNKS: u8 = 5;
 /// In-memory tables. A snapshot chunk holds the index of a shared copy of the rows, and the chunk number.
 #[derive(Clone, Default)]
 struct MemoryTables {
-    rows: Arc<Mutex<(InMemory, Applied)>>,
+    rows: Arc<Mutex<(InMemory, AppliedState)>>,
     /// Chunks that were received.
     chunks: Arc<AtomicUsize>,
     copies: Arc<Mutex<Vec<InMemory>>>,
@@ -112,11 +112,11 @@ impl Tables for MemoryTables {
         Ok(Box::new(self.rows.lock().unwrap().0.clone()))
     }
 
-    fn applied(&self, _: GroupId) -> Result<Applied, TableError> {
+    fn applied(&self, _: GroupId) -> Result<AppliedState, TableError> {
         Ok(self.rows.lock().unwrap().1.clone())
     }
 
-    fn commit(&self, _: GroupId, batch: Batch, applied: Applied) -> Result<(), TableError> {
+    fn commit(&self, _: GroupId, batch: Batch, applied: AppliedState) -> Result<(), TableError> {
         let (rows, at) = &mut *self.rows.lock().unwrap();
         rows.write(batch);
         *at = applied;
@@ -125,12 +125,12 @@ impl Tables for MemoryTables {
 }
 
 struct MemoryPinned {
-    applied: Applied,
+    applied: AppliedState,
     copy: u8,
 }
 
-impl Pinned for MemoryPinned {
-    fn applied(&self) -> &Applied {
+impl PinnedSnapshot for MemoryPinned {
+    fn applied(&self) -> &AppliedState {
         &self.applied
     }
 
@@ -147,7 +147,7 @@ struct MemoryInstall {
     received: u8,
 }
 
-impl Install for MemoryInstall {
+impl SnapshotSink for MemoryInstall {
     fn chunk(&mut self, chunk: Chunk) -> Result<(), TableError> {
         let [copy, part] = chunk[..] else { panic!("no chunk of these tables: {chunk:?}") };
         if part != self.received {
@@ -163,11 +163,11 @@ impl Install for MemoryInstall {
         if self.received == 0 { Cursor::new() } else { Bytes::from(vec![self.received]) }
     }
 
-    fn is_whole(&self) -> bool {
+    fn is_complete(&self) -> bool {
         self.received == CHUNKS
     }
 
-    fn finish(self: Box<Self>, applied: Applied) -> Result<(), TableError> {
+    fn finish(self: Box<Self>, applied: AppliedState) -> Result<(), TableError> {
         let copy = self.tables.copies.lock().unwrap()[usize::from(self.copy)].clone();
         *self.tables.rows.lock().unwrap() = (copy, applied);
         Ok(())
@@ -175,18 +175,18 @@ impl Install for MemoryInstall {
 }
 
 impl Snapshots for MemoryTables {
-    fn flush(&self, group: GroupId) -> Result<Applied, TableError> {
+    fn flush(&self, group: GroupId) -> Result<AppliedState, TableError> {
         self.applied(group)
     }
 
-    fn pin(self: Arc<Self>, _: GroupId, _: &dyn Spawn) -> Result<Box<dyn Pinned>, TableError> {
+    fn pin(self: Arc<Self>, _: GroupId, _: &dyn Spawn) -> Result<Box<dyn PinnedSnapshot>, TableError> {
         let (rows, applied) = self.rows.lock().unwrap().clone();
         let mut copies = self.copies.lock().unwrap();
         copies.push(rows);
         Ok(Box::new(MemoryPinned { applied, copy: u8::try_from(copies.len() - 1).unwrap() }))
     }
 
-    fn install(self: Arc<Self>, _: GroupId) -> Result<Box<dyn Install>, TableError> {
+    fn install(self: Arc<Self>, _: GroupId) -> Result<Box<dyn SnapshotSink>, TableError> {
         Ok(Box::new(MemoryInstall { tables: (*self).clone(), copy: 0, received: 0 }))
     }
 }
@@ -194,7 +194,7 @@ impl Snapshots for MemoryTables {
 struct Threads;
 
 impl Spawn for Threads {
-    fn spawn(&self, _: TaskKind, work: Pending<'static, ()>) {
+    fn spawn(&self, _: TaskKind, work: PortFuture<'static, ()>) {
         tokio::spawn(work);
     }
 
@@ -212,24 +212,29 @@ struct Recorder {
 impl Machine for Recorder {
     type Effects = ();
 
-    fn apply(&self, rows: &mut Overlay<'_>, place: Place, command: &Bytes) -> Result<(Answer, ()), ApplyError> {
+    fn apply(
+        &self,
+        rows: &mut Overlay<'_>,
+        place: EntryPosition,
+        command: &Bytes,
+    ) -> Result<(ApplyReply, ()), ApplyError> {
         rows.put(row(place.index), command.clone());
         Ok((echo(command), ()))
     }
 
-    fn written(&self, place: Place, effects: Vec<()>) {
+    fn written(&self, place: EntryPosition, effects: Vec<()>) {
         self.told.lock().unwrap().push((place.index, effects.len()));
     }
 
-    fn installed(&self, _: &dyn Read, _: Place) -> Result<(), ApplyError> {
+    fn installed(&self, _: &dyn Read, _: EntryPosition) -> Result<(), ApplyError> {
         Ok(())
     }
 }
 
 /// Builds a reply that identifies the command.
-fn echo(command: &Bytes) -> Answer {
+fn echo(command: &Bytes) -> ApplyReply {
     let said = command.iter().map(|byte| Sequence(u64::from(*byte))).collect();
-    Answer::Shard(vec![Reply::Appended(said)])
+    ApplyReply::Shard(vec![Reply::Appended(said)])
 }
 
 fn row(index: u64) -> Key {
@@ -300,7 +305,7 @@ const LIMIT: Duration = Duration::from_secs(20);
 async fn group_over(log: &Arc<MemoryLog>, tables: &MemoryTables) -> Group<Recorder> {
     let store = LogStore::new(Arc::clone(log) as Arc<dyn Log>, GROUP);
     let timing = Timing { heartbeat_ms: 20, election_min_ms: 60, election_max_ms: 120 };
-    let peers = Arc::new(Alone);
+    let peers = Arc::new(NoPeers);
     Group::start(GROUP, NODE, timing, store, machine(tables, Recorder::default()), peers).await.unwrap()
 }
 
@@ -312,8 +317,8 @@ fn proposal(number: u64) -> Proposal {
 async fn a_group_of_one_answers_and_remembers() {
     let (log, tables) = (Arc::new(MemoryLog::default()), MemoryTables::default());
     let group = group_over(&log, &tables).await;
-    group.form(NODE, Peer::default()).await.unwrap();
-    let term = group.led(NODE, LIMIT).await.unwrap();
+    group.initialize(NODE, Peer::default()).await.unwrap();
+    let term = group.wait_for_leadership(NODE, LIMIT).await.unwrap();
     let answers = futures_util::future::join_all((0..200).map(|number| group.propose(proposal(number), None))).await;
     let mut places = BTreeMap::new();
     for (number, answer) in answers.into_iter().enumerate() {
@@ -328,8 +333,8 @@ async fn a_group_of_one_answers_and_remembers() {
     // Simulate a crash that lost all rows. The log must restore them.
     let tables = MemoryTables::default();
     let group = group_over(&log, &tables).await;
-    group.form(NODE, Peer::default()).await.unwrap();
-    let later = group.led(NODE, LIMIT).await.unwrap();
+    group.initialize(NODE, Peer::default()).await.unwrap();
+    let later = group.wait_for_leadership(NODE, LIMIT).await.unwrap();
     assert!(later > term, "{later} after {term}");
     let rows = tables.view(GROUP).unwrap();
     for (index, number) in places {
@@ -342,18 +347,18 @@ async fn a_group_of_one_answers_and_remembers() {
 async fn what_was_applied_before_the_start_does_not_count_as_flushed() {
     let (log, tables) = (Arc::new(MemoryLog::default()), MemoryTables::default());
     let group = group_over(&log, &tables).await;
-    group.form(NODE, Peer::default()).await.unwrap();
-    group.led(NODE, LIMIT).await.unwrap();
+    group.initialize(NODE, Peer::default()).await.unwrap();
+    group.wait_for_leadership(NODE, LIMIT).await.unwrap();
     let (place, _) = group.propose(proposal(1), None).await.unwrap();
     group.stop().await;
     let group = group_over(&log, &tables).await;
-    group.led(NODE, LIMIT).await.unwrap();
+    group.wait_for_leadership(NODE, LIMIT).await.unwrap();
     // The rows are not flushed yet, so the log must be kept.
-    assert!(group.standing().applied > place.index);
-    assert_eq!(group.standing().snapshot, 0);
+    assert!(group.log_progress().applied > place.index);
+    assert_eq!(group.log_progress().snapshot, 0);
     group.snapshot().await.unwrap();
     tokio::time::timeout(LIMIT, async {
-        while group.standing().snapshot < place.index {
+        while group.log_progress().snapshot < place.index {
             tokio::task::yield_now().await;
         }
     })
@@ -366,8 +371,8 @@ async fn what_was_applied_before_the_start_does_not_count_as_flushed() {
 async fn a_proposal_for_a_term_that_is_over_is_not_written() {
     let (log, tables) = (Arc::new(MemoryLog::default()), MemoryTables::default());
     let group = group_over(&log, &tables).await;
-    group.form(NODE, Peer::default()).await.unwrap();
-    let term = group.led(NODE, LIMIT).await.unwrap();
+    group.initialize(NODE, Peer::default()).await.unwrap();
+    let term = group.wait_for_leadership(NODE, LIMIT).await.unwrap();
     assert!(group.propose(proposal(1), Some(term)).await.is_ok());
     let last = log.state(GROUP).unwrap().last;
     for other in [term - 1, term + 1] {
@@ -384,6 +389,6 @@ async fn timing_that_contradicts_itself_is_refused() {
     let store = LogStore::new(log as Arc<dyn Log>, GROUP);
     let timing = Timing { heartbeat_ms: 500, election_min_ms: 60, election_max_ms: 120 };
     let machine = machine(&tables, Recorder::default());
-    let refused = Group::start(GROUP, NODE, timing, store, machine, Arc::new(Alone)).await;
+    let refused = Group::start(GROUP, NODE, timing, store, machine, Arc::new(NoPeers)).await;
     assert!(matches!(refused.err(), Some(StartError::Timing { .. })));
 }

@@ -10,35 +10,35 @@ use bascule_model::uid::GroupId;
 use bascule_statemachine::ports::tables::Tables;
 use bascule_statemachine::{control, shard};
 
-use crate::clocks::Reading;
-use crate::limits::HEARD_LIMIT_MS;
-use crate::stamp::{Agreed, Stamper};
+use crate::clocks::ClockReading;
+use crate::limits::PEER_INFO_TTL_MS;
+use crate::timestamp::{TimeReference, Timestamper};
 
 /// The time sources shared by a node's groups.
-pub(crate) struct Times {
+pub(crate) struct TimeSources {
     clock: Arc<dyn Clock>,
     tables: Arc<dyn Tables>,
-    heard: Mutex<Heard>,
+    heard: Mutex<PeerTime>,
 }
 
 /// The latest time reference derived from heartbeats.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Heard {
+pub(crate) enum PeerTime {
     /// This node has no peers.
     Alone,
     /// A reading of the cluster median.
-    Median(Reading),
+    Median(ClockReading),
     /// Too few clock readings are available.
     Nothing,
 }
 
-impl Times {
+impl TimeSources {
     pub(crate) fn new(clock: Arc<dyn Clock>, tables: Arc<dyn Tables>) -> Arc<Self> {
-        Arc::new(Self { clock, tables, heard: Mutex::new(Heard::Nothing) })
+        Arc::new(Self { clock, tables, heard: Mutex::new(PeerTime::Nothing) })
     }
 
     /// Replaces the time reference.
-    pub(crate) fn heard(&self, heard: Heard) {
+    pub(crate) fn set_peer_time(&self, heard: PeerTime) {
         *self.heard.lock() = heard;
     }
 
@@ -48,13 +48,17 @@ impl Times {
     }
 
     /// Returns the time reference, advanced to the present.
-    fn agreed(&self) -> Agreed {
+    fn agreed(&self) -> TimeReference {
         match *self.heard.lock() {
-            Heard::Alone => Agreed::Alone,
-            Heard::Nothing => Agreed::Unknown,
-            Heard::Median(reading) => {
+            PeerTime::Alone => TimeReference::Alone,
+            PeerTime::Nothing => TimeReference::Unknown,
+            PeerTime::Median(reading) => {
                 let age_ms = self.clock.boot().since(reading.boot);
-                if age_ms > HEARD_LIMIT_MS { Agreed::Unknown } else { Agreed::Median(reading.wall.plus(age_ms)) }
+                if age_ms > PEER_INFO_TTL_MS {
+                    TimeReference::Unknown
+                } else {
+                    TimeReference::Median(reading.wall.plus(age_ms))
+                }
             }
         }
     }
@@ -74,14 +78,14 @@ impl Times {
 /// One group's clock, which its leader uses for entry timestamps and deadlines.
 pub(crate) struct GroupTime {
     group: GroupId,
-    times: Arc<Times>,
+    times: Arc<TimeSources>,
     /// The most recently requested term and the timestamp generator.
-    stamper: Mutex<(u64, Stamper)>,
+    stamper: Mutex<(u64, Timestamper)>,
 }
 
 impl GroupTime {
-    pub(crate) fn new(group: GroupId, times: Arc<Times>) -> Arc<Self> {
-        let stamper = Stamper::after(times.last(group), times.now().1);
+    pub(crate) fn new(group: GroupId, times: Arc<TimeSources>) -> Arc<Self> {
+        let stamper = Timestamper::after(times.last(group), times.now().1);
         Arc::new(Self { group, times, stamper: Mutex::new((0, stamper)) })
     }
 
@@ -91,7 +95,7 @@ impl GroupTime {
         let (wall, boot) = self.times.now();
         if *led != term {
             *led = term;
-            stamper.seen(self.times.last(self.group), boot);
+            stamper.observe(self.times.last(self.group), boot);
         }
         stamper.stamp(term, wall, boot, self.times.agreed())
     }

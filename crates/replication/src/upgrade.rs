@@ -12,24 +12,24 @@ use crate::limits::LEVEL_RAISE_AFTER_MS;
 
 /// Whether raising the level is on hold. Nodes exchange this value, and the latest change wins.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Hold {
+pub struct UpgradeHold {
     /// Whether the upgrade is on hold.
     pub held: bool,
     /// When the value was last set, or zero if never.
     pub changed: Millis,
 }
 
-impl Hold {
+impl UpgradeHold {
     /// Returns the newer value. On a tie, the hold wins.
     #[must_use]
-    pub fn or(self, other: Self) -> Self {
+    pub fn latest(self, other: Self) -> Self {
         if (other.changed, other.held) > (self.changed, self.held) { other } else { self }
     }
 }
 
 /// Records since when all nodes have supported a higher level than the cluster's.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Ready {
+pub struct ReadySince {
     /// The level.
     pub level: u32,
     /// The start time, by this node's clock.
@@ -38,42 +38,42 @@ pub struct Ready {
 
 /// A node's state of an upgrade.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Notes {
+pub struct UpgradeState {
     /// Whether the upgrade is held.
-    pub hold: Hold,
+    pub hold: UpgradeHold,
     /// Since when all nodes have been ready. Reset at startup, because an older build may have run in between.
-    pub ready: Option<Ready>,
+    pub ready: Option<ReadySince>,
 }
 
-/// Persists a node's [`Hold`] across restarts. The hold is not replicated, because builds without feature levels could
+/// Persists a node's [`UpgradeHold`] across restarts. The hold is not replicated, because builds without feature levels could
 /// not apply it.
 pub trait HoldFile: Send + Sync {
     /// Returns the stored value, or the default if there is none.
-    fn read(&self) -> Hold;
+    fn read(&self) -> UpgradeHold;
     /// Stores the value atomically.
     ///
     /// # Errors
     /// Fails on an I/O error.
-    fn write(&self, hold: Hold) -> io::Result<()>;
+    fn write(&self, hold: UpgradeHold) -> io::Result<()>;
 }
 
 /// A [`HoldFile`] that stores nothing, for tests and simulations.
 #[derive(Debug, Default)]
-pub struct Unwritten;
+pub struct NoopHoldFile;
 
-impl HoldFile for Unwritten {
-    fn read(&self) -> Hold {
-        Hold::default()
+impl HoldFile for NoopHoldFile {
+    fn read(&self) -> UpgradeHold {
+        UpgradeHold::default()
     }
 
-    fn write(&self, _: Hold) -> io::Result<()> {
+    fn write(&self, _: UpgradeHold) -> io::Result<()> {
         Ok(())
     }
 }
 
 /// One node's upgrade readiness.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Member {
+pub struct MemberLevel {
     /// The highest level that the node reported, or `None` if it has sent no heartbeat since this node started.
     pub highest: Option<u32>,
     /// Whether the node currently responds.
@@ -82,19 +82,24 @@ pub struct Member {
 
 /// Returns the upgrade's status and the updated state.
 #[must_use]
-pub fn look(now: Millis, level: u32, members: &BTreeMap<NodeId, Member>, notes: Notes) -> (Upgrade, Notes) {
+pub fn evaluate(
+    now: Millis,
+    level: u32,
+    members: &BTreeMap<NodeId, MemberLevel>,
+    notes: UpgradeState,
+) -> (Upgrade, UpgradeState) {
     let known = members.values().filter_map(|member| member.highest);
     let next = known.min().unwrap_or(level).min(level::HIGHEST);
-    let is_old = |member: &Member| member.highest.is_some_and(|highest| highest < level::HIGHEST);
+    let is_old = |member: &MemberLevel| member.highest.is_some_and(|highest| highest < level::HIGHEST);
     let older: Vec<NodeId> = members.iter().filter(|(_, member)| is_old(member)).map(|(node, _)| *node).collect();
-    let is_silent = |member: &Member| !member.answers || member.highest.is_none();
+    let is_silent = |member: &MemberLevel| !member.answers || member.highest.is_none();
     let silent: Vec<NodeId> = members.iter().filter(|(_, member)| is_silent(member)).map(|(node, _)| *node).collect();
     let ready = match notes.ready {
         _ if next <= level => None,
         Some(ready) if ready.level == next => Some(ready),
         // A node that has not reported yet could run any build, so the waiting period does not start.
         _ if members.values().any(|member| member.highest.is_none()) => None,
-        _ => Some(Ready { level: next, since: now }),
+        _ => Some(ReadySince { level: next, since: now }),
     };
     let raises_at = ready.filter(|_| !notes.hold.held).map(|ready| Millis(ready.since.0 + LEVEL_RAISE_AFTER_MS));
     let upgrade = Upgrade {
@@ -106,7 +111,7 @@ pub fn look(now: Millis, level: u32, members: &BTreeMap<NodeId, Member>, notes: 
         held: notes.hold.held,
         raises_at,
     };
-    (upgrade, Notes { ready, ..notes })
+    (upgrade, UpgradeState { ready, ..notes })
 }
 
 #[cfg(test)]
@@ -116,17 +121,17 @@ mod tests {
     const HOUR_MS: u64 = 3_600_000;
 
     /// Builds nodes 1, 2, … from their highest levels. `None` means that the node has not reported.
-    fn members(highest: &[Option<u32>]) -> BTreeMap<NodeId, Member> {
-        let member = |highest: &Option<u32>| Member { highest: *highest, answers: highest.is_some() };
+    fn members(highest: &[Option<u32>]) -> BTreeMap<NodeId, MemberLevel> {
+        let member = |highest: &Option<u32>| MemberLevel { highest: *highest, answers: highest.is_some() };
         (1..).map(NodeId).zip(highest.iter().map(member)).collect()
     }
 
     #[test]
     fn the_level_rises_a_day_after_every_node_supports_it() {
-        let mut notes = Notes::default();
+        let mut notes = UpgradeState::default();
         // Hours since startup, reported levels → the hour at which the level will be raised.
         let mut check = |hour: u64, highest: &[Option<u32>], expected: Option<u64>| {
-            let (upgrade, next) = look(Millis(hour * HOUR_MS), 0, &members(highest), notes);
+            let (upgrade, next) = evaluate(Millis(hour * HOUR_MS), 0, &members(highest), notes);
             notes = next;
             assert_eq!(upgrade.raises_at, expected.map(|hour| Millis(hour * HOUR_MS)), "at {hour} h: {highest:?}");
         };
@@ -145,27 +150,27 @@ mod tests {
     #[test]
     fn whoever_keeps_it_from_rising_is_named() {
         let highest = [Some(1), Some(0), None];
-        let (upgrade, _) = look(Millis(5), 0, &members(&highest), Notes::default());
+        let (upgrade, _) = evaluate(Millis(5), 0, &members(&highest), UpgradeState::default());
         assert_eq!((upgrade.older, upgrade.silent), (vec![NodeId(2)], vec![NodeId(3)]));
-        let held = Notes { hold: Hold { held: true, changed: Millis(1) }, ready: None };
-        let (upgrade, notes) = look(Millis(5), 0, &members(&[Some(1)]), held);
+        let held = UpgradeState { hold: UpgradeHold { held: true, changed: Millis(1) }, ready: None };
+        let (upgrade, notes) = evaluate(Millis(5), 0, &members(&[Some(1)]), held);
         assert_eq!((upgrade.held, upgrade.raises_at), (true, None));
         // The waiting period continues during a hold, so that releasing it does not add another day.
-        assert_eq!(notes.ready, Some(Ready { level: 1, since: Millis(5) }));
-        let (upgrade, notes) = look(Millis(5), 1, &members(&[Some(1)]), notes);
+        assert_eq!(notes.ready, Some(ReadySince { level: 1, since: Millis(5) }));
+        let (upgrade, notes) = evaluate(Millis(5), 1, &members(&[Some(1)]), notes);
         assert_eq!((upgrade.next, notes.ready), (1, None), "the cluster is at the highest level");
     }
 
     #[test]
     fn the_latest_word_on_a_hold_counts() {
-        let hold = |held, at| Hold { held, changed: Millis(at) };
+        let hold = |held, at| UpgradeHold { held, changed: Millis(at) };
         for (a, b, expected) in [
             (hold(true, 5), hold(false, 6), hold(false, 6)),
             (hold(true, 5), hold(false, 4), hold(true, 5)),
             (hold(false, 5), hold(true, 5), hold(true, 5)),
-            (Hold::default(), hold(true, 1), hold(true, 1)),
+            (UpgradeHold::default(), hold(true, 1), hold(true, 1)),
         ] {
-            assert_eq!((a.or(b), b.or(a)), (expected, expected), "{a:?} {b:?}");
+            assert_eq!((a.latest(b), b.latest(a)), (expected, expected), "{a:?} {b:?}");
         }
     }
 }

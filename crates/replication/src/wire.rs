@@ -58,7 +58,7 @@ pub(crate) fn read_append(wire: peer::AppendRequest) -> Result<AppendEntriesRequ
         let id = read_log_id(entry.id.ok_or_else(|| missing("log id"))?);
         if id.index() != due {
             let why = format!("got entry {}, expected entry {due}", id.index());
-            return Err(EncodeError::Impossible { what: "append", why });
+            return Err(EncodeError::Invalid { what: "append", why });
         }
         entries.push(Entry { log_id: id, payload: encode::read_payload(&entry.payload, entry.clear)? });
     }
@@ -92,23 +92,23 @@ pub(crate) fn read_appended(wire: peer::AppendAnswer) -> Result<StreamAppendResu
 
 /// Whether a request is a vote or a pre-vote.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Campaign {
+pub(crate) enum VoteKind {
     Vote,
-    Tentative,
+    PreVote,
 }
 
-pub(crate) fn campaign(group: GroupId, request: &VoteRequest<Types>, campaign: Campaign) -> peer::VoteRequest {
+pub(crate) fn campaign(group: GroupId, request: &VoteRequest<Types>, campaign: VoteKind) -> peer::VoteRequest {
     peer::VoteRequest {
         group: group.0,
         vote: Some(vote(&request.vote)),
         last: request.last_log_id.as_ref().map(log_id),
         transfer: request.leadership_transfer,
-        tentative: campaign == Campaign::Tentative,
+        tentative: campaign == VoteKind::PreVote,
     }
 }
 
-pub(crate) fn read_campaign(wire: peer::VoteRequest) -> Result<(VoteRequest<Types>, Campaign), EncodeError> {
-    let campaign = if wire.tentative { Campaign::Tentative } else { Campaign::Vote };
+pub(crate) fn read_campaign(wire: peer::VoteRequest) -> Result<(VoteRequest<Types>, VoteKind), EncodeError> {
+    let campaign = if wire.tentative { VoteKind::PreVote } else { VoteKind::Vote };
     let request = VoteRequest {
         vote: read_vote(wire.vote)?,
         last_log_id: wire.last.map(read_log_id),
@@ -144,7 +144,7 @@ pub(crate) fn read_transfer(wire: peer::TransferRequest) -> Result<TransferLeade
 }
 
 fn missing(what: &'static str) -> EncodeError {
-    EncodeError::Impossible { what, why: "it is missing".to_owned() }
+    EncodeError::Invalid { what, why: "it is missing".to_owned() }
 }
 
 #[cfg(test)]
@@ -186,7 +186,7 @@ mod tests {
         }
         for (previous, indexes) in [(None, vec![1]), (Some(4), vec![6]), (Some(4), vec![5, 7]), (Some(4), vec![5, 5])] {
             let read = read_append(append(GroupId(7), request(previous, &indexes)));
-            assert!(matches!(read, Err(EncodeError::Impossible { what: "append", .. })), "{previous:?} {indexes:?}");
+            assert!(matches!(read, Err(EncodeError::Invalid { what: "append", .. })), "{previous:?} {indexes:?}");
         }
         let without_vote = peer::AppendRequest { vote: None, ..append(GroupId(7), request(None, &[0])) };
         assert!(read_append(without_vote).is_err());
@@ -206,7 +206,7 @@ mod tests {
         assert!(read_appended(peer::AppendAnswer::default()).is_err());
         let granted = VoteResponse::<Types> { vote: Vote::new(4, 2), vote_granted: true, last_log_id: Some(id) };
         assert_eq!(read_voted(voted(&granted)).unwrap(), granted);
-        for kind in [Campaign::Vote, Campaign::Tentative] {
+        for kind in [VoteKind::Vote, VoteKind::PreVote] {
             let asked =
                 VoteRequest::<Types> { vote: Vote::new(4, 2), last_log_id: Some(id), leadership_transfer: true };
             assert_eq!(read_campaign(campaign(GroupId(1), &asked, kind)).unwrap(), (asked, kind));

@@ -1,6 +1,6 @@
 //! Converts connection credentials between model types and the opaque bytes stored in the control group.
 
-use bascule_model::connection::{Auth, AuthKind, Connection, Parameter, Place, Secret};
+use bascule_model::connection::{Auth, AuthKind, Connection, Parameter, ParameterLocation, Secret};
 use bascule_model::destination::Method;
 use bascule_statemachine::codec;
 use bascule_statemachine::codec::control as wire;
@@ -39,14 +39,14 @@ pub fn to_wire(auth: &Auth, parameters: &[Parameter]) -> wire::Auth {
         AuthKind::Oauth => wire::AuthKind::Oauth,
         AuthKind::Signing => wire::AuthKind::Signing,
     };
-    wire::Auth { kind: kind.into(), shown: codec::encode(&whole.shown()), secret: codec::encode(&whole) }
+    wire::Auth { kind: kind.into(), shown: codec::encode(&whole.redacted()), secret: codec::encode(&whole) }
 }
 
 fn parameter_to_wire(parameter: &Parameter) -> credentials::Parameter {
     let place = match parameter.place {
-        Place::Header => credentials::Place::Header,
-        Place::Query => credentials::Place::Query,
-        Place::Body => credentials::Place::Body,
+        ParameterLocation::Header => credentials::StoredParameterLocation::Header,
+        ParameterLocation::Query => credentials::StoredParameterLocation::Query,
+        ParameterLocation::Body => credentials::StoredParameterLocation::Body,
     };
     credentials::Parameter {
         place: place.into(),
@@ -58,7 +58,7 @@ fn parameter_to_wire(parameter: &Parameter) -> credentials::Parameter {
 
 /// Returns a connection's authentication kind and non-secret settings, or `None` if it is deauthorized.
 #[must_use]
-pub fn shown(stored: &view::Connection) -> Option<(AuthKind, Credentials)> {
+pub fn without_secrets(stored: &view::Connection) -> Option<(AuthKind, Credentials)> {
     let auth = stored.auth.as_ref()?;
     Some((kind(auth)?, codec::decode(&auth.shown).ok()?))
 }
@@ -103,10 +103,10 @@ pub fn connection(stored: &view::Connection) -> Option<Connection> {
 fn parameters(messages: &[credentials::Parameter]) -> Option<Vec<Parameter>> {
     let read = messages.iter().map(|message| {
         let place = match message.place() {
-            credentials::Place::Header => Place::Header,
-            credentials::Place::Query => Place::Query,
-            credentials::Place::Body => Place::Body,
-            credentials::Place::Unspecified => return None,
+            credentials::StoredParameterLocation::Header => ParameterLocation::Header,
+            credentials::StoredParameterLocation::Query => ParameterLocation::Query,
+            credentials::StoredParameterLocation::Body => ParameterLocation::Body,
+            credentials::StoredParameterLocation::Unspecified => return None,
         };
         let value = Secret::new(message.value.clone());
         Some(Parameter { place, name: message.name.clone(), value, hidden: message.hidden })
@@ -132,12 +132,13 @@ mod tests {
                 client_secret: secret(),
                 endpoint: "https://h/token".to_owned(),
                 method: Method::Put,
-                parameters: vec![parameter(Place::Body, true)],
+                parameters: vec![parameter(ParameterLocation::Body, true)],
             },
             Auth::Signing { secrets: vec![secret(), secret()] },
         ];
         for auth in auths {
-            let parameters = vec![parameter(Place::Header, true), parameter(Place::Query, true)];
+            let parameters =
+                vec![parameter(ParameterLocation::Header, true), parameter(ParameterLocation::Query, true)];
             let row = ConnectionRow {
                 name: "c".to_owned(),
                 auth: Some(to_wire(&auth, &parameters)),
@@ -145,7 +146,7 @@ mod tests {
                 ..ConnectionRow::default()
             };
             let stored = view::Connection::from_row(row).unwrap();
-            let (kind, shown) = shown(&stored).unwrap();
+            let (kind, shown) = without_secrets(&stored).unwrap();
             assert_eq!(kind, auth.kind());
             assert_eq!(shown.secret_count as usize, if kind == AuthKind::Signing { 2 } else { 1 });
             let bytes = codec::encode(&shown);

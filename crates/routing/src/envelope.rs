@@ -7,7 +7,7 @@ use bascule_model::arn::Scope;
 use bascule_model::event::{Entry, EntryRefusal};
 use bascule_model::id::EventId;
 use bascule_model::time::Millis;
-use bascule_pattern::matcher::Known;
+use bascule_pattern::matcher::EnvelopeValue;
 
 use crate::detail;
 
@@ -43,16 +43,16 @@ impl<'e> Envelope<'e> {
 
     /// Returns all fields except the detail, with their keys.
     #[must_use]
-    pub fn fields(&self) -> [(&'static str, Known<'_>); 8] {
+    pub fn fields(&self) -> [(&'static str, EnvelopeValue<'_>); 8] {
         [
-            ("version", Known::Text(VERSION)),
-            ("id", Known::Text(&self.id)),
-            ("detail-type", Known::Text(&self.entry.detail_type)),
-            ("source", Known::Text(&self.entry.source)),
-            ("account", Known::Text(&self.account)),
-            ("time", Known::Text(&self.time)),
-            ("region", Known::Text(self.region)),
-            ("resources", Known::Texts(&self.entry.resources)),
+            ("version", EnvelopeValue::Text(VERSION)),
+            ("id", EnvelopeValue::Text(&self.id)),
+            ("detail-type", EnvelopeValue::Text(&self.entry.detail_type)),
+            ("source", EnvelopeValue::Text(&self.entry.source)),
+            ("account", EnvelopeValue::Text(&self.account)),
+            ("time", EnvelopeValue::Text(&self.time)),
+            ("region", EnvelopeValue::Text(self.region)),
+            ("resources", EnvelopeValue::Texts(&self.entry.resources)),
         ]
     }
 
@@ -72,8 +72,8 @@ impl<'e> Envelope<'e> {
             text.push_str(key);
             text.push_str("\":");
             match known {
-                Known::Text(value) => quote(&mut text, value),
-                Known::Texts(values) => quote_all(&mut text, values),
+                EnvelopeValue::Text(value) => quote(&mut text, value),
+                EnvelopeValue::Texts(values) => quote_all(&mut text, values),
             }
             text.push(',');
         }

@@ -1,12 +1,12 @@
 //! Errors from publishing events and from encrypting or decrypting payloads.
 
-use bascule_keyring::error::OpenError;
+use bascule_keyring::error::DecryptError;
 use bascule_keyring::secret::KeyId;
 use bascule_model::event::EntryRefusal;
 use bascule_model::fault::Fault;
 use bascule_model::uid::ControlIndex;
 use bascule_statemachine::codec::CodecError;
-use bascule_statemachine::ports::space::Shortage;
+use bascule_statemachine::ports::disk_space::DiskShortage;
 
 /// An error that fails a whole PutEvents call. Nothing was written.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -58,7 +58,7 @@ pub enum EntryError {
         "new events are rejected: {0}. Free some disk space on that node, or try again later; deliveries, \
          deletes and reads continue"
     )]
-    StorageFull(Shortage),
+    StorageFull(DiskShortage),
     /// No shard group has a reachable leader. Nothing was written.
     #[error("not stored: no shard group has a reachable leader; try again once a majority of the nodes is up")]
     NoLeader,
@@ -72,10 +72,10 @@ pub enum EntryError {
 
 /// Why encryption or decryption failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum SealError {
+pub enum PayloadCryptoError {
     /// The frame could not be decrypted or authenticated.
     #[error(transparent)]
-    Open(#[from] OpenError),
+    Decrypt(#[from] DecryptError),
     /// The data key is currently unavailable.
     #[error("data key `{key}` is currently unavailable: {why}")]
     Key {
@@ -89,16 +89,16 @@ pub enum SealError {
     NoKey,
     /// Encryption failed.
     #[error("cannot encrypt the payload: {0}")]
-    Seal(String),
+    Encrypt(String),
     /// The frame is authentic, but its content was written by a newer build.
     #[error("the payload cannot be read: {0}")]
     Payload(#[from] CodecError),
 }
 
-impl SealError {
+impl PayloadCryptoError {
     /// Whether the failure is permanent, because the frame failed authentication.
     #[must_use]
     pub const fn is_final(&self) -> bool {
-        matches!(self, Self::Open(OpenError::Unauthentic))
+        matches!(self, Self::Decrypt(DecryptError::Unauthentic))
     }
 }

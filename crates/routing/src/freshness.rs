@@ -12,11 +12,11 @@ use tokio::sync::watch;
 
 use bascule_model::ambient::Clock;
 use bascule_model::time::BootMillis;
-use bascule_statemachine::ports::ask::Ask;
+use bascule_statemachine::ports::query::LeaderQueries;
 
 use crate::limits::{FRESHNESS_INTERVAL_MS, STALENESS_LIMIT_MS};
-use crate::vault::Vault;
-use crate::viewer::Viewer;
+use crate::payload_crypto::PayloadCrypto;
+use crate::view_store::ViewStore;
 
 /// The view is too old to be used for authorization.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -24,7 +24,7 @@ use crate::viewer::Viewer;
     "this node has not reached a majority of the cluster for {age_ms} ms (limit {STALENESS_LIMIT_MS} ms); \
      check that the other nodes are running and reachable"
 )]
-pub struct Stale {
+pub struct StaleViewError {
     /// Time since the last confirmation.
     pub age_ms: u64,
 }
@@ -40,13 +40,13 @@ impl Freshness {
     /// Checks that the view is fresh enough to use at `now`.
     ///
     /// # Errors
-    /// Fails with [`Stale`] if the last confirmation is too old.
-    pub fn check(&self, now: BootMillis) -> Result<(), Stale> {
+    /// Fails with [`StaleViewError`] if the last confirmation is too old.
+    pub fn check(&self, now: BootMillis) -> Result<(), StaleViewError> {
         let age_ms = match self.since.load(Ordering::Acquire) {
             0 => now.0.max(STALENESS_LIMIT_MS + 1),
             since => now.since(BootMillis(since - 1)),
         };
-        if age_ms > STALENESS_LIMIT_MS { Err(Stale { age_ms }) } else { Ok(()) }
+        if age_ms > STALENESS_LIMIT_MS { Err(StaleViewError { age_ms }) } else { Ok(()) }
     }
 
     /// Records that the view has reached the read index requested at `began`.
@@ -57,8 +57,8 @@ impl Freshness {
 
 /// Confirms the view periodically until `stop`. Drops cached data keys when the view becomes stale.
 pub async fn run(
-    (viewer, vault): (Arc<Viewer>, Arc<Vault>),
-    ask: Arc<dyn Ask>,
+    (view_store, crypto): (Arc<ViewStore>, Arc<PayloadCrypto>),
+    ask: Arc<dyn LeaderQueries>,
     clock: Arc<dyn Clock>,
     mut stop: watch::Receiver<bool>,
 ) {
@@ -72,13 +72,13 @@ pub async fn run(
         }
         let began = clock.boot();
         match ask.barrier().await {
-            Ok(index) if viewer.reached(index).await.is_some() => viewer.freshness().confirmed(began),
+            Ok(index) if view_store.reached(index).await.is_some() => view_store.freshness().confirmed(began),
             Ok(index) => {
                 tracing::warn!(%index, "this node's view has not caught up with the control group's commit index")
             }
             Err(error) => tracing::debug!(%error, "cannot get a read index from the control group"),
         }
-        match (viewer.freshness().check(clock.boot()), stale) {
+        match (view_store.freshness().check(clock.boot()), stale) {
             (Err(why), false) => {
                 stale = true;
                 tracing::error!(
@@ -86,7 +86,7 @@ pub async fn run(
                     "the view is stale: this node rejects requests and pauses deliveries until it reaches a \
                      majority of the cluster again"
                 );
-                vault.forget();
+                crypto.clear_keys();
             }
             (Ok(()), true) => {
                 stale = false;
@@ -108,7 +108,7 @@ mod tests {
         freshness.confirmed(BootMillis(0));
         assert_eq!(freshness.check(BootMillis(STALENESS_LIMIT_MS)), Ok(()));
         let age_ms = STALENESS_LIMIT_MS + 1;
-        assert_eq!(freshness.check(BootMillis(age_ms)), Err(Stale { age_ms }));
+        assert_eq!(freshness.check(BootMillis(age_ms)), Err(StaleViewError { age_ms }));
         freshness.confirmed(BootMillis(5_000));
         // A late, older confirmation does not reduce freshness.
         freshness.confirmed(BootMillis(3_000));

@@ -7,26 +7,26 @@
 //! acknowledging a write before it is durable.
 
 pub mod access_keys;
+pub mod authorizer;
+mod authz_cache;
+pub mod builtin_policies;
 pub mod credentials;
 mod detail;
 pub mod envelope;
 pub mod error;
+pub mod event_tail;
 pub mod freshness;
+mod group_selector;
+pub mod iam_index;
 pub mod limits;
 pub mod membership;
+pub mod payload_crypto;
 pub mod persistent;
-mod pick;
 pub mod put;
-pub mod realm;
 pub mod revocations;
-pub mod rights;
-pub mod shipped;
+pub mod rule_matcher;
 pub mod stamp;
 mod stored_fields;
-pub mod tap;
 pub mod transform;
-pub mod vault;
-mod verdicts;
 pub mod view;
-pub mod viewer;
-pub mod wanted;
+pub mod view_store;

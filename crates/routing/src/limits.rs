@@ -19,9 +19,9 @@ pub const TRANSFORM_READ_LIMIT_TIMES: usize = 16;
 /// Minimum read budget of a transformation, for small events.
 pub const TRANSFORM_READ_LEAST_BYTES: usize = 1_024 * 1_024;
 /// Maximum number of lanes with a cached authorization decision.
-pub const VERDICTS_LIMIT_COUNT: usize = 16_384;
+pub const AUTHZ_CACHE_LIMIT_COUNT: usize = 16_384;
 /// Lifetime of a cached decision. It is short because policy conditions can depend on the time.
-pub const VERDICT_KEPT_MS: u64 = 1_000;
+pub const AUTHZ_CACHE_TTL_MS: u64 = 1_000;
 /// How often a view's freshness is confirmed.
 pub const FRESHNESS_INTERVAL_MS: u64 = 1_000;
 /// Maximum age of a view that is used for authorization.
@@ -30,15 +30,15 @@ pub const STALENESS_LIMIT_MS: u64 = 10_000;
 /// explicit error tells the client that nothing was written, while a timeout does not.
 pub const PUT_LEADER_LIMIT_MS: u64 = 700;
 /// Pause between searches for a group with a leader.
-pub const PUT_LOOK_MS: u64 = 20;
+pub const PUT_RETRY_MS: u64 = 20;
 /// Maximum event tails per node.
-pub const TAPS_LIMIT_COUNT: usize = 16;
+pub const TAILS_LIMIT_COUNT: usize = 16;
 /// Maximum events buffered per tail.
-pub const TAP_LIMIT_EVENTS: usize = 1_024;
+pub const TAIL_LIMIT_EVENTS: usize = 1_024;
 /// Maximum bytes buffered per tail.
-pub const TAP_LIMIT_BYTES: usize = 4 * 1_024 * 1_024;
+pub const TAIL_LIMIT_BYTES: usize = 4 * 1_024 * 1_024;
 /// Maximum pooled scratch buffers for matching, one per concurrent match.
-pub const SCRATCHES_LIMIT_COUNT: usize = 64;
+pub const SCRATCH_POOL_LIMIT_COUNT: usize = 64;
 
 const _: () = assert!(FRESHNESS_INTERVAL_MS * 5 <= STALENESS_LIMIT_MS);
 // Every accepted event must be matchable, and the envelope adds one nesting level.

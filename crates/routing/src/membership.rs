@@ -154,8 +154,8 @@ mod tests {
         let (mut kept, mut state) = (View::default(), State::default());
         for row in rows() {
             let effect = Effect::Upsert(Box::new(row));
-            kept.absorb(effect.clone());
-            state.absorb(effect);
+            kept.apply_effect(effect.clone());
+            state.apply_effect(effect);
         }
         for view in [&kept, &View::of(ControlIndex(5), state)] {
             let members = &view.members;
@@ -168,7 +168,7 @@ mod tests {
             assert_eq!(assignment.voters, [2, 1, 3].map(NodeId));
             assert_eq!((members.assignments().count(), members.assignment(GroupId(0))), (1, None));
         }
-        kept.absorb(Effect::Delete { kind: Kind::JoinToken, uid: Uid(9) });
+        kept.apply_effect(Effect::Delete { kind: Kind::JoinToken, uid: Uid(9) });
         assert!(kept.members.token(Uid(9)).is_none());
     }
 }

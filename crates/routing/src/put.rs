@@ -20,21 +20,21 @@ use bascule_statemachine::codec::shard::{Append, Command, Event, Kind, Stamp, To
 use bascule_statemachine::ports::propose::{Propose, ProposeError};
 use bascule_statemachine::shard::reply::Reply;
 
+use crate::authz_cache::AuthzCache;
 use crate::envelope::Envelope;
-use crate::error::{EntryError, Error, SealError};
-use crate::limits::{PUT_LEADER_LIMIT_MS, PUT_LOOK_MS, PUT_OVERHEAD_LIMIT_BYTES, SCHEDULE_TOKEN_KEPT_MS};
-use crate::stamp::Arriving;
-use crate::tap::{Passing, Taps};
-use crate::vault::{Place, Vault};
-use crate::verdicts::Verdicts;
+use crate::error::{EntryError, Error, PayloadCryptoError};
+use crate::event_tail::{AcceptedEvent, TailRegistry};
+use crate::limits::{PUT_LEADER_LIMIT_MS, PUT_OVERHEAD_LIMIT_BYTES, PUT_RETRY_MS, SCHEDULE_TOKEN_KEPT_MS};
+use crate::payload_crypto::{FrameBinding, PayloadCrypto};
+use crate::rule_matcher::ScratchPool;
+use crate::stamp::MatchInput;
 use crate::view::{Bus, Lane, Rule, View};
-use crate::viewer::Viewer;
-use crate::wanted::Scratches;
-use crate::{envelope, pick, stamp};
+use crate::view_store::ViewStore;
+use crate::{envelope, group_selector, stamp};
 
 /// Whether events are written, or only checked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Mode {
+pub enum PutMode {
     /// Stores the events that match a rule.
     Write,
     /// Validates the events without storing them.
@@ -43,7 +43,7 @@ pub enum Mode {
 
 /// The result of a PutEvents call.
 #[derive(Debug)]
-pub struct Outcome {
+pub struct PutOutcome {
     /// The index of the view used for matching.
     pub index: ControlIndex,
     /// One for each entry, in order.
@@ -51,17 +51,17 @@ pub struct Outcome {
 }
 
 /// Publishes events on one node.
-pub struct Put {
-    viewer: Arc<Viewer>,
-    vault: Arc<Vault>,
+pub struct EventPublisher {
+    view_store: Arc<ViewStore>,
+    crypto: Arc<PayloadCrypto>,
     propose: Arc<dyn Propose>,
     clock: Arc<dyn Clock>,
     entropy: Arc<dyn Entropy>,
     entries: Counter<u64>,
     delivery_attempts: Counter<u64>,
-    taps: Arc<Taps>,
-    verdicts: Verdicts,
-    scratches: Scratches,
+    tails: Arc<TailRegistry>,
+    authz_cache: AuthzCache,
+    scratches: ScratchPool,
 }
 
 /// An event on its way from one bus to another.
@@ -79,17 +79,17 @@ pub struct Hop {
 }
 
 /// A validated and matched entry.
-struct Prepared {
+struct PreparedEntry {
     id: EventId,
     /// The event to store, if anything matched.
     event: Option<Event>,
     /// The copy passed to tails once the event is accepted. `None` in a dry run.
-    seen: Option<(Uid, Passing)>,
+    seen: Option<(Uid, AcceptedEvent)>,
 }
 
 /// Which proposal stored an append.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Written {
+enum AppendOutcome {
     /// This proposal.
     Now,
     /// An earlier proposal with the same token.
@@ -98,7 +98,7 @@ enum Written {
 
 /// Where an event comes from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Origin {
+enum EventOrigin {
     /// An API caller. Rejected when a disk is nearly full.
     Caller,
     /// A delivery from another bus. Accepted even when a disk is nearly full.
@@ -106,18 +106,18 @@ enum Origin {
 }
 
 /// An entry to store, with its position in the request.
-struct Wanted {
+struct MatchedEntry {
     at: usize,
     id: EventId,
     event: Event,
 }
 
-impl Put {
+impl EventPublisher {
     /// Creates a publisher.
     #[must_use]
     pub fn new(
-        viewer: Arc<Viewer>,
-        vault: Arc<Vault>,
+        view_store: Arc<ViewStore>,
+        crypto: Arc<PayloadCrypto>,
         propose: Arc<dyn Propose>,
         clock: Arc<dyn Clock>,
         entropy: Arc<dyn Entropy>,
@@ -132,23 +132,23 @@ impl Put {
             entries.add(0, &[KeyValue::new("outcome", outcome)]);
         }
         Self {
-            viewer,
-            vault,
+            view_store,
+            crypto,
             propose,
             clock,
             entropy,
             entries,
             delivery_attempts: delivery_attempts_counter(meter),
-            taps: Arc::default(),
-            verdicts: Verdicts::default(),
-            scratches: Scratches::default(),
+            tails: Arc::default(),
+            authz_cache: AuthzCache::default(),
+            scratches: ScratchPool::default(),
         }
     }
 
     /// Returns the registry of event tails.
     #[must_use]
-    pub const fn taps(&self) -> &Arc<Taps> {
-        &self.taps
+    pub const fn tails(&self) -> &Arc<TailRegistry> {
+        &self.tails
     }
 
     /// Publishes one call's entries for `account`. An accepted entry is durable, unless nothing matched it.
@@ -160,12 +160,12 @@ impl Put {
         account: AccountId,
         entries: &[Entry],
         at_least: ControlIndex,
-        mode: Mode,
-    ) -> Result<Outcome, Error> {
+        mode: PutMode,
+    ) -> Result<PutOutcome, Error> {
         check_call(entries)?;
-        let view = match self.viewer.reached(at_least).await {
+        let view = match self.view_store.reached(at_least).await {
             Some(view) => view,
-            None => return Err(Error::Stale { view: self.viewer.now().index, asked: at_least }),
+            None => return Err(Error::Stale { view: self.view_store.current().index, asked: at_least }),
         };
         if view.cluster.is_none() {
             return Err(Error::NotInitialised);
@@ -176,7 +176,7 @@ impl Put {
             match self.prepare(&view, account, entry, mode).await {
                 Ok(prepared) => {
                     let id = prepared.id;
-                    wanted.extend(prepared.event.map(|event| Wanted { at, id, event }));
+                    wanted.extend(prepared.event.map(|event| MatchedEntry { at, id, event }));
                     seen.extend(prepared.seen.map(|seen| (at, seen)));
                     results.push(Ok(id));
                 }
@@ -188,12 +188,12 @@ impl Put {
         }
         // Tails see only accepted events.
         let accepted = seen.into_iter().filter(|(at, _)| results.get(*at).is_some_and(Result::is_ok));
-        self.taps.pass(&accepted.map(|(_, seen)| seen).collect::<Vec<_>>());
+        self.tails.broadcast(&accepted.map(|(_, seen)| seen).collect::<Vec<_>>());
         for result in &results {
             let outcome = if result.is_ok() { "accepted" } else { "refused" };
             self.entries.add(1, &[KeyValue::new("outcome", outcome)]);
         }
-        Ok(Outcome { index: view.index, entries: results })
+        Ok(PutOutcome { index: view.index, entries: results })
     }
 
     /// Validates, matches and encrypts one entry.
@@ -202,8 +202,8 @@ impl Put {
         view: &View,
         account: AccountId,
         entry: &Entry,
-        mode: Mode,
-    ) -> Result<Prepared, EntryError> {
+        mode: PutMode,
+    ) -> Result<PreparedEntry, EntryError> {
         entry.check()?;
         entry.check_from_outside()?;
         let bus = find_bus(view, account, entry)?;
@@ -211,25 +211,25 @@ impl Put {
             Some(cluster) => cluster.scope.of_account(account),
             None => return Err(EntryError::NoLeader),
         };
-        let id = self.draw_id()?;
+        let id = self.new_event_id()?;
         let envelope = Envelope::of(entry, id, &scope, self.clock.wall())?;
-        let stamp = stamp::stamp(view, bus, Arriving::Entry(&envelope), &self.scratches, self.may(view))?;
+        let stamp = stamp::stamp(view, bus, MatchInput::Entry(&envelope), &self.scratches, self.target_check(view))?;
         // Skip serialization if no rule matched and no tail is watching.
-        let watched = self.taps.is_watched(bus.uid);
-        if mode == Mode::ValidateOnly || (stamp.is_none() && !watched) {
-            return Ok(Prepared { id, event: None, seen: None });
+        let watched = self.tails.is_watched(bus.uid);
+        if mode == PutMode::ValidateOnly || (stamp.is_none() && !watched) {
+            return Ok(PreparedEntry { id, event: None, seen: None });
         }
         let body = Bytes::from(envelope.write());
-        let seen = Some(seen(bus, id, &body));
+        let seen = Some(tail_copy(bus, id, &body));
         let Some(stamp) = stamp else {
-            return Ok(Prepared { id, event: None, seen });
+            return Ok(PreparedEntry { id, event: None, seen });
         };
         let payload = Payload { body, trace_header: entry.trace_header.clone().unwrap_or_default() };
-        let event = self.seal(view, bus, stamp, (id, id.arrival()), &payload).await?;
-        Ok(Prepared { id, event: Some(event), seen })
+        let event = self.encrypt(view, bus, stamp, (id, id.arrival()), &payload).await?;
+        Ok(PreparedEntry { id, event: Some(event), seen })
     }
 
-    async fn seal(
+    async fn encrypt(
         &self,
         view: &View,
         bus: &Bus,
@@ -238,13 +238,14 @@ impl Put {
         payload: &Payload,
     ) -> Result<Event, EntryError> {
         let uid = bus.uid;
-        let place = Place::of_stamp(uid, id, &stamp);
-        let sealed = self.vault.seal(view, bus.key, place, payload).await;
+        let place = FrameBinding::of_stamp(uid, id, &stamp);
+        let sealed = self.crypto.encrypt(view, bus.key, place, payload).await;
         let frame = sealed.map_err(|error| match error {
-            SealError::Key { key, .. } => EntryError::Key(key),
-            SealError::NoKey | SealError::Open(_) | SealError::Seal(_) | SealError::Payload(_) => {
-                EntryError::Internal(error.to_string())
-            }
+            PayloadCryptoError::Key { key, .. } => EntryError::Key(key),
+            PayloadCryptoError::NoKey
+            | PayloadCryptoError::Decrypt(_)
+            | PayloadCryptoError::Encrypt(_)
+            | PayloadCryptoError::Payload(_) => EntryError::Internal(error.to_string()),
         })?;
         let event_id = Bytes::copy_from_slice(&id.0);
         let arrival_id = Bytes::copy_from_slice(&arrival.0);
@@ -259,35 +260,35 @@ impl Put {
     pub async fn hop(&self, view: &View, hop: Hop) -> Result<(), EntryError> {
         let bus = view.bus_by_uid(hop.bus).ok_or_else(|| EntryError::NoBus(hop.bus.to_string()))?;
         let text = std::str::from_utf8(&hop.payload.body).map_err(|error| EntryError::Internal(error.to_string()))?;
-        let seen = seen(bus, hop.event, &hop.payload.body);
-        let arriving = Arriving::Written(text);
-        if let Some(stamp) = stamp::stamp(view, bus, arriving, &self.scratches, self.may(view))? {
+        let seen = tail_copy(bus, hop.event, &hop.payload.body);
+        let arriving = MatchInput::Written(text);
+        if let Some(stamp) = stamp::stamp(view, bus, arriving, &self.scratches, self.target_check(view))? {
             let stamp = Stamp { hops: hop.hops, ..stamp };
-            let event = self.seal(view, bus, stamp, (hop.event, hop.arrival), &hop.payload).await?;
-            self.append(vec![event], Origin::Delivery).await?;
+            let event = self.encrypt(view, bus, stamp, (hop.event, hop.arrival), &hop.payload).await?;
+            self.append(vec![event], EventOrigin::Delivery).await?;
         }
-        self.taps.pass(&[seen]);
+        self.tails.broadcast(&[seen]);
         Ok(())
     }
 
     /// Returns a check for whether a target may be invoked. Decisions are cached for a second, or until an epoch
     /// changes.
-    fn may<'a>(&'a self, view: &'a View) -> impl Fn(&Rule, &Arc<Lane>) -> bool + use<'a> {
+    fn target_check<'a>(&'a self, view: &'a View) -> impl Fn(&Rule, &Arc<Lane>) -> bool + use<'a> {
         let now = self.clock.wall();
-        move |rule, lane| self.verdicts.may(view, rule, lane, now)
+        move |rule, lane| self.authz_cache.is_allowed(view, rule, lane, now)
     }
 
-    fn draw_id(&self) -> Result<EventId, EntryError> {
+    fn new_event_id(&self) -> Result<EventId, EntryError> {
         let mut random = [0; 16];
         self.entropy.fill(&mut random).map_err(|error| EntryError::Internal(error.to_string()))?;
         Ok(EventId::from_random(random))
     }
 
     /// Writes all of a call's events in one command, so that they cost one append.
-    async fn write(&self, wanted: Vec<Wanted>, results: &mut [Result<EventId, EntryError>]) {
+    async fn write(&self, wanted: Vec<MatchedEntry>, results: &mut [Result<EventId, EntryError>]) {
         let (places, events): (Vec<_>, Vec<_>) =
             wanted.into_iter().map(|wanted| ((wanted.at, wanted.id), wanted.event)).unzip();
-        if let Err(error) = self.append(events, Origin::Caller).await {
+        if let Err(error) = self.append(events, EventOrigin::Caller).await {
             for (at, _) in places {
                 if let Some(result) = results.get_mut(at) {
                     *result = Err(error.clone());
@@ -302,12 +303,12 @@ impl Put {
     /// # Errors
     /// Fails if the event cannot be encrypted or stored.
     pub async fn scheduled(&self, view: &View, bus: &Bus, rule: &Rule, due: Millis) -> Result<(), EntryError> {
-        let (Some(stamp), Some(cluster)) = (stamp::of_rule(view, rule, self.may(view)), &view.cluster) else {
+        let (Some(stamp), Some(cluster)) = (stamp::of_rule(view, rule, self.target_check(view)), &view.cluster) else {
             return Ok(());
         };
         let account = bus.account;
         let scope = cluster.scope.of_account(account);
-        let (name, before) = (due_name(rule.uid.0, due), due_name(rule.uid.0, rule.fired));
+        let (name, before) = (scheduled_event_id(rule.uid.0, due), scheduled_event_id(rule.uid.0, rule.fired));
         let id = EventId::from_random(name);
         let entry = Entry {
             source: "aws.events".to_owned(),
@@ -318,12 +319,12 @@ impl Put {
             ..Entry::default()
         };
         let payload = Payload { body: Bytes::from(envelope::render(&entry, id, &scope, due)?), ..Payload::default() };
-        let seen = seen(bus, id, &payload.body);
-        let event = self.seal(view, bus, stamp, (id, id.arrival()), &payload).await?;
+        let seen = tail_copy(bus, id, &payload.body);
+        let event = self.encrypt(view, bus, stamp, (id, id.arrival()), &payload).await?;
         // The name is not secret and determines the content, so it serves as both MAC and content hash.
         let token = Bytes::copy_from_slice(&name);
         // All events of a rule go to one group, so that each token can replace the previous one.
-        let group = pick::bound(&cluster.groups, account, bus.uid, &rule.uid.0.to_be_bytes());
+        let group = group_selector::group_for_key(&cluster.groups, account, bus.uid, &rule.uid.0.to_be_bytes());
         let group = group.ok_or(EntryError::NoLeader)?;
         let token = Token {
             bus: bus.uid.0,
@@ -335,15 +336,15 @@ impl Put {
         };
         let written = self.propose(group, Append { events: vec![event], token: Some(token) }).await?;
         // Do not pass a duplicate to tails.
-        if written == Written::Now {
-            self.taps.pass(&[seen]);
+        if written == AppendOutcome::Now {
+            self.tails.broadcast(&[seen]);
         }
         Ok(())
     }
 
     /// Appends to a group that this node leads, or else forwards to another leader. Tries another group only when the
     /// previous one definitely stored nothing.
-    async fn append(&self, events: Vec<Event>, origin: Origin) -> Result<(), EntryError> {
+    async fn append(&self, events: Vec<Event>, origin: EventOrigin) -> Result<(), EntryError> {
         let bytes: usize = events.iter().map(|event| event.frame.len() + 256).sum();
         debug_assert!(bytes < 2 * 1_048_576 + PUT_OVERHEAD_LIMIT_BYTES);
         let append = Append { events, token: None };
@@ -366,21 +367,21 @@ impl Put {
             }
             // Every group was tried: an election is in progress, or this node is partitioned.
             passed.clear();
-            tokio::time::sleep(Duration::from_millis(PUT_LOOK_MS)).await;
+            tokio::time::sleep(Duration::from_millis(PUT_RETRY_MS)).await;
         }
     }
 
-    fn candidate(&self, passed: &[GroupId], bytes: usize, origin: Origin) -> Result<GroupId, EntryError> {
-        let short = |group: GroupId| self.propose.short(group).filter(|_| origin == Origin::Caller);
-        let mut led = self.propose.led();
+    fn candidate(&self, passed: &[GroupId], bytes: usize, origin: EventOrigin) -> Result<GroupId, EntryError> {
+        let short = |group: GroupId| self.propose.disk_shortage(group).filter(|_| origin == EventOrigin::Caller);
+        let mut led = self.propose.led_groups();
         let full = led.iter().find_map(|led| short(led.group));
         led.retain(|led| short(led.group).is_none());
         // Skip groups where this leader has lost its majority: a proposal there would hang with an unknown outcome.
-        led.retain(|led| !passed.contains(&led.group) && self.propose.holds(led.group, led.term));
-        if let Some(group) = pick::pick(&led, bytes) {
+        led.retain(|led| !passed.contains(&led.group) && self.propose.holds_lease(led.group, led.term));
+        if let Some(group) = group_selector::pick(&led, bytes) {
             return Ok(group);
         }
-        let mut elsewhere = self.propose.elsewhere();
+        let mut elsewhere = self.propose.remote_groups();
         let full = full.or_else(|| elsewhere.iter().copied().find_map(short));
         elsewhere.retain(|group| short(*group).is_none());
         let found = elsewhere.iter().find(|group| !passed.contains(group)).copied();
@@ -392,20 +393,20 @@ impl Put {
         })
     }
 
-    async fn propose(&self, group: GroupId, append: Append) -> Result<Written, EntryError> {
+    async fn propose(&self, group: GroupId, append: Append) -> Result<AppendOutcome, EntryError> {
         let queued: usize =
             append.events.iter().filter_map(|event| event.stamp.as_ref()).map(|it| it.direct.len()).sum();
         let command = Command { kind: Some(Kind::Append(append)) };
-        let replies = self.propose.shard(group, None, vec![command]).await.map_err(|error| why(&error))?;
+        let replies = self.propose.shard(group, None, vec![command]).await.map_err(|error| entry_error(&error))?;
         match replies.as_slice() {
             [Reply::Appended(_)] => {
                 if queued > 0 {
                     let labels = [KeyValue::new("kind", "queue"), KeyValue::new("outcome", "delivered")];
                     self.delivery_attempts.add(queued as u64, &labels);
                 }
-                Ok(Written::Now)
+                Ok(AppendOutcome::Now)
             }
-            [Reply::Repeated(_)] => Ok(Written::Before),
+            [Reply::Repeated(_)] => Ok(AppendOutcome::Before),
             [Reply::TokensFull] => Err(EntryError::Busy),
             // A later term dropped the command, so nothing was written.
             [Reply::Deposed] => Err(EntryError::NoLeader),
@@ -415,8 +416,8 @@ impl Put {
 }
 
 /// Builds the copy for tails. It shares the event text, so it is cheap.
-fn seen(bus: &Bus, id: EventId, text: &Bytes) -> (Uid, Passing) {
-    (bus.uid, Passing { id, text: text.clone() })
+fn tail_copy(bus: &Bus, id: EventId, text: &Bytes) -> (Uid, AcceptedEvent) {
+    (bus.uid, AcceptedEvent { id, text: text.clone() })
 }
 
 /// The counter of delivery attempts. It is defined here because the append itself delivers to plain queue targets.
@@ -429,7 +430,7 @@ pub fn delivery_attempts_counter(meter: &Meter) -> Counter<u64> {
         .build()
 }
 
-fn why(error: &ProposeError) -> EntryError {
+fn entry_error(error: &ProposeError) -> EntryError {
     match error {
         ProposeError::NotLeading { .. } => EntryError::NoLeader,
         ProposeError::Busy { .. } => EntryError::Busy,
@@ -441,7 +442,7 @@ fn why(error: &ProposeError) -> EntryError {
 
 /// Derives a scheduled event's id and deduplication token from its rule and due time.
 #[must_use]
-pub fn due_name(rule_uid: u64, due: Millis) -> [u8; 16] {
+pub fn scheduled_event_id(rule_uid: u64, due: Millis) -> [u8; 16] {
     id::hash("schedule", &[&rule_uid.to_be_bytes(), &due.0.to_be_bytes()])
 }
 

@@ -101,8 +101,8 @@ mod tests {
         let (mut kept, mut state) = (View::default(), State::default());
         for serial in [&[2][..], &[1, 7]] {
             let (before, effect) = (kept.clone(), Effect::Upsert(Box::new(Row::RevokedCertificate(row(serial)))));
-            kept.absorb(effect.clone());
-            state.absorb(effect);
+            kept.apply_effect(effect.clone());
+            state.apply_effect(effect);
             assert!(
                 !kept.revocations.is_same(&before.revocations) && kept.revocations.is_same(&kept.clone().revocations)
             );

@@ -4,17 +4,17 @@ use std::sync::Arc;
 
 use bascule_model::target::Input;
 use bascule_pattern::matcher::Unmatched;
-use bascule_statemachine::codec::shard::{Direct, Stamp};
+use bascule_statemachine::codec::shard::{DirectTarget, Stamp};
 use bascule_statemachine::limits::STAMP_UIDS_LIMIT_COUNT;
 
 use crate::envelope::Envelope;
 use crate::error::EntryError;
+use crate::rule_matcher::ScratchPool;
 use crate::view::{Bus, Lane, Rule, View};
-use crate::wanted::Scratches;
 
 /// An event that is to be matched.
 #[derive(Clone, Copy)]
-pub enum Arriving<'e> {
+pub enum MatchInput<'e> {
     /// An event that is already serialized.
     Written(&'e str),
     /// A new entry's envelope, not yet serialized.
@@ -28,8 +28,8 @@ pub enum Arriving<'e> {
 pub(crate) fn stamp(
     view: &View,
     bus: &Bus,
-    event: Arriving<'_>,
-    scratches: &Scratches,
+    event: MatchInput<'_>,
+    scratches: &ScratchPool,
     may: impl Fn(&Rule, &Arc<Lane>) -> bool,
 ) -> Result<Option<Stamp>, EntryError> {
     if bus.wanted.matcher().is_empty() {
@@ -38,8 +38,8 @@ pub(crate) fn stamp(
     scratches.with(|scratch, found| {
         let matcher = bus.wanted.matcher();
         match event {
-            Arriving::Written(text) => matcher.find(text, scratch, found),
-            Arriving::Entry(envelope) => matcher.find_in(&envelope.fields(), envelope.detail(), scratch, found),
+            MatchInput::Written(text) => matcher.find(text, scratch, found),
+            MatchInput::Entry(envelope) => matcher.find_in(&envelope.fields(), envelope.detail(), scratch, found),
         }
         .map_err(|unmatched| match unmatched {
             Unmatched::TooManyCombinations(_) => EntryError::TooManyCombinations,
@@ -71,7 +71,7 @@ fn add(stamp: &mut Stamp, view: &View, rule: &Rule, may: &impl Fn(&Rule, &Arc<La
     let mut others = false;
     for lane in rule.targets.values() {
         match direct(view, lane).filter(|_| may(rule, lane)) {
-            Some(queue) => stamp.direct.push(Direct { target: lane.uid.0, queue, rule: rule.uid.0 }),
+            Some(queue) => stamp.direct.push(DirectTarget { target: lane.uid.0, queue, rule: rule.uid.0 }),
             None => others = true,
         }
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bascule_model::arn::Arn;
 use bascule_model::fault::Fault;
-use bascule_policy::{Kind as Document, Policy};
+use bascule_policy::{DocumentKind as Document, Policy};
 use bascule_statemachine::codec::control::Pair;
 
 pub(crate) fn tags(pairs: Vec<Pair>) -> BTreeMap<String, String> {

@@ -4,9 +4,9 @@
 //! Out: the text to send, or an error.
 //! Never: recursing into JSON values, or exceeding the size limit.
 
-mod fuel;
 mod json;
 mod path;
+mod read_budget;
 mod template;
 
 use std::collections::BTreeMap;
@@ -17,10 +17,10 @@ use bascule_model::fault::Fault;
 use bascule_model::target::{HttpParameters, Input};
 use bascule_model::time::Millis;
 
-use fuel::Fuel;
+use read_budget::ReadBudget;
 
 pub use path::Path;
-pub use template::{Template, Unfit, Wrong};
+pub use template::{RenderError, Template, TemplateError};
 
 const RULE_ARN: &str = "aws.events.rule-arn";
 const RULE_NAME: &str = "aws.events.rule-name";
@@ -47,7 +47,7 @@ pub enum Transform {
 
 /// The values of predefined variables that do not come from the event.
 #[derive(Debug, Clone, Copy)]
-pub struct About<'a> {
+pub struct TransformContext<'a> {
     /// ARN of the rule.
     pub rule_arn: &'a str,
     /// The rule's name.
@@ -58,7 +58,7 @@ pub struct About<'a> {
 
 /// Why an event could not be transformed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Refused {
+pub enum TransformError {
     /// The input path matches nothing.
     #[error("the event has no value at the input path")]
     Missing,
@@ -76,7 +76,7 @@ pub enum Refused {
         "the paths would read the event more than {} times; use fewer or shorter paths",
         crate::limits::TRANSFORM_READ_LIMIT_TIMES
     )]
-    TooMuch,
+    ReadBudgetExceeded,
 }
 
 impl Transform {
@@ -109,24 +109,24 @@ impl Transform {
     ///
     /// # Errors
     /// Fails if the input path matches nothing, the result is invalid or too large, or the read budget is exceeded.
-    pub fn apply(&self, event: &str, about: About<'_>) -> Result<String, Refused> {
-        let fuel = Fuel::of(event);
+    pub fn apply(&self, event: &str, about: TransformContext<'_>) -> Result<String, TransformError> {
+        let budget = ReadBudget::of(event);
         let made = match self {
             Self::Event => Ok(event.to_owned()),
             Self::Constant(text) => Ok(text.clone()),
-            Self::Path(path) => path.find(event, &fuel).ok_or(Refused::Missing),
+            Self::Path(path) => path.find(event, &budget).ok_or(TransformError::Missing),
             Self::Template(paths, template) => {
                 let value = |name: &str| match paths.get(name) {
-                    Some(path) => path.find(event, &fuel),
+                    Some(path) => path.find(event, &budget),
                     None => reserved(name, event, about),
                 };
                 template.render(&value).map_err(|unfit| match unfit {
-                    Unfit::NotJson(why) => Refused::NotJson(why),
-                    Unfit::TooLong => Refused::TooLong,
+                    RenderError::NotJson(why) => TransformError::NotJson(why),
+                    RenderError::TooLong => TransformError::TooLong,
                 })
             }
         };
-        if fuel.is_spent() { Err(Refused::TooMuch) } else { made }
+        if budget.is_spent() { Err(TransformError::ReadBudgetExceeded) } else { made }
     }
 }
 
@@ -153,21 +153,21 @@ pub fn check_parameters(parameters: &HttpParameters) -> Result<(), Fault> {
 ///
 /// # Errors
 /// Fails if a path matches nothing or the read budget is exceeded.
-pub fn parameters(given: &HttpParameters, event: &str) -> Result<HttpParameters, Refused> {
-    let fuel = Fuel::of(event);
+pub fn parameters(given: &HttpParameters, event: &str) -> Result<HttpParameters, TransformError> {
+    let budget = ReadBudget::of(event);
     let one = |value: &String| {
         if !is_path(value) {
             return Ok(value.clone());
         }
-        let found = Path::parse(value).ok().and_then(|path| path.find(event, &fuel));
+        let found = Path::parse(value).ok().and_then(|path| path.find(event, &budget));
         match found {
             Some(raw) => Ok(serde_json::from_str::<String>(&raw).unwrap_or(raw)),
-            None if fuel.is_spent() => Err(Refused::TooMuch),
-            None => Err(Refused::Parameter(value.clone())),
+            None if budget.is_spent() => Err(TransformError::ReadBudgetExceeded),
+            None => Err(TransformError::Parameter(value.clone())),
         }
     };
     let pairs = |pairs: &[(String, String)]| {
-        pairs.iter().map(|(name, value)| Ok((name.clone(), one(value)?))).collect::<Result<Vec<_>, Refused>>()
+        pairs.iter().map(|(name, value)| Ok((name.clone(), one(value)?))).collect::<Result<Vec<_>, TransformError>>()
     };
     Ok(HttpParameters {
         path_values: given.path_values.iter().map(one).collect::<Result<_, _>>()?,
@@ -176,7 +176,7 @@ pub fn parameters(given: &HttpParameters, event: &str) -> Result<HttpParameters,
     })
 }
 
-fn reserved(name: &str, event: &str, about: About<'_>) -> Option<String> {
+fn reserved(name: &str, event: &str, about: TransformContext<'_>) -> Option<String> {
     let text = |value: &str| serde_json::Value::from(value).to_string();
     match name {
         RULE_ARN => Some(text(about.rule_arn)),
@@ -196,11 +196,15 @@ fn compile_path(field: &str, path: &str) -> Result<Path, Fault> {
     Path::parse(path).map_err(|why| Fault::invalid(field, why, path))
 }
 
-fn wrong_template(id: &str, wrong: Wrong) -> Fault {
+fn wrong_template(id: &str, wrong: TemplateError) -> Fault {
     let reason = match wrong {
-        Wrong::Placeholder(name) => format!("InputTemplate for target {id} contains invalid placeholder {name}."),
-        Wrong::Key(name) => format!("InputTemplate for target {id} has the placeholder {name} in an object key."),
-        Wrong::Json(why) => format!("Invalid InputTemplate for target {id} : {why}"),
+        TemplateError::Placeholder(name) => {
+            format!("InputTemplate for target {id} contains invalid placeholder {name}.")
+        }
+        TemplateError::Key(name) => {
+            format!("InputTemplate for target {id} has the placeholder {name} in an object key.")
+        }
+        TemplateError::Json(why) => format!("Invalid InputTemplate for target {id} : {why}"),
     };
     Fault::invalid("InputTemplate", reason, "")
 }

@@ -17,15 +17,15 @@ use bascule_model::fault::{Fault, Kind};
 use bascule_model::name::AccountId;
 use bascule_model::target::Target;
 use bascule_model::uid::{ControlIndex, Uid};
-use bascule_pattern::matcher::{Merge, Merged};
+use bascule_pattern::matcher::{Merge, MergeResult};
 use bascule_statemachine::codec::control::rows::{BusRow, ConnectionRow, QueueRow, RuleRow, TargetRow};
 use bascule_statemachine::control::destination;
 use bascule_statemachine::control::state::{Effect, Row, State};
 use bascule_statemachine::control::topology::Cluster;
 
+use crate::iam_index::IamIndex;
 use crate::membership::Members;
 use crate::persistent::Map;
-use crate::realm::Realm;
 use crate::revocations::Revocations;
 use crate::transform::Transform;
 
@@ -47,7 +47,7 @@ pub struct View {
     /// Absent before `init`.
     pub cluster: Option<Arc<Cluster>>,
     /// Principals, policies and the organization.
-    pub realm: Realm,
+    pub iam: IamIndex,
     /// Nodes and group assignments.
     pub members: Members,
     /// Revoked certificates.
@@ -102,28 +102,28 @@ impl View {
         for row in rows {
             view.upsert(row);
         }
-        view.match_touched();
+        view.update_matchers();
         view
     }
 
     /// Applies one effect.
-    pub fn absorb(&mut self, effect: Effect) {
-        self.absorb_all([effect]);
+    pub fn apply_effect(&mut self, effect: Effect) {
+        self.apply_effects([effect]);
     }
 
     /// Applies a batch of effects, updating each bus's matcher only once.
-    pub fn absorb_all(&mut self, effects: impl IntoIterator<Item = Effect>) {
+    pub fn apply_effects(&mut self, effects: impl IntoIterator<Item = Effect>) {
         for effect in effects {
             match effect {
                 Effect::Upsert(row) => self.upsert(*row),
                 Effect::Delete { kind, uid } => self.delete(kind, uid),
             }
         }
-        self.match_touched();
+        self.update_matchers();
     }
 
     /// Updates the matchers for the rules that changed.
-    fn match_touched(&mut self) {
+    fn update_matchers(&mut self) {
         let touched = std::mem::take(&mut self.touched);
         let touched: Vec<(Uid, Arc<str>)> = touched.into_iter().collect();
         for same in touched.chunk_by(|one, other| one.0 == other.0) {
@@ -144,7 +144,7 @@ impl View {
     pub fn merges(&mut self) -> Vec<(Uid, Merge)> {
         let mut merges = Vec::new();
         for uid in std::mem::take(&mut self.unsettled) {
-            let Some(bus) = self.buses.get_mut(&uid).filter(|bus| bus.wanted.matcher().is_unsettled()) else {
+            let Some(bus) = self.buses.get_mut(&uid).filter(|bus| bus.wanted.matcher().needs_merge()) else {
                 continue;
             };
             let merge = Arc::make_mut(&mut Arc::make_mut(bus).wanted).merge();
@@ -154,7 +154,7 @@ impl View {
     }
 
     /// Installs a merged matcher. It gives the same results, but faster.
-    pub fn merged(&mut self, uid: Uid, merged: Merged) {
+    pub fn merged(&mut self, uid: Uid, merged: MergeResult) {
         if let Some(bus) = self.buses.get_mut(&uid) {
             Arc::make_mut(&mut Arc::make_mut(bus).wanted).merged(merged);
             self.unsettled.insert(uid);
@@ -186,12 +186,12 @@ impl View {
                     self.data_keys.insert(id, row.wrapped);
                 }
             }
-            Row::Organization(row) => self.realm.put_organization(row),
-            Row::Unit(row) => self.realm.put_unit(row),
-            Row::Account(row) => self.realm.put_account(row),
-            Row::Role(row) => self.realm.put_role(partition(self.cluster.as_deref()), row),
-            Row::User(row) => self.realm.put_user(partition(self.cluster.as_deref()), row),
-            Row::Policy(row) => self.realm.put_policy(partition(self.cluster.as_deref()), row),
+            Row::Organization(row) => self.iam.put_organization(row),
+            Row::Unit(row) => self.iam.put_unit(row),
+            Row::Account(row) => self.iam.put_account(row),
+            Row::Role(row) => self.iam.put_role(partition(self.cluster.as_deref()), row),
+            Row::User(row) => self.iam.put_user(partition(self.cluster.as_deref()), row),
+            Row::Policy(row) => self.iam.put_policy(partition(self.cluster.as_deref()), row),
             Row::Node(row) => self.members.put_node(row),
             Row::JoinToken(row) => self.members.put_token(row),
             Row::Assignment(row) => self.members.put_assignment(&row),
@@ -309,7 +309,7 @@ impl View {
                     self.queue_names.remove(&(queue.account, queue.settings.name.to_string()));
                 }
             }
-            Kind::Unit | Kind::Role | Kind::User | Kind::Policy => self.realm.delete(kind, uid),
+            Kind::Unit | Kind::Role | Kind::User | Kind::Policy => self.iam.delete(kind, uid),
             Kind::JoinToken => self.members.delete_token(uid),
             // These kinds are either never deleted or not in the view.
             Kind::Cluster

@@ -2,7 +2,7 @@
 
 use bascule_model::uid::{Sequence, Uid};
 
-use crate::register::Table;
+use crate::table_ids::Table;
 
 /// One part of a key. Within a table, each position always has the same type.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -11,5 +11,5 @@ pub mod level;
 pub mod limits;
 pub mod overlay;
 pub mod ports;
-pub mod register;
 pub mod shard;
+pub mod table_ids;

@@ -3,7 +3,7 @@
 use bascule_model::limits::VISIBILITY_LIMIT_SECONDS;
 
 /// Maximum deliveries listed in one detach or park command.
-pub const DETACH_OWED_LIMIT_ROWS: usize = 4_096;
+pub const DETACH_PENDING_LIMIT_ROWS: usize = 4_096;
 /// Maximum unread events that one detach scans.
 pub const DETACH_SCAN_LIMIT_ROWS: usize = 4_096;
 /// Maximum bytes of event rows that one detach rewrites to update their owner count. The last row may exceed it.
@@ -29,7 +29,7 @@ pub const MEASURE_LIMIT_ROWS: usize = SCAN_CHUNK_ROWS;
 /// Maximum messages or dead letters per expire command.
 pub const EXPIRE_LIMIT_ROWS: usize = 1_024;
 /// Maximum messages held in memory while scanning for expired ones.
-pub const LAID_CHUNK_ROWS: usize = 16;
+pub const EXPIRY_SCAN_CHUNK_ROWS: usize = 16;
 /// Retention period of a bus's dead-letter table (14 days).
 pub const BUS_DEAD_LETTERS_KEPT_MS: u64 = 14 * 24 * 60 * 60 * 1_000;
 /// Maximum rows in a bus's dead-letter table, per group. Further dead letters are dropped and counted as expired.
@@ -57,27 +57,27 @@ pub const COMMANDS_LIMIT_BYTES: usize = 2 * 1024 * 1024;
 /// Maximum size of a peer RPC.
 pub const PEER_RPC_LIMIT_BYTES: usize = 8 * 1024 * 1024;
 /// Maximum size of a leader's response, leaving space for the RPC envelope.
-pub const ANSWER_LIMIT_BYTES: usize = PEER_RPC_LIMIT_BYTES - 64 * 1024;
+pub const RESPONSE_LIMIT_BYTES: usize = PEER_RPC_LIMIT_BYTES - 64 * 1024;
 /// Maximum size of a query to a leader.
-pub const QUESTION_LIMIT_BYTES: usize = 1_024;
+pub const QUERY_LIMIT_BYTES: usize = 1_024;
 /// Maximum dead letters per query.
-pub const LETTERS_LIMIT_ROWS: usize = 1_024;
+pub const DEAD_LETTER_PAGE_LIMIT_ROWS: usize = 1_024;
 /// Maximum bytes of dead letters per response. The first is returned regardless of its size.
-pub const LETTERS_LIMIT_BYTES: usize = 4 * 1024 * 1024;
+pub const DEAD_LETTER_PAGE_LIMIT_BYTES: usize = 4 * 1024 * 1024;
 /// Maximum groups per response.
 pub const GROUPS_LIMIT_COUNT: usize = 4_096;
 /// Maximum time that a query waits for a visible message.
 pub const VISIBLE_LIMIT_MS: u64 = 60_000;
 /// Maximum length of an error text sent to another node.
-pub const WHY_LIMIT_CHARS: usize = 256;
+pub const ERROR_TEXT_LIMIT_CHARS: usize = 256;
 
 const _: () = assert!(SCAN_CHUNK_ROWS <= DETACH_SCAN_LIMIT_ROWS);
 const _: () = assert!(SCAN_CHUNK_ROWS <= CHECKPOINT_STEP_LIMIT_ROWS);
 // One checkpoint can finish a whole batch of parked deliveries.
-const _: () = assert!(DETACH_OWED_LIMIT_ROWS <= CHECKPOINT_OUTCOMES_LIMIT_ROWS);
+const _: () = assert!(DETACH_PENDING_LIMIT_ROWS <= CHECKPOINT_OUTCOMES_LIMIT_ROWS);
 // A message has two rows, which must be deleted together.
 const _: () = assert!(TOMBSTONE_LIMIT_ROWS.is_multiple_of(2));
 // A response must fit a receive's messages, or dead letters of which the last is as large as an entry.
-const _: () = assert!(RECEIVE_LIMIT_BYTES * 2 <= ANSWER_LIMIT_BYTES);
-const _: () = assert!(LETTERS_LIMIT_BYTES + COMMANDS_LIMIT_BYTES <= ANSWER_LIMIT_BYTES);
+const _: () = assert!(RECEIVE_LIMIT_BYTES * 2 <= RESPONSE_LIMIT_BYTES);
+const _: () = assert!(DEAD_LETTER_PAGE_LIMIT_BYTES + COMMANDS_LIMIT_BYTES <= RESPONSE_LIMIT_BYTES);
 const _: () = assert!(SETTLE_LIMIT_ROWS >= RECEIVE_LIMIT_ROWS);

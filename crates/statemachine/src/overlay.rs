@@ -31,7 +31,7 @@ impl<'rows> Overlay<'rows> {
     }
 
     /// Merges the changes of a nested overlay.
-    pub fn take(&mut self, batch: Batch) {
+    pub fn merge(&mut self, batch: Batch) {
         self.changes.extend(batch.changes);
     }
 
@@ -111,7 +111,7 @@ impl Read for InMemory {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::register::Table;
+    use crate::table_ids::Table;
 
     fn key(number: u64) -> Key {
         Key::new(Table::Events, [Part::Number(number)])

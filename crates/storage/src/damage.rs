@@ -6,47 +6,47 @@ use bascule_model::uid::GroupId;
 use bascule_statemachine::ports::tables::TableError;
 
 use crate::error::Error;
-use crate::files::sorted;
+use crate::files::sst;
 
 /// The first corruption error, shared by all clones.
 #[derive(Debug, Clone, Default)]
-pub struct Witness(Arc<OnceLock<String>>);
+pub struct DamageTracker(Arc<OnceLock<String>>);
 
-impl Witness {
+impl DamageTracker {
     /// Returns the first corruption error, including the file name if known.
     #[must_use]
     pub fn first(&self) -> Option<&str> {
         self.0.get().map(String::as_str)
     }
 
-    pub(crate) fn note(&self, why: &str) {
+    pub(crate) fn record(&self, why: &str) {
         let _ = self.0.set(why.to_owned());
     }
 
     /// Converts a database error to text, and records it if it indicates corruption.
-    pub(crate) fn words(&self, error: rocksdb::Error) -> String {
+    pub(crate) fn describe(&self, error: rocksdb::Error) -> String {
         if !is_damage(&error) {
             return error.into_string();
         }
         let why = error.into_string();
-        let why = sorted::named_in(&why).map_or(why, |(place, why)| place.damaged(why).to_string());
-        self.note(&why);
+        let why = sst::locate_damage(&why).map_or(why, |(location, why)| location.damaged(why).to_string());
+        self.record(&why);
         why
     }
 
     pub(crate) fn read(&self, group: GroupId) -> impl Fn(rocksdb::Error) -> TableError {
-        move |error| TableError::Disk { group, verb: "read", why: self.words(error) }
+        move |error| TableError::Disk { group, verb: "read", why: self.describe(error) }
     }
 
     pub(crate) fn written(&self, group: GroupId) -> impl Fn(rocksdb::Error) -> TableError {
-        move |error| TableError::Disk { group, verb: "written", why: self.words(error) }
+        move |error| TableError::Disk { group, verb: "written", why: self.describe(error) }
     }
 
     /// Returns a callback that records row corruption errors.
     pub(crate) fn row(&self) -> impl Fn(&TableError) {
         move |error| {
             if let TableError::Damaged { .. } = error {
-                self.note(&error.to_string());
+                self.record(&error.to_string());
             }
         }
     }
@@ -62,14 +62,14 @@ pub(crate) fn is_damage(error: &rocksdb::Error) -> bool {
 }
 
 /// Returns a function that maps an error from opening the database named `what`.
-pub(crate) fn unopened(what: &'static str) -> impl Fn(rocksdb::Error) -> Error {
+pub(crate) fn open_error(what: &'static str) -> impl Fn(rocksdb::Error) -> Error {
     move |error| {
         if !is_damage(&error) {
             return Error::Open { what, why: error.into_string() };
         }
         let why = error.into_string();
-        match sorted::named_in(&why) {
-            Some((place, why)) => place.damaged(why),
+        match sst::locate_damage(&why) {
+            Some((location, why)) => location.damaged(why),
             None => Error::Corrupt { what, why },
         }
     }

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use bascule_model::uid::GroupId;
 use bascule_statemachine::ports::log::LogError;
 
-use crate::files::Place;
-use crate::stamp::Owner;
+use crate::files::FileOffset;
+use crate::stamp::StorageOwner;
 
 /// An error that prevents a start. None of these errors causes data to be deleted.
 #[derive(Debug, thiserror::Error)]
@@ -39,9 +39,9 @@ pub enum Error {
     },
     /// Acknowledged writes are missing after a known file position.
     #[error("{missing}; {why} at byte {} of `{}`", place.position, place.file.display())]
-    MissingBehind {
+    MissingAfter {
         /// Where the log ends, or is damaged.
-        place: Place,
+        place: FileOffset,
         /// The problem at that position.
         why: &'static str,
         /// The error that describes the missing writes.
@@ -52,20 +52,20 @@ pub enum Error {
         "the {what} `{}` belongs to node {} of cluster {}, but this is node {} of cluster {}",
         path.display(), found.node.0, found.cluster, owner.node.0, owner.cluster
     )]
-    Foreign {
+    WrongOwner {
         /// `log database`, `table database` or `synced marker`.
         what: &'static str,
         /// The path of that part.
         path: PathBuf,
         /// The recorded owner.
-        found: Owner,
+        found: StorageOwner,
         /// The expected owner.
-        owner: Owner,
+        owner: StorageOwner,
     },
     /// A database has no recorded owner and cannot be decrypted with this cluster's keys.
     #[error("the {what} `{}` cannot be decrypted with the keys of this cluster: it belongs to another cluster or is \
          damaged", path.display())]
-    OtherKeys {
+    WrongKeys {
         /// `log database` or `table database`.
         what: &'static str,
         /// The database's path.
@@ -79,7 +79,7 @@ pub enum Error {
         "the {what} is older than the {beside}: it was last opened at start {starts} of this node, but the \
          {beside} at start {other}"
     )]
-    Older {
+    StaleCopy {
         /// `log database` or `table database`.
         what: &'static str,
         /// `table database` or `synced marker`.
@@ -92,7 +92,7 @@ pub enum Error {
     /// The tables have applied more entries than the log contains.
     #[error(
         "the tables of {group} have applied entry {applied}, but its log {}: acknowledged entries are missing",
-        ends(*log)
+        describe_end(*log)
     )]
     TablesAhead {
         /// The group.
@@ -106,7 +106,7 @@ pub enum Error {
     #[error(
         "the applied state of {group} {}, but its log is purged through entry {purged}: the tables are an \
          older copy or have lost data",
-        ends(*applied)
+        describe_end(*applied)
     )]
     TablesBehind {
         /// The group.
@@ -123,7 +123,7 @@ pub enum Error {
     #[error("the synced marker is missing, although the logs contain records")]
     MarkerMissing,
     /// The log lost records that were acknowledged as synced.
-    #[error("the log of {group} {}, but entry {marker} was synced", ends(*log))]
+    #[error("the log of {group} {}, but entry {marker} was synced", describe_end(*log))]
     LogBehindMarker {
         /// The group.
         group: GroupId,
@@ -142,7 +142,7 @@ pub enum Error {
     },
     /// The log's vote or last synced record differs from the marker's.
     #[error("the {what} of {group} is not the one that was synced")]
-    NotAsSynced {
+    MarkerMismatch {
         /// The group.
         group: GroupId,
         /// `vote` or `last record`.
@@ -166,13 +166,13 @@ impl Error {
     #[must_use]
     pub fn is_loss(&self) -> bool {
         match self {
-            Self::MissingBehind { missing, .. } => missing.is_loss(),
+            Self::MissingAfter { missing, .. } => missing.is_loss(),
             Self::MarkerDamaged
             | Self::MarkerMissing
             | Self::LogBehindMarker { .. }
-            | Self::NotAsSynced { .. }
+            | Self::MarkerMismatch { .. }
             | Self::SyncedDamaged { .. }
-            | Self::Older { .. }
+            | Self::StaleCopy { .. }
             | Self::TablesAhead { .. } => true,
             _ => false,
         }
@@ -180,22 +180,22 @@ impl Error {
 
     /// Returns whether the error is permanent, so that a restart would fail in the same way.
     #[must_use]
-    pub fn is_lasting(&self) -> bool {
+    pub fn is_permanent(&self) -> bool {
         match self {
             Self::Damaged { .. }
             | Self::Corrupt { .. }
-            | Self::Foreign { .. }
-            | Self::OtherKeys { .. }
+            | Self::WrongOwner { .. }
+            | Self::WrongKeys { .. }
             | Self::LossOfMember
             | Self::TablesBehind { .. }
             | Self::GenerationMissing { .. }
             | Self::Log(LogError::Damaged { .. }) => true,
-            Self::MissingBehind { missing, .. } => missing.is_lasting(),
+            Self::MissingAfter { missing, .. } => missing.is_permanent(),
             _ => self.is_loss(),
         }
     }
 }
 
-fn ends(last: Option<u64>) -> String {
+fn describe_end(last: Option<u64>) -> String {
     last.map_or_else(|| "is empty".to_owned(), |last| format!("ends at entry {last}"))
 }

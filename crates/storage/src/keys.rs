@@ -3,23 +3,23 @@
 
 use bascule_model::uid::GroupId;
 use bascule_statemachine::key::{Key, Part, Range};
-use bascule_statemachine::register::Table;
+use bascule_statemachine::table_ids::Table;
 
-use crate::seal::Seal;
+use crate::encryption::StorageCipher;
 
 /// The key of a column family's applied state. It sorts before all tables, whose numbers start at 1.
 pub const APPLIED: &[u8] = &[0];
 
 /// Returns a row's key within its group's column family.
 #[must_use]
-pub fn physical(key: &Key, seal: &dyn Seal) -> Vec<u8> {
+pub fn physical(key: &Key, cipher: &dyn StorageCipher) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(1 + 16 * key.parts.len());
     bytes.push(key.table as u8);
     for part in &key.parts {
         match part {
             Part::Number(number) => bytes.extend_from_slice(&number.to_be_bytes()),
             // Including the table in the label hides from a disk reader that two tables contain the same name.
-            Part::Name(name) => bytes.extend_from_slice(&seal.name(&format!("row {}", key.table as u8), name)),
+            Part::Name(name) => bytes.extend_from_slice(&cipher.name(&format!("row {}", key.table as u8), name)),
             Part::Bytes(sixteen) => bytes.extend_from_slice(sixteen),
         }
     }
@@ -28,7 +28,7 @@ pub fn physical(key: &Key, seal: &dyn Seal) -> Vec<u8> {
 
 /// Returns whether the key contains a user-supplied name and must therefore be encrypted.
 #[must_use]
-pub fn holds_name(key: &Key) -> bool {
+pub fn contains_name(key: &Key) -> bool {
     key.parts.iter().any(|part| matches!(part, Part::Name(_)))
 }
 
@@ -40,9 +40,9 @@ pub fn bounds(range: &Range) -> (Vec<u8>, Vec<u8>) {
     for number in &range.prefix {
         prefix.extend_from_slice(&number.to_be_bytes());
     }
-    let behind = |bound: u64| [&prefix[..], &bound.to_be_bytes()].concat();
-    let first = range.from.map_or_else(|| prefix.clone(), behind);
-    let end = range.to.map_or_else(|| successor(prefix.clone()), behind);
+    let after = |bound: u64| [&prefix[..], &bound.to_be_bytes()].concat();
+    let first = range.from.map_or_else(|| prefix.clone(), after);
+    let end = range.to.map_or_else(|| successor(prefix.clone()), after);
     (first, end)
 }
 
@@ -64,39 +64,39 @@ pub fn successor(mut prefix: Vec<u8>) -> Vec<u8> {
 pub fn parse(canonical: &[u8]) -> Option<Key> {
     let (&table, mut rest) = canonical.split_first()?;
     let mut key = Key { table: Table::from_number(table)?, parts: Vec::new() };
-    while let Some((&kind, behind)) = rest.split_first() {
-        let (part, behind) = match kind {
+    while let Some((&kind, after)) = rest.split_first() {
+        let (part, after) = match kind {
             0 => {
-                let (number, behind) = behind.split_first_chunk::<8>()?;
-                (Part::Number(u64::from_be_bytes(*number)), behind)
+                let (number, after) = after.split_first_chunk::<8>()?;
+                (Part::Number(u64::from_be_bytes(*number)), after)
             }
             1 => {
-                let (length, behind) = behind.split_first_chunk::<8>()?;
-                let (name, behind) = behind.split_at_checked(usize::try_from(u64::from_be_bytes(*length)).ok()?)?;
-                (Part::Name(str::from_utf8(name).ok()?.to_owned()), behind)
+                let (length, after) = after.split_first_chunk::<8>()?;
+                let (name, after) = after.split_at_checked(usize::try_from(u64::from_be_bytes(*length)).ok()?)?;
+                (Part::Name(str::from_utf8(name).ok()?.to_owned()), after)
             }
             2 => {
-                let (sixteen, behind) = behind.split_first_chunk::<16>()?;
-                (Part::Bytes(*sixteen), behind)
+                let (sixteen, after) = after.split_first_chunk::<16>()?;
+                (Part::Bytes(*sixteen), after)
             }
             _ => return None,
         };
         key.parts.push(part);
-        rest = behind;
+        rest = after;
     }
     Some(key)
 }
 
 /// Returns the context that a row's checksum and encryption are bound to: the group and the logical or physical key.
 #[must_use]
-pub fn place(group: GroupId, within: &[u8]) -> Vec<u8> {
+pub fn binding(group: GroupId, within: &[u8]) -> Vec<u8> {
     [b"row\x01", &group.0.to_be_bytes()[..], within].concat()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::seal::toy::Toy;
+    use crate::encryption::toy::FakeCipher;
 
     #[test]
     fn canonical_keys_read_back() {
@@ -115,7 +115,7 @@ mod tests {
 
     #[test]
     fn numbers_keep_their_order_and_bounds_their_sides() {
-        let at = |n: u64| physical(&Key::new(Table::Events, [Part::Number(n)]), &Toy);
+        let at = |n: u64| physical(&Key::new(Table::Events, [Part::Number(n)]), &FakeCipher);
         assert!(at(255) < at(256) && at(256) < at(u64::MAX));
         let (first, end) = bounds(&Range { from: Some(3), to: Some(5), ..Range::all(Table::Events, []) });
         assert_eq!((first, end), (at(3), at(5)));

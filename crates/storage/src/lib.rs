@@ -5,6 +5,7 @@
 //! Never: interprets rows, uses its own clock or threads, stores a name in plain text, or skips a damaged record.
 
 pub mod damage;
+pub mod encryption;
 pub mod error;
 pub mod files;
 pub mod keys;
@@ -14,7 +15,6 @@ pub mod raftlog;
 pub mod record;
 pub mod recovery;
 pub mod row;
-pub mod seal;
 pub mod snapshots;
 pub mod stamp;
 pub mod tables;

@@ -17,14 +17,14 @@ use bytes::Bytes;
 use crate::error::Error;
 use crate::limits::{MARKER_SLOT_BYTES, MARKER_SYNC_MS};
 use crate::record;
-use crate::stamp::{STAMP_BYTES, Stamp};
+use crate::stamp::{OwnerStamp, STAMP_BYTES};
 
 const MAGIC: &[u8; 4] = b"BSM\x01";
 const HEAD_BYTES: usize = 4 + 4 + 4;
 /// Starts the stamp, which follows the marks so that the first release (commit 0de5cab) ignores it.
 const STAMP_MAGIC: &[u8; 4] = b"BSS\x01";
 /// Size of the trailer: the stamp and the last synced sequence number.
-const BEHIND_BYTES: usize = STAMP_BYTES + 8;
+const TRAILER_BYTES: usize = STAMP_BYTES + 8;
 
 /// The marker's backing store: a real or simulated file.
 pub trait SlotFile: Send {
@@ -104,7 +104,7 @@ impl SlotFile for MarkerFile {
 
 /// The synced state of one group.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Mark {
+pub struct SyncMark {
     /// The number of votes saved so far, and the latest vote.
     pub vote: Option<(u64, Bytes)>,
     /// Index and encoded id of the last record.
@@ -113,11 +113,11 @@ pub struct Mark {
 
 /// The parsed contents of a marker file.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Contents {
+pub struct MarkerContents {
     /// The synced state of each group.
-    pub marks: BTreeMap<GroupId, Mark>,
+    pub marks: BTreeMap<GroupId, SyncMark>,
     /// The owner stamp, or `None` if an older build wrote the marker.
-    pub stamp: Option<Stamp>,
+    pub stamp: Option<OwnerStamp>,
     /// The log database's last synced sequence number. Valid only if there is a stamp.
     pub synced: u64,
     number: u64,
@@ -128,13 +128,13 @@ pub struct Contents {
 ///
 /// # Errors
 /// Fails with [`Error::MarkerDamaged`] or [`Error::Open`].
-pub fn read(file: &dyn SlotFile) -> Result<Option<Contents>, Error> {
+pub fn read(file: &dyn SlotFile) -> Result<Option<MarkerContents>, Error> {
     let Some(bytes) = file.read().map_err(failed)? else {
         return Ok(None);
     };
     let [first, second] = [0, 1].map(|slot| {
         let parsed = bytes.get(slot * MARKER_SLOT_BYTES..).and_then(parse);
-        parsed.map(|contents| Contents { slot, ..contents })
+        parsed.map(|contents| MarkerContents { slot, ..contents })
     });
     let newer = match (first, second) {
         (Some(first), Some(second)) if first.number > second.number => Some(first),
@@ -146,8 +146,8 @@ pub fn read(file: &dyn SlotFile) -> Result<Option<Contents>, Error> {
 /// The in-memory marker and its backing file.
 pub struct Marker {
     file: Box<dyn SlotFile>,
-    marks: BTreeMap<GroupId, Mark>,
-    stamp: Option<Stamp>,
+    marks: BTreeMap<GroupId, SyncMark>,
+    stamp: Option<OwnerStamp>,
     synced: u64,
     /// How often each group's mark was lowered since startup. Writes submitted before a truncation must not raise the
     /// mark again.
@@ -164,7 +164,7 @@ impl Marker {
     /// # Errors
     /// Fails with [`Error::MarkerDamaged`] or [`Error::Open`].
     pub fn open(mut file: Box<dyn SlotFile>, now: BootMillis) -> Result<Result<Self, Box<dyn SlotFile>>, Error> {
-        let Some(Contents { marks, stamp, synced, number, slot }) = read(&*file)? else {
+        let Some(MarkerContents { marks, stamp, synced, number, slot }) = read(&*file)? else {
             return Ok(Err(file));
         };
         // A killed process may have left this slot in the page cache only, so sync it before relying on it.
@@ -177,8 +177,12 @@ impl Marker {
     ///
     /// # Errors
     /// Fails on an I/O error.
-    pub fn create(mut file: Box<dyn SlotFile>, marks: BTreeMap<GroupId, Mark>, now: BootMillis) -> Result<Self, Error> {
-        let mut bytes = image(1, &marks, None, 0).map_err(failed)?;
+    pub fn create(
+        mut file: Box<dyn SlotFile>,
+        marks: BTreeMap<GroupId, SyncMark>,
+        now: BootMillis,
+    ) -> Result<Self, Error> {
+        let mut bytes = encode_slot(1, &marks, None, 0).map_err(failed)?;
         bytes.resize(2 * MARKER_SLOT_BYTES, 0);
         file.create(&bytes).map_err(failed)?;
         let lowered = BTreeMap::new();
@@ -189,12 +193,12 @@ impl Marker {
     ///
     /// # Errors
     /// Fails on an I/O error.
-    pub fn set_stamp(&mut self, stamp: Stamp, synced: u64, now: BootMillis) -> Result<(), Error> {
+    pub fn set_stamp(&mut self, stamp: OwnerStamp, synced: u64, now: BootMillis) -> Result<(), Error> {
         (self.stamp, self.synced) = (Some(stamp), synced);
         self.rewrite().and_then(|()| self.sync(now)).map_err(failed)
     }
 
-    /// Milliseconds until [`Marker::settle`] has something to sync; none if nothing was written.
+    /// Milliseconds until [`Marker::sync_if_due`] has something to sync; none if nothing was written.
     #[must_use]
     pub fn due_in(&self, now: BootMillis) -> Option<u64> {
         self.dirty.then(|| MARKER_SYNC_MS.saturating_sub(now.since(self.synced_at)))
@@ -202,7 +206,7 @@ impl Marker {
 
     /// Returns each group's mark.
     #[must_use]
-    pub fn marks(&self) -> &BTreeMap<GroupId, Mark> {
+    pub fn marks(&self) -> &BTreeMap<GroupId, SyncMark> {
         &self.marks
     }
 
@@ -216,7 +220,7 @@ impl Marker {
     ///
     /// # Errors
     /// Fails on an I/O error, after which no more writes may be acknowledged.
-    pub fn raise(&mut self, synced: impl IntoIterator<Item = (GroupId, u64, Mark)>) -> io::Result<()> {
+    pub fn raise(&mut self, synced: impl IntoIterator<Item = (GroupId, u64, SyncMark)>) -> io::Result<()> {
         for (group, lowered, mark) in synced {
             let entry = self.marks.entry(group).or_default();
             if mark.vote.is_some() {
@@ -252,7 +256,7 @@ impl Marker {
     ///
     /// # Errors
     /// Fails on an I/O error.
-    pub fn settle(&mut self, now: BootMillis) -> io::Result<()> {
+    pub fn sync_if_due(&mut self, now: BootMillis) -> io::Result<()> {
         if self.dirty && now.since(self.synced_at) >= MARKER_SYNC_MS { self.sync(now) } else { Ok(()) }
     }
 
@@ -266,7 +270,7 @@ impl Marker {
 
     fn rewrite(&mut self) -> io::Result<()> {
         self.number += 1;
-        let bytes = image(self.number, &self.marks, self.stamp, self.synced)?;
+        let bytes = encode_slot(self.number, &self.marks, self.stamp, self.synced)?;
         self.dirty = true;
         self.file.write_at(self.slot * MARKER_SLOT_BYTES, &bytes)
     }
@@ -286,7 +290,12 @@ fn failed(error: io::Error) -> Error {
 
 /// Encodes a slot: magic, length, checksum, write counter and marks. A trailer with the stamp and synced sequence
 /// number follows, and its checksum also covers the marks.
-fn image(number: u64, marks: &BTreeMap<GroupId, Mark>, stamp: Option<Stamp>, synced: u64) -> io::Result<Vec<u8>> {
+fn encode_slot(
+    number: u64,
+    marks: &BTreeMap<GroupId, SyncMark>,
+    stamp: Option<OwnerStamp>,
+    synced: u64,
+) -> io::Result<Vec<u8>> {
     let mut body = number.to_be_bytes().to_vec();
     for (group, mark) in marks {
         body.extend_from_slice(&group.0.to_be_bytes());
@@ -307,45 +316,45 @@ fn image(number: u64, marks: &BTreeMap<GroupId, Mark>, stamp: Option<Stamp>, syn
     };
     let sum = crc32c::crc32c_append(crc32c::crc32c(&length.to_be_bytes()), &body);
     let mut bytes = [MAGIC, &length.to_be_bytes(), &sum.to_be_bytes(), &body[..]].concat();
-    if let Some(stamp) = stamp.filter(|_| bytes.len() + STAMP_MAGIC.len() + 4 + BEHIND_BYTES <= MARKER_SLOT_BYTES) {
-        let behind = [&stamp.to_bytes()[..], &synced.to_be_bytes()].concat();
+    if let Some(stamp) = stamp.filter(|_| bytes.len() + STAMP_MAGIC.len() + 4 + TRAILER_BYTES <= MARKER_SLOT_BYTES) {
+        let after = [&stamp.to_bytes()[..], &synced.to_be_bytes()].concat();
         bytes.extend_from_slice(STAMP_MAGIC);
-        bytes.extend_from_slice(&crc32c::crc32c_append(sum, &behind).to_be_bytes());
-        bytes.extend_from_slice(&behind);
+        bytes.extend_from_slice(&crc32c::crc32c_append(sum, &after).to_be_bytes());
+        bytes.extend_from_slice(&after);
     }
     Ok(bytes)
 }
 
 /// Parses a slot's trailer. A trailer that does not match the marks is stale, because an older build has rewritten
 /// them.
-fn parse_behind(bytes: &[u8], marks_sum: u32) -> Option<(Stamp, u64)> {
+fn parse_trailer(bytes: &[u8], marks_sum: u32) -> Option<(OwnerStamp, u64)> {
     let (sum, rest) = bytes.strip_prefix(STAMP_MAGIC)?.split_first_chunk::<4>()?;
-    let behind = rest.get(..BEHIND_BYTES)?;
-    if crc32c::crc32c_append(marks_sum, behind) != u32::from_be_bytes(*sum) {
+    let after = rest.get(..TRAILER_BYTES)?;
+    if crc32c::crc32c_append(marks_sum, after) != u32::from_be_bytes(*sum) {
         return None;
     }
-    let (stamp, synced) = behind.split_last_chunk::<8>()?;
-    Some((Stamp::from_bytes(stamp)?, u64::from_be_bytes(*synced)))
+    let (stamp, synced) = after.split_last_chunk::<8>()?;
+    Some((OwnerStamp::from_bytes(stamp)?, u64::from_be_bytes(*synced)))
 }
 
-fn parse(slot: &[u8]) -> Option<Contents> {
+fn parse(slot: &[u8]) -> Option<MarkerContents> {
     let rest = slot.strip_prefix(MAGIC)?;
     let (length, rest) = rest.split_first_chunk::<4>()?;
     let (sum, rest) = rest.split_first_chunk::<4>()?;
-    let (body, behind) = rest.split_at_checked(u32::from_be_bytes(*length) as usize)?;
+    let (body, after) = rest.split_at_checked(u32::from_be_bytes(*length) as usize)?;
     if crc32c::crc32c_append(crc32c::crc32c(length), body) != u32::from_be_bytes(*sum) {
         return None;
     }
-    let (stamp, synced) = parse_behind(behind, u32::from_be_bytes(*sum)).unzip();
+    let (stamp, synced) = parse_trailer(after, u32::from_be_bytes(*sum)).unzip();
     let (number, mut rest) = body.split_first_chunk::<8>()?;
     let mut marks = BTreeMap::new();
-    while let Some((group, behind)) = rest.split_first_chunk::<4>() {
-        let (vote, behind) = parse_half(behind)?;
-        let (last, behind) = parse_half(behind)?;
-        marks.insert(GroupId(u32::from_be_bytes(*group)), Mark { vote, last });
-        rest = behind;
+    while let Some((group, after)) = rest.split_first_chunk::<4>() {
+        let (vote, after) = parse_numbered(after)?;
+        let (last, after) = parse_numbered(after)?;
+        marks.insert(GroupId(u32::from_be_bytes(*group)), SyncMark { vote, last });
+        rest = after;
     }
-    rest.is_empty().then_some(Contents {
+    rest.is_empty().then_some(MarkerContents {
         marks,
         stamp,
         synced: synced.unwrap_or_default(),
@@ -354,9 +363,9 @@ fn parse(slot: &[u8]) -> Option<Contents> {
     })
 }
 
-type Half = Option<(u64, Bytes)>;
+type NumberedBytes = Option<(u64, Bytes)>;
 
-fn parse_half(bytes: &[u8]) -> Option<(Half, &[u8])> {
+fn parse_numbered(bytes: &[u8]) -> Option<(NumberedBytes, &[u8])> {
     match bytes.split_first()? {
         (0, rest) => Some((None, rest)),
         (1, rest) => {
@@ -374,10 +383,10 @@ mod tests {
     use bascule_model::uid::NodeId;
 
     use super::*;
-    use crate::stamp::Owner;
+    use crate::stamp::StorageOwner;
 
-    fn mark(index: u64) -> Mark {
-        Mark { vote: Some((index, Bytes::from_static(b"vote"))), last: Some((index, Bytes::from_static(b"id"))) }
+    fn mark(index: u64) -> SyncMark {
+        SyncMark { vote: Some((index, Bytes::from_static(b"vote"))), last: Some((index, Bytes::from_static(b"id"))) }
     }
 
     fn open(path: &Path) -> Result<Marker, Error> {
@@ -397,7 +406,7 @@ mod tests {
         let before = std::fs::read(&path).unwrap();
         marker.raise([(GroupId(1), 0, mark(7))]).unwrap();
         let offset = marker.slot * MARKER_SLOT_BYTES;
-        let written = image(marker.number, &marker.marks, None, 0).unwrap();
+        let written = encode_slot(marker.number, &marker.marks, None, 0).unwrap();
         for length in 0..=written.len() {
             let mut torn = before.clone();
             torn[offset..offset + length].copy_from_slice(&written[..length]);
@@ -420,7 +429,7 @@ mod tests {
         for (index, now) in [(1, 100), (2, 499), (3, 500), (4, 900), (5, 1_000)] {
             slots.push(marker.slot);
             marker.raise([(GroupId(1), 0, mark(index))]).unwrap();
-            marker.settle(BootMillis(now)).unwrap();
+            marker.sync_if_due(BootMillis(now)).unwrap();
         }
         assert_eq!(slots, [1, 1, 1, 0, 0]);
         assert_eq!(marker.slot, 1);
@@ -434,14 +443,14 @@ mod tests {
         let mut marker = Marker::create(Box::new(MarkerFile::at(&path)), BTreeMap::new(), BootMillis(0)).unwrap();
         marker.raise([(GroupId(1), 0, mark(1))]).unwrap();
         assert_eq!(read().stamp, None);
-        let owner = Owner { cluster: ClusterId([7; 16]), node: NodeId(2) };
-        let stamp = Stamp { owner, starts: 4 };
+        let owner = StorageOwner { cluster: ClusterId([7; 16]), node: NodeId(2) };
+        let stamp = OwnerStamp { owner, starts: 4 };
         marker.set_stamp(stamp, 5, BootMillis(1)).unwrap();
         marker.note_synced(8);
         marker.raise([(GroupId(1), 0, mark(2))]).unwrap();
         assert_eq!((read().stamp, read().synced, read().marks[&GroupId(1)].clone()), (Some(stamp), 8, mark(2)));
         // A build without stamps overwrites the marks with the same length and leaves the stale trailer in place.
-        let older = image(99, &BTreeMap::from([(GroupId(1), mark(3))]), None, 0).unwrap();
+        let older = encode_slot(99, &BTreeMap::from([(GroupId(1), mark(3))]), None, 0).unwrap();
         let mut bytes = std::fs::read(&path).unwrap();
         bytes[..older.len()].copy_from_slice(&older);
         std::fs::write(&path, bytes).unwrap();

@@ -3,15 +3,15 @@
 /// The format that this build writes.
 pub const FORMAT: u8 = 1;
 /// Flag: the logical key in the body is encrypted.
-pub const KEY_SEALED: u8 = 1;
+pub const KEY_ENCRYPTED: u8 = 1;
 /// Flag: the part of the body after the key or id is encrypted.
-pub const BODY_SEALED: u8 = 2;
-const KNOWN_FLAGS: u8 = KEY_SEALED | BODY_SEALED;
+pub const BODY_ENCRYPTED: u8 = 2;
+const KNOWN_FLAGS: u8 = KEY_ENCRYPTED | BODY_ENCRYPTED;
 const HEAD_BYTES: usize = 6;
 
 /// The reason why a record cannot be decoded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub enum Fault {
+pub enum RecordError {
     /// The record is truncated.
     #[error("the record is cut short")]
     Short,
@@ -26,39 +26,39 @@ pub enum Fault {
     Checksum,
 }
 
-/// Encodes the concatenated `parts` as a record. The checksum covers `place`, so the record is invalid at any other
+/// Encodes the concatenated `parts` as a record. The checksum covers `context`, so the record is invalid at any other
 /// location.
 #[must_use]
-pub fn write(place: &[u8], flags: u8, parts: &[&[u8]]) -> Vec<u8> {
+pub fn write(context: &[u8], flags: u8, parts: &[&[u8]]) -> Vec<u8> {
     let body: usize = parts.iter().map(|part| part.len()).sum();
     let mut bytes = Vec::with_capacity(HEAD_BYTES + body);
     bytes.extend_from_slice(&[FORMAT, flags, 0, 0, 0, 0]);
     for part in parts {
         bytes.extend_from_slice(part);
     }
-    let sum = checksum(place, flags, &bytes[HEAD_BYTES..]);
+    let sum = checksum(context, flags, &bytes[HEAD_BYTES..]);
     bytes[2..HEAD_BYTES].copy_from_slice(&sum.to_be_bytes());
     bytes
 }
 
-/// Verifies a record against `place` and returns its flags and body.
+/// Verifies a record against `context` and returns its flags and body.
 ///
 /// # Errors
 /// Fails if the record is corrupt or has an unknown format.
-pub fn read<'a>(place: &[u8], bytes: &'a [u8]) -> Result<(u8, &'a [u8]), Fault> {
+pub fn read<'a>(context: &[u8], bytes: &'a [u8]) -> Result<(u8, &'a [u8]), RecordError> {
     match bytes.first() {
-        None => return Err(Fault::Short),
-        Some(0) => return Err(Fault::Head),
-        Some(&format) if format > FORMAT => return Err(Fault::Newer(format)),
+        None => return Err(RecordError::Short),
+        Some(0) => return Err(RecordError::Head),
+        Some(&format) if format > FORMAT => return Err(RecordError::Newer(format)),
         Some(_) => {}
     }
-    let (head, body) = bytes.split_first_chunk::<HEAD_BYTES>().ok_or(Fault::Short)?;
+    let (head, body) = bytes.split_first_chunk::<HEAD_BYTES>().ok_or(RecordError::Short)?;
     let [_, flags, a, b, c, d] = *head;
-    if checksum(place, flags, body) != u32::from_be_bytes([a, b, c, d]) {
-        return Err(Fault::Checksum);
+    if checksum(context, flags, body) != u32::from_be_bytes([a, b, c, d]) {
+        return Err(RecordError::Checksum);
     }
     if flags & !KNOWN_FLAGS != 0 {
-        return Err(Fault::Head);
+        return Err(RecordError::Head);
     }
     Ok((flags, body))
 }
@@ -77,13 +77,13 @@ pub fn field(bytes: &[u8]) -> Vec<u8> {
 ///
 /// # Errors
 /// Fails if the input is truncated.
-pub fn take_field(bytes: &[u8]) -> Result<(&[u8], &[u8]), Fault> {
-    let (length, rest) = bytes.split_first_chunk::<4>().ok_or(Fault::Short)?;
-    rest.split_at_checked(u32::from_be_bytes(*length) as usize).ok_or(Fault::Short)
+pub fn take_field(bytes: &[u8]) -> Result<(&[u8], &[u8]), RecordError> {
+    let (length, rest) = bytes.split_first_chunk::<4>().ok_or(RecordError::Short)?;
+    rest.split_at_checked(u32::from_be_bytes(*length) as usize).ok_or(RecordError::Short)
 }
 
-fn checksum(place: &[u8], flags: u8, body: &[u8]) -> u32 {
-    let sum = crc32c::crc32c_append(crc32c::crc32c(&[FORMAT, flags]), place);
+fn checksum(context: &[u8], flags: u8, body: &[u8]) -> u32 {
+    let sum = crc32c::crc32c_append(crc32c::crc32c(&[FORMAT, flags]), context);
     crc32c::crc32c_append(sum, body)
 }
 
@@ -93,10 +93,10 @@ mod tests {
 
     #[test]
     fn every_flipped_bit_and_every_cut_is_seen() {
-        let whole = write(b"here", BODY_SEALED, &[&field(b"key"), b"row"]);
+        let whole = write(b"here", BODY_ENCRYPTED, &[&field(b"key"), b"row"]);
         let (flags, body) = read(b"here", &whole).unwrap();
-        assert_eq!((flags, take_field(body).unwrap()), (BODY_SEALED, (&b"key"[..], &b"row"[..])));
-        assert_eq!(read(b"there", &whole), Err(Fault::Checksum));
+        assert_eq!((flags, take_field(body).unwrap()), (BODY_ENCRYPTED, (&b"key"[..], &b"row"[..])));
+        assert_eq!(read(b"there", &whole), Err(RecordError::Checksum));
         for bit in 0..whole.len() * 8 {
             let mut other = whole.clone();
             other[bit / 8] ^= 1 << (bit % 8);
@@ -107,6 +107,6 @@ mod tests {
         }
         let mut newer = whole;
         newer[0] = 9;
-        assert_eq!(read(b"here", &newer), Err(Fault::Newer(9)));
+        assert_eq!(read(b"here", &newer), Err(RecordError::Newer(9)));
     }
 }

@@ -4,14 +4,14 @@ use std::sync::{Arc, mpsc};
 
 use bascule_model::ambient::{Spawn, TaskKind};
 use bascule_model::uid::GroupId;
-use bascule_statemachine::ports::snapshots::{Chunk, Cursor, Install, Pinned, Snapshots};
-use bascule_statemachine::ports::tables::{Applied, TableError, Tables};
+use bascule_statemachine::ports::snapshots::{Chunk, Cursor, PinnedSnapshot, SnapshotSink, Snapshots};
+use bascule_statemachine::ports::tables::{AppliedState, TableError, Tables};
 use bytes::Bytes;
 use rocksdb::{BoundColumnFamily, WriteBatch};
 
 use crate::limits::CHUNK_BYTES;
-use crate::raftlog::{Change, DiskError, generation_key};
-use crate::tables::{Database, View, decode_applied, encode_applied, family_name, no_log};
+use crate::raftlog::{DiskError, DiskOp, generation_key};
+use crate::tables::{Database, DbSnapshot, decode_applied, encode_applied, family_name, no_log};
 use crate::{keys, record, row};
 
 const CHUNK_HEAD_BYTES: usize = 6 + 9;
@@ -19,7 +19,7 @@ const CHUNK_HEAD_BYTES: usize = 6 + 9;
 const FIRST_ROW: &[u8] = &[1];
 
 impl Snapshots for Database {
-    fn flush(&self, group: GroupId) -> Result<Applied, TableError> {
+    fn flush(&self, group: GroupId) -> Result<AppliedState, TableError> {
         // Read the applied state first, because entries applied during the flush may not be included in it.
         let applied = self.applied(group)?;
         self.db.flush_cf(&self.current(group)?).map_err(self.failed(group))?;
@@ -27,30 +27,30 @@ impl Snapshots for Database {
     }
 
     // A RocksDB snapshot borrows the database, so it lives on a dedicated thread that exits when the handle is dropped.
-    fn pin(self: Arc<Self>, group: GroupId, spawn: &dyn Spawn) -> Result<Box<dyn Pinned>, TableError> {
+    fn pin(self: Arc<Self>, group: GroupId, spawn: &dyn Spawn) -> Result<Box<dyn PinnedSnapshot>, TableError> {
         let (pinned, told) = mpsc::sync_channel(1);
-        let (asks, asked) = mpsc::sync_channel::<Ask>(1);
+        let (asks, asked) = mpsc::sync_channel::<PinRequest>(1);
         let work = move || {
-            let waits = hold(&self, group, &pinned, &asked);
+            let waits = serve_pinned(&self, group, &pinned, &asked);
             // Release the database before notifying the waiter.
             drop(self);
             drop(waits);
         };
         spawn.block(TaskKind::Pinned, Box::new(work));
-        let applied = told.recv().map_err(|_| ended(group))??;
-        Ok(Box::new(Sender { group, applied, asks }))
+        let applied = told.recv().map_err(|_| thread_exited(group))??;
+        Ok(Box::new(PinHandle { group, applied, asks }))
     }
 
-    fn install(self: Arc<Self>, group: GroupId) -> Result<Box<dyn Install>, TableError> {
+    fn install(self: Arc<Self>, group: GroupId) -> Result<Box<dyn SnapshotSink>, TableError> {
         let old = self.generation(group)?;
         let new = old + 1;
         self.create(group, new)?;
         let (cursor, complete, keep) = (Cursor::new(), false, false);
-        Ok(Box::new(Receiver { group, database: self, old, new, cursor, complete, keep }))
+        Ok(Box::new(SnapshotInstaller { group, database: self, old, new, cursor, complete, keep }))
     }
 }
 
-fn place(group: GroupId) -> Vec<u8> {
+fn binding(group: GroupId) -> Vec<u8> {
     [b"chunk\x01", &group.0.to_be_bytes()[..]].concat()
 }
 
@@ -58,7 +58,7 @@ fn damaged(group: GroupId, why: &str) -> TableError {
     TableError::Damaged { group, table: 0, why: why.to_owned() }
 }
 
-fn ended(group: GroupId) -> TableError {
+fn thread_exited(group: GroupId) -> TableError {
     TableError::Disk { group, verb: "read", why: "the snapshot reader thread has exited".to_owned() }
 }
 
@@ -77,13 +77,13 @@ fn read_cursor(group: GroupId, cursor: &Cursor) -> Result<(u64, &[u8]), TableErr
     }
 }
 
-type Answer = Result<Option<(Chunk, Cursor)>, TableError>;
+type ChunkResult = Result<Option<(Chunk, Cursor)>, TableError>;
 
 /// A request to the thread that owns a pinned snapshot.
-enum Ask {
+enum PinRequest {
     Chunk {
-        behind: Cursor,
-        answer: mpsc::SyncSender<Answer>,
+        after: Cursor,
+        answer: mpsc::SyncSender<ChunkResult>,
     },
     /// Release the snapshot. The thread drops this sender when it is done.
     End(mpsc::SyncSender<()>),
@@ -91,13 +91,13 @@ enum Ask {
 
 /// Pins the rows, reports their applied state, and serves chunks until asked to stop. Returns the stop request's
 /// sender.
-fn hold(
+fn serve_pinned(
     database: &Database,
     group: GroupId,
-    pinned: &mpsc::SyncSender<Result<Applied, TableError>>,
-    asked: &mpsc::Receiver<Ask>,
+    pinned: &mpsc::SyncSender<Result<AppliedState, TableError>>,
+    asked: &mpsc::Receiver<PinRequest>,
 ) -> Option<mpsc::SyncSender<()>> {
-    let rows = match Rows::pin(database, group) {
+    let rows = match SnapshotReader::pin(database, group) {
         Ok((rows, applied)) => pinned.send(Ok(applied)).ok().map(|()| rows)?,
         Err(error) => {
             let _ = pinned.send(Err(error));
@@ -107,50 +107,50 @@ fn hold(
     loop {
         match asked.recv().ok()? {
             // Keep serving even if this requester has gone away.
-            Ask::Chunk { behind, answer } => drop(answer.send(rows.chunk(&behind))),
-            Ask::End(waits) => return Some(waits),
+            PinRequest::Chunk { after, answer } => drop(answer.send(rows.chunk(&after))),
+            PinRequest::End(waits) => return Some(waits),
         }
     }
 }
 
-struct Sender {
+struct PinHandle {
     group: GroupId,
-    applied: Applied,
-    asks: mpsc::SyncSender<Ask>,
+    applied: AppliedState,
+    asks: mpsc::SyncSender<PinRequest>,
 }
 
-impl Pinned for Sender {
-    fn applied(&self) -> &Applied {
+impl PinnedSnapshot for PinHandle {
+    fn applied(&self) -> &AppliedState {
         &self.applied
     }
 
-    fn chunk(&self, cursor: &Cursor) -> Answer {
+    fn chunk(&self, cursor: &Cursor) -> ChunkResult {
         let (answer, answered) = mpsc::sync_channel(1);
-        self.asks.send(Ask::Chunk { behind: cursor.clone(), answer }).map_err(|_| ended(self.group))?;
-        answered.recv().map_err(|_| ended(self.group))?
+        self.asks.send(PinRequest::Chunk { after: cursor.clone(), answer }).map_err(|_| thread_exited(self.group))?;
+        answered.recv().map_err(|_| thread_exited(self.group))?
     }
 }
 
-impl Drop for Sender {
+impl Drop for PinHandle {
     fn drop(&mut self) {
         // Wait for the thread so that it cannot end up closing the database in the background. It is idle, so this is
         // quick.
         let (waits, gone) = mpsc::sync_channel(0);
-        if self.asks.send(Ask::End(waits)).is_ok() {
+        if self.asks.send(PinRequest::End(waits)).is_ok() {
             let _ = gone.recv();
         }
     }
 }
 
-struct Rows<'db> {
+struct SnapshotReader<'db> {
     group: GroupId,
     database: &'db Database,
     family: Arc<BoundColumnFamily<'db>>,
-    view: View<'db>,
+    view: DbSnapshot<'db>,
 }
 
-impl<'db> Rows<'db> {
-    fn pin(database: &'db Database, group: GroupId) -> Result<(Self, Applied), TableError> {
+impl<'db> SnapshotReader<'db> {
+    fn pin(database: &'db Database, group: GroupId) -> Result<(Self, AppliedState), TableError> {
         let family = database.current(group)?;
         let view = database.db.snapshot();
         let value = view.get_cf(&family, keys::APPLIED).map_err(database.damage.read(group))?;
@@ -158,7 +158,7 @@ impl<'db> Rows<'db> {
         Ok((Self { group, database, family, view }, applied))
     }
 
-    fn chunk(&self, cursor: &Cursor) -> Answer {
+    fn chunk(&self, cursor: &Cursor) -> ChunkResult {
         let (number, last) = read_cursor(self.group, cursor)?;
         let mut rows = self.view.raw_iterator_cf(&self.family);
         if last.is_empty() {
@@ -174,7 +174,7 @@ impl<'db> Rows<'db> {
         let (mut body, mut sent, mut is_last) = (Vec::new(), Vec::new(), true);
         while let Some((at, value)) = rows.item() {
             // Verify each row so that local corruption does not spread to the follower.
-            row::decode(&*self.database.seal, self.group, at, value)?;
+            row::decode(&*self.database.cipher, self.group, at, value)?;
             let more = 8 + at.len() + value.len();
             if !body.is_empty() && CHUNK_HEAD_BYTES + body.len() + more > CHUNK_BYTES {
                 is_last = false;
@@ -186,12 +186,12 @@ impl<'db> Rows<'db> {
             rows.next();
         }
         rows.status().map_err(self.database.damage.read(self.group))?;
-        let chunk = record::write(&place(self.group), 0, &[&number.to_be_bytes(), &[u8::from(is_last)], &body]);
+        let chunk = record::write(&binding(self.group), 0, &[&number.to_be_bytes(), &[u8::from(is_last)], &body]);
         Ok(Some((Bytes::from(chunk), write_cursor(number + 1, &sent))))
     }
 }
 
-struct Receiver {
+struct SnapshotInstaller {
     group: GroupId,
     database: Arc<Database>,
     old: u64,
@@ -203,11 +203,11 @@ struct Receiver {
     keep: bool,
 }
 
-impl Install for Receiver {
+impl SnapshotSink for SnapshotInstaller {
     fn chunk(&mut self, chunk: Chunk) -> Result<(), TableError> {
         let group = self.group;
         let fault = |fault| row::in_table(group, 0, fault);
-        let (_, body) = record::read(&place(group), &chunk).map_err(fault)?;
+        let (_, body) = record::read(&binding(group), &chunk).map_err(fault)?;
         let (number, body) = body.split_first_chunk::<8>().ok_or_else(|| damaged(group, "the chunk is cut short"))?;
         let (last, mut body) = body.split_first().ok_or_else(|| damaged(group, "the chunk is cut short"))?;
         let (due, mut end) = read_cursor(group, &self.cursor)?;
@@ -219,7 +219,7 @@ impl Install for Receiver {
         while !body.is_empty() {
             let (at, rest) = record::take_field(body).map_err(fault)?;
             let (value, rest) = record::take_field(rest).map_err(fault)?;
-            row::decode(&*self.database.seal, group, at, value)?;
+            row::decode(&*self.database.cipher, group, at, value)?;
             batch.put_cf(&family, at, value);
             (end, body) = (at, rest);
         }
@@ -233,11 +233,11 @@ impl Install for Receiver {
         self.cursor.clone()
     }
 
-    fn is_whole(&self) -> bool {
+    fn is_complete(&self) -> bool {
         self.complete
     }
 
-    fn finish(mut self: Box<Self>, applied: Applied) -> Result<(), TableError> {
+    fn finish(mut self: Box<Self>, applied: AppliedState) -> Result<(), TableError> {
         let (group, database) = (self.group, Arc::clone(&self.database));
         if !self.complete {
             return Err(damaged(group, "the last snapshot chunk is missing"));
@@ -251,7 +251,7 @@ impl Install for Receiver {
         let value = record::write(&key, 0, &[&self.new.to_be_bytes()]);
         let failed = |error: DiskError| TableError::Disk { group, verb: "written", why: error.to_string() };
         self.keep = true;
-        database.switch.write(vec![Change::Put(key, value)]).map_err(failed)?;
+        database.switch.write(vec![DiskOp::Put(key, value)]).map_err(failed)?;
         database.switch.sync().map_err(failed)?;
         database.generations.write().insert(group, self.new);
         if let Err(error) = database.db.drop_cf(&family_name(group, self.old)) {
@@ -262,7 +262,7 @@ impl Install for Receiver {
     }
 }
 
-impl Drop for Receiver {
+impl Drop for SnapshotInstaller {
     fn drop(&mut self) {
         if !self.keep
             && let Err(error) = self.database.db.drop_cf(&family_name(self.group, self.new))

@@ -20,7 +20,7 @@ pub const STAMP_BYTES: usize = 16 + 8 + 8;
 
 /// The cluster and node that own a database.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Owner {
+pub struct StorageOwner {
     /// The cluster.
     pub cluster: ClusterId,
     /// The node.
@@ -29,14 +29,14 @@ pub struct Owner {
 
 /// The owner and start count recorded in a database or marker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Stamp {
+pub struct OwnerStamp {
     /// The owning node.
-    pub owner: Owner,
+    pub owner: StorageOwner,
     /// The node's start count when the stamp was written.
     pub starts: u64,
 }
 
-impl Stamp {
+impl OwnerStamp {
     /// Encodes the stamp for the marker.
     #[must_use]
     pub fn to_bytes(self) -> [u8; STAMP_BYTES] {
@@ -47,12 +47,12 @@ impl Stamp {
         bytes
     }
 
-    /// Decodes the output of [`Stamp::to_bytes`].
+    /// Decodes the output of [`OwnerStamp::to_bytes`].
     #[must_use]
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
         let (cluster, rest) = bytes.split_first_chunk::<16>()?;
         let (node, starts) = rest.split_first_chunk::<8>()?;
-        let owner = Owner { cluster: ClusterId(*cluster), node: NodeId(u64::from_be_bytes(*node)) };
+        let owner = StorageOwner { cluster: ClusterId(*cluster), node: NodeId(u64::from_be_bytes(*node)) };
         Some(Self { owner, starts: u64::from_be_bytes(starts.try_into().ok()?) })
     }
 
@@ -62,7 +62,7 @@ impl Stamp {
         record::write(KEY, 0, &[&self.to_bytes()])
     }
 
-    /// Decodes the output of [`Stamp::to_row`].
+    /// Decodes the output of [`OwnerStamp::to_row`].
     #[must_use]
     pub fn from_row(row: &[u8]) -> Option<Self> {
         record::read(KEY, row).ok().and_then(|(_, body)| Self::from_bytes(body))
@@ -71,25 +71,25 @@ impl Stamp {
 
 /// The stamps found in a data folder.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Stamps {
+pub struct OwnerStamps {
     /// The log database's stamp, if any.
-    pub log: Option<Stamp>,
+    pub log: Option<OwnerStamp>,
     /// The table database's stamp, if any.
-    pub tables: Option<Stamp>,
+    pub tables: Option<OwnerStamp>,
     /// The marker's stamp, if any.
-    pub marker: Option<Stamp>,
+    pub marker: Option<OwnerStamp>,
 }
 
-impl Stamps {
+impl OwnerStamps {
     /// Checks that every stamp names `owner`.
     ///
     /// # Errors
-    /// Fails with [`Error::Foreign`].
-    pub fn are_of(&self, owner: Owner, [log, tables, marker]: [&Path; 3]) -> Result<(), Error> {
+    /// Fails with [`Error::WrongOwner`].
+    pub fn check_owner(&self, owner: StorageOwner, [log, tables, marker]: [&Path; 3]) -> Result<(), Error> {
         let parts = [("log database", log, self.log), ("table database", tables, self.tables)];
         for (what, path, stamp) in parts.into_iter().chain([("synced marker", marker, self.marker)]) {
-            if let Some(Stamp { owner: found, .. }) = stamp.filter(|stamp| stamp.owner != owner) {
-                return Err(Error::Foreign { what, path: path.to_owned(), found, owner });
+            if let Some(OwnerStamp { owner: found, .. }) = stamp.filter(|stamp| stamp.owner != owner) {
+                return Err(Error::WrongOwner { what, path: path.to_owned(), found, owner });
             }
         }
         Ok(())
@@ -98,15 +98,15 @@ impl Stamps {
     /// Checks that no database is older than a part that is stamped after it.
     ///
     /// # Errors
-    /// Fails with [`Error::Older`].
-    pub fn agree(&self) -> Result<(), Error> {
-        let starts = |stamp: Option<Stamp>| stamp.map_or(0, |stamp| stamp.starts);
+    /// Fails with [`Error::StaleCopy`].
+    pub fn check_order(&self) -> Result<(), Error> {
+        let starts = |stamp: Option<OwnerStamp>| stamp.map_or(0, |stamp| stamp.starts);
         let log = ("log database", starts(self.log));
         let tables = ("table database", starts(self.tables));
         let marker = ("synced marker", starts(self.marker));
         for ((what, starts), (beside, other)) in [(log, tables), (log, marker), (tables, marker)] {
             if starts < other {
-                return Err(Error::Older { what, beside, starts, other });
+                return Err(Error::StaleCopy { what, beside, starts, other });
             }
         }
         Ok(())
@@ -114,9 +114,9 @@ impl Stamps {
 
     /// Returns the stamp for a new start.
     #[must_use]
-    pub fn next(&self, owner: Owner) -> Stamp {
+    pub fn next(&self, owner: StorageOwner) -> OwnerStamp {
         let starts = [self.log, self.tables, self.marker].into_iter().flatten().map(|stamp| stamp.starts).max();
-        Stamp { owner, starts: starts.unwrap_or_default().saturating_add(1) }
+        OwnerStamp { owner, starts: starts.unwrap_or_default().saturating_add(1) }
     }
 }
 
@@ -124,18 +124,18 @@ impl Stamps {
 mod tests {
     use super::*;
 
-    const OWNER: Owner = Owner { cluster: ClusterId([7; 16]), node: NodeId(3) };
+    const OWNER: StorageOwner = StorageOwner { cluster: ClusterId([7; 16]), node: NodeId(3) };
 
-    fn stamp(starts: u64) -> Option<Stamp> {
-        Some(Stamp { owner: OWNER, starts })
+    fn stamp(starts: u64) -> Option<OwnerStamp> {
+        Some(OwnerStamp { owner: OWNER, starts })
     }
 
     #[test]
     fn stamps_are_read_back_and_nothing_else_is() {
-        let stamp = Stamp { owner: OWNER, starts: 9 };
-        assert_eq!(Stamp::from_row(&stamp.to_row()), Some(stamp));
-        assert_eq!(Stamp::from_bytes(&stamp.to_bytes()[1..]), None);
-        assert_eq!(Stamp::from_row(&stamp.to_bytes()), None);
+        let stamp = OwnerStamp { owner: OWNER, starts: 9 };
+        assert_eq!(OwnerStamp::from_row(&stamp.to_row()), Some(stamp));
+        assert_eq!(OwnerStamp::from_bytes(&stamp.to_bytes()[1..]), None);
+        assert_eq!(OwnerStamp::from_row(&stamp.to_bytes()), None);
     }
 
     #[test]
@@ -153,32 +153,34 @@ mod tests {
             (stamp(2), stamp(1), stamp(2), Some(("table database", "synced marker"))),
             (None, stamp(1), None, Some(("log database", "table database"))),
         ] {
-            let found = Stamps { log, tables, marker }.agree();
+            let found = OwnerStamps { log, tables, marker }.check_order();
             let found = found.err().map(|error| match error {
-                Error::Older { what, beside, .. } => (what, beside),
+                Error::StaleCopy { what, beside, .. } => (what, beside),
                 other => panic!("{other}"),
             });
             assert_eq!(found, older, "{log:?} {tables:?} {marker:?}");
         }
-        assert_eq!(Stamps { log: stamp(4), tables: stamp(3), marker: None }.next(OWNER), stamp(5).unwrap());
+        assert_eq!(OwnerStamps { log: stamp(4), tables: stamp(3), marker: None }.next(OWNER), stamp(5).unwrap());
     }
 
     #[test]
     fn every_part_of_another_owner_is_named() {
         let paths = ["log", "tables", "synced"].map(Path::new);
-        let other = Owner { node: NodeId(4), ..OWNER };
-        let foreign = Some(Stamp { owner: other, starts: 1 });
+        let other = StorageOwner { node: NodeId(4), ..OWNER };
+        let foreign = Some(OwnerStamp { owner: other, starts: 1 });
         let rows = [
-            (Stamps { log: foreign, ..Stamps::default() }, "log"),
-            (Stamps { tables: foreign, ..Stamps::default() }, "tables"),
-            (Stamps { log: stamp(1), marker: foreign, ..Stamps::default() }, "synced"),
+            (OwnerStamps { log: foreign, ..OwnerStamps::default() }, "log"),
+            (OwnerStamps { tables: foreign, ..OwnerStamps::default() }, "tables"),
+            (OwnerStamps { log: stamp(1), marker: foreign, ..OwnerStamps::default() }, "synced"),
         ];
         for (stamps, expected) in rows {
-            match stamps.are_of(OWNER, paths) {
-                Err(Error::Foreign { path, found, .. }) => assert_eq!((path.to_str(), found), (Some(expected), other)),
+            match stamps.check_owner(OWNER, paths) {
+                Err(Error::WrongOwner { path, found, .. }) => {
+                    assert_eq!((path.to_str(), found), (Some(expected), other))
+                }
                 found => panic!("{expected}: {found:?}"),
             }
         }
-        Stamps { log: stamp(1), tables: None, marker: stamp(1) }.are_of(OWNER, paths).unwrap();
+        OwnerStamps { log: stamp(1), tables: None, marker: stamp(1) }.check_owner(OWNER, paths).unwrap();
     }
 }

@@ -7,7 +7,7 @@ use std::sync::{Arc, OnceLock};
 
 use bascule_model::uid::GroupId;
 use bascule_statemachine::key::{Key, Range};
-use bascule_statemachine::ports::tables::{Applied, Batch, Read, TableError, Tables};
+use bascule_statemachine::ports::tables::{AppliedState, Batch, Read, TableError, Tables};
 use bytes::Bytes;
 use parking_lot::RwLock;
 use rocksdb::properties::TOTAL_SST_FILES_SIZE;
@@ -16,16 +16,16 @@ use rocksdb::{
     Options, ReadOptions, SnapshotWithThreadMode, WriteBatch, WriteOptions,
 };
 
-use crate::damage::{Witness, unopened};
+use crate::damage::{DamageTracker, open_error};
+use crate::encryption::StorageCipher;
 use crate::error::Error;
 use crate::limits::{TABLE_MEMTABLE_BYTES, TABLE_MEMTABLES_BYTES};
 use crate::raftlog::{Disk, generation_key};
-use crate::seal::Seal;
-use crate::stamp::{self, Stamp};
+use crate::stamp::{self, OwnerStamp};
 use crate::{keys, record, row};
 
 pub(crate) type Rocks = DBWithThreadMode<MultiThreaded>;
-pub(crate) type View<'db> = SnapshotWithThreadMode<'db, Rocks>;
+pub(crate) type DbSnapshot<'db> = SnapshotWithThreadMode<'db, Rocks>;
 
 /// Whether SST files are compressed, with zstd in the last level and lz4 in the others.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -40,10 +40,10 @@ pub enum Compression {
 /// The rows of every group on this node; implements the ports `Tables` and `Snapshots`.
 pub struct Database {
     pub(crate) db: Rocks,
-    pub(crate) seal: Arc<dyn Seal>,
+    pub(crate) cipher: Arc<dyn StorageCipher>,
     pub(crate) switch: Arc<dyn Disk>,
     pub(crate) generations: RwLock<BTreeMap<GroupId, u64>>,
-    pub(crate) damage: Witness,
+    pub(crate) damage: DamageTracker,
     compression: Compression,
     /// The first write that failed.
     failure: OnceLock<String>,
@@ -52,11 +52,11 @@ pub struct Database {
 }
 
 /// A callback that receives a row's physical key and record, and returns whether to continue.
-type Visit<'a> = dyn FnMut(&[u8], &[u8]) -> Result<bool, TableError> + 'a;
+type RowVisitor<'a> = dyn FnMut(&[u8], &[u8]) -> Result<bool, TableError> + 'a;
 
 /// Whether a database may be written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Access {
+pub enum OpenMode {
     /// Read and write.
     Write,
     /// Read-only; no file is modified.
@@ -72,10 +72,10 @@ impl Database {
     pub fn open(
         folder: &Path,
         switch: Arc<dyn Disk>,
-        seal: Arc<dyn Seal>,
+        cipher: Arc<dyn StorageCipher>,
         compression: Compression,
     ) -> Result<Self, Error> {
-        let mut database = Self::open_as_is(folder, switch, seal, compression, Access::Write)?;
+        let mut database = Self::open_as_is(folder, switch, cipher, compression, OpenMode::Write)?;
         database.drop_stale()?;
         Ok(database)
     }
@@ -87,9 +87,9 @@ impl Database {
     pub fn open_as_is(
         folder: &Path,
         switch: Arc<dyn Disk>,
-        seal: Arc<dyn Seal>,
+        cipher: Arc<dyn StorageCipher>,
         compression: Compression,
-        access: Access,
+        access: OpenMode,
     ) -> Result<Self, Error> {
         let mut options = Options::default();
         options.create_if_missing(true);
@@ -100,32 +100,32 @@ impl Database {
         options.set_wal_recovery_mode(DBRecoveryMode::SkipAnyCorruptedRecord);
         // Only a missing `CURRENT` file means a new database. Any other listing failure is an error.
         let names = if folder.join("CURRENT").exists() {
-            Rocks::list_cf(&options, folder).map_err(unopened("table database"))?
+            Rocks::list_cf(&options, folder).map_err(open_error("table database"))?
         } else {
             vec!["default".to_owned()]
         };
         let (current, stale) = sort_generations(&*switch, &names)?;
         let families = names.iter().map(|name| ColumnFamilyDescriptor::new(name, family(compression)));
         let db = match access {
-            Access::Write => Rocks::open_cf_descriptors(&options, folder, families),
-            Access::Read => Rocks::open_cf_descriptors_read_only(&options, folder, families, false),
+            OpenMode::Write => Rocks::open_cf_descriptors(&options, folder, families),
+            OpenMode::Read => Rocks::open_cf_descriptors_read_only(&options, folder, families, false),
         };
-        let (db, generations) = (db.map_err(unopened("table database"))?, RwLock::new(current));
-        let (damage, failure) = (Witness::default(), OnceLock::new());
-        Ok(Self { db, seal, switch, generations, damage, compression, failure, stale })
+        let (db, generations) = (db.map_err(open_error("table database"))?, RwLock::new(current));
+        let (damage, failure) = (DamageTracker::default(), OnceLock::new());
+        Ok(Self { db, cipher, switch, generations, damage, compression, failure, stale })
     }
 
     pub(crate) fn drop_stale(&mut self) -> Result<(), Error> {
         for name in std::mem::take(&mut self.stale) {
             tracing::info!(family = %name, "dropping tables left by an interrupted snapshot installation");
-            self.db.drop_cf(&name).map_err(unopened("table database"))?;
+            self.db.drop_cf(&name).map_err(open_error("table database"))?;
         }
         Ok(())
     }
 
     /// Returns the tracker that records the first corruption error.
     #[must_use]
-    pub const fn damage(&self) -> &Witness {
+    pub const fn damage(&self) -> &DamageTracker {
         &self.damage
     }
 
@@ -136,15 +136,15 @@ impl Database {
     }
 
     /// Reads the owner stamp, if any.
-    pub(crate) fn stamp(&self) -> Result<Option<Stamp>, Error> {
-        let row = self.db.get(stamp::KEY).map_err(unopened("table database"))?;
-        Ok(row.and_then(|row| Stamp::from_row(&row)))
+    pub(crate) fn stamp(&self) -> Result<Option<OwnerStamp>, Error> {
+        let row = self.db.get(stamp::KEY).map_err(open_error("table database"))?;
+        Ok(row.and_then(|row| OwnerStamp::from_row(&row)))
     }
 
     /// Writes and flushes the owner stamp.
-    pub(crate) fn set_stamp(&self, stamp: Stamp) -> Result<(), Error> {
+    pub(crate) fn set_stamp(&self, stamp: OwnerStamp) -> Result<(), Error> {
         let written = self.db.put_opt(stamp::KEY, stamp.to_row(), &no_log());
-        written.and_then(|()| self.db.flush()).map_err(unopened("table database"))
+        written.and_then(|()| self.db.flush()).map_err(open_error("table database"))
     }
 
     /// Reads some rows of each group, to see that they were written under this cluster's keys.
@@ -153,26 +153,26 @@ impl Database {
             let mut left = limit_rows;
             self.visit(group, &mut |at, value| {
                 left = left.saturating_sub(1);
-                row::decode(&*self.seal, group, at, value).map(|_| left > 0)
+                row::decode(&*self.cipher, group, at, value).map(|_| left > 0)
             })?;
         }
         Ok(())
     }
 
-    /// Verifies rows while `go_on` returns true, and returns whether all were read.
-    pub(crate) fn read_through(&self, go_on: &dyn Fn() -> bool) -> Result<bool, TableError> {
+    /// Verifies rows while `should_continue` returns true, and returns whether all were read.
+    pub(crate) fn read_through(&self, should_continue: &dyn Fn() -> bool) -> Result<bool, TableError> {
         let mut is_whole = true;
         for group in self.groups() {
             self.visit(group, &mut |at, value| {
-                is_whole = go_on();
-                row::decode(&*self.seal, group, at, value).map(|_| is_whole)
+                is_whole = should_continue();
+                row::decode(&*self.cipher, group, at, value).map(|_| is_whole)
             })?;
         }
         Ok(is_whole)
     }
 
     /// Calls `visit` for each raw row of a group until it returns `false`.
-    fn visit(&self, group: GroupId, visit: &mut Visit<'_>) -> Result<(), TableError> {
+    fn visit(&self, group: GroupId, visit: &mut RowVisitor<'_>) -> Result<(), TableError> {
         let mut rows = self.db.raw_iterator_cf(&self.current(group)?);
         // Skip the applied state, which sorts before the first row.
         rows.seek([1]);
@@ -312,40 +312,46 @@ pub(crate) fn no_log() -> WriteOptions {
     options
 }
 
-pub(crate) fn encode_applied(group: GroupId, applied: &Applied) -> Vec<u8> {
-    record::write(&keys::place(group, keys::APPLIED), 0, &[&record::field(&applied.log_id), &applied.membership])
+pub(crate) fn encode_applied(group: GroupId, applied: &AppliedState) -> Vec<u8> {
+    record::write(&keys::binding(group, keys::APPLIED), 0, &[&record::field(&applied.log_id), &applied.membership])
 }
 
-pub(crate) fn decode_applied(group: GroupId, value: Option<&[u8]>) -> Result<Applied, TableError> {
+pub(crate) fn decode_applied(group: GroupId, value: Option<&[u8]>) -> Result<AppliedState, TableError> {
     let Some(value) = value else {
-        return Ok(Applied::default());
+        return Ok(AppliedState::default());
     };
     let fault = |fault| row::in_table(group, 0, fault);
-    let (_, body) = record::read(&keys::place(group, keys::APPLIED), value).map_err(fault)?;
+    let (_, body) = record::read(&keys::binding(group, keys::APPLIED), value).map_err(fault)?;
     let (log_id, membership) = record::take_field(body).map_err(fault)?;
-    Ok(Applied { log_id: Bytes::copy_from_slice(log_id), membership: Bytes::copy_from_slice(membership) })
+    Ok(AppliedState { log_id: Bytes::copy_from_slice(log_id), membership: Bytes::copy_from_slice(membership) })
 }
 
 impl Tables for Database {
     fn view(&self, group: GroupId) -> Result<Box<dyn Read + '_>, TableError> {
         let family = self.current(group)?;
-        Ok(Box::new(Rows { group, seal: &*self.seal, damage: &self.damage, family, view: self.db.snapshot() }))
+        Ok(Box::new(GroupReader {
+            group,
+            cipher: &*self.cipher,
+            damage: &self.damage,
+            family,
+            view: self.db.snapshot(),
+        }))
     }
 
-    fn applied(&self, group: GroupId) -> Result<Applied, TableError> {
+    fn applied(&self, group: GroupId) -> Result<AppliedState, TableError> {
         let value = self.db.get_pinned_cf(&self.current(group)?, keys::APPLIED).map_err(self.damage.read(group))?;
         decode_applied(group, value.as_deref()).inspect_err(self.damage.row())
     }
 
-    fn commit(&self, group: GroupId, batch: Batch, applied: Applied) -> Result<(), TableError> {
+    fn commit(&self, group: GroupId, batch: Batch, applied: AppliedState) -> Result<(), TableError> {
         let family = self.current(group)?;
         let mut changes = WriteBatch::default();
         for (key, change) in &batch.changes {
-            let at = keys::physical(key, &*self.seal);
+            let at = keys::physical(key, &*self.cipher);
             match change {
                 None => changes.delete_cf(&family, at),
                 Some(value) => {
-                    let record = row::encode(&*self.seal, group, key, &at, value);
+                    let record = row::encode(&*self.cipher, group, key, &at, value);
                     let record =
                         record.map_err(|error| TableError::Disk { group, verb: "written", why: error.to_string() })?;
                     changes.put_cf(&family, at, record);
@@ -358,21 +364,21 @@ impl Tables for Database {
 }
 
 /// A read snapshot of a group. It keeps the column family alive even if a new generation replaces it.
-struct Rows<'db> {
+struct GroupReader<'db> {
     group: GroupId,
-    seal: &'db dyn Seal,
-    damage: &'db Witness,
+    cipher: &'db dyn StorageCipher,
+    damage: &'db DamageTracker,
     family: Arc<BoundColumnFamily<'db>>,
-    view: View<'db>,
+    view: DbSnapshot<'db>,
 }
 
-impl Read for Rows<'_> {
+impl Read for GroupReader<'_> {
     fn get(&self, key: &Key) -> Result<Option<Bytes>, TableError> {
-        let at = keys::physical(key, self.seal);
+        let at = keys::physical(key, self.cipher);
         let Some(value) = self.view.get_cf(&self.family, &at).map_err(self.damage.read(self.group))? else {
             return Ok(None);
         };
-        let (held, value) = row::decode(self.seal, self.group, &at, &value).inspect_err(self.damage.row())?;
+        let (held, value) = row::decode(self.cipher, self.group, &at, &value).inspect_err(self.damage.row())?;
         if held != *key {
             let why = "the row is stored under the wrong key".into();
             return Err(TableError::Damaged { group: self.group, table: key.table as u8, why });
@@ -393,7 +399,7 @@ impl Read for Rows<'_> {
         while found.len() < limit_rows
             && let Some((at, value)) = rows.item()
         {
-            let (key, value) = row::decode(self.seal, self.group, at, value).inspect_err(self.damage.row())?;
+            let (key, value) = row::decode(self.cipher, self.group, at, value).inspect_err(self.damage.row())?;
             if range.contains(&key) {
                 found.push((key, value));
             }

@@ -3,20 +3,20 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use bascule_model::ambient::{Pending, Spawn, TaskKind};
+use bascule_model::ambient::{PortFuture, Spawn, TaskKind};
 use bascule_model::uid::GroupId;
 use bascule_statemachine::key::{Key, Part, Range};
 use bascule_statemachine::overlay::InMemory;
 use bascule_statemachine::ports::snapshots::{Cursor, Snapshots};
-use bascule_statemachine::ports::tables::{Applied, Batch, Read, Tables};
-use bascule_statemachine::register::Table;
+use bascule_statemachine::ports::tables::{AppliedState, Batch, Read, Tables};
+use bascule_statemachine::table_ids::Table;
 use bytes::Bytes;
 use proptest::prelude::*;
 
+use crate::encryption::toy::FakeCipher;
 use crate::keys;
 use crate::limits::CHUNK_BYTES;
-use crate::raftlog::simulated::Simulated;
-use crate::seal::toy::Toy;
+use crate::raftlog::simulated::SimulatedDisk;
 use crate::tables::{Compression, Database, no_log};
 
 const ONE: GroupId = GroupId(1);
@@ -24,18 +24,18 @@ const ONE: GroupId = GroupId(1);
 pub(crate) struct Threads;
 
 impl Spawn for Threads {
-    fn spawn(&self, _: TaskKind, _: Pending<'static, ()>) {}
+    fn spawn(&self, _: TaskKind, _: PortFuture<'static, ()>) {}
     fn block(&self, _: TaskKind, work: Box<dyn FnOnce() + Send>) {
         drop(std::thread::Builder::new().spawn(work));
     }
 }
 
-fn open(folder: &Path, switch: &Simulated) -> Arc<Database> {
-    Arc::new(Database::open(folder, Arc::new(switch.clone()), Arc::new(Toy), Compression::Off).unwrap())
+fn open(folder: &Path, switch: &SimulatedDisk) -> Arc<Database> {
+    Arc::new(Database::open(folder, Arc::new(switch.clone()), Arc::new(FakeCipher), Compression::Off).unwrap())
 }
 
-fn applied(number: u8) -> Applied {
-    Applied { log_id: Bytes::from(vec![number]), membership: Bytes::from_static(b"members") }
+fn applied(number: u8) -> AppliedState {
+    AppliedState { log_id: Bytes::from(vec![number]), membership: Bytes::from_static(b"members") }
 }
 
 fn put(database: &Database, key: Key, row: &'static [u8], number: u8) {
@@ -56,7 +56,7 @@ proptest! {
     #[test]
     fn tables_equal_the_model(changes in changes(), prefix in 0..4_u64, from in 0..7_u64, to in 0..7_u64, limit in 0..9_usize) {
         let folder = tempfile::tempdir().unwrap();
-        let switch = Simulated::default();
+        let switch = SimulatedDisk::default();
         let mut model = InMemory::default();
         {
             let database = open(folder.path(), &switch);
@@ -86,10 +86,10 @@ proptest! {
 #[test]
 fn every_flipped_byte_of_a_row_is_an_error() {
     let folder = tempfile::tempdir().unwrap();
-    let database = open(folder.path(), &Simulated::default());
+    let database = open(folder.path(), &SimulatedDisk::default());
     for key in [event(1), Key::new(Table::Queues, ["account".into(), "queue".into()])] {
         put(&database, key.clone(), b"row", 1);
-        let (family, at) = (database.current(ONE).unwrap(), keys::physical(&key, &Toy));
+        let (family, at) = (database.current(ONE).unwrap(), keys::physical(&key, &FakeCipher));
         let whole = database.db.get_cf(&family, &at).unwrap().unwrap();
         for place in 0..whole.len() {
             let mut other = whole.clone();
@@ -105,15 +105,15 @@ fn every_flipped_byte_of_a_row_is_an_error() {
 
 #[test]
 fn a_snapshot_is_pinned_and_installed_or_leaves_the_old() {
-    let (a, b, switch) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap(), Simulated::default());
-    let from = open(a.path(), &Simulated::default());
+    let (a, b, switch) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap(), SimulatedDisk::default());
+    let from = open(a.path(), &SimulatedDisk::default());
     put(&from, event(1), b"one", 1);
     assert_eq!(from.flush(ONE).unwrap(), applied(1));
     let pinned = Arc::clone(&from).pin(ONE, &Threads).unwrap();
     put(&from, event(2), b"two", 2);
     assert_eq!(*pinned.applied(), applied(1));
-    let (chunk, behind) = pinned.chunk(&Cursor::new()).unwrap().unwrap();
-    assert_eq!(pinned.chunk(&behind).unwrap(), None);
+    let (chunk, after) = pinned.chunk(&Cursor::new()).unwrap().unwrap();
+    assert_eq!(pinned.chunk(&after).unwrap(), None);
     let all = Range::all(Table::Events, []);
     {
         let to = open(b.path(), &switch);
@@ -142,29 +142,29 @@ fn a_snapshot_is_pinned_and_installed_or_leaves_the_old() {
 #[test]
 fn a_snapshot_goes_on_behind_what_came_of_it() {
     let (a, b) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    let (from, to) = (open(a.path(), &Simulated::default()), open(b.path(), &Simulated::default()));
+    let (from, to) = (open(a.path(), &SimulatedDisk::default()), open(b.path(), &SimulatedDisk::default()));
     let rows: Vec<_> = (1..=40).map(|number| (event(number), Bytes::from(vec![7; 100_000]))).collect();
     let changes = rows.iter().map(|(key, row)| (key.clone(), Some(row.clone()))).collect();
     from.commit(ONE, Batch { changes }, applied(1)).unwrap();
     let pinned = Arc::clone(&from).pin(ONE, &Threads).unwrap();
     let mut install = Arc::clone(&to).install(ONE).unwrap();
     let mut count = 0;
-    while let Some((chunk, behind)) = pinned.chunk(&install.cursor()).unwrap() {
+    while let Some((chunk, after)) = pinned.chunk(&install.cursor()).unwrap() {
         assert!(chunk.len() <= CHUNK_BYTES, "{}", chunk.len());
         // Later writes are not in the snapshot, and a repeated request returns the same chunk.
         put(&from, event(count + 2), b"changed", 2);
-        assert_eq!(pinned.chunk(&install.cursor()).unwrap().unwrap(), (chunk.clone(), behind.clone()));
-        if !install.is_whole()
-            && let Some((next, _)) = pinned.chunk(&behind).unwrap()
+        assert_eq!(pinned.chunk(&install.cursor()).unwrap().unwrap(), (chunk.clone(), after.clone()));
+        if !install.is_complete()
+            && let Some((next, _)) = pinned.chunk(&after).unwrap()
         {
             assert!(install.chunk(next).is_err(), "one was left out");
         }
         install.chunk(chunk.clone()).unwrap();
         assert!(install.chunk(chunk).is_err(), "one came twice");
-        assert_eq!(install.cursor(), behind);
+        assert_eq!(install.cursor(), after);
         count += 1;
     }
-    assert_eq!((count, install.is_whole()), (4, true));
+    assert_eq!((count, install.is_complete()), (4, true));
     install.finish(applied(1)).unwrap();
     assert_eq!(to.view(ONE).unwrap().scan(&Range::all(Table::Events, []), 99).unwrap(), rows);
     for cursor in [&b"short"[..], b"\0\0\0\0\0\0\0\x01\0"] {
@@ -173,15 +173,15 @@ fn a_snapshot_goes_on_behind_what_came_of_it() {
     // An empty group also has one chunk.
     let pinned = to.pin(GroupId(2), &Threads).unwrap();
     let mut install = from.install(GroupId(2)).unwrap();
-    let (chunk, behind) = pinned.chunk(&install.cursor()).unwrap().unwrap();
+    let (chunk, after) = pinned.chunk(&install.cursor()).unwrap().unwrap();
     install.chunk(chunk).unwrap();
-    assert_eq!((install.is_whole(), pinned.chunk(&behind).unwrap()), (true, None));
+    assert_eq!((install.is_complete(), pinned.chunk(&after).unwrap()), (true, None));
 }
 
 #[test]
 fn names_are_nowhere_in_the_folder() {
     let folder = tempfile::tempdir().unwrap();
-    let database = open(folder.path(), &Simulated::default());
+    let database = open(folder.path(), &SimulatedDisk::default());
     let key = Key::new(Table::Queues, ["recognisable-account".into(), "recognisable-queue".into()]);
     put(&database, key, b"recognisable-row", 1);
     put(&database, event(1), b"visible-frame", 2);

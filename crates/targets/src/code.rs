@@ -2,7 +2,7 @@
 
 /// The `ERROR_CODE` of a dead letter (<https://docs.aws.amazon.com/eventbridge/latest/userguide/eb-rule-dlq.html>).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Code {
+pub enum DeadLetterCode {
     /// The connection failed, or broke before a response arrived.
     ConnectionFailure,
     /// Another account's bus refused the event.
@@ -47,7 +47,7 @@ pub enum Code {
     Unknown,
 }
 
-impl Code {
+impl DeadLetterCode {
     /// Every code.
     pub const ALL: [Self; 21] = [
         Self::ConnectionFailure,
@@ -75,7 +75,7 @@ impl Code {
 
     /// Returns the value of the `ERROR_CODE` attribute.
     #[must_use]
-    pub const fn word(self) -> &'static str {
+    pub const fn as_str(self) -> &'static str {
         match self {
             Self::ConnectionFailure => "CONNECTION_FAILURE",
             Self::CrossAccountIngestionFailed => "CROSS_ACCOUNT_INGESTION_FAILED",
@@ -104,7 +104,7 @@ impl Code {
     /// Parses an `ERROR_CODE` value.
     #[must_use]
     pub fn parse(word: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|code| code.word() == word)
+        Self::ALL.into_iter().find(|code| code.as_str() == word)
     }
 }
 
@@ -116,10 +116,10 @@ mod tests {
 
     #[test]
     fn each_word_is_one_code() {
-        assert_eq!(Code::ALL.iter().collect::<BTreeSet<_>>().len(), Code::ALL.len());
-        for code in Code::ALL {
-            assert_eq!(Code::parse(code.word()), Some(code));
+        assert_eq!(DeadLetterCode::ALL.iter().collect::<BTreeSet<_>>().len(), DeadLetterCode::ALL.len());
+        for code in DeadLetterCode::ALL {
+            assert_eq!(DeadLetterCode::parse(code.as_str()), Some(code));
         }
-        assert_eq!(Code::parse("timeout"), None);
+        assert_eq!(DeadLetterCode::parse("timeout"), None);
     }
 }

@@ -13,10 +13,10 @@ pub struct Error(pub String);
 /// An address that targets may not use.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("address `{0}` is not public; to allow it, add its range to `delivery.allow_private`")]
-pub struct Forbidden(pub IpAddr);
+pub struct ForbiddenAddress(pub IpAddr);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Range {
+struct CidrRange {
     base: u128,
     bits: u32,
     is_v4: bool,
@@ -25,7 +25,7 @@ struct Range {
 /// The policy for outgoing connections.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Egress {
-    allowed: Vec<Range>,
+    allowed: Vec<CidrRange>,
 }
 
 /// IPv4 ranges without public addresses (<https://www.iana.org/assignments/iana-ipv4-special-registry/>).
@@ -78,31 +78,31 @@ impl Egress {
     ///
     /// # Errors
     /// Fails if the address is neither public nor in an allowed range.
-    pub fn check(&self, address: IpAddr) -> Result<(), Forbidden> {
+    pub fn check(&self, address: IpAddr) -> Result<(), ForbiddenAddress> {
         // An IPv4-mapped address connects to the IPv4 address, so check that.
         let real = address.to_canonical();
         let allowed = self.allowed.iter().any(|range| range.has(real));
-        if allowed || is_public(real) { Ok(()) } else { Err(Forbidden(address)) }
+        if allowed || is_public(real) { Ok(()) } else { Err(ForbiddenAddress(address)) }
     }
 }
 
 fn is_public(address: IpAddr) -> bool {
     let special = match address {
-        IpAddr::V4(_) => SPECIAL_V4.iter().any(|(base, bits)| Range::of(IpAddr::V4(*base), *bits).has(address)),
-        IpAddr::V6(_) => SPECIAL_V6.iter().any(|(base, bits)| Range::of(IpAddr::V6(*base), *bits).has(address)),
+        IpAddr::V4(_) => SPECIAL_V4.iter().any(|(base, bits)| CidrRange::of(IpAddr::V4(*base), *bits).has(address)),
+        IpAddr::V6(_) => SPECIAL_V6.iter().any(|(base, bits)| CidrRange::of(IpAddr::V6(*base), *bits).has(address)),
     };
     !special
 }
 
-fn range(text: &str) -> Option<Range> {
+fn range(text: &str) -> Option<CidrRange> {
     let (base, bits) = text.split_once('/')?;
     let base: IpAddr = base.parse().ok()?;
     let most = if base.is_ipv4() { 32 } else { 128 };
     let bits = bits.parse().ok().filter(|bits| *bits <= most)?;
-    Some(Range::of(base, bits))
+    Some(CidrRange::of(base, bits))
 }
 
-impl Range {
+impl CidrRange {
     fn of(base: IpAddr, bits: u32) -> Self {
         Self { base: number(base), bits, is_v4: base.is_ipv4() }
     }

@@ -5,8 +5,8 @@
 //! Never: following redirects, using a proxy from the environment, connecting without TLS, or reading an unbounded
 //! response.
 
-mod answer;
 mod connect;
+mod response;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,14 +17,14 @@ use http_body_util::{BodyExt, Full, Limited};
 use bascule_model::ambient::Spawn;
 use bascule_pki::client::OutboundConfig;
 
-use crate::attempted::Attempted;
-use crate::code::Code;
+use crate::code::DeadLetterCode;
 use crate::egress::Egress;
 use crate::http::connect::HttpClient;
 use crate::limits::{HTTP_BODY_LIMIT_MS, HTTP_LIMIT_MS};
+use crate::outcome::AttemptOutcome;
 
-pub use answer::Answer;
-pub use connect::Failure;
+pub use connect::HttpFailure;
+pub use response::HttpResponse;
 
 /// The node's HTTPS client. All targets on the same host share its connections.
 pub struct Http {
@@ -43,15 +43,19 @@ impl Http {
     ///
     /// # Errors
     /// Fails if the address is forbidden, the connection fails or the request times out.
-    pub async fn call(&self, request: http::Request<Full<Bytes>>, limit_bytes: usize) -> Result<Answer, Failure> {
+    pub async fn call(
+        &self,
+        request: http::Request<Full<Bytes>>,
+        limit_bytes: usize,
+    ) -> Result<HttpResponse, HttpFailure> {
         // IP literals bypass the resolver, so check them here.
         if let Some(address) = connect::literal(request.uri()) {
-            self.egress.check(address).map_err(|_| Failure::PrivateAddress(address))?;
+            self.egress.check(address).map_err(|_| HttpFailure::PrivateAddress(address))?;
         }
         let limit = Duration::from_millis(HTTP_LIMIT_MS);
         let response = match tokio::time::timeout(limit, self.client.request(request)).await {
             Ok(response) => response.map_err(|error| connect::failure(&error))?,
-            Err(_) => return Err(Failure::Timeout),
+            Err(_) => return Err(HttpFailure::Timeout),
         };
         let (head, body) = response.into_parts();
         let retry_after = head.headers.get(http::header::RETRY_AFTER);
@@ -61,24 +65,27 @@ impl Http {
         let body = Limited::new(body, limit_bytes).collect();
         let body = tokio::time::timeout(Duration::from_millis(HTTP_BODY_LIMIT_MS), body).await;
         let body = body.ok().and_then(Result::ok).map(http_body_util::Collected::to_bytes).unwrap_or_default();
-        Ok(Answer { status, retry_after, body })
+        Ok(HttpResponse { status, retry_after, body })
     }
 }
 
-impl From<Failure> for Attempted {
-    fn from(failure: Failure) -> Self {
+impl From<HttpFailure> for AttemptOutcome {
+    fn from(failure: HttpFailure) -> Self {
         let (code, message) = match failure {
-            Failure::Forbidden(why) => {
+            HttpFailure::Forbidden(why) => {
                 // Only log the address: showing it would reveal internal DNS records to the target's owner.
                 tracing::info!(why, "delivery blocked: the target's address is not allowed");
                 let message = "the host name resolves to a private address, shown in the node's log. Allow it in `delivery.allow_private`";
-                (Code::NoPermissions, message.to_owned())
+                (DeadLetterCode::NoPermissions, message.to_owned())
             }
-            Failure::PrivateAddress(address) => {
-                (Code::NoPermissions, format!("{address} is a private address. Allow it in `delivery.allow_private`"))
+            HttpFailure::PrivateAddress(address) => (
+                DeadLetterCode::NoPermissions,
+                format!("{address} is a private address. Allow it in `delivery.allow_private`"),
+            ),
+            HttpFailure::Connection(why) => (DeadLetterCode::ConnectionFailure, why),
+            HttpFailure::Timeout => {
+                (DeadLetterCode::Timeout, format!("the endpoint did not respond within {HTTP_LIMIT_MS} ms"))
             }
-            Failure::Connection(why) => (Code::ConnectionFailure, why),
-            Failure::Timeout => (Code::Timeout, format!("the endpoint did not respond within {HTTP_LIMIT_MS} ms")),
         };
         Self::failed(code, message)
     }

@@ -2,27 +2,27 @@
 
 use std::sync::Arc;
 
-use bascule_model::ambient::{Clock, Pending};
+use bascule_model::ambient::{Clock, PortFuture};
 use bascule_model::arn::{Arn, Scope};
 use bascule_model::fault::Fault;
 use bascule_model::id::DeliveryId;
 use bascule_model::name::AccountId;
 use bascule_model::target::{HttpParameters, Target};
 use bascule_model::uid::{GroupId, Sequence, Uid};
-use bascule_routing::put::Put;
-use bascule_routing::rights::invoking::INVOKE_TARGET;
-use bascule_routing::vault::{Place, Vault};
+use bascule_routing::authorizer::target_authz::INVOKE_TARGET;
+use bascule_routing::payload_crypto::{FrameBinding, PayloadCrypto};
+use bascule_routing::put::EventPublisher;
 use bascule_routing::view::View;
 use bascule_statemachine::codec::payload::Payload;
-use bascule_statemachine::ports::ask::Ask;
 use bascule_statemachine::ports::propose::Propose;
+use bascule_statemachine::ports::query::LeaderQueries;
 use bascule_statemachine::ports::tables::Tables;
 
-use crate::attempted::Attempted;
 use crate::http::Http;
 use crate::log::Sink;
+use crate::outcome::AttemptOutcome;
 
-/// A kind of target. Implementations are stateless; runtime state belongs in the kind's [`Caller`].
+/// A kind of target. Implementations are stateless; runtime state belongs in the kind's [`Invoker`].
 pub trait TargetKind: Send + Sync {
     /// The user-facing name, such as `event bus`, listed in the error for an unknown target type.
     fn name(&self) -> &'static str;
@@ -66,13 +66,13 @@ pub trait TargetKind: Send + Sync {
     ///
     /// # Errors
     /// Fails if the rule cannot send there. `PutTargets` returns the error.
-    fn check_place(&self, arn: &Arn, rule: &RulePlace<'_>) -> Result<(), Fault> {
-        rule.cluster.check_here("Arn", "The target's ARN", arn)
+    fn check_location(&self, arn: &Arn, rule: &RuleLocation<'_>) -> Result<(), Fault> {
+        rule.cluster.check_local("Arn", "The target's ARN", arn)
     }
 
     /// Returns why the target cannot currently be invoked. `PutTargets` shows it as a warning, but only to the owning
     /// account.
-    fn obstacle(&self, _: &View, _: &Arn) -> Option<Obstacle> {
+    fn obstacle(&self, _: &View, _: &Arn) -> Option<TargetObstacle> {
         None
     }
 
@@ -82,7 +82,7 @@ pub trait TargetKind: Send + Sync {
     }
 
     /// Creates the node's invoker for this kind.
-    fn caller(&self, ports: &Arc<Ports>) -> Box<dyn Caller>;
+    fn invoker(&self, ports: &Arc<TargetPorts>) -> Box<dyn Invoker>;
 }
 
 /// The name in `arn:aws:bascule:REGION:ACCOUNT:target/LABEL/NAME`, the ARN of a target whose kind has no AWS service.
@@ -93,9 +93,9 @@ pub fn own_name<'a>(arn: &'a Arn, label: &str) -> Option<&'a str> {
 }
 
 /// Calls the targets of one kind, for all groups of a node. It may keep connections and tokens.
-pub trait Caller: Send + Sync {
+pub trait Invoker: Send + Sync {
     /// Makes one attempt. Retries are handled by `delivery`.
-    fn call<'a>(&'a self, target: &'a Target, order: Order<'a>) -> Pending<'a, Attempted>;
+    fn call<'a>(&'a self, target: &'a Target, invocation: Invocation<'a>) -> PortFuture<'a, AttemptOutcome>;
 
     /// Drops state for deleted resources. Called every few seconds.
     fn forget_deleted(&self, _: &View) {}
@@ -103,7 +103,7 @@ pub trait Caller: Send + Sync {
 
 /// The location of the rule that a target is added to.
 #[derive(Debug, Clone, Copy)]
-pub struct RulePlace<'a> {
+pub struct RuleLocation<'a> {
     /// The cluster's partition and region.
     pub cluster: &'a Scope,
     /// The account of the rule's bus.
@@ -114,7 +114,7 @@ pub struct RulePlace<'a> {
 
 /// Why a target cannot be called yet.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Obstacle {
+pub enum TargetObstacle {
     /// The target does not exist. Holds its capitalized type and name, such as ``Queue `orders` ``.
     Missing(String),
     /// The target exists but is inactive.
@@ -136,7 +136,7 @@ pub struct Rate {
 }
 
 /// The event and context of one delivery attempt.
-pub struct Order<'a> {
+pub struct Invocation<'a> {
     /// The group whose leader delivers.
     pub group: GroupId,
     /// The leader's term.
@@ -150,7 +150,7 @@ pub struct Order<'a> {
     /// The delivery id. It is the same for every attempt, so that targets can deduplicate.
     pub delivery: DeliveryId,
     /// The associated data with which the event was encrypted.
-    pub place: Place,
+    pub binding: FrameBinding,
     /// How many buses the event was on before.
     pub hops: u32,
     /// The JSON body to send, and its trace header.
@@ -160,17 +160,17 @@ pub struct Order<'a> {
 }
 
 /// The node services available to target kinds.
-pub struct Ports {
+pub struct TargetPorts {
     /// The node's local tables.
     pub tables: Arc<dyn Tables>,
     /// Proposes commands to the Raft groups.
     pub propose: Arc<dyn Propose>,
     /// Sends queries to group leaders.
-    pub ask: Arc<dyn Ask>,
+    pub ask: Arc<dyn LeaderQueries>,
     /// Encrypts payloads for storage.
-    pub vault: Arc<Vault>,
+    pub crypto: Arc<PayloadCrypto>,
     /// Puts events on buses.
-    pub put: Arc<Put>,
+    pub put: Arc<EventPublisher>,
     /// Time.
     pub clock: Arc<dyn Clock>,
     /// The HTTPS client that enforces the egress policy. Target kinds must not open their own connections.

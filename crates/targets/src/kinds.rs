@@ -18,8 +18,8 @@ use bascule_model::fault::Fault;
 use bascule_model::target::Target;
 use bascule_routing::view::View;
 
-use crate::attempted::Attempted;
-use crate::kind::{Caller, Order, Ports, TargetKind};
+use crate::kind::{Invocation, Invoker, TargetKind, TargetPorts};
+use crate::outcome::AttemptOutcome;
 
 /// Every kind, in the order in which messages name them.
 static KINDS: &[&dyn TargetKind] =
@@ -55,20 +55,22 @@ pub fn labels() -> impl Iterator<Item = &'static str> {
 }
 
 /// A node's invokers, one per target kind.
-pub struct Callers(Vec<(&'static dyn TargetKind, Box<dyn Caller>)>);
+pub struct Invokers(Vec<(&'static dyn TargetKind, Box<dyn Invoker>)>);
 
-impl Callers {
+impl Invokers {
     /// Creates an invoker for each kind.
     #[must_use]
-    pub fn new(ports: &Arc<Ports>) -> Self {
-        Self(KINDS.iter().map(|kind| (*kind, kind.caller(ports))).collect())
+    pub fn new(ports: &Arc<TargetPorts>) -> Self {
+        Self(KINDS.iter().map(|kind| (*kind, kind.invoker(ports))).collect())
     }
 
     /// Makes one attempt.
-    pub async fn call(&self, target: &Target, order: Order<'_>) -> Attempted {
+    pub async fn call(&self, target: &Target, invocation: Invocation<'_>) -> AttemptOutcome {
         match self.0.iter().find(|(kind, _)| kind.owns(&target.arn)) {
-            Some((_, caller)) => caller.call(target, order).await,
-            None => Attempted::internal(format!("this build does not support the target type of `{}`", target.arn)),
+            Some((_, caller)) => caller.call(target, invocation).await,
+            None => {
+                AttemptOutcome::internal(format!("this build does not support the target type of `{}`", target.arn))
+            }
         }
     }
 

@@ -5,7 +5,7 @@
 //! Never: retrying, putting a secret in a message, connecting to a forbidden address, or kind-specific logic outside
 //! that kind's module.
 
-pub mod attempted;
+pub mod authorization;
 pub mod code;
 pub mod egress;
 pub mod http;
@@ -13,4 +13,4 @@ pub mod kind;
 pub mod kinds;
 pub mod limits;
 pub mod log;
-pub mod rights;
+pub mod outcome;

@@ -5,13 +5,13 @@ pub const HTTP_LIMIT_MS: u64 = 5_000;
 /// Additional timeout for reading the response body.
 pub const HTTP_BODY_LIMIT_MS: u64 = 1_000;
 /// Maximum response body size to read. Reading the body lets the connection be reused.
-pub const HTTP_ANSWER_LIMIT_BYTES: usize = 64 * 1_024;
+pub const HTTP_RESPONSE_LIMIT_BYTES: usize = 64 * 1_024;
 /// Maximum idle connections per host.
 pub const HTTP_IDLE_LIMIT_CONNECTIONS: usize = 32;
 /// How long an idle connection is kept.
 pub const HTTP_IDLE_LIMIT_MS: u64 = 30_000;
 /// Maximum size of an OAuth token response.
-pub const TOKEN_ANSWER_LIMIT_BYTES: usize = 16 * 1_024;
+pub const TOKEN_RESPONSE_LIMIT_BYTES: usize = 16 * 1_024;
 /// How long before its expiry a token is refreshed.
 pub const TOKEN_EARLY_MS: u64 = 60_000;
 /// Assumed lifetime of a token without `expires_in`.
@@ -25,7 +25,7 @@ pub const LOOKUPS_OF_NAME_LIMIT_COUNT: usize = 4;
 /// Interval between recounts of a size-limited queue that is receiving messages.
 pub const QUEUE_COUNT_INTERVAL_MS: u64 = 1_000;
 /// Interval between recounts of a full queue.
-pub const QUEUE_FULL_LOOK_MS: u64 = 250;
+pub const QUEUE_FULL_RECOUNT_MS: u64 = 250;
 /// How long an attempt waits for a queue count before it is postponed.
 pub const QUEUE_SPACE_WAIT_LIMIT_MS: u64 = 5_000;
 /// Maximum number of times that an event is forwarded between buses in one region

@@ -7,7 +7,7 @@ use anyhow::Context as _;
 use bascule_tests::Outcome;
 use bascule_tests::nodes::{Nodes, Plan};
 
-use crate::disk::Disk;
+use crate::disk::LoopDisk;
 
 /// Maximum unconfirmed deliveries per group, which a failover may duplicate. Equals the default, for realistic
 /// throughput.
@@ -19,7 +19,7 @@ pub const NODES: u32 = 3;
 
 /// How all nodes are started.
 #[derive(Debug, Clone, Default)]
-pub struct Manner {
+pub struct LaunchOptions {
     /// Overrides the daemon binary.
     pub binary: Option<PathBuf>,
     /// An additional environment variable.
@@ -33,7 +33,7 @@ pub struct Cluster {
     // Field order matters: stop the processes before unmounting their disks.
     /// The daemons and their network links.
     pub nodes: Nodes,
-    disks: BTreeMap<u64, Disk>,
+    disks: BTreeMap<u64, LoopDisk>,
 }
 
 impl Cluster {
@@ -41,19 +41,19 @@ impl Cluster {
     ///
     /// # Errors
     /// Fails if a disk cannot be created, a daemon does not start, or the cluster is not healthy in time.
-    pub async fn form(home: &Path, manner: &Manner) -> Outcome<Self> {
+    pub async fn form(home: &Path, options: &LaunchOptions) -> Outcome<Self> {
         let mut disks = BTreeMap::new();
-        if manner.has_disks {
+        if options.has_disks {
             for id in 1..=u64::from(NODES) {
                 let (image, mount) = (home.join(format!("image-{id}")), home.join(format!("node-{id}/data")));
-                disks.insert(id, Disk::make(&image, &mount)?);
+                disks.insert(id, LoopDisk::make(&image, &mount)?);
             }
         }
         let mut plan = Plan::zones(NODES).set(&format!("delivery.max_unconfirmed_deliveries={UNCONFIRMED_DELIVERIES}"));
         plan.groups = GROUPS;
         plan.home = Some(home.to_owned());
-        plan.binary.clone_from(&manner.binary);
-        plan.environment.extend(manner.environment.map(|(name, value)| (name.to_owned(), value.to_owned())));
+        plan.binary.clone_from(&options.binary);
+        plan.environment.extend(options.environment.map(|(name, value)| (name.to_owned(), value.to_owned())));
         Ok(Self { nodes: Nodes::form(&plan).await?, disks })
     }
 
@@ -70,7 +70,7 @@ impl Cluster {
     ///
     /// # Errors
     /// Fails if the node has no simulated disk.
-    pub fn disk(&self, id: u64) -> Outcome<&Disk> {
+    pub fn disk(&self, id: u64) -> Outcome<&LoopDisk> {
         self.disks.get(&id).with_context(|| format!("node {id} has no disk of its own"))
     }
 }

@@ -3,9 +3,9 @@
 use std::fmt::Write;
 use std::time::Duration;
 
-use crate::failover::board::Gaps;
-use crate::failover::page::Strike;
+use crate::failover::page::FaultRecord;
 use crate::failover::plan::{Fault, Role};
+use crate::failover::recorder::Gaps;
 
 /// The goal for the median gap of unkeyed puts.
 const PUT_MEDIAN_GOAL_MS: u128 = 500;
@@ -27,7 +27,7 @@ struct Spread {
 }
 
 impl Spread {
-    fn of(strikes: &[&Strike], figure: Figure) -> Option<Self> {
+    fn of(strikes: &[&FaultRecord], figure: Figure) -> Option<Self> {
         let mut all: Vec<u128> = strikes.iter().map(|strike| figure(&strike.gaps).as_millis()).collect();
         all.sort_unstable();
         let count = all.len();
@@ -39,34 +39,38 @@ impl Spread {
 
 /// Formats the goals table and the breakdown by fault and role.
 #[must_use]
-pub fn tables(strikes: &[Strike]) -> String {
+pub fn tables(strikes: &[FaultRecord]) -> String {
     format!("{}\n{}", goals(strikes), by_fault_and_role(strikes))
 }
 
-fn goals(strikes: &[Strike]) -> String {
+fn goals(strikes: &[FaultRecord]) -> String {
     let mut text =
         "| gap without acknowledgement, ms | faults | p50 | p99 | max | goal | |\n|---|---|---|---|---|---|---|\n"
             .to_owned();
-    let leads_control = |strike: &Strike| matches!(strike.role, Role::Control | Role::Both);
-    let leads_shards = |strike: &Strike| matches!(strike.role, Role::Shards | Role::Both);
-    let is_cut =
-        |strike: &Strike| matches!(strike.fault, Fault::Pause | Fault::CutOff | Fault::CutOneWay | Fault::Flapping);
-    let is_killed = |strike: &Strike| strike.fault == Fault::Kill;
+    let leads_control = |strike: &FaultRecord| matches!(strike.role, Role::Control | Role::Both);
+    let leads_shards = |strike: &FaultRecord| matches!(strike.role, Role::Shards | Role::Both);
+    let is_cut = |strike: &FaultRecord| {
+        matches!(strike.fault, Fault::Pause | Fault::CutOff | Fault::CutOneWay | Fault::Flapping)
+    };
+    let is_killed = |strike: &FaultRecord| strike.fault == Fault::Kill;
     let puts: Figure = |gaps| gaps.puts;
     let control: Figure = |gaps| gaps.control;
-    let mut row =
-        |name: &str, figure: Figure, median_goal: Option<u128>, most_goal: u128, which: &dyn Fn(&Strike) -> bool| {
-            let own: Vec<&Strike> = strikes.iter().filter(|strike| which(strike)).collect();
-            let Some(Spread { count, median, most_of_100, most }) = Spread::of(&own, figure) else { return };
-            let is_reached = most <= most_goal && median_goal.is_none_or(|goal| median <= goal);
-            let goal = median_goal.map(|goal| format!("p50 < {goal}, ")).unwrap_or_default();
-            let verdict = if is_reached { "reached" } else { "missed" };
-            // Writing to a String cannot fail.
-            let _ = writeln!(
-                text,
-                "| {name} | {count} | {median} | {most_of_100} | {most} | {goal}max < {most_goal} | {verdict} |"
-            );
-        };
+    let mut row = |name: &str,
+                   figure: Figure,
+                   median_goal: Option<u128>,
+                   most_goal: u128,
+                   which: &dyn Fn(&FaultRecord) -> bool| {
+        let own: Vec<&FaultRecord> = strikes.iter().filter(|strike| which(strike)).collect();
+        let Some(Spread { count, median, most_of_100, most }) = Spread::of(&own, figure) else { return };
+        let is_reached = most <= most_goal && median_goal.is_none_or(|goal| median <= goal);
+        let goal = median_goal.map(|goal| format!("p50 < {goal}, ")).unwrap_or_default();
+        let verdict = if is_reached { "reached" } else { "missed" };
+        // Writing to a String cannot fail.
+        let _ = writeln!(
+            text,
+            "| {name} | {count} | {median} | {most_of_100} | {most} | {goal}max < {most_goal} | {verdict} |"
+        );
+    };
     let (median, most) = (Some(PUT_MEDIAN_GOAL_MS), PUT_MOST_GOAL_MS);
     row("PD7a: a leader of shards killed, puts", puts, median, most, &|strike| {
         is_killed(strike) && leads_shards(strike)
@@ -87,13 +91,13 @@ fn goals(strikes: &[Strike]) -> String {
     text
 }
 
-fn by_fault_and_role(strikes: &[Strike]) -> String {
+fn by_fault_and_role(strikes: &[FaultRecord]) -> String {
     let mut text =
         "| p50 / p99 / max, ms | faults | puts | puts of one producer | control plane |\n|---|---|---|---|---|\n"
             .to_owned();
     for fault in Fault::ALL {
         for role in Role::ALL {
-            let own: Vec<&Strike> =
+            let own: Vec<&FaultRecord> =
                 strikes.iter().filter(|strike| strike.fault == fault && strike.role == role).collect();
             let cell = |figure: Figure| {
                 Spread::of(&own, figure)
@@ -116,7 +120,7 @@ mod tests {
 
     #[test]
     fn gaps_stand_beside_their_goals() {
-        let mut strikes: Vec<Strike> = (1..=100).map(|nth| strike(Fault::Kill, Role::Shards, nth)).collect();
+        let mut strikes: Vec<FaultRecord> = (1..=100).map(|nth| strike(Fault::Kill, Role::Shards, nth)).collect();
         strikes.push(strike(Fault::Kill, Role::Both, 1_400));
         strikes.push(strike(Fault::Kill, Role::Control, 1_600));
         strikes.push(strike(Fault::Pause, Role::Shards, 1_600));

@@ -17,13 +17,13 @@ use bascule_api::v1::{
 use bascule_tests::Outcome;
 use bascule_tests::chance::Air;
 use bascule_tests::client::entry;
-use bascule_tests::ledger::{Fate, Put};
+use bascule_tests::ledger::{Put, PutStatus};
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval, sleep};
 
 use crate::arrivals::mark;
-use crate::failover::board::Board;
-use crate::failover::session::Door;
+use crate::failover::recorder::LoadRecorder;
+use crate::failover::session::LazyClient;
 
 /// Source of all events.
 pub const SOURCE: &str = "failover";
@@ -47,7 +47,7 @@ const PUT_DEADLINES: Deadlines = Deadlines { attempt_ms: 1_000, call_ms: 10_000 
 /// Deadlines for receives, which include a one-second long poll.
 const RECEIVE_DEADLINES: Deadlines = Deadlines { attempt_ms: 2_500, call_ms: 10_000 };
 /// Timeout of a status request to one node.
-pub const LOOK_MS: u64 = 3_000;
+pub const STATUS_TIMEOUT_MS: u64 = 3_000;
 /// A pause after a call that failed at all nodes.
 const PAUSE: Duration = Duration::from_millis(20);
 /// The visibility timeout of received messages.
@@ -65,32 +65,32 @@ pub struct Load {
 ///
 /// # Errors
 /// Fails if a context is invalid.
-pub fn start(contexts: &[Context], board: &Arc<Board>, rules: &[String]) -> Outcome<Load> {
+pub fn start(contexts: &[Context], recorder: &Arc<LoadRecorder>, rules: &[String]) -> Outcome<Load> {
     let over = |deadlines| -> Outcome<Endpoints> {
         Ok(Endpoints::new(contexts, Arc::new(Air), Arc::new(Air))?.with_deadlines(deadlines))
     };
     let puts = over(PUT_DEADLINES)?;
     let mut tasks = JoinSet::new();
     for number in 0..PRODUCERS {
-        tasks.spawn(produce(number, puts.clone(), Arc::clone(board)));
+        tasks.spawn(produce(number, puts.clone(), Arc::clone(recorder)));
     }
     let receives = over(RECEIVE_DEADLINES)?;
     for _ in 0..CONSUMERS {
-        tasks.spawn(consume(receives.clone(), Arc::clone(board)));
+        tasks.spawn(consume(receives.clone(), Arc::clone(recorder)));
     }
-    tasks.spawn(write(over(PUT_DEADLINES)?, Arc::clone(board), rules.to_vec()));
+    tasks.spawn(write(over(PUT_DEADLINES)?, Arc::clone(recorder), rules.to_vec()));
     Ok(Load { puts, _tasks: tasks })
 }
 
-async fn produce(number: usize, nodes: Endpoints, board: Arc<Board>) {
+async fn produce(number: usize, nodes: Endpoints, recorder: Arc<LoadRecorder>) {
     let mut ticks = interval(PUT_EVERY);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut next = 0;
     loop {
         ticks.tick().await;
         // Become busy before checking for a pause, so that "paused and idle" guarantees that no call starts.
-        let _work = board.work();
-        if board.is_held() {
+        let _work = recorder.work();
+        if recorder.is_held() {
             continue;
         }
         let mut open: Vec<String> = (next..next + BATCH).map(|at| format!("{number}-{at}")).collect();
@@ -101,15 +101,15 @@ async fn produce(number: usize, nodes: Endpoints, board: Arc<Board>) {
             let mut puts = Vec::new();
             for (own, told) in open.into_iter().zip(told) {
                 match told {
-                    Told::Over(fate) => puts.push(Put { mark: mark(SOURCE, &own), fate }),
-                    Told::NotWritten(why) => {
-                        board.refused(why);
+                    EntryAttempt::Over(fate) => puts.push(Put { mark: mark(SOURCE, &own), fate }),
+                    EntryAttempt::NotWritten(why) => {
+                        recorder.refused(why);
                         again.push(own);
                     }
                 }
             }
             open = again;
-            board.told(number, puts, Instant::now());
+            recorder.record_puts(number, puts, Instant::now());
             if !open.is_empty() {
                 sleep(PAUSE).await;
             }
@@ -118,13 +118,13 @@ async fn produce(number: usize, nodes: Endpoints, board: Arc<Board>) {
 }
 
 /// The result of one attempt to put an entry.
-enum Told {
-    Over(Fate),
+enum EntryAttempt {
+    Over(PutStatus),
     /// The entry certainly was not stored, for this reason.
     NotWritten(String),
 }
 
-async fn put(nodes: &Endpoints, open: &[String]) -> Vec<Told> {
+async fn put(nodes: &Endpoints, open: &[String]) -> Vec<EntryAttempt> {
     let entries: Vec<PutEventsRequestEntry> =
         open.iter().map(|own| entry(SOURCE, "put", &format!(r#"{{"mark":"{own}"}}"#))).collect();
     match nodes.put_events(&PutEventsRequest { entries, ..PutEventsRequest::default() }).await {
@@ -133,68 +133,68 @@ async fn put(nodes: &Endpoints, open: &[String]) -> Vec<Told> {
     }
 }
 
-fn of_entry(id: &str, code: &str) -> Told {
+fn of_entry(id: &str, code: &str) -> EntryAttempt {
     if !id.is_empty() {
-        return Told::Over(Fate::Acknowledged(id.to_owned()));
+        return EntryAttempt::Over(PutStatus::Acknowledged(id.to_owned()));
     }
     of_reason(Reason::from_name(code), code)
 }
 
-fn of_error(error: &Error) -> Told {
+fn of_error(error: &Error) -> EntryAttempt {
     match error {
         Error::Refused(refusal) => of_reason(Some(refusal.reason), refusal.reason.name()),
-        Error::Unreachable { .. } | Error::Silent { .. } => Told::NotWritten("no connection".to_owned()),
+        Error::Unreachable { .. } | Error::Silent { .. } => EntryAttempt::NotWritten("no connection".to_owned()),
         Error::Deadline { .. } => of_reason(None, "no answer in time"),
         other => of_reason(None, &other.to_string()),
     }
 }
 
-fn of_reason(reason: Option<Reason>, name: &str) -> Told {
+fn of_reason(reason: Option<Reason>, name: &str) -> EntryAttempt {
     match reason.map(|reason| (reason, reason.again())) {
-        Some((_, Again::Later)) => Told::NotWritten(name.to_owned()),
+        Some((_, Again::Later)) => EntryAttempt::NotWritten(name.to_owned()),
         // Cancelled calls and internal errors have an unknown outcome, even though they are not marked as retryable.
         Some((reason, Again::Never)) if reason != Reason::Cancelled && reason != Reason::Internal => {
-            Told::Over(Fate::Refused(name.to_owned()))
+            EntryAttempt::Over(PutStatus::Refused(name.to_owned()))
         }
-        _ => Told::Over(Fate::Unknown(name.to_owned())),
+        _ => EntryAttempt::Over(PutStatus::Unknown(name.to_owned())),
     }
 }
 
 /// Maps a slot to a rule index and a tag key.
-fn place(slot: u64) -> (u64, String) {
+fn slot_location(slot: u64) -> (u64, String) {
     (slot / KEYS, format!("slot-{}", slot % KEYS))
 }
 
 /// Writes tags one at a time, retrying each with the same request id until it is acknowledged.
-async fn write(nodes: Endpoints, board: Arc<Board>, rules: Vec<String>) {
+async fn write(nodes: Endpoints, recorder: Arc<LoadRecorder>, rules: Vec<String>) {
     let mut ticks = interval(WRITE_EVERY);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let slots = KEYS * rules.len() as u64;
     for value in 0.. {
-        let mut work = board.work();
-        while board.is_held() {
+        let mut work = recorder.work();
+        while recorder.is_held() {
             drop(work);
             ticks.tick().await;
-            work = board.work();
+            work = recorder.work();
         }
         let slot = value % slots;
-        let (rule, key) = place(slot);
+        let (rule, key) = slot_location(slot);
         let request = TagResourceRequest {
             resource_arn: rules[usize::try_from(rule).unwrap_or_default()].clone(),
             tags: [(key, value.to_string())].into(),
             request_id: format!("failover-{value}"),
             ..TagResourceRequest::default()
         };
-        board.write(slot, value);
+        recorder.write(slot, value);
         loop {
             let send = |session: Session, request| async move { session.tags().tag_resource(request).await };
             match nodes.call(Repeat::Freely, request.clone(), send).await {
                 Ok(_) => break,
-                Err(error) => board.refused(format!("write: {}", word(&error))),
+                Err(error) => recorder.refused(format!("write: {}", word(&error))),
             }
             sleep(PAUSE).await;
         }
-        board.written(slot, value, Instant::now());
+        recorder.written(slot, value, Instant::now());
         drop(work);
         ticks.tick().await;
     }
@@ -213,14 +213,14 @@ fn word(error: &Error) -> String {
 ///
 /// # Errors
 /// Fails if the tags cannot be read.
-pub async fn held(door: &mut Door, rules: &[String]) -> Outcome<BTreeMap<u64, u64>> {
-    let client = door.client().await?;
+pub async fn read_tags(connection: &mut LazyClient, rules: &[String]) -> Outcome<BTreeMap<u64, u64>> {
+    let client = connection.client().await?;
     let mut held = BTreeMap::new();
     for (rule, arn) in (0..).zip(rules) {
         let request = ListTagsForResourceRequest { resource_arn: arn.clone(), allow_stale: false };
         let tags = client.session().tags().list_tags_for_resource(request).await?.into_inner().tags;
         for slot in rule * KEYS..(rule + 1) * KEYS {
-            if let Some(value) = tags.get(&place(slot).1) {
+            if let Some(value) = tags.get(&slot_location(slot).1) {
                 held.insert(slot, value.parse()?);
             }
         }
@@ -229,16 +229,16 @@ pub async fn held(door: &mut Door, rules: &[String]) -> Outcome<BTreeMap<u64, u6
 }
 
 /// Keeps receiving and deleting messages, regardless of errors.
-async fn consume(nodes: Endpoints, board: Arc<Board>) {
+async fn consume(nodes: Endpoints, recorder: Arc<LoadRecorder>) {
     loop {
-        if let Err(error) = receive(&nodes, &board).await {
-            board.refused(format!("receive or delete: {}", word(&error)));
+        if let Err(error) = receive(&nodes, &recorder).await {
+            recorder.refused(format!("receive or delete: {}", word(&error)));
             sleep(PAUSE).await;
         }
     }
 }
 
-async fn receive(nodes: &Endpoints, board: &Board) -> Result<(), Error> {
+async fn receive(nodes: &Endpoints, recorder: &LoadRecorder) -> Result<(), Error> {
     let request = ReceiveMessageRequest {
         queue_name: QUEUE.to_owned(),
         max_messages: 10,
@@ -249,7 +249,7 @@ async fn receive(nodes: &Endpoints, board: &Board) -> Result<(), Error> {
     let messages = nodes.call(Repeat::Freely, request, receive).await?.messages;
     let receipt_handles: Vec<String> = messages.iter().map(|message| message.receipt_handle.clone()).collect();
     // Record the messages even if deleting fails. At worst they are received again.
-    board.received(messages);
+    recorder.received(messages);
     if receipt_handles.is_empty() {
         return Ok(());
     }
@@ -265,11 +265,11 @@ mod tests {
 
     #[test]
     fn only_what_certainly_was_not_written_is_repeated() {
-        let word = |told: Told| match told {
-            Told::Over(Fate::Acknowledged(_)) => "acknowledged",
-            Told::Over(Fate::Refused(_)) => "refused",
-            Told::Over(Fate::Unknown(_)) => "unknown",
-            Told::NotWritten(_) => "again",
+        let word = |told: EntryAttempt| match told {
+            EntryAttempt::Over(PutStatus::Acknowledged(_)) => "acknowledged",
+            EntryAttempt::Over(PutStatus::Refused(_)) => "refused",
+            EntryAttempt::Over(PutStatus::Unknown(_)) => "unknown",
+            EntryAttempt::NotWritten(_) => "again",
         };
         for (id, code, told) in [
             ("a", "", "acknowledged"),
@@ -291,7 +291,7 @@ mod tests {
 
     #[test]
     fn slots_have_places_of_their_own() {
-        let places: std::collections::BTreeSet<_> = (0..3 * KEYS).map(place).collect();
+        let places: std::collections::BTreeSet<_> = (0..3 * KEYS).map(slot_location).collect();
         assert_eq!(places.len() as u64, 3 * KEYS);
         assert!(places.iter().all(|(rule, _)| *rule < 3));
     }

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bascule_tests::ledger::{Arrived, Fate, Put};
+use bascule_tests::ledger::{Put, PutStatus, ReceivedEvent};
 
 /// Maximum examples per finding.
 const NAMED: usize = 5;
@@ -51,23 +51,23 @@ impl Oracle {
     /// Records the outcome of one entry.
     pub fn put(&mut self, put: Put) {
         match put.fate {
-            Fate::Acknowledged(id) => {
+            PutStatus::Acknowledged(id) => {
                 self.acknowledgements += 1;
                 if !self.arrived.contains_key(&put.mark) {
                     self.missing.insert(self.acknowledgements, put.mark.clone());
                 }
                 self.acknowledged.insert(put.mark, (id, self.acknowledgements));
             }
-            Fate::Unknown(_) => {
+            PutStatus::Unknown(_) => {
                 self.unknown.insert(put.mark);
             }
             // If a rejected event arrives anyway, it is reported as unexpected.
-            Fate::Refused(_) => {}
+            PutStatus::Refused(_) => {}
         }
     }
 
     /// One arrival.
-    pub fn arrived(&mut self, lane: Lane, arrived: Arrived) {
+    pub fn arrived(&mut self, lane: Lane, arrived: ReceivedEvent) {
         if let Some((_, number)) = self.acknowledged.get(&arrived.mark) {
             self.missing.remove(number);
         }
@@ -156,12 +156,12 @@ impl Oracle {
 mod tests {
     use super::*;
 
-    fn put(mark: &str, fate: Fate) -> Put {
+    fn put(mark: &str, fate: PutStatus) -> Put {
         Put { mark: mark.to_owned(), fate }
     }
 
-    fn arrival(mark: &str, id: &str) -> Arrived {
-        Arrived { id: id.to_owned(), mark: mark.to_owned() }
+    fn arrival(mark: &str, id: &str) -> ReceivedEvent {
+        ReceivedEvent { id: id.to_owned(), mark: mark.to_owned() }
     }
 
     /// Checks the numbers of missing events, duplicates and findings. Each put has an event id, `?` (unknown) or `!`
@@ -176,9 +176,9 @@ mod tests {
             take(&mut oracle, before);
             for (mark, told) in puts {
                 let fate = match *told {
-                    "?" => Fate::Unknown("cut".to_owned()),
-                    "!" => Fate::Refused("NO_LEADER".to_owned()),
-                    id => Fate::Acknowledged(id.to_owned()),
+                    "?" => PutStatus::Unknown("cut".to_owned()),
+                    "!" => PutStatus::Refused("NO_LEADER".to_owned()),
+                    id => PutStatus::Acknowledged(id.to_owned()),
                 };
                 oracle.put(put(mark, fate));
             }
@@ -206,7 +206,7 @@ mod tests {
     fn the_first_acknowledged_are_waited_for_alone() {
         let mut oracle = Oracle::default();
         for mark in ["1", "2", "3"] {
-            oracle.put(put(mark, Fate::Acknowledged(mark.to_owned())));
+            oracle.put(put(mark, PutStatus::Acknowledged(mark.to_owned())));
         }
         oracle.arrived(Lane::Hook, arrival("1", "1"));
         assert_eq!([0, 1, 2, 3].map(|of_first| oracle.missing(of_first)), [0, 0, 1, 2]);

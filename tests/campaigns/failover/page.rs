@@ -5,15 +5,15 @@ use std::fmt::Write;
 use std::time::Duration;
 
 use crate::arguments::Arguments;
-use crate::evidence;
-use crate::failover::board::Gaps;
 use crate::failover::cluster::{GROUPS, UNCONFIRMED_DELIVERIES};
 use crate::failover::gaps;
 use crate::failover::plan::{Fault, Role};
+use crate::failover::recorder::Gaps;
+use crate::report;
 
 /// The measurements of one fault.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Strike {
+pub struct FaultRecord {
     /// The kind of fault.
     pub fault: Fault,
     /// The victim's role.
@@ -52,7 +52,7 @@ pub const fn repeats_of(leads_ended: u64) -> u64 {
     leads_ended * UNCONFIRMED_DELIVERIES
 }
 
-impl Strike {
+impl FaultRecord {
     fn terms_text(&self) -> String {
         let text = |(group, before, after): &(u32, u64, u64)| format!("{group}: {before}→{after}");
         self.groups.iter().map(text).collect::<Vec<_>>().join(", ")
@@ -69,7 +69,7 @@ impl Strike {
 
 /// Formats a progress line.
 #[must_use]
-pub fn line(number: usize, of: usize, strike: &Strike) -> String {
+pub fn line(number: usize, of: usize, strike: &FaultRecord) -> String {
     format!(
         "fault {number:>3} of {of}: {} of node {}, {} ({}), {} unanswered ({} there), gaps {} ms (one producer {}, control {}), \
          {} acknowledged before, {} terms, {} repeats of {}, whole after {} ms, drained {} ms later: {}",
@@ -101,7 +101,7 @@ pub struct Page<'a> {
     /// Faults that were planned.
     pub planned: usize,
     /// Every fault.
-    pub strikes: &'a [Strike],
+    pub strikes: &'a [FaultRecord],
     /// Final findings that belong to no single fault.
     pub wrong: &'a [String],
     /// Named totals for the whole campaign.
@@ -127,7 +127,7 @@ pub fn verdict(page: &Page<'_>) -> String {
 }
 
 /// Formats the number of faults by kind and role.
-fn counts(strikes: &[Strike]) -> String {
+fn counts(strikes: &[FaultRecord]) -> String {
     let mut rows: BTreeMap<Fault, [usize; Role::ALL.len()]> = BTreeMap::new();
     for strike in strikes {
         let at = Role::ALL.iter().position(|role| *role == strike.role).unwrap_or_default();
@@ -144,7 +144,7 @@ fn counts(strikes: &[Strike]) -> String {
 }
 
 /// Formats the term increases by kind of fault.
-fn terms(strikes: &[Strike]) -> String {
+fn terms(strikes: &[FaultRecord]) -> String {
     let mut rows: BTreeMap<Fault, Vec<u64>> = BTreeMap::new();
     for strike in strikes {
         rows.entry(strike.fault).or_default().push(strike.terms);
@@ -158,7 +158,7 @@ fn terms(strikes: &[Strike]) -> String {
     text
 }
 
-fn all(strikes: &[Strike]) -> String {
+fn all(strikes: &[FaultRecord]) -> String {
     let head = "| | fault | victim | node | its groups' terms | unanswered (there) | acknowledged before | puts' gap | one producer's | control's | terms | repeats | whole after | drained | |";
     let mut text = format!("{head}\n|{}\n", "---|".repeat(15));
     for (number, strike) in (1..).zip(strikes) {
@@ -187,7 +187,7 @@ fn all(strikes: &[Strike]) -> String {
 }
 
 /// Lists the slow recoveries.
-fn slow(strikes: &[Strike]) -> String {
+fn slow(strikes: &[FaultRecord]) -> String {
     let rows = (1..).zip(strikes).flat_map(|(number, strike)| strike.slow.iter().map(move |slow| (number, slow)));
     let text: String = rows.map(|(number, slow)| format!("- fault {number}: {slow}\n")).collect();
     if text.is_empty() { "Nothing was slow.\n".to_owned() } else { format!("Slow, and not wrong:\n\n{text}") }
@@ -226,7 +226,7 @@ pub fn text(page: &Page<'_>) -> String {
     let figures =
         page.figures.iter().fold(String::new(), |text, (name, count)| text + &format!("| {name} | {count} |\n"));
     let wrong = page.strikes.iter().flat_map(|strike| &strike.wrong).chain(page.wrong);
-    let wrong: String = wrong.map(|wrong| evidence::finding(wrong)).collect();
+    let wrong: String = wrong.map(|wrong| report::finding(wrong)).collect();
     format!(
         "# Campaign `failover`{}\n\n{}{control}\n\
          | | |\n|---|---|\n| commit | {}, {} |\n| command | `./x campaign {typed}` |\n| seed | {seed} |\n| machine | {} |\n| took | {} s |\n\n\
@@ -234,8 +234,8 @@ pub fn text(page: &Page<'_>) -> String {
         if *planted { ", with a planted fault" } else { "" },
         introduction(),
         page.commit,
-        evidence::profile(),
-        evidence::machine(),
+        report::profile(),
+        report::machine(),
         page.took.as_secs(),
         verdict(page),
         gaps::tables(page.strikes),
@@ -251,9 +251,9 @@ pub mod tests {
     use super::*;
 
     /// Builds a test record whose control gap is twice its put gap.
-    pub fn strike(fault: Fault, role: Role, gap_ms: u64) -> Strike {
+    pub fn strike(fault: Fault, role: Role, gap_ms: u64) -> FaultRecord {
         let ms = Duration::from_millis;
-        Strike {
+        FaultRecord {
             fault,
             role,
             node: 1,
@@ -277,7 +277,11 @@ pub mod tests {
         let strikes = [
             strike(Fault::Kill, Role::Control, 100),
             strike(Fault::Kill, Role::Shards, 300),
-            Strike { slow: vec!["it took its time".to_owned()], terms: 9, ..strike(Fault::Kill, Role::Control, 200) },
+            FaultRecord {
+                slow: vec!["it took its time".to_owned()],
+                terms: 9,
+                ..strike(Fault::Kill, Role::Control, 200)
+            },
         ];
         assert!(counts(&strikes).contains("| kill | 2 | 1 | 0 | 0 | 3 |"), "{}", counts(&strikes));
         assert!(terms(&strikes).contains("| kill | 3 | 3 | 3 | 9 |"), "{}", terms(&strikes));

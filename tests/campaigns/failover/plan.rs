@@ -1,6 +1,6 @@
 //! Plans the faults and their victims' roles from a seed.
 
-use bascule_tests::chance::Chance;
+use bascule_tests::chance::TestRng;
 
 /// A fault to inject into a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -89,7 +89,7 @@ impl Role {
 
 /// The number of faults of each kind.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Wanted {
+pub struct FaultCounts {
     /// Kills.
     pub kills: u32,
     /// Pauses and partitions.
@@ -100,7 +100,7 @@ pub struct Wanted {
 
 /// Returns the faults in random order, with each kind spread across all roles.
 #[must_use]
-pub fn plan(wanted: Wanted, chance: &mut Chance) -> Vec<(Fault, Role)> {
+pub fn plan(wanted: FaultCounts, rng: &mut TestRng) -> Vec<(Fault, Role)> {
     const CUTS: [Fault; 4] = [Fault::Pause, Fault::CutOff, Fault::CutOneWay, Fault::Flapping];
     const POWER: [Fault; 3] = [Fault::PowerCutOfAll, Fault::PowerCut, Fault::PowerCut];
     let kills = std::iter::repeat_n(Fault::Kill, wanted.kills as usize);
@@ -113,7 +113,7 @@ pub fn plan(wanted: Wanted, chance: &mut Chance) -> Vec<(Fault, Role)> {
     }
     // Fisher-Yates shuffle.
     for last in (1..plan.len()).rev() {
-        let other = usize::try_from(chance.below(last as u64 + 1)).unwrap_or_default();
+        let other = usize::try_from(rng.below(last as u64 + 1)).unwrap_or_default();
         plan.swap(last, other);
     }
     plan
@@ -125,16 +125,16 @@ mod tests {
 
     #[test]
     fn a_plan_has_what_is_wanted_over_all_roles_and_comes_from_its_seed_alone() {
-        let wanted = Wanted { kills: 200, cuts: 60, power: 30 };
-        let made = plan(wanted, &mut Chance::seeded(7));
+        let wanted = FaultCounts { kills: 200, cuts: 60, power: 30 };
+        let made = plan(wanted, &mut TestRng::seeded(7));
         let count = |fault, role| made.iter().filter(|row| **row == (fault, role)).count();
         for (fault, all) in Fault::ALL.into_iter().zip([200, 15, 15, 15, 15, 20, 10]) {
             let roles = Role::ALL.map(|role| count(fault, role));
             assert_eq!(roles.iter().sum::<usize>(), all, "{fault:?}");
             assert!(roles.iter().all(|role| *role >= all / 4), "{fault:?}: {roles:?}");
         }
-        assert_eq!(made, plan(wanted, &mut Chance::seeded(7)));
-        assert_ne!(made, plan(wanted, &mut Chance::seeded(8)));
-        assert!(plan(Wanted { kills: 0, cuts: 0, power: 0 }, &mut Chance::seeded(7)).is_empty());
+        assert_eq!(made, plan(wanted, &mut TestRng::seeded(7)));
+        assert_ne!(made, plan(wanted, &mut TestRng::seeded(8)));
+        assert!(plan(FaultCounts { kills: 0, cuts: 0, power: 0 }, &mut TestRng::seeded(7)).is_empty());
     }
 }

@@ -13,7 +13,7 @@ use bascule_tests::client::Client;
 const CONNECT_LIMIT: Duration = Duration::from_millis(1_000);
 
 /// A lazily opened connection to one node.
-pub struct Door {
+pub struct LazyClient {
     /// The node's id.
     pub node: u64,
     context: Context,
@@ -21,7 +21,7 @@ pub struct Door {
     open: Option<Client>,
 }
 
-impl Door {
+impl LazyClient {
     /// Prepares a connection with a timeout of `attempt_ms` per call.
     #[must_use]
     pub const fn to(node: u64, context: Context, attempt_ms: u64) -> Self {

@@ -13,13 +13,13 @@ use bascule_tests::receiver::Receiver;
 use bascule_tests::wait;
 
 use crate::arrivals::{Messages, Requests};
-use crate::failover::board::Board;
-use crate::failover::cluster::{Cluster, GROUPS, Manner, NODES};
-use crate::failover::load::{self, LOOK_MS, Load, PRODUCERS, QUEUE, SOURCE};
+use crate::failover::cluster::{Cluster, GROUPS, LaunchOptions, NODES};
+use crate::failover::load::{self, Load, PRODUCERS, QUEUE, SOURCE, STATUS_TIMEOUT_MS};
 use crate::failover::oracle::{Lane, Oracle};
 use crate::failover::plan::Role;
-use crate::failover::session::Door;
-use crate::failover::sight::Sight;
+use crate::failover::recorder::LoadRecorder;
+use crate::failover::session::LazyClient;
+use crate::failover::status::ObservedCluster;
 
 /// Timeout for replicas and deliveries to catch up while the load is paused.
 const HEAL_LIMIT: Duration = Duration::from_secs(120);
@@ -37,15 +37,15 @@ const REST_LIMIT: Duration = Duration::from_secs(30);
 const LOAD_LIMIT: Duration = Duration::from_secs(120);
 
 /// The cluster under test with its load and records.
-pub struct World {
+pub struct FailoverEnv {
     // Field order matters: drop the load first and the nodes last.
     load: Option<Load>,
     /// The callers' records.
-    pub board: Arc<Board>,
+    pub recorder: Arc<LoadRecorder>,
     /// The reconciliation of acknowledged and delivered events.
     pub oracle: Oracle,
     /// A connection to each node.
-    pub doors: Vec<Door>,
+    pub connections: Vec<LazyClient>,
     rules: Vec<String>,
     requests: Requests,
     messages: Messages,
@@ -57,17 +57,17 @@ pub struct World {
     pub cluster: Cluster,
 }
 
-impl World {
+impl FailoverEnv {
     /// Initializes a cluster in `home` and creates its resources. Does not start the load.
     ///
     /// # Errors
     /// Fails if a daemon does not start or a call is rejected.
-    pub async fn build(home: &Path, manner: &Manner, is_planted: bool) -> Outcome<Self> {
-        let cluster = Cluster::form(home, manner).await?;
+    pub async fn build(home: &Path, options: &LaunchOptions, is_planted: bool) -> Outcome<Self> {
+        let cluster = Cluster::form(home, options).await?;
         let nodes = &cluster.nodes;
-        let mut doors = Vec::new();
+        let mut connections = Vec::new();
         for id in nodes.numbers() {
-            doors.push(Door::to(id, nodes.context(id)?, LOOK_MS));
+            connections.push(LazyClient::to(id, nodes.context(id)?, STATUS_TIMEOUT_MS));
         }
         let receiver = nodes.receiver()?;
         let client = nodes.client(1).await?;
@@ -81,7 +81,7 @@ impl World {
         for number in 0..TAGGED {
             rules.push(client.rule("", &format!("tagged-{number}"), r#"{"source":["nobody"]}"#).await?);
         }
-        let board = Arc::new(Board::new(PRODUCERS, Instant::now()));
+        let recorder = Arc::new(LoadRecorder::new(PRODUCERS, Instant::now()));
         let requests = Requests::of(&receiver);
         let (oracle, messages) = (Oracle::default(), Messages::default());
         let patience = if is_planted { PLANTED_LIMIT } else { HEAL_LIMIT };
@@ -89,9 +89,9 @@ impl World {
             load: None,
             patience,
             lost_writes: 0,
-            board,
+            recorder,
             oracle,
-            doors,
+            connections,
             rules,
             requests,
             messages,
@@ -105,8 +105,8 @@ impl World {
     /// # Errors
     /// Fails if a certificate file cannot be read.
     pub fn begin(&mut self) -> Outcome {
-        self.board.begin_gaps(Instant::now());
-        self.load = Some(load::start(&self.cluster.nodes.contexts()?, &self.board, &self.rules)?);
+        self.recorder.begin_gaps(Instant::now());
+        self.load = Some(load::start(&self.cluster.nodes.contexts()?, &self.recorder, &self.rules)?);
         Ok(())
     }
 
@@ -132,29 +132,29 @@ impl World {
     ///
     /// # Errors
     /// Fails on timeout, which may only mean that the machine is slow.
-    pub async fn whole(&mut self) -> Outcome<Sight> {
-        whole(&mut self.doors, LOADED_LIMIT.min(self.patience)).await
+    pub async fn whole(&mut self) -> Outcome<ObservedCluster> {
+        whole(&mut self.connections, LOADED_LIMIT.min(self.patience)).await
     }
 
-    /// Like [`World::whole`], with the load paused. A timeout here means that the cluster is stuck.
+    /// Like [`FailoverEnv::whole`], with the load paused. A timeout here means that the cluster is stuck.
     ///
     /// # Errors
     /// Fails on timeout.
-    pub async fn whole_at_rest(&mut self) -> Outcome<Sight> {
-        self.board.hold(true);
-        let sight = whole(&mut self.doors, self.patience).await;
-        self.board.hold(false);
-        sight
+    pub async fn whole_at_rest(&mut self) -> Outcome<ObservedCluster> {
+        self.recorder.hold(true);
+        let status = whole(&mut self.connections, self.patience).await;
+        self.recorder.hold(false);
+        status
     }
 
     /// Returns the newest status that the nodes report.
     ///
     /// # Errors
     /// Fails if no node responds.
-    pub async fn sight(&mut self) -> Outcome<Sight> {
-        match Sight::all(&mut self.doors).await {
-            Ok(sights) => Ok(Sight::newest(&sights)),
-            Err(_) => Sight::any(&mut self.doors).await,
+    pub async fn status(&mut self) -> Outcome<ObservedCluster> {
+        match ObservedCluster::all(&mut self.connections).await {
+            Ok(statuses) => Ok(ObservedCluster::newest(&statuses)),
+            Err(_) => ObservedCluster::any(&mut self.connections).await,
         }
     }
 
@@ -164,17 +164,19 @@ impl World {
     /// Fails if no node responds or the drain is rejected.
     pub async fn steer(&mut self, role: Role) -> Outcome<Option<u64>> {
         let nodes = self.cluster.nodes.numbers();
-        let sight = self.sight().await?;
-        let Some(node_id) = sight.to_drain(role, &nodes).filter(|_| !sight.has(role, &nodes)) else { return Ok(None) };
+        let status = self.status().await?;
+        let Some(node_id) = status.to_drain(role, &nodes).filter(|_| !status.has(role, &nodes)) else {
+            return Ok(None);
+        };
         wait::until("a node drains", HEAL_LIMIT, async || {
-            let client = self.door()?.client().await?;
+            let client = self.connection()?.client().await?;
             let request = DrainNodeRequest { node_id, ..DrainNodeRequest::default() };
             // Retry, since a concurrent change may have interfered.
             Ok(client.session().cluster().drain_node(request).await.ok())
         })
         .await?;
         let waited = wait::until("somebody has the role", STEER_LIMIT, async || {
-            Ok(self.sight().await?.has(role, &nodes).then_some(()))
+            Ok(self.status().await?.has(role, &nodes).then_some(()))
         });
         // Recently moved leadership does not move again for a while. The closest role is used then.
         let _ = waited.await;
@@ -187,27 +189,27 @@ impl World {
     /// Fails if the call keeps being rejected.
     pub async fn resume(&mut self, node_id: u64) -> Outcome {
         wait::until("a node that was drained leads again", HEAL_LIMIT, async || {
-            let client = self.door()?.client().await?;
+            let client = self.connection()?.client().await?;
             let request = ResumeNodeRequest { node_id, ..ResumeNodeRequest::default() };
             Ok(client.session().cluster().resume_node(request).await.ok().map(drop))
         })
         .await
     }
 
-    fn door(&mut self) -> Outcome<&mut Door> {
-        self.doors.first_mut().context("there is no node")
+    fn connection(&mut self) -> Outcome<&mut LazyClient> {
+        self.connections.first_mut().context("there is no node")
     }
 
     /// Feeds new put outcomes and arrivals to the oracle.
     ///
     /// # Errors
     /// Fails if an arrival is not a campaign event.
-    pub fn take_in(&mut self) -> Outcome {
-        self.board.puts().into_iter().for_each(|put| self.oracle.put(put));
+    pub fn update_oracle(&mut self) -> Outcome {
+        self.recorder.puts().into_iter().for_each(|put| self.oracle.put(put));
         for (_, event) in self.requests.taken()? {
             self.oracle.arrived(Lane::Hook, event);
         }
-        for event in self.messages.fresh(self.board.messages())? {
+        for event in self.messages.fresh(self.recorder.messages())? {
             self.oracle.arrived(Lane::Queue, event);
         }
         Ok(())
@@ -218,18 +220,18 @@ impl World {
     /// # Errors
     /// Fails on timeout.
     pub async fn drained(&mut self) -> Outcome {
-        self.take_in()?;
+        self.update_oracle()?;
         let of_first = self.oracle.acknowledgements();
         if self.arrived(of_first, LOADED_LIMIT.min(self.patience)).await.is_ok() {
             return Ok(());
         }
-        let was_held = self.board.is_held();
-        self.board.hold(true);
+        let was_held = self.recorder.is_held();
+        self.recorder.hold(true);
         let arrived = self.arrived(of_first, self.patience).await;
-        self.board.hold(was_held);
+        self.recorder.hold(was_held);
         let Err(error) = arrived else { return Ok(()) };
         let (missing, some) = (self.oracle.missing(of_first), self.oracle.named_missing());
-        let told = self.told().await;
+        let told = self.diagnostics().await;
         Err(error.context(format!(
             "{missing} of {of_first} acknowledged events are missing, among them {some:?}; the cluster says: {told}"
         )))
@@ -237,28 +239,28 @@ impl World {
 
     async fn arrived(&mut self, of_first: u64, limit: Duration) -> Outcome {
         wait::until("all that was acknowledged has arrived", limit, async || {
-            self.take_in()?;
+            self.update_oracle()?;
             Ok((self.oracle.missing(of_first) == 0).then_some(()))
         })
         .await
     }
 
     /// Describes the groups and pending deliveries, to help distinguish late events from lost ones.
-    async fn told(&mut self) -> String {
-        let sight = match Sight::any(&mut self.doors).await {
-            Ok(sight) => format!("{sight:?}"),
+    async fn diagnostics(&mut self) -> String {
+        let status = match ObservedCluster::any(&mut self.connections).await {
+            Ok(status) => format!("{status:?}"),
             Err(error) => format!("{error:#}"),
         };
-        let mut told = vec![sight];
-        for door in &mut self.doors {
+        let mut told = vec![status];
+        for connection in &mut self.connections {
             for lane in ["hook", "queue"] {
-                let counts = match door.client().await {
+                let counts = match connection.client().await {
                     Ok(client) => client.counts("", lane, lane).await,
                     Err(error) => Err(error),
                 };
                 told.push(match counts {
-                    Ok(counts) => format!("`{lane}` by node {}: {counts:?}", door.node),
-                    Err(error) => format!("`{lane}` by node {}: {error:#}", door.node),
+                    Ok(counts) => format!("`{lane}` by node {}: {counts:?}", connection.node),
+                    Err(error) => format!("`{lane}` by node {}: {error:#}", connection.node),
                 });
             }
         }
@@ -272,7 +274,7 @@ impl World {
     /// Returns the number of queue messages, including those in flight.
     async fn queue_depth(&mut self) -> Outcome<u64> {
         let request = DescribeQueueRequest { queue_name: QUEUE.to_owned(), ..DescribeQueueRequest::default() };
-        let told = self.door()?.client().await?.session().queues().describe_queue(request).await?.into_inner();
+        let told = self.connection()?.client().await?.session().queues().describe_queue(request).await?.into_inner();
         Ok(told.visible_message_count + told.in_flight_message_count)
     }
 
@@ -281,34 +283,36 @@ impl World {
     /// # Errors
     /// Fails if the checks cannot be run.
     pub async fn audit(&mut self) -> Outcome<Vec<String>> {
-        self.board.hold(true);
+        self.recorder.hold(true);
         let wrong = self.look().await;
-        self.board.hold(false);
+        self.recorder.hold(false);
         wrong
     }
 
     async fn look(&mut self) -> Outcome<Vec<String>> {
-        let board = Arc::clone(&self.board);
-        wait::until("callers at rest", REST_LIMIT, async || Ok(board.is_quiet().then_some(()))).await?;
+        let recorder = Arc::clone(&self.recorder);
+        wait::until("callers at rest", REST_LIMIT, async || Ok(recorder.is_quiet().then_some(()))).await?;
         let mut wrong = Vec::new();
         if let Err(error) = self.drained().await {
             wrong.push(format!("{error:#}"));
         }
         wrong.extend(self.oracle.wrong());
-        for door in &mut self.doors {
-            match load::held(door, &self.rules).await {
+        for connection in &mut self.connections {
+            match load::read_tags(connection, &self.rules).await {
                 Ok(held) => {
-                    let lost = self.board.writes().wrong(&held);
+                    let lost = self.recorder.writes().wrong(&held);
                     self.lost_writes = self.lost_writes.max(lost.len() as u64);
                     if let Some(first) = lost.first() {
                         wrong.push(format!(
                             "node {}: {} slots hold what they must not: {first}",
-                            door.node,
+                            connection.node,
                             lost.len()
                         ));
                     }
                 }
-                Err(error) => wrong.push(format!("node {} does not say which tags there are: {error:#}", door.node)),
+                Err(error) => {
+                    wrong.push(format!("node {} does not say which tags there are: {error:#}", connection.node))
+                }
             }
         }
         Ok(wrong)
@@ -325,30 +329,33 @@ impl World {
     /// # Errors
     /// Fails on timeout.
     pub async fn acknowledged(&self, count: u64) -> Outcome {
-        let board = &self.board;
+        let recorder = &self.recorder;
         let waited = wait::until("enough is acknowledged", LOAD_LIMIT, async || {
-            Ok((board.acknowledged() >= count).then_some(()))
+            Ok((recorder.acknowledged() >= count).then_some(()))
         });
-        waited
-            .await
-            .map_err(|error| error.context(format!("{} of {count} are, {:?}", board.acknowledged(), board.refusals())))
+        waited.await.map_err(|error| {
+            error.context(format!("{} of {count} are, {:?}", recorder.acknowledged(), recorder.refusals()))
+        })
     }
 }
 
-async fn whole(doors: &mut [Door], limit: Duration) -> Outcome<Sight> {
+async fn whole(connections: &mut [LazyClient], limit: Duration) -> Outcome<ObservedCluster> {
     let mut last = String::new();
     let (groups, replicas) = (GROUPS as usize + 1, NODES as usize);
-    let waited = wait::until("all replicas have caught up", limit, async || match Sight::all(doors).await {
-        Ok(sights) if sights.iter().all(|sight| sight.is_whole(groups, replicas)) => Ok(Some(Sight::newest(&sights))),
-        Ok(sights) => {
-            last = format!("{sights:?}");
-            Ok(None)
-        }
-        Err(error) => {
-            last = format!("{error:#}");
-            Ok(None)
-        }
-    });
+    let waited =
+        wait::until("all replicas have caught up", limit, async || match ObservedCluster::all(connections).await {
+            Ok(statuses) if statuses.iter().all(|status| status.is_healthy(groups, replicas)) => {
+                Ok(Some(ObservedCluster::newest(&statuses)))
+            }
+            Ok(statuses) => {
+                last = format!("{statuses:?}");
+                Ok(None)
+            }
+            Err(error) => {
+                last = format!("{error:#}");
+                Ok(None)
+            }
+        });
     waited.await.map_err(|error| error.context(format!("the last sight: {last}")))
 }
 

@@ -2,20 +2,20 @@
 
 use std::collections::BTreeSet;
 
-use crate::queue::book::{Message, Receipt};
+use crate::queue::history::{Message, Receipt};
 
 /// Tolerance for clock differences on one machine and for delivery latency.
 pub const TOLERANCE_MS: u64 = 500;
 
 /// The reason that the previous receipt ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Cause {
+pub enum RedeliveryCause {
     /// The subscriber released the message.
     Nack,
     /// The subscriber abandoned its stream while holding the message.
-    Left,
+    Abandoned,
     /// The message was in transit when a stream was abandoned or a connection broke.
-    Unheard,
+    LostInTransit,
     /// The visibility timeout expired during a kill, or before the subscriber settled the message.
     Timeout,
     /// The message came back after an acknowledged deletion.
@@ -26,18 +26,18 @@ pub enum Cause {
     Early,
 }
 
-impl Cause {
+impl RedeliveryCause {
     /// All causes, in report order.
     pub const ALL: [Self; 7] =
-        [Self::Nack, Self::Left, Self::Unheard, Self::Timeout, Self::Deleted, Self::Ignored, Self::Early];
+        [Self::Nack, Self::Abandoned, Self::LostInTransit, Self::Timeout, Self::Deleted, Self::Ignored, Self::Early];
 
     /// The description used in reports.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
             Self::Nack => "given back (nack)",
-            Self::Left => "held by a subscriber that left its stream without a word",
-            Self::Unheard => "on its way when a stream was left or its connection broke",
+            Self::Abandoned => "held by a subscriber that left its stream without a word",
+            Self::LostInTransit => "on its way when a stream was left or its connection broke",
             Self::Timeout => "visibility timeout over, at a kill or before anything was asked for",
             Self::Deleted => "its deletion had been acknowledged",
             Self::Ignored => "its settlement was asked for in time, and no kill came between",
@@ -95,16 +95,16 @@ impl Times {
 
     /// Returns the reason for the redelivery after receipt `number`.
     #[must_use]
-    pub fn cause(&self, message: &Message, number: u32, came_back: bool) -> Cause {
+    pub fn cause(&self, message: &Message, number: u32, came_back: bool) -> RedeliveryCause {
         let receipt = message.receipts.iter().find(|receipt| receipt.number == number);
         match receipt {
-            _ if came_back => Cause::Deleted,
-            _ if self.early.contains(&number) => Cause::Early,
-            None => Cause::Unheard,
-            Some(receipt) if receipt.nacked => Cause::Nack,
-            Some(receipt) if receipt.left => Cause::Left,
-            Some(receipt) if receipt.at_kill || self.is_late(receipt) => Cause::Timeout,
-            Some(_) => Cause::Ignored,
+            _ if came_back => RedeliveryCause::Deleted,
+            _ if self.early.contains(&number) => RedeliveryCause::Early,
+            None => RedeliveryCause::LostInTransit,
+            Some(receipt) if receipt.nacked => RedeliveryCause::Nack,
+            Some(receipt) if receipt.left => RedeliveryCause::Abandoned,
+            Some(receipt) if receipt.at_kill || self.is_late(receipt) => RedeliveryCause::Timeout,
+            Some(_) => RedeliveryCause::Ignored,
         }
     }
 }

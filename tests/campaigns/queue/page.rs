@@ -7,13 +7,13 @@ use std::time::Duration;
 use bascule_tests::ledger::Put;
 
 use crate::arguments::Arguments;
-use crate::evidence;
-use crate::queue::account::Account;
-use crate::queue::book::Ask;
-use crate::queue::cause::Cause;
-use crate::queue::subscriber::Habit;
-use crate::queue::watch::{Counts, PLENTY, STUCK, Standing};
-use crate::queue::{Campaign, Shape};
+use crate::queue::analysis::QueueAnalysis;
+use crate::queue::cause::RedeliveryCause;
+use crate::queue::history::ReceiptAction;
+use crate::queue::subscriber::SubscriberBehaviour;
+use crate::queue::watch::{Counts, LARGE_BACKLOG, STUCK, SubscriberProgress};
+use crate::queue::{Campaign, QueueWorkload};
+use crate::report;
 
 /// Maximum examples per finding.
 const NAMED: usize = 10;
@@ -25,13 +25,13 @@ pub struct Page<'a> {
     arguments: &'a Arguments,
     commit: &'a str,
     took: Duration,
-    shape: Shape,
-    account: Account,
-    answers: BTreeMap<(Ask, String), u64>,
+    shape: QueueWorkload,
+    account: QueueAnalysis,
+    answers: BTreeMap<(ReceiptAction, String), u64>,
     receipts: u64,
     left: u64,
     counts: Counts,
-    standings: Vec<Standing>,
+    standings: Vec<SubscriberProgress>,
     back_ms: Vec<u64>,
     served_ms: Vec<u64>,
 }
@@ -52,42 +52,42 @@ struct Bounds {
 }
 
 impl Bounds {
-    const fn of(self, cause: Cause) -> u64 {
+    const fn of(self, cause: RedeliveryCause) -> u64 {
         match cause {
-            Cause::Nack => self.nacks,
-            Cause::Left => self.left,
-            Cause::Unheard => self.unheard,
-            Cause::Timeout => self.timeout,
-            Cause::Deleted => self.deleted,
-            Cause::Ignored | Cause::Early => 0,
+            RedeliveryCause::Nack => self.nacks,
+            RedeliveryCause::Abandoned => self.left,
+            RedeliveryCause::LostInTransit => self.unheard,
+            RedeliveryCause::Timeout => self.timeout,
+            RedeliveryCause::Deleted => self.deleted,
+            RedeliveryCause::Ignored | RedeliveryCause::Early => 0,
         }
     }
 
     fn sum(self) -> u64 {
-        Cause::ALL.iter().map(|cause| self.of(*cause)).sum()
+        RedeliveryCause::ALL.iter().map(|cause| self.of(*cause)).sum()
     }
 }
 
 impl<'a> Page<'a> {
     /// Builds the report of a finished campaign.
     pub fn of(campaign: &Campaign, arguments: &'a Arguments, puts: &[Put], commit: &'a str, took: Duration) -> Self {
-        let book = campaign.shared.book();
+        let history = campaign.shared.history();
         let mut page = Self {
             wrong: campaign.wrong.clone(),
             arguments,
             commit,
             took,
             shape: campaign.shape,
-            account: Account::of(puts, &book, u64::from(campaign.shape.hidden_s) * 1_000),
-            answers: book.answers.clone(),
-            receipts: book.receipts,
-            left: book.left,
+            account: QueueAnalysis::of(puts, &history, u64::from(campaign.shape.hidden_s) * 1_000),
+            answers: history.answers.clone(),
+            receipts: history.receipts,
+            left: history.left,
             counts: campaign.shared.counts(),
             standings: campaign.shared.standings(),
             back_ms: campaign.kills.back_ms.clone(),
             served_ms: campaign.kills.served_ms.clone(),
         };
-        drop(book);
+        drop(history);
         page.judge();
         page
     }
@@ -115,10 +115,10 @@ impl<'a> Page<'a> {
             }
         }
         let bounds = self.bounds();
-        for cause in Cause::ALL {
+        for cause in RedeliveryCause::ALL {
             let (repeats, most) = (account.repeats_by(cause), bounds.of(cause));
             // Early and ignored redeliveries are reported per message.
-            if repeats > most && !matches!(cause, Cause::Early | Cause::Ignored) {
+            if repeats > most && !matches!(cause, RedeliveryCause::Early | RedeliveryCause::Ignored) {
                 found.push(format!("REPEATS: {repeats} of at most {most}: {}", cause.name()));
             }
         }
@@ -134,7 +134,7 @@ impl<'a> Page<'a> {
             left: self.left,
             unheard: self.counts.lent,
             timeout: self.account.at_kill + self.account.late,
-            deleted: self.account.repeats_by(Cause::Deleted),
+            deleted: self.account.repeats_by(RedeliveryCause::Deleted),
         }
     }
 
@@ -160,7 +160,7 @@ impl<'a> Page<'a> {
     /// The verdict in words.
     #[must_use]
     pub fn verdict(&self) -> String {
-        let Account { owed, lost, deleted, unanswered, .. } = &self.account;
+        let QueueAnalysis { owed, lost, deleted, unanswered, .. } = &self.account;
         let repeats: u64 = self.account.repeats.values().sum();
         match (self.has_passed(), self.planted()) {
             (true, None) => format!(
@@ -195,8 +195,8 @@ impl<'a> Page<'a> {
             }
             _ => "",
         };
-        let Shape { subscribers, hidden_s, .. } = self.shape;
-        let wrong: Vec<String> = self.wrong.iter().map(|wrong| evidence::finding(wrong)).collect();
+        let QueueWorkload { subscribers, hidden_s, .. } = self.shape;
+        let wrong: Vec<String> = self.wrong.iter().map(|wrong| report::finding(wrong)).collect();
         format!(
             "# Campaign `queue`{}\n\n\
              Eight producers put batches of ten on a bus whose rule has a queue as its target; {subscribers} subscribers follow the queue by \
@@ -205,14 +205,14 @@ impl<'a> Page<'a> {
              It passes if every acknowledged event was handed to a subscriber, its last receipt asked for its deletion, and the queue is empty at\n\
              the end; if none was received after its deletion had been acknowledged, none twice by the same number, none before its time; if\n\
              every settlement that was refused has a reason, and repeats stay within their bounds; if between two kills every subscriber was\n\
-             served by a stream that was opened after the first, {PLENTY} messages were visible, and nobody got nothing for {} s of that; if the\n\
+             served by a stream that was opened after the first, {LARGE_BACKLOG} messages were visible, and nobody got nothing for {} s of that; if the\n\
              client opened every stream again; and if the daemon ends well when it is told to.\n\n\
              | | |\n|---|---|\n| commit | {}, development build |\n| command | `./x campaign {typed}` |\n| seed | {seed} |\n| machine | {} |\n| took | {} s |\n\n\
              {}\n{}\n{}\n{}\n**{}**\n{}",
             if *planted || *forgetful { ", with a planted fault" } else { "" },
             STUCK.as_secs(),
             self.commit,
-            evidence::machine(),
+            report::machine(),
             self.took.as_secs(),
             self.figures(),
             self.repeats(),
@@ -224,7 +224,7 @@ impl<'a> Page<'a> {
     }
 
     fn figures(&self) -> String {
-        let Account { owed, unknown_came, lost, deleted, unanswered, resurrected, at_kill, late, kept, .. } =
+        let QueueAnalysis { owed, unknown_came, lost, deleted, unanswered, resurrected, at_kill, late, kept, .. } =
             &self.account;
         let (least, most) = (self.back_ms.iter().min().copied(), self.back_ms.iter().max().copied());
         let rows = [
@@ -257,7 +257,7 @@ impl<'a> Page<'a> {
                         receipt that was\nopen or on its way at a kill, or for which nothing was asked until a quarter of a timeout before its end.\n\n\
                         | received again because | repeats | at most |\n|---|---|---|\n"
             .to_owned();
-        for cause in Cause::ALL {
+        for cause in RedeliveryCause::ALL {
             // Writing to a String cannot fail.
             let _ = writeln!(text, "| {} | {} | {} |", cause.name(), self.account.repeats_by(cause), bounds.of(cause));
         }
@@ -273,20 +273,20 @@ impl<'a> Page<'a> {
 
     fn habits(&self) -> String {
         let mut text = "| subscribers that | credits | messages |\n|---|---|---|\n".to_owned();
-        for (at, habit) in Habit::ALL.iter().enumerate() {
-            let numbers: Vec<usize> = (at..self.shape.subscribers).step_by(Habit::ALL.len()).collect();
+        for (at, behaviour) in SubscriberBehaviour::ALL.iter().enumerate() {
+            let numbers: Vec<usize> = (at..self.shape.subscribers).step_by(SubscriberBehaviour::ALL.len()).collect();
             let credits: Vec<String> = numbers.iter().map(|number| credits(*number).to_string()).collect();
             let received =
                 numbers.iter().filter_map(|number| self.standings.get(*number)).map(|it| it.received.to_string());
             let received: Vec<String> = received.collect();
-            let _ = writeln!(text, "| {} | {} | {} |", habit.name(), credits.join(", "), received.join(", "));
+            let _ = writeln!(text, "| {} | {} | {} |", behaviour.name(), credits.join(", "), received.join(", "));
         }
         text
     }
 }
 
 fn credits(number: usize) -> u32 {
-    Habit::ALL[number % Habit::ALL.len()].credits(number / Habit::ALL.len())
+    SubscriberBehaviour::ALL[number % SubscriberBehaviour::ALL.len()].credits(number / SubscriberBehaviour::ALL.len())
 }
 
 fn table(head: &str, count: &str, rows: impl IntoIterator<Item = (String, u64)>) -> String {

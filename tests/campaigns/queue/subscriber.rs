@@ -7,14 +7,14 @@ use bascule_api::client::Session;
 use bascule_api::client::subscription::{Following, Heard, Subscription};
 use bascule_api::error::Error;
 use bascule_api::v1::QueueMessage;
-use bascule_tests::chance::{Chance, now_ms};
+use bascule_tests::chance::{TestRng, now_ms};
 use tokio::time::timeout;
 
-use crate::queue::book::Ask;
-use crate::queue::watch::Shared;
+use crate::queue::history::ReceiptAction;
+use crate::queue::watch::SubscriberMonitor;
 
 /// Maximum messages that a subscriber handles in one batch.
-pub const HAND: usize = 10;
+pub const BATCH_MESSAGES: usize = 10;
 /// Timeout for closing a stream.
 const CLOSE_LIMIT: Duration = Duration::from_secs(10);
 /// Pause before retrying to open a stream.
@@ -29,7 +29,7 @@ const FEW: u64 = 50;
 
 /// What a subscriber does with messages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Habit {
+pub enum SubscriberBehaviour {
     /// Deletes every message.
     Steady,
     /// Releases every tenth message with a delay of up to two seconds, and deletes the others.
@@ -42,7 +42,7 @@ pub enum Habit {
     Slow,
 }
 
-impl Habit {
+impl SubscriberBehaviour {
     /// All behaviours, assigned to subscribers in turn.
     pub const ALL: [Self; 5] = [Self::Steady, Self::Giver, Self::Keeper, Self::Leaver, Self::Slow];
 
@@ -72,13 +72,13 @@ impl Habit {
 }
 
 /// How a stream was left by its subscriber.
-enum Left {
+enum StreamExit {
     Stopped,
-    WithoutAWord,
+    Abandoned,
 }
 
 /// Messages held past their timeout by repeated extensions.
-pub struct Kept {
+pub struct HeldMessages {
     handles: Vec<String>,
     since: Instant,
     extended: Instant,
@@ -89,21 +89,21 @@ pub struct Subscriber {
     /// Its number.
     pub number: usize,
     /// The subscriber's behaviour.
-    pub habit: Habit,
+    pub behaviour: SubscriberBehaviour,
     /// Its connection, which it may share.
     pub session: Session,
     /// The subscription's parameters.
     pub following: Following,
     /// The subscriber's random number generator.
-    pub chance: Chance,
+    pub rng: TestRng,
     /// Negative control: deletes one message without recording it.
     pub forgets: bool,
     /// The messages that are currently held.
-    pub kept: Option<Kept>,
+    pub kept: Option<HeldMessages>,
     /// The number of messages until the next batch is held.
     pub until_kept: u64,
     /// The state shared by all subscribers.
-    pub shared: Arc<Shared>,
+    pub shared: Arc<SubscriberMonitor>,
 }
 
 impl Subscriber {
@@ -128,8 +128,8 @@ impl Subscriber {
                 continue;
             }
             match self.follow(&mut stream).await {
-                Ok(Left::Stopped) => self.close(stream).await,
-                Ok(Left::WithoutAWord) => {
+                Ok(StreamExit::Stopped) => self.close(stream).await,
+                Ok(StreamExit::Abandoned) => {
                     drop(stream);
                     self.leave();
                     self.shared.ended(self.number, "LEFT_WITHOUT_A_WORD", self.following.credits);
@@ -145,102 +145,102 @@ impl Subscriber {
 
     fn leave(&mut self) {
         self.kept = None;
-        self.shared.book().left(self.number);
+        self.shared.history().left(self.number);
     }
 
-    async fn follow(&mut self, stream: &mut Subscription) -> Result<Left, Error> {
-        let mut until_left = 100 + self.chance.below(200);
+    async fn follow(&mut self, stream: &mut Subscription) -> Result<StreamExit, Error> {
+        let mut until_left = 100 + self.rng.below(200);
         while !self.shared.is_stopping() {
             let tending =
                 self.kept.as_ref().map_or(PAUSE * 100, |kept| self.extension().saturating_sub(kept.extended.elapsed()));
             let mut next = tokio::select! {
                 heard = stream.next() => Ok(heard),
-                () = self.shared.stopped() => return Ok(Left::Stopped),
+                () = self.shared.stopped() => return Ok(StreamExit::Stopped),
                 () = tokio::time::sleep(tending) => {
-                    self.tend(stream).await?;
+                    self.extend_held(stream).await?;
                     continue;
                 }
             };
-            let mut hand = Vec::new();
+            let mut batch = Vec::new();
             while let Ok(heard) = next {
                 let heard = heard?;
                 let is_message = matches!(heard, Heard::Message(_));
-                self.hear(heard, &mut hand);
+                self.hear(heard, &mut batch);
                 // Poll without waiting only after a message, since such a poll cannot reopen a stream.
-                if !is_message || hand.len() >= HAND {
+                if !is_message || batch.len() >= BATCH_MESSAGES {
                     break;
                 }
                 next = timeout(Duration::ZERO, stream.next()).await;
             }
-            let taken = hand.len() as u64;
-            if self.habit == Habit::Leaver && taken >= until_left {
-                return Ok(Left::WithoutAWord);
+            let taken = batch.len() as u64;
+            if self.behaviour == SubscriberBehaviour::Leaver && taken >= until_left {
+                return Ok(StreamExit::Abandoned);
             }
             until_left = until_left.saturating_sub(taken);
-            if !hand.is_empty() {
-                self.act(stream, hand).await?;
+            if !batch.is_empty() {
+                self.act(stream, batch).await?;
             }
-            self.tend(stream).await?;
+            self.extend_held(stream).await?;
         }
-        Ok(Left::Stopped)
+        Ok(StreamExit::Stopped)
     }
 
-    fn hear(&mut self, heard: Heard, hand: &mut Vec<QueueMessage>) {
+    fn hear(&mut self, heard: Heard, batch: &mut Vec<QueueMessage>) {
         match heard {
             Heard::Message(message) => {
                 let fresh = self.shared.received(self.number);
                 // Injected fault: do not record this message.
                 if self.forgets && message.receive_count == 1 && self.shared.forget() {
-                    hand.push(*message);
+                    batch.push(*message);
                     return;
                 }
-                self.shared.book().heard(self.number, &message, fresh, now_ms());
-                hand.push(*message);
+                self.shared.history().record_receipt(self.number, &message, fresh, now_ms());
+                batch.push(*message);
             }
-            Heard::Settled(results) => self.shared.book().settled(self.number, &results, now_ms()),
+            Heard::Settled(results) => self.shared.history().settled(self.number, &results, now_ms()),
             Heard::State { state, .. } => self.shared.state(self.number, state.as_str_name()),
             Heard::Ended { code, .. } => {
-                self.shared.book().broke(self.number);
+                self.shared.history().broke(self.number);
                 self.shared.broke(self.number);
                 self.shared.ended(self.number, &code, self.following.credits);
             }
         }
     }
 
-    fn asked(&self, handles: &[String], ask: Ask) {
-        self.shared.book().asked(self.number, handles, ask, now_ms());
+    fn asked(&self, handles: &[String], ask: ReceiptAction) {
+        self.shared.history().record_request(self.number, handles, ask, now_ms());
     }
 
-    async fn act(&mut self, stream: &mut Subscription, hand: Vec<QueueMessage>) -> Result<(), Error> {
-        let mut handles: Vec<String> = hand.into_iter().map(|message| message.receipt_handle).collect();
-        match self.habit {
-            Habit::Steady | Habit::Leaver => {}
-            Habit::Giver => {
-                let (back, rest): (Vec<_>, Vec<_>) = handles.into_iter().partition(|_| self.chance.below(10) == 0);
+    async fn act(&mut self, stream: &mut Subscription, batch: Vec<QueueMessage>) -> Result<(), Error> {
+        let mut handles: Vec<String> = batch.into_iter().map(|message| message.receipt_handle).collect();
+        match self.behaviour {
+            SubscriberBehaviour::Steady | SubscriberBehaviour::Leaver => {}
+            SubscriberBehaviour::Giver => {
+                let (back, rest): (Vec<_>, Vec<_>) = handles.into_iter().partition(|_| self.rng.below(10) == 0);
                 if !back.is_empty() {
-                    let delay_s = u32::try_from(self.chance.below(3)).unwrap_or_default();
-                    self.asked(&back, Ask::Nack);
+                    let delay_s = u32::try_from(self.rng.below(3)).unwrap_or_default();
+                    self.asked(&back, ReceiptAction::Nack);
                     stream.nack(back, delay_s).await?;
                 }
                 handles = rest;
             }
-            Habit::Keeper => {
+            SubscriberBehaviour::Keeper => {
                 self.extend(stream, handles.clone()).await?;
                 if self.kept.is_none() && self.until_kept == 0 {
-                    self.until_kept = 500 + self.chance.below(500);
+                    self.until_kept = 500 + self.rng.below(500);
                     let now = Instant::now();
-                    self.kept = Some(Kept { handles, since: now, extended: now });
+                    self.kept = Some(HeldMessages { handles, since: now, extended: now });
                     return Ok(());
                 }
                 self.until_kept = self.until_kept.saturating_sub(handles.len() as u64);
-                tokio::time::sleep(Duration::from_millis(self.chance.below(100))).await;
+                tokio::time::sleep(Duration::from_millis(self.rng.below(100))).await;
             }
-            Habit::Slow => tokio::time::sleep(Duration::from_millis(30 * handles.len() as u64)).await,
+            SubscriberBehaviour::Slow => tokio::time::sleep(Duration::from_millis(30 * handles.len() as u64)).await,
         }
         if handles.is_empty() {
             return Ok(());
         }
-        self.asked(&handles, Ask::Ack);
+        self.asked(&handles, ReceiptAction::Ack);
         stream.ack(handles).await
     }
 
@@ -254,12 +254,12 @@ impl Subscriber {
     }
 
     async fn extend(&self, stream: &mut Subscription, handles: Vec<String>) -> Result<(), Error> {
-        self.asked(&handles, Ask::Extend);
+        self.asked(&handles, ReceiptAction::Extend);
         stream.extend(handles, self.hidden_s()).await
     }
 
     /// Extends the held messages when due, and eventually deletes them.
-    async fn tend(&mut self, stream: &mut Subscription) -> Result<(), Error> {
+    async fn extend_held(&mut self, stream: &mut Subscription) -> Result<(), Error> {
         let interval = self.extension();
         let Some(kept) = self.kept.as_mut().filter(|kept| kept.extended.elapsed() >= interval) else { return Ok(()) };
         kept.extended = Instant::now();
@@ -269,7 +269,7 @@ impl Subscriber {
             return self.extend(stream, handles).await;
         }
         self.kept = None;
-        self.asked(&handles, Ask::Ack);
+        self.asked(&handles, ReceiptAction::Ack);
         stream.ack(handles).await
     }
 

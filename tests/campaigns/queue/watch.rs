@@ -8,12 +8,12 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::watch;
 
-use crate::queue::book::Book;
+use crate::queue::history::QueueHistory;
 
 /// A subscriber that gets nothing for this long despite a large backlog is stuck.
 pub const STUCK: Duration = Duration::from_secs(20);
 /// A large backlog: more messages than other subscribers can consume between two checks.
-pub const PLENTY: u64 = 500;
+pub const LARGE_BACKLOG: u64 = 500;
 /// The ordinal of the message that the forgetful subscriber does not record.
 const FORGOTTEN: u64 = 50;
 
@@ -30,7 +30,7 @@ enum Stream {
 
 /// The progress of one subscriber.
 #[derive(Debug, Clone)]
-pub struct Standing {
+pub struct SubscriberProgress {
     /// Its last state, by name.
     pub state: String,
     /// The total number of messages received.
@@ -47,8 +47,8 @@ pub struct Standing {
 
 /// The state of all subscribers in the current period between kills.
 #[derive(Debug)]
-struct Hall {
-    standings: Vec<Standing>,
+struct PeriodState {
+    standings: Vec<SubscriberProgress>,
     /// Subscribers may open streams.
     is_open: bool,
     kills: u64,
@@ -64,9 +64,9 @@ struct Hall {
 
 /// The state shared by all subscribers.
 #[derive(Debug)]
-pub struct Shared {
-    book: Mutex<Book>,
-    hall: Mutex<Hall>,
+pub struct SubscriberMonitor {
+    history: Mutex<QueueHistory>,
+    period: Mutex<PeriodState>,
     counts: Mutex<Counts>,
     stopping: watch::Sender<bool>,
     /// The number of visible messages at the last successful check.
@@ -100,11 +100,11 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-impl Shared {
+impl SubscriberMonitor {
     /// Creates the state for `subscribers` subscribers.
     #[must_use]
     pub fn new(subscribers: usize) -> Self {
-        let standing = Standing {
+        let progress = SubscriberProgress {
             state: "NONE".to_owned(),
             received: 0,
             lately: 0,
@@ -113,10 +113,10 @@ impl Shared {
             starved: Duration::ZERO,
             is_stuck: false,
         };
-        let standings = vec![standing; subscribers];
+        let standings = vec![progress; subscribers];
         Self {
-            book: Mutex::default(),
-            hall: Mutex::new(Hall {
+            history: Mutex::default(),
+            period: Mutex::new(PeriodState {
                 standings,
                 is_open: false,
                 kills: 0,
@@ -133,8 +133,8 @@ impl Shared {
     }
 
     /// Locks and returns the message history.
-    pub fn book(&self) -> MutexGuard<'_, Book> {
-        locked(&self.book)
+    pub fn history(&self) -> MutexGuard<'_, QueueHistory> {
+        locked(&self.history)
     }
 
     /// Returns a copy of the counters.
@@ -145,8 +145,8 @@ impl Shared {
 
     /// Returns the progress of every subscriber.
     #[must_use]
-    pub fn standings(&self) -> Vec<Standing> {
-        locked(&self.hall).standings.clone()
+    pub fn standings(&self) -> Vec<SubscriberProgress> {
+        locked(&self.period).standings.clone()
     }
 
     /// Whether the subscribers should stop.
@@ -178,36 +178,36 @@ impl Shared {
         self.visible.load(Ordering::Relaxed)
     }
 
-    fn standing(&self, subscriber: usize, change: impl FnOnce(&mut Standing)) {
-        if let Some(standing) = locked(&self.hall).standings.get_mut(subscriber) {
-            change(standing);
+    fn standing(&self, subscriber: usize, change: impl FnOnce(&mut SubscriberProgress)) {
+        if let Some(progress) = locked(&self.period).standings.get_mut(subscriber) {
+            change(progress);
         }
     }
 
     /// Allows the subscribers to open streams.
     pub fn open(&self) {
-        locked(&self.hall).is_open = true;
-        self.begins_anew();
+        locked(&self.period).is_open = true;
+        self.start_period();
     }
 
     /// Announces that a subscriber is opening a stream, and returns the number of kills so far. Returns `None` before
     /// the start, and during a kill, when the stream could belong to either daemon process.
     #[must_use]
     pub fn opens(&self, subscriber: usize) -> Option<u64> {
-        let mut hall = locked(&self.hall);
-        if hall.is_dying || !hall.is_open {
+        let mut period = locked(&self.period);
+        if period.is_dying || !period.is_open {
             return None;
         }
-        if let Some(standing) = hall.standings.get_mut(subscriber) {
-            standing.stream = Stream::Opening;
+        if let Some(progress) = period.standings.get_mut(subscriber) {
+            progress.stream = Stream::Opening;
         }
-        Some(hall.kills)
+        Some(period.kills)
     }
 
     /// Whether no kill happened while the stream was opening. Otherwise it must be reopened.
     #[must_use]
     pub fn opened(&self, kills: u64) -> bool {
-        locked(&self.hall).kills == kills
+        locked(&self.period).kills == kills
     }
 
     /// Records a message and returns whether its stream was opened after the last kill. Only such messages show that
@@ -215,12 +215,12 @@ impl Shared {
     #[must_use]
     pub fn received(&self, subscriber: usize) -> bool {
         let mut is_fresh = false;
-        self.standing(subscriber, |standing| {
-            standing.received += 1;
-            is_fresh = standing.stream == Stream::Fresh;
+        self.standing(subscriber, |progress| {
+            progress.received += 1;
+            is_fresh = progress.stream == Stream::Fresh;
             if is_fresh {
-                standing.lately += 1;
-                (standing.served, standing.starved, standing.is_stuck) = (Instant::now(), Duration::ZERO, false);
+                progress.lately += 1;
+                (progress.served, progress.starved, progress.is_stuck) = (Instant::now(), Duration::ZERO, false);
             }
         });
         is_fresh
@@ -230,17 +230,17 @@ impl Shared {
     pub fn state(&self, subscriber: usize, name: &str) {
         let name = name.strip_prefix("SUBSCRIPTION_STATE_").unwrap_or(name);
         *locked(&self.counts).states.entry(name.to_owned()).or_default() += 1;
-        self.standing(subscriber, |standing| {
-            name.clone_into(&mut standing.state);
-            if standing.stream == Stream::Opening {
-                standing.stream = Stream::Fresh;
+        self.standing(subscriber, |progress| {
+            name.clone_into(&mut progress.state);
+            if progress.stream == Stream::Opening {
+                progress.stream = Stream::Fresh;
             }
         });
     }
 
     /// Records that a stream broke, so later messages come from a new stream.
     pub fn broke(&self, subscriber: usize) {
-        self.standing(subscriber, |standing| standing.stream = Stream::Opening);
+        self.standing(subscriber, |progress| progress.stream = Stream::Opening);
     }
 
     /// Records the end of a stream. Up to `credits` messages may have been lost in transit.
@@ -249,7 +249,7 @@ impl Shared {
         *counts.ends.entry(code.to_owned()).or_default() += 1;
         counts.lent += u64::from(credits);
         drop(counts);
-        self.standing(subscriber, |standing| standing.state = format!("ended: {code}"));
+        self.standing(subscriber, |progress| progress.state = format!("ended: {code}"));
     }
 
     /// Records that the client gave up on a stream, which must not happen for transient errors.
@@ -260,85 +260,85 @@ impl Shared {
 
     /// Announces a kill. From now on, existing streams count as old.
     pub fn dying(&self) {
-        self.stretch();
-        let mut hall = locked(&self.hall);
-        hall.is_dying = true;
-        hall.standings.iter_mut().for_each(|standing| standing.stream = Stream::Old);
+        self.end_period();
+        let mut period = locked(&self.period);
+        period.is_dying = true;
+        period.standings.iter_mut().for_each(|progress| progress.stream = Stream::Old);
     }
 
     /// Records that the daemon is dead. New streams will connect to the next process.
     pub fn dead(&self) {
-        self.book().killed();
-        let mut hall = locked(&self.hall);
-        hall.is_dying = false;
-        hall.kills += 1;
-        for standing in hall.standings.iter_mut().filter(|standing| standing.stream == Stream::Fresh) {
-            standing.stream = Stream::Old;
+        self.history().killed();
+        let mut period = locked(&self.period);
+        period.is_dying = false;
+        period.kills += 1;
+        for progress in period.standings.iter_mut().filter(|progress| progress.stream == Stream::Fresh) {
+            progress.stream = Stream::Old;
         }
     }
 
     /// Resets the starvation tracking once the daemon is ready again.
-    pub fn begins_anew(&self) {
-        let mut hall = locked(&self.hall);
-        (hall.plenty_at, hall.plenty, hall.plenty_looks) = (None, Duration::ZERO, 0);
-        for standing in &mut hall.standings {
-            (standing.served, standing.starved, standing.is_stuck) = (Instant::now(), Duration::ZERO, false);
+    pub fn start_period(&self) {
+        let mut period = locked(&self.period);
+        (period.plenty_at, period.plenty, period.plenty_looks) = (None, Duration::ZERO, 0);
+        for progress in &mut period.standings {
+            (progress.served, progress.starved, progress.is_stuck) = (Instant::now(), Duration::ZERO, false);
         }
     }
 
     /// Closes the period that a kill or the campaign's end terminates. Every subscriber must have received a message in
     /// it, and the backlog must have been large for that check to be meaningful.
-    pub fn stretch(&self) {
-        let mut hall = locked(&self.hall);
-        let (after, plenty_s) = (hall.kills, hall.plenty.as_secs());
+    pub fn end_period(&self) {
+        let mut period = locked(&self.period);
+        let (after, plenty_s) = (period.kills, period.plenty.as_secs());
         let mut counts = locked(&self.counts);
-        if hall.plenty_looks == 0 {
-            counts.scarce.push(format!("after {after} kills never {PLENTY} were visible"));
+        if period.plenty_looks == 0 {
+            counts.scarce.push(format!("after {after} kills never {LARGE_BACKLOG} were visible"));
         }
-        for (subscriber, standing) in hall.standings.iter_mut().enumerate() {
-            if standing.lately == 0 {
-                let state = &standing.state;
+        for (subscriber, progress) in period.standings.iter_mut().enumerate() {
+            if progress.lately == 0 {
+                let state = &progress.state;
                 let text = format!("after {after} kills subscriber {subscriber} got nothing, last {state}");
                 counts.unserved.push(format!("{text}; there was plenty for {plenty_s} s"));
             }
-            counts.least = Some(counts.least.map_or(standing.lately, |before| before.min(standing.lately)));
-            standing.lately = 0;
+            counts.least = Some(counts.least.map_or(progress.lately, |before| before.min(progress.lately)));
+            progress.lately = 0;
         }
     }
 
     /// Returns whether every subscriber got a message since the last kill, and whether the backlog was large.
     #[must_use]
     pub fn served(&self) -> (bool, bool) {
-        let hall = locked(&self.hall);
-        (hall.standings.iter().all(|standing| standing.lately > 0), hall.plenty_looks > 0)
+        let period = locked(&self.period);
+        (period.standings.iter().all(|progress| progress.lately > 0), period.plenty_looks > 0)
     }
 
     /// Returns how long the backlog has been large since the last kill.
     #[must_use]
     pub fn plenty(&self) -> Duration {
-        locked(&self.hall).plenty
+        locked(&self.period).plenty
     }
 
     /// Records the number of visible messages. Failed checks (`None`) are ignored.
-    pub fn look(&self, visible: Option<u64>) {
+    pub fn record_backlog(&self, visible: Option<u64>) {
         let Some(visible) = visible else { return };
         self.visible.store(visible, Ordering::Relaxed);
-        let (mut stuck, mut hall) = (Vec::new(), locked(&self.hall));
-        let is_plenty = visible >= PLENTY;
+        let (mut stuck, mut period) = (Vec::new(), locked(&self.period));
+        let is_plenty = visible >= LARGE_BACKLOG;
         // An interval counts only if the backlog was large at both ends.
-        let passed = hall.plenty_at.filter(|_| is_plenty).map_or(Duration::ZERO, |at| at.elapsed());
-        hall.plenty_at = is_plenty.then(Instant::now);
-        hall.plenty += passed;
-        hall.plenty_looks += u64::from(is_plenty);
-        for (subscriber, standing) in hall.standings.iter_mut().enumerate() {
-            standing.starved += passed.min(standing.served.elapsed());
-            if standing.starved >= STUCK && !standing.is_stuck {
-                standing.is_stuck = true;
-                let starved_s = standing.starved.as_secs();
-                stuck.push(format!("subscriber {subscriber} got nothing for {starved_s} s, last {}", standing.state));
+        let passed = period.plenty_at.filter(|_| is_plenty).map_or(Duration::ZERO, |at| at.elapsed());
+        period.plenty_at = is_plenty.then(Instant::now);
+        period.plenty += passed;
+        period.plenty_looks += u64::from(is_plenty);
+        for (subscriber, progress) in period.standings.iter_mut().enumerate() {
+            progress.starved += passed.min(progress.served.elapsed());
+            if progress.starved >= STUCK && !progress.is_stuck {
+                progress.is_stuck = true;
+                let starved_s = progress.starved.as_secs();
+                stuck.push(format!("subscriber {subscriber} got nothing for {starved_s} s, last {}", progress.state));
             }
         }
-        drop(hall);
+        drop(period);
         locked(&self.counts).stuck.extend(stuck);
     }
 }
@@ -348,29 +348,29 @@ mod tests {
     use super::*;
 
     /// Simulates a series of checks, `seconds` apart.
-    fn looks(shared: &Shared, visible: &[Option<u64>], seconds: u64) {
+    fn looks(shared: &SubscriberMonitor, visible: &[Option<u64>], seconds: u64) {
         for visible in visible {
             let passed = Duration::from_secs(seconds);
-            let mut hall = locked(&shared.hall);
-            hall.plenty_at = hall.plenty_at.and_then(|at| at.checked_sub(passed));
-            for standing in &mut hall.standings {
-                standing.served = standing.served.checked_sub(passed).unwrap_or(standing.served);
+            let mut period = locked(&shared.period);
+            period.plenty_at = period.plenty_at.and_then(|at| at.checked_sub(passed));
+            for progress in &mut period.standings {
+                progress.served = progress.served.checked_sub(passed).unwrap_or(progress.served);
             }
-            drop(hall);
-            shared.look(*visible);
+            drop(period);
+            shared.record_backlog(*visible);
         }
     }
 
-    fn serve(shared: &Shared, subscriber: usize) -> bool {
+    fn serve(shared: &SubscriberMonitor, subscriber: usize) -> bool {
         shared.state(subscriber, "SUBSCRIPTION_STATE_ACTIVE");
         shared.received(subscriber)
     }
 
     #[test]
     fn one_is_stuck_that_gets_nothing_while_there_is_plenty() {
-        let shared = Shared::new(2);
+        let shared = SubscriberMonitor::new(2);
         shared.state(1, "SUBSCRIPTION_STATE_NO_LEADER");
-        let (plenty, few) = (Some(PLENTY), Some(PLENTY - 1));
+        let (plenty, few) = (Some(LARGE_BACKLOG), Some(LARGE_BACKLOG - 1));
         // Failed checks and small backlogs neither add to the starvation time nor reset it.
         for (seen, seconds, is_stuck) in [
             (vec![plenty, plenty, plenty], 5, false),
@@ -388,16 +388,16 @@ mod tests {
         assert!(stuck[0].starts_with("subscriber 1 got nothing for 2"), "{stuck:?}");
         assert!(stuck[0].ends_with("last NO_LEADER"), "{stuck:?}");
         // A daemon restart resets the starvation time.
-        let shared = Shared::new(1);
+        let shared = SubscriberMonitor::new(1);
         looks(&shared, &[plenty, plenty], 19);
-        shared.begins_anew();
+        shared.start_period();
         looks(&shared, &[plenty, plenty], 19);
         assert_eq!(shared.counts().stuck.len(), 0);
     }
 
     #[test]
     fn only_streams_of_after_a_kill_serve_after_it() {
-        let shared = Shared::new(1);
+        let shared = SubscriberMonitor::new(1);
         assert!(!shared.received(0), "before its first word");
         assert!(serve(&shared, 0));
         assert_eq!(shared.opens(0), None, "the doors are closed");
@@ -406,13 +406,13 @@ mod tests {
         assert_eq!(shared.opens(0), None);
         assert!(!serve(&shared, 0), "what lay in the client's inbox");
         shared.dead();
-        shared.begins_anew();
+        shared.start_period();
         assert!(!serve(&shared, 0), "the same, after the start");
         assert_eq!(shared.served(), (false, false));
         shared.broke(0);
         assert!(!shared.received(0), "no word of the new stream yet");
         assert!(serve(&shared, 0));
-        shared.look(Some(PLENTY));
+        shared.record_backlog(Some(LARGE_BACKLOG));
         assert_eq!(shared.served(), (true, true));
         // Open one stream normally, and one during a kill.
         let kills = shared.opens(0).unwrap();
@@ -426,17 +426,17 @@ mod tests {
 
     #[test]
     fn stretches_without_service_or_plenty_are_found() {
-        let shared = Shared::new(2);
+        let shared = SubscriberMonitor::new(2);
         assert!(serve(&shared, 0) && serve(&shared, 0) && serve(&shared, 1));
-        shared.look(Some(PLENTY));
+        shared.record_backlog(Some(LARGE_BACKLOG));
         shared.dying();
         shared.dead();
-        shared.begins_anew();
+        shared.start_period();
         assert_eq!((shared.counts().unserved.len(), shared.counts().scarce.len()), (0, 0));
         shared.broke(0);
         assert!(serve(&shared, 0) && !serve(&shared, 1));
-        shared.look(Some(PLENTY - 1));
-        shared.stretch();
+        shared.record_backlog(Some(LARGE_BACKLOG - 1));
+        shared.end_period();
         let counts = shared.counts();
         assert_eq!((counts.unserved.len(), counts.scarce.len(), counts.least), (1, 1, Some(0)));
         assert!(counts.unserved[0].contains("after 1 kills subscriber 1 got nothing"), "{:?}", counts.unserved);

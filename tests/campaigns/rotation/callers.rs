@@ -19,7 +19,7 @@ use tokio::time::timeout;
 use crate::rotation::{EMPTY, QUEUE, SOURCE};
 
 /// Interval between checks of the stop flag.
-const LOOK: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Maximum failure messages to keep.
 const KEPT_FAILURES: usize = 20;
 /// Maximum messages in flight on the subscription.
@@ -27,7 +27,7 @@ const CREDITS: u32 = 50;
 
 /// Statistics shared by all callers.
 #[derive(Debug, Default)]
-pub struct Seen {
+pub struct RotationStats {
     over: AtomicBool,
     calls: AtomicU64,
     received: AtomicU64,
@@ -38,7 +38,7 @@ pub struct Seen {
     failures: Mutex<Vec<String>>,
 }
 
-impl Seen {
+impl RotationStats {
     /// Calls that were answered.
     pub fn calls(&self) -> u64 {
         self.calls.load(Ordering::Relaxed)
@@ -105,7 +105,7 @@ impl Seen {
 #[derive(Clone)]
 pub struct Caller {
     session: Session,
-    seen: Arc<Seen>,
+    seen: Arc<RotationStats>,
 }
 
 impl Caller {
@@ -113,7 +113,7 @@ impl Caller {
     ///
     /// # Errors
     /// Fails if the connection cannot be established.
-    pub async fn connect(context: &Context, seen: Arc<Seen>) -> Outcome<Self> {
+    pub async fn connect(context: &Context, seen: Arc<RotationStats>) -> Outcome<Self> {
         Ok(Self { session: Client::connect(context).await?.session().clone(), seen })
     }
 
@@ -185,7 +185,7 @@ impl Caller {
     }
 
     async fn hear(&self, subscription: &mut Subscription) -> Result<(), Error> {
-        let Ok(heard) = timeout(LOOK, subscription.next()).await else { return Ok(()) };
+        let Ok(heard) = timeout(POLL_INTERVAL, subscription.next()).await else { return Ok(()) };
         match heard? {
             Heard::Message(message) => {
                 self.seen.received.fetch_add(1, Ordering::Relaxed);
@@ -205,7 +205,7 @@ impl Caller {
                 Err(error) => return self.seen.failed("a tail", &error),
             };
             while !self.seen.is_over() {
-                match timeout(LOOK, tail.next()).await {
+                match timeout(POLL_INTERVAL, tail.next()).await {
                     Err(_) => {}
                     Ok(Ok(Some(Says::Event(_)))) => {
                         self.seen.tailed.fetch_add(1, Ordering::Relaxed);

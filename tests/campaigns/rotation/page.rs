@@ -4,9 +4,9 @@ use std::fmt::Write as _;
 use std::time::Duration;
 
 use crate::arguments::Arguments;
-use crate::evidence;
+use crate::report;
 use crate::rotation::Campaign;
-use crate::rotation::victims::Cause;
+use crate::rotation::victims::DisconnectCause;
 
 /// The content of the report.
 pub(super) struct Page<'a> {
@@ -39,7 +39,9 @@ impl Page<'_> {
             ("events of the tail".to_owned(), seen.tailed()),
         ];
         rows.extend(seen.ends().into_iter().map(|(end, count)| (format!("streams ended, {end}"), count)));
-        for (cause, words) in [(Cause::Revoked, "revoked"), (Cause::AuthorityRemoved, "authority removed")] {
+        for (cause, words) in
+            [(DisconnectCause::Revoked, "revoked"), (DisconnectCause::AuthorityRemoved, "authority removed")]
+        {
             let of = || cuts.iter().filter(|cut| cut.cause == cause);
             rows.push((format!("cuts, {words}"), of().count() as u64));
             rows.push((
@@ -55,7 +57,7 @@ impl Page<'_> {
         for (what, count) in rows {
             let _ = writeln!(table, "| {what} | {count} |");
         }
-        let found: String = wrong.iter().map(|wrong| evidence::finding(wrong)).collect();
+        let found: String = wrong.iter().map(|wrong| report::finding(wrong)).collect();
         format!(
             "# Campaign `rotation`\n\n\
              Certificates live {life} s. At half of it server's and all clients' are replaced: the server's by new files, which the daemon\n\
@@ -67,7 +69,7 @@ impl Page<'_> {
              | figure | count |\n|---|---|\n{table}\n**{}**\n{found}",
             self.commit,
             self.arguments.typed,
-            evidence::machine(),
+            report::machine(),
             self.took.as_secs(),
             self.verdict(),
             life = life.as_secs(),

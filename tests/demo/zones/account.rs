@@ -3,44 +3,44 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
 
-use bascule_tests::ledger::{Arrived, Fate};
-use bascule_tests::traffic::Sent;
+use bascule_tests::ledger::{PutStatus, ReceivedEvent};
+use bascule_tests::traffic::SentEvent;
 
 use crate::zones::setup::RULES;
 
 /// The outcomes of all puts.
 #[derive(Debug)]
 pub struct Puts {
-    sent: Vec<Sent>,
+    sent: Vec<SentEvent>,
 }
 
 impl Puts {
     /// Wraps the producers' records.
     #[must_use]
-    pub const fn of(sent: Vec<Sent>) -> Self {
+    pub const fn of(sent: Vec<SentEvent>) -> Self {
         Self { sent }
     }
 
-    fn count(&self, wanted: impl Fn(&Fate) -> bool) -> usize {
+    fn count(&self, wanted: impl Fn(&PutStatus) -> bool) -> usize {
         self.sent.iter().filter(|sent| wanted(&sent.put.fate)).count()
     }
 
     /// How many were acknowledged.
     #[must_use]
     pub fn acknowledged(&self) -> usize {
-        self.count(|fate| matches!(fate, Fate::Acknowledged(_)))
+        self.count(|fate| matches!(fate, PutStatus::Acknowledged(_)))
     }
 
     /// Returns the number of puts with an unknown outcome.
     #[must_use]
     pub fn unknown(&self) -> usize {
-        self.count(|fate| matches!(fate, Fate::Unknown(_)))
+        self.count(|fate| matches!(fate, PutStatus::Unknown(_)))
     }
 
     /// How many were refused in the end.
     #[must_use]
     pub fn refused(&self) -> usize {
-        self.count(|fate| matches!(fate, Fate::Refused(_)))
+        self.count(|fate| matches!(fate, PutStatus::Refused(_)))
     }
 
     /// Ids of the acknowledged events of these detail types.
@@ -48,7 +48,7 @@ impl Puts {
     pub fn owed(&self, detail_types: &[&str]) -> BTreeSet<&str> {
         let of = self.sent.iter().filter(|sent| detail_types.contains(&sent.detail_type.as_str()));
         let ids = of.filter_map(|sent| match &sent.put.fate {
-            Fate::Acknowledged(id) => Some(id.as_str()),
+            PutStatus::Acknowledged(id) => Some(id.as_str()),
             _ => None,
         });
         ids.collect()
@@ -57,7 +57,7 @@ impl Puts {
     /// Returns the marks of puts with these detail types and an unknown outcome.
     fn open(&self, detail_types: &[&str]) -> BTreeSet<&str> {
         let of = self.sent.iter().filter(|sent| detail_types.contains(&sent.detail_type.as_str()));
-        of.filter(|sent| matches!(sent.put.fate, Fate::Unknown(_))).map(|sent| sent.put.mark.as_str()).collect()
+        of.filter(|sent| matches!(sent.put.fate, PutStatus::Unknown(_))).map(|sent| sent.put.mark.as_str()).collect()
     }
 }
 
@@ -78,20 +78,20 @@ struct Row {
     /// Of these, how many arrived.
     stored: u64,
     /// Events that were never put, or arrived with a different id.
-    strange: u64,
+    unexpected: u64,
 }
 
 /// The result rows and the limit on duplicates.
 #[derive(Debug)]
-pub struct Account {
+pub struct ZoneResults {
     rows: Vec<Row>,
     repeats_limit: u64,
 }
 
-impl Account {
+impl ZoneResults {
     /// Builds the rows from the put outcomes and each rule's arrivals.
     #[must_use]
-    pub fn of(puts: &Puts, seen: &BTreeMap<&'static str, Vec<Arrived>>, repeats_limit: u64) -> Self {
+    pub fn of(puts: &Puts, seen: &BTreeMap<&'static str, Vec<ReceivedEvent>>, repeats_limit: u64) -> Self {
         let rows = RULES.iter().map(|rule| {
             let arrived = seen.get(rule.name).map_or(&[][..], Vec::as_slice);
             row(rule.name, &puts.owed(rule.detail_types), &puts.open(rule.detail_types), arrived)
@@ -108,7 +108,7 @@ impl Account {
             total.missing += row.missing;
             total.unknown += row.unknown;
             total.stored += row.stored;
-            total.strange += row.strange;
+            total.unexpected += row.unexpected;
         }
         total
     }
@@ -117,7 +117,7 @@ impl Account {
     #[must_use]
     pub fn is_right(&self) -> bool {
         let total = self.total();
-        total.acknowledged > 0 && total.missing + total.strange == 0 && total.repeated <= self.repeats_limit
+        total.acknowledged > 0 && total.missing + total.unexpected == 0 && total.repeated <= self.repeats_limit
     }
 
     /// Writes the table.
@@ -128,9 +128,10 @@ impl Account {
         let head = ["rule → target", "acknowledged", "delivered", "repeated", "missing", "unknown", "stored"];
         line(out, head.map(str::to_owned), "")?;
         for row in self.rows.iter().chain([&self.total()]) {
-            let verdict = if row.missing + row.strange > 0 { "  WRONG" } else { "" };
-            let strange = if row.strange > 0 { format!(" ({} unexpected)", row.strange) } else { String::new() };
-            line(out, cells(row), &format!("{verdict}{strange}"))?;
+            let verdict = if row.missing + row.unexpected > 0 { "  WRONG" } else { "" };
+            let unexpected =
+                if row.unexpected > 0 { format!(" ({} unexpected)", row.unexpected) } else { String::new() };
+            line(out, cells(row), &format!("{verdict}{unexpected}"))?;
         }
         writeln!(
             out,
@@ -142,7 +143,7 @@ impl Account {
     }
 }
 
-fn row(name: &str, owed: &BTreeSet<&str>, open: &BTreeSet<&str>, arrived: &[Arrived]) -> Row {
+fn row(name: &str, owed: &BTreeSet<&str>, open: &BTreeSet<&str>, arrived: &[ReceivedEvent]) -> Row {
     let mut row = Row { name: name.to_owned(), acknowledged: owed.len() as u64, ..Row::default() };
     row.unknown = open.len() as u64;
     let (mut ids, mut stored) = (BTreeSet::new(), BTreeSet::new());
@@ -151,9 +152,9 @@ fn row(name: &str, owed: &BTreeSet<&str>, open: &BTreeSet<&str>, arrived: &[Arri
         row.repeated += u64::from(!is_first);
         if open.contains(event.mark.as_str()) {
             // Each mark was put once, so a second id for it is unexpected.
-            row.strange += u64::from(is_first && !stored.insert(event.mark.as_str()));
+            row.unexpected += u64::from(is_first && !stored.insert(event.mark.as_str()));
         } else if !owed.contains(event.id.as_str()) {
-            row.strange += 1;
+            row.unexpected += 1;
         }
     }
     row.stored = stored.len() as u64;
@@ -183,13 +184,13 @@ mod tests {
 
     /// Two acknowledged, one unknown.
     fn check(arrived: &[(&str, &str)]) -> Row {
-        let arrived: Vec<Arrived> =
-            arrived.iter().map(|(mark, id)| Arrived { mark: (*mark).to_owned(), id: (*id).to_owned() }).collect();
+        let arrived: Vec<ReceivedEvent> =
+            arrived.iter().map(|(mark, id)| ReceivedEvent { mark: (*mark).to_owned(), id: (*id).to_owned() }).collect();
         row("r", &BTreeSet::from(["a", "b"]), &BTreeSet::from(["3"]), &arrived)
     }
 
     fn is_right(row: Row, repeats_limit: u64) -> bool {
-        Account { rows: vec![row], repeats_limit }.is_right()
+        ZoneResults { rows: vec![row], repeats_limit }.is_right()
     }
 
     #[test]
@@ -212,7 +213,7 @@ mod tests {
 
     #[test]
     fn the_table_says_which_row_is_wrong() {
-        let account = Account { rows: vec![check(&[("1", "a"), ("2", "b")]), check(&[])], repeats_limit: 0 };
+        let account = ZoneResults { rows: vec![check(&[("1", "a"), ("2", "b")]), check(&[])], repeats_limit: 0 };
         let mut text = Vec::new();
         account.write(&mut text).unwrap();
         let text = String::from_utf8(text).unwrap();

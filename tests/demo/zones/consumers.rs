@@ -8,7 +8,7 @@ use std::time::Duration;
 use bascule_api::client::{Context, Deadlines};
 use bascule_tests::Outcome;
 use bascule_tests::client::Client;
-use bascule_tests::ledger::{Arrived, read_event};
+use bascule_tests::ledger::{ReceivedEvent, read_event};
 use tokio::task::JoinSet;
 
 /// The visibility timeout of received messages.
@@ -22,32 +22,32 @@ const AGAIN_PAUSE: Duration = Duration::from_millis(100);
 #[derive(Debug)]
 pub struct Consumers {
     tasks: JoinSet<()>,
-    desk: Arc<Desk>,
+    state: Arc<DemoConsumerState>,
 }
 
 #[derive(Debug, Default)]
-struct Desk {
+struct DemoConsumerState {
     stop: AtomicBool,
     /// Received messages, deduplicated by message id.
-    messages: Mutex<BTreeMap<String, Arrived>>,
+    messages: Mutex<BTreeMap<String, ReceivedEvent>>,
 }
 
 impl Consumers {
     /// Starts one consumer per context.
     #[must_use]
     pub fn start(contexts: Vec<Context>, queue: &'static str) -> Self {
-        let desk = Arc::new(Desk::default());
+        let state = Arc::new(DemoConsumerState::default());
         let mut tasks = JoinSet::new();
         for context in contexts {
-            tasks.spawn(consume(context, queue, Arc::clone(&desk)));
+            tasks.spawn(consume(context, queue, Arc::clone(&state)));
         }
-        Self { tasks, desk }
+        Self { tasks, state }
     }
 
     /// The events of all messages so far.
     #[must_use]
     pub fn events(&self) -> BTreeSet<String> {
-        let messages = self.desk.messages.lock().unwrap_or_else(PoisonError::into_inner);
+        let messages = self.state.messages.lock().unwrap_or_else(PoisonError::into_inner);
         messages.values().map(|arrived| arrived.id.clone()).collect()
     }
 
@@ -55,21 +55,21 @@ impl Consumers {
     ///
     /// # Errors
     /// Fails if a consumer panicked.
-    pub async fn stop(mut self) -> Outcome<Vec<Arrived>> {
-        self.desk.stop.store(true, Ordering::Relaxed);
+    pub async fn stop(mut self) -> Outcome<Vec<ReceivedEvent>> {
+        self.state.stop.store(true, Ordering::Relaxed);
         while let Some(ended) = self.tasks.join_next().await {
             ended?;
         }
-        let messages = std::mem::take(&mut *self.desk.messages.lock().unwrap_or_else(PoisonError::into_inner));
+        let messages = std::mem::take(&mut *self.state.messages.lock().unwrap_or_else(PoisonError::into_inner));
         Ok(messages.into_values().collect())
     }
 }
 
-async fn consume(context: Context, queue: &str, desk: Arc<Desk>) {
+async fn consume(context: Context, queue: &str, state: Arc<DemoConsumerState>) {
     let mut client = None;
-    while !desk.stop.load(Ordering::Relaxed) {
+    while !state.stop.load(Ordering::Relaxed) {
         let done = match &client {
-            Some(client) => take(client, queue, &desk).await,
+            Some(client) => take(client, queue, &state).await,
             None => match connect(&context).await {
                 Ok(open) => {
                     client = Some(open);
@@ -92,11 +92,11 @@ async fn connect(context: &Context) -> Outcome<Client> {
     Ok(Client::over(client.session().clone().with_deadlines(deadlines)))
 }
 
-async fn take(client: &Client, queue: &str, desk: &Desk) -> Outcome {
+async fn take(client: &Client, queue: &str, state: &DemoConsumerState) -> Outcome {
     let received = client.receive(queue, Some(HIDDEN_S)).await?;
     let handles: Vec<String> = received.iter().map(|message| message.receipt_handle.clone()).collect();
     {
-        let mut messages = desk.messages.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut messages = state.messages.lock().unwrap_or_else(PoisonError::into_inner);
         for message in received {
             let arrived = read_event(&message.body).unwrap_or_default();
             messages.insert(message.message_id, arrived);

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bascule_tests::Outcome;
 use bascule_tests::client::{Client, signing, target};
-use bascule_tests::ledger::Arrived;
+use bascule_tests::ledger::ReceivedEvent;
 use bascule_tests::receiver::Receiver;
 
 use crate::say;
@@ -67,14 +67,14 @@ pub async fn everything(client: &Client, receiver: &Receiver) -> Outcome<u64> {
 ///
 /// # Errors
 /// Fails if the receiver's file cannot be read.
-pub fn look(receiver: &Receiver, queued: Vec<Arrived>) -> Outcome<BTreeMap<&'static str, Vec<Arrived>>> {
+pub fn look(receiver: &Receiver, queued: Vec<ReceivedEvent>) -> Outcome<BTreeMap<&'static str, Vec<ReceivedEvent>>> {
     let mut seen = BTreeMap::new();
     let mut queued = Some(queued);
     for rule in RULES {
         let arrived = match rule.path {
             Some(path) => {
-                let taken = receiver.at(path)?.into_iter().filter(|record| record.is_taken());
-                taken.map(|record| Arrived { id: record.event_id, mark: record.mark }).collect()
+                let taken = receiver.at(path)?.into_iter().filter(|record| record.is_accepted());
+                taken.map(|record| ReceivedEvent { id: record.event_id, mark: record.mark }).collect()
             }
             None => queued.take().unwrap_or_default(),
         };

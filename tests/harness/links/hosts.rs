@@ -12,7 +12,7 @@ use std::sync::{Mutex, OnceLock, PoisonError};
 use anyhow::{Context as _, bail, ensure};
 use tokio::sync::watch;
 
-use super::carrier::Carrier;
+use super::relay::TcpRelay;
 use super::{Cuts, Pair};
 use crate::Outcome;
 
@@ -72,7 +72,7 @@ impl Drop for Shell {
 }
 
 /// Returns why network namespaces are unavailable, or `None` if they work.
-pub(super) fn why_not() -> Option<&'static str> {
+pub(super) fn unavailable_reason() -> Option<&'static str> {
     static WHY_NOT: OnceLock<Option<String>> = OnceLock::new();
     let tried = || {
         ensure!(std::env::var_os(WIRES_ENV).is_none_or(|wires| wires != "relays"), "`{WIRES_ENV}` says so");
@@ -95,7 +95,7 @@ pub(super) fn address(number: u64, move_count: u8, port: u16) -> SocketAddr {
 pub(super) struct Host {
     number: u64,
     address: IpAddr,
-    pub(super) carrier: Carrier,
+    pub(super) relay: TcpRelay,
     shell: Shell,
 }
 
@@ -104,7 +104,7 @@ pub(super) struct Host {
 pub(super) struct Hosts {
     pub(super) hosts: Vec<Host>,
     /// The relay in the test's own namespace.
-    pub(super) outside: Carrier,
+    pub(super) outside: TcpRelay,
     _switch: Shell,
     /// Always empty: links between the test and a node are never cut.
     pub(super) uncut: watch::Sender<Cuts>,
@@ -118,17 +118,17 @@ impl Hosts {
         let mut hosts = Vec::new();
         for (number, address) in nodes {
             let (shell, address) = (Shell::start()?, address.ip());
-            let (process, own) = (shell.child.id(), hardware(*number, true));
+            let (process, own) = (shell.child.id(), mac_address(*number, true));
             switch.run(&format!(
                 "ip link add port{number} type veth peer name wire address {own} netns {process}\n\
                  ip link set port{number} master between up"
             ))?;
             shell.run(&format!("ip address add {address}/24 dev wire\nip link set wire up"))?;
-            let carrier = Carrier::start(Some(&shell.namespace()))?;
-            hosts.push(Host { number: *number, address, carrier, shell });
+            let relay = TcpRelay::start(Some(&shell.namespace()))?;
+            hosts.push(Host { number: *number, address, relay, shell });
         }
         let hosts =
-            Self { hosts, outside: Carrier::start(None)?, _switch: switch, uncut: watch::channel(Cuts::new()).0 };
+            Self { hosts, outside: TcpRelay::start(None)?, _switch: switch, uncut: watch::channel(Cuts::new()).0 };
         let all = |from: &Host| hosts.hosts.iter().map(|to| (from.number, to.number)).collect::<Vec<Pair>>();
         hosts.set(&hosts.hosts.iter().flat_map(all).collect::<Vec<Pair>>(), true)?;
         Ok(hosts)
@@ -144,7 +144,7 @@ impl Hosts {
         for from in &self.hosts {
             let to = |to: &&Host| to.number != from.number && ways.contains(&(from.number, to.number));
             let neighbours = self.hosts.iter().filter(to).map(|to| {
-                let (address, hardware) = (to.address, hardware(to.number, is_whole));
+                let (address, hardware) = (to.address, mac_address(to.number, is_whole));
                 format!("ip neighbour replace {address} lladdr {hardware} nud permanent dev wire\n")
             });
             let commands: String = neighbours.collect();
@@ -159,14 +159,14 @@ impl Hosts {
     pub(super) fn let_in(&self, number: u64, address: SocketAddr) -> Outcome {
         let host = self.hosts.iter().find(|host| host.number == number).context("there is no such host")?;
         let listener = self.outside.listen(address)?;
-        host.carrier.carry((0, number), listener, address, self.uncut.subscribe());
+        host.relay.carry((0, number), listener, address, self.uncut.subscribe());
         Ok(())
     }
 
     /// Forwards `address` from every node's namespace to the test's.
     pub(super) fn let_out(&self, address: SocketAddr) -> Outcome {
         for host in &self.hosts {
-            let listener = host.carrier.listen(address)?;
+            let listener = host.relay.listen(address)?;
             self.outside.carry((host.number, 0), listener, address, self.uncut.subscribe());
         }
         Ok(())
@@ -174,6 +174,6 @@ impl Hosts {
 }
 
 /// Returns the node's MAC address, or an unused one if `is_there` is false.
-fn hardware(number: u64, is_there: bool) -> String {
+fn mac_address(number: u64, is_there: bool) -> String {
     format!("02:00:00:00:{}:{number:02x}", if is_there { "00" } else { "ff" })
 }

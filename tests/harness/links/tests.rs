@@ -17,15 +17,15 @@ fn hear(from: &mut TcpStream, bytes: usize, within: Duration) -> usize {
 fn connected(links: &Links, called: SocketAddr) -> (TcpStream, TcpStream) {
     let here = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
     let (listener, near) = match &links.means {
-        Means::Relays(_) => {
+        LinkBackend::Relays(_) => {
             let listener = std::net::TcpListener::bind(called).unwrap();
-            (listener, TcpStream::connect(links.place(1, 2).unwrap()).unwrap())
+            (listener, TcpStream::connect(links.address_of(1, 2).unwrap()).unwrap())
         }
-        Means::Hosts(hosts) => {
+        LinkBackend::Hosts(hosts) => {
             let way = hosts.outside.listen(here).unwrap();
             let near = TcpStream::connect(way.local_addr().unwrap()).unwrap();
-            let listener = hosts.hosts[1].carrier.listen(called).unwrap();
-            hosts.hosts[0].carrier.carry((1, 2), way, links.place(1, 2).unwrap(), hosts.uncut.subscribe());
+            let listener = hosts.hosts[1].relay.listen(called).unwrap();
+            hosts.hosts[0].relay.carry((1, 2), way, links.address_of(1, 2).unwrap(), hosts.uncut.subscribe());
             (listener, near)
         }
     };
@@ -37,7 +37,7 @@ fn connected(links: &Links, called: SocketAddr) -> (TcpStream, TcpStream) {
 #[test]
 fn a_cut_holds_bytes_in_its_direction_alone_and_healing_gives_them() {
     let (long, short) = (Duration::from_secs(20), Duration::from_millis(200));
-    for kind in [Kind::Relays, Kind::possible()] {
+    for kind in [LinkKind::Relays, LinkKind::possible()] {
         let free = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
         let nodes = [1, 2].map(|number| (number, kind.address(number, 7, free)));
         let links = Links::between(kind, &nodes).unwrap();
@@ -61,7 +61,7 @@ fn a_cut_holds_bytes_in_its_direction_alone_and_healing_gives_them() {
         near.write_all(b"i").unwrap();
         far.write_all(b"j").unwrap();
         assert_eq!(hear(&mut near, 1, short), 0, "it is not heard, {kind:?}");
-        if kind == Kind::Relays {
+        if kind == LinkKind::Relays {
             // With namespaces, TCP may delay the other end's data because it gets no acknowledgements.
             assert_eq!(hear(&mut far, 1, long), 1, "it hears");
         }

@@ -6,9 +6,9 @@ use std::thread;
 use anyhow::ensure;
 use bascule_api::client::Context;
 
-use super::{FORM_LIMIT, Nodes, Plan, free_port, wired};
+use super::{FORM_LIMIT, Nodes, Plan, create_links, free_port};
 use crate::Outcome;
-use crate::links::{Kind, Links};
+use crate::links::{LinkKind, Links};
 
 impl Nodes {
     /// Starts the first `count` nodes. The others get a configuration file; add them with [`Nodes::admit`].
@@ -45,7 +45,7 @@ impl Nodes {
     ///
     /// # Errors
     /// Fails if the first node was never started.
-    pub fn places(&self) -> Outcome<Vec<Context>> {
+    pub fn planned_contexts(&self) -> Outcome<Vec<Context>> {
         let operator = self.context(1)?;
         self.numbers().into_iter().map(|number| self.at(number, &operator)).collect()
     }
@@ -65,8 +65,8 @@ impl Nodes {
             daemon.ask_to_stop()?;
         }
         for daemon in &mut self.daemons {
-            let status = daemon.await_end()?;
-            ensure!(status.success(), "basculed ended with {status}:\n{}", daemon.log_end());
+            let status = daemon.await_exit()?;
+            ensure!(status.success(), "basculed ended with {status}:\n{}", daemon.log_tail());
         }
         Ok(())
     }
@@ -105,8 +105,8 @@ impl Nodes {
             place.peer = self.wires.address(place.number, self.move_count, listener.local_addr()?.port());
         }
         // Drop the old links first, because they occupy the client ports.
-        self.links = Links::between(Kind::Relays, &[])?;
-        self.links = wired(&self.places, self.wires)?;
+        self.links = Links::between(LinkKind::Relays, &[])?;
+        self.links = create_links(&self.places, self.wires)?;
         for (daemon, place) in self.daemons.iter_mut().zip(&self.places) {
             daemon.run_in(self.links.namespace(place.number));
         }

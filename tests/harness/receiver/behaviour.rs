@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 /// The response to a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Answer {
+pub enum MockResponse {
     /// An HTTP status, optionally delayed or with `Retry-After`.
     Status {
         /// The status.
@@ -22,7 +22,7 @@ pub enum Answer {
     Close,
 }
 
-impl Answer {
+impl MockResponse {
     const fn status(status: u16) -> Self {
         Self::Status { status, after_ms: 0, retry_after_s: None }
     }
@@ -42,7 +42,7 @@ impl Answer {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Behaviour {
     /// `/ok`, `/slow/MS`, `/status/CODE?retry-after=S`, `/token`, `/hang`, `/close`.
-    Always(Answer),
+    Always(MockResponse),
     /// `/flaky/N`: each Nth request fails with 500.
     Flaky(u64),
     /// `/refuse-first/N`: the first N requests of each delivery fail with 503.
@@ -59,15 +59,15 @@ impl Behaviour {
         let mut number = || words.next().and_then(|word| word.parse::<u64>().ok());
         let retry_after_s = query.split('&').find_map(|pair| pair.strip_prefix("retry-after=")?.parse().ok());
         Some(match word {
-            "ok" => Self::Always(Answer::status(200)),
-            "slow" => Self::Always(Answer::Status { status: 200, after_ms: number()?, retry_after_s: None }),
+            "ok" => Self::Always(MockResponse::status(200)),
+            "slow" => Self::Always(MockResponse::Status { status: 200, after_ms: number()?, retry_after_s: None }),
             "status" => {
                 let status = number().and_then(|number| u16::try_from(number).ok())?;
-                Self::Always(Answer::Status { status, after_ms: 0, retry_after_s })
+                Self::Always(MockResponse::Status { status, after_ms: 0, retry_after_s })
             }
-            "token" => Self::Always(Answer::Token),
-            "hang" => Self::Always(Answer::Hang),
-            "close" => Self::Always(Answer::Close),
+            "token" => Self::Always(MockResponse::Token),
+            "hang" => Self::Always(MockResponse::Hang),
+            "close" => Self::Always(MockResponse::Close),
             "flaky" => Self::Flaky(number().filter(|number| *number > 0)?),
             "refuse-first" => Self::RefuseFirst(number()?),
             _ => return None,
@@ -77,25 +77,25 @@ impl Behaviour {
 
 /// Request counters for the stateful behaviours.
 #[derive(Debug, Default)]
-pub struct Memory {
+pub struct RequestCounters {
     by_path: BTreeMap<String, u64>,
     by_delivery: BTreeMap<String, u64>,
 }
 
-impl Memory {
+impl RequestCounters {
     /// The answer to the next request of `delivery` at `path`.
-    pub fn answer(&mut self, behaviour: Behaviour, path: &str, delivery: &str) -> Answer {
+    pub fn answer(&mut self, behaviour: Behaviour, path: &str, delivery: &str) -> MockResponse {
         match behaviour {
             Behaviour::Always(answer) => answer,
             Behaviour::Flaky(nth) => {
                 let seen = self.by_path.entry(path.to_owned()).or_insert(0);
                 *seen += 1;
-                Answer::status(if seen.is_multiple_of(nth) { 500 } else { 200 })
+                MockResponse::status(if seen.is_multiple_of(nth) { 500 } else { 200 })
             }
             Behaviour::RefuseFirst(times) => {
                 let seen = self.by_delivery.entry(format!("{path} {delivery}")).or_insert(0);
                 *seen += 1;
-                Answer::status(if *seen <= times { 503 } else { 200 })
+                MockResponse::status(if *seen <= times { 503 } else { 200 })
             }
         }
     }
@@ -108,7 +108,7 @@ mod tests {
     #[test]
     fn paths_say_how_they_behave() {
         let status = |status, after_ms, retry_after_s| {
-            Some(Behaviour::Always(Answer::Status { status, after_ms, retry_after_s }))
+            Some(Behaviour::Always(MockResponse::Status { status, after_ms, retry_after_s }))
         };
         for (path, expected) in [
             ("/ok", status(200, 0, None)),
@@ -116,8 +116,8 @@ mod tests {
             ("/slow/250", status(200, 250, None)),
             ("/status/500", status(500, 0, None)),
             ("/status/429?retry-after=2", status(429, 0, Some(2))),
-            ("/hang", Some(Behaviour::Always(Answer::Hang))),
-            ("/close/x", Some(Behaviour::Always(Answer::Close))),
+            ("/hang", Some(Behaviour::Always(MockResponse::Hang))),
+            ("/close/x", Some(Behaviour::Always(MockResponse::Close))),
             ("/flaky/3", Some(Behaviour::Flaky(3))),
             ("/flaky/0", None),
             ("/slow", None),
@@ -131,7 +131,7 @@ mod tests {
 
     #[test]
     fn what_depends_on_the_past_does() {
-        let mut memory = Memory::default();
+        let mut memory = RequestCounters::default();
         let mut codes = |behaviour, delivery, count: usize| -> Vec<u16> {
             (0..count).map(|_| memory.answer(behaviour, "/p", delivery).code()).collect()
         };

@@ -6,7 +6,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use bascule_tests::Outcome;
-use bascule_tests::chance::Chance;
+use bascule_tests::chance::TestRng;
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD_NO_PAD, URL_SAFE_NO_PAD};
 
@@ -26,8 +26,8 @@ pub struct Canary {
 
 impl Canary {
     /// Creates a canary from `bytes` random bytes.
-    pub fn new(place: &'static str, bytes: usize, chance: &mut Chance) -> Self {
-        Self { place, text: hex::encode(chance.bytes(bytes)) }
+    pub fn new(place: &'static str, bytes: usize, rng: &mut TestRng) -> Self {
+        Self { place, text: hex::encode(rng.bytes(bytes)) }
     }
 }
 
@@ -42,7 +42,7 @@ impl Search {
         let mut needles: HashMap<_, Vec<_>> = HashMap::new();
         for canary in canaries {
             for piece in canary.text.as_bytes().chunks_exact(PIECE_DIGITS) {
-                for spelling in spellings(piece) {
+                for spelling in encodings(piece) {
                     if let Some(head) = spelling.first_chunk::<HEAD_BYTES>() {
                         needles.entry(*head).or_default().push((spelling, canary.place));
                     }
@@ -66,8 +66,8 @@ impl Search {
     }
 
     /// Searches the names and contents of all files below `folder`.
-    pub fn below(&self, folder: &Path) -> Outcome<Found> {
-        let mut report = Found::default();
+    pub fn below(&self, folder: &Path) -> Outcome<CanaryHits> {
+        let mut report = CanaryHits::default();
         let mut open = vec![folder.to_owned()];
         while let Some(folder) = open.pop() {
             let entries = match fs::read_dir(&folder) {
@@ -100,7 +100,7 @@ impl Search {
 
 /// What a search found.
 #[derive(Debug, Default)]
-pub struct Found {
+pub struct CanaryHits {
     /// The files in which each field's canary was found.
     pub places: BTreeMap<&'static str, Vec<PathBuf>>,
     /// The number of bytes searched.
@@ -108,7 +108,7 @@ pub struct Found {
 }
 
 /// Returns all encodings of a piece.
-fn spellings(digits: &[u8]) -> Vec<Vec<u8>> {
+fn encodings(digits: &[u8]) -> Vec<Vec<u8>> {
     let upper = digits.to_ascii_uppercase();
     let mut all = vec![digits.to_vec(), upper.clone()];
     // A piece consists of hex digits, so decoding cannot fail.
@@ -146,8 +146,8 @@ fn in_base64(word: &[u8]) -> Vec<Vec<u8>> {
 
 #[test]
 fn every_spelling_is_found_wherever_it_stands_and_nothing_else() {
-    let mut chance = Chance::seeded(7);
-    let canaries = [Canary::new("here", 64, &mut chance), Canary::new("there", 32, &mut chance)];
+    let mut rng = TestRng::seeded(7);
+    let canaries = [Canary::new("here", 64, &mut rng), Canary::new("there", 32, &mut rng)];
     let search = Search::new(&canaries);
     let text = &canaries[0].text;
     let bytes = hex::decode(text).unwrap();
@@ -177,7 +177,7 @@ fn every_spelling_is_found_wherever_it_stands_and_nothing_else() {
         }
     }
     let mut found = BTreeSet::new();
-    let other = Canary::new("", 4_096, &mut chance);
+    let other = Canary::new("", 4_096, &mut rng);
     search.find(other.text.as_bytes(), &mut found);
     search.find(&text.as_bytes()[1..32], &mut found);
     assert!(found.is_empty(), "{found:?}");

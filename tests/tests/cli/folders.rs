@@ -51,7 +51,7 @@ async fn a_setup_goes_to_another_node_and_comes_back_the_same() -> Outcome {
     fill(&Client::operator(&busy).await?).await?;
     let from = terminal(&busy)?;
     let first = from.path("first");
-    let exported = from.ends(&format!("export {}", first.display()), 0)?;
+    let exported = from.expect_exit(&format!("export {}", first.display()), 0)?;
     ensure!(exported.output.contains("BASCULE_SECRET_HOOK_SIGNING_1"), "{}", exported.output);
     let written = files(&first)?;
     let names: Vec<&str> = written.iter().map(|(name, _)| name.as_str()).collect();
@@ -59,30 +59,30 @@ async fn a_setup_goes_to_another_node_and_comes_back_the_same() -> Outcome {
     assert!(names.starts_with(&expected) && names.contains(&"queues.yaml"), "{names:?}");
     ensure!(!written.iter().any(|(_, text)| text.contains("whsec_")), "a secret was exported");
     // The plan for the source node is empty.
-    let same = from.ends(&format!("plan {} --detailed-exitcode", first.display()), 0)?;
+    let same = from.expect_exit(&format!("plan {} --detailed-exitcode", first.display()), 0)?;
     assert_eq!(same.output, "nothing to do\n");
 
     let empty = Daemon::start(&Options::default())?;
     let to = terminal(&empty)?;
-    let plan = to.ends(&format!("plan {} --detailed-exitcode -o json", first.display()), 2)?;
+    let plan = to.expect_exit(&format!("plan {} --detailed-exitcode -o json", first.display()), 2)?;
     ensure!(plan.output.contains("\"CreateCount\": 67"), "{}", plan.output);
-    let missing = to.ends(&format!("apply {}", first.display()), 2)?;
+    let missing = to.expect_exit(&format!("apply {}", first.display()), 2)?;
     ensure!(missing.errors.contains("`BASCULE_SECRET_HOOK_SIGNING_1`"), "{}", missing.errors);
-    to.ends("queue describe inbox", 3)?;
+    to.expect_exit("queue describe inbox", 3)?;
     let to = to.with("BASCULE_SECRET_HOOK_SIGNING_1", "whsec_bm90IGEgc2VjcmV0IGF0IGFsbCwganVzdCBieXRlcw==");
-    let applied = to.ends(&format!("apply {}", first.display()), 0)?;
+    let applied = to.expect_exit(&format!("apply {}", first.display()), 0)?;
     ensure!(applied.errors.starts_with("1/67 created queue `dead`\n"), "{}", applied.errors);
-    let again = to.ends(&format!("apply {}", first.display()), 0)?;
+    let again = to.expect_exit(&format!("apply {}", first.display()), 0)?;
     assert_eq!((again.output.as_str(), again.errors.as_str()), ("nothing to do\n", ""));
     let second = to.path("second");
-    to.ends(&format!("export {}", second.display()), 0)?;
+    to.expect_exit(&format!("export {}", second.display()), 0)?;
     assert_eq!(files(&second)?, written);
     // A change to only the tags is applied too.
     let orders = first.join("buses/orders.yaml");
     fs::write(&orders, fs::read_to_string(&orders)?.replace("team:", "owner:"))?;
-    let changed = to.ends(&format!("apply {} -o jsonl", first.display()), 0)?.output;
+    let changed = to.expect_exit(&format!("apply {} -o jsonl", first.display()), 0)?.output;
     ensure!(changed.contains(r#""Name":"orders","Changes":["Tags"],"State":"done""#), "{changed}");
-    to.ends(&format!("plan {} --detailed-exitcode", first.display()), 0)?;
+    to.expect_exit(&format!("plan {} --detailed-exitcode", first.display()), 0)?;
     Ok(())
 }
 
@@ -97,34 +97,34 @@ async fn changes_deletions_and_failures_are_told() -> Outcome {
     let at = dir.display();
     let typo = "EventBus:\n  Name: default\n  Rules:\n    - Name: r\n      EventPatern: {source: [a]}\n";
     fs::write(dir.join("bus.yaml"), typo)?;
-    let said = terminal.ends(&format!("plan {at}"), 2)?;
+    let said = terminal.expect_exit(&format!("plan {at}"), 2)?;
     ensure!(said.errors.contains("line 5: unknown key `EventPatern`"), "{}", said.errors);
     ensure!(said.errors.contains("did you mean `EventPattern`?"), "{}", said.errors);
-    terminal.ends(&format!("plan {at} --detailed-exitcode"), 1)?;
+    terminal.expect_exit(&format!("plan {at} --detailed-exitcode"), 1)?;
     // One valid rule and one that the cluster rejects: the earlier steps are still reported.
     let half = typo.replace("EventPatern", "EventPattern") + "    - Name: s\n      EventPattern: {source: a}\n";
     fs::write(dir.join("bus.yaml"), &half)?;
-    let plan = terminal.ends(&format!("plan {at}"), 3)?;
+    let plan = terminal.expect_exit(&format!("plan {at}"), 3)?;
     ensure!(plan.output.contains("refused") && plan.output.contains("planned"), "{}", plan.output);
-    let applied = terminal.ends(&format!("apply {at}"), 3)?;
+    let applied = terminal.expect_exit(&format!("apply {at}"), 3)?;
     ensure!(applied.errors.starts_with("1/2 created rule `default/r`\n"), "{}", applied.errors);
     ensure!(applied.output.contains("done") && applied.output.contains("refused"), "{}", applied.output);
     fs::write(
         dir.join("bus.yaml"),
         half.replace("{source: a}", "{source: [a]}").replace("[a]}\n    - Name: s", "[b]}\n    - Name: s"),
     )?;
-    let plan = terminal.ends(&format!("plan {at} -o jsonl"), 0)?.output;
+    let plan = terminal.expect_exit(&format!("plan {at} -o jsonl"), 0)?.output;
     ensure!(
         plan.contains(r#""Action":"update","Kind":"rule","Name":"default/r","Changes":["EventPattern"]"#),
         "{plan}"
     );
     ensure!(!plan.contains("delete"), "{plan}");
-    let left = terminal.ends(&format!("plan {at}"), 0)?.output;
+    let left = terminal.expect_exit(&format!("plan {at}"), 0)?.output;
     ensure!(left.contains("resources kept that are not in the folder: 3;"), "{left}");
-    let pruned = terminal.ends(&format!("apply {at} --prune"), 0)?;
+    let pruned = terminal.expect_exit(&format!("apply {at} --prune"), 0)?;
     ensure!(pruned.errors.ends_with("deleted queue `old`\n"), "{}", pruned.errors);
-    terminal.ends("queue describe old", 3)?;
-    assert_eq!(terminal.ends(&format!("plan {at} --prune"), 0)?.output, "nothing to do\n");
+    terminal.expect_exit("queue describe old", 3)?;
+    assert_eq!(terminal.expect_exit(&format!("plan {at} --prune"), 0)?.output, "nothing to do\n");
     Ok(())
 }
 
@@ -145,33 +145,33 @@ async fn plan_and_apply_warn_of_targets_that_will_not_be_there() -> Outcome {
     // The queue's file sorts after the rule's.
     fs::write(dir.join("a.yaml"), rule("us-east-1"))?;
     fs::write(dir.join("b.yaml"), "Queues:\n  - Name: inbox\n")?;
-    let plan = terminal.ends(&format!("plan {at}"), 0)?.output;
+    let plan = terminal.expect_exit(&format!("plan {at}"), 0)?.output;
     ensure!(!plan.contains("warning"), "{plan}");
     fs::remove_file(dir.join("b.yaml"))?;
-    let plan = terminal.ends(&format!("plan {at}"), 0)?.output;
+    let plan = terminal.expect_exit(&format!("plan {at}"), 0)?.output;
     ensure!(plan.contains("warning: target `orders/r/t`: queue `inbox` is neither in the folder nor"), "{plan}");
-    let plan = terminal.ends(&format!("plan {at} -o json"), 0)?.output;
+    let plan = terminal.expect_exit(&format!("plan {at} -o json"), 0)?.output;
     ensure!(plan.contains("\"Warnings\": [") && plan.contains("queue `inbox` is neither"), "{plan}");
     // An impossible target is reported before any change, even though its rule does not exist yet.
     fs::write(dir.join("a.yaml"), rule("eu-west-1"))?;
-    let plan = terminal.ends(&format!("plan {at} -o json"), 3)?.output;
+    let plan = terminal.expect_exit(&format!("plan {at} -o json"), 3)?.output;
     ensure!(plan.contains("says eu-west-1, but this cluster is us-east-1. Correct the ARN."), "{plan}");
     fs::write(dir.join("a.yaml"), rule("us-east-1"))?;
-    let applied = terminal.ends(&format!("apply {at}"), 0)?.output;
+    let applied = terminal.expect_exit(&format!("apply {at}"), 0)?.output;
     ensure!(applied.contains("warning: target `orders/r/t`: Queue `inbox` does not exist"), "{applied}");
     let arn = "arn:aws:sqs:us-east-1:000000000000:inbox";
-    let put = terminal.ends(&format!("target put --bus orders --rule r --id t --arn {arn}"), 0)?.output;
+    let put = terminal.expect_exit(&format!("target put --bus orders --rule r --id t --arn {arn}"), 0)?.output;
     ensure!(put.starts_with("target `t` written\nwarning: Queue `inbox` does not exist"), "{put}");
-    let put = terminal.ends(&format!("target put --bus orders --rule r --id t --arn {arn} -o json"), 0)?.output;
+    let put = terminal.expect_exit(&format!("target put --bus orders --rule r --id t --arn {arn} -o json"), 0)?.output;
     let put: serde_json::Value = serde_json::from_str(&put)?;
     assert_eq!(
         (&put["FailedEntryCount"], &put["Warnings"][0]["WarningCode"]),
         (&0.into(), &"RESOURCE_NOT_FOUND".into())
     );
-    terminal.ends("queue create inbox", 0)?;
-    let put = terminal.ends(&format!("target put --bus orders --rule r --id t --arn {arn} -o json"), 0)?.output;
+    terminal.expect_exit("queue create inbox", 0)?;
+    let put = terminal.expect_exit(&format!("target put --bus orders --rule r --id t --arn {arn} -o json"), 0)?.output;
     ensure!(!put.contains("Warnings"), "{put}");
-    let gone = terminal.ends("queue delete inbox", 0)?.output;
+    let gone = terminal.expect_exit("queue delete inbox", 0)?.output;
     ensure!(gone.contains("warning: Queue `inbox` is still used by target `t` of rule `orders/r`"), "{gone}");
     Ok(())
 }

@@ -13,7 +13,7 @@ use bascule_tests::Outcome;
 use bascule_tests::binaries::Program;
 use bascule_tests::client::{Client, entry};
 use bascule_tests::daemon::{Daemon, Options};
-use bascule_tests::wait::{PATIENCE, until};
+use bascule_tests::wait::{WAIT_TIMEOUT, until};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
@@ -23,13 +23,13 @@ const END_MAX: Duration = Duration::from_secs(4);
 const LARGE_BYTES: usize = 16 * 1024;
 
 /// A running streaming command, such as `bascule queue subscribe inbox`. Killed when dropped.
-struct Following {
+struct StreamingCommand {
     child: Child,
     /// The command's standard output, until the test closes it.
     lines: Option<BufReader<ChildStdout>>,
 }
 
-impl Following {
+impl StreamingCommand {
     fn start(daemon: &Daemon, words: &[&str]) -> Outcome<Self> {
         Self::run(daemon, &[&["queue", "subscribe", "inbox"], words].concat(), Stdio::piped())
     }
@@ -73,7 +73,7 @@ impl Following {
     }
 }
 
-impl Drop for Following {
+impl Drop for StreamingCommand {
     fn drop(&mut self) {
         let _ = self.child.kill();
         let _ = self.child.wait();
@@ -91,7 +91,7 @@ async fn put(client: &Client, count: usize) -> Outcome<Vec<String>> {
     client.put((0..count).map(|_| entry("test.queue", "t", "{}")).collect()).await
 }
 
-async fn lies(client: &Client) -> Outcome<(u64, u64)> {
+async fn queue_depth(client: &Client) -> Outcome<(u64, u64)> {
     let request = DescribeQueueRequest { queue_name: "inbox".to_owned(), allow_stale: false };
     let depth = client.session().queues().describe_queue(request).await?.into_inner();
     Ok((depth.visible_message_count, depth.in_flight_message_count))
@@ -102,12 +102,12 @@ async fn a_followed_queue_outlives_its_daemon_and_ends_with_a_signal() -> Outcom
     // The daemon must restart on the same address.
     let place: SocketAddr = TcpListener::bind("127.0.0.1:0")?.local_addr()?;
     let (mut daemon, client) = inbox(&Options::default().grpc(place)).await?;
-    let mut following = Following::start(&daemon, &["--delete", "--verbose"])?;
+    let mut following = StreamingCommand::start(&daemon, &["--delete", "--verbose"])?;
     let mut expected: BTreeSet<String> = put(&client, 3).await?.into_iter().collect();
     for id in following.events(3)? {
         ensure!(expected.remove(&id), "{id} was not put, or came twice");
     }
-    until("an empty queue", PATIENCE, async || Ok((lies(&client).await? == (0, 0)).then_some(()))).await?;
+    until("an empty queue", WAIT_TIMEOUT, async || Ok((queue_depth(&client).await? == (0, 0)).then_some(()))).await?;
     daemon.kill9()?;
     daemon.start_again()?;
     let client = Client::operator(&daemon).await?;
@@ -121,7 +121,7 @@ async fn a_followed_queue_outlives_its_daemon_and_ends_with_a_signal() -> Outcom
     for word in ["ACTIVE: ", "WAITING_FOR_MESSAGES: ", "CONNECTION_LOST: ", "5 messages written, 5 deleted"] {
         ensure!(told.contains(word), "`{word}` is not in: {told}");
     }
-    assert_eq!(lies(&client).await?, (0, 0));
+    assert_eq!(queue_depth(&client).await?, (0, 0));
     Ok(())
 }
 
@@ -129,19 +129,19 @@ async fn a_followed_queue_outlives_its_daemon_and_ends_with_a_signal() -> Outcom
 async fn what_is_only_looked_at_stays() -> Outcome {
     let (daemon, client) = inbox(&Options::default()).await?;
     put(&client, 5).await?;
-    let mut following = Following::start(&daemon, &["--count", "2", "--visibility-timeout", "600"])?;
+    let mut following = StreamingCommand::start(&daemon, &["--count", "2", "--visibility-timeout", "600"])?;
     following.events(2)?;
     let (code, told) = following.end()?;
     assert_eq!((code, told.as_str()), (Some(0), ""));
-    assert_eq!(lies(&client).await?, (3, 2));
+    assert_eq!(queue_depth(&client).await?, (3, 2));
     // After the pipe closes, the command exits successfully on its next write and releases the unwritten messages.
-    let mut following = Following::start(&daemon, &["--visibility-timeout", "600"])?;
+    let mut following = StreamingCommand::start(&daemon, &["--visibility-timeout", "600"])?;
     following.events(3)?;
     following.lines = None;
     put(&client, 1).await?;
     let (code, told) = following.end()?;
     assert_eq!((code, told.as_str()), (Some(0), ""));
-    assert_eq!(lies(&client).await?, (1, 5));
+    assert_eq!(queue_depth(&client).await?, (1, 5));
     Ok(())
 }
 
@@ -157,15 +157,15 @@ async fn put_large(client: &Client, count: usize) -> Outcome {
 async fn a_signal_ends_a_followed_queue_while_nobody_reads() -> Outcome {
     let (daemon, client) = inbox(&Options::default()).await?;
     for signal in [Signal::TERM, Signal::INT] {
-        let mut following = Following::start(&daemon, &["--delete", "--visibility-timeout", "600"])?;
+        let mut following = StreamingCommand::start(&daemon, &["--delete", "--visibility-timeout", "600"])?;
         put_large(&client, 10).await?;
-        let hides = async || Ok((lies(&client).await?.1 > 0).then_some(()));
-        until("a message that is hidden", PATIENCE, hides).await?;
+        let hides = async || Ok((queue_depth(&client).await?.1 > 0).then_some(()));
+        until("a message that is hidden", WAIT_TIMEOUT, hides).await?;
         following.signal(signal)?;
         let code = following.ends_soon().await?;
         assert_eq!(code, Some(0));
         // Unread messages were not deleted and are visible again immediately.
-        let (visible, hidden) = lies(&client).await?;
+        let (visible, hidden) = queue_depth(&client).await?;
         ensure!(visible > 0 && hidden == 0, "{visible} visible, {hidden} hidden");
     }
     Ok(())
@@ -174,7 +174,7 @@ async fn a_signal_ends_a_followed_queue_while_nobody_reads() -> Outcome {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_signal_ends_a_tail_while_nobody_reads() -> Outcome {
     let (daemon, client) = inbox(&Options::default()).await?;
-    let mut following = Following::run(&daemon, &["event", "tail"], Stdio::piped())?;
+    let mut following = StreamingCommand::run(&daemon, &["event", "tail"], Stdio::piped())?;
     let told = following.child.stderr.take().context("its errors are not piped")?;
     let mut started = String::new();
     BufReader::new(told).read_line(&mut started)?;
@@ -191,12 +191,12 @@ async fn a_full_disk_gives_back_what_was_not_written() -> Outcome {
     put(&client, 5).await?;
     let full = OpenOptions::new().write(true).open("/dev/full")?;
     let words = ["queue", "subscribe", "inbox", "--delete", "--visibility-timeout", "600"];
-    let mut following = Following::run(&daemon, &words, full.into())?;
+    let mut following = StreamingCommand::run(&daemon, &words, full.into())?;
     let code = following.ends_soon().await?;
     let (_, told) = following.end()?;
     assert_eq!(code, Some(2), "{told}");
     ensure!(told.contains("OUTPUT_FAILED") && !told.contains("not confirmed"), "{told}");
-    assert_eq!(lies(&client).await?, (5, 0));
+    assert_eq!(queue_depth(&client).await?, (5, 0));
     Ok(())
 }
 
@@ -213,19 +213,19 @@ async fn looking_shows_each_message_once_and_leaves_it_where_it_is() -> Outcome 
     };
     client.session().queues().create_queue(request).await?;
     let words = ["queue", "subscribe", "tried", "--count", "1", "--visibility-timeout", "600"];
-    let following = Following::run(&daemon, &words, Stdio::piped())?;
+    let following = StreamingCommand::run(&daemon, &words, Stdio::piped())?;
     tokio::time::sleep(Duration::from_millis(500)).await;
     following.signal(Signal::TERM)?;
     let (code, told) = following.end()?;
     assert_eq!(code, Some(0), "{told}");
     ensure!(told.contains("3 receives"), "{told}");
     let expected: BTreeSet<String> = put(&client, 3).await?.into_iter().collect();
-    let mut following = Following::start(&daemon, &["--visibility-timeout", "1"])?;
+    let mut following = StreamingCommand::start(&daemon, &["--visibility-timeout", "1"])?;
     assert_eq!(following.events(3)?.into_iter().collect::<BTreeSet<_>>(), expected);
     let (code, told) = following.end()?;
     assert_eq!(code, Some(0), "{told}");
     ensure!(told.contains("was received a second time"), "{told}");
-    let (visible, hidden) = lies(&client).await?;
+    let (visible, hidden) = queue_depth(&client).await?;
     assert_eq!(visible + hidden, 3);
     Ok(())
 }

@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 use anyhow::{Context as _, ensure};
 use bascule_tests::Outcome;
 use bascule_tests::binaries::Program;
-use bascule_tests::command::Said;
+use bascule_tests::command::CliOutput;
 use tempfile::TempDir;
 
 /// A temporary home folder and environment variables.
@@ -34,12 +34,12 @@ impl Terminal {
     }
 
     /// Runs a command line with `input` on standard input.
-    pub fn run(&self, line: &str, input: &str) -> Outcome<Said> {
+    pub fn run(&self, line: &str, input: &str) -> Outcome<CliOutput> {
         self.run_words(&line.split_whitespace().collect::<Vec<_>>(), input)
     }
 
     /// Like `run`, for arguments that may contain spaces.
-    pub fn run_words(&self, words: &[&str], input: &str) -> Outcome<Said> {
+    pub fn run_words(&self, words: &[&str], input: &str) -> Outcome<CliOutput> {
         let mut command = Command::new(Program::Command.find()?);
         command.args(words).env_remove("BASCULE_CONTEXT").env("XDG_CONFIG_HOME", self.home.path());
         command.envs(self.variables.iter().map(|(name, value)| (name, value)));
@@ -49,11 +49,11 @@ impl Terminal {
         let _ = child.stdin.take().context("no standard input")?.write_all(input.as_bytes());
         let done = child.wait_with_output()?;
         let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();
-        Ok(Said { code: done.status.code(), output: text(done.stdout), errors: text(done.stderr) })
+        Ok(CliOutput { code: done.status.code(), output: text(done.stdout), errors: text(done.stderr) })
     }
 
     /// Runs a command, checks its exit code, and returns its output.
-    pub fn ends(&self, line: &str, code: i32) -> Outcome<Said> {
+    pub fn expect_exit(&self, line: &str, code: i32) -> Outcome<CliOutput> {
         let said = self.run(line, "")?;
         ensure!(said.code == Some(code), "`bascule {line}` ended with {:?}: {}{}", said.code, said.output, said.errors);
         Ok(said)

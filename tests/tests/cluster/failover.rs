@@ -4,20 +4,20 @@ use std::time::Duration;
 
 use bascule_tests::Outcome;
 use bascule_tests::client::target;
-use bascule_tests::ledger::{Arrived, Ledger, read_event};
+use bascule_tests::ledger::{Ledger, ReceivedEvent, read_event};
 use bascule_tests::nodes::{FORM_LIMIT, Nodes, Plan};
 use bascule_tests::receiver::Receiver;
-use bascule_tests::traffic::{self, Sent, Traffic};
-use bascule_tests::wait::{self, PATIENCE};
+use bascule_tests::traffic::{self, SentEvent, Traffic};
+use bascule_tests::wait::{self, WAIT_TIMEOUT};
 
 /// Events that are acknowledged before the kill, while the node is dead, and after it is back.
-const SPELL: usize = 60;
+const PROGRESS_EVENTS: usize = 60;
 /// The names of the webhook lane and the queue lane.
 const LANES: [&str; 2] = ["hook", "kept"];
 
-async fn spell(traffic: &Traffic, when: &str) -> Outcome {
-    let least = traffic.acknowledged() + SPELL;
-    wait::until(&format!("puts are acknowledged {when}"), PATIENCE, async || {
+async fn await_progress(traffic: &Traffic, when: &str) -> Outcome {
+    let least = traffic.acknowledged() + PROGRESS_EVENTS;
+    wait::until(&format!("puts are acknowledged {when}"), WAIT_TIMEOUT, async || {
         Ok((traffic.acknowledged() >= least).then_some(()))
     })
     .await
@@ -31,7 +31,7 @@ async fn check(group: u32) -> Outcome {
     client.webhook("hook", r#"{"source":["test.failover"]}"#, &receiver.url("/ok")).await?;
     let arn = client.queue("kept").await?;
     let min_control_index = client.targets("", "hook", vec![target("kept", &arn)]).await?;
-    let plan = traffic::Plan {
+    let plan = traffic::TrafficPlan {
         producers: 6,
         pause: Duration::from_millis(30),
         source: "test.failover".to_owned(),
@@ -39,37 +39,37 @@ async fn check(group: u32) -> Outcome {
         min_control_index,
     };
     let traffic = Traffic::start(nodes.contexts()?, plan);
-    spell(&traffic, "before the kill").await?;
+    await_progress(&traffic, "before the kill").await?;
     let victim = nodes.leader(group, &nodes.numbers()).await?;
     nodes.node_mut(victim)?.kill9()?;
-    spell(&traffic, "through the others").await?;
+    await_progress(&traffic, "through the others").await?;
     for number in nodes.others(victim) {
         let client = nodes.client(number).await?;
-        wait::until(&format!("node {number} takes a rule"), PATIENCE, async || {
+        wait::until(&format!("node {number} takes a rule"), WAIT_TIMEOUT, async || {
             Ok(client.rule("", &format!("by-{number}"), r#"{"source":["test.nothing"]}"#).await.ok())
         })
         .await?;
     }
     nodes.node_mut(victim)?.start_again()?;
     nodes.whole(FORM_LIMIT).await?;
-    spell(&traffic, "after it is back").await?;
+    await_progress(&traffic, "after it is back").await?;
     demand_complete(&nodes, &receiver, &traffic.stop().await?, victim).await
 }
 
-async fn demand_complete(nodes: &Nodes, receiver: &Receiver, sent: &[Sent], asked: u64) -> Outcome {
+async fn demand_complete(nodes: &Nodes, receiver: &Receiver, sent: &[SentEvent], asked: u64) -> Outcome {
     let client = nodes.client(asked).await?;
-    client.settled("", "hook", PATIENCE).await?;
+    client.settled("", "hook", WAIT_TIMEOUT).await?;
     let mut ledger = Ledger::default();
     for sent in sent {
         ledger.put(&sent.put, &LANES);
     }
-    for record in receiver.at("/ok")?.into_iter().filter(|record| record.is_taken()) {
-        ledger.delivered("hook", &Arrived { id: record.event_id, mark: record.mark });
+    for record in receiver.at("/ok")?.into_iter().filter(|record| record.is_accepted()) {
+        ledger.delivered("hook", &ReceivedEvent { id: record.event_id, mark: record.mark });
     }
     for arrived in client.drain("kept").await?.iter().filter_map(|message| read_event(&message.body)) {
         ledger.delivered("kept", &arrived);
     }
-    ledger.account().demand_complete()
+    ledger.report().ensure_complete()
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -7,7 +7,7 @@ use bascule_tests::Outcome;
 use bascule_tests::client::{entry, target};
 use bascule_tests::ledger::read_event;
 use bascule_tests::nodes::{Nodes, Plan};
-use bascule_tests::wait::PATIENCE;
+use bascule_tests::wait::WAIT_TIMEOUT;
 
 /// Events that each node is given.
 const EVENTS: usize = 20;
@@ -28,7 +28,7 @@ async fn three_nodes_form_and_an_event_put_anywhere_is_delivered_once() -> Outco
         }
     }
     for number in nodes.numbers() {
-        nodes.client(number).await?.settled("", "hook", PATIENCE).await?;
+        nodes.client(number).await?.settled("", "hook", WAIT_TIMEOUT).await?;
     }
     let taken: Vec<String> = receiver.records()?.into_iter().map(|record| record.event_id).collect();
     ensure!(taken.len() == put.len(), "{} deliveries of {} events", taken.len(), put.len());

@@ -8,7 +8,7 @@ use bascule_api::admin::v1::DiskStage;
 use bascule_tests::Outcome;
 use bascule_tests::client::{entry, target};
 use bascule_tests::nodes::{FORM_LIMIT, Nodes, Plan};
-use bascule_tests::wait::{PATIENCE, until};
+use bascule_tests::wait::{WAIT_TIMEOUT, until};
 
 /// A free-space threshold that no disk can meet.
 const ALL: &str = "4096TiB";
@@ -38,7 +38,7 @@ async fn put(nodes: &Nodes, number: u64) -> Outcome<String> {
 async fn answered(nodes: &Nodes, code: &str) -> Outcome {
     for number in nodes.numbers() {
         let what = format!("node {number} answers a put with `{code}`");
-        until(&what, PATIENCE, async || Ok((put(nodes, number).await? == code).then_some(()))).await?;
+        until(&what, WAIT_TIMEOUT, async || Ok((put(nodes, number).await? == code).then_some(()))).await?;
     }
     Ok(())
 }
@@ -53,7 +53,7 @@ async fn one_full_node_of_three_leads_nothing_and_stops_nobody() -> Outcome {
     answered(&nodes, "").await?;
     for (pause, expected) in [("0", DiskStage::Refusing), (ALL, DiskStage::Paused)] {
         limit(&mut nodes, 3, ALL, pause)?;
-        until("the others know of the full disk", PATIENCE, async || {
+        until("the others know of the full disk", WAIT_TIMEOUT, async || {
             Ok((stage(&nodes, 3).await? == expected).then_some(()))
         })
         .await?;

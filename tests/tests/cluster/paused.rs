@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use bascule_tests::Outcome;
-use bascule_tests::ledger::Fate;
+use bascule_tests::ledger::PutStatus;
 use bascule_tests::load::Load;
 use bascule_tests::nodes::{FORM_LIMIT, Nodes, Plan};
-use bascule_tests::traffic::Sent;
+use bascule_tests::traffic::SentEvent;
 
 /// How long the old leader stays paused after the election. Longer than its lease.
 const HANG_SPAN: Duration = Duration::from_secs(2);
@@ -16,8 +16,8 @@ const HANG_SPAN: Duration = Duration::from_secs(2);
 #[tokio::test(flavor = "multi_thread")]
 async fn a_leader_that_hangs_acknowledges_and_delivers_nothing_past_its_lease() -> Outcome {
     let nodes = Nodes::form(&Plan::zones(3)).await?;
-    let load = Load::start(&nodes, nodes.places()?).await?;
-    load.spell("before").await?;
+    let load = Load::start(&nodes, nodes.planned_contexts()?).await?;
+    load.await_progress("before").await?;
     let victim = nodes.leader(2, &nodes.numbers()).await?;
     let others = nodes.others(victim);
     nodes.node(victim)?.pause()?;
@@ -25,12 +25,12 @@ async fn a_leader_that_hangs_acknowledges_and_delivers_nothing_past_its_lease() 
     ensure!(heir != victim, "a node that hangs leads");
     nodes.leader(0, &others).await?;
     let from = load.begun();
-    load.spell("while it hangs").await?;
+    load.await_progress("while it hangs").await?;
     tokio::time::sleep(HANG_SPAN).await;
     let until = load.begun();
     nodes.node(victim)?.go_on()?;
     nodes.whole(FORM_LIMIT).await?;
-    load.spell("once it is back").await?;
+    load.await_progress("once it is back").await?;
     let ended = load.end(&nodes.client(victim).await?).await?;
     // The old leader must not deliver events that were put during its pause.
     let meanwhile: BTreeSet<String> = from
@@ -48,7 +48,7 @@ async fn a_leader_that_hangs_acknowledges_and_delivers_nothing_past_its_lease() 
         times.iter().filter(|(mark, count)| **count > 1 && meanwhile.contains(**mark)).map(|(mark, _)| mark).collect();
     ensure!(again.is_empty(), "{again:?} were delivered again, once a node went on that had hung");
     let acknowledged =
-        |sent: &&Sent| meanwhile.contains(&sent.put.mark) && matches!(sent.put.fate, Fate::Acknowledged(_));
+        |sent: &&SentEvent| meanwhile.contains(&sent.put.mark) && matches!(sent.put.fate, PutStatus::Acknowledged(_));
     let count = ended.sent.iter().filter(acknowledged).count();
     ensure!(count >= 20, "only {count} puts of {} were acknowledged meanwhile", meanwhile.len());
     Ok(())

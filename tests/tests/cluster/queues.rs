@@ -8,7 +8,7 @@ use bascule_tests::Outcome;
 use bascule_tests::client::{entry, target};
 use bascule_tests::ledger::read_event;
 use bascule_tests::nodes::{Nodes, Plan};
-use bascule_tests::wait::{self, PATIENCE};
+use bascule_tests::wait::{self, WAIT_TIMEOUT};
 
 /// Events of one round.
 const EVENTS: usize = 5;
@@ -35,7 +35,7 @@ async fn messages_are_received_and_deleted_through_nodes_that_do_not_lead() -> O
             put.insert(at(0).put_after(index, entry("test.queues", "put", "{}")).await?);
         }
         let (mut seen, mut handles) = (BTreeSet::new(), Vec::new());
-        wait::until("every message is received", PATIENCE, async || {
+        wait::until("every message is received", WAIT_TIMEOUT, async || {
             for message in at(1).receive("kept", Some(HIDDEN_S)).await? {
                 seen.extend(read_event(&message.body).map(|event| event.id));
                 handles.push(message.receipt_handle);

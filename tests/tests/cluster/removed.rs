@@ -8,30 +8,30 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use bascule_api::admin::v1::RemoveNodeRequest;
 use bascule_api::peer::v1::ReadIndexRequest;
-use bascule_model::ambient::{Pending, Spawn, TaskKind};
+use bascule_model::ambient::{PortFuture, Spawn, TaskKind};
 use bascule_model::id::ClusterId;
 use bascule_model::uid::NodeId;
-use bascule_pki::Source;
+use bascule_pki::TlsSource;
 use bascule_pki::peering::PeerTls;
 use bascule_pki::stream::TlsStream;
 use bascule_pki::token::Token;
 use bascule_replication::peers::{PeerError, Peers as _};
-use bascule_replication::transport::connections::{self, Connections, Directory};
+use bascule_replication::transport::connections::{self, PeerConnections, PeerDirectory};
 use bascule_tests::Outcome;
 use bascule_tests::chance::Air;
 use bascule_tests::nodes::{FORM_LIMIT, Nodes, Plan, Ways};
-use bascule_tests::wait::{self, PATIENCE};
+use bascule_tests::wait::{self, WAIT_TIMEOUT};
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
 
 /// The node to remove.
-const GONE: u64 = 4;
+const REMOVED_NODE: u64 = 4;
 const LIMIT: Duration = Duration::from_secs(10);
 
 /// Loads the TLS identity of the node to remove.
 fn files_of(nodes: &Nodes, cluster: ClusterId) -> Outcome<PeerTls> {
-    let pki = nodes.node(GONE)?.pki();
-    let source = Source::Files {
+    let pki = nodes.node(REMOVED_NODE)?.pki();
+    let source = TlsSource::Files {
         chain: pki.join("node.pem"),
         key: pki.join("node.key"),
         authorities: pki.join("authority.pem"),
@@ -55,9 +55,9 @@ async fn hold(tls: &PeerTls, nodes: &Nodes, number: u64) -> Outcome<TlsStream> {
 }
 
 /// The other nodes' addresses.
-struct Others(BTreeMap<NodeId, String>);
+struct StaticDirectory(BTreeMap<NodeId, String>);
 
-impl Directory for Others {
+impl PeerDirectory for StaticDirectory {
     fn addresses(&self, peer: NodeId) -> Vec<String> {
         self.0.get(&peer).cloned().into_iter().collect()
     }
@@ -67,7 +67,7 @@ impl Directory for Others {
 struct Tasks;
 
 impl Spawn for Tasks {
-    fn spawn(&self, _: TaskKind, work: Pending<'static, ()>) {
+    fn spawn(&self, _: TaskKind, work: PortFuture<'static, ()>) {
         tokio::spawn(work);
     }
 
@@ -89,27 +89,28 @@ async fn the_certificate_of_a_node_that_was_removed_opens_nothing() -> Outcome {
     let cluster = Token::parse(&nodes.token("").await?)?.cluster();
     let tls = Arc::new(files_of(&nodes, cluster)?);
     let mut others = BTreeMap::new();
-    for number in nodes.others(GONE) {
+    for number in nodes.others(REMOVED_NODE) {
         others.insert(NodeId(number), address(&nodes, number)?);
     }
-    let calls = Connections::new(connections::Ports {
+    let calls = PeerConnections::new(connections::ConnectionPorts {
         tls: Arc::clone(&tls),
-        directory: Arc::new(Others(others)),
+        directory: Arc::new(StaticDirectory(others)),
         spawn: Arc::new(Tasks),
         clock: Arc::new(Air),
         entropy: Arc::new(Air),
     });
     let mut open = Vec::new();
-    for number in nodes.others(GONE) {
+    for number in nodes.others(REMOVED_NODE) {
         calls.read_index(NodeId(number), ReadIndexRequest {}).await?;
         open.push((number, hold(&tls, &nodes, number).await?));
     }
-    let request = RemoveNodeRequest { node_id: GONE, request_id: "remove".to_owned(), validate_only: false };
+    let request = RemoveNodeRequest { node_id: REMOVED_NODE, request_id: "remove".to_owned(), validate_only: false };
     nodes.client(1).await?.session().cluster().remove_node(request).await?;
-    for number in nodes.others(GONE) {
+    for number in nodes.others(REMOVED_NODE) {
         wait::until("the node is gone", FORM_LIMIT, async || {
             let status = nodes.status(number).await?;
-            let there = status.nodes.iter().any(|sight| sight.node.as_ref().is_some_and(|node| node.id == GONE));
+            let there =
+                status.nodes.iter().any(|sight| sight.node.as_ref().is_some_and(|node| node.id == REMOVED_NODE));
             Ok((!there).then_some(()))
         })
         .await?;
@@ -117,7 +118,7 @@ async fn the_certificate_of_a_node_that_was_removed_opens_nothing() -> Outcome {
     // The removed daemon keeps running and reconnecting, as a stolen machine would.
     for (number, mut stream) in open {
         ensure!(is_cut(&mut stream).await, "node {number} holds an open connection");
-        let told = wait::until("a call is refused", PATIENCE, async || {
+        let told = wait::until("a call is refused", WAIT_TIMEOUT, async || {
             Ok(calls.read_index(NodeId(number), ReadIndexRequest {}).await.err())
         });
         let told = told.await?;

@@ -11,17 +11,17 @@ use bascule_api::client::Context;
 use bascule_tests::Outcome;
 use bascule_tests::client::{Client, entry, target};
 use bascule_tests::command;
-use bascule_tests::ledger::Fate;
+use bascule_tests::ledger::PutStatus;
 use bascule_tests::nodes::{Nodes, Plan};
-use bascule_tests::people::{People, allow};
+use bascule_tests::principals::{TestPrincipals, allow};
 use bascule_tests::traffic::{self, Traffic};
-use bascule_tests::wait::{self, PATIENCE};
+use bascule_tests::wait::{self, WAIT_TIMEOUT};
 use tokio::task::JoinSet;
 
 /// The time within which every node must reject the certificate.
 const LIMIT: Duration = Duration::from_secs(5);
 /// A longer timeout, so that a failure can report the actual time.
-const CUT_PATIENCE: Duration = Duration::from_secs(20);
+const DISCONNECT_TIMEOUT: Duration = Duration::from_secs(20);
 const PRODUCERS: usize = 6;
 
 async fn answered(context: &Context) -> bool {
@@ -71,7 +71,9 @@ async fn check(nodes: &Nodes, whose: &Context, revoke: impl AsyncFnOnce() -> Out
     let began = Instant::now();
     revoke().await?;
     for mut looks in all {
-        while let Some(look) = tokio::time::timeout(CUT_PATIENCE, looks.join_next()).await.context("it goes on")? {
+        while let Some(look) =
+            tokio::time::timeout(DISCONNECT_TIMEOUT, looks.join_next()).await.context("it goes on")?
+        {
             let (number, what, at) = look?;
             let took = at.saturating_duration_since(began);
             ensure!(took <= LIMIT, "node {number} still took {what} after {took:?}");
@@ -87,19 +89,20 @@ async fn a_certificate_revoked_on_one_node_under_load_is_refused_by_all_within_f
     operator.rule("", "kept", r#"{"source":["test.revoked"]}"#).await?;
     let arn = operator.queue("kept").await?;
     let min_control_index = operator.targets("", "kept", vec![target("kept", &arn)]).await?;
-    let people = People::of(nodes.node(1)?).await?;
+    let principals = TestPrincipals::of(nodes.node(1)?).await?;
     let put = allow("events:PutEvents", "*");
     let mut callers = Vec::new();
     for name in ["by-api", "by-command", "by-daemon"] {
-        callers.push(people.user_by(&operator, name, &put).await?);
+        callers.push(principals.user_by(&operator, name, &put).await?);
     }
     for number in nodes.numbers() {
         for caller in &callers {
             let context = nodes.at(number, caller)?;
-            wait::until("the caller is known", PATIENCE, async || Ok(answered(&context).await.then_some(()))).await?;
+            wait::until("the caller is known", WAIT_TIMEOUT, async || Ok(answered(&context).await.then_some(())))
+                .await?;
         }
     }
-    let plan = traffic::Plan {
+    let plan = traffic::TrafficPlan {
         producers: PRODUCERS,
         pause: Duration::ZERO,
         source: "test.revoked".to_owned(),
@@ -119,7 +122,7 @@ async fn a_certificate_revoked_on_one_node_under_load_is_refused_by_all_within_f
     .await?;
     check(&nodes, &callers[1], async || {
         let path = file(&nodes, "by-command.pem", &callers[1])?.display().to_string();
-        let answer = command::ask(nodes.node(1)?, &["certificate", "revoke", &path, "--reason", "lost"])?;
+        let answer = command::run_json(nodes.node(1)?, &["certificate", "revoke", &path, "--reason", "lost"])?;
         ensure!(answer["Reason"] == "lost" && answer["CoversCallers"] == true, "{answer}");
         Ok(())
     })
@@ -135,7 +138,7 @@ async fn a_certificate_revoked_on_one_node_under_load_is_refused_by_all_within_f
 
     // Other clients were not affected.
     let sent = traffic.stop().await?;
-    let lost = sent.iter().filter(|sent| !matches!(sent.put.fate, Fate::Acknowledged(_))).count();
+    let lost = sent.iter().filter(|sent| !matches!(sent.put.fate, PutStatus::Acknowledged(_))).count();
     ensure!(sent.len() > PRODUCERS && lost == 0, "{lost} of {} puts of others failed", sent.len());
     Ok(())
 }
@@ -144,10 +147,10 @@ async fn a_certificate_revoked_on_one_node_under_load_is_refused_by_all_within_f
 async fn a_node_that_was_away_refuses_what_was_revoked_meanwhile_from_its_first_call_on() -> Outcome {
     let mut nodes = Nodes::form(&Plan::zones(3)).await?;
     let operator = nodes.client(1).await?;
-    let people = People::of(nodes.node(1)?).await?;
-    let caller = people.user_by(&operator, "caller", &allow("events:PutEvents", "*")).await?;
+    let principals = TestPrincipals::of(nodes.node(1)?).await?;
+    let caller = principals.user_by(&operator, "caller", &allow("events:PutEvents", "*")).await?;
     let away = nodes.at(3, &caller)?;
-    wait::until("the caller is known", PATIENCE, async || Ok(answered(&away).await.then_some(()))).await?;
+    wait::until("the caller is known", WAIT_TIMEOUT, async || Ok(answered(&away).await.then_some(()))).await?;
     nodes.node_mut(3)?.terminate()?;
     let certificate = String::from_utf8(caller.cert.clone())?;
     let request = RevokeCertificateRequest { certificate, ..RevokeCertificateRequest::default() };
@@ -156,7 +159,7 @@ async fn a_node_that_was_away_refuses_what_was_revoked_meanwhile_from_its_first_
         let away = away.clone();
         async move {
             let began = Instant::now();
-            while began.elapsed() < CUT_PATIENCE {
+            while began.elapsed() < DISCONNECT_TIMEOUT {
                 if answered(&away).await {
                     return true;
                 }

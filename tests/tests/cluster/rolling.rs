@@ -9,7 +9,7 @@ use anyhow::{Context as _, ensure};
 use bascule_tests::Outcome;
 use bascule_tests::binaries::Program;
 use bascule_tests::client::target;
-use bascule_tests::ledger::Fate;
+use bascule_tests::ledger::PutStatus;
 use bascule_tests::nodes::{FORM_LIMIT, Nodes, Plan};
 use bascule_tests::traffic::{self, Traffic};
 use bascule_tests::wait;
@@ -75,7 +75,7 @@ async fn three_nodes_are_restarted_under_load_and_no_put_fails() -> Outcome {
 
     let traffic = Traffic::start(
         nodes.contexts()?,
-        traffic::Plan {
+        traffic::TrafficPlan {
             producers: PRODUCERS,
             pause: Duration::from_millis(20),
             source: "test.rolling".to_owned(),
@@ -99,12 +99,12 @@ async fn three_nodes_are_restarted_under_load_and_no_put_fails() -> Outcome {
     expected.push(("Done".to_owned(), 0));
     ensure!(told == expected, "{told:?}");
     nodes.whole(FORM_LIMIT).await?;
-    let again = traffic.again();
+    let again = traffic.retries();
     let sent = traffic.stop().await?;
     // A few interrupted puts have an unknown outcome. Clients that tolerate duplicates would retry them, but these
     // producers do not.
-    let failed: Vec<_> = sent.iter().filter(|sent| matches!(sent.put.fate, Fate::Refused(_))).collect();
-    let cut: Vec<_> = sent.iter().filter(|sent| matches!(sent.put.fate, Fate::Unknown(_))).collect();
+    let failed: Vec<_> = sent.iter().filter(|sent| matches!(sent.put.fate, PutStatus::Refused(_))).collect();
+    let cut: Vec<_> = sent.iter().filter(|sent| matches!(sent.put.fate, PutStatus::Unknown(_))).collect();
     ensure!(
         sent.len() > 100 && failed.is_empty() && cut.len() <= PRODUCERS,
         "{} of {} puts failed, {again} tries: {failed:?}; these were cut off: {cut:?}",

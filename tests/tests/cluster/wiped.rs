@@ -7,7 +7,7 @@ use bascule_tests::Outcome;
 use bascule_tests::client::{entry, target};
 use bascule_tests::command;
 use bascule_tests::nodes::{FORM_LIMIT, Nodes, Plan};
-use bascule_tests::wait::PATIENCE;
+use bascule_tests::wait::WAIT_TIMEOUT;
 
 /// Events that stay in a queue throughout the test.
 const EVENTS: usize = 30;
@@ -24,7 +24,7 @@ async fn a_node_whose_disk_was_wiped_is_replaced() -> Outcome {
     for _ in 0..EVENTS {
         client.put_after(index, entry("test.wiped", "put", "{}")).await?;
     }
-    client.settled("", "kept", PATIENCE).await?;
+    client.settled("", "kept", WAIT_TIMEOUT).await?;
 
     let wiped = nodes.node_mut(2)?;
     wiped.kill9()?;
@@ -39,13 +39,13 @@ async fn a_node_whose_disk_was_wiped_is_replaced() -> Outcome {
     let path = asked.context_path();
     // The command blocks until the new node joins, so run it in the background.
     let waiting = tokio::task::spawn_blocking(move || {
-        command::run_by(&path, &["cluster", "replace", "2", "--yes", "--wait", "120"])
+        command::run_with_context(&path, &["cluster", "replace", "2", "--yes", "--wait", "120"])
     });
     nodes.admit(4).await?;
     let said = waiting.await??;
     ensure!(said.code == Some(0) && said.output.contains("GONE"), "{said:?}");
     nodes.whole_among(&[1, 3, 4], FORM_LIMIT).await?;
-    let again = command::ask(nodes.node(3)?, &["cluster", "members"])?;
+    let again = command::run_json(nodes.node(3)?, &["cluster", "members"])?;
     let left: Vec<&serde_json::Value> =
         again["Nodes"].as_array().context("no nodes")?.iter().map(|it| &it["Id"]).collect();
     ensure!(left == [1, 3, 4], "{left:?}");

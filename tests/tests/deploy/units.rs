@@ -32,7 +32,7 @@ fn analyze(words: &[&str], unit: &Path) -> Outcome<Option<Output>> {
     }
 }
 
-fn said(output: &Output) -> String {
+fn output_text(output: &Output) -> String {
     format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr))
 }
 
@@ -55,12 +55,16 @@ fn systemd_knows_every_line_of_the_unit() -> Outcome {
     let Some(output) = analyze(&["verify"], &path)? else {
         return Ok(skip(NAME, "systemd-analyze is not there (Debian: systemd)")?);
     };
-    let text = said(&output);
+    let text = output_text(&output);
     ensure!(output.status.success() && !text.contains("basculed.service:"), "{}: {text}", output.status);
     // Control: an unknown directive must be reported.
     fs::write(&path, fs::read_to_string(&path)? + "\n[Service]\nProtectEverything=yes\n")?;
     let output = analyze(&["verify"], &path)?.context("systemd-analyze went away")?;
-    ensure!(said(&output).contains("ProtectEverything"), "a planted line was not found: {}", said(&output));
+    ensure!(
+        output_text(&output).contains("ProtectEverything"),
+        "a planted line was not found: {}",
+        output_text(&output)
+    );
     Ok(())
 }
 
@@ -75,7 +79,7 @@ fn the_unit_is_hardened() -> Outcome {
     let Some(output) = analyze(&words, &path)? else {
         return Ok(skip(NAME, "systemd-analyze is not there (Debian: systemd)")?);
     };
-    let text = said(&output);
+    let text = output_text(&output);
     if text.contains("unrecognized option") {
         return Ok(skip(NAME, "this systemd-analyze knows no `--offline`")?);
     }
@@ -83,7 +87,7 @@ fn the_unit_is_hardened() -> Outcome {
     // Control: a unit without hardening must fail the check.
     fs::write(&path, "[Service]\nExecStart=/bin/true\n")?;
     let output = analyze(&words, &path)?.context("systemd-analyze went away")?;
-    ensure!(!output.status.success(), "a bare unit was let through:\n{}", said(&output));
+    ensure!(!output.status.success(), "a bare unit was let through:\n{}", output_text(&output));
     Ok(())
 }
 
@@ -111,7 +115,7 @@ fn the_unit_promises_what_the_daemon_does() -> Outcome {
 }
 
 /// Receives the daemon's next notification to the service manager.
-fn heard(socket: &UnixDatagram) -> Outcome<String> {
+fn next_notification(socket: &UnixDatagram) -> Outcome<String> {
     let mut buffer = [0; 256];
     let length = socket.recv(&mut buffer).context("the daemon says nothing to its manager")?;
     Ok(String::from_utf8_lossy(&buffer[..length]).into_owned())
@@ -125,12 +129,12 @@ fn a_manager_hears_ready_reloading_and_stopping() -> Outcome {
     socket.set_read_timeout(Some(Duration::from_secs(30)))?;
     let name = path.to_str().context("a folder whose name is no UTF-8")?;
     let mut daemon = Daemon::start(&Options::default().environment("NOTIFY_SOCKET", name))?;
-    ensure!(heard(&socket)?.starts_with("READY=1\n"), "not ready first");
+    ensure!(next_notification(&socket)?.starts_with("READY=1\n"), "not ready first");
     daemon.reload()?;
-    let reloading = heard(&socket)?;
+    let reloading = next_notification(&socket)?;
     ensure!(reloading.starts_with("RELOADING=1\nMONOTONIC_USEC="), "{reloading}");
-    ensure!(heard(&socket)?.starts_with("READY=1\n"), "a reload has no end");
+    ensure!(next_notification(&socket)?.starts_with("READY=1\n"), "a reload has no end");
     ensure!(daemon.terminate()?.success(), "no orderly stop");
-    ensure!(heard(&socket)?.starts_with("STOPPING=1\n"), "a stop is not told");
+    ensure!(next_notification(&socket)?.starts_with("STOPPING=1\n"), "a stop is not told");
     Ok(())
 }

@@ -11,7 +11,7 @@ use bascule_api::iam::v1::{
 use bascule_tests::Outcome;
 use bascule_tests::client::{Client, reason};
 use bascule_tests::daemon::{Daemon, Options};
-use bascule_tests::people::{ACCOUNT, People, allow, trust};
+use bascule_tests::principals::{ACCOUNT, TestPrincipals, allow, trust};
 
 fn text(text: &str) -> String {
     text.to_owned()
@@ -128,11 +128,11 @@ async fn principals_have_two_access_keys_that_show_their_secrets_once() -> Outco
 #[tokio::test(flavor = "multi_thread")]
 async fn principals_get_no_second_access_key_for_a_request_that_is_repeated() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
-    let people = People::of(&daemon).await?;
-    let operator = people.operator();
+    let principals = TestPrincipals::of(&daemon).await?;
+    let operator = principals.operator();
     new_user(operator, "ci").await?;
     let all = format!("arn:aws:iam::{ACCOUNT}:user/*");
-    let peer = people.user("peer", &allow("iam:*", &all)).await?;
+    let peer = principals.user("peer", &allow("iam:*", &all)).await?;
     let request = CreateAccessKeyRequest { user_name: text("ci"), request_id: text("r"), validate_only: true };
     let tried = operator.session().access_keys().create_access_key(request).await?.into_inner();
     ensure!(tried.access_key.is_none() && tried.secret_access_key.is_none(), "{tried:?}");
@@ -153,10 +153,10 @@ async fn principals_get_no_second_access_key_for_a_request_that_is_repeated() ->
 #[tokio::test(flavor = "multi_thread")]
 async fn principals_have_access_keys_of_their_own_by_no_name() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
-    let people = People::of(&daemon).await?;
-    let operator = people.operator();
+    let principals = TestPrincipals::of(&daemon).await?;
+    let operator = principals.operator();
     let own = |name: &str| allow("iam:*AccessKey*", &format!("arn:aws:iam::{ACCOUNT}:user/{name}"));
-    let ci = people.user("ci", &own("ci")).await?;
+    let ci = principals.user("ci", &own("ci")).await?;
     let (id, _) = opened(create(&ci, "", "").await)?;
     assert_eq!(
         list(&ci, "").await.map(|keys| keys.into_iter().map(|key| key.user_name).collect()),
@@ -175,7 +175,7 @@ async fn principals_have_access_keys_of_their_own_by_no_name() -> Outcome {
     assert_eq!(list(&session, "ci").await.map(|keys| keys.len()), Ok(1));
 
     // An auditor can list keys, but not create them.
-    let auditor = people.user("auditor", "").await?;
+    let auditor = principals.user("auditor", "").await?;
     let attach = AttachUserPolicyRequest {
         user_name: text("auditor"),
         policy_arn: text("arn:aws:iam::aws:policy/BasculeAuditor"),

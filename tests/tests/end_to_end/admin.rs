@@ -9,7 +9,7 @@ use bascule_tests::Outcome;
 use bascule_tests::client::{Client, entry};
 use bascule_tests::daemon::{Daemon, Options};
 use bascule_tests::receiver::Receiver;
-use bascule_tests::wait::PATIENCE;
+use bascule_tests::wait::WAIT_TIMEOUT;
 
 /// Status and body of a GET.
 fn get(daemon: &Daemon, path: &str) -> Outcome<(u16, String)> {
@@ -24,13 +24,13 @@ fn get(daemon: &Daemon, path: &str) -> Outcome<(u16, String)> {
 }
 
 /// Sums a metric over all its labels.
-fn figure(text: &str, name: &str) -> f64 {
+fn metric(text: &str, name: &str) -> f64 {
     let lines = text.lines().filter(|line| line.split(['{', ' ']).next() == Some(name));
     lines.filter_map(|line| line.rsplit(' ').next()?.parse::<f64>().ok()).sum()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn health_readiness_and_figures_are_told() -> Outcome {
+async fn serves_health_readiness_and_metrics() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let receiver = Receiver::start(&daemon)?;
     assert_eq!(get(&daemon, "/healthz")?, (200, "ok\n".to_owned()));
@@ -39,11 +39,11 @@ async fn health_readiness_and_figures_are_told() -> Outcome {
     let client = Client::operator(&daemon).await?;
     client.webhook("hook", r#"{"source":["test.admin"]}"#, &receiver.url("/ok")).await?;
     client.put((0..10).map(|_| entry("test.admin", "secret-word", "{}")).collect()).await?;
-    client.settled("", "hook", PATIENCE).await?;
+    client.settled("", "hook", WAIT_TIMEOUT).await?;
     let (status, text) = get(&daemon, "/metrics")?;
     assert_eq!(status, 200);
-    ensure!(figure(&text, "bascule_calls_total") >= 5.0, "calls are not counted:\n{text}");
-    ensure!(figure(&text, "bascule_raft_groups_led") >= 2.0, "groups are not counted:\n{text}");
+    ensure!(metric(&text, "bascule_calls_total") >= 5.0, "calls are not counted:\n{text}");
+    ensure!(metric(&text, "bascule_raft_groups_led") >= 2.0, "groups are not counted:\n{text}");
     // Metrics are unauthenticated, so they must not contain event data.
     ensure!(!text.contains("secret-word") && !text.contains("test.admin"), "figures tell of events");
     Ok(())

@@ -6,9 +6,9 @@ use bascule_api::v1::{
 };
 use bascule_tests::client::{Client, entry, reason, target};
 use bascule_tests::daemon::{Daemon, Options};
-use bascule_tests::people;
+use bascule_tests::principals;
 use bascule_tests::receiver::Receiver;
-use bascule_tests::wait::{PATIENCE, until};
+use bascule_tests::wait::{WAIT_TIMEOUT, until};
 use bascule_tests::{Outcome, command};
 use tonic::Status;
 
@@ -30,12 +30,12 @@ async fn missing(client: &Client, bus: &str, id: &str) -> Outcome {
 
 /// Waits until the event is no longer found.
 async fn gone(client: &Client, bus: &str, id: &str) -> Outcome {
-    until("the event is gone", PATIENCE, async || Ok(missing(client, bus, id).await.ok())).await
+    until("the event is gone", WAIT_TIMEOUT, async || Ok(missing(client, bus, id).await.ok())).await
 }
 
 /// Waits for a delivery attempt to `hook` and returns the event.
 async fn tried(client: &Client, bus: &str, id: &str) -> Outcome<(GetEventResponse, EventDelivery)> {
-    until("an attempt that is written down", PATIENCE, async || {
+    until("an attempt that is written down", WAIT_TIMEOUT, async || {
         let answer = get(client, bus, id).await?;
         let hook = answer.deliveries.iter().find(|one| one.target_id == "hook" && one.attempt_count > 0).cloned();
         Ok(hook.map(|hook| (answer, hook)))
@@ -61,7 +61,7 @@ async fn an_event_is_shown_until_its_last_delivery_has_ended() -> Outcome {
     assert_eq!(names, [("also", "also"), ("hook", "hook")], "what became a message at once is no delivery");
     assert_eq!((hook.state(), hook.last_error_code.as_str()), (EventDeliveryState::Pending, "ERROR_FROM_TARGET"));
     ensure!(hook.due_time.is_some() && hook.target_arn.contains(":api-destination/hook"), "{hook:?}");
-    until("the other delivery has ended", PATIENCE, async || {
+    until("the other delivery has ended", WAIT_TIMEOUT, async || {
         let deliveries = get(&client, "default", &id).await?.deliveries;
         Ok((deliveries[0].state() == EventDeliveryState::Ended).then_some(()))
     })
@@ -74,7 +74,7 @@ async fn an_event_is_shown_until_its_last_delivery_has_ended() -> Outcome {
     daemon.kill9()?;
     daemon.start_again()?;
     let client = Client::operator(&daemon).await?;
-    let shown = command::ask(&daemon, &["event", "get", &id])?;
+    let shown = command::run_json(&daemon, &["event", "get", &id])?;
     assert_eq!((&shown["EventId"], &shown["Deliveries"][1]["State"]), (&id.as_str().into(), &"PENDING".into()));
     ensure!(shown["Event"].as_str().is_some_and(|event| event.contains("test.owed")), "{shown}");
 
@@ -118,12 +118,12 @@ async fn an_event_keeps_its_id_on_the_next_bus_and_goes_with_its_last_target() -
     client.rule("second", "late", PATTERN).await?;
     client.targets("second", "late", vec![target("hook", &destination), target("hook2", &destination)]).await?;
     client.rule("", "hop", PATTERN).await?;
-    let trust = people::trust(r#"{"Service":"events.amazonaws.com"}"#);
-    let role = client.role("hops", &trust, &people::allow("events:PutEvents", "*")).await?;
+    let trust = principals::trust(r#"{"Service":"events.amazonaws.com"}"#);
+    let role = client.role("hops", &trust, &principals::allow("events:PutEvents", "*")).await?;
     let bus = "arn:aws:events:us-east-1:000000000000:event-bus/second";
     client.targets("", "hop", vec![Target { role_arn: role, ..target("hop", bus) }]).await?;
     let id = client.put_one(entry("test.owed", "t", "{}")).await?;
-    until("it hopped", PATIENCE, async || Ok(get(&client, "second", &id).await.ok())).await?;
+    until("it hopped", WAIT_TIMEOUT, async || Ok(get(&client, "second", &id).await.ok())).await?;
     let (answer, hook) = tried(&client, bus, &id).await?;
     assert_eq!((answer.hops, answer.deliveries.len()), (1, 2));
     assert_eq!((answer.event_bus_arn.as_str(), hook.rule_name.as_str()), (bus, "late"));

@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use bascule_tests::client::{Client, entry, reason};
-use bascule_tests::command::ask;
+use bascule_tests::command::run_json;
 use bascule_tests::daemon::Daemon;
-use bascule_tests::ledger::{Arrived, Ledger};
-use bascule_tests::producers::{Plan, Producers};
+use bascule_tests::ledger::{Ledger, ReceivedEvent};
+use bascule_tests::producers::{ProducerPlan, Producers};
 use bascule_tests::receiver::Receiver;
-use bascule_tests::wait::{PATIENCE, until};
+use bascule_tests::wait::{WAIT_TIMEOUT, until};
 use bascule_tests::{Outcome, skip, small_disk};
 
 const MIB: u64 = 1 << 20;
@@ -26,13 +26,13 @@ async fn put(client: &Client) -> Outcome<String> {
 }
 
 async fn becomes(client: &Client, code: &str) -> Outcome {
-    until(&format!("a put is answered `{code}`"), PATIENCE, async || Ok((put(client).await? == code).then_some(())))
+    until(&format!("a put is answered `{code}`"), WAIT_TIMEOUT, async || Ok((put(client).await? == code).then_some(())))
         .await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_disk_that_fills_up_takes_no_events_until_it_has_room_again() -> Outcome {
-    if let Some(why) = small_disk::why_not() {
+    if let Some(why) = small_disk::unavailable_reason() {
         return Ok(skip("a_disk_that_fills_up_takes_no_events_until_it_has_room_again", &why)?);
     }
     let home = tempfile::tempdir()?;
@@ -42,7 +42,7 @@ async fn a_disk_that_fills_up_takes_no_events_until_it_has_room_again() -> Outco
     client.queued("inbox", r#"{"source":["test.disk"]}"#).await?;
     client.webhook("hook", r#"{"source":["test.disk"]}"#, &receiver.url("/status/503/hook")).await?;
     ensure!(put(&client).await?.is_empty() && put(&client).await?.is_empty());
-    let status = ask(&daemon, &["cluster", "status"])?;
+    let status = run_json(&daemon, &["cluster", "status"])?;
     ensure!(status["Disks"][0]["Stage"] == "AMPLE", "{status}");
 
     // The daemon frees what it can, so refill the disk several times.
@@ -53,14 +53,14 @@ async fn a_disk_that_fills_up_takes_no_events_until_it_has_room_again() -> Outco
     becomes(&client, "STORAGE_FULL").await?;
     let refused = client.try_put(vec![entry("test.disk", "t", "{}")]).await?.entries.remove(0).error_message;
     ensure!(refused.contains("free space") && refused.contains("try again later"), "{refused}");
-    let status = ask(&daemon, &["cluster", "status"])?;
+    let status = run_json(&daemon, &["cluster", "status"])?;
     ensure!(status["Disks"][0]["Stage"] == "REFUSING", "{status}");
     ensure!(status["Wrong"].to_string().contains("rejects new events"), "{status}");
     let log = fs::read_to_string(daemon.log_path())?;
     ensure!(log.contains("new events are refused") && log.contains("disk-full.md"), "the log does not say so");
     // Deliveries, reads and deletes keep working.
     receiver.behave("/status/503/hook", "/ok")?;
-    client.settled("", "hook", PATIENCE).await?;
+    client.settled("", "hook", WAIT_TIMEOUT).await?;
     let messages = client.receive("inbox", None).await?;
     ensure!(!messages.is_empty(), "nothing was received");
     client.delete("inbox", messages.into_iter().map(|message| message.receipt_handle).collect()).await?;
@@ -84,10 +84,11 @@ async fn fill_to_the_end(limits: &[&str]) -> Outcome {
     let receiver = Receiver::start(&daemon)?;
     let client = Client::operator(&daemon).await?;
     client.webhook("hook", r#"{"source":["test.producers"]}"#, &receiver.url("/ok/hook")).await?;
-    let producers = Producers::start(daemon.context()?, Plan { padding_bytes: 2_000, ..Plan::default() });
+    let producers =
+        Producers::start(daemon.context()?, ProducerPlan { padding_bytes: 2_000, ..ProducerPlan::default() });
     let acknowledged = |more: u64| {
         let (producers, before) = (&producers, producers.acknowledged());
-        until("acknowledged events", PATIENCE, async move || {
+        until("acknowledged events", WAIT_TIMEOUT, async move || {
             Ok((producers.acknowledged() >= before + more).then_some(()))
         })
     };
@@ -98,7 +99,7 @@ async fn fill_to_the_end(limits: &[&str]) -> Outcome {
         // Also fill the space that the daemon has freed since.
         small_disk::fill(&daemon, 0)?;
         tokio::time::sleep(Duration::from_secs(1)).await;
-        ensure!(daemon.is_running()?, "the daemon ended:\n{}", daemon.log_end());
+        ensure!(daemon.is_running()?, "the daemon ended:\n{}", daemon.log_tail());
         small_disk::free(&daemon)?;
     }
     acknowledged(300).await?;
@@ -107,16 +108,16 @@ async fn fill_to_the_end(limits: &[&str]) -> Outcome {
     client.settled("", "hook", Duration::from_secs(60)).await?;
     let mut ledger = Ledger::default();
     puts.iter().for_each(|put| ledger.put(put, &["hook"]));
-    for record in receiver.records()?.iter().filter(|record| record.is_taken()) {
-        ledger.delivered("hook", &Arrived { id: record.event_id.clone(), mark: record.mark.clone() });
+    for record in receiver.records()?.iter().filter(|record| record.is_accepted()) {
+        ledger.delivered("hook", &ReceivedEvent { id: record.event_id.clone(), mark: record.mark.clone() });
     }
-    ledger.account().demand_complete()?;
+    ledger.report().ensure_complete()?;
     daemon.end()
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_disk_filled_to_its_end_and_freed_again_loses_nothing() -> Outcome {
-    match small_disk::why_not() {
+    match small_disk::unavailable_reason() {
         Some(why) => Ok(skip("a_disk_filled_to_its_end_and_freed_again_loses_nothing", &why)?),
         None => fill_to_the_end(&[]).await,
     }
@@ -125,7 +126,7 @@ async fn a_disk_filled_to_its_end_and_freed_again_loses_nothing() -> Outcome {
 #[tokio::test(flavor = "multi_thread")]
 async fn databases_that_run_out_of_room_are_opened_again_once_there_is_some() -> Outcome {
     let limits = ["storage.warn_free=0", "storage.refuse_free=0", "storage.pause_free=0"];
-    match small_disk::why_not() {
+    match small_disk::unavailable_reason() {
         Some(why) => Ok(skip("databases_that_run_out_of_room_are_opened_again_once_there_is_some", &why)?),
         None => fill_to_the_end(&limits).await,
     }

@@ -8,8 +8,8 @@ use bascule_tests::Outcome;
 use bascule_tests::client::{Client, entry, retries, target};
 use bascule_tests::daemon::{Daemon, Options};
 use bascule_tests::ledger::read_event;
-use bascule_tests::people::{allow, trust};
-use bascule_tests::wait::{PATIENCE, until};
+use bascule_tests::principals::{allow, trust};
+use bascule_tests::wait::{WAIT_TIMEOUT, until};
 
 const ROLE: &str = "arn:aws:iam::000000000000:role/hops";
 const PATTERN: &str = r#"{"source":["test.hop"]}"#;
@@ -66,7 +66,8 @@ async fn an_event_goes_to_another_bus_as_it_is_and_no_further() -> Outcome {
     ensure!(first[0].message_id != second[0].message_id, "two deliveries have one id");
     assert_eq!(second[0].attributes.get("AWSTraceHeader").map(String::as_str), Some("Root=1-hop"));
     // A second hop is not allowed, so the event becomes a dead letter on the second bus.
-    let letter = until("the dead letter", PATIENCE, async || Ok(client.dead_letters("second").await?.pop())).await?;
+    let letter =
+        until("the dead letter", WAIT_TIMEOUT, async || Ok(client.dead_letters("second").await?.pop())).await?;
     assert_eq!((letter.error_code.as_str(), letter.event_id.as_str()), ("THIRD_ACCOUNT_HOP_DETECTED", id.as_str()));
     ensure!(client.receive("third", None).await?.is_empty(), "it went further");
     let event = read_event(&letter.event).context("no event")?;
@@ -85,7 +86,7 @@ async fn what_the_other_bus_does_not_want_is_delivered_all_the_same() -> Outcome
     client.rule("", "hop", PATTERN).await?;
     client.targets("", "hop", vec![hop("deaf")]).await?;
     client.put_one(entry("test.hop", "t", "{}")).await?;
-    client.settled("", "hop", PATIENCE).await?;
+    client.settled("", "hop", WAIT_TIMEOUT).await?;
     let counts = client.counts("", "hop", "hop").await?;
     assert_eq!((counts.delivered, counts.dead_lettered), (1, 0));
     // An event for a deleted bus is dead-lettered immediately.
@@ -95,7 +96,7 @@ async fn what_the_other_bus_does_not_want_is_delivered_all_the_same() -> Outcome
         .delete_event_bus(bascule_api::v1::DeleteEventBusRequest { name: "deaf".to_owned(), ..Default::default() })
         .await?;
     client.put_one(entry("test.hop", "t", "{}")).await?;
-    let letter = until("the dead letter", PATIENCE, async || Ok(client.dead_letters("").await?.pop())).await?;
+    let letter = until("the dead letter", WAIT_TIMEOUT, async || Ok(client.dead_letters("").await?.pop())).await?;
     assert_eq!((letter.error_code.as_str(), letter.retry_attempts), ("NO_RESOURCE", 0));
     Ok(())
 }

@@ -6,7 +6,7 @@ use bascule_tests::Outcome;
 use bascule_tests::client::{Client, entry, reason, signing, target};
 use bascule_tests::daemon::{Daemon, Options};
 use bascule_tests::receiver::Receiver;
-use bascule_tests::wait::{PATIENCE, until};
+use bascule_tests::wait::{WAIT_TIMEOUT, until};
 
 const DETAIL: &str = r#"{"id":"i-1","state":"on","n":1.10,"tags":{"a":["b"]}}"#;
 
@@ -83,12 +83,12 @@ async fn http_targets_get_bodies_and_parameters_of_the_event() -> Outcome {
     let made = template(&[("s", "$.detail.state")], r#"{"state":<s>}"#);
     client.targets("", "hook", vec![Target { id: "t".to_owned(), arn, http_parameters, ..made }]).await?;
     client.put_one(entry("test.input", "t", DETAIL)).await?;
-    let record = until("the call", PATIENCE, async || Ok(receiver.at("/hook/i-1")?.pop())).await?;
+    let record = until("the call", WAIT_TIMEOUT, async || Ok(receiver.at("/hook/i-1")?.pop())).await?;
     let header = record.headers.get("x-state").map(String::as_str);
     ensure!(record.body == r#"{"state":"on"}"# && header == Some("on"), "{record:?}");
     // If the event lacks a required field, the target is not called and there is no retry.
     client.put_one(entry("test.input", "t", r#"{"state":"on"}"#)).await?;
-    let letter = until("the dead letter", PATIENCE, async || Ok(client.dead_letters("").await?.pop())).await?;
+    let letter = until("the dead letter", WAIT_TIMEOUT, async || Ok(client.dead_letters("").await?.pop())).await?;
     assert_eq!((letter.error_code.as_str(), letter.retry_attempts), ("INVALID_PARAMETER", 0));
     ensure!(letter.error_message.contains("`$.detail.id`"), "{}", letter.error_message);
     Ok(())
@@ -103,7 +103,7 @@ async fn what_is_no_json_is_a_dead_letter_with_the_event_in_it() -> Outcome {
     let made = template(&[("gone", "$.detail.gone")], r#"{"a": <gone>}"#);
     client.targets("", "inbox", vec![Target { id: "t".to_owned(), arn, ..made }]).await?;
     client.put_one(entry("test.input", "t", DETAIL)).await?;
-    let letter = until("the dead letter", PATIENCE, async || Ok(client.dead_letters("").await?.pop())).await?;
+    let letter = until("the dead letter", WAIT_TIMEOUT, async || Ok(client.dead_letters("").await?.pop())).await?;
     assert_eq!(letter.error_code, "INVALID_JSON");
     ensure!(letter.event.contains(DETAIL), "{}", letter.event);
     ensure!(client.receive("inbox", None).await?.is_empty(), "it arrived all the same");

@@ -4,9 +4,9 @@ use anyhow::ensure;
 use bascule_api::v1::{CreateQueueRequest, DescribeQueueRequest, DescribeQueueResponse, UpdateQueueRequest};
 use bascule_tests::Outcome;
 use bascule_tests::client::{Client, dead_letters_to, entry, reason, retries, target};
-use bascule_tests::command::{ask, run};
+use bascule_tests::command::{run, run_json};
 use bascule_tests::daemon::{Daemon, Options};
-use bascule_tests::wait::{PATIENCE, stays, until};
+use bascule_tests::wait::{WAIT_TIMEOUT, stays, until};
 
 const PATTERN: &str = r#"{"source":["test.limits"]}"#;
 
@@ -32,7 +32,7 @@ async fn a_full_queue_takes_messages_again_once_some_are_deleted() -> Outcome {
     client.targets("", "all", vec![target("small", &arn)]).await?;
     client.put((0..9).map(|number| entry("test.limits", "t", &format!("{{\"number\":{number}}}"))).collect()).await?;
     let count = async || Ok::<_, anyhow::Error>(describe(&client, "small").await?.message_count);
-    until("five messages", PATIENCE, async || Ok((count().await? == Some(5)).then_some(()))).await?;
+    until("five messages", WAIT_TIMEOUT, async || Ok((count().await? == Some(5)).then_some(()))).await?;
     let second = std::time::Duration::from_secs(1);
     stays("five messages are all that it takes", second, async || Ok(count().await? == Some(5))).await?;
     // The other four arrive as soon as the queue has space.
@@ -74,23 +74,23 @@ async fn the_limits_of_a_queue_with_messages_can_be_set_and_taken_away() -> Outc
     for _ in 0..3 {
         put().await?;
     }
-    let shown = ask(&daemon, &["queue", "update", "inbox", "--max-messages", "4", "--max-bytes", "1MiB"])?;
+    let shown = run_json(&daemon, &["queue", "update", "inbox", "--max-messages", "4", "--max-bytes", "1MiB"])?;
     ensure!(shown["MaxMessages"] == 4 && shown["MaxBytes"] == 1_048_576, "{shown}");
     for _ in 0..3 {
         put().await?;
     }
     let is = async |count| {
         let what = format!("{count} messages");
-        until(&what, PATIENCE, async || {
+        until(&what, WAIT_TIMEOUT, async || {
             let seen = describe(&client, "inbox").await?;
             Ok((seen.visible_message_count == count).then_some(()))
         })
         .await
     };
     is(4).await?;
-    let shown = ask(&daemon, &["queue", "describe", "inbox"])?;
+    let shown = run_json(&daemon, &["queue", "describe", "inbox"])?;
     ensure!(shown["MaxMessages"] == 4 && shown["MessageCount"] == 4, "{shown}");
-    ask(&daemon, &["queue", "update", "inbox", "--max-messages", "0"])?;
+    run_json(&daemon, &["queue", "update", "inbox", "--max-messages", "0"])?;
     is(6).await?;
     // An out-of-range value is rejected, with the field and its limit.
     let too_much = UpdateQueueRequest {

@@ -11,12 +11,12 @@ use bascule_tests::Outcome;
 use bascule_tests::client::{Client, entry, reason};
 use bascule_tests::command;
 use bascule_tests::daemon::{Daemon, Options};
-use bascule_tests::ledger::{Fate, read_event};
-use bascule_tests::producers::{Plan, Producers};
-use bascule_tests::wait::{PATIENCE, until};
+use bascule_tests::ledger::{PutStatus, read_event};
+use bascule_tests::producers::{ProducerPlan, Producers};
+use bascule_tests::wait::{WAIT_TIMEOUT, until};
 
 async fn receive_one(client: &Client, queue: &str, hidden_s: Option<u32>) -> Outcome<QueueMessage> {
-    until("a message", PATIENCE, async || Ok(client.receive(queue, hidden_s).await?.pop())).await
+    until("a message", WAIT_TIMEOUT, async || Ok(client.receive(queue, hidden_s).await?.pop())).await
 }
 
 /// The code of each handle's result, empty for those that are deleted.
@@ -175,21 +175,21 @@ async fn a_queue_that_holds_more_than_is_counted_says_so() -> Outcome {
     };
     let few = describe().await?;
     assert_eq!((few.visible_message_count, few.in_flight_message_count, few.counts_are_lower_bounds), (0, 1, false));
-    let plan = Plan {
+    let plan = ProducerPlan {
         producers: 8,
         batch: 10,
         calls: Some(usize::try_from(COUNTED)? / 80 + 1),
         source: "test.queue".to_owned(),
-        ..Plan::default()
+        ..ProducerPlan::default()
     };
     let puts = Producers::start(daemon.context()?, plan).finish().await?;
-    ensure!(puts.iter().all(|put| matches!(put.fate, Fate::Acknowledged(_))), "a put failed");
-    client.settled("", "inbox", PATIENCE).await?;
+    ensure!(puts.iter().all(|put| matches!(put.fate, PutStatus::Acknowledged(_))), "a put failed");
+    client.settled("", "inbox", WAIT_TIMEOUT).await?;
     let (least_s, many) = (began.elapsed().as_secs() - 1, describe().await?);
     assert_eq!((many.visible_message_count, many.in_flight_message_count), (COUNTED, 0));
     ensure!(many.counts_are_lower_bounds, "it does not say that there are more");
     ensure!(many.oldest_message_age_seconds >= least_s, "{many:?} after {least_s} s");
-    let told = command::ask(&daemon, &["queue", "describe", "inbox"])?;
+    let told = command::run_json(&daemon, &["queue", "describe", "inbox"])?;
     assert_eq!((&told["VisibleMessageCount"], &told["CountsAreLowerBounds"]), (&COUNTED.into(), &true.into()));
     Ok(())
 }

@@ -5,7 +5,7 @@ use bascule_api::v1::{CreateQueueRequest, DeleteQueueRequest, DescribeQueueReque
 use bascule_tests::Outcome;
 use bascule_tests::client::{Client, entry, reason, target};
 use bascule_tests::daemon::{Daemon, Options};
-use bascule_tests::wait::{PATIENCE, until};
+use bascule_tests::wait::{WAIT_TIMEOUT, until};
 use tonic::Status;
 
 const PATTERN: &str = r#"{"source":["test.queue"]}"#;
@@ -34,7 +34,7 @@ async fn what_was_received_too_often_goes_to_the_other_queue() -> Outcome {
     let mut counts = Vec::new();
     let mut id = String::new();
     for _ in 0..2 {
-        let message = until("a message", PATIENCE, async || Ok(client.receive("inbox", None).await?.pop())).await?;
+        let message = until("a message", WAIT_TIMEOUT, async || Ok(client.receive("inbox", None).await?.pop())).await?;
         counts.push(message.receive_count);
         id = message.message_id;
     }
@@ -44,7 +44,8 @@ async fn what_was_received_too_often_goes_to_the_other_queue() -> Outcome {
     daemon.kill9()?;
     daemon.start_again()?;
     let client = Client::operator(&daemon).await?;
-    let moved = until("the dead one", PATIENCE, async || Ok(client.receive("dead", Some(600)).await?.pop())).await?;
+    let moved =
+        until("the dead one", WAIT_TIMEOUT, async || Ok(client.receive("dead", Some(600)).await?.pop())).await?;
     assert_eq!((moved.message_id.as_str(), moved.receive_count), (id.as_str(), 1));
     ensure!(moved.body.contains(r#""mark":"m""#), "{}", moved.body);
     assert_eq!(moved.attributes.get("DeadLetterQueueSourceArn"), Some(&arn));
@@ -68,7 +69,7 @@ async fn without_the_other_queue_a_message_stays() -> Outcome {
     client.session().queues().delete_queue(request).await?;
     client.put_one(entry("test.queue", "t", "{}")).await?;
     for count in 1..4 {
-        let message = until("a message", PATIENCE, async || Ok(client.receive("inbox", None).await?.pop())).await?;
+        let message = until("a message", WAIT_TIMEOUT, async || Ok(client.receive("inbox", None).await?.pop())).await?;
         assert_eq!(message.receive_count, count);
     }
     Ok(())
@@ -117,7 +118,7 @@ async fn a_purge_deletes_what_lies_there_and_nothing_else() -> Outcome {
     assert_eq!((tried.deleted_message_count, purged.deleted_message_count), (0, MESSAGES));
     ensure!(client.receive("inbox", None).await?.is_empty(), "something is left");
     let id = client.put_one(entry("test.queue", "t", "{}")).await?;
-    let message = until("a new message", PATIENCE, async || Ok(client.receive("inbox", None).await?.pop())).await?;
+    let message = until("a new message", WAIT_TIMEOUT, async || Ok(client.receive("inbox", None).await?.pop())).await?;
     ensure!(message.body.contains(&id), "{}", message.body);
     assert_eq!(client.drain_at_least("other", MESSAGES as usize + 1).await?.len() as u64, MESSAGES + 1);
     let absent = PurgeQueueRequest { queue_name: "absent".to_owned(), ..PurgeQueueRequest::default() };

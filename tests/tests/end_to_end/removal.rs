@@ -11,7 +11,7 @@ use bascule_tests::Outcome;
 use bascule_tests::client::{Client, entry, reason, signing, target};
 use bascule_tests::daemon::{Daemon, Options};
 use bascule_tests::receiver::Receiver;
-use bascule_tests::wait::{PATIENCE, stays, until};
+use bascule_tests::wait::{WAIT_TIMEOUT, stays, until};
 
 /// Longer than the maximum delay of a second retry, so any remaining delivery would show up.
 const QUIET: Duration = Duration::from_millis(2_500);
@@ -43,14 +43,14 @@ async fn a_removed_target_is_called_no_more() -> Outcome {
     let pattern = r#"{"source":["test.gone"]}"#;
     client.webhook("gone", pattern, &receiver.url(path)).await?;
     client.put((0..10).map(|_| entry("test.gone", "t", "{}")).collect()).await?;
-    until("every event attempted", PATIENCE, async || Ok((receiver.at(path)?.len() >= 10).then_some(()))).await?;
+    until("every event attempted", WAIT_TIMEOUT, async || Ok((receiver.at(path)?.len() >= 10).then_some(()))).await?;
     assert_eq!(client.counts("", "gone", "gone").await?.pending, 10);
     assert_eq!(delete_rule(&client, "", "gone").await, Err("RULE_HAS_TARGETS".to_owned()));
     remove_target(&client, "", "gone", "gone").await?;
     delete_rule(&client, "", "gone").await.map_err(anyhow::Error::msg)?;
     // In-flight attempts may finish. No more may follow, even though the receiver now accepts them.
     receiver.behave(path, "/ok")?;
-    let before = until("the last open attempt", PATIENCE, async || {
+    let before = until("the last open attempt", WAIT_TIMEOUT, async || {
         let seen = receiver.at(path)?.len();
         tokio::time::sleep(Duration::from_millis(300)).await;
         Ok((receiver.at(path)?.len() == seen).then_some(seen))
@@ -62,7 +62,7 @@ async fn a_removed_target_is_called_no_more() -> Outcome {
     client.rule("", "gone", pattern).await?;
     client.targets("", "gone", vec![target("gone", &arn)]).await?;
     let id = client.put_one(entry("test.gone", "t", "{}")).await?;
-    let told = client.settled("", "gone", PATIENCE).await?;
+    let told = client.settled("", "gone", WAIT_TIMEOUT).await?;
     assert_eq!((told[0].delivered, told[0].pending), (1, 0));
     let after: Vec<_> = receiver.at(path)?.into_iter().skip(before).collect();
     assert_eq!(after.iter().map(|record| record.event_id.as_str()).collect::<Vec<_>>(), [id.as_str()]);
@@ -89,7 +89,7 @@ async fn a_deleted_queue_takes_its_messages_along() -> Outcome {
     ensure!(gone.to_string().contains("inbox"), "{gone}");
     // New events for the deleted queue are still counted, and do not block the rule.
     client.put_one(entry("test.queue", "t", "{}")).await?;
-    let told = client.settled("", "inbox", PATIENCE).await?;
+    let told = client.settled("", "inbox", WAIT_TIMEOUT).await?;
     ensure!(told[0].delivered + told[0].dead_lettered + told[0].cancelled == 11, "{told:?}");
     // A recreated queue is empty and rejects old receipts.
     client.queue("inbox").await?;
@@ -117,7 +117,7 @@ async fn a_bus_goes_when_its_rules_are_gone() -> Outcome {
         put
     };
     client.put((0..5).map(|_| on_short()).collect()).await?;
-    until("an attempt", PATIENCE, async || Ok((!receiver.at(path)?.is_empty()).then_some(()))).await?;
+    until("an attempt", WAIT_TIMEOUT, async || Ok((!receiver.at(path)?.is_empty()).then_some(()))).await?;
     let delete = || DeleteEventBusRequest { name: "short".to_owned(), ..DeleteEventBusRequest::default() };
     let Err(status) = client.session().event_buses().delete_event_bus(delete()).await else {
         anyhow::bail!("a bus with rules was deleted")

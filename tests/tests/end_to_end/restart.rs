@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use bascule_tests::Outcome;
+use bascule_tests::certificates::TestCertificates;
 use bascule_tests::client::{Client, entry};
 use bascule_tests::daemon::{Daemon, Options};
-use bascule_tests::ledger::{Arrived, Ledger, read_event};
-use bascule_tests::outsiders::Outsiders;
-use bascule_tests::producers::{Plan, Producers};
+use bascule_tests::ledger::{Ledger, ReceivedEvent, read_event};
+use bascule_tests::producers::{ProducerPlan, Producers};
 use bascule_tests::receiver::Receiver;
-use bascule_tests::wait::{PATIENCE, until};
+use bascule_tests::wait::{WAIT_TIMEOUT, until};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use tokio::net::TcpStream;
@@ -27,16 +27,21 @@ async fn a_restart_repeats_nothing_and_loses_nothing() -> Outcome {
     client.webhook("hook", pattern, &receiver.url("/ok/hook")).await?;
     client.webhook("sick", pattern, &receiver.url("/status/503/sick")).await?;
     client.queued("inbox", pattern).await?;
-    let plan = Plan { producers: 4, batch: 5, ..Plan::default() };
+    let plan = ProducerPlan { producers: 4, batch: 5, ..ProducerPlan::default() };
     let producers = Producers::start(daemon.context()?, plan);
     // Restart twice under load.
     for round in 1..=2 {
-        until("acknowledged events", PATIENCE, async || Ok((producers.acknowledged() >= round * 200).then_some(())))
-            .await?;
+        until(
+            "acknowledged events",
+            WAIT_TIMEOUT,
+            async || Ok((producers.acknowledged() >= round * 200).then_some(())),
+        )
+        .await?;
         daemon.restart()?;
         producers.redirect(daemon.context()?);
     }
-    until("events after the restarts", PATIENCE, async || Ok((producers.acknowledged() >= 500).then_some(()))).await?;
+    until("events after the restarts", WAIT_TIMEOUT, async || Ok((producers.acknowledged() >= 500).then_some(())))
+        .await?;
     let puts = producers.stop().await?;
     receiver.behave("/status/503/sick", "/ok")?;
     let client = Client::operator(&daemon).await?;
@@ -48,14 +53,14 @@ async fn a_restart_repeats_nothing_and_loses_nothing() -> Outcome {
         client.settled("", lane, Duration::from_secs(60)).await?;
         ledger.counted(lane, client.counts("", lane, lane).await?);
     }
-    for record in receiver.records()?.iter().filter(|record| record.is_taken()) {
+    for record in receiver.records()?.iter().filter(|record| record.is_accepted()) {
         let lane = record.path.rsplit('/').next().unwrap_or_default();
-        ledger.delivered(lane, &Arrived { id: record.event_id.clone(), mark: record.mark.clone() });
+        ledger.delivered(lane, &ReceivedEvent { id: record.event_id.clone(), mark: record.mark.clone() });
     }
     for message in client.drain("inbox").await? {
         ledger.delivered("inbox", &read_event(&message.body).unwrap_or_default());
     }
-    ledger.account().demand_exact()
+    ledger.report().ensure_exact()
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -65,12 +70,12 @@ async fn an_idle_restart_keeps_everything_and_calls_nobody() -> Outcome {
     let client = Client::operator(&daemon).await?;
     client.webhook("hook", r#"{"source":["test.idle"]}"#, &receiver.url("/ok")).await?;
     client.put((0..10).map(|_| entry("test.idle", "t", "{}")).collect()).await?;
-    client.settled("", "hook", PATIENCE).await?;
+    client.settled("", "hook", WAIT_TIMEOUT).await?;
     daemon.restart()?;
     let client = Client::operator(&daemon).await?;
     assert_eq!(client.counts("", "hook", "hook").await?.delivered, 10);
     let last = client.put_one(entry("test.idle", "t", "{}")).await?;
-    client.settled("", "hook", PATIENCE).await?;
+    client.settled("", "hook", WAIT_TIMEOUT).await?;
     let records = receiver.at("/ok")?;
     assert_eq!(records.len(), 11);
     assert_eq!(records[10].event_id, last);
@@ -82,12 +87,12 @@ async fn certificates_are_read_anew_on_a_signal() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let old = Client::operator(&daemon).await?;
     let before = shown_certificate(&daemon).await?;
-    let (certificate, key) = Outsiders::of(&daemon)?.new_server()?;
+    let (certificate, key) = TestCertificates::of(&daemon)?.new_server()?;
     let paths = [daemon.pki().join("server.pem"), daemon.pki().join("server.key")];
     // A new certificate without its key is rejected, and the old pair stays in use.
     fs::write(&paths[0], &certificate)?;
     daemon.reload()?;
-    until("a refusal in the log", PATIENCE, async || {
+    until("a refusal in the log", WAIT_TIMEOUT, async || {
         Ok(fs::read_to_string(daemon.log_path())?.contains("cannot reload the certificates").then_some(()))
     })
     .await?;
@@ -95,7 +100,7 @@ async fn certificates_are_read_anew_on_a_signal() -> Outcome {
     fs::write(&paths[1], &key)?;
     daemon.reload()?;
     let wanted = CertificateDer::from_pem_slice(certificate.as_bytes())?;
-    until("the new certificate", PATIENCE, async || {
+    until("the new certificate", WAIT_TIMEOUT, async || {
         Ok((shown_certificate(&daemon).await?.as_ref() == wanted.as_ref()).then_some(()))
     })
     .await?;

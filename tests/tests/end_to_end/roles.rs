@@ -12,14 +12,14 @@ use bascule_api::v1::{
 use bascule_tests::Outcome;
 use bascule_tests::client::{Client, dead_letters_to, entry, reason, retries, signing, target};
 use bascule_tests::daemon::{Daemon, Options};
-use bascule_tests::people::{People, allow, document, trust};
+use bascule_tests::principals::{TestPrincipals, allow, document, trust};
 use bascule_tests::receiver::Receiver;
-use bascule_tests::wait::{PATIENCE, stays, until};
+use bascule_tests::wait::{WAIT_TIMEOUT, stays, until};
 
 const EVENTS: &str = r#"{"Service":"events.amazonaws.com"}"#;
 const FAR: &str = "111122223333";
 /// The time within which a permission change takes effect.
-const FELT: Duration = Duration::from_secs(1);
+const PROPAGATION_TIME: Duration = Duration::from_secs(1);
 /// Longer than the maximum delay of a second retry, so any remaining delivery would show up.
 const QUIET: Duration = Duration::from_millis(2_500);
 
@@ -31,14 +31,14 @@ fn by(role: &str, id: &str, arn: &str) -> Target {
     Target { role_arn: role.to_owned(), ..target(id, arn) }
 }
 
-async fn told(client: &Client, rule: &str) -> Outcome<TargetDelivery> {
+async fn target_delivery(client: &Client, rule: &str) -> Outcome<TargetDelivery> {
     client.deliveries("", rule).await?.pop().context("no target")
 }
 
 /// Waits until the rule's only target is in `state`.
-async fn stands(client: &Client, rule: &str, state: DeliveryState) -> Outcome<TargetDelivery> {
-    until(&format!("`{rule}` is {state:?}"), PATIENCE, async || {
-        let told = told(client, rule).await?;
+async fn await_state(client: &Client, rule: &str, state: DeliveryState) -> Outcome<TargetDelivery> {
+    until(&format!("`{rule}` is {state:?}"), WAIT_TIMEOUT, async || {
+        let told = target_delivery(client, rule).await?;
         Ok((told.state() == state).then_some(told))
     })
     .await
@@ -78,7 +78,7 @@ fn trust_for(rule: &str) -> String {
     )
 }
 
-async fn queue_says(client: &Client, queue: &str, effect: &str, arn: &str) -> Outcome {
+async fn set_queue_policy(client: &Client, queue: &str, effect: &str, arn: &str) -> Outcome {
     let policy = format!(
         r#"{{"Version":"2012-10-17","Statement":[{{"Effect":"{effect}","Principal":{EVENTS},"Action":"sqs:SendMessage","Resource":"{arn}"}}]}}"#
     );
@@ -102,13 +102,13 @@ async fn a_role_reaches_its_own_queue_and_no_other() -> Outcome {
     assert_eq!(client.drain_at_least("own", 20).await?.len(), 20);
     for rule in ["own", "made"] {
         assert_eq!(client.counts("", rule, rule).await?.delivered, 10);
-        assert_eq!(told(&client, rule).await?.reason, "");
+        assert_eq!(target_delivery(&client, rule).await?.reason, "");
     }
-    let other = stands(&client, "other", DeliveryState::Forbidden).await?;
+    let other = await_state(&client, "other", DeliveryState::Forbidden).await?;
     ensure!(other.pending == 10 && other.reason.contains("no identity policy allows it"), "{other:?}");
     may(&client, "carry", &allow("sqs:SendMessage", "*")).await?;
     assert_eq!(client.drain_at_least("other", 10).await?.len(), 10);
-    stands(&client, "other", DeliveryState::Flowing).await?;
+    await_state(&client, "other", DeliveryState::Flowing).await?;
     // New events reach the queue immediately again.
     client.put_one(entry("test.own", "t", "{}")).await?;
     client.drain_at_least("other", 1).await?;
@@ -130,16 +130,16 @@ async fn a_role_that_is_deleted_stops_a_thousand_deliveries_and_brings_them_back
     client.rule("", "hook", &pattern("test.role")).await?;
     client.targets("", "hook", vec![by(&role, "hook", &destination)]).await?;
     put_many(&client, "test.role", 1_000).await?;
-    until("some were tried", PATIENCE, async || Ok((receiver.at(path)?.len() >= 10).then_some(()))).await?;
+    until("some were tried", WAIT_TIMEOUT, async || Ok((receiver.at(path)?.len() >= 10).then_some(()))).await?;
     let request = DeleteRoleRequest { role_name: "carry".to_owned(), ..DeleteRoleRequest::default() };
     client.session().roles().delete_role(request).await?;
-    tokio::time::sleep(FELT).await;
+    tokio::time::sleep(PROPAGATION_TIME).await;
     let before = receiver.at(path)?.len();
     receiver.behave(path, "/ok")?;
     put_many(&client, "test.role", 10).await?;
     let silence = async || Ok(receiver.at(path)?.len() == before);
     stays("silence without the role", QUIET, silence).await?;
-    let found = stands(&client, "hook", DeliveryState::Forbidden).await?;
+    let found = await_state(&client, "hook", DeliveryState::Forbidden).await?;
     assert_eq!((found.pending, found.delivered, found.dead_lettered), (1_010, 0, 0));
     ensure!(found.reason.contains("does not exist"), "{found:?}");
     // The next leader makes no attempt either.
@@ -147,12 +147,12 @@ async fn a_role_that_is_deleted_stops_a_thousand_deliveries_and_brings_them_back
     daemon.start_again()?;
     let client = Client::operator(&daemon).await?;
     stays("silence after a crash", QUIET, silence).await?;
-    assert_eq!(told(&client, "hook").await?.pending, 1_010);
+    assert_eq!(target_delivery(&client, "hook").await?.pending, 1_010);
     role_for(&client, &destination).await?;
-    until("it goes on", FELT, async || Ok((receiver.at(path)?.len() > before).then_some(()))).await?;
-    let found = client.settled("", "hook", PATIENCE * 2).await?;
+    until("it goes on", PROPAGATION_TIME, async || Ok((receiver.at(path)?.len() > before).then_some(()))).await?;
+    let found = client.settled("", "hook", WAIT_TIMEOUT * 2).await?;
     assert_eq!((found[0].delivered, found[0].dead_lettered), (1_010, 0));
-    stands(&client, "hook", DeliveryState::Flowing).await?;
+    await_state(&client, "hook", DeliveryState::Flowing).await?;
     Ok(())
 }
 
@@ -166,10 +166,10 @@ async fn policy_and_trust_of_a_role_are_asked_each_time() -> Outcome {
     let rule = client.rule("", "ship", &pattern("test.ship")).await?;
     client.targets("", "ship", vec![by(&role, "ship", &queue)]).await?;
     let waits = async |why: &str| {
-        tokio::time::sleep(FELT).await;
+        tokio::time::sleep(PROPAGATION_TIME).await;
         client.put_one(entry("test.ship", "t", "{}")).await?;
-        stays("nothing comes", FELT, async || Ok(client.receive("inbox", None).await?.is_empty())).await?;
-        let found = stands(&client, "ship", DeliveryState::Forbidden).await?;
+        stays("nothing comes", PROPAGATION_TIME, async || Ok(client.receive("inbox", None).await?.is_empty())).await?;
+        let found = await_state(&client, "ship", DeliveryState::Forbidden).await?;
         ensure!(found.pending == 1 && found.reason.contains(why), "{found:?}");
         Ok::<_, anyhow::Error>(())
     };
@@ -181,7 +181,7 @@ async fn policy_and_trust_of_a_role_are_asked_each_time() -> Outcome {
     waits("cannot be assumed").await?;
     trusts(&client, "carry", &trust_for(&rule)).await?;
     client.drain_at_least("inbox", 1).await?;
-    let found = client.settled("", "ship", PATIENCE).await?;
+    let found = client.settled("", "ship", WAIT_TIMEOUT).await?;
     assert_eq!((found[0].delivered, found[0].dead_lettered), (2, 0));
     Ok(())
 }
@@ -189,8 +189,8 @@ async fn policy_and_trust_of_a_role_are_asked_each_time() -> Outcome {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_bus_of_another_account_takes_what_both_sides_allow() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
-    let people = People::of(&daemon).await?;
-    let (client, far) = (people.operator(), people.account(FAR, "").await?);
+    let principals = TestPrincipals::of(&daemon).await?;
+    let (client, far) = (principals.operator(), principals.account(FAR, "").await?);
     far.bus("inbound").await?;
     let queue = far.queue("inbox").await?;
     far.rule("inbound", "keep", &pattern("test.far")).await?;
@@ -213,7 +213,7 @@ async fn a_bus_of_another_account_takes_what_both_sides_allow() -> Outcome {
     let waits = async |pending: u64, why: &str| {
         client.put_one(entry("test.far", "t", "{}")).await?;
         stays("nothing comes", QUIET, async || Ok(far.receive("inbox", None).await?.is_empty())).await?;
-        let found = stands(client, "hop", DeliveryState::Forbidden).await?;
+        let found = await_state(client, "hop", DeliveryState::Forbidden).await?;
         ensure!(found.pending == pending && found.reason.contains(why), "{found:?}");
         Ok::<_, anyhow::Error>(())
     };
@@ -229,16 +229,16 @@ async fn a_bus_of_another_account_takes_what_both_sides_allow() -> Outcome {
         ..RemovePermissionRequest::default()
     };
     far.session().event_buses().remove_permission(request).await?;
-    tokio::time::sleep(FELT).await;
+    tokio::time::sleep(PROPAGATION_TIME).await;
     waits(1, "no resource policy allows it").await?;
     open().await?;
     far.drain_at_least("inbox", 1).await?;
     may(client, "carry", &allow("events:PutEvents", "arn:aws:events:*:*:event-bus/other")).await?;
-    tokio::time::sleep(FELT).await;
+    tokio::time::sleep(PROPAGATION_TIME).await;
     waits(1, "no identity policy allows it").await?;
     may(client, "carry", &full).await?;
     far.drain_at_least("inbox", 1).await?;
-    let found = client.settled("", "hop", PATIENCE).await?;
+    let found = client.settled("", "hop", WAIT_TIMEOUT).await?;
     assert_eq!((found[0].delivered, found[0].dead_lettered), (4, 0));
     Ok(())
 }
@@ -264,7 +264,7 @@ async fn an_event_that_a_policy_refuses_waits_by_itself() -> Outcome {
     ensure!(message.body.contains("test.shop"), "{}", message.body);
     let held = async || Ok(client.receive("inbox", None).await?.is_empty());
     stays("the other one waits", QUIET, held).await?;
-    let found = told(&client, "hop").await?;
+    let found = target_delivery(&client, "hop").await?;
     assert_eq!((found.delivered, found.pending, found.state()), (1, 1, DeliveryState::Flowing));
     may(&client, "carry", &just("test.*")).await?;
     let message = client.drain_at_least("inbox", 1).await?.remove(0);
@@ -275,8 +275,8 @@ async fn an_event_that_a_policy_refuses_waits_by_itself() -> Outcome {
 #[tokio::test(flavor = "multi_thread")]
 async fn without_a_role_the_service_goes_where_it_is_let() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
-    let people = People::of(&daemon).await?;
-    let (client, far) = (people.operator(), people.account(FAR, "").await?);
+    let principals = TestPrincipals::of(&daemon).await?;
+    let (client, far) = (principals.operator(), principals.account(FAR, "").await?);
     let (own, foreign) = (client.queue("inbox").await?, far.queue("inbox").await?);
     for (rule, arn) in [("own", &own), ("foreign", &foreign)] {
         client.rule("", rule, &pattern("test.alone")).await?;
@@ -284,19 +284,19 @@ async fn without_a_role_the_service_goes_where_it_is_let() -> Outcome {
     }
     client.put_one(entry("test.alone", "t", "{}")).await?;
     client.drain_at_least("inbox", 1).await?;
-    let found = stands(client, "foreign", DeliveryState::Forbidden).await?;
+    let found = await_state(client, "foreign", DeliveryState::Forbidden).await?;
     ensure!(found.pending == 1 && found.reason.contains("no resource policy allows it"), "{found:?}");
-    queue_says(&far, "inbox", "Allow", &foreign).await?;
+    set_queue_policy(&far, "inbox", "Allow", &foreign).await?;
     far.drain_at_least("inbox", 1).await?;
     // Within the same account, an explicit deny stops the delivery.
-    queue_says(client, "inbox", "Deny", &own).await?;
-    tokio::time::sleep(FELT).await;
+    set_queue_policy(client, "inbox", "Deny", &own).await?;
+    tokio::time::sleep(PROPAGATION_TIME).await;
     client.put_one(entry("test.alone", "t", "{}")).await?;
     far.drain_at_least("inbox", 1).await?;
-    let found = stands(client, "own", DeliveryState::Forbidden).await?;
+    let found = await_state(client, "own", DeliveryState::Forbidden).await?;
     ensure!(found.pending == 1 && found.reason.contains("denied by"), "{found:?}");
     ensure!(client.receive("inbox", None).await?.is_empty(), "it came in spite of the denial");
-    queue_says(client, "inbox", "Allow", &own).await?;
+    set_queue_policy(client, "inbox", "Allow", &own).await?;
     client.drain_at_least("inbox", 1).await?;
     Ok(())
 }
@@ -304,13 +304,13 @@ async fn without_a_role_the_service_goes_where_it_is_let() -> Outcome {
 #[tokio::test(flavor = "multi_thread")]
 async fn who_puts_a_target_without_a_role_needs_its_right() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
-    let people = People::of(&daemon).await?;
-    let client = people.operator();
+    let principals = TestPrincipals::of(&daemon).await?;
+    let client = principals.operator();
     let (queue, letters) = (client.queue("inbox").await?, client.queue("letters").await?);
     client.rule("", "ship", &pattern("test.ship")).await?;
     let role = client.role("carry", &trust(EVENTS), &allow("sqs:SendMessage", "*")).await?;
     let put = ("Allow", "events:PutTargets", "*");
-    let setter = people.user("setter", &document(&[put])).await?;
+    let setter = principals.user("setter", &document(&[put])).await?;
     let try_put = async |target: Target| {
         let targets = vec![target];
         let request = PutTargetsRequest { rule: "ship".to_owned(), targets, ..PutTargetsRequest::default() };
@@ -335,8 +335,8 @@ async fn who_puts_a_target_without_a_role_needs_its_right() -> Outcome {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_role_that_the_service_cannot_take_is_refused() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
-    let people = People::of(&daemon).await?;
-    let (client, far) = (people.operator(), people.account(FAR, "").await?);
+    let principals = TestPrincipals::of(&daemon).await?;
+    let (client, far) = (principals.operator(), principals.account(FAR, "").await?);
     let queue = client.queue("inbox").await?;
     let other_service = client.role("lambda", &trust(r#"{"Service":"lambda.amazonaws.com"}"#), "").await?;
     let foreign = far.role("carry", &trust(EVENTS), "").await?;
@@ -378,10 +378,10 @@ async fn dead_letters_are_laid_where_the_service_may() -> Outcome {
     client.targets("", "hook", vec![target]).await?;
     client.put_one(entry("test.dead", "t", "{}")).await?;
     client.drain_at_least("letters", 1).await?;
-    queue_says(&client, "letters", "Deny", &letters).await?;
-    tokio::time::sleep(FELT).await;
+    set_queue_policy(&client, "letters", "Deny", &letters).await?;
+    tokio::time::sleep(PROPAGATION_TIME).await;
     let id = client.put_one(entry("test.dead", "t", "{}")).await?;
-    let letter = until("the dead letter", PATIENCE, async || Ok(client.dead_letters("").await?.pop())).await?;
+    let letter = until("the dead letter", WAIT_TIMEOUT, async || Ok(client.dead_letters("").await?.pop())).await?;
     assert_eq!(letter.event_id, id);
     ensure!(client.receive("letters", None).await?.is_empty(), "it came in spite of the denial");
     Ok(())
@@ -398,7 +398,7 @@ async fn what_is_forbidden_for_too_long_is_dead_for_want_of_permission() -> Outc
     let dead_letter_config: Option<DeadLetterConfig> = dead_letters_to(&letters);
     client.targets("", "ship", vec![Target { retry_policy, dead_letter_config, ..by(&role, "ship", &queue) }]).await?;
     client.put_one(entry("test.old", "t", "{}")).await?;
-    stands(&client, "ship", DeliveryState::Forbidden).await?;
+    await_state(&client, "ship", DeliveryState::Forbidden).await?;
     let mut found = Vec::new();
     until("the dead letter", Duration::from_secs(90), async || {
         found.extend(client.drain("letters").await?);
@@ -409,6 +409,6 @@ async fn what_is_forbidden_for_too_long_is_dead_for_want_of_permission() -> Outc
     let of = |name: &str| attributes.get(name).map_or("", String::as_str);
     assert_eq!((of("ERROR_CODE"), of("EXHAUSTED_RETRY_CONDITION")), ("NO_PERMISSIONS", "MaximumEventAgeInSeconds"));
     ensure!(of("ERROR_MESSAGE").contains("no identity policy allows it"), "{attributes:?}");
-    assert_eq!(told(&client, "ship").await?.dead_lettered, 1);
+    assert_eq!(target_delivery(&client, "ship").await?.dead_lettered, 1);
     Ok(())
 }

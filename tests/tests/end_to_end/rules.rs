@@ -5,8 +5,8 @@ use bascule_api::v1::{DeleteRuleRequest, DisableRuleRequest, EnableRuleRequest, 
 use bascule_tests::Outcome;
 use bascule_tests::client::{Client, entry, target};
 use bascule_tests::daemon::{Daemon, Options};
-use bascule_tests::ledger::{Fate, Ledger, Put, read_event};
-use bascule_tests::wait::PATIENCE;
+use bascule_tests::ledger::{Ledger, Put, PutStatus, read_event};
+use bascule_tests::wait::WAIT_TIMEOUT;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn each_rule_gets_what_it_matches_and_nothing_else() -> Outcome {
@@ -33,7 +33,7 @@ async fn each_rule_gets_what_it_matches_and_nothing_else() -> Outcome {
         let mark = format!("{source}-{colour}-{size}");
         let detail = format!(r#"{{"mark":"{mark}","colour":"{colour}","size":{size}}}"#);
         let id = client.put_one(entry(source, "t", &detail)).await?;
-        ledger.put(&Put { mark, fate: Fate::Acknowledged(id) }, lanes);
+        ledger.put(&Put { mark, fate: PutStatus::Acknowledged(id) }, lanes);
     }
     for (queue, count) in queues.iter().zip([3, 2, 4]) {
         for message in client.drain_at_least(queue, count).await? {
@@ -41,7 +41,7 @@ async fn each_rule_gets_what_it_matches_and_nothing_else() -> Outcome {
         }
         ledger.counted(queue, client.counts("", queue, queue).await?);
     }
-    ledger.account().demand_exact()
+    ledger.report().ensure_exact()
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -118,7 +118,7 @@ async fn all_targets_of_a_rule_get_each_event_and_buses_are_apart() -> Outcome {
         let got: Vec<String> = client.drain_at_least(queue, 1).await?.iter().map(|m| id(&m.body)).collect();
         assert_eq!(got, std::slice::from_ref(wanted), "{queue}");
     }
-    let told = client.settled("other", "both", PATIENCE).await?;
+    let told = client.settled("other", "both", WAIT_TIMEOUT).await?;
     assert_eq!(
         told.iter().map(|one| (one.target_id.as_str(), one.delivered)).collect::<Vec<_>>(),
         [("1", 1), ("2", 1)]

@@ -16,7 +16,7 @@ use bascule_tests::Outcome;
 use bascule_tests::client::{Client, entry, reason};
 use bascule_tests::daemon::{Daemon, Options};
 use bascule_tests::ledger::read_event;
-use bascule_tests::wait::PATIENCE;
+use bascule_tests::wait::WAIT_TIMEOUT;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tonic::codegen::tokio_stream::wrappers::ReceiverStream;
@@ -31,12 +31,12 @@ const SILENCE: Duration = Duration::from_millis(1_500);
 const TICKS_A_SECOND: u64 = 100;
 
 /// A raw subscription stream, without the client library's credit handling and reconnection.
-struct Wire {
+struct RawSubscription {
     requests: mpsc::Sender<SubscribeRequest>,
     responses: Streaming<SubscribeResponse>,
 }
 
-impl Wire {
+impl RawSubscription {
     async fn open(client: &Client, first: Option<Action>, limit: Duration) -> Result<Self, Status> {
         let (requests, sent) = mpsc::channel(64);
         let _ = requests.send(SubscribeRequest { action: first }).await;
@@ -47,7 +47,7 @@ impl Wire {
     }
 
     async fn start(client: &Client, queue: &str, credits: u32, hidden_s: u32) -> Outcome<Self> {
-        let mut wire = Self::open(client, Some(start(queue, credits, Some(hidden_s))), PATIENCE * 4).await?;
+        let mut wire = Self::open(client, Some(start(queue, credits, Some(hidden_s))), WAIT_TIMEOUT * 4).await?;
         ensure!(wire.state().await? == State::Active, "the first word is another");
         Ok(wire)
     }
@@ -57,7 +57,7 @@ impl Wire {
     }
 
     async fn event(&mut self) -> Outcome<Event> {
-        let response = timeout(PATIENCE, self.responses.message()).await.context("nothing came")??;
+        let response = timeout(WAIT_TIMEOUT, self.responses.message()).await.context("nothing came")??;
         response.context("the stream ended")?.event.context("an empty response")
     }
 
@@ -115,7 +115,7 @@ impl Wire {
     /// Skips all remaining responses and returns the stream's final status.
     async fn end(&mut self) -> Outcome<Option<Status>> {
         loop {
-            match timeout(PATIENCE, self.responses.message()).await.context("no end")? {
+            match timeout(WAIT_TIMEOUT, self.responses.message()).await.context("no end")? {
                 Ok(Some(_)) => {}
                 Ok(None) => return Ok(None),
                 Err(status) => return Ok(Some(status)),
@@ -168,7 +168,7 @@ async fn inbox() -> Outcome<(Daemon, Client)> {
 #[tokio::test(flavor = "multi_thread")]
 async fn credits_are_respected_and_acks_delete() -> Outcome {
     let (_daemon, client) = inbox().await?;
-    let mut wire = Wire::start(&client, "inbox", 3, LONG_S).await?;
+    let mut wire = RawSubscription::start(&client, "inbox", 3, LONG_S).await?;
     assert_eq!(wire.state().await?, State::WaitingForMessages);
     let put_ids = put(&client, 30).await?;
     let mut got = wire.collect(3).await?;
@@ -194,9 +194,9 @@ async fn credits_are_respected_and_acks_delete() -> Outcome {
     ensure!(client.drain("inbox").await?.is_empty(), "something is visible");
     // A client that half-closes the stream still gets its pending responses.
     wire.ask(ack(handles(&got[..1]))).await?;
-    let Wire { requests, responses } = wire;
+    let RawSubscription { requests, responses } = wire;
     drop(requests);
-    let mut rest = Wire { requests: mpsc::channel(1).0, responses };
+    let mut rest = RawSubscription { requests: mpsc::channel(1).0, responses };
     assert_eq!(codes(&rest.settled().await?), [""]);
     assert!(rest.end().await?.is_none());
     Ok(())
@@ -206,7 +206,7 @@ async fn credits_are_respected_and_acks_delete() -> Outcome {
 async fn messages_are_given_back_and_kept() -> Outcome {
     let (_daemon, client) = inbox().await?;
     put(&client, 1).await?;
-    let mut wire = Wire::start(&client, "inbox", 10, LONG_S).await?;
+    let mut wire = RawSubscription::start(&client, "inbox", 10, LONG_S).await?;
     let first = wire.messages().await?.remove(0);
     let nack = |handle: &str, delay_seconds| {
         Action::Nack(SubscribeNack { receipt_handles: vec![handle.to_owned()], delay_seconds })
@@ -227,7 +227,7 @@ async fn messages_are_given_back_and_kept() -> Outcome {
     wire.ask(nack(&third.receipt_handle, 2)).await?;
     assert_eq!(codes(&wire.settled().await?), [""]);
     drop(wire);
-    let mut brief = Wire::start(&client, "inbox", 2, 1).await?;
+    let mut brief = RawSubscription::start(&client, "inbox", 2, 1).await?;
     let fourth = brief.collect(1).await?.remove(0);
     let extend = SubscribeExtend { receipt_handles: vec![fourth.receipt_handle.clone()], visibility_timeout: LONG_S };
     brief.ask(Action::Extend(extend)).await?;
@@ -246,7 +246,7 @@ async fn messages_are_given_back_and_kept() -> Outcome {
 /// Opens a stream with the first action, sends the others, and returns the resulting error.
 async fn refusal(client: &Client, actions: Vec<Option<Action>>) -> Outcome<Refusal> {
     let mut actions = actions.into_iter();
-    let status = match Wire::open(client, actions.next().flatten(), PATIENCE).await {
+    let status = match RawSubscription::open(client, actions.next().flatten(), WAIT_TIMEOUT).await {
         Err(status) => status,
         Ok(mut wire) => {
             for action in actions {
@@ -290,16 +290,16 @@ async fn what_cannot_be_is_refused_with_field_limit_and_value() -> Outcome {
     // A handle from another queue is rejected without ending the stream.
     put(&client, 1).await?;
     let mine = client.receive("inbox", Some(LONG_S)).await?.remove(0);
-    let mut other = Wire::start(&client, "other", 1, LONG_S).await?;
+    let mut other = RawSubscription::start(&client, "other", 1, LONG_S).await?;
     other.ask(ack(vec![mine.receipt_handle.clone()])).await?;
     let told = other.settled().await?;
     assert_eq!(codes(&told), ["RECEIPT_HANDLE_INVALID"]);
     ensure!(told[0].error_message.contains("not valid for this queue"), "{told:?}");
-    let mut inbox = Wire::start(&client, "inbox", 1, LONG_S).await?;
+    let mut inbox = RawSubscription::start(&client, "inbox", 1, LONG_S).await?;
     inbox.ask(ack(vec![mine.receipt_handle])).await?;
     assert_eq!(codes(&inbox.settled().await?), [""], "a receipt of ReceiveMessage is good here");
     // A deadline is optional, but is honoured if set.
-    let mut brief = Wire::open(&client, begun(), Duration::from_secs(1)).await?;
+    let mut brief = RawSubscription::open(&client, begun(), Duration::from_secs(1)).await?;
     let status = brief.end().await?.context("it ended well")?;
     ensure!(matches!(status.code(), Code::DeadlineExceeded | Code::Cancelled), "{status:?}");
     Ok(())
@@ -310,7 +310,7 @@ async fn streams_of_one_connection_are_bounded() -> Outcome {
     let (daemon, client) = inbox().await?;
     let mut open = Vec::new();
     for _ in 0..64 {
-        open.push(Wire::start(&client, "inbox", 1, LONG_S).await?);
+        open.push(RawSubscription::start(&client, "inbox", 1, LONG_S).await?);
     }
     let told = refusal(&client, vec![Some(start("inbox", 1, None))]).await?;
     assert_eq!(told.reason.name(), "LIMIT_EXCEEDED");
@@ -322,11 +322,11 @@ async fn streams_of_one_connection_are_bounded() -> Outcome {
     ensure!(used < 100, "idle streams used {used} of {} ticks", span.as_secs() * TICKS_A_SECOND);
     // Other connections and unary calls still work, and closing a stream frees its slot.
     let another = Client::operator(&daemon).await?;
-    drop(Wire::start(&another, "inbox", 1, LONG_S).await?);
+    drop(RawSubscription::start(&another, "inbox", 1, LONG_S).await?);
     client.put_one(entry("test.other", "t", "{}")).await?;
     open.truncate(1);
-    bascule_tests::wait::until("a place", PATIENCE, async || {
-        Ok(Wire::start(&client, "inbox", 1, LONG_S).await.ok().map(drop))
+    bascule_tests::wait::until("a place", WAIT_TIMEOUT, async || {
+        Ok(RawSubscription::start(&client, "inbox", 1, LONG_S).await.ok().map(drop))
     })
     .await
 }
@@ -346,8 +346,8 @@ async fn a_client_that_does_not_read_is_sent_no_more() -> Outcome {
     for _ in 0..100 {
         client.put_one(entry("test.queue", "t", &detail)).await?;
     }
-    client.settled("", "inbox", PATIENCE).await?;
-    let mut wire = Wire::start(&client, "inbox", 1_000, LONG_S).await?;
+    client.settled("", "inbox", WAIT_TIMEOUT).await?;
+    let mut wire = RawSubscription::start(&client, "inbox", 1_000, LONG_S).await?;
     tokio::time::sleep(SILENCE).await;
     let request = DescribeQueueRequest { queue_name: "inbox".to_owned(), allow_stale: false };
     let depth = client.session().queues().describe_queue(request).await?.into_inner();
@@ -363,7 +363,7 @@ async fn a_client_that_does_not_read_is_sent_no_more() -> Outcome {
 async fn a_deleted_queue_ends_its_streams() -> Outcome {
     let (_daemon, client) = inbox().await?;
     client.queue("doomed").await?;
-    let mut wire = Wire::start(&client, "doomed", 1, LONG_S).await?;
+    let mut wire = RawSubscription::start(&client, "doomed", 1, LONG_S).await?;
     assert_eq!(wire.state().await?, State::WaitingForMessages);
     let request = DeleteQueueRequest { queue_name: "doomed".to_owned(), ..DeleteQueueRequest::default() };
     client.session().queues().delete_queue(request).await?;
@@ -381,18 +381,18 @@ async fn a_deleted_queue_ends_its_streams() -> Outcome {
 async fn a_stop_is_said_and_a_kill_loses_nothing() -> Outcome {
     let (mut daemon, client) = inbox().await?;
     let put_ids = put(&client, 20).await?;
-    let mut wire = Wire::start(&client, "inbox", 8, 1).await?;
+    let mut wire = RawSubscription::start(&client, "inbox", 8, 1).await?;
     let got = wire.collect(8).await?;
     wire.ask(ack(handles(&got[..3]))).await?;
     assert_eq!(codes(&wire.settled().await?), ["", "", ""]);
-    let mut idle = Wire::start(&client, "inbox", 1, 1).await?;
+    let mut idle = RawSubscription::start(&client, "inbox", 1, 1).await?;
     idle.collect(1).await?;
     // A graceful stop notifies both streams and does not wait for their clients.
     let stopping = tokio::task::spawn_blocking(move || daemon.terminate().map(|status| (daemon, status)));
     for wire in [&mut wire, &mut idle] {
         let mut last = None;
         let status = loop {
-            match timeout(PATIENCE, wire.responses.message()).await? {
+            match timeout(WAIT_TIMEOUT, wire.responses.message()).await? {
                 Ok(Some(response)) => last = response.event,
                 Ok(None) => bail!("it ended well"),
                 Err(status) => break status,
@@ -407,7 +407,7 @@ async fn a_stop_is_said_and_a_kill_loses_nothing() -> Outcome {
     daemon.start_again()?;
     // After a crash, in-flight messages that were not deleted are delivered again.
     let client = Client::operator(&daemon).await?;
-    let mut wire = Wire::start(&client, "inbox", 5, 1).await?;
+    let mut wire = RawSubscription::start(&client, "inbox", 5, 1).await?;
     wire.collect(5).await?;
     daemon.kill9()?;
     let status = wire.end().await?.context("it ended well")?;
@@ -417,7 +417,7 @@ async fn a_stop_is_said_and_a_kill_loses_nothing() -> Outcome {
     let mut subscription = follow(&client, 4, LONG_S).await?;
     let mut left: BTreeSet<String> = put_ids.difference(&ids(&got[..3])).cloned().collect();
     while !left.is_empty() {
-        let message = timeout(PATIENCE, subscription.message()).await.context("messages are missing")??;
+        let message = timeout(WAIT_TIMEOUT, subscription.message()).await.context("messages are missing")??;
         for id in ids(std::slice::from_ref(&message)) {
             ensure!(put_ids.contains(&id) && !ids(&got[..3]).contains(&id), "{id} was deleted or never put");
             left.remove(&id);

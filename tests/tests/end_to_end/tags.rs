@@ -11,7 +11,7 @@ use bascule_api::v1::{
 use bascule_tests::Outcome;
 use bascule_tests::client::{Client, reason, signing, target};
 use bascule_tests::daemon::{Daemon, Options};
-use bascule_tests::people::People;
+use bascule_tests::principals::TestPrincipals;
 
 const BUS: &str = "arn:aws:events:us-east-1:000000000000:event-bus/orders";
 const RULE: &str = "arn:aws:events:us-east-1:000000000000:rule/orders/paid";
@@ -72,8 +72,8 @@ async fn tags_come_stay_and_go() -> Outcome {
 #[tokio::test(flavor = "multi_thread")]
 async fn tags_of_an_api_destination_stay_when_it_changes_and_decide() -> Outcome {
     let mut daemon = Daemon::start(&Options::default())?;
-    let people = People::of(&daemon).await?;
-    let client = people.operator();
+    let principals = TestPrincipals::of(&daemon).await?;
+    let client = principals.operator();
     let arn = client.destination("hook", "https://localhost:1/", signing()).await?;
     client.session().tags().tag_resource(set(&arn, &[("team", "shop"), ("tier", "1")])).await?;
     let update = UpdateApiDestinationRequest {
@@ -96,7 +96,7 @@ async fn tags_of_an_api_destination_stay_when_it_changes_and_decide() -> Outcome
             r#"{{"Version":"2012-10-17","Statement":{{"Effect":"Allow","Action":"events:DescribeApiDestination","Resource":"*",
                 "Condition":{{"StringEquals":{{"aws:ResourceTag/team":"{team}"}}}}}}}}"#
         );
-        let user = people.user(team, &policy).await?;
+        let user = principals.user(team, &policy).await?;
         let request = DescribeApiDestinationRequest { name: "hook".to_owned(), ..Default::default() };
         let answer = user.session().api_destinations().describe_api_destination(request).await;
         ensure!(answer.is_ok() == may, "{team}: {answer:?}");

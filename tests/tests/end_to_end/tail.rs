@@ -13,39 +13,39 @@ use bascule_tests::Outcome;
 use bascule_tests::binaries::Program;
 use bascule_tests::client::{Client, entry, reason, target};
 use bascule_tests::daemon::{Daemon, Options};
-use bascule_tests::people;
-use bascule_tests::wait::{PATIENCE, until};
+use bascule_tests::principals;
+use bascule_tests::wait::{WAIT_TIMEOUT, until};
 use serde_json::Value;
 use tokio::time::timeout;
 use tonic::Request;
 
-fn asked(bus: &str, pattern: &str, max_events_per_second: u32) -> TailEventsRequest {
+fn tail_request(bus: &str, pattern: &str, max_events_per_second: u32) -> TailEventsRequest {
     TailEventsRequest { event_bus_name: bus.to_owned(), event_pattern: pattern.to_owned(), max_events_per_second }
 }
 
 /// A tail that has started.
 async fn tail(client: &Client, asked: TailEventsRequest) -> Outcome<Tail> {
     let mut tail = client.session().tail(asked).await?;
-    match says(&mut tail).await? {
+    match next_item(&mut tail).await? {
         Says::Started(started) => ensure!(started.event_bus_arn.starts_with("arn:aws:events:"), "{started:?}"),
         other => bail!("the first word is {other:?}"),
     }
     Ok(tail)
 }
 
-async fn says(tail: &mut Tail) -> Outcome<Says> {
-    timeout(PATIENCE, tail.next()).await.context("nothing came")??.context("the tail ended")
+async fn next_item(tail: &mut Tail) -> Outcome<Says> {
+    timeout(WAIT_TIMEOUT, tail.next()).await.context("nothing came")??.context("the tail ended")
 }
 
 async fn event(tail: &mut Tail) -> Outcome<TailedEvent> {
-    match says(tail).await? {
+    match next_item(tail).await? {
         Says::Event(event) => Ok(event),
         other => bail!("no event: {other:?}"),
     }
 }
 
 async fn skipped(tail: &mut Tail) -> Outcome<TailSkipped> {
-    match says(tail).await? {
+    match next_item(tail).await? {
         Says::Skipped(skipped) => Ok(skipped),
         other => bail!("nothing skipped: {other:?}"),
     }
@@ -54,7 +54,7 @@ async fn skipped(tail: &mut Tail) -> Outcome<TailSkipped> {
 /// Waits for the tail to end and returns the reason.
 async fn end(tail: &mut Tail) -> Outcome<String> {
     loop {
-        match timeout(PATIENCE, tail.next()).await.context("no end")? {
+        match timeout(WAIT_TIMEOUT, tail.next()).await.context("no end")? {
             Ok(Some(_)) => {}
             Ok(None) => bail!("it ended without a reason"),
             Err(Error::Refused(refusal)) => return Ok(refusal.reason.name().to_owned()),
@@ -70,8 +70,8 @@ async fn what_is_accepted_and_matches_is_shown() -> Outcome {
     client.bus("other").await?;
     client.queued("inbox", r#"{"source":["wanted"]}"#).await?;
     client.put_one(entry("wanted", "t", r#"{"n":0}"#)).await?;
-    let mut all = tail(&client, asked("", "", 0)).await?;
-    let mut some = tail(&client, asked("default", r#"{"detail":{"n":[{"numeric":[">",1]}]}}"#, 1_000)).await?;
+    let mut all = tail(&client, tail_request("", "", 0)).await?;
+    let mut some = tail(&client, tail_request("default", r#"{"detail":{"n":[{"numeric":[">",1]}]}}"#, 1_000)).await?;
     let wanted = client.put_one(entry("wanted", "t", r#"{"n":1}"#)).await?;
     // Validate-only puts, rejected entries and events of other buses are not shown.
     let tried = PutEventsRequest {
@@ -102,10 +102,10 @@ async fn what_comes_from_another_bus_is_shown_where_it_comes() -> Outcome {
     client.bus("second").await?;
     client.rule("", "hop", r#"{"source":["test"]}"#).await?;
     let mut hop = target("hop", "arn:aws:events:us-east-1:000000000000:event-bus/second");
-    let trust = people::trust(r#"{"Service":"events.amazonaws.com"}"#);
-    hop.role_arn = client.role("hops", &trust, &people::allow("events:PutEvents", "*")).await?;
+    let trust = principals::trust(r#"{"Service":"events.amazonaws.com"}"#);
+    hop.role_arn = client.role("hops", &trust, &principals::allow("events:PutEvents", "*")).await?;
     client.targets("", "hop", vec![hop]).await?;
-    let mut second = tail(&client, asked("second", "", 0)).await?;
+    let mut second = tail(&client, tail_request("second", "", 0)).await?;
     let id = client.put_one(entry("test", "t", "{}")).await?;
     assert_eq!(event(&mut second).await?.event_id, id);
     Ok(())
@@ -115,7 +115,7 @@ async fn what_comes_from_another_bus_is_shown_where_it_comes() -> Outcome {
 async fn what_is_not_shown_is_told() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let client = Client::operator(&daemon).await?;
-    let mut slow = tail(&client, asked("", "", 1)).await?;
+    let mut slow = tail(&client, tail_request("", "", 1)).await?;
     client.put((0..5).map(|_| entry("test", "t", "{}")).collect()).await?;
     event(&mut slow).await?;
     // The first report may not cover all skipped events yet.
@@ -128,7 +128,7 @@ async fn what_is_not_shown_is_told() -> Outcome {
     assert_eq!(beyond, 4);
     drop(slow);
     // A client that does not read blocks no one, and later learns how many events it missed.
-    let mut deaf = tail(&client, asked("", "", 1_000)).await?;
+    let mut deaf = tail(&client, tail_request("", "", 1_000)).await?;
     let detail = format!("{{\"pad\":\"{}\"}}", "x".repeat(20_000));
     for _ in 0..100 {
         client.put((0..10).map(|_| entry("test", "t", &detail)).collect()).await?;
@@ -136,7 +136,7 @@ async fn what_is_not_shown_is_told() -> Outcome {
     let last = client.put_one(entry("last", "t", "{}")).await?;
     let (mut shown, mut missed) = (0, 0);
     while shown + missed < 1_001 {
-        match says(&mut deaf).await? {
+        match next_item(&mut deaf).await? {
             Says::Event(_) => shown += 1,
             Says::Skipped(skipped) => missed += skipped.overrun_count + skipped.rate_limited_count,
             Says::Started(_) => bail!("it started twice"),
@@ -158,12 +158,16 @@ async fn tails_are_refused_and_end_for_reasons() -> Outcome {
         other => bail!("{other:?}"),
     };
     for (asked, reason, part) in [
-        (asked("absent", "", 0), "RESOURCE_NOT_FOUND", "absent"),
-        (asked("arn:aws:events:eu-west-1:000000000000:event-bus/default", "", 0), "RESOURCE_NOT_FOUND", "eu-west-1"),
-        (asked("a b", "", 0), "VALIDATION_FAILED", "a b"),
-        (asked("", "[]", 0), "EVENT_PATTERN_INVALID", ""),
-        (asked("", r#"{"a":"not a list"}"#, 0), "EVENT_PATTERN_INVALID", ""),
-        (asked("", "", 1_001), "VALIDATION_FAILED", "MaxEventsPerSecond"),
+        (tail_request("absent", "", 0), "RESOURCE_NOT_FOUND", "absent"),
+        (
+            tail_request("arn:aws:events:eu-west-1:000000000000:event-bus/default", "", 0),
+            "RESOURCE_NOT_FOUND",
+            "eu-west-1",
+        ),
+        (tail_request("a b", "", 0), "VALIDATION_FAILED", "a b"),
+        (tail_request("", "[]", 0), "EVENT_PATTERN_INVALID", ""),
+        (tail_request("", r#"{"a":"not a list"}"#, 0), "EVENT_PATTERN_INVALID", ""),
+        (tail_request("", "", 1_001), "VALIDATION_FAILED", "MaxEventsPerSecond"),
     ] {
         let (told, message) = refused(asked).await?;
         assert_eq!(told, reason, "{message}");
@@ -171,13 +175,13 @@ async fn tails_are_refused_and_end_for_reasons() -> Outcome {
     }
     let mut open = Vec::new();
     for _ in 0..16 {
-        open.push(tail(&client, asked("", "", 0)).await?);
+        open.push(tail(&client, tail_request("", "", 0)).await?);
     }
-    assert_eq!(refused(asked("", "", 0)).await?.0, "OVERLOADED");
+    assert_eq!(refused(tail_request("", "", 0)).await?.0, "OVERLOADED");
     open.clear();
     // The server notices the closed stream a moment later.
-    until("a free place", PATIENCE, async || Ok(tail(&client, asked("", "", 0)).await.ok())).await?;
-    let mut timed = Request::new(asked("", "", 0));
+    until("a free place", WAIT_TIMEOUT, async || Ok(tail(&client, tail_request("", "", 0)).await.ok())).await?;
+    let mut timed = Request::new(tail_request("", "", 0));
     timed.set_timeout(Duration::from_millis(300));
     let mut timed = client.session().events().tail_events(timed).await?.into_inner();
     let Err(status) = (async {
@@ -189,14 +193,14 @@ async fn tails_are_refused_and_end_for_reasons() -> Outcome {
         bail!("it has no end")
     };
     assert_eq!(reason(&status), "DEADLINE_EXCEEDED");
-    let mut short = tail(&client, asked("short", "", 0)).await?;
+    let mut short = tail(&client, tail_request("short", "", 0)).await?;
     let gone = DeleteEventBusRequest { name: "short".to_owned(), ..DeleteEventBusRequest::default() };
     client.session().event_buses().delete_event_bus(gone).await?;
     assert_eq!(end(&mut short).await?, "RESOURCE_NOT_FOUND");
-    let mut last = tail(&client, asked("", "", 0)).await?;
+    let mut last = tail(&client, tail_request("", "", 0)).await?;
     let (ended, stopped) = tokio::join!(end(&mut last), async { tokio::task::block_in_place(|| daemon.terminate()) });
     assert_eq!(ended?, "DRAINING");
-    ensure!(stopped?.success(), "{}", daemon.log_end());
+    ensure!(stopped?.success(), "{}", daemon.log_tail());
     Ok(())
 }
 
@@ -204,16 +208,16 @@ async fn tails_are_refused_and_end_for_reasons() -> Outcome {
 async fn a_client_that_does_not_read_holds_up_no_stop() -> Outcome {
     let mut daemon = Daemon::start(&Options::default())?;
     let client = Client::operator(&daemon).await?;
-    let mut deaf = tail(&Client::operator(&daemon).await?, asked("", "", 1_000)).await?;
+    let mut deaf = tail(&Client::operator(&daemon).await?, tail_request("", "", 1_000)).await?;
     // Send more than the flow-control windows can hold.
     let detail = format!("{{\"pad\":\"{}\"}}", "x".repeat(60_000));
     for _ in 0..10 {
         client.put((0..10).map(|_| entry("test", "t", &detail)).collect()).await?;
     }
     let ended = tokio::task::block_in_place(|| daemon.terminate())?;
-    ensure!(ended.success(), "{ended}: {}", daemon.log_end());
+    ensure!(ended.success(), "{ended}: {}", daemon.log_tail());
     let log = std::fs::read_to_string(daemon.log_path())?;
-    ensure!(log.contains("has stopped reading a stream"), "{}", daemon.log_end());
+    ensure!(log.contains("has stopped reading a stream"), "{}", daemon.log_tail());
     // The buffered events arrive, and then the connection closes.
     let mut shown = 0;
     while let Ok(Some(says)) = deaf.next().await {

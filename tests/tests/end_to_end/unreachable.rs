@@ -11,8 +11,8 @@ use bascule_api::v1::{
 use bascule_tests::Outcome;
 use bascule_tests::client::{Client, dead_letters_to, entry, reason, signing, target};
 use bascule_tests::daemon::{Daemon, Options};
-use bascule_tests::people::{allow, trust};
-use bascule_tests::wait::{PATIENCE, until};
+use bascule_tests::principals::{allow, trust};
+use bascule_tests::wait::{WAIT_TIMEOUT, until};
 
 const PATTERN: &str = r#"{"source":["test"]}"#;
 const QUEUE: &str = "arn:aws:sqs:us-east-1:000000000000:inbox";
@@ -166,7 +166,7 @@ async fn a_target_that_is_not_there_yet_is_written_with_a_warning() -> Outcome {
     );
     client.queue("inbox").await?;
     client.put_one(entry("test", "t", "{}")).await?;
-    until("the event in the queue", PATIENCE, async || Ok(client.receive("inbox", None).await?.pop())).await?;
+    until("the event in the queue", WAIT_TIMEOUT, async || Ok(client.receive("inbox", None).await?.pop())).await?;
     ensure!(put(&client, target("t", QUEUE)).await?.warnings.is_empty());
 
     let bus =

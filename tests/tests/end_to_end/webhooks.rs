@@ -5,8 +5,8 @@ use anyhow::{Context as _, ensure};
 use bascule_tests::chance::now_s;
 use bascule_tests::client::{Client, entry, target};
 use bascule_tests::daemon::{Daemon, Options};
-use bascule_tests::receiver::{Receiver, Record, SECRET, Signed};
-use bascule_tests::wait::{PATIENCE, until};
+use bascule_tests::receiver::{Receiver, Record, SECRET, SignatureCheck};
+use bascule_tests::wait::{WAIT_TIMEOUT, until};
 use bascule_tests::{Outcome, command, signature};
 
 /// A detail with unusual formatting, which must arrive byte for byte.
@@ -14,7 +14,7 @@ const DETAIL: &str =
     r#"{ "n": 1.10, "big": 12345678901234567890123, "text": "ß\u00fc \ud83d\ude00", "a": [ {}, null ] }"#;
 
 async fn one(receiver: &Receiver, path: &str) -> Outcome<Record> {
-    until(&format!("a request at `{path}`"), PATIENCE, async || Ok(receiver.at(path)?.pop())).await
+    until(&format!("a request at `{path}`"), WAIT_TIMEOUT, async || Ok(receiver.at(path)?.pop())).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -39,7 +39,7 @@ async fn the_exact_event_arrives_signed() -> Outcome {
 
 /// Verifies the signature again, in addition to the receiver's check.
 fn signed(record: &Record) -> Outcome {
-    assert_eq!(record.signature, Signed::Valid);
+    assert_eq!(record.signature, SignatureCheck::Valid);
     let header = record.headers.get("webhook-signature").context("no signature")?;
     let (id, time) = (record.webhook_id.as_str(), record.webhook_timestamp.as_str());
     ensure!(signature::verify(SECRET, id, time, record.body.as_bytes(), header), "the signature is not the secret's");
@@ -56,7 +56,7 @@ async fn retries_keep_their_id_and_are_signed_anew() -> Outcome {
     let client = Client::operator(&daemon).await?;
     client.webhook("hook", r#"{"source":["test.retry"]}"#, &receiver.url("/refuse-first/2")).await?;
     let ids = client.put(vec![entry("test.retry", "t", "{}"), entry("test.retry", "t", "{}")]).await?;
-    let told = client.settled("", "hook", PATIENCE).await?;
+    let told = client.settled("", "hook", WAIT_TIMEOUT).await?;
     assert_eq!((told[0].delivered, told[0].dead_lettered), (2, 0));
     let records = receiver.at("/refuse-first/2")?;
     let mut webhooks = Vec::new();
@@ -81,7 +81,7 @@ async fn the_command_puts_and_sets_up_as_well() -> Outcome {
     let client = Client::operator(&daemon).await?;
     client.webhook("hook", r#"{"detail":{"by":["command"]}}"#, &receiver.url("/ok/command")).await?;
     let detail = r#"{"by": "command", "n": 2.50}"#;
-    let answer = command::ask(
+    let answer = command::run_json(
         &daemon,
         &["event", "put", "--source", "test.command", "--detail-type", "put", "--detail", detail],
     )?;
@@ -94,7 +94,7 @@ async fn the_command_puts_and_sets_up_as_well() -> Outcome {
     );
     signed(&record)?;
     // The CLI lists the rule that the gRPC client created.
-    let rules = command::ask(&daemon, &["rule", "list"])?;
+    let rules = command::run_json(&daemon, &["rule", "list"])?;
     ensure!(rules.to_string().contains("hook"), "{rules}");
     let refused = command::run(&daemon, &["rule", "describe", "absent"])?;
     ensure!(refused.code == Some(3) && refused.errors.contains("absent"), "{refused:?}");
@@ -111,7 +111,7 @@ async fn a_log_target_writes_a_line_for_each_event() -> Outcome {
     client.targets("", "logged", vec![target("log", arn)]).await?;
     let ids = client.put((0..3).map(|_| entry("test.log", "t", DETAIL)).collect()).await?;
     let file = folder.path().join("%2faws%2fevents%2forders.jsonl");
-    let text = until("three lines", PATIENCE, async || {
+    let text = until("three lines", WAIT_TIMEOUT, async || {
         let text = std::fs::read_to_string(&file).unwrap_or_default();
         Ok((text.lines().count() >= 3).then_some(text))
     })
@@ -122,6 +122,6 @@ async fn a_log_target_writes_a_line_for_each_event() -> Outcome {
         let line = line.with_context(|| format!("no line for event {id}: {text}"))?;
         ensure!(line.contains(DETAIL) && line.contains(r#""group":"/aws/events/orders""#), "{line}");
     }
-    assert_eq!(client.settled("", "logged", PATIENCE).await?[0].delivered, 3);
+    assert_eq!(client.settled("", "logged", WAIT_TIMEOUT).await?[0].delivered, 3);
     Ok(())
 }

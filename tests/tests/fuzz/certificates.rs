@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bascule_model::ambient::Clock;
-use bascule_pki::Source;
+use bascule_pki::TlsSource;
 use bascule_pki::authority::{Authority, Leaf, Validity};
 use bascule_pki::secret::PrivateKey;
 use bascule_pki::server::ServerTls;
@@ -43,7 +43,7 @@ fn pem_is_read_or_refused() {
         let key = PrivateKey::from_pem(text.clone());
         let own = || leaf.key.clone();
         drop(Authority::from_pem(&text, key.unwrap_or_else(|_| own()), now));
-        let source = |chain: &str, authorities: &str, crls: Vec<String>| Source::Pem {
+        let source = |chain: &str, authorities: &str, crls: Vec<String>| TlsSource::Pem {
             chain: chain.to_owned(),
             key: own(),
             authorities: authorities.to_owned(),

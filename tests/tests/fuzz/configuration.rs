@@ -6,7 +6,7 @@ use std::process::{Command, Stdio};
 
 use bascule_tests::Outcome;
 use bascule_tests::binaries::Program;
-use bascule_tests::chance::Chance;
+use bascule_tests::chance::TestRng;
 
 use super::{mutate, run};
 
@@ -24,9 +24,9 @@ fn configurations_are_sound_or_refused() -> Outcome {
     let corpus = [example, small];
     let (folder, program) = (tempfile::tempdir()?, Program::Daemon.find()?);
     let path = folder.path().join("basculed.toml");
-    let seed = Chance::printed("configurations").draw();
+    let seed = TestRng::from_env("configurations").draw();
     for nth in 0..run::inputs(SHARE) {
-        let input = mutate::mutated(&corpus, &mut Chance::seeded(seed.wrapping_add(nth)));
+        let input = mutate::mutated(&corpus, &mut TestRng::seeded(seed.wrapping_add(nth)));
         fs::write(&path, &input)?;
         let mut command = Command::new(&program);
         let ended =

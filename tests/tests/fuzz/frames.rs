@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use bascule_keyring::context::{Context, RecordKind};
+use bascule_keyring::context::{FrameContext, RecordKind};
 use bascule_keyring::data_keys::DataKey;
+use bascule_keyring::encryptor::FrameEncryptor;
 use bascule_keyring::frame;
-use bascule_keyring::sealer::Sealer;
 use bascule_model::id::{ClusterId, EventId};
 use bascule_model::uid::Uid;
 use bascule_tests::chance::Air;
@@ -14,16 +14,16 @@ use super::run;
 
 #[test]
 fn changed_frames_do_not_open() {
-    let context = Context {
+    let context = FrameContext {
         cluster: ClusterId([1; 16]),
         bus: Uid(7),
         event: EventId([2; 16]),
         kind: RecordKind::Event,
         stamp_hash: [3; 16],
     };
-    let keys: Vec<Arc<DataKey>> = (0..2).map(|_| Arc::new(DataKey::draw(&Air).unwrap())).collect();
-    let sealer = Sealer::start(Arc::new(Air)).unwrap();
-    let seal = |payload: &[u8], keys: &[Arc<DataKey>]| sealer.seal(payload, &context, keys).unwrap().to_vec();
+    let keys: Vec<Arc<DataKey>> = (0..2).map(|_| Arc::new(DataKey::generate(&Air).unwrap())).collect();
+    let sealer = FrameEncryptor::start(Arc::new(Air)).unwrap();
+    let seal = |payload: &[u8], keys: &[Arc<DataKey>]| sealer.encrypt(payload, &context, keys).unwrap().to_vec();
     let corpus = vec![
         seal(b"", &keys[..1]),
         seal(b"{\"a\":1}", &keys[..1]),
@@ -35,16 +35,17 @@ fn changed_frames_do_not_open() {
     run::each("frames", &corpus, |input| {
         // A mutation may change nothing, or only an unused key slot, so compare frames by their decrypted content.
         let known = corpus.iter().any(|frame| frame == input);
-        let opened = frame::open(input, &context, lookup);
+        let opened = frame::decrypt(input, &context, lookup);
         same += u64::from(known);
         assert!(!known || opened.is_ok(), "an unchanged frame opens");
         if let Ok(payload) = &opened {
-            let sealed =
-                corpus.iter().any(|frame| frame::open(frame, &context, lookup).is_ok_and(|other| *other == **payload));
+            let sealed = corpus
+                .iter()
+                .any(|frame| frame::decrypt(frame, &context, lookup).is_ok_and(|other| *other == **payload));
             assert!(sealed, "what opens was sealed");
         }
-        let elsewhere = Context { bus: Uid(8), ..context };
-        assert!(frame::open(input, &elsewhere, lookup).is_err(), "no frame opens in another place");
+        let elsewhere = FrameContext { bus: Uid(8), ..context };
+        assert!(frame::decrypt(input, &elsewhere, lookup).is_err(), "no frame opens in another place");
         if let Ok(ids) = frame::key_ids(input) {
             for id in ids {
                 // This function authenticates nothing, so only check that it does not panic.

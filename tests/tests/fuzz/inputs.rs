@@ -4,12 +4,12 @@ use bascule_model::schedule::Schedule;
 use bascule_model::target::Input;
 use bascule_model::time::Millis;
 use bascule_routing::limits::TRANSFORMED_LIMIT_BYTES;
-use bascule_routing::transform::{About, Path, Transform};
+use bascule_routing::transform::{Path, Transform, TransformContext};
 
 use super::{patterns, run};
 
-const ABOUT: About<'_> =
-    About { rule_arn: "arn:aws:events:us-east-1:000000000000:rule/r", rule_name: "r", accepted: Millis(0) };
+const ABOUT: TransformContext<'_> =
+    TransformContext { rule_arn: "arn:aws:events:us-east-1:000000000000:rule/r", rule_name: "r", accepted: Millis(0) };
 
 #[test]
 fn schedules_are_read_or_refused() {

@@ -1,6 +1,6 @@
 //! Generates fuzz inputs by applying a few seeded random mutations to a corpus entry.
 
-use bascule_tests::chance::Chance;
+use bascule_tests::chance::TestRng;
 
 /// Bytes of the longest input.
 pub const INPUT_LIMIT_BYTES: usize = 65_536;
@@ -66,56 +66,56 @@ const WORDS: &[&[u8]] = &[
 ];
 
 /// The next input.
-pub fn mutated(corpus: &[Vec<u8>], chance: &mut Chance) -> Vec<u8> {
-    let mut input = pick(corpus, chance).clone();
-    for _ in 0..=chance.below(CHANGES_LIMIT_COUNT) {
-        change(&mut input, corpus, chance);
+pub fn mutated(corpus: &[Vec<u8>], rng: &mut TestRng) -> Vec<u8> {
+    let mut input = pick(corpus, rng).clone();
+    for _ in 0..=rng.below(CHANGES_LIMIT_COUNT) {
+        change(&mut input, corpus, rng);
         input.truncate(INPUT_LIMIT_BYTES);
     }
     input
 }
 
-fn change(input: &mut Vec<u8>, corpus: &[Vec<u8>], chance: &mut Chance) {
-    let at = place(input.len() + 1, chance);
-    match chance.below(12) {
-        0 => input.insert(at, chance.draw().to_le_bytes()[0]),
-        1 => insert(input, at, pick::<&[u8]>(WORDS, chance)),
-        2 if at < input.len() => input[at] ^= 1 << chance.below(8),
-        3 if at < input.len() => input[at] = chance.draw().to_le_bytes()[0],
-        4 => drop(input.drain(stretch(input.len(), chance))),
+fn change(input: &mut Vec<u8>, corpus: &[Vec<u8>], rng: &mut TestRng) {
+    let at = random_index(input.len() + 1, rng);
+    match rng.below(12) {
+        0 => input.insert(at, rng.draw().to_le_bytes()[0]),
+        1 => insert(input, at, pick::<&[u8]>(WORDS, rng)),
+        2 if at < input.len() => input[at] ^= 1 << rng.below(8),
+        3 if at < input.len() => input[at] = rng.draw().to_le_bytes()[0],
+        4 => drop(input.drain(stretch(input.len(), rng))),
         5 => {
-            let piece = input[stretch(input.len(), chance)].to_vec();
+            let piece = input[stretch(input.len(), rng)].to_vec();
             insert(input, at, &piece);
         }
         6 => {
-            let other = pick(corpus, chance);
-            let piece = &other[stretch(other.len(), chance)];
+            let other = pick(corpus, rng);
+            let piece = &other[stretch(other.len(), rng)];
             insert(input, at, piece);
         }
         7 => input.truncate(at),
-        8 => wrap(input, chance),
+        8 => wrap(input, rng),
         9 => {
-            let stretch = stretch(input.len(), chance);
+            let stretch = stretch(input.len(), rng);
             input[stretch].reverse();
         }
         10 => {
-            let word = *pick::<&[u8]>(WORDS, chance);
+            let word = *pick::<&[u8]>(WORDS, rng);
             let end = input.len().min(at + word.len());
             input[at..end].copy_from_slice(&word[..end - at]);
         }
         _ => {
-            let piece = input[stretch(input.len().min(64), chance)].to_vec();
-            let times = chance.below(64);
+            let piece = input[stretch(input.len().min(64), rng)].to_vec();
+            let times = rng.below(64);
             (0..times).for_each(|_| insert(input, at, &piece));
         }
     }
 }
 
 /// Wraps the input in deeply nested objects or arrays.
-fn wrap(input: &mut Vec<u8>, chance: &mut Chance) {
-    let (open, close): (&[u8], &[u8]) = [(b"{\"a\":".as_slice(), b"}".as_slice()), (b"[", b"]")][place(2, chance)];
-    let times = place(usize::try_from(WRAPS_LIMIT_COUNT).unwrap_or(1), chance);
-    let closed = chance.below(4) > 0;
+fn wrap(input: &mut Vec<u8>, rng: &mut TestRng) {
+    let (open, close): (&[u8], &[u8]) = [(b"{\"a\":".as_slice(), b"}".as_slice()), (b"[", b"]")][random_index(2, rng)];
+    let times = random_index(usize::try_from(WRAPS_LIMIT_COUNT).unwrap_or(1), rng);
+    let closed = rng.below(4) > 0;
     let inner = std::mem::take(input);
     input.extend(open.repeat(times));
     input.extend(inner);
@@ -128,24 +128,24 @@ fn insert(input: &mut Vec<u8>, at: usize, piece: &[u8]) {
     drop(input.splice(at..at, piece.iter().copied()));
 }
 
-fn pick<'a, T>(from: &'a [T], chance: &mut Chance) -> &'a T {
-    &from[place(from.len(), chance)]
+fn pick<'a, T>(from: &'a [T], rng: &mut TestRng) -> &'a T {
+    &from[random_index(from.len(), rng)]
 }
 
 /// Returns a random index below `limit`, or zero if `limit` is zero.
-fn place(limit: usize, chance: &mut Chance) -> usize {
-    usize::try_from(chance.below(limit.max(1) as u64)).unwrap_or(0)
+fn random_index(limit: usize, rng: &mut TestRng) -> usize {
+    usize::try_from(rng.below(limit.max(1) as u64)).unwrap_or(0)
 }
 
-fn stretch(length: usize, chance: &mut Chance) -> std::ops::Range<usize> {
-    let from = place(length + 1, chance);
-    from..from + place(length - from + 1, chance)
+fn stretch(length: usize, rng: &mut TestRng) -> std::ops::Range<usize> {
+    let from = random_index(length + 1, rng);
+    from..from + random_index(length - from + 1, rng)
 }
 
 #[test]
 fn a_seed_makes_the_same_inputs_again_and_they_differ() {
     let corpus = [b"{\"a\":[1,2]}".to_vec(), b"spiffe://a/b".to_vec()];
-    let all = |seed: u64| (0..200).map(|n| mutated(&corpus, &mut Chance::seeded(seed + n))).collect::<Vec<_>>();
+    let all = |seed: u64| (0..200).map(|n| mutated(&corpus, &mut TestRng::seeded(seed + n))).collect::<Vec<_>>();
     assert_eq!(all(7), all(7));
     assert_ne!(all(7), all(8_000));
     let distinct: std::collections::BTreeSet<_> = all(7).into_iter().collect();

@@ -5,7 +5,7 @@ use prost::Message;
 
 use bascule_statemachine::codec::{self, control, shard};
 
-use super::{realm, run};
+use super::{iam_corpus, run};
 
 fn reads<M: Message + Default + PartialEq + std::fmt::Debug>(input: &Bytes) {
     let Ok(message) = codec::decode::<M>(input) else { return };
@@ -15,7 +15,7 @@ fn reads<M: Message + Default + PartialEq + std::fmt::Debug>(input: &Bytes) {
 }
 
 fn event() -> shard::Event {
-    let direct = shard::Direct { target: 12, queue: 5, rule: 4 };
+    let direct = shard::DirectTarget { target: 12, queue: 5, rule: 4 };
     let stamp = shard::Stamp { control_index: 77, rules: vec![3, 4, 1 << 40], direct: vec![direct], hops: 1 };
     let bytes = Bytes::from_static(&[7; 16]);
     shard::Event {
@@ -29,7 +29,7 @@ fn event() -> shard::Event {
 
 fn shard_corpus() -> Vec<Vec<u8>> {
     let outcome = shard::Outcome { sequence: 8, target: 12, terminal: 3, reason: "rule-gone".to_owned() };
-    let owed = shard::Owed { sequence: 9, attempts: 2, due_ms: 1 << 41, fault: "TIMEOUT".to_owned() };
+    let owed = shard::ParkedDelivery { sequence: 9, attempts: 2, due_ms: 1 << 41, fault: "TIMEOUT".to_owned() };
     let attribute = shard::Attribute { name: "ERROR_CODE".to_owned(), value: "TIMEOUT".to_owned() };
     let receipt = shard::Receipt { queue: 5, sequence: 9, target: 12, received: 1 };
     let kinds = [
@@ -38,7 +38,7 @@ fn shard_corpus() -> Vec<Vec<u8>> {
         shard::Kind::Detach(shard::Detach {
             target: 12,
             rule: 4,
-            owed: vec![owed],
+            pending: vec![owed],
             followed: 10,
             lane: true,
             why: 1,
@@ -120,13 +120,14 @@ fn control_corpus() -> Vec<Vec<u8>> {
         }),
         control::Kind::ConfirmTombstone(control::ConfirmTombstone { uid: 9, group: 12 }),
     ];
-    let realm = [realm::of_organization(), realm::of_principals(), realm::of_policies()].into_iter().flatten();
+    let realm =
+        [iam_corpus::of_organization(), iam_corpus::of_principals(), iam_corpus::of_policies()].into_iter().flatten();
     let entries = kinds.into_iter().chain(realm).map(|kind| {
         let command =
             control::Command { account: 1, request_id: "i".to_owned(), kind: Some(kind), ..Default::default() };
         control::Entry { time_ms: 1 << 41, only_in_term: 2, command: Some(command), record: Bytes::from_static(b"r") }
     });
-    entries.map(|entry| codec::encode(&entry).to_vec()).chain(realm::rows()).collect()
+    entries.map(|entry| codec::encode(&entry).to_vec()).chain(iam_corpus::rows()).collect()
 }
 
 #[test]

@@ -5,7 +5,7 @@ use std::io::{self, Write};
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::time::Duration;
 
-use bascule_tests::chance::Chance;
+use bascule_tests::chance::TestRng;
 use rustix::time::{ClockId, clock_gettime};
 
 use super::mutate;
@@ -28,10 +28,10 @@ pub fn inputs(share: u64) -> u64 {
 
 /// Passes mutated inputs to `reader`, which panics if an invariant is violated.
 pub fn each(name: &str, corpus: &[Vec<u8>], mut reader: impl FnMut(&[u8])) {
-    let seed = Chance::printed(name).draw();
+    let seed = TestRng::from_env(name).draw();
     let mut worst = Duration::ZERO;
     for nth in 0..inputs(1) {
-        let input = mutate::mutated(corpus, &mut Chance::seeded(seed.wrapping_add(nth)));
+        let input = mutate::mutated(corpus, &mut TestRng::seeded(seed.wrapping_add(nth)));
         let began = used();
         let ended = catch_unwind(AssertUnwindSafe(|| reader(&input)));
         let took = used().saturating_sub(began);

@@ -10,7 +10,7 @@ use bascule_api::v1::{
     TestEventPatternRequest,
 };
 use bascule_tests::Outcome;
-use bascule_tests::chance::Chance;
+use bascule_tests::chance::TestRng;
 use bascule_tests::client::{Client, entry, target};
 use bascule_tests::daemon::{Daemon, Options};
 use tonic::{Code, Status};
@@ -30,8 +30,8 @@ fn refused(status: &Status) -> Outcome {
     Ok(())
 }
 
-fn text(corpus: &[Vec<u8>], chance: &mut Chance) -> String {
-    String::from_utf8_lossy(&mutate::mutated(corpus, chance)).into_owned()
+fn text(corpus: &[Vec<u8>], rng: &mut TestRng) -> String {
+    String::from_utf8_lossy(&mutate::mutated(corpus, rng)).into_owned()
 }
 
 async fn receipts(client: &Client, seed: u64) -> Outcome {
@@ -42,8 +42,8 @@ async fn receipts(client: &Client, seed: u64) -> Outcome {
     let good: BTreeSet<String> = messages.iter().map(|message| message.receipt_handle.clone()).collect();
     let corpus = run::corpus(good.iter().map(String::as_str));
     for call in 0..run::inputs(1) / HANDLES_COUNT {
-        let handles =
-            (0..HANDLES_COUNT).map(|n| text(&corpus, &mut Chance::seeded(seed.wrapping_add(call * HANDLES_COUNT + n))));
+        let handles = (0..HANDLES_COUNT)
+            .map(|n| text(&corpus, &mut TestRng::seeded(seed.wrapping_add(call * HANDLES_COUNT + n))));
         let handles: BTreeSet<String> = handles.filter(|handle| !good.contains(handle)).collect();
         let request = DeleteMessageRequest {
             queue_name: "fuzzed".to_owned(),
@@ -74,7 +74,7 @@ async fn tokens(client: &Client, seed: u64) -> Outcome {
     ensure!(!good.is_empty(), "there is no token to fuzz");
     let corpus = run::corpus([good.as_str()]);
     for nth in 0..run::inputs(SHARE) {
-        let token = text(&corpus, &mut Chance::seeded(seed.wrapping_add(nth)));
+        let token = text(&corpus, &mut TestRng::seeded(seed.wrapping_add(nth)));
         if token == good || token.is_empty() {
             continue;
         }
@@ -97,14 +97,14 @@ async fn puts(client: &Client, seed: u64) -> Outcome {
     // With a catch-all rule, accepted events are also matched, encrypted and enqueued.
     client.queued("everything", r#"{"source":[{"exists":true}]}"#).await?;
     for nth in 0..run::inputs(SHARE) {
-        let mut chance = Chance::seeded(seed.wrapping_add(nth));
-        let mut one = entry("fuzz", "t", &text(&corpus, &mut chance));
-        match chance.below(5) {
-            0 => one.source = text(&corpus, &mut chance),
-            1 => one.detail_type = text(&corpus, &mut chance),
-            2 => one.event_bus_name = text(&corpus, &mut chance),
-            3 => one.resources = vec![text(&corpus, &mut chance)],
-            _ => one.trace_header = text(&corpus, &mut chance),
+        let mut rng = TestRng::seeded(seed.wrapping_add(nth));
+        let mut one = entry("fuzz", "t", &text(&corpus, &mut rng));
+        match rng.below(5) {
+            0 => one.source = text(&corpus, &mut rng),
+            1 => one.detail_type = text(&corpus, &mut rng),
+            2 => one.event_bus_name = text(&corpus, &mut rng),
+            3 => one.resources = vec![text(&corpus, &mut rng)],
+            _ => one.trace_header = text(&corpus, &mut rng),
         }
         let request = PutEventsRequest { entries: vec![one, entry("fuzz", "t", "{}")], ..PutEventsRequest::default() };
         match client.session().events().put_events(request).await {
@@ -131,8 +131,8 @@ async fn settings(client: &Client, seed: u64) -> Outcome {
     ]);
     let events = patterns::events();
     for nth in 0..run::inputs(SHARE) {
-        let mut chance = Chance::seeded(seed.wrapping_add(nth));
-        let mut text = || text(&corpus, &mut chance);
+        let mut rng = TestRng::seeded(seed.wrapping_add(nth));
+        let mut text = || text(&corpus, &mut rng);
         let rule =
             PutRuleRequest { name: text(), event_pattern: text(), validate_only: true, ..PutRuleRequest::default() };
         let pattern = rule.event_pattern.clone();
@@ -154,7 +154,7 @@ async fn settings(client: &Client, seed: u64) -> Outcome {
                 .rules()
                 .test_event_pattern(TestEventPatternRequest {
                     event_pattern: pattern,
-                    event: String::from_utf8_lossy(&mutate::mutated(&events, &mut chance)).into_owned(),
+                    event: String::from_utf8_lossy(&mutate::mutated(&events, &mut rng)).into_owned(),
                 })
                 .await
                 .map(drop),
@@ -168,13 +168,13 @@ async fn settings(client: &Client, seed: u64) -> Outcome {
 
 /// Runs `fuzz` against a fresh daemon, which must still be healthy afterwards.
 async fn over_a_daemon(name: &str, fuzz: impl AsyncFnOnce(&Client, u64) -> Outcome) -> Outcome {
-    let seed = Chance::printed(name).draw();
+    let seed = TestRng::from_env(name).draw();
     let mut daemon = Daemon::start(&Options::default())?;
     let client = Client::operator(&daemon).await?;
     fuzz(&client, seed).await?;
     ensure!(daemon.is_running()?, "the daemon ended");
     let status = daemon.terminate()?;
-    ensure!(status.success() && !daemon.log_end().contains("panicked"), "{status}: {}", daemon.log_end());
+    ensure!(status.success() && !daemon.log_tail().contains("panicked"), "{status}: {}", daemon.log_tail());
     Ok(())
 }
 

@@ -6,7 +6,7 @@ use bascule_tests::client::{Client, entry, target};
 use bascule_tests::daemon::{Daemon, Options};
 use bascule_tests::nodes::{Nodes, Plan, Ways};
 use bascule_tests::receiver::Receiver;
-use bascule_tests::wait::{PATIENCE, until};
+use bascule_tests::wait::{WAIT_TIMEOUT, until};
 use bascule_tests::{Outcome, command};
 
 use super::shell::{contains, sh};
@@ -15,7 +15,7 @@ const PATTERN: &str = r#"{"source":["test"]}"#;
 
 async fn wait_for_state(client: &Client, rule: &str, state: DeliveryState) -> Outcome<TargetDelivery> {
     let probe = async || Ok(client.deliveries("", rule).await?.pop().filter(|target| target.state() == state));
-    until(&format!("{rule} is {state:?}"), PATIENCE, probe).await
+    until(&format!("{rule} is {state:?}"), WAIT_TIMEOUT, probe).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -72,7 +72,7 @@ async fn metrics_exist_from_the_start_and_follow_queues_backlog_and_dead_letters
     // Raft reads the current snapshot when it restarts, which must not count as sending it.
     node.terminate()?;
     node.start_again()?;
-    let metrics = node.figures()?;
+    let metrics = node.metrics()?;
     for name in COUNTS.iter().chain(&AGES).chain(&[r#"bascule_raft_snapshots_sent_total{group="control"}"#]) {
         ensure!(metrics.get(*name) == Some(&0.0), "{name} is {:?} at the start", metrics.get(*name));
     }
@@ -84,8 +84,8 @@ async fn metrics_exist_from_the_start_and_follow_queues_backlog_and_dead_letters
     client.put(vec![entry("test", "put", "{}"); 3]).await?;
     let reaches = async |names: &[&str], values: std::ops::RangeInclusive<f64>| {
         for name in names {
-            until(name, PATIENCE * 2, async || {
-                Ok(node.figures()?.remove(*name).filter(|value| values.contains(value)))
+            until(name, WAIT_TIMEOUT * 2, async || {
+                Ok(node.metrics()?.remove(*name).filter(|value| values.contains(value)))
             })
             .await?;
         }
@@ -107,12 +107,12 @@ async fn dead_letters_are_listed_oldest_first_across_groups() -> Outcome {
     // Each node writes to a group that it leads.
     for number in [1, 2, 3, 1, 2, 3] {
         let client = nodes.client(number).await?;
-        client.settled("", "dead", PATIENCE).await?;
+        client.settled("", "dead", WAIT_TIMEOUT).await?;
         ids.push(client.put_one(entry("test", "put", "{}")).await?);
-        client.settled("", "dead", PATIENCE).await?;
+        client.settled("", "dead", WAIT_TIMEOUT).await?;
     }
     for (limit, expected) in [("100", &ids[..]), ("2", &ids[..2])] {
-        let list = command::ask(nodes.node(1)?, &["dead-letter", "list", "--limit", limit])?;
+        let list = command::run_json(nodes.node(1)?, &["dead-letter", "list", "--limit", limit])?;
         let listed = list["DeadLetters"].as_array().context("no list")?.iter().filter_map(|it| it["EventId"].as_str());
         ensure!(listed.eq(expected), "expected {expected:?}: {list:#}");
     }

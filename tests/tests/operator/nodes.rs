@@ -7,7 +7,7 @@ use bascule_tests::Outcome;
 use bascule_tests::client::entry;
 use bascule_tests::daemon::Daemon;
 use bascule_tests::nodes::{Nodes, Plan, Ways};
-use bascule_tests::wait::{PATIENCE, until};
+use bascule_tests::wait::{WAIT_TIMEOUT, until};
 
 use super::shell::{contains, sh};
 
@@ -18,7 +18,7 @@ async fn three_nodes() -> Outcome<Nodes> {
 /// Repeats a command until its output contains `part`.
 async fn eventually(node: &Daemon, line: &str, part: &str) -> Outcome<String> {
     let mut last = String::new();
-    let result = until(part, PATIENCE, async || {
+    let result = until(part, WAIT_TIMEOUT, async || {
         last = sh(node, &format!("{line} || true"), 0)?;
         Ok(last.contains(part).then(|| last.clone()))
     })
@@ -48,7 +48,7 @@ async fn status_names_silent_nodes_without_a_majority_and_still_authorizes() -> 
     let starting = nodes.node_mut(1)?.launch(&[])?;
     check(nodes.node(1)?).await.context("after a restart without a majority")?;
     nodes.node_mut(2)?.start_again()?;
-    nodes.node_mut(1)?.serving(&starting)?;
+    nodes.node_mut(1)?.wait_ready(&starting)?;
     contains(&sh(nodes.node(1)?, "bascule bus list", 0)?, "default")
 }
 

@@ -16,7 +16,7 @@ use bascule_model::uid::GroupId;
 use bascule_tests::binaries::Program;
 use bascule_tests::daemon::Daemon;
 use bascule_tests::nodes::{FORM_LIMIT, Nodes, Plan, Ways};
-use bascule_tests::released::Released;
+use bascule_tests::released::ReleasedBinaries;
 use bascule_tests::{Outcome, command, wait};
 use serde_json::{Value, json};
 
@@ -33,13 +33,13 @@ const CORRECTED: [(&str, &str); 1] = [(
 
 /// Control commands that the script does not trigger: 36 needs a schedule to run for a minute, 39 and 83 need data from
 /// an even older build, and 86 needs another node to be up during group placement.
-const ELSEWHERE: [u64; 4] = [36, 39, 83, 86];
+const UNREACHED_COMMANDS: [u64; 4] = [36, 39, 83, 86];
 /// The shard commands that the release writes, except those that need a persistently slow target or old messages.
 const OF_SHARDS: [&str; 7] = ["Append", "Checkpoint", "DeadLetter", "Enqueue", "Receive", "Settle", "Tombstone"];
 
 /// A script command and its result.
 #[derive(Debug)]
-struct Answered {
+struct ScriptResult {
     line: String,
     code: Option<i32>,
     output: Value,
@@ -47,7 +47,7 @@ struct Answered {
 
 /// Runs the script with `program` as the operator, in its own folder. Resources that cannot be deleted get names based
 /// on `round`.
-fn play(program: &Path, daemon: &Daemon, round: &str) -> Outcome<Vec<Answered>> {
+fn run_script(program: &Path, daemon: &Daemon, round: &str) -> Outcome<Vec<ScriptResult>> {
     let folder = daemon.home().join(round);
     fs::create_dir_all(&folder)?;
     let account = if round == "first" { "111122223333" } else { "444455556666" };
@@ -87,12 +87,12 @@ fn play(program: &Path, daemon: &Daemon, round: &str) -> Outcome<Vec<Answered>> 
             answered.code,
             answered.output
         );
-        all.push(Answered { line: typed.to_owned(), ..answered });
+        all.push(ScriptResult { line: typed.to_owned(), ..answered });
     }
     Ok(all)
 }
 
-fn ask(program: &Path, context: &Path, folder: &Path, line: &str) -> Outcome<Answered> {
+fn ask(program: &Path, context: &Path, folder: &Path, line: &str) -> Outcome<ScriptResult> {
     let mut command = Command::new(program);
     command.args(words(line)).args(["--output", "json"]).current_dir(folder).env("BASCULE_CONTEXT", context);
     let done = command.stdin(Stdio::null()).output().context("the command line cannot be run")?;
@@ -100,7 +100,7 @@ fn ask(program: &Path, context: &Path, folder: &Path, line: &str) -> Outcome<Ans
     let text = if done.stdout.is_empty() { &done.stderr } else { &done.stdout };
     let output =
         if text.is_empty() { Value::Null } else { serde_json::from_slice(text).with_context(|| line.to_owned())? };
-    Ok(Answered { line: line.to_owned(), code: done.status.code(), output })
+    Ok(ScriptResult { line: line.to_owned(), code: done.status.code(), output })
 }
 
 /// Splits a line at spaces, honouring single quotes.
@@ -123,7 +123,7 @@ fn text_at(value: &Value, pointer: &str) -> Option<String> {
 }
 
 /// Removes values that differ between clusters: times, ids, secrets, addresses and build versions.
-fn lasting(name: &str, value: &Value) -> Value {
+fn without_volatile(name: &str, value: &Value) -> Value {
     const PASSING: [&str; 13] = [
         "Address",
         "ApiAddress",
@@ -140,8 +140,10 @@ fn lasting(name: &str, value: &Value) -> Value {
         "Token",
     ];
     match value {
-        Value::Object(fields) => fields.iter().map(|(name, value)| (name.clone(), lasting(name, value))).collect(),
-        Value::Array(items) => items.iter().map(|item| lasting(name, item)).collect(),
+        Value::Object(fields) => {
+            fields.iter().map(|(name, value)| (name.clone(), without_volatile(name, value))).collect()
+        }
+        Value::Array(items) => items.iter().map(|item| without_volatile(name, item)).collect(),
         _ if name.ends_with("Time") || name.ends_with("AgeInSeconds") || PASSING.contains(&name) => json!("passing"),
         Value::String(text) => without_ids(text).into(),
         other => other.clone(),
@@ -188,41 +190,41 @@ fn missing(was: &Value, is: &Value, at: &str, found: &mut Vec<String>) {
 
 /// Returns the part of a result that must stay compatible. For errors this is only the codes, since messages may
 /// change.
-fn promised(answered: &Answered) -> Value {
+fn stable_output(answered: &ScriptResult) -> Value {
     let output = match answered.output.get("Error") {
         Some(error) => json!({"Error": {"Code": error["Code"], "ExitCode": error["ExitCode"]}}),
-        None => lasting("", &answered.output),
+        None => without_volatile("", &answered.output),
     };
     json!({"exit code": answered.code, "output": output})
 }
 
 /// Creates a cluster with `program`, then adds and removes a second node so that the log has membership commands.
-async fn founded(program: &Path) -> Outcome<Nodes> {
+async fn initialized_cluster(program: &Path) -> Outcome<Nodes> {
     let plan = Plan { groups: 2, binary: Some(program.to_owned()), ways: Ways::Straight, ..Plan::zones(2) };
     let mut nodes = Nodes::first(&plan)?;
     nodes.admit(2).await?;
-    wait::until("both nodes are active", wait::PATIENCE, async || {
+    wait::until("both nodes are active", wait::WAIT_TIMEOUT, async || {
         let seen = nodes.status(1).await?.nodes;
         let is_active = |sight: &NodeSight| sight.node.as_ref().is_some_and(|node| node.state() == NodeState::Active);
         Ok((seen.len() == 2 && seen.iter().all(is_active)).then_some(()))
     })
     .await?;
     for words in [&["cluster", "drain", "2"][..], &["cluster", "resume", "2"], &["cluster", "remove", "2", "--yes"]] {
-        command::ask(nodes.node(1)?, words)?;
+        command::run_json(nodes.node(1)?, words)?;
     }
     nodes.whole_among(&[1], FORM_LIMIT).await?;
-    nodes.node_mut(2)?.await_end()?;
+    nodes.node_mut(2)?.await_exit()?;
     Ok(nodes)
 }
 
 /// Replays a stopped node's whole log with the released daemon and with the current state machines, and compares the
 /// rows.
-async fn replayed(node: &mut Daemon, released: &Released) -> Outcome<replay::Applied> {
+async fn replayed(node: &mut Daemon, released: &ReleasedBinaries) -> Outcome<replay::CommandCoverage> {
     let (data, root, recorded) = (node.data(), node.home().join("root.key"), node.home().join("recorded"));
     let status = Command::new("cp").arg("--recursive").arg(&data).arg(&recorded).status()?;
     ensure!(status.success(), "the data folder was not copied: {status}");
     let folder = Folder::open(&data, &root)?;
-    let ends = folder.lengthen()?;
+    let ends = folder.pad_logs()?;
     folder.close()?;
     // Create an empty database, because the daemon does not start without one.
     fs::remove_dir_all(data.join("tables"))?;
@@ -231,7 +233,7 @@ async fn replayed(node: &mut Daemon, released: &Released) -> Outcome<replay::App
     node.run_program(&released.basculed);
     node.start_again()?;
     wait::until("all rows are on disk", WAIT_LIMIT, async || {
-        let figures = node.figures()?;
+        let figures = node.metrics()?;
         let flushed =
             |group: &GroupId| figures.get(&format!("bascule_raft_snapshot_index{{group=\"{group}\"}}")).copied();
         Ok(ends.iter().all(|(group, end)| flushed(group).is_some_and(|index| index >= *end as f64)).then_some(()))
@@ -244,13 +246,13 @@ async fn replayed(node: &mut Daemon, released: &Released) -> Outcome<replay::App
 #[tokio::test(flavor = "multi_thread")]
 async fn the_released_command_line_and_log_mean_to_todays_build_what_they_meant() -> Outcome {
     let name = "releases::commands::the_released_command_line_and_log_mean_to_todays_build_what_they_meant";
-    let Some(released) = Released::find(name)? else { return Ok(()) };
+    let Some(released) = ReleasedBinaries::find(name)? else { return Ok(()) };
     let today = Program::Daemon.find()?;
-    let (old, new) = tokio::join!(founded(&released.basculed), founded(&today));
+    let (old, new) = tokio::join!(initialized_cluster(&released.basculed), initialized_cluster(&today));
     let (mut old, new) = (old.context("the release's cluster")?, new.context("today's cluster")?);
     let (was, is) = thread::scope(|scope| {
-        let was = scope.spawn(|| play(&released.bascule, old.node(1)?, "first"));
-        let is = new.node(1).and_then(|node| play(&released.bascule, node, "first"));
+        let was = scope.spawn(|| run_script(&released.bascule, old.node(1)?, "first"));
+        let is = new.node(1).and_then(|node| run_script(&released.bascule, node, "first"));
         (was.join(), is)
     });
     let was = was.map_err(|_| anyhow::anyhow!("the script panicked"))?.context("the release's own daemon")?;
@@ -258,7 +260,7 @@ async fn the_released_command_line_and_log_mean_to_todays_build_what_they_meant(
     let mut found = Vec::new();
     for (was, is) in was.iter().zip(&is) {
         if !CORRECTED.iter().any(|(words, _)| was.line.starts_with(words)) {
-            missing(&promised(was), &promised(is), &format!("`{}`", was.line), &mut found);
+            missing(&stable_output(was), &stable_output(is), &format!("`{}`", was.line), &mut found);
         }
     }
     ensure!(found.is_empty(), "{} answers to the released command line differ:\n{}", found.len(), found.join("\n"));
@@ -268,10 +270,10 @@ async fn the_released_command_line_and_log_mean_to_todays_build_what_they_meant(
     ensure!(node.terminate()?.success(), "the released daemon did not end well");
     node.run_program(&today);
     node.start_again().context("today's daemon on the release's data")?;
-    play(&released.bascule, node, "second").context("today's daemon on the release's data")?;
+    run_script(&released.bascule, node, "second").context("today's daemon on the release's data")?;
     ensure!(node.terminate()?.success(), "today's daemon did not end well");
     let applied = replayed(node, &released).await?;
-    let all = (16..=70).chain(80..=86).filter(|kind| !ELSEWHERE.contains(kind));
+    let all = (16..=70).chain(80..=86).filter(|kind| !UNREACHED_COMMANDS.contains(kind));
     let never: Vec<u64> = all.filter(|kind| !applied.control.contains(kind)).collect();
     ensure!(never.is_empty(), "these control commands were never written: {never:?}");
     let never: Vec<&str> = OF_SHARDS.into_iter().filter(|kind| !applied.shard.contains(*kind)).collect();

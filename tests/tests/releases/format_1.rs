@@ -7,8 +7,8 @@
 //!
 //! In the `dev` variant the control state is in the log as commands. In the `rows` variant it is in the tables.
 
+mod contents;
 mod deliveries;
-mod holdings;
 
 use std::fs::{self, File, TryLockError};
 use std::net::SocketAddr;
@@ -17,7 +17,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
-use bascule_tests::contract::Caller;
+use bascule_tests::contract::DescriptorClient;
 use bascule_tests::daemon::{Daemon, Options};
 use bascule_tests::{Outcome, another_day, wait};
 use serde::Deserialize;
@@ -37,7 +37,7 @@ const PORT_LIMIT: Duration = Duration::from_secs(120);
 /// The content of `fixture.json`: the folder's data as reported by the release.
 #[derive(Debug, Deserialize)]
 struct Fixture {
-    made: Made,
+    made: FixtureOrigin,
     /// Every list and description.
     holds: Value,
     /// The messages, by queue and id.
@@ -51,7 +51,7 @@ struct Fixture {
 }
 
 #[derive(Debug, Deserialize)]
-struct Made {
+struct FixtureOrigin {
     unix_s: i64,
 }
 
@@ -60,13 +60,13 @@ fn fixture() -> PathBuf {
 }
 
 /// A daemon running on a fresh copy of one fixture variant.
-struct Opened {
+struct FixtureDaemon {
     daemon: Daemon,
-    caller: Caller,
+    caller: DescriptorClient,
     _folder: TempDir,
 }
 
-impl Opened {
+impl FixtureDaemon {
     /// Unpacks a variant, calls `prepare` on it, and starts the daemon.
     async fn form(form: &str, prepare: impl FnOnce(&Path) -> Outcome) -> Outcome<Self> {
         let folder = tempfile::Builder::new().prefix("bascule-format-1-").tempdir()?;
@@ -80,13 +80,13 @@ impl Opened {
         let options = SETTINGS.iter().fold(Options::default().home(&home), |options, setting| options.set(setting));
         let daemon = Daemon::start(&options)?;
         let contract = fs::read(folder.path().join("contract.pb"))?;
-        let caller = Caller::connect(&daemon.context()?, &contract).await?;
+        let caller = DescriptorClient::connect(&daemon.context()?, &contract).await?;
         Ok(Self { daemon, caller, _folder: folder })
     }
 }
 
 /// Takes a file lock, because concurrent runs of this test need the same port.
-async fn only_one() -> Outcome<File> {
+async fn lock_port() -> Outcome<File> {
     let path = std::env::temp_dir().join(format!("bascule-port-{}.lock", TARGETS.port()));
     let file = File::options().create(true).append(true).open(&path)?;
     wait::until("the port of the stored targets is free", PORT_LIMIT, async || match file.try_lock() {
@@ -100,7 +100,7 @@ async fn only_one() -> Outcome<File> {
 
 /// Binds the port without listening, so that connections to the stored targets are refused and cannot reach another
 /// process.
-fn nobody() -> Outcome<TcpSocket> {
+fn reserve_port() -> Outcome<TcpSocket> {
     let socket = TcpSocket::new_v4()?;
     socket.set_reuseaddr(true)?;
     socket.bind(TARGETS).with_context(|| format!("the stored targets are at {TARGETS}"))?;
@@ -109,12 +109,12 @@ fn nobody() -> Outcome<TcpSocket> {
 
 async fn everything_is_there() -> Outcome {
     let said: Fixture = serde_json::from_str(&fs::read_to_string(fixture().join("fixture.json"))?)?;
-    let _only_one = only_one().await?;
+    let _only_one = lock_port().await?;
     let mut wrong = Vec::new();
-    let nobody = nobody()?;
+    let nobody = reserve_port()?;
     for form in ["dev", "rows"] {
-        let opened = Opened::form(form, |_| Ok(())).await?;
-        holdings::compare(&opened, &said, form, &mut wrong).await?;
+        let opened = FixtureDaemon::form(form, |_| Ok(())).await?;
+        contents::compare(&opened, &said, form, &mut wrong).await?;
         opened.daemon.end()?;
     }
     drop(nobody);

@@ -8,11 +8,11 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
-use bascule_keyring::atrest::AtRest;
+use bascule_keyring::at_rest::AtRestCipher;
 use bascule_keyring::mac::IndexKey;
 use bascule_keyring::node_keys::NodeKeys;
-use bascule_keyring::provider::local::Local;
-use bascule_model::ambient::{Entropy, Pending, Spawn, TaskKind};
+use bascule_keyring::provider::local::LocalProvider;
+use bascule_model::ambient::{Entropy, PortFuture, Spawn, TaskKind};
 use bascule_model::id::ClusterId;
 use bascule_model::uid::GroupId;
 use bascule_replication::encode;
@@ -22,12 +22,12 @@ use bascule_statemachine::key::{Key, Range};
 use bascule_statemachine::overlay::{InMemory, Overlay};
 use bascule_statemachine::ports::log::{Log, Record};
 use bascule_statemachine::ports::tables::Tables;
-use bascule_statemachine::register::Table;
+use bascule_statemachine::table_ids::Table;
 use bascule_statemachine::{control, shard};
+use bascule_storage::encryption::{KeyringCipher, StorageCipher};
 use bascule_storage::marker::MarkerFile;
-use bascule_storage::raftlog::rocks::Rocks;
-use bascule_storage::raftlog::{Disk, Logs, Options, Sync};
-use bascule_storage::seal::{Keys, Seal};
+use bascule_storage::raftlog::rocks::RocksDisk;
+use bascule_storage::raftlog::{Disk, LogOptions, Logs, SyncMode};
 use bascule_storage::tables::{Compression, Database};
 use bascule_tests::Outcome;
 use bascule_tests::chance::Air;
@@ -50,7 +50,7 @@ struct Identity {
 
 /// The kinds of commands that were applied, for checking coverage.
 #[derive(Debug, Default)]
-pub(super) struct Applied {
+pub(super) struct CommandCoverage {
     /// Numbers of the kinds of control commands.
     pub(super) control: BTreeSet<u64>,
     /// Names of the kinds of shard commands.
@@ -60,7 +60,7 @@ pub(super) struct Applied {
 struct Threads;
 
 impl Spawn for Threads {
-    fn spawn(&self, _: TaskKind, work: Pending<'static, ()>) {
+    fn spawn(&self, _: TaskKind, work: PortFuture<'static, ()>) {
         tokio::spawn(work);
     }
 
@@ -83,20 +83,21 @@ impl Folder {
         let identity: Identity = serde_json::from_str(&fs::read_to_string(data.join("identity"))?)?;
         let cluster = ClusterId::parse(&identity.cluster).context("the folder's cluster has no id")?;
         let air: Arc<dyn Entropy> = Arc::new(Air);
-        let keys = NodeKeys::load(data, cluster, &Local::load(root, data, Arc::clone(&air))?)?;
+        let keys = NodeKeys::load(data, cluster, &LocalProvider::load(root, data, Arc::clone(&air))?)?;
         let index = IndexKey::new(&keys.index);
-        let seal: Arc<dyn Seal> = Arc::new(Keys::new(AtRest::start(cluster, keys.at_rest, air)?, index));
-        let disk: Arc<dyn Disk> = Arc::new(Rocks::open(&data.join("log"))?);
+        let seal: Arc<dyn StorageCipher> =
+            Arc::new(KeyringCipher::new(AtRestCipher::start(cluster, keys.at_rest, air)?, index));
+        let disk: Arc<dyn Disk> = Arc::new(RocksDisk::open(&data.join("log"))?);
         let tables = Database::open(&data.join("tables"), Arc::clone(&disk), Arc::clone(&seal), Compression::On)?;
         let held = Arc::downgrade(&disk);
-        let options = Options {
+        let options = LogOptions {
             disk,
             marker: Box::new(MarkerFile::at(&data.join("synced"))),
-            seal,
+            cipher: seal,
             clock: Arc::new(Air),
             stamp: None,
             accept_loss: false,
-            sync: Sync::Real,
+            sync: SyncMode::Real,
             meter: None,
         };
         let groups = (0..=identity.groups).map(GroupId).collect();
@@ -105,7 +106,7 @@ impl Folder {
 
     /// Appends enough blank entries to each log to make the daemon flush its rows at startup; normally it keeps them in
     /// memory and recovers them from the log. Returns each group's previous last index.
-    pub(super) fn lengthen(&self) -> Outcome<BTreeMap<GroupId, u64>> {
+    pub(super) fn pad_logs(&self) -> Outcome<BTreeMap<GroupId, u64>> {
         let mut ends = BTreeMap::new();
         for group in &self.groups {
             let (last, id) = self.log.state(*group)?.last.context("its log is empty")?;
@@ -161,8 +162,8 @@ impl Folder {
 
 /// Replays the log of `recorded` with the current state machines and compares all rows with `flushed`. That is a copy
 /// of the folder whose logs were padded after `ends` and then applied by another build.
-pub(super) fn compare(recorded: &Folder, flushed: &Folder, ends: &BTreeMap<GroupId, u64>) -> Outcome<Applied> {
-    let mut applied = Applied::default();
+pub(super) fn compare(recorded: &Folder, flushed: &Folder, ends: &BTreeMap<GroupId, u64>) -> Outcome<CommandCoverage> {
+    let mut applied = CommandCoverage::default();
     for (group, end) in ends {
         ensure!(recorded.log.state(*group)?.purged.is_none(), "the beginning of the log of {group} is gone");
         let last = encode::read_log_id(&flushed.tables.applied(*group)?.log_id)?.index();
@@ -190,7 +191,7 @@ pub(super) fn compare(recorded: &Folder, flushed: &Folder, ends: &BTreeMap<Group
     Ok(applied)
 }
 
-fn apply(rows: &mut InMemory, group: GroupId, record: &Record, applied: &mut Applied) -> Outcome {
+fn apply(rows: &mut InMemory, group: GroupId, record: &Record, applied: &mut CommandCoverage) -> Outcome {
     let Payload::Normal(proposal) = encode::read_payload(&record.payload, record.clear)? else { return Ok(()) };
     let (index, term) = (record.index, encode::read_log_id(&record.id)?.committed_leader_id().term);
     let command = &proposal.bytes;
@@ -198,7 +199,7 @@ fn apply(rows: &mut InMemory, group: GroupId, record: &Record, applied: &mut App
     if group == GroupId::CONTROL {
         let entry: codec::control::Entry = codec::decode(command)?;
         applied.control.extend(entry.command.iter().filter_map(|it| it.kind.as_ref()).map(|kind| kind.number()));
-        control::apply(&mut overlay, control::Place { index, term }, &entry)?;
+        control::apply(&mut overlay, control::ControlPosition { index, term }, &entry)?;
     } else {
         let entry: codec::shard::Entry = codec::decode(command)?;
         let name = |kind: &codec::shard::Kind| format!("{kind:?}").split('(').next().unwrap_or_default().to_owned();

@@ -10,7 +10,7 @@ use bascule_tests::binaries::Program;
 use bascule_tests::client::{Client, entry, target};
 use bascule_tests::load::Load;
 use bascule_tests::nodes::{FORM_LIMIT, Nodes, Plan};
-use bascule_tests::released::Released;
+use bascule_tests::released::ReleasedBinaries;
 use bascule_tests::{Outcome, command, wait};
 use serde_json::Value;
 
@@ -25,7 +25,7 @@ const END_LIMIT: Duration = Duration::from_secs(30);
 /// Gracefully restarts a node with `program` and waits until the cluster is healthy.
 async fn replace(nodes: &mut Nodes, number: u64, program: &Path) -> Outcome {
     let node = nodes.node_mut(number)?;
-    ensure!(node.terminate()?.success(), "node {number} did not end well:\n{}", node.log_end());
+    ensure!(node.terminate()?.success(), "node {number} did not end well:\n{}", node.log_tail());
     node.run_program(program);
     node.start_again().with_context(|| format!("node {number} as `{}`", program.display()))?;
     nodes.whole(FORM_LIMIT).await
@@ -55,7 +55,7 @@ async fn everybody_works(nodes: &Nodes, when: &str) -> Outcome {
 }
 
 async fn take_one(client: &Client, queue: &str) -> Outcome {
-    let messages = wait::until("the message comes", wait::PATIENCE, async || {
+    let messages = wait::until("the message comes", wait::WAIT_TIMEOUT, async || {
         Ok(Some(client.receive(queue, None).await?).filter(|messages| !messages.is_empty()))
     });
     let receipts = messages.await?.into_iter().map(|message| message.receipt_handle).collect();
@@ -82,11 +82,11 @@ fn run(nodes: &Nodes, number: u64, program: &Path, words: &[&str]) -> Outcome<(O
 /// current build.
 async fn too_late(nodes: &mut Nodes, number: u64, released: &Path, today: &Path) -> Outcome {
     let node = nodes.node_mut(number)?;
-    ensure!(node.terminate()?.success(), "node {number} did not end well:\n{}", node.log_end());
+    ensure!(node.terminate()?.success(), "node {number} did not end well:\n{}", node.log_tail());
     node.run_program(released);
     let _starting = node.launch(&[])?;
     wait::until("a build that is too old ends", END_LIMIT, async || Ok((!node.is_running()?).then_some(()))).await?;
-    ensure!(!node.await_end()?.success(), "a build that is too old ended well");
+    ensure!(!node.await_exit()?.success(), "a build that is too old ended well");
     node.run_program(today);
     node.start_again()?;
     nodes.whole(FORM_LIMIT).await
@@ -95,12 +95,12 @@ async fn too_late(nodes: &mut Nodes, number: u64, released: &Path, today: &Path)
 #[tokio::test(flavor = "multi_thread")]
 async fn three_nodes_are_upgraded_under_load_and_one_goes_back_meanwhile() -> Outcome {
     let name = "releases::rolling::three_nodes_are_upgraded_under_load_and_one_goes_back_meanwhile";
-    let Some(released) = Released::find(name)? else { return Ok(()) };
+    let Some(released) = ReleasedBinaries::find(name)? else { return Ok(()) };
     let (today, bascule) = (Program::Daemon.find()?, Program::Command.find()?);
     let plan = Plan { binary: Some(released.basculed.clone()), ..Plan::zones(3) };
     let mut nodes = Nodes::form(&plan).await?;
-    let load = Load::paced(&nodes, nodes.places()?, PAUSE).await?;
-    load.spell("by the released build").await?;
+    let load = Load::paced(&nodes, nodes.planned_contexts()?, PAUSE).await?;
+    load.await_progress("by the released build").await?;
 
     let control = nodes.leader(0, &nodes.numbers()).await?;
     let [first, second] = nodes.others(control)[..] else { anyhow::bail!("three nodes") };
@@ -135,5 +135,5 @@ async fn three_nodes_are_upgraded_under_load_and_one_goes_back_meanwhile() -> Ou
     for number in nodes.numbers() {
         ensure!(nodes.node_mut(number)?.is_running()?, "node {number} has stopped");
     }
-    load.end(&nodes.client(first).await?).await?.demand_acknowledged()
+    load.end(&nodes.client(first).await?).await?.ensure_acknowledged()
 }

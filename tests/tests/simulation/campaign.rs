@@ -9,10 +9,10 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use super::evidence::{Found, Sums, commit};
-use super::plants::{PLANTS, Plant};
+use super::injected_faults::{INJECTED_BUGS, InjectedBug};
+use super::report::{DetectionStats, Sums, commit};
 use super::run::{Report, simulate};
-use super::seeds::told;
+use super::seeds::describe;
 
 /// Seeds per injected fault in a campaign.
 const PLANT_SEEDS: u64 = 25;
@@ -23,7 +23,7 @@ const PROGRESS: Duration = Duration::from_secs(30);
 /// A seed that takes longer than this counts as hung.
 const SEED_LIMIT: Duration = Duration::from_secs(900);
 
-type Work = Box<dyn Iterator<Item = (u64, Plant)> + Send>;
+type Work = Box<dyn Iterator<Item = (u64, InjectedBug)> + Send>;
 
 /// What the threads share.
 struct Shared {
@@ -33,7 +33,7 @@ struct Shared {
 }
 
 impl Shared {
-    fn next(&self, job: usize) -> Option<(u64, Plant)> {
+    fn next(&self, job: usize) -> Option<(u64, InjectedBug)> {
         let next = self.work.lock().next();
         let mut running = self.running.lock();
         match next {
@@ -57,8 +57,8 @@ pub(crate) fn run_all(jobs: usize, work: Work, mut heard: impl FnMut(Option<Repo
     for job in 0..jobs {
         let (shared, done) = (Arc::clone(&shared), done.clone());
         let work = move || {
-            while let Some((seed, plant)) = shared.next(job) {
-                if done.send(once_or_twice(seed, plant)).is_err() {
+            while let Some((seed, bug)) = shared.next(job) {
+                if done.send(once_or_twice(seed, bug)).is_err() {
                     return;
                 }
             }
@@ -78,10 +78,10 @@ pub(crate) fn run_all(jobs: usize, work: Work, mut heard: impl FnMut(Option<Repo
     }
 }
 
-fn once_or_twice(seed: u64, plant: Plant) -> Report {
-    let mut report = simulate(seed, plant);
-    if plant == Plant::Nothing && seed.is_multiple_of(TWICE_EVERY) && report.wrong.is_empty() {
-        let again = simulate(seed, plant);
+fn once_or_twice(seed: u64, bug: InjectedBug) -> Report {
+    let mut report = simulate(seed, bug);
+    if bug == InjectedBug::Nothing && seed.is_multiple_of(TWICE_EVERY) && report.wrong.is_empty() {
+        let again = simulate(seed, bug);
         if again.hash != report.hash {
             let pairs = report.lines.iter().zip(&again.lines).enumerate();
             let differs = pairs.into_iter().find(|(_, (one, other))| one != other);
@@ -118,35 +118,36 @@ pub(crate) fn campaign(first: u64, minutes: u64, jobs: usize) {
     let commit = commit();
     let mut sums = Sums::default();
     let mut progress = Progress::begin();
-    let plants = PLANTS.into_iter().flat_map(|plant| (1..=PLANT_SEEDS).map(move |seed| (seed, plant)));
-    let mut found: BTreeMap<usize, Found> = (0..PLANTS.len()).map(|at| (at, Found::new(PLANTS[at]))).collect();
+    let plants = INJECTED_BUGS.into_iter().flat_map(|bug| (1..=PLANT_SEEDS).map(move |seed| (seed, bug)));
+    let mut found: BTreeMap<usize, DetectionStats> =
+        (0..INJECTED_BUGS.len()).map(|at| (at, DetectionStats::new(INJECTED_BUGS[at]))).collect();
     let stuck = run_all(jobs, Box::new(plants), |report| {
         if let Some(report) = report {
-            found.values_mut().filter(|found| found.plant == report.shape.plant).for_each(|found| found.add(&report));
+            found.values_mut().filter(|found| found.bug == report.shape.bug).for_each(|found| found.add(&report));
         }
     });
-    sums.does_not_end(stuck.err());
+    sums.record_hang(stuck.err());
     let _ = writeln!(
         std::io::stderr(),
         "simulation: {} of {} plants found",
         found.values().filter(|found| found.is_found()).count(),
-        PLANTS.len()
+        INJECTED_BUGS.len()
     );
-    let found: Vec<Found> = found.into_values().collect();
+    let found: Vec<DetectionStats> = found.into_values().collect();
     let (began, limit) = (Instant::now(), Duration::from_secs(minutes * 60));
-    let work = (first..).take_while(move |_| began.elapsed() < limit).map(|seed| (seed, Plant::Nothing));
+    let work = (first..).take_while(move |_| began.elapsed() < limit).map(|seed| (seed, InjectedBug::Nothing));
     let stuck = run_all(jobs, Box::new(work), |report| {
         if let Some(report) = report {
             if !report.wrong.is_empty() {
-                let _ = writeln!(std::io::stderr(), "{}", told(&report));
+                let _ = writeln!(std::io::stderr(), "{}", describe(&report));
             }
             sums.add(&report);
         }
         progress.look(&sums);
     });
-    sums.does_not_end(stuck.err());
+    sums.record_hang(stuck.err());
     sums.write(&commit, (first, minutes, jobs), began.elapsed().as_secs(), &found);
-    let missed: Vec<_> = found.iter().filter(|found| !found.is_found()).map(|found| found.plant).collect();
+    let missed: Vec<_> = found.iter().filter(|found| !found.is_found()).map(|found| found.bug).collect();
     assert!(missed.is_empty(), "not found in {PLANT_SEEDS} seeds: {missed:?}");
     assert!(sums.failed().is_empty(), "{}", sums.failed().join("\n"));
 }

@@ -12,19 +12,21 @@ use parking_lot::Mutex;
 use bascule_model::fault::Fault;
 use bascule_model::uid::{GroupId, NodeId};
 use bascule_replication::groups::Groups;
-use bascule_statemachine::codec::control::{Command, Kind, Named, Queue};
-use bascule_statemachine::codec::shard::{self, Append, Direct, Event, Receive, Settle, Settlement, Stamp, Token};
+use bascule_statemachine::codec::control::{ByName, Command, Kind, Queue};
+use bascule_statemachine::codec::shard::{
+    self, Append, DirectTarget, Event, Receive, Settle, Settlement, Stamp, Token,
+};
 use bascule_statemachine::control::reply::Outcome;
 use bascule_statemachine::control::state;
-use bascule_statemachine::ports::propose::{Change, Propose, ProposeError};
+use bascule_statemachine::ports::propose::{ControlChange, Propose, ProposeError};
 use bascule_statemachine::ports::tables::Tables;
-use bascule_statemachine::shard::reply::{Reply, Settled};
+use bascule_statemachine::shard::reply::{Reply, SettleResult};
 
-use super::chance::Chance;
-use super::follower::targets_of;
-use super::history::{Acked, Call, History, Put, Seen, Told, Wish};
+use super::delivery_worker::targets_of;
+use super::history::{Acked, Call, History, MessageObservation, Put, SimOperation, SimResult};
+use super::injected_faults::InjectedBug;
 use super::node::Node;
-use super::plants::Plant;
+use super::rng::SimRng;
 use super::rows::NodeRows;
 
 /// The uid of the queue used by direct targets.
@@ -39,22 +41,22 @@ pub(crate) type Nodes = Arc<Mutex<Vec<Node>>>;
 pub(crate) struct Client {
     pub(crate) number: u64,
     pub(crate) nodes: Nodes,
-    pub(crate) chance: Chance,
+    pub(crate) rng: SimRng,
     pub(crate) history: History,
     pub(crate) shards: Vec<GroupId>,
-    pub(crate) plant: Plant,
+    pub(crate) bug: InjectedBug,
     pub(crate) over: Arc<AtomicBool>,
 }
 
 /// A handle to a running node, with a notification of its crash.
-pub(crate) struct Reached {
+pub(crate) struct SimNodeHandle {
     pub(crate) node: NodeId,
     pub(crate) groups: Arc<Groups>,
     pub(crate) rows: NodeRows,
     gone: Arc<tokio::sync::Notify>,
 }
 
-impl Reached {
+impl SimNodeHandle {
     /// Awaits `work`. Returns `None` if the node crashes first.
     pub(crate) async fn ask<T>(&self, work: impl Future<Output = T>) -> Option<T> {
         let gone = self.gone.notified();
@@ -72,13 +74,13 @@ fn unknown(group: GroupId) -> ProposeError {
 
 impl Client {
     /// Picks a random running node.
-    pub(crate) fn reach(&self) -> Option<Reached> {
+    pub(crate) fn reach(&self) -> Option<SimNodeHandle> {
         let nodes = self.nodes.lock();
         let up: Vec<&Node> = nodes.iter().filter(|node| node.running.is_some()).collect();
-        let at = usize::try_from(self.chance.within(0, up.len().max(1) as u64)).unwrap();
+        let at = usize::try_from(self.rng.within(0, up.len().max(1) as u64)).unwrap();
         let node = up.get(at)?;
         let running = node.running.as_ref()?;
-        Some(Reached {
+        Some(SimNodeHandle {
             node: node.id,
             groups: Arc::clone(&running.groups),
             rows: running.rows.clone(),
@@ -87,60 +89,60 @@ impl Client {
     }
 
     async fn wait(&self, from_ms: u64, to_ms: u64) {
-        tokio::time::sleep(Duration::from_millis(self.chance.within(from_ms, to_ms))).await;
+        tokio::time::sleep(Duration::from_millis(self.rng.within(from_ms, to_ms))).await;
     }
 
     /// Creates, deletes and reads queues, `count` times.
-    pub(crate) async fn govern(self, count: usize) {
+    pub(crate) async fn manage_queues(self, count: usize) {
         for number in 0..count {
             self.wait(20, 600).await;
-            let name = self.chance.within(0, NAMES);
-            let wish = match self.chance.within(0, 10) {
-                0..4 => Wish::Create(self.chance.within(1, 3)),
-                4..7 => Wish::Delete,
-                _ => Wish::Read,
+            let name = self.rng.within(0, NAMES);
+            let operation = match self.rng.within(0, 10) {
+                0..4 => SimOperation::Create(self.rng.within(1, 3)),
+                4..7 => SimOperation::Delete,
+                _ => SimOperation::Read,
             };
-            let began = self.history.place();
-            let (node, told) = match wish {
-                Wish::Read => self.read(name).await,
-                _ => self.change(name, wish, &format!("{}-{number}", self.number)).await,
+            let began = self.history.tick();
+            let (node, told) = match operation {
+                SimOperation::Read => self.read(name).await,
+                _ => self.change(name, operation, &format!("{}-{number}", self.number)).await,
             };
-            let ended = self.history.place();
-            self.history.call(Call { node, name, wish, began, ended, told });
+            let ended = self.history.tick();
+            self.history.call(Call { node, name, operation, began, ended, told });
         }
     }
 
     /// Makes one change. If the outcome is unknown, sometimes retries with the same request id.
-    async fn change(&self, name: u64, wish: Wish, request: &str) -> (NodeId, Told) {
+    async fn change(&self, name: u64, operation: SimOperation, request: &str) -> (NodeId, SimResult) {
         let name = format!("q{name}");
-        let kind = match wish {
-            Wish::Create(setting) => Kind::CreateQueue(Queue {
+        let kind = match operation {
+            SimOperation::Create(setting) => Kind::CreateQueue(Queue {
                 name,
                 visibility_ms: setting * 1_000,
                 retention_ms: 60_000,
                 ..Queue::default()
             }),
-            _ => Kind::DeleteQueue(Named { name }),
+            _ => Kind::DeleteQueue(ByName { name }),
         };
         let command = Command { request_id: request.to_owned(), kind: Some(kind), ..Command::default() };
-        let mut last = (NodeId(0), Told::Nothing);
-        for _ in 0..self.chance.within(1, 5) {
+        let mut last = (NodeId(0), SimResult::Nothing);
+        for _ in 0..self.rng.within(1, 5) {
             let Some(reached) = self.reach() else { break };
-            let change = Change { command: command.clone(), record: Bytes::new(), only_in_term: None };
+            let change = ControlChange { command: command.clone(), record: Bytes::new(), only_in_term: None };
             let answer = reached.ask(reached.groups.control(change)).await.unwrap_or(Err(unknown(GroupId::CONTROL)));
             let told = match answer {
                 Ok(reply) => match reply.outcome {
-                    Outcome::Done(done) => Told::Done(done.uid.0),
-                    Outcome::Refused(Fault::AlreadyExists { .. }) => Told::Exists,
-                    Outcome::Refused(Fault::NotFound { .. }) => Told::Missing,
-                    Outcome::Refused(_) | Outcome::Dropped => Told::Nothing,
+                    Outcome::Done(done) => SimResult::Done(done.uid.0),
+                    Outcome::Refused(Fault::AlreadyExists { .. }) => SimResult::Exists,
+                    Outcome::Refused(Fault::NotFound { .. }) => SimResult::Missing,
+                    Outcome::Refused(_) | Outcome::Dropped => SimResult::Nothing,
                 },
                 // An earlier try may still have been written.
-                Err(error) if error.nothing_written() && last.1 == Told::Nothing => Told::Nothing,
-                Err(_) => Told::Unknown,
+                Err(error) if error.nothing_written() && last.1 == SimResult::Nothing => SimResult::Nothing,
+                Err(_) => SimResult::Unknown,
             };
             last = (reached.node, told);
-            if !matches!(told, Told::Unknown | Told::Nothing) {
+            if !matches!(told, SimResult::Unknown | SimResult::Nothing) {
                 break;
             }
             self.wait(10, 400).await;
@@ -148,20 +150,20 @@ impl Client {
         last
     }
 
-    async fn read(&self, name: u64) -> (NodeId, Told) {
-        let Some(reached) = self.reach() else { return (NodeId(0), Told::Nothing) };
-        if self.plant != Plant::StaleRead {
+    async fn read(&self, name: u64) -> (NodeId, SimResult) {
+        let Some(reached) = self.reach() else { return (NodeId(0), SimResult::Nothing) };
+        if self.bug != InjectedBug::StaleRead {
             let barrier = reached.ask(reached.groups.control_barrier()).await;
             if !matches!(barrier, Some(Ok(_))) {
-                return (reached.node, Told::Nothing);
+                return (reached.node, SimResult::Nothing);
             }
         }
-        let Ok(rows) = reached.rows.view(GroupId::CONTROL) else { return (reached.node, Told::Nothing) };
+        let Ok(rows) = reached.rows.view(GroupId::CONTROL) else { return (reached.node, SimResult::Nothing) };
         let state = state::all(&*rows).unwrap();
         let name = format!("q{name}");
         let found = state.queues.values().find(|row| row.queue.as_ref().is_some_and(|queue| queue.name == name));
-        let told = found.map_or(Told::Missing, |row| {
-            Told::Found(row.uid, row.queue.as_ref().map_or(0, |queue| queue.visibility_ms / 1_000))
+        let told = found.map_or(SimResult::Missing, |row| {
+            SimResult::Found(row.uid, row.queue.as_ref().map_or(0, |queue| queue.visibility_ms / 1_000))
         });
         (reached.node, told)
     }
@@ -170,13 +172,13 @@ impl Client {
     pub(crate) async fn produce(self, count: usize) {
         for _ in 0..count {
             self.wait(10, 500).await;
-            let rules = [&[10][..], &[20], &[10, 20], &[]][usize::try_from(self.chance.within(0, 4)).unwrap()];
-            let queued = rules.is_empty() || self.chance.per_mille(300);
-            let (event, keyed) = (self.chance.bytes(), self.chance.per_mille(400));
-            let began = self.history.place();
+            let rules = [&[10][..], &[20], &[10, 20], &[]][usize::try_from(self.rng.within(0, 4)).unwrap()];
+            let queued = rules.is_empty() || self.rng.per_mille(300);
+            let (event, keyed) = (self.rng.bytes(), self.rng.per_mille(400));
+            let began = self.history.tick();
             let command = append(event, rules, queued, keyed);
             let acked = if keyed { self.put_keyed(event, command).await } else { self.put_once(command).await };
-            let (targets, ended) = (targets_of(rules), self.history.place());
+            let (targets, ended) = (targets_of(rules), self.history.tick());
             self.history.put(Put { event, targets, queued, keyed, began, ended, acked });
         }
     }
@@ -185,10 +187,10 @@ impl Client {
     async fn put_once(&self, command: shard::Command) -> Acked {
         for _ in 0..8 {
             let Some(reached) = self.reach() else { break };
-            let led = reached.groups.led().into_iter().map(|led| led.group);
-            let groups: Vec<GroupId> = led.chain(reached.groups.elsewhere()).collect();
+            let led = reached.groups.led_groups().into_iter().map(|led| led.group);
+            let groups: Vec<GroupId> = led.chain(reached.groups.remote_groups()).collect();
             if !groups.is_empty() {
-                let group = self.chance.pick(&groups);
+                let group = self.rng.pick(&groups);
                 let put = reached.groups.shard(group, None, vec![command.clone()]);
                 match reached.ask(put).await.unwrap_or(Err(unknown(group))) {
                     Ok(replies) => return acked(group, &replies),
@@ -223,9 +225,9 @@ impl Client {
     pub(crate) async fn consume(self) {
         while !self.over.load(Ordering::Acquire) {
             self.wait(50, 700).await;
-            let group = self.chance.pick(&self.shards);
+            let group = self.rng.pick(&self.shards);
             let Some(reached) = self.reach() else { continue };
-            let began = self.history.place();
+            let began = self.history.tick();
             let receive = Receive { queue: QUEUE, limit: 3, visibility_ms: 3_000, redrive: None };
             let command = shard::Command { kind: Some(shard::Kind::Receive(receive)) };
             let answer = reached.ask(reached.groups.shard(group, None, vec![command])).await;
@@ -233,8 +235,8 @@ impl Client {
             let [Reply::Received(messages)] = replies.as_slice() else { continue };
             for message in messages {
                 let event = message.message.event_id().unwrap().0;
-                self.history.see(event, Seen::Received(began));
-                if self.chance.per_mille(150) {
+                self.history.see(event, MessageObservation::Received(began));
+                if self.rng.per_mille(150) {
                     continue;
                 }
                 let settlement = Settlement { receipt: Some(message.receipt), visible_in_ms: None, unseen: false };
@@ -243,9 +245,9 @@ impl Client {
                 let answer = reached.ask(reached.groups.shard(group, None, vec![command])).await;
                 if let Some(Ok(replies)) = answer
                     && let [Reply::Settled(settled)] = replies.as_slice()
-                    && settled[0] == Settled::Deleted
+                    && settled[0] == SettleResult::Deleted
                 {
-                    self.history.see(event, Seen::Deleted(self.history.place()));
+                    self.history.see(event, MessageObservation::Deleted(self.history.tick()));
                 }
             }
         }
@@ -262,7 +264,7 @@ fn acked(group: GroupId, replies: &[Reply]) -> Acked {
 
 fn append(event: [u8; 16], rules: &[u64], queued: bool, keyed: bool) -> shard::Command {
     let id = Bytes::copy_from_slice(&event);
-    let direct = queued.then_some(Direct { target: 31, queue: QUEUE, rule: 30 }).into_iter().collect();
+    let direct = queued.then_some(DirectTarget { target: 31, queue: QUEUE, rule: 30 }).into_iter().collect();
     let rules: BTreeSet<u64> = rules.iter().copied().collect();
     let stamp = Stamp { control_index: 1, rules: rules.into_iter().collect(), direct, hops: 0 };
     let token = keyed.then(|| Token {

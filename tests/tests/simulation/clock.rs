@@ -56,9 +56,9 @@ impl Clock for NodeClock {
 }
 
 /// A frozen clock for the log sync thread, so that results do not depend on thread scheduling.
-pub(crate) struct Standing;
+pub(crate) struct SyncThreadClock;
 
-impl Clock for Standing {
+impl Clock for SyncThreadClock {
     fn wall(&self) -> Millis {
         Millis(EPOCH_MS)
     }

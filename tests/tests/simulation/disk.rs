@@ -8,17 +8,17 @@ use std::sync::Arc;
 use bytes::Bytes;
 use parking_lot::Mutex;
 
+use bascule_storage::encryption::{CipherError, StorageCipher};
 use bascule_storage::marker::SlotFile;
 use bascule_storage::raftlog::simulated::length;
-use bascule_storage::raftlog::{Change, Disk, DiskError, wreck};
-use bascule_storage::seal::{Seal, SealError};
+use bascule_storage::raftlog::{Disk, DiskError, DiskOp, power_loss};
 
-use super::chance::Chance;
+use super::rng::SimRng;
 
 type Rows = BTreeMap<Vec<u8>, Vec<u8>>;
 
 enum Write {
-    Log(Vec<Change>),
+    Log(Vec<DiskOp>),
     Marker(usize, Vec<u8>),
     /// A request to sync all earlier writes.
     Sync(u64),
@@ -47,12 +47,12 @@ impl State {
     }
 }
 
-fn apply(rows: &mut Rows, batch: &[Change]) {
+fn apply(rows: &mut Rows, batch: &[DiskOp]) {
     for change in batch {
         match change {
-            Change::Put(key, value) => drop(rows.insert(key.clone(), value.clone())),
-            Change::Delete(key) => drop(rows.remove(key)),
-            Change::DeleteRange(from, to) => {
+            DiskOp::Put(key, value) => drop(rows.insert(key.clone(), value.clone())),
+            DiskOp::Delete(key) => drop(rows.remove(key)),
+            DiskOp::DeleteRange(from, to) => {
                 let range = (Bound::Included(from.clone()), Bound::Excluded(to.clone()));
                 let gone: Vec<_> =
                     if from < to { rows.range(range).map(|(key, _)| key.clone()).collect() } else { Vec::new() };
@@ -65,13 +65,13 @@ fn apply(rows: &mut Rows, batch: &[Change]) {
 }
 
 /// Returns how many unsynced writes survive: those before the first log write that recovery cannot read.
-fn kept(tail: &VecDeque<Write>, chance: &Chance) -> u64 {
+fn kept(tail: &VecDeque<Write>, rng: &SimRng) -> u64 {
     let logs = tail.iter().enumerate().filter_map(|(at, write)| match write {
         Write::Log(changes) => Some((at, length(changes))),
         Write::Marker(..) | Write::Sync(_) => None,
     });
     let (places, lengths): (Vec<usize>, Vec<usize>) = logs.unzip();
-    let left = wreck::survivors(&lengths, &mut |limit| chance.within(0, limit), &mut |_| ()).unwrap();
+    let left = power_loss::survivors(&lengths, &mut |limit| rng.within(0, limit), &mut |_| ()).unwrap();
     places.get(left).copied().unwrap_or(tail.len()) as u64
 }
 
@@ -87,7 +87,7 @@ pub(crate) struct NodeDisk(Arc<Mutex<State>>);
 
 impl NodeDisk {
     /// Returns the number of the latest requested sync.
-    pub(crate) fn asked(&self) -> u64 {
+    pub(crate) fn last_requested_sync(&self) -> u64 {
         self.0.lock().syncs
     }
 
@@ -101,24 +101,24 @@ impl NodeDisk {
 
     /// Returns the disk after a crash: synced data, plus the unsynced writes that survive zeroed pages, torn records
     /// and truncation. Later writes through the old handle have no effect.
-    pub(crate) fn crash(&self, chance: &Chance) -> Self {
+    pub(crate) fn crash(&self, rng: &SimRng) -> Self {
         let mut state = self.0.lock();
         state.dead = true;
         let mut rows = state.safe_rows.clone();
         let mut marker = state.safe_marker.clone();
-        let kept = kept(&state.tail, chance);
+        let kept = kept(&state.tail, rng);
         // The marker is not synced with the log, so it may lag.
-        let marked = if chance.per_mille(500) { kept } else { chance.within(0, kept + 1) };
+        let marked = if rng.per_mille(500) { kept } else { rng.within(0, kept + 1) };
         for (at, write) in state.tail.iter().enumerate().take(usize::try_from(kept).unwrap()) {
             match write {
                 Write::Log(changes) => apply(&mut rows, changes),
                 Write::Marker(offset, bytes) if (at as u64) < marked => patch(&mut marker, *offset, bytes),
                 Write::Marker(offset, bytes) if (at as u64) == marked => {
-                    let half = usize::try_from(chance.within(0, bytes.len() as u64)).unwrap();
+                    let half = usize::try_from(rng.within(0, bytes.len() as u64)).unwrap();
                     let mut torn = bytes.clone();
                     torn[half..].fill(0);
                     // The rest of a torn write is either zeros or the old content.
-                    patch(&mut marker, *offset, if chance.per_mille(500) { &torn } else { &torn[..half] });
+                    patch(&mut marker, *offset, if rng.per_mille(500) { &torn } else { &torn[..half] });
                 }
                 Write::Marker(..) | Write::Sync(_) => {}
             }
@@ -141,7 +141,7 @@ impl NodeDisk {
 }
 
 impl Disk for NodeDisk {
-    fn write(&self, changes: Vec<Change>) -> Result<(), DiskError> {
+    fn write(&self, changes: Vec<DiskOp>) -> Result<(), DiskError> {
         let mut state = self.0.lock();
         if state.dead {
             return Err(DiskError("the node is down".to_owned()));
@@ -230,14 +230,14 @@ impl SlotFile for MarkerOf {
 }
 
 /// No-op encryption for simulated disks.
-pub(crate) struct Clear;
+pub(crate) struct SimPlaintext;
 
-impl Seal for Clear {
-    fn seal(&self, _: &[u8], plain: &[u8]) -> Result<Vec<u8>, SealError> {
+impl StorageCipher for SimPlaintext {
+    fn encrypt(&self, _: &[u8], plain: &[u8]) -> Result<Vec<u8>, CipherError> {
         Ok(plain.to_vec())
     }
 
-    fn open(&self, _: &[u8], sealed: &[u8]) -> Result<Vec<u8>, SealError> {
+    fn decrypt(&self, _: &[u8], sealed: &[u8]) -> Result<Vec<u8>, CipherError> {
         Ok(sealed.to_vec())
     }
 

@@ -13,7 +13,7 @@ use super::clock::Time;
 
 /// An operation on a named queue.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Wish {
+pub(crate) enum SimOperation {
     /// Creates the queue with this setting.
     Create(u64),
     /// Deletes the queue.
@@ -24,7 +24,7 @@ pub(crate) enum Wish {
 
 /// The result of an operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Told {
+pub(crate) enum SimResult {
     /// The queue with this uid was created or deleted.
     Done(u64),
     /// The queue exists with a different setting.
@@ -46,10 +46,10 @@ pub(crate) struct Call {
     #[expect(dead_code, reason = "read where the call is printed")]
     pub(crate) node: NodeId,
     pub(crate) name: u64,
-    pub(crate) wish: Wish,
+    pub(crate) operation: SimOperation,
     pub(crate) began: u64,
     pub(crate) ended: u64,
-    pub(crate) told: Told,
+    pub(crate) told: SimResult,
 }
 
 /// How a put ended.
@@ -78,7 +78,7 @@ pub(crate) struct Put {
 
 /// What a consumer saw of a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Seen {
+pub(crate) enum MessageObservation {
     /// Received by a call that started at this logical time.
     Received(u64),
     /// Deletion was confirmed at this logical time.
@@ -90,7 +90,7 @@ struct State {
     next: u64,
     calls: Vec<Call>,
     puts: Vec<Put>,
-    seen: Vec<([u8; 16], Seen)>,
+    seen: Vec<([u8; 16], MessageObservation)>,
     lines: Vec<String>,
 }
 
@@ -110,7 +110,7 @@ impl History {
     }
 
     /// Advances the logical clock and returns its value.
-    pub(crate) fn place(&self) -> u64 {
+    pub(crate) fn tick(&self) -> u64 {
         let mut state = self.state.lock();
         state.next += 1;
         state.next
@@ -126,7 +126,7 @@ impl History {
         self.state.lock().puts.push(put);
     }
 
-    pub(crate) fn see(&self, event: [u8; 16], seen: Seen) {
+    pub(crate) fn see(&self, event: [u8; 16], seen: MessageObservation) {
         self.line(&format!("{} {seen:?}", hex::encode(event)));
         self.state.lock().seen.push((event, seen));
     }
@@ -148,7 +148,7 @@ impl History {
         self.state.lock().puts.clone()
     }
 
-    pub(crate) fn seen(&self) -> Vec<([u8; 16], Seen)> {
+    pub(crate) fn seen(&self) -> Vec<([u8; 16], MessageObservation)> {
         self.state.lock().seen.clone()
     }
 

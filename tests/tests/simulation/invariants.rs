@@ -5,13 +5,13 @@
 //! Never: inspecting intermediate node state.
 
 mod delivered;
+mod duplicates;
 mod fenced;
 mod linearizable;
-mod nothing_else;
+mod no_spurious_delivery;
 mod one_leader;
 mod order;
 mod queue;
-mod repeats;
 mod replicas;
 
 use std::sync::Arc;
@@ -19,20 +19,20 @@ use std::sync::Arc;
 use bascule_model::uid::GroupId;
 use bascule_statemachine::overlay::InMemory;
 
-use super::run::Scene;
+use super::run::SimState;
 
 pub(crate) use replicas::behind;
 
 /// Checks a finished simulation and returns the violations.
-type Check = fn(&Scene) -> Vec<String>;
+type Check = fn(&SimState) -> Vec<String>;
 
 /// Runs all checks and returns the violations.
-pub(crate) fn all(scene: &Scene) -> Vec<String> {
+pub(crate) fn all(sim: &SimState) -> Vec<String> {
     let checks: [(&str, Check); 9] = [
         ("I1", delivered::check),
-        ("I2", nothing_else::check),
+        ("I2", no_spurious_delivery::check),
         ("I3", order::check),
-        ("I4", repeats::check),
+        ("I4", duplicates::check),
         ("fencing", fenced::check),
         ("I5", replicas::check),
         ("I6", linearizable::check),
@@ -40,14 +40,14 @@ pub(crate) fn all(scene: &Scene) -> Vec<String> {
         ("queue", queue::check),
     ];
     let named = |(name, check): &(&str, Check)| {
-        check(scene).into_iter().map(|wrong| format!("{name}: {wrong}")).collect::<Vec<_>>()
+        check(sim).into_iter().map(|wrong| format!("{name}: {wrong}")).collect::<Vec<_>>()
     };
     checks.iter().flat_map(named).collect()
 }
 
 /// Returns the group leader's rows, or those of the most advanced replica if there is no leader.
-pub(crate) fn leaders_rows(scene: &Scene, group: GroupId) -> Option<Arc<InMemory>> {
-    let nodes = scene.client.nodes.lock();
+pub(crate) fn leaders_rows(sim: &SimState, group: GroupId) -> Option<Arc<InMemory>> {
+    let nodes = sim.client.nodes.lock();
     let running = nodes.iter().filter_map(|node| node.running.as_ref());
     let of = running.filter_map(|running| {
         let states = running.groups.states();

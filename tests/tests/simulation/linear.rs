@@ -2,57 +2,65 @@
 
 use bascule_tests::linear;
 
-use super::history::{Call, Told, Wish};
+use super::history::{Call, SimOperation, SimResult};
 
 /// The state of a queue name. The uid is unknown until a response reveals it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
-pub(crate) enum There {
+pub(crate) enum QueueModel {
     #[default]
     Nothing,
     Queue(Option<u64>, u64),
 }
 
 /// Returns the state after the call, or `None` if its result is impossible.
-fn after(call: &Call, there: There) -> Option<There> {
+fn after(call: &Call, there: QueueModel) -> Option<QueueModel> {
     let is = |known: Option<u64>, uid: u64| known.is_none_or(|known| known == uid);
-    match (call.wish, call.told, there) {
-        (Wish::Create(setting), Told::Done(uid), There::Nothing) => Some(There::Queue(Some(uid), setting)),
-        (Wish::Create(setting), Told::Done(uid), There::Queue(known, other)) => {
-            (is(known, uid) && setting == other).then_some(There::Queue(Some(uid), other))
+    match (call.operation, call.told, there) {
+        (SimOperation::Create(setting), SimResult::Done(uid), QueueModel::Nothing) => {
+            Some(QueueModel::Queue(Some(uid), setting))
         }
-        (Wish::Create(setting), Told::Exists, There::Queue(_, other)) => (setting != other).then_some(there),
-        (Wish::Create(setting), Told::Unknown, There::Nothing) => Some(There::Queue(None, setting)),
-        (Wish::Delete, Told::Done(uid), There::Queue(known, _)) => is(known, uid).then_some(There::Nothing),
-        (Wish::Delete, Told::Missing, There::Nothing) => Some(there),
-        (Wish::Delete, Told::Unknown, _) => Some(There::Nothing),
-        (Wish::Create(_), Told::Unknown, There::Queue(..)) => Some(there),
-        (Wish::Read, Told::Missing, There::Nothing) => Some(there),
-        (Wish::Read, Told::Found(uid, setting), There::Queue(known, other)) => {
-            (is(known, uid) && setting == other).then_some(There::Queue(Some(uid), other))
+        (SimOperation::Create(setting), SimResult::Done(uid), QueueModel::Queue(known, other)) => {
+            (is(known, uid) && setting == other).then_some(QueueModel::Queue(Some(uid), other))
+        }
+        (SimOperation::Create(setting), SimResult::Exists, QueueModel::Queue(_, other)) => {
+            (setting != other).then_some(there)
+        }
+        (SimOperation::Create(setting), SimResult::Unknown, QueueModel::Nothing) => {
+            Some(QueueModel::Queue(None, setting))
+        }
+        (SimOperation::Delete, SimResult::Done(uid), QueueModel::Queue(known, _)) => {
+            is(known, uid).then_some(QueueModel::Nothing)
+        }
+        (SimOperation::Delete, SimResult::Missing, QueueModel::Nothing) => Some(there),
+        (SimOperation::Delete, SimResult::Unknown, _) => Some(QueueModel::Nothing),
+        (SimOperation::Create(_), SimResult::Unknown, QueueModel::Queue(..)) => Some(there),
+        (SimOperation::Read, SimResult::Missing, QueueModel::Nothing) => Some(there),
+        (SimOperation::Read, SimResult::Found(uid, setting), QueueModel::Queue(known, other)) => {
+            (is(known, uid) && setting == other).then_some(QueueModel::Queue(Some(uid), other))
         }
         _ => None,
     }
 }
 
 impl linear::Call for Call {
-    type There = There;
+    type There = QueueModel;
 
     fn began(&self) -> u64 {
         self.began
     }
 
     fn ended(&self) -> Option<u64> {
-        (self.told != Told::Unknown).then_some(self.ended)
+        (self.told != SimResult::Unknown).then_some(self.ended)
     }
 
-    fn after(&self, there: There) -> Option<There> {
+    fn after(&self, there: QueueModel) -> Option<QueueModel> {
         after(self, there)
     }
 }
 
 /// Checks that the calls on one name are linearizable.
 pub(crate) fn check(calls: &[Call]) -> Result<(), String> {
-    let calls: Vec<Call> = calls.iter().copied().filter(|call| call.told != Told::Nothing).collect();
+    let calls: Vec<Call> = calls.iter().copied().filter(|call| call.told != SimResult::Nothing).collect();
     linear::check(&calls)
 }
 
@@ -63,9 +71,9 @@ mod tests {
 
     #[test]
     fn orders_that_fit_are_found_and_others_are_not() {
-        use Told::{Done, Exists, Found, Missing, Unknown};
-        use Wish::{Create, Delete, Read};
-        type Row<'a> = (&'a [(Wish, u64, u64, Told)], bool);
+        use SimOperation::{Create, Delete, Read};
+        use SimResult::{Done, Exists, Found, Missing, Unknown};
+        type Row<'a> = (&'a [(SimOperation, u64, u64, SimResult)], bool);
         let rows: [Row<'_>; 9] = [
             (
                 &[
@@ -92,10 +100,10 @@ mod tests {
         for (calls, fits) in rows {
             let calls: Vec<Call> = calls
                 .iter()
-                .map(|(wish, began, ended, told)| Call {
+                .map(|(operation, began, ended, told)| Call {
                     node: NodeId(1),
                     name: 0,
-                    wish: *wish,
+                    operation: *operation,
                     began: *began,
                     ended: *ended,
                     told: *told,

@@ -11,20 +11,20 @@ use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
 use bascule_model::uid::GroupId;
-use bascule_statemachine::ports::log::{Log, LogError, Record, State, Synced};
+use bascule_statemachine::ports::log::{Log, LogError, Record, State, SyncCallback};
 use bascule_storage::raftlog::Logs;
 
-use super::chance::Chance;
 use super::clock::Time;
 use super::disk::NodeDisk;
-use super::plants::Plant;
+use super::injected_faults::InjectedBug;
+use super::rng::SimRng;
 
 /// Maximum syncs in flight.
 const OPEN_LIMIT_SYNCS: usize = 4_096;
 
 /// How slow a node's disk is, which the nemesis changes.
 #[derive(Default)]
-pub(crate) struct Slowness {
+pub(crate) struct DiskLatency {
     /// Maximum sync latency in milliseconds.
     pub(crate) most_ms: AtomicU64,
     /// No sync completes before this simulated time, which stalls the node.
@@ -35,18 +35,18 @@ struct Sync {
     number: u64,
     at: tokio::time::Instant,
     result: Result<(), LogError>,
-    synced: Synced,
+    synced: SyncCallback,
 }
 
 /// Storage's logs on a simulated disk.
 pub(crate) struct SlowLogs {
     logs: Logs,
     disk: NodeDisk,
-    chance: Chance,
+    rng: SimRng,
     time: Time,
-    slowness: Arc<Slowness>,
+    slowness: Arc<DiskLatency>,
     up: Arc<AtomicBool>,
-    plant: Plant,
+    bug: InjectedBug,
     /// For the lost-vote fault: the groups that have voted since startup. The others report no vote.
     voted: Mutex<BTreeSet<GroupId>>,
     queue: mpsc::Sender<Sync>,
@@ -56,14 +56,14 @@ impl SlowLogs {
     pub(crate) fn new(
         logs: Logs,
         disk: NodeDisk,
-        (chance, time): (Chance, Time),
-        slowness: Arc<Slowness>,
+        (rng, time): (SimRng, Time),
+        slowness: Arc<DiskLatency>,
         up: Arc<AtomicBool>,
-        plant: Plant,
+        bug: InjectedBug,
     ) -> Self {
         let (queue, jobs) = mpsc::channel(OPEN_LIMIT_SYNCS);
         tokio::spawn(run(jobs, disk.clone(), Arc::clone(&up)));
-        Self { logs, disk, chance, time, slowness, up, plant, voted: Mutex::default(), queue }
+        Self { logs, disk, rng, time, slowness, up, bug, voted: Mutex::default(), queue }
     }
 
     fn healthy(&self) -> Result<(), LogError> {
@@ -76,18 +76,18 @@ impl SlowLogs {
     /// Syncs immediately in storage, but reports completion only after the simulated latency.
     fn in_step(
         &self,
-        synced: Synced,
-        submit: impl FnOnce(&Logs, Synced) -> Result<(), LogError>,
+        synced: SyncCallback,
+        submit: impl FnOnce(&Logs, SyncCallback) -> Result<(), LogError>,
     ) -> Result<(), LogError> {
         let (done, ended) = threads::channel();
         submit(&self.logs, Box::new(move |result| drop(done.send(result))))?;
         let result = ended.recv().unwrap();
         let most = self.slowness.most_ms.load(Ordering::Acquire).max(1);
-        let takes = self.chance.within(0, most * 1_000);
+        let takes = self.rng.within(0, most * 1_000);
         let now = tokio::time::Instant::now();
         let at = now + Duration::from_micros(takes);
-        let number = self.disk.asked();
-        if self.plant == Plant::AckBeforeSync {
+        let number = self.disk.last_requested_sync();
+        if self.bug == InjectedBug::AckBeforeSync {
             synced(result);
             let late = now + Duration::from_millis(400);
             let job = Sync { number, at: late, result: Ok(()), synced: Box::new(|_| ()) };
@@ -116,7 +116,7 @@ impl Log for SlowLogs {
     fn state(&self, group: GroupId) -> Result<State, LogError> {
         self.healthy()?;
         let mut state = self.logs.state(group)?;
-        if self.plant == Plant::LostVote && !self.voted.lock().contains(&group) {
+        if self.bug == InjectedBug::LostVote && !self.voted.lock().contains(&group) {
             state.vote = None;
         }
         Ok(state)
@@ -127,12 +127,12 @@ impl Log for SlowLogs {
         self.logs.read(group, from, to, limit_bytes)
     }
 
-    fn append(&self, group: GroupId, records: Vec<Record>, synced: Synced) -> Result<(), LogError> {
+    fn append(&self, group: GroupId, records: Vec<Record>, synced: SyncCallback) -> Result<(), LogError> {
         self.healthy()?;
         self.in_step(synced, |logs, synced| logs.append(group, records, synced))
     }
 
-    fn save_vote(&self, group: GroupId, vote: Bytes, synced: Synced) -> Result<(), LogError> {
+    fn save_vote(&self, group: GroupId, vote: Bytes, synced: SyncCallback) -> Result<(), LogError> {
         self.healthy()?;
         self.voted.lock().insert(group);
         self.in_step(synced, |logs, synced| logs.save_vote(group, vote, synced))

@@ -14,15 +14,15 @@ use bascule_statemachine::codec::control::{
 };
 use bascule_statemachine::control::reply::{Outcome, Reply};
 use bascule_statemachine::control::state;
-use bascule_statemachine::ports::propose::{Change, Propose};
+use bascule_statemachine::ports::propose::{ControlChange, Propose};
 
-use super::chance::Chance;
 use super::clients::Client;
 use super::clock::{NodeClock, Time};
-use super::network::Weather;
-use super::node::{Ground, Node};
+use super::network::NetworkConditions;
+use super::node::{Node, SimEnv};
+use super::rng::SimRng;
 
-pub(crate) const CALM: Weather = Weather { delay_us: (200, 3_000), lost_per_mille: 0 };
+pub(crate) const CALM: NetworkConditions = NetworkConditions { delay_us: (200, 3_000), lost_per_mille: 0 };
 
 /// After this time, a node admission with an unknown outcome has either committed or failed.
 const ADMITTED_BY: Duration = Duration::from_secs(3);
@@ -66,8 +66,8 @@ const USUAL: [Fault; 14] = [
 #[derive(Clone)]
 pub(crate) struct Nemesis {
     pub(crate) client: Client,
-    pub(crate) ground: Ground,
-    pub(crate) chance: Chance,
+    pub(crate) env: SimEnv,
+    pub(crate) rng: SimRng,
     pub(crate) time: Time,
     pub(crate) faults: Vec<Fault>,
 }
@@ -83,7 +83,7 @@ impl Nemesis {
 
     /// Sleeps for a random time in the given range.
     async fn wait(&self, from_ms: u64, to_ms: u64) {
-        tokio::time::sleep(Duration::from_millis(self.chance.within(from_ms, to_ms))).await;
+        tokio::time::sleep(Duration::from_millis(self.rng.within(from_ms, to_ms))).await;
     }
 
     /// Injects `count` faults. With `overlap`, some are still active when the next ones start.
@@ -94,13 +94,13 @@ impl Nemesis {
             let fault = match number {
                 1 if membership => Fault::Join,
                 4 if membership => Fault::Leave,
-                _ if self.chance.per_mille(60) => Fault::Storm,
-                _ => self.chance.pick(&USUAL),
+                _ if self.rng.per_mille(60) => Fault::Storm,
+                _ => self.rng.pick(&USUAL),
             };
             self.faults.push(fault);
             self.client.history.line(&format!("{fault:?}"));
             let hurting = self.clone();
-            if overlap && self.chance.per_mille(500) {
+            if overlap && self.rng.per_mille(500) {
                 lasting.push(tokio::spawn(async move { hurting.hurt(fault).await }));
             } else {
                 hurting.hurt(fault).await;
@@ -114,7 +114,7 @@ impl Nemesis {
 
     async fn hurt(&self, fault: Fault) {
         let ids = self.ids();
-        let victim = self.chance.pick(&ids);
+        let victim = self.rng.pick(&ids);
         match fault {
             Fault::Crash => self.crash(&[victim], 50, 3_000).await,
             Fault::CrashLeader => {
@@ -129,22 +129,22 @@ impl Nemesis {
                 self.cut(&ids, victim, (false, false));
             }
             Fault::OneWay => {
-                let out = self.chance.per_mille(500);
+                let out = self.rng.per_mille(500);
                 self.cut(&ids, victim, (out, !out));
                 self.wait(500, 5_000).await;
                 self.cut(&ids, victim, (false, false));
             }
             Fault::Flap => {
-                for _ in 0..self.chance.within(2, 8) {
+                for _ in 0..self.rng.within(2, 8) {
                     self.cut(&ids, victim, (true, true));
                     self.wait(100, 900).await;
                     self.cut(&ids, victim, (false, false));
                     self.wait(100, 900).await;
                 }
             }
-            Fault::Reset => ids.iter().for_each(|other| self.ground.network.reset(victim, *other)),
+            Fault::Reset => ids.iter().for_each(|other| self.env.network.reset(victim, *other)),
             Fault::Pause => {
-                let for_ms = self.chance.within(300, 4_000);
+                let for_ms = self.rng.within(300, 4_000);
                 let until = self.time.ms() + for_ms;
                 self.with(victim, |node| node.slowness.still_until_ms.store(until, Ordering::Release));
                 self.cut(&ids, victim, (true, true));
@@ -152,22 +152,22 @@ impl Nemesis {
                 self.cut(&ids, victim, (false, false));
             }
             Fault::SlowDisk => {
-                let most_ms = self.chance.within(20, 400);
+                let most_ms = self.rng.within(20, 400);
                 self.with(victim, |node| node.slowness.most_ms.store(most_ms, Ordering::Release));
                 self.wait(1_000, 5_000).await;
                 self.with(victim, |node| node.slowness.most_ms.store(0, Ordering::Release));
             }
             Fault::ClockJump => {
-                let off = i64::try_from(self.chance.within(0, 7_200_000)).unwrap() - 3_600_000;
+                let off = i64::try_from(self.rng.within(0, 7_200_000)).unwrap() - 3_600_000;
                 self.with(victim, |node| node.clock.set_off(off));
                 self.wait(1_000, 6_000).await;
                 self.with(victim, |node| node.clock.set_off(0));
             }
             Fault::Storm => {
-                let lost_per_mille = self.chance.within(0, 100);
-                self.ground.network.set_weather(Weather { delay_us: (1_000, 120_000), lost_per_mille });
+                let lost_per_mille = self.rng.within(0, 100);
+                self.env.network.set_conditions(NetworkConditions { delay_us: (1_000, 120_000), lost_per_mille });
                 self.wait(1_000, 5_000).await;
-                self.ground.network.set_weather(CALM);
+                self.env.network.set_conditions(CALM);
             }
             Fault::Join => {
                 let joined = self.join().await;
@@ -180,7 +180,7 @@ impl Nemesis {
     /// Returns the leader of a random group.
     fn leader(&self) -> Option<NodeId> {
         let nodes = self.client.nodes.lock();
-        let group = self.chance.within(0, self.ground.shards.len() as u64 + 1);
+        let group = self.rng.within(0, self.env.shards.len() as u64 + 1);
         let leads = |node: &&Node| {
             node.running.as_ref().is_some_and(|running| {
                 running.groups.states().iter().any(|state| u64::from(state.group) == group && state.leads)
@@ -229,15 +229,15 @@ impl Nemesis {
     /// Cuts a node's outgoing traffic, incoming traffic, or both.
     fn cut(&self, ids: &[NodeId], victim: NodeId, (out, into): (bool, bool)) {
         for other in ids.iter().filter(|other| **other != victim) {
-            self.ground.network.cut(victim, *other, out);
-            self.ground.network.cut(*other, victim, into);
+            self.env.network.cut(victim, *other, out);
+            self.env.network.cut(*other, victim, into);
         }
     }
 
     async fn propose(&self, kind: Kind) -> Result<Reply, String> {
         let reached = self.client.reach().ok_or("nobody is up")?;
         let command = Command { kind: Some(kind), ..Command::default() };
-        let change = Change { command, record: Bytes::new(), only_in_term: None };
+        let change = ControlChange { command, record: Bytes::new(), only_in_term: None };
         let answer = reached.ask(reached.groups.control(change)).await.ok_or("the node went down")?;
         self.client.history.line(&format!("by node {}: {answer:?}", reached.node.0));
         answer.map_err(|error| format!("by node {}: {error}", reached.node.0))
@@ -245,7 +245,7 @@ impl Nemesis {
 
     /// Joins a new node with an empty log.
     pub(crate) async fn join(&self) -> Result<NodeId, String> {
-        let token = format!("t{}", self.chance.within(0, 1_000_000_000));
+        let token = format!("t{}", self.rng.within(0, 1_000_000_000));
         let secret_hash = Bytes::from(vec![7; 32]);
         let create = CreateJoinToken {
             id: token.clone(),
@@ -261,10 +261,10 @@ impl Nemesis {
         let outcome = self.propose(Kind::AdmitNode(admit)).await?.outcome;
         let Outcome::Done(done) = outcome else { return Err(format!("it was not admitted: {outcome:?}")) };
         let id = NodeId(done.uid.0);
-        let off_ms = i64::try_from(self.chance.within(0, 400)).unwrap() - 200;
-        let fast_ppm = i64::try_from(self.chance.within(0, 200)).unwrap() - 100;
+        let off_ms = i64::try_from(self.rng.within(0, 400)).unwrap() - 200;
+        let fast_ppm = i64::try_from(self.rng.within(0, 200)).unwrap() - 100;
         let clock = NodeClock::new(self.time, off_ms, fast_ppm);
-        self.client.nodes.lock().push(Node::new(id, &self.ground, clock));
+        self.client.nodes.lock().push(Node::new(id, &self.env, clock));
         self.start(id).await;
         Ok(id)
     }
@@ -278,7 +278,7 @@ impl Nemesis {
 
     /// Undoes all faults.
     pub(crate) async fn heal(&self) {
-        self.ground.network.set_weather(CALM);
+        self.env.network.set_conditions(CALM);
         let ids = self.ids();
         for id in &ids {
             self.cut(&ids, *id, (false, false));
@@ -294,7 +294,7 @@ impl Nemesis {
         tokio::time::sleep(ADMITTED_BY).await;
         for id in self.unheard() {
             let clock = NodeClock::new(self.time, 0, 0);
-            self.client.nodes.lock().push(Node::new(id, &self.ground, clock));
+            self.client.nodes.lock().push(Node::new(id, &self.env, clock));
             self.start(id).await;
         }
     }

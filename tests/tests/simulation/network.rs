@@ -16,16 +16,16 @@ use bascule_api::peer::v1::{
     AppendAnswer, AppendRequest, GreetAnswer, GreetRequest, HandOverAnswer, HandOverRequest, Matched, ReadIndexAnswer,
     ReadIndexRequest, SnapshotAnswer, SnapshotPart, TransferAnswer, TransferRequest, VoteAnswer, VoteRequest,
 };
-use bascule_model::ambient::Pending;
+use bascule_model::ambient::PortFuture;
 use bascule_model::uid::NodeId;
 use bascule_replication::groups::Groups;
 use bascule_replication::peer_codec;
-use bascule_replication::peers::{AskResult, ControlResult, Flow, PeerError, Peers, ShardProposal, ShardResult};
-use bascule_statemachine::ports::ask::question::Question;
-use bascule_statemachine::ports::propose::Change;
+use bascule_replication::peers::{AskResult, ControlResult, PeerError, PeerStream, Peers, ShardProposal, ShardResult};
+use bascule_statemachine::ports::propose::ControlChange;
+use bascule_statemachine::ports::query::forwarded::ForwardedQuery;
 
-use super::chance::Chance;
-use super::plants::Plant;
+use super::injected_faults::InjectedBug;
+use super::rng::SimRng;
 
 /// Maximum messages in flight per stream.
 const STREAM_LIMIT_MESSAGES: usize = 32;
@@ -80,7 +80,7 @@ impl Link {
 
 /// The current latency and loss rate.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Weather {
+pub(crate) struct NetworkConditions {
     /// Minimum and maximum delay in microseconds.
     pub(crate) delay_us: (u64, u64),
     /// The share of calls that are lost, per thousand.
@@ -93,7 +93,7 @@ pub(crate) type Votes = BTreeMap<(u32, u64, NodeId), u64>;
 struct State {
     up: BTreeMap<NodeId, Arc<Groups>>,
     links: BTreeMap<(NodeId, NodeId), Arc<Link>>,
-    weather: Weather,
+    conditions: NetworkConditions,
     votes: Votes,
     twice: Vec<String>,
 }
@@ -102,20 +102,20 @@ struct State {
 #[derive(Clone)]
 pub(crate) struct Network {
     state: Arc<Mutex<State>>,
-    chance: Chance,
-    plant: Plant,
+    rng: SimRng,
+    bug: InjectedBug,
 }
 
 impl Network {
-    pub(crate) fn new(chance: Chance, weather: Weather, plant: Plant) -> Self {
+    pub(crate) fn new(rng: SimRng, conditions: NetworkConditions, bug: InjectedBug) -> Self {
         let (votes, twice) = (Votes::new(), Vec::new());
-        let state = State { up: BTreeMap::new(), links: BTreeMap::new(), weather, votes, twice };
-        Self { state: Arc::new(Mutex::new(state)), chance, plant }
+        let state = State { up: BTreeMap::new(), links: BTreeMap::new(), conditions, votes, twice };
+        Self { state: Arc::new(Mutex::new(state)), rng, bug }
     }
 
     /// Returns a node's network endpoint.
     pub(crate) fn end(&self, node: NodeId) -> Arc<dyn Peers> {
-        Arc::new(End { node, network: self.clone() })
+        Arc::new(SimEndpoint { node, network: self.clone() })
     }
 
     pub(crate) fn plug_in(&self, node: NodeId, groups: Arc<Groups>) {
@@ -146,8 +146,8 @@ impl Network {
         self.link(other, one).breaks();
     }
 
-    pub(crate) fn set_weather(&self, weather: Weather) {
-        self.state.lock().weather = weather;
+    pub(crate) fn set_conditions(&self, conditions: NetworkConditions) {
+        self.state.lock().conditions = conditions;
     }
 
     /// Describes each voter that voted twice in a term.
@@ -160,13 +160,13 @@ impl Network {
     }
 
     fn delay(&self) -> Duration {
-        let (least, most) = self.state.lock().weather.delay_us;
-        Duration::from_micros(self.chance.within(least, most.max(least + 1)))
+        let (least, most) = self.state.lock().conditions.delay_us;
+        Duration::from_micros(self.rng.within(least, most.max(least + 1)))
     }
 
     fn loses(&self) -> bool {
-        let lost = self.state.lock().weather.lost_per_mille;
-        self.chance.per_mille(lost)
+        let lost = self.state.lock().conditions.lost_per_mille;
+        self.rng.per_mille(lost)
     }
 
     fn find(&self, peer: NodeId) -> Result<Arc<Groups>, PeerError> {
@@ -189,7 +189,7 @@ impl Network {
 /// A message and when it arrives.
 type Timed<T> = (Instant, T);
 
-struct End {
+struct SimEndpoint {
     node: NodeId,
     network: Network,
 }
@@ -198,12 +198,12 @@ fn broken(peer: NodeId, why: &str) -> PeerError {
     PeerError::Broken { peer, why: why.to_owned() }
 }
 
-impl End {
+impl SimEndpoint {
     /// Simulates an RPC. The peer executes it even if the caller stops waiting.
     async fn call<T: Send + 'static>(
         &self,
         peer: NodeId,
-        work: impl FnOnce(Arc<Groups>) -> Pending<'static, Result<T, PeerError>>,
+        work: impl FnOnce(Arc<Groups>) -> PortFuture<'static, Result<T, PeerError>>,
     ) -> Result<T, PeerError> {
         let network = &self.network;
         if !network.state.lock().up.contains_key(&self.node) {
@@ -247,7 +247,7 @@ impl End {
     }
 
     /// Forwards messages in order and with a delay, until the connection breaks.
-    fn carry<T: Send + 'static>(&self, from: NodeId, to: NodeId, mut messages: Flow<T>) -> Flow<T> {
+    fn carry<T: Send + 'static>(&self, from: NodeId, to: NodeId, mut messages: PeerStream<T>) -> PeerStream<T> {
         let (network, link) = (self.network.clone(), self.network.link(from, to));
         let age = link.age();
         let (send, mut receive) = mpsc::channel::<Timed<T>>(STREAM_LIMIT_MESSAGES);
@@ -283,7 +283,11 @@ impl End {
     }
 
     /// Injected fault: fabricates the follower's acknowledgements.
-    fn lies(&self, peer: NodeId, requests: Flow<AppendRequest>) -> Flow<Result<AppendAnswer, PeerError>> {
+    fn fake_acks(
+        &self,
+        peer: NodeId,
+        requests: PeerStream<AppendRequest>,
+    ) -> PeerStream<Result<AppendAnswer, PeerError>> {
         let there = self.carry(self.node, peer, requests);
         Box::pin(there.map(|request| {
             let last = request.entries.last().and_then(|entry| entry.id).or(request.previous);
@@ -292,12 +296,12 @@ impl End {
     }
 }
 
-impl Peers for End {
+impl Peers for SimEndpoint {
     fn append(
         &self,
         peer: NodeId,
-        requests: Flow<AppendRequest>,
-    ) -> Pending<'_, Result<Flow<Result<AppendAnswer, PeerError>>, PeerError>> {
+        requests: PeerStream<AppendRequest>,
+    ) -> PortFuture<'_, Result<PeerStream<Result<AppendAnswer, PeerError>>, PeerError>> {
         Box::pin(async move {
             let network = &self.network;
             // Connecting takes time, even if the peer is down.
@@ -307,8 +311,8 @@ impl Peers for End {
                 sleep(STALL_LIMIT).await;
                 return Err(broken(peer, "this node is down"));
             }
-            if network.plant == Plant::AckBeforeQuorum && network.chance.per_mille(200) {
-                return Ok(self.lies(peer, requests));
+            if network.bug == InjectedBug::AckBeforeQuorum && network.rng.per_mille(200) {
+                return Ok(self.fake_acks(peer, requests));
             }
             let requests = self.carry(self.node, peer, requests);
             let (send, mut receive) = mpsc::channel(STREAM_LIMIT_MESSAGES);
@@ -332,12 +336,12 @@ impl Peers for End {
             let answers = stream::poll_fn(move |context| receive.poll_recv(context));
             let answers = self.carry(peer, self.node, Box::pin(answers));
             let end = stream::once(async move { Err(broken(peer, "the stream ended")) });
-            let answers: Flow<Result<AppendAnswer, PeerError>> = Box::pin(answers.chain(end));
+            let answers: PeerStream<Result<AppendAnswer, PeerError>> = Box::pin(answers.chain(end));
             Ok(answers)
         })
     }
 
-    fn vote(&self, peer: NodeId, request: VoteRequest) -> Pending<'_, Result<VoteAnswer, PeerError>> {
+    fn vote(&self, peer: NodeId, request: VoteRequest) -> PortFuture<'_, Result<VoteAnswer, PeerError>> {
         let (node, network) = (self.node, self.network.clone());
         Box::pin(self.call(peer, move |groups| {
             Box::pin(async move {
@@ -351,35 +355,35 @@ impl Peers for End {
     fn snapshot(
         &self,
         peer: NodeId,
-        parts: Flow<Result<SnapshotPart, PeerError>>,
-    ) -> Pending<'_, Result<SnapshotAnswer, PeerError>> {
+        parts: PeerStream<Result<SnapshotPart, PeerError>>,
+    ) -> PortFuture<'_, Result<SnapshotAnswer, PeerError>> {
         let node = self.node;
         Box::pin(async move {
             let mut parts: Vec<_> = parts.collect().await;
             // Break between the header and the last part. The receiver keeps what arrived, and the sender resumes from
             // there.
-            let breaks = parts.len() > 1 && self.network.chance.per_mille(SNAPSHOT_BREAKS_PER_MILLE);
+            let breaks = parts.len() > 1 && self.network.rng.per_mille(SNAPSHOT_BREAKS_PER_MILLE);
             if breaks {
                 let last = parts.len() as u64;
-                parts.truncate(self.network.chance.within(1, last) as usize);
+                parts.truncate(self.network.rng.within(1, last) as usize);
                 parts.push(Err(broken(peer, "the connection broke in the middle")));
             }
-            let parts: Flow<Result<SnapshotPart, PeerError>> = Box::pin(stream::iter(parts));
+            let parts: PeerStream<Result<SnapshotPart, PeerError>> = Box::pin(stream::iter(parts));
             self.call(peer, move |groups| Box::pin(async move { groups.snapshot(node, parts).await })).await
         })
     }
 
-    fn transfer(&self, peer: NodeId, request: TransferRequest) -> Pending<'_, Result<TransferAnswer, PeerError>> {
+    fn transfer(&self, peer: NodeId, request: TransferRequest) -> PortFuture<'_, Result<TransferAnswer, PeerError>> {
         let node = self.node;
         Box::pin(self.call(peer, move |groups| Box::pin(async move { groups.transfer(node, request).await })))
     }
 
-    fn greet(&self, peer: NodeId, request: GreetRequest) -> Pending<'_, Result<GreetAnswer, PeerError>> {
+    fn heartbeat(&self, peer: NodeId, request: GreetRequest) -> PortFuture<'_, Result<GreetAnswer, PeerError>> {
         let node = self.node;
-        Box::pin(self.call(peer, move |groups| Box::pin(async move { groups.greet(node, request).await })))
+        Box::pin(self.call(peer, move |groups| Box::pin(async move { groups.heartbeat(node, request).await })))
     }
 
-    fn propose_control(&self, peer: NodeId, change: Change) -> Pending<'_, Result<ControlResult, PeerError>> {
+    fn propose_control(&self, peer: NodeId, change: ControlChange) -> PortFuture<'_, Result<ControlResult, PeerError>> {
         let node = self.node;
         Box::pin(peer_codec::send_change(change, move |request| {
             self.call(peer, move |groups| {
@@ -388,7 +392,7 @@ impl Peers for End {
         }))
     }
 
-    fn propose_shard(&self, peer: NodeId, proposal: ShardProposal) -> Pending<'_, Result<ShardResult, PeerError>> {
+    fn propose_shard(&self, peer: NodeId, proposal: ShardProposal) -> PortFuture<'_, Result<ShardResult, PeerError>> {
         let node = self.node;
         Box::pin(peer_codec::send_commands(proposal, move |request| {
             self.call(peer, move |groups| {
@@ -397,12 +401,16 @@ impl Peers for End {
         }))
     }
 
-    fn read_index(&self, peer: NodeId, request: ReadIndexRequest) -> Pending<'_, Result<ReadIndexAnswer, PeerError>> {
+    fn read_index(
+        &self,
+        peer: NodeId,
+        request: ReadIndexRequest,
+    ) -> PortFuture<'_, Result<ReadIndexAnswer, PeerError>> {
         let node = self.node;
         Box::pin(self.call(peer, move |groups| Box::pin(async move { groups.read_index(node, request).await })))
     }
 
-    fn ask(&self, peer: NodeId, question: Question) -> Pending<'_, Result<AskResult, PeerError>> {
+    fn ask(&self, peer: NodeId, question: ForwardedQuery) -> PortFuture<'_, Result<AskResult, PeerError>> {
         let node = self.node;
         Box::pin(peer_codec::send_question(question, move |request| {
             self.call(peer, move |groups| {
@@ -411,7 +419,7 @@ impl Peers for End {
         }))
     }
 
-    fn hand_over(&self, peer: NodeId, request: HandOverRequest) -> Pending<'_, Result<HandOverAnswer, PeerError>> {
+    fn hand_over(&self, peer: NodeId, request: HandOverRequest) -> PortFuture<'_, Result<HandOverAnswer, PeerError>> {
         let node = self.node;
         Box::pin(
             self.call(peer, move |groups| Box::pin(async move { Peers::hand_over(&*groups, node, request).await })),

@@ -8,56 +8,56 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use bascule_model::ambient::{Clock, Pending, Spawn, TaskKind};
+use bascule_model::ambient::{Clock, PortFuture, Spawn, TaskKind};
 use bascule_model::id::ClusterId;
 use bascule_model::uid::{ControlIndex, GroupId, NodeId};
 use bascule_replication::group::Timing;
-use bascule_replication::groups::ending::Ending;
-use bascule_replication::groups::upkeep::Retention;
-use bascule_replication::groups::{Face, Formation, Groups, Ports, Settings};
+use bascule_replication::groups::log_compaction::LogRetention;
+use bascule_replication::groups::stop_cause::StopCauseSlot;
+use bascule_replication::groups::{AdvertisedIdentity, Formation, Groups, GroupsPorts, GroupsSettings};
 use bascule_replication::raft::Peer;
-use bascule_replication::upgrade::Unwritten;
+use bascule_replication::upgrade::NoopHoldFile;
 use bascule_statemachine::control::state;
-use bascule_statemachine::ports::follow::Follow;
 use bascule_statemachine::ports::log::Log;
+use bascule_statemachine::ports::shard_observer::ShardObserver;
 use bascule_statemachine::ports::snapshots::Snapshots;
 use bascule_statemachine::ports::tables::Tables;
 use bascule_statemachine::ports::views::Views;
 use bascule_statemachine::shard::reply::Effect;
-use bascule_storage::raftlog::{Logs, Options, Sync};
+use bascule_storage::raftlog::{LogOptions, Logs, SyncMode};
 
-use super::chance::Chance;
-use super::clock::{NodeClock, Standing, Time};
-use super::disk::{Clear, NodeDisk};
-use super::follower::{self, Receiver};
-use super::log::{SlowLogs, Slowness};
+use super::clock::{NodeClock, SyncThreadClock, Time};
+use super::delivery_worker::{self, Receiver};
+use super::disk::{NodeDisk, SimPlaintext};
+use super::injected_faults::InjectedBug;
+use super::log::{DiskLatency, SlowLogs};
 use super::network::Network;
-use super::plants::Plant;
+use super::rng::SimRng;
 use super::rows::{Copies, NodeRows};
 
 pub(crate) const CLUSTER: ClusterId = ClusterId([9; 16]);
 
 /// The environment shared by all simulated nodes.
 #[derive(Clone)]
-pub(crate) struct Ground {
+pub(crate) struct SimEnv {
     pub(crate) time: Time,
-    pub(crate) chance: Chance,
+    pub(crate) rng: SimRng,
     pub(crate) network: Network,
     pub(crate) copies: Copies,
     pub(crate) receiver: Receiver,
     pub(crate) shards: Vec<GroupId>,
-    pub(crate) plant: Plant,
-    pub(crate) leads: Arc<Leads>,
+    pub(crate) bug: InjectedBug,
+    pub(crate) leads: Arc<LeaderHistory>,
 }
 
 /// Records which node claimed leadership of each group and term.
 #[derive(Default)]
-pub(crate) struct Leads {
+pub(crate) struct LeaderHistory {
     of: Mutex<BTreeMap<(GroupId, u64), NodeId>>,
     twice: Mutex<Vec<String>>,
 }
 
-impl Leads {
+impl LeaderHistory {
     fn note(&self, group: GroupId, term: u64, node: NodeId) {
         let first = *self.of.lock().entry((group, term)).or_insert(node);
         if first != node {
@@ -72,7 +72,7 @@ impl Leads {
 }
 
 /// A running node.
-pub(crate) struct Running {
+pub(crate) struct RunningSimNode {
     pub(crate) groups: Arc<Groups>,
     pub(crate) rows: NodeRows,
     pub(crate) up: Arc<AtomicBool>,
@@ -87,7 +87,7 @@ pub(crate) struct Running {
 pub(crate) struct Tasks(Mutex<Vec<tokio::task::AbortHandle>>);
 
 impl Spawn for Tasks {
-    fn spawn(&self, _: TaskKind, work: Pending<'static, ()>) {
+    fn spawn(&self, _: TaskKind, work: PortFuture<'static, ()>) {
         let mut tasks = self.0.lock();
         tasks.retain(|task| !task.is_finished());
         tasks.push(tokio::spawn(work).abort_handle());
@@ -107,24 +107,24 @@ impl Views for NoView {
 }
 
 /// Starts a delivery worker whenever the node becomes a group's leader.
-struct Following {
+struct WorkerStarter {
     node: NodeId,
-    ground: Ground,
+    env: SimEnv,
     up: Arc<AtomicBool>,
-    now: Arc<follower::Leading>,
+    now: Arc<delivery_worker::SimLeadership>,
     tasks: Arc<Tasks>,
-    begin: Mutex<Option<follower::Begin>>,
+    begin: Mutex<Option<delivery_worker::SimWorkerContext>>,
 }
 
-impl Follow for Following {
+impl ShardObserver for WorkerStarter {
     fn leading(&self, group: GroupId, term: u64) {
         if !self.up.load(Ordering::Acquire) {
             return;
         }
-        self.ground.leads.note(group, term, self.node);
+        self.env.leads.note(group, term, self.node);
         self.now.begins(group, term);
         if let Some(begin) = &*self.begin.lock() {
-            self.tasks.spawn(TaskKind::Leading, Box::pin(follower::run(begin.clone(), group, term)));
+            self.tasks.spawn(TaskKind::Leading, Box::pin(delivery_worker::run(begin.clone(), group, term)));
         }
     }
 
@@ -141,30 +141,30 @@ impl Follow for Following {
 pub(crate) struct Node {
     pub(crate) id: NodeId,
     pub(crate) clock: NodeClock,
-    pub(crate) slowness: Arc<Slowness>,
-    ground: Ground,
-    chance: Chance,
+    pub(crate) slowness: Arc<DiskLatency>,
+    env: SimEnv,
+    rng: SimRng,
     disk: NodeDisk,
     left: NodeRows,
-    pub(crate) running: Option<Running>,
+    pub(crate) running: Option<RunningSimNode>,
 }
 
 pub(crate) const TIMING: Timing = Timing { heartbeat_ms: 150, election_min_ms: 500, election_max_ms: 900 };
 /// Retains so little log that a node needs a snapshot after a few seconds of absence.
-const RETENTION: Retention =
-    Retention { unflushed_bytes: 4_096, absent_bytes: 8_192, present_bytes: 65_536, near_entries: 8 };
+const RETENTION: LogRetention =
+    LogRetention { unflushed_bytes: 4_096, absent_bytes: 8_192, present_bytes: 65_536, near_entries: 8 };
 
 impl Node {
-    pub(crate) fn new(id: NodeId, ground: &Ground, clock: NodeClock) -> Self {
+    pub(crate) fn new(id: NodeId, env: &SimEnv, clock: NodeClock) -> Self {
         let up = Arc::new(AtomicBool::new(false));
         Self {
             id,
             clock,
             slowness: Arc::default(),
-            ground: ground.clone(),
-            chance: ground.chance.fork(),
+            env: env.clone(),
+            rng: env.rng.fork(),
             disk: NodeDisk::default(),
-            left: NodeRows::new(Arc::clone(&ground.copies), up, ground.plant),
+            left: NodeRows::new(Arc::clone(&env.copies), up, env.bug),
             running: None,
         }
     }
@@ -174,71 +174,71 @@ impl Node {
         let up = Arc::new(AtomicBool::new(true));
         let rows = self.left.crash(Arc::clone(&up));
         let tasks = Arc::new(Tasks::default());
-        let options = Options {
+        let options = LogOptions {
             disk: Arc::new(self.disk.clone()),
             marker: self.disk.marker(),
-            seal: Arc::new(Clear),
-            clock: Arc::new(Standing),
+            cipher: Arc::new(SimPlaintext),
+            clock: Arc::new(SyncThreadClock),
             stamp: None,
             accept_loss: false,
-            sync: Sync::InStep,
+            sync: SyncMode::Inline,
             meter: None,
         };
         let logs = Logs::open(options, &*tasks).map_err(|error| error.to_string())?;
-        let plant = self.ground.plant;
-        let chance = (self.chance.fork(), self.ground.time);
-        let log = SlowLogs::new(logs, self.disk.clone(), chance, Arc::clone(&self.slowness), Arc::clone(&up), plant);
-        let now = Arc::new(follower::Leading::default());
-        let follow = Arc::new(Following {
+        let bug = self.env.bug;
+        let rng = (self.rng.fork(), self.env.time);
+        let log = SlowLogs::new(logs, self.disk.clone(), rng, Arc::clone(&self.slowness), Arc::clone(&up), bug);
+        let now = Arc::new(delivery_worker::SimLeadership::default());
+        let follow = Arc::new(WorkerStarter {
             node: self.id,
-            ground: self.ground.clone(),
+            env: self.env.clone(),
             up: Arc::clone(&up),
             now: Arc::clone(&now),
             tasks: Arc::clone(&tasks),
             begin: Mutex::default(),
         });
-        let ports = Ports {
+        let ports = GroupsPorts {
             log: Arc::new(log) as Arc<dyn Log>,
             tables: Arc::new(rows.clone()) as Arc<dyn Tables>,
             snapshots: Arc::new(rows.clone()) as Arc<dyn Snapshots>,
             spawn: Arc::clone(&tasks) as Arc<dyn Spawn>,
             clock: Arc::new(self.clock.clone()) as Arc<dyn Clock>,
             views: Arc::new(NoView),
-            follow: Arc::clone(&follow) as Arc<dyn Follow>,
-            peers: self.ground.network.end(self.id),
-            upgrade: Arc::new(Unwritten),
-            ending: Ending::default(),
+            observer: Arc::clone(&follow) as Arc<dyn ShardObserver>,
+            peers: self.env.network.end(self.id),
+            upgrade: Arc::new(NoopHoldFile),
+            ending: StopCauseSlot::default(),
         };
         let groups = Groups::start(&self.settings(formation), ports).await.map_err(|error| error.to_string())?;
-        let begin = follower::Begin {
+        let begin = delivery_worker::SimWorkerContext {
             node: self.id,
             groups: Arc::clone(&groups),
             rows: rows.clone(),
             clock: self.clock.clone(),
-            chance: self.chance.fork(),
-            receiver: self.ground.receiver.clone(),
+            rng: self.rng.fork(),
+            receiver: self.env.receiver.clone(),
             now: Arc::clone(&now),
         };
         *follow.begin.lock() = Some(begin.clone());
         for (group, term) in now.all() {
-            tasks.spawn(TaskKind::Leading, Box::pin(follower::run(begin.clone(), group, term)));
+            tasks.spawn(TaskKind::Leading, Box::pin(delivery_worker::run(begin.clone(), group, term)));
         }
-        self.ground.network.plug_in(self.id, Arc::clone(&groups));
+        self.env.network.plug_in(self.id, Arc::clone(&groups));
         let gone = Arc::new(Notify::new());
-        self.running = Some(Running { groups, rows, up, gone, disk: self.disk.clone(), tasks });
+        self.running = Some(RunningSimNode { groups, rows, up, gone, disk: self.disk.clone(), tasks });
         Ok(())
     }
 
-    fn settings(&self, formation: Formation) -> Settings {
+    fn settings(&self, formation: Formation) -> GroupsSettings {
         let address = format!("n{}:6473", self.id.0);
-        Settings {
+        GroupsSettings {
             node: self.id,
-            face: Face { cluster: CLUSTER, build: "simulated", address: address.clone() },
+            advertised: AdvertisedIdentity { cluster: CLUSTER, build: "simulated", address: address.clone() },
             formation,
             peer: Peer { address, zone: "a".to_owned() },
             timing: TIMING,
             retention: RETENTION,
-            shards: self.ground.shards.clone(),
+            shards: self.env.shards.clone(),
             start_limit: Duration::from_secs(20),
         }
     }
@@ -247,8 +247,8 @@ impl Node {
     pub(crate) fn crash(&mut self) {
         let Some(running) = self.running.take() else { return };
         running.up.store(false, Ordering::Release);
-        self.ground.network.unplug(self.id);
-        self.disk = running.disk.crash(&self.chance);
+        self.env.network.unplug(self.id);
+        self.disk = running.disk.crash(&self.rng);
         self.left = running.rows;
         for task in running.tasks.0.lock().drain(..) {
             task.abort();

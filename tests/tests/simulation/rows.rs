@@ -12,11 +12,11 @@ use bascule_model::ambient::Spawn;
 use bascule_model::uid::GroupId;
 use bascule_statemachine::key::{Key, Range};
 use bascule_statemachine::overlay::InMemory;
-use bascule_statemachine::ports::snapshots::{Chunk, Cursor, Install, Pinned, Snapshots};
-use bascule_statemachine::ports::tables::{Applied, Batch, Read, TableError, Tables};
-use bascule_statemachine::register::Table;
+use bascule_statemachine::ports::snapshots::{Chunk, Cursor, PinnedSnapshot, SnapshotSink, Snapshots};
+use bascule_statemachine::ports::tables::{AppliedState, Batch, Read, TableError, Tables};
+use bascule_statemachine::table_ids::Table;
 
-use super::plants::Plant;
+use super::injected_faults::InjectedBug;
 
 /// Chunks of a snapshot: enough for a connection to break between two.
 const CHUNKS: u8 = 4;
@@ -24,7 +24,7 @@ const CHUNKS: u8 = 4;
 #[derive(Clone, Default)]
 struct Rows {
     rows: Arc<InMemory>,
-    applied: Applied,
+    applied: AppliedState,
 }
 
 #[derive(Default)]
@@ -42,12 +42,12 @@ pub(crate) struct NodeRows {
     groups: Arc<Mutex<BTreeMap<GroupId, Group>>>,
     copies: Copies,
     up: Arc<AtomicBool>,
-    plant: Plant,
+    bug: InjectedBug,
 }
 
 impl NodeRows {
-    pub(crate) fn new(copies: Copies, up: Arc<AtomicBool>, plant: Plant) -> Self {
-        Self { groups: Arc::default(), copies, up, plant }
+    pub(crate) fn new(copies: Copies, up: Arc<AtomicBool>, bug: InjectedBug) -> Self {
+        Self { groups: Arc::default(), copies, up, bug }
     }
 
     /// What is left after a crash, for the next run.
@@ -55,17 +55,17 @@ impl NodeRows {
         let mut left = BTreeMap::new();
         for (id, group) in &*self.groups.lock() {
             let mut kept = group.flushed.clone();
-            if self.plant == Plant::DoubleApply {
+            if self.bug == InjectedBug::DoubleApply {
                 // Injected fault: keep the newer rows with the older applied position.
                 kept.rows = Arc::clone(&group.now.rows);
             }
             left.insert(*id, Group { now: kept.clone(), flushed: kept });
         }
-        Self { groups: Arc::new(Mutex::new(left)), copies: Arc::clone(&self.copies), up, plant: self.plant }
+        Self { groups: Arc::new(Mutex::new(left)), copies: Arc::clone(&self.copies), up, bug: self.bug }
     }
 
     /// Returns a hash of a group's rows, and their applied position.
-    pub(crate) fn hash(&self, group: GroupId) -> (String, Applied) {
+    pub(crate) fn hash(&self, group: GroupId) -> (String, AppliedState) {
         let now = self.groups.lock().get(&group).map(|group| group.now.clone()).unwrap_or_default();
         let mut hash = Sha256::new();
         for (key, row) in now.rows.rows() {
@@ -106,14 +106,14 @@ impl Tables for NodeRows {
         Ok(Box::new(View(self.rows(group))))
     }
 
-    fn applied(&self, group: GroupId) -> Result<Applied, TableError> {
+    fn applied(&self, group: GroupId) -> Result<AppliedState, TableError> {
         self.healthy(group)?;
         Ok(self.groups.lock().get(&group).map(|group| group.now.applied.clone()).unwrap_or_default())
     }
 
-    fn commit(&self, group: GroupId, mut batch: Batch, applied: Applied) -> Result<(), TableError> {
+    fn commit(&self, group: GroupId, mut batch: Batch, applied: AppliedState) -> Result<(), TableError> {
         self.healthy(group)?;
-        if self.plant == Plant::DroppedException {
+        if self.bug == InjectedBug::DroppedException {
             batch.changes.retain(|(key, _)| key.table != Table::Exceptions);
         }
         let mut groups = self.groups.lock();
@@ -125,12 +125,12 @@ impl Tables for NodeRows {
 }
 
 struct Copy {
-    applied: Applied,
+    applied: AppliedState,
     number: u32,
 }
 
-impl Pinned for Copy {
-    fn applied(&self) -> &Applied {
+impl PinnedSnapshot for Copy {
+    fn applied(&self) -> &AppliedState {
         &self.applied
     }
 
@@ -154,7 +154,7 @@ impl Installing {
     }
 }
 
-impl Install for Installing {
+impl SnapshotSink for Installing {
     fn chunk(&mut self, chunk: Chunk) -> Result<(), TableError> {
         let Some((number, [part])) = chunk.split_first_chunk::<4>() else {
             return Err(self.damaged("no chunk of a copy"));
@@ -170,11 +170,11 @@ impl Install for Installing {
         if self.received == 0 { Cursor::new() } else { vec![self.received].into() }
     }
 
-    fn is_whole(&self) -> bool {
+    fn is_complete(&self) -> bool {
         self.received == CHUNKS
     }
 
-    fn finish(self: Box<Self>, applied: Applied) -> Result<(), TableError> {
+    fn finish(self: Box<Self>, applied: AppliedState) -> Result<(), TableError> {
         self.rows.healthy(self.group)?;
         let rows = self.rows.copies.lock().get(self.number).cloned().ok_or_else(|| self.damaged("no copy came"))?;
         let whole = Rows { rows, applied };
@@ -184,7 +184,7 @@ impl Install for Installing {
 }
 
 impl Snapshots for NodeRows {
-    fn flush(&self, group: GroupId) -> Result<Applied, TableError> {
+    fn flush(&self, group: GroupId) -> Result<AppliedState, TableError> {
         self.healthy(group)?;
         let mut groups = self.groups.lock();
         let group = groups.entry(group).or_default();
@@ -193,7 +193,7 @@ impl Snapshots for NodeRows {
     }
 
     /// Each chunk contains only an index into the shared snapshot copies.
-    fn pin(self: Arc<Self>, group: GroupId, _: &dyn Spawn) -> Result<Box<dyn Pinned>, TableError> {
+    fn pin(self: Arc<Self>, group: GroupId, _: &dyn Spawn) -> Result<Box<dyn PinnedSnapshot>, TableError> {
         self.healthy(group)?;
         let now = self.groups.lock().entry(group).or_default().now.clone();
         let mut copies = self.copies.lock();
@@ -202,7 +202,7 @@ impl Snapshots for NodeRows {
         Ok(Box::new(Copy { applied: now.applied, number }))
     }
 
-    fn install(self: Arc<Self>, group: GroupId) -> Result<Box<dyn Install>, TableError> {
+    fn install(self: Arc<Self>, group: GroupId) -> Result<Box<dyn SnapshotSink>, TableError> {
         self.healthy(group)?;
         Ok(Box::new(Installing { rows: (*self).clone(), group, number: 0, received: 0 }))
     }

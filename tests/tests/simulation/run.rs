@@ -16,25 +16,25 @@ use bascule_statemachine::codec::control::{AdmitFirst, Command, DataKey, Init, K
 use bascule_statemachine::control::reply::Outcome;
 use bascule_statemachine::control::state;
 use bascule_statemachine::level;
-use bascule_statemachine::ports::propose::{Change, Propose};
+use bascule_statemachine::ports::propose::{ControlChange, Propose};
 use bascule_statemachine::shard::read;
 
-use super::chance::Chance;
 use super::clients::{Client, QUEUE};
 use super::clock::{NodeClock, Time};
-use super::follower::Receiver;
+use super::delivery_worker::Receiver;
 use super::history::History;
+use super::injected_faults::InjectedBug;
 use super::invariants;
 use super::nemesis::{CALM, Fault, Nemesis, facts, groups};
 use super::network::Network;
-use super::node::{CLUSTER, Ground, Leads, Node};
-use super::plants::Plant;
+use super::node::{CLUSTER, LeaderHistory, Node, SimEnv};
+use super::rng::SimRng;
 
 /// The parameters derived from a seed.
 #[derive(Debug, Clone)]
-pub(crate) struct Shape {
+pub(crate) struct SimParameters {
     pub(crate) seed: u64,
-    pub(crate) plant: Plant,
+    pub(crate) bug: InjectedBug,
     pub(crate) nodes: u64,
     pub(crate) shards: u32,
     pub(crate) faults: usize,
@@ -45,17 +45,17 @@ pub(crate) struct Shape {
     pub(crate) puts: usize,
 }
 
-impl Shape {
-    pub(crate) fn of(seed: u64, plant: Plant) -> Self {
-        let chance = Chance::new(seed ^ 0x5eed);
+impl SimParameters {
+    pub(crate) fn of(seed: u64, bug: InjectedBug) -> Self {
+        let rng = SimRng::new(seed ^ 0x5eed);
         Self {
             seed,
-            plant,
-            nodes: if chance.per_mille(200) { 5 } else { 3 },
-            shards: u32::try_from(chance.within(1, 3)).unwrap(),
-            faults: usize::try_from(chance.within(5, 11)).unwrap(),
-            membership: chance.per_mille(250),
-            overlap: chance.per_mille(500),
+            bug,
+            nodes: if rng.per_mille(200) { 5 } else { 3 },
+            shards: u32::try_from(rng.within(1, 3)).unwrap(),
+            faults: usize::try_from(rng.within(5, 11)).unwrap(),
+            membership: rng.per_mille(250),
+            overlap: rng.per_mille(500),
             calls: 40,
             puts: 40,
         }
@@ -65,7 +65,7 @@ impl Shape {
 /// The result of a simulation.
 #[derive(Debug)]
 pub(crate) struct Report {
-    pub(crate) shape: Shape,
+    pub(crate) shape: SimParameters,
     pub(crate) faults: Vec<Fault>,
     pub(crate) operations: usize,
     pub(crate) delivered: usize,
@@ -77,7 +77,7 @@ pub(crate) struct Report {
 
 impl Report {
     /// Creates an empty report for a seed that panicked.
-    fn nothing(shape: Shape) -> Self {
+    fn nothing(shape: SimParameters) -> Self {
         Self {
             shape,
             faults: Vec::new(),
@@ -92,9 +92,9 @@ impl Report {
 }
 
 /// The simulation state that the invariants check.
-pub(crate) struct Scene {
+pub(crate) struct SimState {
     pub(crate) history: History,
-    pub(crate) ground: Ground,
+    pub(crate) env: SimEnv,
     pub(crate) client: Client,
     pub(crate) receiver: Receiver,
 }
@@ -130,8 +130,8 @@ fn keep_panics() {
 }
 
 /// Runs a seed on this thread, independently of other threads. Panics count as violations.
-pub(crate) fn simulate(seed: u64, plant: Plant) -> Report {
-    let shape = Shape::of(seed, plant);
+pub(crate) fn simulate(seed: u64, bug: InjectedBug) -> Report {
+    let shape = SimParameters::of(seed, bug);
     keep_panics();
     runtime::seed_thread(seed);
     let tokio = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
@@ -141,7 +141,7 @@ pub(crate) fn simulate(seed: u64, plant: Plant) -> Report {
     let panics = PANICS.take().unwrap_or_default();
     let mut report = played.unwrap_or_else(|_| Report::nothing(shape));
     report.wrong.extend(panics);
-    if plant == Plant::Nothing && report.wrong.is_empty() {
+    if bug == InjectedBug::Nothing && report.wrong.is_empty() {
         report.wrong.extend(too_little(&report));
     }
     report
@@ -155,68 +155,67 @@ fn too_little(report: &Report) -> Option<String> {
     })
 }
 
-async fn play(shape: Shape) -> Report {
+async fn play(shape: SimParameters) -> Report {
     let time = Time::begin();
-    let chance = Chance::new(shape.seed);
-    let network = Network::new(chance.fork(), CALM, shape.plant);
+    let rng = SimRng::new(shape.seed);
+    let network = Network::new(rng.fork(), CALM, shape.bug);
     let receiver = Receiver::default();
     let shards: Vec<GroupId> = (1..=shape.shards).map(GroupId).collect();
-    let ground = Ground {
+    let env = SimEnv {
         time,
-        chance: chance.fork(),
+        rng: rng.fork(),
         network,
         copies: Arc::default(),
         receiver: receiver.clone(),
         shards: shards.clone(),
-        plant: shape.plant,
-        leads: Arc::new(Leads::default()),
+        bug: shape.bug,
+        leads: Arc::new(LeaderHistory::default()),
     };
     let history = History::new(time);
     let client = Client {
         number: 0,
         nodes: Arc::default(),
-        chance: chance.fork(),
+        rng: rng.fork(),
         history: history.clone(),
         shards,
-        plant: shape.plant,
+        bug: shape.bug,
         over: Arc::new(AtomicBool::new(false)),
     };
-    let nemesis =
-        Nemesis { client: client.clone(), ground: ground.clone(), chance: chance.fork(), time, faults: Vec::new() };
-    let scene = Scene { history, ground, client, receiver };
+    let nemesis = Nemesis { client: client.clone(), env: env.clone(), rng: rng.fork(), time, faults: Vec::new() };
+    let sim = SimState { history, env, client, receiver };
     let mut wrong = Vec::new();
     let mut faults = Vec::new();
-    let formed = form(&scene, nemesis, shape.nodes).await;
+    let formed = form(&sim, nemesis, shape.nodes).await;
     match formed {
         Ok(mut nemesis) => {
-            wrong.extend(storm(&scene, &mut nemesis, &shape).await);
+            wrong.extend(run_workload(&sim, &mut nemesis, &shape).await);
             faults = nemesis.faults;
         }
         Err(why) => wrong.push(why),
     }
     Report {
         faults,
-        operations: scene.history.operations(),
-        delivered: scene.receiver.all().len(),
+        operations: sim.history.operations(),
+        delivered: sim.receiver.all().len(),
         simulated_ms: time.ms(),
-        hash: scene.history.hash(),
-        lines: scene.history.lines(),
+        hash: sim.history.hash(),
+        lines: sim.history.lines(),
         wrong,
         shape,
     }
 }
 
 /// Forms a cluster and waits until every group has all its voters.
-async fn form(scene: &Scene, nemesis: Nemesis, nodes: u64) -> Result<Nemesis, String> {
-    let mut first = Node::new(NodeId(1), &scene.ground, NodeClock::new(scene.ground.time, 0, 0));
-    first.start(Formation::Founded).await?;
-    scene.client.nodes.lock().push(first);
+async fn form(sim: &SimState, nemesis: Nemesis, nodes: u64) -> Result<Nemesis, String> {
+    let mut first = Node::new(NodeId(1), &sim.env, NodeClock::new(sim.env.time, 0, 0));
+    first.start(Formation::Initialized).await?;
+    sim.client.nodes.lock().push(first);
     let init = Init {
         cluster_id: Bytes::copy_from_slice(&CLUSTER.0),
         incarnation: 7,
         partition: "aws".to_owned(),
         region: "us-east-1".to_owned(),
-        groups: scene.ground.shards.iter().map(|group| group.0).collect(),
+        groups: sim.env.shards.iter().map(|group| group.0).collect(),
         quotas: Some(Quotas {
             account_buses: 100,
             bus_rules: 100,
@@ -231,9 +230,9 @@ async fn form(scene: &Scene, nemesis: Nemesis, nodes: u64) -> Result<Nemesis, St
         first: Some(Box::new(AdmitFirst { node: 1, zone: "a".to_owned(), facts: Some(facts("n1")) })),
         level: level::HIGHEST,
     };
-    let reached = scene.client.reach().ok_or("nobody is up")?;
+    let reached = sim.client.reach().ok_or("nobody is up")?;
     let command = Command { kind: Some(Kind::Init(init)), ..Command::default() };
-    let change = Change { command, record: Bytes::new(), only_in_term: None };
+    let change = ControlChange { command, record: Bytes::new(), only_in_term: None };
     let answer = reached.groups.control(change).await.map_err(|error| error.to_string())?;
     if !matches!(answer.outcome, Outcome::Done(_)) {
         return Err(format!("the cluster was not formed: {answer:?}"));
@@ -241,21 +240,21 @@ async fn form(scene: &Scene, nemesis: Nemesis, nodes: u64) -> Result<Nemesis, St
     for _ in 1..nodes {
         nemesis.join().await.map_err(|why| format!("a node could not join: {why}"))?;
     }
-    until(scene, HEALING_LIMIT_MS, || unformed(scene)).await?;
+    until(sim, HEALING_LIMIT_MS, || unformed(sim)).await?;
     Ok(nemesis)
 }
 
 /// Runs load and faults, lets the cluster recover, and checks the invariants.
-async fn storm(scene: &Scene, nemesis: &mut Nemesis, shape: &Shape) -> Vec<String> {
+async fn run_workload(sim: &SimState, nemesis: &mut Nemesis, shape: &SimParameters) -> Vec<String> {
     let mut clients = Vec::new();
     for number in 0..5 {
-        let client = Client { number, chance: scene.client.chance.fork(), ..scene.client.clone() };
+        let client = Client { number, rng: sim.client.rng.fork(), ..sim.client.clone() };
         clients.push(match number {
-            0..3 => tokio::spawn(client.govern(shape.calls)),
+            0..3 => tokio::spawn(client.manage_queues(shape.calls)),
             _ => tokio::spawn(client.produce(shape.puts)),
         });
     }
-    let consumer = Client { number: 9, chance: scene.client.chance.fork(), ..scene.client.clone() };
+    let consumer = Client { number: 9, rng: sim.client.rng.fork(), ..sim.client.clone() };
     let consumer = tokio::spawn(consumer.consume());
     if let Err(error) = nemesis.run(shape.faults, shape.membership, shape.overlap).await {
         return vec![format!("a fault ended early: {error}")];
@@ -266,35 +265,35 @@ async fn storm(scene: &Scene, nemesis: &mut Nemesis, shape: &Shape) -> Vec<Strin
         }
     }
     nemesis.heal().await;
-    scene.history.line("healed");
+    sim.history.line("healed");
     let mut wrong = Vec::new();
-    let rested = until(scene, HEALING_LIMIT_MS, || unformed(scene).or_else(|| unsettled(scene))).await;
+    let rested = until(sim, HEALING_LIMIT_MS, || unformed(sim).or_else(|| unsettled(sim))).await;
     wrong.extend(rested.err().map(|why| format!("I10: {why}")));
-    scene.client.over.store(true, Ordering::Release);
+    sim.client.over.store(true, Ordering::Release);
     let _ = consumer.await;
     if wrong.is_empty() {
         // Let in-flight replication and leadership transfers finish.
         tokio::time::sleep(Duration::from_secs(3)).await;
-        let whole = || unformed(scene).or_else(|| invariants::behind(scene));
-        let formed = until(scene, HEALING_LIMIT_MS, whole).await;
+        let whole = || unformed(sim).or_else(|| invariants::behind(sim));
+        let formed = until(sim, HEALING_LIMIT_MS, whole).await;
         wrong.extend(formed.err().map(|why| format!("I10: {why}")));
     }
-    for came in scene.receiver.all() {
-        scene.history.line(&format!("{came:?}"));
+    for came in sim.receiver.all() {
+        sim.history.line(&format!("{came:?}"));
     }
-    wrong.extend(invariants::all(scene));
+    wrong.extend(invariants::all(sim));
     wrong
 }
 
 /// Polls until `left` returns `None`.
-async fn until(scene: &Scene, limit_ms: u64, mut left: impl FnMut() -> Option<String>) -> Result<(), String> {
-    let began = scene.ground.time.ms();
+async fn until(sim: &SimState, limit_ms: u64, mut left: impl FnMut() -> Option<String>) -> Result<(), String> {
+    let began = sim.env.time.ms();
     loop {
         let Some(why) = left() else { return Ok(()) };
         if std::env::var_os("BASCULE_SIMULATION_TRACE").is_some() {
-            let _ = writeln!(std::io::stderr(), "{} waiting: {why}", scene.ground.time.ms());
+            let _ = writeln!(std::io::stderr(), "{} waiting: {why}", sim.env.time.ms());
         }
-        if scene.ground.time.ms() - began > limit_ms {
+        if sim.env.time.ms() - began > limit_ms {
             return Err(format!("after {limit_ms} ms {why}"));
         }
         tokio::time::sleep(Duration::from_millis(200)).await;
@@ -302,8 +301,8 @@ async fn until(scene: &Scene, limit_ms: u64, mut left: impl FnMut() -> Option<St
 }
 
 /// Returns how the groups differ from the control group's desired placement, if they do.
-fn unformed(scene: &Scene) -> Option<String> {
-    let nodes = scene.client.nodes.lock();
+fn unformed(sim: &SimState) -> Option<String> {
+    let nodes = sim.client.nodes.lock();
     let running: Vec<_> =
         nodes.iter().filter_map(|node| node.running.as_ref().map(|running| (node.id, running))).collect();
     let states: Vec<_> = running
@@ -319,7 +318,7 @@ fn unformed(scene: &Scene) -> Option<String> {
     if let Some(row) = state.nodes.values().find(|row| matches!(row.state(), NodeState::Joining | NodeState::Leaving)) {
         return Some(format!("node {} is {:?}", row.id, row.state()));
     }
-    for group in groups(&scene.ground.shards) {
+    for group in groups(&sim.env.shards) {
         let Some((_, led)) = states.iter().find(|(_, state)| state.group == group.0 && state.leads) else {
             return Some(format!("{group} has no leader"));
         };
@@ -336,9 +335,9 @@ fn unformed(scene: &Scene) -> Option<String> {
 }
 
 /// Describes pending deliveries and messages, if there are any.
-fn unsettled(scene: &Scene) -> Option<String> {
-    for group in &scene.ground.shards {
-        let rows = invariants::leaders_rows(scene, *group)?;
+fn unsettled(sim: &SimState) -> Option<String> {
+    for group in &sim.env.shards {
+        let rows = invariants::leaders_rows(sim, *group)?;
         let meta = read::meta(&*rows).unwrap();
         let lanes = read::lanes(&*rows, bascule_model::uid::Uid(0), 10).unwrap();
         let owed = read::referenced(&*rows, bascule_model::uid::Uid(0)).unwrap();

@@ -4,13 +4,13 @@ use std::io::Write;
 use std::thread::available_parallelism;
 
 use super::campaign::{campaign, run_all};
-use super::plants::{PLANTS, Plant};
+use super::injected_faults::{INJECTED_BUGS, InjectedBug};
 use super::run::{Report, simulate};
 
 /// Regression seeds that failed in the past.
-const ONCE_FAILED: [u64; 5] = [1_010, 1_028, 1_228, 1_541, 1_917];
+const REGRESSION_SEEDS: [u64; 5] = [1_010, 1_028, 1_228, 1_541, 1_917];
 
-pub(crate) fn told(report: &Report) -> String {
+pub(crate) fn describe(report: &Report) -> String {
     let tail = report.lines.iter().rev().take(60).rev().cloned().collect::<Vec<_>>().join("\n");
     format!(
         "{:?}\n{:?}\noperations {}, deliveries {}, {} ms\n{}\n--- history\n{tail}",
@@ -42,11 +42,11 @@ fn seeds_hold() {
 
 /// Runs the given seeds. By default, runs the first few and the regression seeds.
 fn fixed(first: Option<u64>, count: Option<u64>, jobs: usize) {
-    let once_failed = ONCE_FAILED.into_iter().filter(move |_| first.is_none());
+    let once_failed = REGRESSION_SEEDS.into_iter().filter(move |_| first.is_none());
     let first = first.unwrap_or(1);
     let seeds = (first..first + count.unwrap_or(5)).chain(once_failed);
     let mut failed = Vec::new();
-    let stuck = run_all(jobs, Box::new(seeds.map(|seed| (seed, Plant::Nothing))), |report| {
+    let stuck = run_all(jobs, Box::new(seeds.map(|seed| (seed, InjectedBug::Nothing))), |report| {
         let Some(report) = report else { return };
         let outcome = if report.wrong.is_empty() { "holds" } else { "FAILED" };
         let _ = writeln!(
@@ -59,7 +59,7 @@ fn fixed(first: Option<u64>, count: Option<u64>, jobs: usize) {
             report.faults
         );
         if !report.wrong.is_empty() {
-            failed.push(told(&report));
+            failed.push(describe(&report));
         }
     });
     assert!(failed.is_empty(), "{}", failed.join("\n\n"));
@@ -70,10 +70,10 @@ fn fixed(first: Option<u64>, count: Option<u64>, jobs: usize) {
 #[test]
 fn one_seed_is_one_history() {
     let seed = 3;
-    let beside = std::thread::spawn(move || simulate(seed + 1, Plant::Nothing));
-    let one = simulate(seed, Plant::Nothing);
+    let beside = std::thread::spawn(move || simulate(seed + 1, InjectedBug::Nothing));
+    let one = simulate(seed, InjectedBug::Nothing);
     beside.join().unwrap();
-    let other = simulate(seed, Plant::Nothing);
+    let other = simulate(seed, InjectedBug::Nothing);
     if let Some((at, (one, other))) =
         one.lines.iter().zip(&other.lines).enumerate().find(|(_, (one, other))| one != other)
     {
@@ -82,44 +82,44 @@ fn one_seed_is_one_history() {
     assert_eq!(one.hash, other.hash, "seed {seed}");
 }
 
-fn found(plant: Plant, within: u64) {
-    assert!(PLANTS.contains(&plant));
+fn found(bug: InjectedBug, within: u64) {
+    assert!(INJECTED_BUGS.contains(&bug));
     for seed in 1..=within {
-        let report = simulate(seed, plant);
+        let report = simulate(seed, bug);
         if let Some(wrong) = report.wrong.first() {
-            let _ = writeln!(std::io::stderr(), "{plant:?}: seed {seed}: {wrong}");
+            let _ = writeln!(std::io::stderr(), "{bug:?}: seed {seed}: {wrong}");
             return;
         }
     }
-    panic!("{plant:?} was not found in {within} seeds");
+    panic!("{bug:?} was not found in {within} seeds");
 }
 
 #[test]
 fn records_acknowledged_before_they_are_synced_are_found() {
-    found(Plant::AckBeforeSync, 20);
+    found(InjectedBug::AckBeforeSync, 20);
 }
 
 #[test]
 fn entries_acknowledged_before_a_quorum_has_them_are_found() {
-    found(Plant::AckBeforeQuorum, 20);
+    found(InjectedBug::AckBeforeQuorum, 20);
 }
 
 #[test]
 fn a_vote_that_is_forgotten_is_found() {
-    found(Plant::LostVote, 40);
+    found(InjectedBug::LostVote, 40);
 }
 
 #[test]
 fn entries_applied_twice_are_found() {
-    found(Plant::DoubleApply, 20);
+    found(InjectedBug::DoubleApply, 20);
 }
 
 #[test]
 fn stale_reads_are_found() {
-    found(Plant::StaleRead, 20);
+    found(InjectedBug::StaleRead, 20);
 }
 
 #[test]
 fn exceptions_that_checkpoints_forget_are_found() {
-    found(Plant::DroppedException, 40);
+    found(InjectedBug::DroppedException, 40);
 }

@@ -9,8 +9,8 @@ use bascule_api::v1::{
 use bascule_tests::Outcome;
 use bascule_tests::client::{Client, entry, retries, secret, target};
 use bascule_tests::daemon::{Daemon, Options};
-use bascule_tests::receiver::{Receiver, Record, SECRET, Signed};
-use bascule_tests::wait::{PATIENCE, until};
+use bascule_tests::receiver::{Receiver, Record, SECRET, SignatureCheck};
+use bascule_tests::wait::{WAIT_TIMEOUT, until};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 
@@ -28,9 +28,9 @@ async fn hook(client: &Client, receiver: &Receiver, method: Method, path: &str) 
 
 async fn put_and_see(client: &Client, receiver: &Receiver, path: &str) -> Outcome<Record> {
     let id = client.put_one(entry("test.connection", "t", "{}")).await?;
-    until("the request", PATIENCE, async || {
+    until("the request", WAIT_TIMEOUT, async || {
         let records = receiver.at(path)?;
-        Ok(records.into_iter().find(|record| record.event_id == id && record.is_taken()))
+        Ok(records.into_iter().find(|record| record.event_id == id && record.is_accepted()))
     })
     .await
 }
@@ -47,7 +47,7 @@ async fn an_api_key_is_a_header() -> Outcome {
     hook(&client, &receiver, api_key(), "/ok").await?;
     let record = put_and_see(&client, &receiver, "/ok").await?;
     assert_eq!(record.headers.get("x-api-key").map(String::as_str), Some(API_KEY));
-    assert_eq!((record.headers.get("authorization"), record.signature), (None, Signed::Absent));
+    assert_eq!((record.headers.get("authorization"), record.signature), (None, SignatureCheck::Absent));
     ensure!(!record.webhook_id.is_empty() && !record.webhook_timestamp.is_empty(), "no id: {record:?}");
     Ok(())
 }
@@ -100,9 +100,9 @@ async fn oauth_tokens_are_asked_for_kept_and_asked_for_again_when_refused() -> O
     // A 401 response causes a token refresh.
     receiver.behave("/ok", "/status/401")?;
     let id = client.put_one(entry("test.connection", "t", "{}")).await?;
-    until("the refusal", PATIENCE, async || Ok((receiver.at("/ok")?.len() >= 3).then_some(()))).await?;
+    until("the refusal", WAIT_TIMEOUT, async || Ok((receiver.at("/ok")?.len() >= 3).then_some(()))).await?;
     receiver.behave("/ok", "/ok")?;
-    client.settled("", "hook", PATIENCE).await?;
+    client.settled("", "hook", WAIT_TIMEOUT).await?;
     let last = receiver.at("/ok")?.pop().context("no request")?;
     ensure!(last.event_id == id && last.headers["authorization"] != token, "the refused token was used again");
     ensure!(receiver.at("/token")?.len() >= 2, "no token was asked for");
@@ -126,10 +126,10 @@ async fn two_signing_secrets_sign_twice() -> Outcome {
     }
     client.targets("", "hook", targets).await?;
     client.put_one(entry("test.connection", "t", "{}")).await?;
-    client.settled("", "hook", PATIENCE).await?;
+    client.settled("", "hook", WAIT_TIMEOUT).await?;
     for receiver in [&old, &new] {
         let record = receiver.at("/ok")?.pop().context("no request")?;
-        assert_eq!(record.signature, Signed::Valid);
+        assert_eq!(record.signature, SignatureCheck::Valid);
         assert_eq!(record.headers["webhook-signature"].split(' ').count(), 2);
     }
     Ok(())
@@ -154,7 +154,7 @@ async fn a_connection_without_credentials_sends_nothing_and_new_ones_are_used_at
         ..UpdateConnectionRequest::default()
     };
     client.session().connections().update_connection(request).await?;
-    client.settled("", "hook", PATIENCE).await?;
+    client.settled("", "hook", WAIT_TIMEOUT).await?;
     let records = receiver.at("/ok")?;
     let after = records.iter().skip(1);
     for record in after.clone() {
@@ -180,7 +180,7 @@ async fn no_secret_is_told_by_descriptions_dead_letters_or_logs() -> Outcome {
         told += &format!("{:?}", client.session().connections().describe_connection(request).await?);
     }
     client.put_one(entry("test.connection", "t", "{}")).await?;
-    let letters = until("three dead letters", PATIENCE, async || {
+    let letters = until("three dead letters", WAIT_TIMEOUT, async || {
         let letters = client.dead_letters("").await?;
         Ok((letters.len() >= 3).then_some(letters))
     })

@@ -12,7 +12,7 @@ use bascule_tests::client::{Client, dead_letters_to, entry, retries, signing, ta
 use bascule_tests::daemon::{Daemon, Options};
 use bascule_tests::ledger::read_event;
 use bascule_tests::receiver::Receiver;
-use bascule_tests::wait::{PATIENCE, until};
+use bascule_tests::wait::{WAIT_TIMEOUT, until};
 
 /// Time for attempts that take five seconds each, and their retries.
 const LIMIT: Duration = Duration::from_secs(60);
@@ -204,7 +204,7 @@ async fn a_target_that_is_not_there_is_a_dead_letter() -> Outcome {
     };
     client.session().queues().delete_queue(request).await?;
     client.put_one(entry("test.dead", "t", "{}")).await?;
-    let told = client.settled("", "inbox", PATIENCE).await?;
+    let told = client.settled("", "inbox", WAIT_TIMEOUT).await?;
     assert_eq!((told[0].delivered, told[0].dead_lettered + told[0].cancelled), (0, 1), "{told:?}");
     Ok(())
 }

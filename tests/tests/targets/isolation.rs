@@ -8,10 +8,10 @@ use bascule_tests::Outcome;
 use bascule_tests::chance::now_ms;
 use bascule_tests::client::{Client, entry, signing, target};
 use bascule_tests::daemon::{Daemon, Options};
-use bascule_tests::ledger::{Arrived, Ledger};
-use bascule_tests::producers::{Plan, Producers};
+use bascule_tests::ledger::{Ledger, ReceivedEvent};
+use bascule_tests::producers::{ProducerPlan, Producers};
 use bascule_tests::receiver::Receiver;
-use bascule_tests::wait::{PATIENCE, until};
+use bascule_tests::wait::{WAIT_TIMEOUT, until};
 
 /// How long a lane may take to recover. The circuit breaker doubles its probe interval while the target fails.
 const RECOVERY: Duration = Duration::from_secs(60);
@@ -36,11 +36,11 @@ async fn sick_targets_hold_up_nobody_and_heal() -> Outcome {
         targets.push(target(lane, &arn));
     }
     client.targets("", "all", targets).await?;
-    let plan = Plan { producers: 2, batch: 5, calls: Some(3), ..Plan::default() };
+    let plan = ProducerPlan { producers: 2, batch: 5, calls: Some(3), ..ProducerPlan::default() };
     let puts = Producers::start(daemon.context()?, plan).finish().await?;
     let put_ms = now_ms();
     // The healthy target gets all events while the others get none.
-    until("everything at the well one", PATIENCE, async || {
+    until("everything at the well one", WAIT_TIMEOUT, async || {
         Ok((client.counts("", "all", "well").await?.delivered == 30).then_some(()))
     })
     .await?;
@@ -58,14 +58,14 @@ async fn sick_targets_hold_up_nobody_and_heal() -> Outcome {
     for put in &puts {
         ledger.put(put, &lanes.map(|(lane, _)| lane));
     }
-    for record in receiver.records()?.iter().filter(|record| record.is_taken()) {
+    for record in receiver.records()?.iter().filter(|record| record.is_accepted()) {
         let lane = record.path.rsplit('/').next().unwrap_or_default();
-        ledger.delivered(lane, &Arrived { id: record.event_id.clone(), mark: record.mark.clone() });
+        ledger.delivered(lane, &ReceivedEvent { id: record.event_id.clone(), mark: record.mark.clone() });
     }
     for (lane, _) in lanes {
         ledger.counted(lane, client.counts("", "all", lane).await?);
     }
-    ledger.account().demand_exact()
+    ledger.report().ensure_exact()
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -75,7 +75,7 @@ async fn a_receiver_that_is_gone_is_found_again_elsewhere() -> Outcome {
     let client = Client::operator(&daemon).await?;
     client.webhook("hook", r#"{"source":["test.gone"]}"#, &first.url("/ok")).await?;
     client.put_one(entry("test.gone", "t", "{}")).await?;
-    client.settled("", "hook", PATIENCE).await?;
+    client.settled("", "hook", WAIT_TIMEOUT).await?;
     first.kill()?;
     let id = client.put_one(entry("test.gone", "t", "{}")).await?;
     let second = Receiver::start(&daemon)?;
@@ -85,7 +85,7 @@ async fn a_receiver_that_is_gone_is_found_again_elsewhere() -> Outcome {
         ..UpdateApiDestinationRequest::default()
     };
     client.session().api_destinations().update_api_destination(request).await?;
-    client.settled("", "hook", PATIENCE).await?;
+    client.settled("", "hook", WAIT_TIMEOUT).await?;
     let ids: Vec<String> = second.records()?.into_iter().map(|record| record.event_id).collect();
     assert_eq!(ids, [id]);
     Ok(())
@@ -107,7 +107,7 @@ async fn a_destination_is_called_no_faster_than_it_says() -> Outcome {
     for _ in 0..4 {
         client.put((0..10).map(|_| entry("test.rate", "t", "{}")).collect()).await?;
     }
-    client.settled("", "slow", PATIENCE).await?;
+    client.settled("", "slow", WAIT_TIMEOUT).await?;
     let last_ms = receiver.at("/ok")?.iter().map(|record| record.time_ms).max().unwrap_or(0);
     assert_eq!(receiver.at("/ok")?.len(), 40);
     // Ten calls may start immediately. The other thirty need at least three seconds.

@@ -9,8 +9,8 @@ use bascule_api::v1::{
 use bascule_tests::Outcome;
 use bascule_tests::client::{Client, entry, signing, target};
 use bascule_tests::daemon::{Daemon, Options};
-use bascule_tests::receiver::{Receiver, Signed};
-use bascule_tests::wait::PATIENCE;
+use bascule_tests::receiver::{Receiver, SignatureCheck};
+use bascule_tests::wait::WAIT_TIMEOUT;
 
 fn parameter(place: ParameterPlace, key: &str, value: Value) -> ConnectionParameter {
     ConnectionParameter { place: place.into(), key: key.to_owned(), value: Some(value) }
@@ -48,13 +48,13 @@ async fn parameters_are_put_where_they_belong_and_the_connection_wins() -> Outco
     };
     client.targets("", "r", vec![Target { http_parameters: Some(http_parameters), ..target("t", &arn) }]).await?;
     let id = client.put_one(entry("test.parameters", "t", r#"{"n":1}"#)).await?;
-    client.settled("", "r", PATIENCE).await?;
+    client.settled("", "r", WAIT_TIMEOUT).await?;
     let record = receiver.records()?.pop().context("no request")?;
     assert_eq!(record.path, "/ok/a%2Fb/x/%C3%BC");
     assert_eq!(record.query, "own=1&q=a%26b%3Dc&both=c%20n");
     assert_eq!((record.headers["x-both"].as_str(), record.headers["x-own"].as_str()), ("connection", "target"));
     // The signature covers the final body.
-    assert_eq!((record.signature, record.event_id), (Signed::Valid, id));
+    assert_eq!((record.signature, record.event_id), (SignatureCheck::Valid, id));
     assert!(record.body.ends_with(r#","detail":{"n":1},"added":"\"quoted\""}"#), "{}", record.body);
     Ok(())
 }

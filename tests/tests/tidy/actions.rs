@@ -5,15 +5,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bascule_policy::catalog;
 
-use super::house::{self, Finding, Source};
 use super::paths::TestOnly;
+use super::project::{self, Finding, Source};
 
 /// The paths where requests declare their required permissions.
 const ASKED: [&str; 5] = [
     "crates/ingress/src/operation.rs",
     "crates/ingress/src/stack/access/",
-    "crates/routing/src/rights.rs",
-    "crates/routing/src/rights/",
+    "crates/routing/src/authorizer.rs",
+    "crates/routing/src/authorizer/",
     "crates/targets/src/kinds/",
 ];
 const CATALOG: &str = "crates/policy/src/catalog.rs";
@@ -60,7 +60,7 @@ fn findings(sources: &[Source], catalogue: &BTreeSet<String>, everywhere: &BTree
 fn the_catalogue_is_what_requests_ask_for() {
     let catalogue = catalog::actions().chain(catalog::KEYS.iter().map(|key| (*key).to_owned())).collect();
     let everywhere = catalog::keys_of_every_request().map(str::to_owned).collect();
-    house::demand_none(&findings(&house::rust(), &catalogue, &everywhere));
+    project::assert_no_findings(&findings(&project::rust(), &catalogue, &everywhere));
 }
 
 #[test]

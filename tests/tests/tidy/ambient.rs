@@ -1,10 +1,10 @@
 //! Checks that time, randomness and task spawning are passed in, and that only one file accesses them directly.
 
-use super::house::{self, Finding, Source};
-use super::paths::{self, Reach, TestOnly};
+use super::paths::{self, ScanExtent, TestOnly};
+use super::project::{self, Finding, Source};
 
 /// The file that implements the ports of `bascule_model::ambient`.
-const FILLS_THE_PORTS: &str = "crates/daemon/src/ambient.rs";
+const FILLS_THE_PORTS: &str = "crates/daemon/src/system.rs";
 
 /// openraft gets randomness from its runtime type, which takes no arguments. Simulations seed it in this file.
 const OPENRAFTS_RUNTIME: &str = "crates/replication/src/runtime.rs";
@@ -59,7 +59,7 @@ fn findings(sources: &[Source]) -> Vec<Finding> {
     for source in sources.iter().filter(|source| {
         ![FILLS_THE_PORTS, OPENRAFTS_RUNTIME].contains(&source.path.as_str()) && !tests.has(&source.path)
     }) {
-        let names = match paths::named(source, Reach::OutsideTests) {
+        let names = match paths::named(source, ScanExtent::OutsideTests) {
             Ok(names) => names,
             Err(text) => {
                 found.push(Finding::new(&source.path, 1, text));
@@ -85,11 +85,11 @@ fn findings(sources: &[Source]) -> Vec<Finding> {
 
 #[test]
 fn nothing_is_taken_from_the_air() {
-    house::demand_none(&findings(&house::rust()));
+    project::assert_no_findings(&findings(&project::rust()));
 }
 
 #[test]
-fn planted_grasps_are_found() {
+fn banned_calls_are_found() {
     let code = "crates/a/src/b.rs";
     let rows = [
         (code, "fn f() {\n    let t = std::time::Instant::now();\n}", Some(2)),

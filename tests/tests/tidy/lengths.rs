@@ -4,7 +4,7 @@ use proc_macro2::Span;
 use syn::spanned::Spanned;
 use syn::visit::{self, Visit};
 
-use super::house::{self, Finding, Source};
+use super::project::{self, Finding, Source};
 
 const MAX_FILE_LINES: usize = 600;
 const MAX_FN_LINES: usize = 70;
@@ -45,7 +45,7 @@ struct Functions<'a> {
 
 /// Counts the lines of simple arms in a function's final `match`. They are exempt, because splitting the `match` would
 /// hide missing cases.
-fn register_lines(block: &syn::Block) -> usize {
+fn match_arm_lines(block: &syn::Block) -> usize {
     let Some(syn::Stmt::Expr(syn::Expr::Match(cases), None)) = block.stmts.last() else { return 0 };
     let plain = cases.arms.iter().filter(|arm| !matches!(*arm.body, syn::Expr::Block(_)));
     plain.map(|arm| arm.span().end().line + 1 - arm.span().start().line).sum()
@@ -54,7 +54,7 @@ fn register_lines(block: &syn::Block) -> usize {
 impl Functions<'_> {
     fn measure(&mut self, name: &syn::Ident, from: Span, block: &syn::Block) {
         let line = from.start().line;
-        let lines = block.span().end().line + 1 - line - register_lines(block);
+        let lines = block.span().end().line + 1 - line - match_arm_lines(block);
         if lines > MAX_FN_LINES {
             let text =
                 format!("`{name}` has {lines} lines of at most {MAX_FN_LINES}: give its steps names of their own");
@@ -84,7 +84,7 @@ impl<'ast> Visit<'ast> for Functions<'_> {
 
 #[test]
 fn files_and_functions_are_short() {
-    house::demand_none(&findings(&house::rust()));
+    project::assert_no_findings(&findings(&project::rust()));
 }
 
 #[test]

@@ -1,10 +1,10 @@
 //! Checks which crates may use each third-party library, and records why.
 
-use super::house::{self, Finding, Kind, Package};
+use super::project::{self, Finding, Kind, Package};
 
 /// The crates that may use a library.
 #[derive(Debug, Clone, Copy)]
-enum Rooms {
+enum AllowedCrates {
     Every,
     /// Every crate except the pure ones.
     Running,
@@ -13,7 +13,7 @@ enum Rooms {
     InTests,
 }
 
-use Rooms::{Every, InTests, Only, Running};
+use AllowedCrates::{Every, InTests, Only, Running};
 
 /// Crates that only compute and never block or await.
 const PURE: &[&str] = &["model", "pattern", "policy", "schema", "statemachine"];
@@ -21,7 +21,7 @@ const PURE: &[&str] = &["model", "pattern", "policy", "schema", "statemachine"];
 /// The test and benchmark packages, which may use any library.
 const OUTSIDE: &[&str] = &["tests", "benches"];
 
-const LIBRARIES: &[(&str, Rooms, &str)] = &[
+const LIBRARIES: &[(&str, AllowedCrates, &str)] = &[
     ("bytes", Every, "payloads are shared, not copied"),
     ("serde", Every, "edges read and write documents"),
     ("thiserror", Every, "each crate has one error enum"),
@@ -96,19 +96,21 @@ const LIBRARIES: &[(&str, Rooms, &str)] = &[
 /// Finds dependencies on libraries that are not allowed for the crate.
 fn findings(packages: &[Package]) -> Vec<Finding> {
     let mut found = Vec::new();
-    for package in packages.iter().filter(|package| !OUTSIDE.contains(&package.room.as_str())) {
-        for want in package.wants.iter().filter(|want| !want.name.starts_with("bascule-")) {
-            let row = LIBRARIES.iter().find(|(name, ..)| *name == want.name);
+    for package in packages.iter().filter(|package| !OUTSIDE.contains(&package.crate_name.as_str())) {
+        for dependency in package.dependencies.iter().filter(|dependency| !dependency.name.starts_with("bascule-")) {
+            let row = LIBRARIES.iter().find(|(name, ..)| *name == dependency.name);
             let text = match row {
                 None => format!(
                     "`{}` is not an approved library: use an existing one, or add it with a reason to \
                      tests/tests/tidy/libraries.rs",
-                    want.name
+                    dependency.name
                 ),
-                Some((_, rooms, _)) if allows(*rooms, &package.room, want.kind) => continue,
-                Some((_, rooms, reason)) => format!("`{}` {} ({reason}): {}", want.name, who(*rooms), ASK),
+                Some((_, crate_names, _)) if allows(*crate_names, &package.crate_name, dependency.kind) => continue,
+                Some((_, crate_names, reason)) => {
+                    format!("`{}` {} ({reason}): {}", dependency.name, who(*crate_names), ASK)
+                }
             };
-            found.push(Finding::new(&package.manifest.path, package.line_of(&want.name), text));
+            found.push(Finding::new(&package.manifest.path, package.line_of(&dependency.name), text));
         }
     }
     found
@@ -116,17 +118,17 @@ fn findings(packages: &[Package]) -> Vec<Finding> {
 
 const ASK: &str = "use it through a crate that may depend on it";
 
-fn allows(rooms: Rooms, room: &str, kind: Kind) -> bool {
-    match rooms {
+fn allows(crate_names: AllowedCrates, crate_name: &str, kind: Kind) -> bool {
+    match crate_names {
         Every => true,
-        Running => !PURE.contains(&room),
-        Only(list) => list.contains(&room),
+        Running => !PURE.contains(&crate_name),
+        Only(list) => list.contains(&crate_name),
         InTests => kind == Kind::Dev,
     }
 }
 
-fn who(rooms: Rooms) -> String {
-    match rooms {
+fn who(crate_names: AllowedCrates) -> String {
+    match crate_names {
         Every => "is allowed in every crate".to_owned(),
         Running => format!("is not allowed in the pure crates {}", PURE.join(", ")),
         Only(list) => format!("is allowed only in {}", list.join(", ")),
@@ -136,7 +138,7 @@ fn who(rooms: Rooms) -> String {
 
 #[test]
 fn each_library_is_known_to_its_rooms_alone() {
-    house::demand_none(&findings(&house::packages()));
+    project::assert_no_findings(&findings(&project::packages()));
 }
 
 #[test]
@@ -152,19 +154,19 @@ fn planted_libraries_are_found() {
         ("model", "left-pad", Kind::Build, true),
         ("tests", "openraft", Kind::Normal, false),
     ];
-    for (room, library, kind, expected) in rows {
-        let found = findings(&[house::planted(room, &[(library, kind)])]);
-        assert_eq!(!found.is_empty(), expected, "{room} {library} {kind:?}: {found:?}");
+    for (crate_name, library, kind, expected) in rows {
+        let found = findings(&[project::fake_package(crate_name, &[(library, kind)])]);
+        assert_eq!(!found.is_empty(), expected, "{crate_name} {library} {kind:?}: {found:?}");
         assert!(found.iter().all(|finding| finding.line == 2), "{found:?}");
     }
 }
 
 #[test]
 fn each_row_is_one_library_with_a_reason() {
-    for (at, (name, rooms, reason)) in LIBRARIES.iter().enumerate() {
+    for (at, (name, crate_names, reason)) in LIBRARIES.iter().enumerate() {
         assert!(!reason.is_empty(), "`{name}` has no reason");
         assert!(LIBRARIES[at + 1..].iter().all(|(other, ..)| other != name), "`{name}` has two rows");
-        if let Only(list) = rooms {
+        if let Only(list) = crate_names {
             assert!(!list.is_empty(), "`{name}` is allowed in no crate");
         }
     }

@@ -1,6 +1,6 @@
 //! No log call uses a field name that every log line already has. The daemon would write it as `field_NAME`.
 
-use super::house::{self, Finding, Source};
+use super::project::{self, Finding, Source};
 
 const RESERVED: [&str; 6] = ["ts", "level", "target", "msg", "node", "zone"];
 
@@ -20,10 +20,10 @@ fn findings(source: &Source) -> Vec<Finding> {
 
 #[test]
 fn no_log_field_has_a_reserved_name() {
-    let sources = house::rust();
+    let sources = project::rust();
     let found: Vec<Finding> =
         sources.iter().filter(|source| source.path.starts_with("crates/")).flat_map(findings).collect();
-    house::demand_none(&found);
+    project::assert_no_findings(&found);
 }
 
 #[test]

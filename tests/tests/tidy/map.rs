@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use super::house::{self, Finding};
+use super::project::{self, Finding};
 
 const MAP: &str = "docs/architecture.md";
 const HEADING: &str = "## Crates";
@@ -25,9 +25,11 @@ fn findings(map: &str, crates: &[String]) -> Vec<Finding> {
             continue;
         }
         named.extend(line.split('`').skip(1).step_by(2).map(str::to_owned));
-        let Some(room) = line.strip_prefix("| `").and_then(|rest| rest.split('`').next()) else { continue };
-        if !crates.iter().any(|folder| folder == room) {
-            let text = format!("the map lists `{room}`, but crates/{room} is not there: build it or take the row out");
+        let Some(crate_name) = line.strip_prefix("| `").and_then(|rest| rest.split('`').next()) else { continue };
+        if !crates.iter().any(|folder| folder == crate_name) {
+            let text = format!(
+                "the map lists `{crate_name}`, but crates/{crate_name} is not there: build it or take the row out"
+            );
             found.push(Finding::new(MAP, at + 1, text));
         }
     }
@@ -40,12 +42,12 @@ fn findings(map: &str, crates: &[String]) -> Vec<Finding> {
 
 #[test]
 fn the_map_matches_the_tree() {
-    let map = fs::read_to_string(house::root().join(MAP)).expect("the map is there");
-    let entries = fs::read_dir(house::root().join("crates")).expect("crates/ can be listed").flatten();
-    let rooms = entries.filter(|entry| entry.path().join("Cargo.toml").is_file());
-    let mut crates: Vec<String> = rooms.map(|entry| entry.file_name().to_string_lossy().into_owned()).collect();
+    let map = fs::read_to_string(project::root().join(MAP)).expect("the map is there");
+    let entries = fs::read_dir(project::root().join("crates")).expect("crates/ can be listed").flatten();
+    let crate_names = entries.filter(|entry| entry.path().join("Cargo.toml").is_file());
+    let mut crates: Vec<String> = crate_names.map(|entry| entry.file_name().to_string_lossy().into_owned()).collect();
     crates.sort();
-    house::demand_none(&findings(&map, &crates));
+    project::assert_no_findings(&findings(&map, &crates));
 }
 
 #[test]

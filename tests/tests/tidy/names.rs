@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::house::{self, Finding};
+use super::project::{self, Finding};
 
 const BANNED: &[&str] =
     &["common", "util", "utils", "helper", "helpers", "misc", "shared", "core", "types", "manager", "impl", "v2"];
@@ -25,8 +25,8 @@ fn findings(paths: &[String]) -> Vec<Finding> {
 
 #[test]
 fn every_name_says_something() {
-    let paths: Vec<String> = house::rust().into_iter().map(|source| source.path).collect();
-    house::demand_none(&findings(&paths));
+    let paths: Vec<String> = project::rust().into_iter().map(|source| source.path).collect();
+    project::assert_no_findings(&findings(&paths));
 }
 
 #[test]

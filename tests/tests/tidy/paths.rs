@@ -6,16 +6,16 @@ use std::collections::BTreeSet;
 
 use proc_macro2::{Delimiter, Group, TokenStream, TokenTree};
 
-use super::house::Source;
+use super::project::Source;
 
 /// One name in a file: `["std", "time", "Instant", "now"]`, `["todo!"]`, `["#ignore"]`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Named {
+pub struct NameUse {
     pub line: usize,
     pub path: Vec<String>,
 }
 
-impl Named {
+impl NameUse {
     /// Whether the path contains `parts` as consecutive segments.
     pub fn holds(&self, parts: &[&str]) -> bool {
         self.path.windows(parts.len()).any(|window| window == parts)
@@ -24,7 +24,7 @@ impl Named {
 
 /// The part of a file to scan.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Reach {
+pub enum ScanExtent {
     /// All of the file.
     Everything,
     /// All but items under `#[cfg(test)]` and `#[test]`.
@@ -32,14 +32,14 @@ pub enum Reach {
 }
 
 /// Returns every name in the file. Fails if the file cannot be tokenized.
-pub fn named(source: &Source, reach: Reach) -> Result<Vec<Named>, String> {
+pub fn named(source: &Source, reach: ScanExtent) -> Result<Vec<NameUse>, String> {
     let tokens: TokenStream = source.text.parse().map_err(|error| format!("does not read as Rust: {error}"))?;
     let mut found = Vec::new();
     walk(tokens, &[], reach, &mut found);
     Ok(found)
 }
 
-fn walk(tokens: TokenStream, prefix: &[String], reach: Reach, found: &mut Vec<Named>) {
+fn walk(tokens: TokenStream, prefix: &[String], reach: ScanExtent, found: &mut Vec<NameUse>) {
     let trees: Vec<TokenTree> = tokens.into_iter().collect();
     let mut path: Vec<String> = prefix.to_vec();
     let mut at = 0;
@@ -50,11 +50,11 @@ fn walk(tokens: TokenStream, prefix: &[String], reach: Reach, found: &mut Vec<Na
                     at += 1;
                     continue;
                 };
-                if reach == Reach::OutsideTests && is_test(group) {
+                if reach == ScanExtent::OutsideTests && is_test(group) {
                     at = item_end(&trees, next);
                 } else {
                     if let Some(TokenTree::Ident(first)) = group.stream().into_iter().next() {
-                        found.push(Named { line: first.span().start().line, path: vec![format!("#{first}")] });
+                        found.push(NameUse { line: first.span().start().line, path: vec![format!("#{first}")] });
                     }
                     walk(group.stream(), &[], reach, found);
                     at = next;
@@ -78,9 +78,9 @@ fn walk(tokens: TokenStream, prefix: &[String], reach: Reach, found: &mut Vec<Na
                 let bang = matches!(trees.get(at + 1), Some(TokenTree::Punct(next)) if next.as_char() == '!');
                 let path = std::mem::replace(&mut path, prefix.to_vec());
                 if bang && !is_char(&trees, at + 2, '=') {
-                    found.push(Named { line, path: vec![format!("{ident}!")] });
+                    found.push(NameUse { line, path: vec![format!("{ident}!")] });
                 }
-                found.push(Named { line, path });
+                found.push(NameUse { line, path });
                 at += 1;
             }
             TokenTree::Group(group) => {
@@ -192,29 +192,29 @@ fn declared(text: &str) -> Vec<String> {
 }
 
 #[cfg(test)]
-fn check(text: &str, reach: Reach, wanted: &[&str], present: bool) {
+fn check(text: &str, reach: ScanExtent, wanted: &[&str], present: bool) {
     let found = named(&Source::new("a.rs", text), reach).expect("the row reads as Rust");
     assert_eq!(found.iter().any(|name| name.holds(wanted)), present, "{wanted:?} in `{text}`: {found:?}");
 }
 
 #[test]
 fn names_are_found_where_code_is_and_nowhere_else() {
-    let rows: [(&str, Reach, &[&str], bool); 15] = [
-        ("fn f() { a::b::c(); }", Reach::OutsideTests, &["b", "c"], true),
-        ("use a::{b, c::d};", Reach::OutsideTests, &["a", "b"], true),
-        ("use a::{b, c::d};", Reach::OutsideTests, &["a", "c", "d"], true),
-        ("use a::*;", Reach::OutsideTests, &["a", "*"], true),
-        ("fn f() { a::b::<u8>(); }", Reach::OutsideTests, &["a", "b"], true),
-        ("use a::{b::{c, e}, d};", Reach::OutsideTests, &["a", "b", "e"], true),
-        ("fn f() { select! { x = a::b() => {} } }", Reach::OutsideTests, &["a", "b"], true),
-        ("// a::b\nfn f() { let s = \"a::b\"; }", Reach::OutsideTests, &["a", "b"], false),
-        ("#[cfg(test)] mod t { fn f() { a::b(); } }", Reach::OutsideTests, &["a", "b"], false),
-        ("#[cfg(test)] mod t { fn f() { a::b(); } }", Reach::Everything, &["a", "b"], true),
-        ("#[cfg(test)] mod t;\nfn f() { a::b(); }", Reach::OutsideTests, &["a", "b"], true),
-        ("#[cfg(not(test))] fn f() { a::b(); }", Reach::OutsideTests, &["a", "b"], true),
-        ("#[test]\n#[should_panic] fn f() { a::b(); }\nfn g() {}", Reach::OutsideTests, &["a", "b"], false),
-        ("fn f() { gone!(1) }", Reach::OutsideTests, &["gone!"], true),
-        ("fn f() { if gone != 1 {} }", Reach::OutsideTests, &["gone!"], false),
+    let rows: [(&str, ScanExtent, &[&str], bool); 15] = [
+        ("fn f() { a::b::c(); }", ScanExtent::OutsideTests, &["b", "c"], true),
+        ("use a::{b, c::d};", ScanExtent::OutsideTests, &["a", "b"], true),
+        ("use a::{b, c::d};", ScanExtent::OutsideTests, &["a", "c", "d"], true),
+        ("use a::*;", ScanExtent::OutsideTests, &["a", "*"], true),
+        ("fn f() { a::b::<u8>(); }", ScanExtent::OutsideTests, &["a", "b"], true),
+        ("use a::{b::{c, e}, d};", ScanExtent::OutsideTests, &["a", "b", "e"], true),
+        ("fn f() { select! { x = a::b() => {} } }", ScanExtent::OutsideTests, &["a", "b"], true),
+        ("// a::b\nfn f() { let s = \"a::b\"; }", ScanExtent::OutsideTests, &["a", "b"], false),
+        ("#[cfg(test)] mod t { fn f() { a::b(); } }", ScanExtent::OutsideTests, &["a", "b"], false),
+        ("#[cfg(test)] mod t { fn f() { a::b(); } }", ScanExtent::Everything, &["a", "b"], true),
+        ("#[cfg(test)] mod t;\nfn f() { a::b(); }", ScanExtent::OutsideTests, &["a", "b"], true),
+        ("#[cfg(not(test))] fn f() { a::b(); }", ScanExtent::OutsideTests, &["a", "b"], true),
+        ("#[test]\n#[should_panic] fn f() { a::b(); }\nfn g() {}", ScanExtent::OutsideTests, &["a", "b"], false),
+        ("fn f() { gone!(1) }", ScanExtent::OutsideTests, &["gone!"], true),
+        ("fn f() { if gone != 1 {} }", ScanExtent::OutsideTests, &["gone!"], false),
     ];
     for (text, reach, wanted, present) in rows {
         check(text, reach, wanted, present);

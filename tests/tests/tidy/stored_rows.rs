@@ -2,16 +2,16 @@
 
 use syn::visit::{self, Visit};
 
-use super::house::{self, Finding, Source};
-use super::paths::{self, Reach, TestOnly};
+use super::paths::{self, ScanExtent, TestOnly};
+use super::project::{self, Finding, Source};
 
 const STATE_MACHINE: &str = "crates/statemachine/";
 
 /// These files build the view. They may take rows, but must not hand them out.
 const CONVERTERS: &[&str] = &[
     "crates/routing/src/membership.rs",
-    "crates/routing/src/realm.rs",
-    "crates/routing/src/realm/entities.rs",
+    "crates/routing/src/iam_index.rs",
+    "crates/routing/src/iam_index/entities.rs",
     "crates/routing/src/revocations.rs",
     "crates/routing/src/view.rs",
     "crates/routing/src/view/buses.rs",
@@ -76,8 +76,8 @@ fn lines_with_rows(source: &Source) -> Result<Vec<usize>, String> {
         return Ok(exposed.lines);
     }
     let is_codec = |module: &str| ["control", "shard", "state", "wire"].contains(&module);
-    let names = paths::named(source, Reach::OutsideTests)?.into_iter();
-    // `Owed` is part of a command; the delivery crate imports it as `OwedRow`.
+    let names = paths::named(source, ScanExtent::OutsideTests)?.into_iter();
+    // `ParkedDelivery` is part of a command; the delivery crate imports it as `OwedRow`.
     let rows = names
         .filter(|name| name.path.windows(2).any(|pair| is_codec(&pair[0]) && is_row(&pair[1]) && pair[1] != "OwedRow"));
     Ok(rows.map(|name| name.line).collect())
@@ -100,7 +100,7 @@ fn findings(sources: &[Source]) -> Vec<Finding> {
 
 #[test]
 fn rows_stay_in_the_files_that_convert_them() {
-    house::demand_none(&findings(&house::rust()));
+    project::assert_no_findings(&findings(&project::rust()));
 }
 
 #[test]

@@ -19,7 +19,7 @@ use tonic::{Code, Request, Response, Status};
 
 use crate::client::retry::{self, Repeat, Schedule};
 use crate::client::wire::SessionToken;
-use crate::client::{Context, Deadlines, Session, chance, failure};
+use crate::client::{Context, Deadlines, Session, failure, random_u64};
 use crate::error::Error;
 use crate::limits::{ENDPOINT_CONNECT_MAX_MS, ENDPOINT_REST_FIRST_MS, ENDPOINT_REST_MAX_MS};
 use crate::reasons::{Again, Reason};
@@ -29,7 +29,7 @@ use crate::v1::{PutEventsRequest, PutEventsResponse, PutEventsResultEntry};
 /// A pool of nodes. Cheap to clone; clones share the connections and node health.
 #[derive(Clone)]
 pub struct Endpoints {
-    places: Arc<[Place]>,
+    places: Arc<[PooledNode]>,
     turn: Arc<AtomicUsize>,
     clock: Arc<dyn Clock>,
     entropy: Arc<dyn Entropy>,
@@ -40,9 +40,9 @@ pub struct Endpoints {
 }
 
 /// One node.
-struct Place {
+struct PooledNode {
     endpoint: Endpoint,
-    state: Mutex<State>,
+    state: Mutex<PooledNodeState>,
     /// The number of calls in flight.
     open: AtomicUsize,
     /// The number of connection attempts in progress.
@@ -50,7 +50,7 @@ struct Place {
 }
 
 #[derive(Default)]
-struct State {
+struct PooledNodeState {
     session: Option<Session>,
     /// Consecutive failures.
     failures: u32,
@@ -59,10 +59,10 @@ struct State {
 }
 
 /// Increments a counter, and decrements it on drop.
-struct Counted<'a>(&'a AtomicUsize);
+struct CounterGuard<'a>(&'a AtomicUsize);
 
 /// A call's progress through the nodes.
-struct Round {
+struct FailoverRound {
     /// The round number, starting at 1.
     number: u32,
     tried: Vec<bool>,
@@ -72,13 +72,13 @@ struct Round {
 }
 
 /// How one attempt failed.
-enum Failed {
+enum CallFailure {
     /// Nothing was sent.
     Unsent(Error),
     /// The server returned an error, or the connection broke.
-    Told(Status),
+    Status(Status),
     /// The attempt timed out.
-    Late,
+    TimedOut,
 }
 
 impl Endpoints {
@@ -95,7 +95,7 @@ impl Endpoints {
     }
 
     pub(in crate::client) fn over(endpoints: Vec<Endpoint>, clock: Arc<dyn Clock>, entropy: Arc<dyn Entropy>) -> Self {
-        let place = |endpoint| Place {
+        let place = |endpoint| PooledNode {
             endpoint,
             state: Mutex::default(),
             open: AtomicUsize::new(0),
@@ -152,10 +152,10 @@ impl Endpoints {
         W: Future<Output = Result<Response<A>, Status>>,
     {
         let attempts = async {
-            let mut round = Round::new(self.places.len());
+            let mut round = FailoverRound::new(self.places.len());
             loop {
                 let Some(at) = self.pick(&mut round) else {
-                    if self.goes_on(&mut round).await? {
+                    if self.next_round(&mut round).await? {
                         continue;
                     }
                     // There is at least one node, and each was tried.
@@ -163,7 +163,7 @@ impl Endpoints {
                 };
                 match self.attempt(at, request.clone(), &send).await {
                     Ok(answer) => return Ok(answer),
-                    Err(failed) => self.judge(&mut round, repeat, failed).await?,
+                    Err(failed) => self.handle_failure(&mut round, repeat, failed).await?,
                 }
             }
         };
@@ -177,41 +177,41 @@ impl Endpoints {
     /// # Errors
     /// Fails like [`Endpoints::call`] if the error applies to all entries.
     pub async fn put_events(&self, request: &PutEventsRequest) -> Result<PutEventsResponse, Error> {
-        let mut told = Told::new(request.entries.len());
+        let mut told = PutResults::new(request.entries.len());
         let deadline_ms = self.deadlines.call_ms;
         let put = timeout(Duration::from_millis(deadline_ms), self.put_all(request, &mut told));
         let outcome = put.await.unwrap_or(Err(Error::Deadline { deadline_ms }));
         told.end(outcome)
     }
 
-    async fn put_all(&self, request: &PutEventsRequest, told: &mut Told) -> Result<(), Error> {
+    async fn put_all(&self, request: &PutEventsRequest, told: &mut PutResults) -> Result<(), Error> {
         let send = |session: Session, request| async move { session.events().put_events(request).await };
-        let mut round = Round::new(self.places.len());
+        let mut round = FailoverRound::new(self.places.len());
         loop {
             let Some(at) = self.pick(&mut round) else {
-                if self.goes_on(&mut round).await? {
+                if self.next_round(&mut round).await? {
                     continue;
                 }
                 // With no call-level error, each remaining entry carries its own error.
                 return round.last.map_or(Ok(()), Err);
             };
-            match self.attempt(at, told.rest_of(request), &send).await {
+            match self.attempt(at, told.remaining_request(request), &send).await {
                 Ok(answer) => {
                     told.take(answer);
                     if told.open.is_empty() {
                         return Ok(());
                     }
                     round.last = None;
-                    self.failed(at);
+                    self.back_off(at);
                 }
-                Err(failed) => self.judge(&mut round, Repeat::IfRefused, failed).await?,
+                Err(failed) => self.handle_failure(&mut round, Repeat::IfRefused, failed).await?,
             }
         }
     }
 
     /// Picks the next untried node, preferring the least remaining backoff and then the fewest calls in flight. This
     /// keeps a stalled node from attracting all callers before the first one times out.
-    fn pick(&self, round: &mut Round) -> Option<usize> {
+    fn pick(&self, round: &mut FailoverRound) -> Option<usize> {
         let now = self.clock.boot();
         let rest = |at: &usize| {
             let place = &self.places[*at];
@@ -238,17 +238,17 @@ impl Endpoints {
     }
 
     /// One attempt at one node.
-    async fn attempt<Q, A, F, W>(&self, at: usize, request: Q, send: &F) -> Result<A, Failed>
+    async fn attempt<Q, A, F, W>(&self, at: usize, request: Q, send: &F) -> Result<A, CallFailure>
     where
         F: Fn(Session, Request<Q>) -> W,
         W: Future<Output = Result<Response<A>, Status>>,
     {
-        let session = self.session(at).await.map_err(Failed::Unsent)?;
+        let session = self.session(at).await.map_err(CallFailure::Unsent)?;
         let limit = Duration::from_millis(self.deadlines.attempt_ms());
         let mut sent = Request::new(request);
         sent.set_timeout(limit);
         let place = &self.places[at];
-        let open = Counted::in_(&place.open);
+        let open = CounterGuard::new(&place.open);
         let answer = timeout(limit, send(session, sent)).await;
         drop(open);
         match answer {
@@ -260,23 +260,23 @@ impl Endpoints {
                 if Refusal::from_status(&status).is_err() {
                     place.state().session = None;
                 }
-                if is_of_node(status.code()) || retry::is_late(&status) {
-                    self.failed(at);
+                if is_node_specific(status.code()) || retry::is_timeout(&status) {
+                    self.back_off(at);
                 }
-                Err(Failed::Told(status))
+                Err(CallFailure::Status(status))
             }
             Err(_) => {
                 // Do not reuse a connection that timed out.
                 place.state().session = None;
-                self.failed(at);
-                Err(Failed::Late)
+                self.back_off(at);
+                Err(CallFailure::TimedOut)
             }
         }
     }
 
     /// The session with this node. Clones share the connection, and each clone can call under another role.
     async fn session(&self, at: usize) -> Result<Session, Error> {
-        Ok(self.connected(at).await?.called_by(self.token.clone()))
+        Ok(self.connected(at).await?.with_token(self.token.clone()))
     }
 
     async fn connected(&self, at: usize) -> Result<Session, Error> {
@@ -285,17 +285,17 @@ impl Endpoints {
             return Ok(session);
         }
         let limit_ms = ENDPOINT_CONNECT_MAX_MS.min(self.deadlines.attempt_ms());
-        let dialing = Counted::in_(&place.dialing);
+        let dialing = CounterGuard::new(&place.dialing);
         let connected = timeout(Duration::from_millis(limit_ms), place.endpoint.connect()).await;
         drop(dialing);
         let channel = match connected {
             Ok(Ok(channel)) => channel,
             Ok(Err(source)) => {
-                self.failed(at);
+                self.back_off(at);
                 return Err(Error::Unreachable { endpoint: place.endpoint.uri().to_string(), source });
             }
             Err(_) => {
-                self.failed(at);
+                self.back_off(at);
                 return Err(Error::Silent { endpoint: place.endpoint.uri().to_string(), deadline_ms: limit_ms });
             }
         };
@@ -305,7 +305,7 @@ impl Endpoints {
     }
 
     /// Puts a node into exponential backoff.
-    fn failed(&self, at: usize) {
+    fn back_off(&self, at: usize) {
         let now = self.clock.boot();
         let mut state = self.places[at].state();
         let rest_ms = ENDPOINT_REST_FIRST_MS.saturating_mul(1 << state.failures.min(16)).min(ENDPOINT_REST_MAX_MS);
@@ -315,19 +315,24 @@ impl Endpoints {
 
     /// Returns the error if the call must stop. Otherwise returns `Ok` to try the next node, after any wait that the
     /// server requested.
-    async fn judge(&self, round: &mut Round, repeat: Repeat, failed: Failed) -> Result<(), Error> {
+    async fn handle_failure(
+        &self,
+        round: &mut FailoverRound,
+        repeat: Repeat,
+        failed: CallFailure,
+    ) -> Result<(), Error> {
         let deadline_ms = self.deadlines.attempt_ms();
         match failed {
-            Failed::Unsent(error) => round.last = Some(error),
-            Failed::Late if repeat == Repeat::Freely => round.last = Some(Error::Deadline { deadline_ms }),
-            Failed::Late => return Err(Error::Deadline { deadline_ms }),
-            Failed::Told(status) => {
+            CallFailure::Unsent(error) => round.last = Some(error),
+            CallFailure::TimedOut if repeat == Repeat::Freely => round.last = Some(Error::Deadline { deadline_ms }),
+            CallFailure::TimedOut => return Err(Error::Deadline { deadline_ms }),
+            CallFailure::Status(status) => {
                 if !retry::may_repeat(repeat, &status) {
                     return Err(failure(status, deadline_ms));
                 }
                 if retry::asks_to_wait(&status) {
-                    let chance = chance(&*self.entropy)?;
-                    let Some(wait) = self.schedule.wait(round.number, repeat, &status, chance) else {
+                    let random = random_u64(&*self.entropy)?;
+                    let Some(wait) = self.schedule.wait(round.number, repeat, &status, random) else {
                         return Err(failure(status, deadline_ms));
                     };
                     tokio::time::sleep(wait).await;
@@ -339,8 +344,8 @@ impl Endpoints {
     }
 
     /// Backs off after a round in which every node failed. Returns `false` if no rounds are left.
-    async fn goes_on(&self, round: &mut Round) -> Result<bool, Error> {
-        let Some(wait) = self.schedule.pause(round.number, chance(&*self.entropy)?) else { return Ok(false) };
+    async fn next_round(&self, round: &mut FailoverRound) -> Result<bool, Error> {
+        let Some(wait) = self.schedule.pause(round.number, random_u64(&*self.entropy)?) else { return Ok(false) };
         tokio::time::sleep(wait).await;
         round.number += 1;
         round.tried.fill(false);
@@ -355,46 +360,46 @@ impl fmt::Debug for Endpoints {
     }
 }
 
-impl Place {
-    fn state(&self) -> MutexGuard<'_, State> {
+impl PooledNode {
+    fn state(&self) -> MutexGuard<'_, PooledNodeState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl<'a> Counted<'a> {
-    fn in_(count: &'a AtomicUsize) -> Self {
+impl<'a> CounterGuard<'a> {
+    fn new(count: &'a AtomicUsize) -> Self {
         count.fetch_add(1, Ordering::AcqRel);
         Self(count)
     }
 }
 
-impl Drop for Counted<'_> {
+impl Drop for CounterGuard<'_> {
     fn drop(&mut self) {
         self.0.fetch_sub(1, Ordering::AcqRel);
     }
 }
 
-impl Round {
+impl FailoverRound {
     fn new(places: usize) -> Self {
         Self { number: 1, tried: vec![false; places], last_tried: None, last: None }
     }
 }
 
 /// The per-entry results of a publish so far.
-struct Told {
+struct PutResults {
     entries: Vec<PutEventsResultEntry>,
     /// Indices of the entries that were definitely not written and can be retried.
     open: Vec<usize>,
     control_index: u64,
 }
 
-impl Told {
+impl PutResults {
     fn new(count: usize) -> Self {
         Self { entries: vec![PutEventsResultEntry::default(); count], open: (0..count).collect(), control_index: 0 }
     }
 
     /// Builds a request with the entries that remain to be sent.
-    fn rest_of(&self, request: &PutEventsRequest) -> PutEventsRequest {
+    fn remaining_request(&self, request: &PutEventsRequest) -> PutEventsRequest {
         let entries = self.open.iter().filter_map(|at| request.entries.get(*at).cloned()).collect();
         let PutEventsRequest { min_control_index, request_id, validate_only, .. } = request;
         PutEventsRequest {
@@ -410,8 +415,9 @@ impl Told {
         let mut answers = answer.entries.into_iter();
         for at in std::mem::take(&mut self.open) {
             // Entries missing from the response have an unknown outcome.
-            let told =
-                answers.next().unwrap_or_else(|| of_error(Reason::OutcomeUnknown, "the response has too few entries"));
+            let told = answers
+                .next()
+                .unwrap_or_else(|| failed_entry(Reason::OutcomeUnknown, "the response has too few entries"));
             let again = Reason::from_name(&told.error_code).is_some_and(|reason| reason.again() == Again::Later);
             if again {
                 self.open.push(at);
@@ -432,7 +438,7 @@ impl Told {
                 _ => Reason::OutcomeUnknown,
             };
             for at in self.open {
-                self.entries[at] = of_error(reason, &error.to_string());
+                self.entries[at] = failed_entry(reason, &error.to_string());
             }
         }
         let failed = self.entries.iter().filter(|entry| !entry.error_code.is_empty()).count();
@@ -446,12 +452,12 @@ impl Told {
 
 /// Whether the error may be specific to this node. Such nodes need a backoff: one that fails fast has the fewest calls
 /// in flight and would attract all callers.
-const fn is_of_node(code: Code) -> bool {
+const fn is_node_specific(code: Code) -> bool {
     use Code::{DataLoss, Internal, ResourceExhausted, Unauthenticated, Unavailable, Unknown};
     matches!(code, DataLoss | Internal | ResourceExhausted | Unauthenticated | Unavailable | Unknown)
 }
 
-fn of_error(reason: Reason, message: &str) -> PutEventsResultEntry {
+fn failed_entry(reason: Reason, message: &str) -> PutEventsResultEntry {
     PutEventsResultEntry {
         error_code: reason.name().to_owned(),
         error_message: message.to_owned(),

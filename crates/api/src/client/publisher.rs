@@ -30,27 +30,27 @@ pub enum PublishError {
     Closed,
 }
 
-type Answer = Result<PutEventsResultEntry, PublishError>;
+type PublishReply = Result<PutEventsResultEntry, PublishError>;
 
 /// A handle for publishing events. Cheap to clone; clones share batches.
 #[derive(Debug, Clone)]
 pub struct Publisher {
-    entries: mpsc::Sender<Waiting>,
+    entries: mpsc::Sender<QueuedPublish>,
 }
 
 /// The background worker that sends a publisher's batches. The caller must run it as a separate task.
 #[derive(Debug)]
 pub struct Courier {
     endpoints: Endpoints,
-    entries: mpsc::Receiver<Waiting>,
+    entries: mpsc::Receiver<QueuedPublish>,
     /// An entry that did not fit into the previous batch.
-    held: Option<Waiting>,
+    held: Option<QueuedPublish>,
 }
 
 #[derive(Debug)]
-struct Waiting {
+struct QueuedPublish {
     entry: PutEventsRequestEntry,
-    told: oneshot::Sender<Answer>,
+    told: oneshot::Sender<PublishReply>,
 }
 
 impl Publisher {
@@ -66,9 +66,9 @@ impl Publisher {
     ///
     /// # Errors
     /// Fails with [`PublishError::Call`] with the error of [`Endpoints::put_events`]; [`PublishError::Closed`].
-    pub async fn publish(&self, entry: PutEventsRequestEntry) -> Answer {
+    pub async fn publish(&self, entry: PutEventsRequestEntry) -> PublishReply {
         let (told, answer) = oneshot::channel();
-        self.entries.send(Waiting { entry, told }).await.map_err(|_| PublishError::Closed)?;
+        self.entries.send(QueuedPublish { entry, told }).await.map_err(|_| PublishError::Closed)?;
         answer.await.unwrap_or(Err(PublishError::Closed))
     }
 }
@@ -83,7 +83,7 @@ impl Courier {
                 biased;
                 Some(()) = open.next() => {}
                 first = self.next(), if has_room => match first {
-                    Some(first) => open.push(deliver(self.endpoints.clone(), self.gather(first))),
+                    Some(first) => open.push(deliver(self.endpoints.clone(), self.fill_batch(first))),
                     None => break,
                 },
             }
@@ -91,7 +91,7 @@ impl Courier {
         while open.next().await.is_some() {}
     }
 
-    async fn next(&mut self) -> Option<Waiting> {
+    async fn next(&mut self) -> Option<QueuedPublish> {
         match self.held.take() {
             Some(held) => Some(held),
             None => self.entries.recv().await,
@@ -99,7 +99,7 @@ impl Courier {
     }
 
     /// Builds a batch from the entries that are already queued.
-    fn gather(&mut self, first: Waiting) -> Vec<Waiting> {
+    fn fill_batch(&mut self, first: QueuedPublish) -> Vec<QueuedPublish> {
         let mut bytes = size_bytes(&first.entry);
         let mut batch = vec![first];
         while batch.len() < PUT_EVENTS_LIMIT_ENTRIES
@@ -122,29 +122,32 @@ fn size_bytes(entry: &PutEventsRequestEntry) -> usize {
     entry.encoded_len() + 14
 }
 
-async fn deliver(endpoints: Endpoints, batch: Vec<Waiting>) {
+async fn deliver(endpoints: Endpoints, batch: Vec<QueuedPublish>) {
     let (entries, waiting): (Vec<_>, Vec<_>) = batch.into_iter().map(|waiting| (waiting.entry, waiting.told)).unzip();
     let mut request = PutEventsRequest { entries, ..PutEventsRequest::default() };
     match endpoints.put_events(&request).await {
         // `put_events` always returns one result per entry.
-        Ok(answer) => waiting.into_iter().zip(answer.entries).for_each(|(told, entry)| tell(told, Ok(entry))),
+        Ok(answer) => waiting.into_iter().zip(answer.entries).for_each(|(told, entry)| send_reply(told, Ok(entry))),
         // One bad entry may have failed the whole batch, so resend each entry separately.
         Err(Error::Refused(refusal)) if waiting.len() > 1 && refusal.reason.again() == Again::Never => {
             for (entry, told) in std::mem::take(&mut request.entries).into_iter().zip(waiting) {
                 request.entries = vec![entry];
                 let answer = endpoints.put_events(&request).await.map_err(|error| PublishError::Call(Arc::new(error)));
-                tell(told, answer.and_then(|answer| answer.entries.into_iter().next().ok_or(PublishError::Closed)));
+                send_reply(
+                    told,
+                    answer.and_then(|answer| answer.entries.into_iter().next().ok_or(PublishError::Closed)),
+                );
             }
         }
         Err(error) => {
             let error = Arc::new(error);
-            waiting.into_iter().for_each(|told| tell(told, Err(PublishError::Call(Arc::clone(&error)))));
+            waiting.into_iter().for_each(|told| send_reply(told, Err(PublishError::Call(Arc::clone(&error)))));
         }
     }
 }
 
 /// Sends a result, ignoring a caller that is no longer waiting.
-fn tell(told: oneshot::Sender<Answer>, answer: Answer) {
+fn send_reply(told: oneshot::Sender<PublishReply>, answer: PublishReply) {
     let _ = told.send(answer);
 }
 
@@ -153,7 +156,7 @@ mod tests {
     use futures_util::future::join_all;
 
     use super::*;
-    use crate::client::endpoints::tests::{Way, world};
+    use crate::client::endpoints::tests::{ServerBehavior, world};
     use crate::reasons::Reason;
 
     fn entry(source: usize, bytes: usize) -> PutEventsRequestEntry {
@@ -162,7 +165,7 @@ mod tests {
     }
 
     /// Publishes from `count` concurrent tasks. Returns their results in order, and the size of each batch.
-    async fn told(ways: &[Way], count: usize, bytes: usize) -> (Vec<Answer>, Vec<usize>) {
+    async fn told(ways: &[ServerBehavior], count: usize, bytes: usize) -> (Vec<PublishReply>, Vec<usize>) {
         let world = world(ways).await;
         let (publisher, courier) = Publisher::new(world.endpoints.clone());
         let courier = tokio::spawn(courier.run());
@@ -175,7 +178,7 @@ mod tests {
 
     #[tokio::test]
     async fn what_waits_leaves_together_and_each_hears_its_own_answer() {
-        let (answers, calls) = told(&[Way::Takes], 25, 1).await;
+        let (answers, calls) = told(&[ServerBehavior::Accepts], 25, 1).await;
         for (nth, answer) in answers.into_iter().enumerate() {
             assert_eq!(answer.unwrap().event_id, format!("{nth}@0"));
         }
@@ -185,14 +188,14 @@ mod tests {
 
     #[tokio::test]
     async fn a_call_never_has_more_bytes_than_it_may() {
-        let (answers, calls) = told(&[Way::Takes], 9, PUT_EVENTS_LIMIT_BYTES / 3).await;
+        let (answers, calls) = told(&[ServerBehavior::Accepts], 9, PUT_EVENTS_LIMIT_BYTES / 3).await;
         assert!(answers.iter().all(Result::is_ok));
         assert!(calls.iter().all(|entries| *entries <= 2), "{calls:?}");
     }
 
     #[tokio::test]
     async fn one_that_is_refused_takes_no_other_with_it() {
-        let (answers, calls) = told(&[Way::Partly(Reason::AccessDenied)], 3, 1).await;
+        let (answers, calls) = told(&[ServerBehavior::Partly(Reason::AccessDenied)], 3, 1).await;
         let refused = answers.iter().filter(|answer| !answer.as_ref().unwrap().error_code.is_empty()).count();
         // The scripted server accepts the first entry of each call.
         assert_eq!(refused, 3 - calls.len());
@@ -200,7 +203,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_call_that_is_refused_for_one_entry_refuses_that_one() {
-        let (answers, calls) = told(&[Way::Dislikes(2)], 8, 1).await;
+        let (answers, calls) = told(&[ServerBehavior::RefusesSource(2)], 8, 1).await;
         for (nth, answer) in answers.into_iter().enumerate() {
             assert_eq!(answer.is_err(), nth == 2, "{nth}: {answer:?}");
         }
@@ -209,12 +212,12 @@ mod tests {
 
     #[tokio::test]
     async fn what_no_node_takes_and_what_no_courier_carries_is_told() {
-        let (answers, _) = told(&[Way::Refuses(Reason::AccessDenied)], 3, 1).await;
+        let (answers, _) = told(&[ServerBehavior::Refuses(Reason::AccessDenied)], 3, 1).await;
         for answer in answers {
             let PublishError::Call(error) = answer.unwrap_err() else { panic!("the courier runs") };
             assert!(matches!(&*error, Error::Refused(refusal) if refusal.reason == Reason::AccessDenied));
         }
-        let (publisher, courier) = Publisher::new(world(&[Way::Takes]).await.endpoints);
+        let (publisher, courier) = Publisher::new(world(&[ServerBehavior::Accepts]).await.endpoints);
         drop(courier);
         assert!(matches!(publisher.publish(entry(0, 1)).await, Err(PublishError::Closed)));
     }

@@ -49,29 +49,29 @@ impl Schedule {
     /// Returns the delay before retrying after `attempt` (from 1) failed with `status`, or `None` to give up.
     ///
     /// A delay requested by the server (RetryInfo or the pushback header) is honoured in full, plus up to half a
-    /// backoff of jitter. Otherwise the delay is between half and all of the backoff. `chance` is a uniformly random
+    /// backoff of jitter. Otherwise the delay is between half and all of the backoff. `random` is a uniformly random
     /// number.
-    pub fn wait(&self, attempt: u32, repeat: Repeat, status: &Status, chance: u64) -> Option<Duration> {
+    pub fn wait(&self, attempt: u32, repeat: Repeat, status: &Status, random: u64) -> Option<Duration> {
         if attempt >= self.attempts_max_count || !may_repeat(repeat, status) {
             return None;
         }
         let whole = self.backoff_ms(attempt);
-        let spread = chance % (whole / 2 + 1);
-        let wait = match asked_ms(status) {
-            Asked::Nothing => whole - spread,
-            Asked::Wait(ms) if ms <= self.retry_after_max_ms => ms + spread,
-            Asked::Wait(_) | Asked::Never => return None,
+        let spread = random % (whole / 2 + 1);
+        let wait = match retry_hint(status) {
+            RetryHint::Nothing => whole - spread,
+            RetryHint::Wait(ms) if ms <= self.retry_after_max_ms => ms + spread,
+            RetryHint::Wait(_) | RetryHint::Never => return None,
         };
         Some(Duration::from_millis(wait))
     }
 
     /// Returns the delay after `round` (from 1) failed on all nodes, or `None` to give up.
-    pub(super) fn pause(&self, round: u32, chance: u64) -> Option<Duration> {
+    pub(super) fn pause(&self, round: u32, random: u64) -> Option<Duration> {
         if round >= self.attempts_max_count {
             return None;
         }
         let whole = self.backoff_ms(round);
-        Some(Duration::from_millis(whole - chance % (whole / 2 + 1)))
+        Some(Duration::from_millis(whole - random % (whole / 2 + 1)))
     }
 
     /// The longest wait after `attempt` (from 1), in milliseconds.
@@ -82,35 +82,35 @@ impl Schedule {
 }
 
 /// The server's retry hint.
-enum Asked {
+enum RetryHint {
     Nothing,
     Wait(u64),
     Never,
 }
 
-fn asked_ms(status: &Status) -> Asked {
+fn retry_hint(status: &Status) -> RetryHint {
     let pushback = status.metadata().get(PUSHBACK).map(|value| value.to_str().ok().and_then(|text| text.parse().ok()));
     // Under gRFC A6, a negative or non-numeric value forbids retrying.
-    let pushback = pushback.map(|ms: Option<u64>| ms.map_or(Asked::Never, Asked::Wait));
-    if let Some(Asked::Never) = pushback {
-        return Asked::Never;
+    let pushback = pushback.map(|ms: Option<u64>| ms.map_or(RetryHint::Never, RetryHint::Wait));
+    if let Some(RetryHint::Never) = pushback {
+        return RetryHint::Never;
     }
     let told = Refusal::from_status(status).ok().and_then(|refusal| refusal.retry_after);
     match told {
         // Round up, because a retry that is slightly early would be refused again.
-        Some(wait) => Asked::Wait(u64::try_from(wait.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX)),
-        None => pushback.unwrap_or(Asked::Nothing),
+        Some(wait) => RetryHint::Wait(u64::try_from(wait.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX)),
+        None => pushback.unwrap_or(RetryHint::Nothing),
     }
 }
 
 /// Whether the server gave a retry hint or throttled the caller, which switching nodes would not avoid.
 pub(super) fn asks_to_wait(status: &Status) -> bool {
     let throttled = Refusal::from_status(status).is_ok_and(|refusal| refusal.reason == Reason::Throttled);
-    throttled || !matches!(asked_ms(status), Asked::Nothing)
+    throttled || !matches!(retry_hint(status), RetryHint::Nothing)
 }
 
 /// Whether the channel timed out waiting for the response.
-pub(super) fn is_late(status: &Status) -> bool {
+pub(super) fn is_timeout(status: &Status) -> bool {
     sources(status).any(|error| error.is::<tonic::TimeoutExpired>())
 }
 
@@ -134,7 +134,7 @@ pub(super) fn may_repeat(repeat: Repeat, status: &Status) -> bool {
         },
         // After a transport error or timeout the request may have arrived, unless it is known to be unsent.
         Err(_) => {
-            never_sent(status) || repeat == Repeat::Freely && (status.code() == Code::Unavailable || is_late(status))
+            never_sent(status) || repeat == Repeat::Freely && (status.code() == Code::Unavailable || is_timeout(status))
         }
     }
 }
@@ -143,7 +143,7 @@ pub(super) fn may_repeat(repeat: Repeat, status: &Status) -> bool {
 fn never_sent(status: &Status) -> bool {
     /// Matched by text, because tonic does not expose the error types. In order: hyper dropped a queued request; h2 saw
     /// a graceful GOAWAY that excludes the stream; the server refused the stream.
-    const GIVEN_BACK: [&str; 3] = [
+    const UNSENT_ERRORS: [&str; 3] = [
         "operation was canceled",
         "connection error received: not a result of an error",
         "stream error received: refused stream before processing any application logic",
@@ -151,7 +151,8 @@ fn never_sent(status: &Status) -> bool {
     if !sources(status).next().is_some_and(|error| error.is::<tonic::transport::Error>()) {
         return false;
     }
-    sources(status).any(|error| error.is::<tonic::ConnectError>() || GIVEN_BACK.contains(&error.to_string().as_str()))
+    sources(status)
+        .any(|error| error.is::<tonic::ConnectError>() || UNSENT_ERRORS.contains(&error.to_string().as_str()))
 }
 
 #[cfg(test)]
@@ -181,12 +182,12 @@ mod tests {
         let status = refused(Reason::Throttled);
         let rows = [(1, 100, 50), (2, 200, 100), (3, 400, 200), (4, 800, 400), (5, 1_000, 500)];
         for (attempt, longest, shortest) in rows {
-            let at = |chance| EXACT.wait(attempt, Repeat::IfRefused, &status, chance);
+            let at = |random| EXACT.wait(attempt, Repeat::IfRefused, &status, random);
             assert_eq!(at(0), Some(Duration::from_millis(longest)), "{attempt}");
             assert_eq!(at(longest / 2), Some(Duration::from_millis(shortest)), "{attempt}");
-            for chance in [1, 7, 12_345, u64::MAX] {
-                let wait = u64::try_from(at(chance).unwrap().as_millis()).unwrap();
-                assert!((shortest..=longest).contains(&wait), "{attempt} {chance}: {wait}");
+            for random in [1, 7, 12_345, u64::MAX] {
+                let wait = u64::try_from(at(random).unwrap().as_millis()).unwrap();
+                assert!((shortest..=longest).contains(&wait), "{attempt} {random}: {wait}");
             }
         }
         for attempt in [6, 7, u32::MAX] {

@@ -20,7 +20,7 @@ use tonic::codegen::tokio_stream::{self, wrappers::ReceiverStream};
 use tonic::{Code, Status, Streaming};
 
 use crate::client::retry::{Repeat, Schedule};
-use crate::client::{Session, chance};
+use crate::client::{Session, random_u64};
 use crate::error::Error;
 use crate::limits::{MESSAGE_MAX_BYTES, SUBSCRIBE_CREDITS_MAX_COUNT, SUBSCRIBE_UNANSWERED_MAX_COUNT};
 use crate::status::Refusal;
@@ -32,13 +32,13 @@ use crate::v1::{
     SubscribeResponse, SubscribeStart, SubscriptionState,
 };
 
+mod buffer;
 mod credit;
-mod held;
 
-use held::{By, Held};
+use buffer::{Requester, SubscriptionBuffer};
 
 /// The capacity of the outgoing request buffer.
-const REQUESTS_ON_THE_WAY_COUNT: usize = 16;
+const REQUEST_BUFFER_COUNT: usize = 16;
 
 /// The options of a subscription.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -83,7 +83,7 @@ pub struct Subscription {
     session: Session,
     following: Following,
     /// Unread items, and requests to resend after reconnecting. Receipt handles are valid on any stream.
-    held: Held,
+    held: SubscriptionBuffer,
     /// The number of stream failures since the last response.
     failures: u32,
     /// The backoff before reconnecting, stored here so that it survives a cancelled wait.
@@ -106,7 +106,7 @@ impl Session {
         let mut subscription = Subscription {
             session: self.clone(),
             following,
-            held: Held::new(limit),
+            held: SubscriptionBuffer::new(limit),
             failures: 0,
             pause: None,
             stream: None,
@@ -138,7 +138,7 @@ impl Subscription {
                 self.send(Action::Credit(SubscribeCredit { credits })).await?;
                 continue;
             }
-            self.hear().await?;
+            self.receive().await?;
         }
     }
 
@@ -187,18 +187,18 @@ impl Subscription {
         loop {
             let Some(stream) = &mut self.stream else {
                 if self.held.unanswered_count() == 0 {
-                    return Ok(self.held.rest());
+                    return Ok(self.held.into_unread());
                 }
-                self.reconnect(self.patient()).await?;
+                self.reconnect(self.reconnect_schedule()).await?;
                 continue;
             };
             // Half-close the stream. The server stops sending messages, completes pending requests and then closes.
             stream.requests = mpsc::channel(1).0;
             let response = stream.responses.message().await;
             if !matches!(response, Ok(Some(_))) && self.held.unanswered_count() == 0 {
-                return Ok(self.held.rest());
+                return Ok(self.held.into_unread());
             }
-            self.took(response).await?;
+            self.handle_response(response).await?;
         }
     }
 
@@ -208,7 +208,7 @@ impl Subscription {
         loop {
             let full = answered && self.held.unanswered_count() >= SUBSCRIBE_UNANSWERED_MAX_COUNT;
             let Some(stream) = &mut self.stream else {
-                self.reconnect(self.patient()).await?;
+                self.reconnect(self.reconnect_schedule()).await?;
                 if !answered {
                     // A new stream already starts with all available credit.
                     return Ok(());
@@ -220,8 +220,8 @@ impl Subscription {
                     Ok(place) => {
                         place.send(SubscribeRequest { action: Some(action.clone()) });
                         match action {
-                            Action::Credit(credit) => self.held.credit.given(credit.credits),
-                            action if answered => self.held.sent(action, By::Caller),
+                            Action::Credit(credit) => self.held.credit.on_granted(credit.credits),
+                            action if answered => self.held.sent(action, Requester::Caller),
                             _ => {}
                         }
                         return Ok(());
@@ -231,30 +231,30 @@ impl Subscription {
                 },
                 response = stream.responses.message() => response,
             };
-            self.took(response).await?;
+            self.handle_response(response).await?;
         }
     }
 
-    async fn hear(&mut self) -> Result<(), Error> {
+    async fn receive(&mut self) -> Result<(), Error> {
         let Some(stream) = &mut self.stream else {
-            return self.reconnect(self.patient()).await;
+            return self.reconnect(self.reconnect_schedule()).await;
         };
         let response = stream.responses.message().await;
-        self.took(response).await
+        self.handle_response(response).await
     }
 
-    async fn took(&mut self, response: Result<Option<SubscribeResponse>, Status>) -> Result<(), Error> {
+    async fn handle_response(&mut self, response: Result<Option<SubscribeResponse>, Status>) -> Result<(), Error> {
         let status = match response {
             Ok(Some(response)) => {
                 self.failures = 0;
                 match response.event {
                     Some(Event::Messages(messages)) => {
                         let refused = self.held.messages(messages.messages);
-                        self.refuse(refused);
+                        self.release_excess(refused);
                     }
                     Some(Event::Settled(settled)) => self.held.settled(settled.results),
                     Some(Event::State(told)) => {
-                        self.held.news(Heard::State { state: told.state(), reason: told.reason });
+                        self.held.push_status(Heard::State { state: told.state(), reason: told.reason });
                     }
                     // Ignore event types from newer servers.
                     None => {}
@@ -265,26 +265,26 @@ impl Subscription {
             Err(status) => status,
         };
         self.stream = None;
-        self.failed(&status, self.patient())?;
+        self.failed(&status, self.reconnect_schedule())?;
         self.held.ended(ended(&status));
         Ok(())
     }
 
     /// Releases messages that exceed the buffer. If the request cannot be sent now, they return after their visibility
     /// timeout.
-    fn refuse(&mut self, receipt_handles: Vec<String>) {
+    fn release_excess(&mut self, receipt_handles: Vec<String>) {
         let Some(stream) = self.stream.as_ref().filter(|_| !receipt_handles.is_empty()) else { return };
         if self.held.unanswered_count() >= SUBSCRIBE_UNANSWERED_MAX_COUNT {
             return;
         }
         let action = Action::Nack(SubscribeNack { receipt_handles, delay_seconds: 0 });
         if stream.requests.try_send(SubscribeRequest { action: Some(action.clone()) }).is_ok() {
-            self.held.sent(action, By::Itself);
+            self.held.sent(action, Requester::Internal);
         }
     }
 
     /// The retry schedule for reconnecting, which has no attempt limit.
-    fn patient(&self) -> Schedule {
+    fn reconnect_schedule(&self) -> Schedule {
         Schedule { attempts_max_count: u32::MAX, ..self.session.schedule }
     }
 
@@ -294,7 +294,12 @@ impl Subscription {
     /// Fails with the stream's error if it cannot be retried.
     fn failed(&mut self, status: &Status, schedule: Schedule) -> Result<(), Error> {
         self.failures = self.failures.saturating_add(1);
-        let wait = schedule.wait(self.failures, Repeat::Freely, &passing(status), chance(&*self.session.entropy)?);
+        let wait = schedule.wait(
+            self.failures,
+            Repeat::Freely,
+            &map_transport_error(status),
+            random_u64(&*self.session.entropy)?,
+        );
         let Some(wait) = wait else { return Err(Error::from(status.clone())) };
         self.pause = Some(Box::pin(tokio::time::sleep(wait)));
         Ok(())
@@ -324,14 +329,14 @@ impl Subscription {
             credits: if self.following.credits > limit || limit == 0 {
                 self.following.credits
             } else {
-                self.held.credit.anew(self.held.message_count())
+                self.held.credit.start_stream(self.held.message_count())
             },
             visibility_timeout: self.following.visibility_timeout,
             request_id: String::new(),
         };
-        let again = std::iter::once(Action::Start(start)).chain(self.held.again());
+        let again = std::iter::once(Action::Start(start)).chain(self.held.requests_to_resend());
         let first: Vec<_> = again.map(|action| SubscribeRequest { action: Some(action) }).collect();
-        let (requests, later) = mpsc::channel(REQUESTS_ON_THE_WAY_COUNT);
+        let (requests, later) = mpsc::channel(REQUEST_BUFFER_COUNT);
         let sent = tokio_stream::iter(first).chain(ReceiverStream::new(later));
         // Streams are long-lived and have no deadline.
         let mut stub = QueuesClient::new(self.session.connection.for_streams())
@@ -352,7 +357,7 @@ fn ended(status: &Status) -> Heard {
 }
 
 /// Maps transport errors to `Unavailable`, so that they are retried.
-fn passing(status: &Status) -> Status {
+fn map_transport_error(status: &Status) -> Status {
     let broke = matches!(status.code(), Code::Unknown | Code::Internal | Code::Cancelled | Code::Unavailable);
     // A refusal's reason already says whether it is retryable.
     if broke && Refusal::from_status(status).is_err() { Status::unavailable(status.message()) } else { status.clone() }
@@ -363,7 +368,7 @@ impl fmt::Debug for Subscription {
         f.debug_struct("Subscription")
             .field("following", &self.following)
             .field("credit", &self.held.credit)
-            .field("inbox", &self.held.heard_count())
+            .field("inbox", &self.held.unread_count())
             .field("unanswered", &self.held.unanswered_count())
             .finish_non_exhaustive()
     }
@@ -406,10 +411,10 @@ mod tests {
             (Status::unimplemented("no such method"), false),
         ];
         for (status, passes) in rows {
-            let wait = schedule.wait(1_000, Repeat::Freely, &passing(&status), 0);
+            let wait = schedule.wait(1_000, Repeat::Freely, &map_transport_error(&status), 0);
             assert_eq!(wait.is_some(), passes, "{status:?}");
         }
-        let wait = schedule.wait(1, Repeat::Freely, &passing(&told), 0);
+        let wait = schedule.wait(1, Repeat::Freely, &map_transport_error(&told), 0);
         assert_eq!(wait, Some(Duration::from_millis(1_500)));
     }
 }

@@ -6,7 +6,7 @@ use std::fmt;
 use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, MessageDescriptor, Value as Field};
 use serde::de::{Deserialize, Deserializer, Error as _};
 
-use super::names::{self, Members, Place};
+use super::names::{self, JsonField, JsonMembers};
 use super::visit::{ListSeed, MapSeed, ObjectSeed};
 use super::{ContractMessage, scalar};
 use crate::limits::{JSON_ERROR_MAX_CHARS, JSON_VALUES_MAX_COUNT};
@@ -100,33 +100,33 @@ pub fn decode_dynamic<'de, D: Deserializer<'de>, T: ReadText>(
     from: D,
     texts: &mut T,
 ) -> Result<DynamicMessage, Error<D::Error>> {
-    let mut reader = Reader { texts, path: Vec::new(), values_left: JSON_VALUES_MAX_COUNT };
+    let mut reader = MessageDecoder { texts, path: Vec::new(), values_left: JSON_VALUES_MAX_COUNT };
     let read = reader.message(descriptor, from);
-    read.map_err(|source| Error { path: reader.place(), source })
+    read.map_err(|source| Error { path: reader.path_string(), source })
 }
 
 /// A segment of the path to a value.
-pub(super) enum Step {
+pub(super) enum JsonPathSegment {
     Member(Cow<'static, str>),
     Item(usize),
 }
 
 /// The decoder's current path and remaining value budget.
-pub(super) struct Reader<'t, T> {
+pub(super) struct MessageDecoder<'t, T> {
     texts: &'t mut T,
     /// Segments are popped only on success, so after an error this is the error's path.
-    path: Vec<Step>,
+    path: Vec<JsonPathSegment>,
     values_left: usize,
 }
 
-impl<T: ReadText> Reader<'_, T> {
-    fn place(&self) -> String {
+impl<T: ReadText> MessageDecoder<'_, T> {
+    fn path_string(&self) -> String {
         let mut place = String::new();
         for step in &self.path {
             match step {
-                Step::Member(name) if place.is_empty() => place.push_str(name),
-                Step::Member(name) => place.extend([".", name]),
-                Step::Item(at) => place.push_str(&format!("[{at}]")),
+                JsonPathSegment::Member(name) if place.is_empty() => place.push_str(name),
+                JsonPathSegment::Member(name) => place.extend([".", name]),
+                JsonPathSegment::Item(at) => place.push_str(&format!("[{at}]")),
             }
         }
         place
@@ -135,16 +135,16 @@ impl<T: ReadText> Reader<'_, T> {
     /// The name of the member that is being read.
     fn name(&self) -> Cow<'static, str> {
         let names = self.path.iter().rev().filter_map(|step| match step {
-            Step::Member(name) => Some(name.clone()),
-            Step::Item(_) => None,
+            JsonPathSegment::Member(name) => Some(name.clone()),
+            JsonPathSegment::Item(_) => None,
         });
         names.take(1).next().unwrap_or_default()
     }
 
     /// Runs `read` with `step` appended to the path.
-    pub fn below<V, E: serde::de::Error>(
+    pub fn descend<V, E: serde::de::Error>(
         &mut self,
-        step: Step,
+        step: JsonPathSegment,
         read: impl FnOnce(&mut Self) -> Result<V, E>,
     ) -> Result<V, E> {
         self.path.push(step);
@@ -171,8 +171,8 @@ impl<T: ReadText> Reader<'_, T> {
     /// Reads the value at the end of a path of fields.
     pub fn field<'de, D: Deserializer<'de>>(
         &mut self,
-        members: &Members,
-        place: &Place,
+        members: &JsonMembers,
+        place: &JsonField,
         path: &[FieldDescriptor],
         into: &mut DynamicMessage,
         from: D,

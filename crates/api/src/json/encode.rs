@@ -3,7 +3,7 @@
 use bascule_model::time::Millis;
 use prost_reflect::{DynamicMessage, EnumDescriptor, FieldDescriptor, Kind, MapKey, ReflectMessage, Value as Field};
 
-use super::names::{self, Member, Members};
+use super::names::{self, JsonMember, JsonMembers};
 use super::{ContractMessage, Object, Value};
 
 /// How times are written.
@@ -49,16 +49,18 @@ pub fn encode_dynamic(message: &DynamicMessage, style: Style) -> Object {
     names::members(&message.descriptor()).map(|members| object(members, message, style)).unwrap_or_default()
 }
 
-fn object(members: &Members, message: &DynamicMessage, style: Style) -> Object {
+fn object(members: &JsonMembers, message: &DynamicMessage, style: Style) -> Object {
     let mut out = Object::default();
     for (name, member) in &members.0 {
         let value = match member {
-            Member::Field(place) if place.is_secret => None,
-            Member::Field(place) => {
+            JsonMember::Field(place) if place.is_secret => None,
+            JsonMember::Field(place) => {
                 let value = field(&place.path, message, Style { zeros: style.zeros && !place.omits_zero, ..style });
                 if place.as_pairs { value.map(pairs) } else { value }
             }
-            Member::Object(inner) => Some(object(inner, message, style)).filter(|it| !it.is_empty()).map(Value::Object),
+            JsonMember::Object(inner) => {
+                Some(object(inner, message, style)).filter(|it| !it.is_empty()).map(Value::Object)
+            }
         };
         if let Some(value) = value {
             out.push(name.clone(), value);

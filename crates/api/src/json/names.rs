@@ -12,17 +12,17 @@ use crate::FILE_DESCRIPTOR_SET;
 use crate::limits::JSON_FLATTEN_MAX_DEPTH;
 
 /// The names derived from the descriptors, computed once.
-static CONTRACT: LazyLock<Contract> = LazyLock::new(Contract::read);
+static JSON_NAMES: LazyLock<JsonNames> = LazyLock::new(JsonNames::read);
 
 /// Looks up an API message by its full name, such as `bascule.v1.PutRuleRequest`.
 #[must_use]
 pub fn message(name: &str) -> Option<MessageDescriptor> {
-    CONTRACT.pool.get_message_by_name(name)
+    JSON_NAMES.pool.get_message_by_name(name)
 }
 
 /// The members of a message.
-pub(super) fn members(message: &MessageDescriptor) -> Option<&'static Members> {
-    CONTRACT.messages.get(message.full_name())
+pub(super) fn members(message: &MessageDescriptor) -> Option<&'static JsonMembers> {
+    JSON_NAMES.messages.get(message.full_name())
 }
 
 /// Returns the JSON name of a message's field, given its protobuf name.
@@ -34,25 +34,25 @@ pub fn member_name<M: prost::Name>(field: &str) -> Option<&'static str> {
 
 /// The values of an enum by number, without the unspecified one.
 pub(super) fn values(of: &EnumDescriptor) -> &'static [(i32, String)] {
-    CONTRACT.enums.get(of.full_name()).map(Vec::as_slice).unwrap_or_default()
+    JSON_NAMES.enums.get(of.full_name()).map(Vec::as_slice).unwrap_or_default()
 }
 
 /// Members of an object, in their order.
 #[derive(Debug, Default)]
-pub(super) struct Members(pub Vec<(String, Member)>);
+pub(super) struct JsonMembers(pub Vec<(String, JsonMember)>);
 
 /// Where the value of a member is found.
 #[derive(Debug)]
-pub(super) enum Member {
+pub(super) enum JsonMember {
     /// In one field.
-    Field(Place),
+    Field(JsonField),
     /// In several fields, grouped into one object.
-    Object(Members),
+    Object(JsonMembers),
 }
 
 /// A field and its JSON options.
 #[derive(Debug)]
-pub(super) struct Place {
+pub(super) struct JsonField {
     /// The path to the field, through any flattened messages.
     pub path: Vec<FieldDescriptor>,
     /// Whether 0 means unset.
@@ -63,48 +63,48 @@ pub(super) struct Place {
     pub as_pairs: bool,
 }
 
-impl Members {
+impl JsonMembers {
     /// The name of the member that holds the field.
     pub fn name_of(&self, field: &FieldDescriptor) -> Option<&str> {
-        let holds = |member: &Member| match member {
-            Member::Field(place) => place.path.contains(field),
-            Member::Object(inner) => inner.name_of(field).is_some(),
+        let holds = |member: &JsonMember| match member {
+            JsonMember::Field(place) => place.path.contains(field),
+            JsonMember::Object(inner) => inner.name_of(field).is_some(),
         };
         self.0.iter().find(|(_, member)| holds(member)).map(|(name, _)| name.as_str())
     }
 
-    fn add(&mut self, name: &str, member: Member) {
+    fn add(&mut self, name: &str, member: JsonMember) {
         let Some((outer, inner)) = name.split_once('.') else {
             return self.0.push((name.to_owned(), member));
         };
         let at = self.0.iter().position(|(known, _)| known == outer).unwrap_or_else(|| {
-            self.0.push((outer.to_owned(), Member::Object(Self::default())));
+            self.0.push((outer.to_owned(), JsonMember::Object(Self::default())));
             self.0.len() - 1
         });
-        if let Some((_, Member::Object(members))) = self.0.get_mut(at) {
+        if let Some((_, JsonMember::Object(members))) = self.0.get_mut(at) {
             members.add(inner, member);
         }
     }
 }
 
-struct Contract {
+struct JsonNames {
     pool: DescriptorPool,
-    messages: BTreeMap<String, Members>,
+    messages: BTreeMap<String, JsonMembers>,
     enums: BTreeMap<String, Vec<(i32, String)>>,
 }
 
-impl Contract {
+impl JsonNames {
     /// The descriptors are compiled in and checked by a test, so decoding them cannot fail.
     fn read() -> Self {
         let pool = DescriptorPool::decode(FILE_DESCRIPTOR_SET).unwrap_or_default();
-        let options = Options::of(&pool);
+        let options = JsonOptions::of(&pool);
         let members = |message: MessageDescriptor| {
-            let mut members = Members::default();
+            let mut members = JsonMembers::default();
             options.fill(&mut members, &message, &[]);
             (message.full_name().to_owned(), members)
         };
         let values = |of: EnumDescriptor| {
-            let prefix = words(of.name());
+            let prefix = screaming_snake(of.name());
             let named = of.values().filter(|value| value.number() != 0);
             let values = named.map(|value| (value.number(), options.value(&value, &prefix))).collect();
             (of.full_name().to_owned(), values)
@@ -118,7 +118,7 @@ impl Contract {
 }
 
 /// The options of `json.proto`.
-struct Options {
+struct JsonOptions {
     member: Option<ExtensionDescriptor>,
     flatten: Option<ExtensionDescriptor>,
     omit_zero: Option<ExtensionDescriptor>,
@@ -127,7 +127,7 @@ struct Options {
     value: Option<ExtensionDescriptor>,
 }
 
-impl Options {
+impl JsonOptions {
     fn of(pool: &DescriptorPool) -> Self {
         let option = |name: &str| pool.get_extension_by_name(&format!("bascule.v1.{name}"));
         Self {
@@ -141,7 +141,7 @@ impl Options {
     }
 
     /// Adds the fields of a message in the order of their declaration, which the descriptor's own iterator does not keep.
-    fn fill(&self, members: &mut Members, message: &MessageDescriptor, before: &[FieldDescriptor]) {
+    fn fill(&self, members: &mut JsonMembers, message: &MessageDescriptor, before: &[FieldDescriptor]) {
         let declared = message.descriptor_proto().field.iter();
         for field in declared.filter_map(|field| message.get_field_by_name(field.name())) {
             let path = [before, std::slice::from_ref(&field)].concat();
@@ -154,13 +154,13 @@ impl Options {
                 }
                 _ => {
                     let name = text(&options, self.member.as_ref()).unwrap_or_else(|| pascal(field.name()));
-                    let place = Place {
+                    let place = JsonField {
                         path,
                         omits_zero: is_set(&options, self.omit_zero.as_ref()),
                         is_secret: is_set(&options, self.secret.as_ref()) || is_secret(&field.kind()),
                         as_pairs: is_set(&options, self.pairs.as_ref()),
                     };
-                    members.add(&name, Member::Field(place));
+                    members.add(&name, JsonMember::Field(place));
                 }
             }
         }
@@ -198,7 +198,7 @@ fn pascal(name: &str) -> String {
 }
 
 /// Converts `RuleState` to `RULE_STATE`, the prefix of the enum's values.
-fn words(name: &str) -> String {
+fn screaming_snake(name: &str) -> String {
     let mut out = String::with_capacity(name.len() + 4);
     for c in name.chars() {
         if c.is_ascii_uppercase() && !out.is_empty() {
@@ -219,37 +219,37 @@ mod tests {
         {
             assert_eq!(pascal(field), member);
         }
-        assert_eq!(words("RuleState"), "RULE_STATE");
+        assert_eq!(screaming_snake("RuleState"), "RULE_STATE");
     }
 
     #[test]
     fn every_message_has_members_with_names_of_their_own() {
-        fn check(message: &str, members: &Members) {
+        fn check(message: &str, members: &JsonMembers) {
             for (at, (name, member)) in members.0.iter().enumerate() {
                 let place = format!("{message}.{name}");
                 assert!(name.starts_with(|c: char| c.is_ascii_uppercase()), "{place} is not in PascalCase");
                 assert!(members.0[at + 1..].iter().all(|(other, _)| other != name), "{place} is there twice");
                 match member {
-                    Member::Object(inner) => check(message, inner),
+                    JsonMember::Object(inner) => check(message, inner),
                     // Flattening must never reach the depth limit.
-                    Member::Field(place) => {
+                    JsonMember::Field(place) => {
                         assert!(place.path.len() < JSON_FLATTEN_MAX_DEPTH, "{message}.{name} is too deep")
                     }
                 }
             }
         }
-        assert!(CONTRACT.messages.len() > 200, "{} messages", CONTRACT.messages.len());
-        let ours = CONTRACT.messages.iter().filter(|(name, _)| name.starts_with("bascule."));
+        assert!(JSON_NAMES.messages.len() > 200, "{} messages", JSON_NAMES.messages.len());
+        let ours = JSON_NAMES.messages.iter().filter(|(name, _)| name.starts_with("bascule."));
         ours.for_each(|(name, members)| check(name, members));
     }
 
     #[test]
     fn every_field_has_a_form() {
-        for message in CONTRACT.pool.all_messages().filter(|message| message.full_name().starts_with("bascule.")) {
+        for message in JSON_NAMES.pool.all_messages().filter(|message| message.full_name().starts_with("bascule.")) {
             for field in message.fields() {
                 let strange = matches!(field.kind(), Kind::Bytes | Kind::Float | Kind::Double);
                 let keys = field.is_map() && message_of(&field).map_entry_key_field().kind() != Kind::String;
-                let flat = is_set(&field.options(), Options::of(&CONTRACT.pool).flatten.as_ref());
+                let flat = is_set(&field.options(), JsonOptions::of(&JSON_NAMES.pool).flatten.as_ref());
                 let flattened = flat && (field.is_list() || !matches!(field.kind(), Kind::Message(_)));
                 assert!(!strange && !keys && !flattened, "{}", field.full_name());
             }

@@ -7,14 +7,14 @@ use prost_reflect::{DynamicMessage, Kind, MapKey, Value as Field};
 use serde::de::{DeserializeSeed, Deserializer, Error as _, MapAccess, SeqAccess, Visitor};
 
 use super::ReadText;
-use super::decode::{Reader, Step};
-use super::names::{Member, Members};
+use super::decode::{JsonPathSegment, MessageDecoder};
+use super::names::{JsonMember, JsonMembers};
 use crate::limits::JSON_SUGGESTION_MAX_EDITS;
 
 /// Reads an object into the fields of a message.
 pub(super) struct ObjectSeed<'r, 't, T> {
-    pub reader: &'r mut Reader<'t, T>,
-    pub members: &'static Members,
+    pub reader: &'r mut MessageDecoder<'t, T>,
+    pub members: &'static JsonMembers,
     pub into: &'r mut DynamicMessage,
 }
 
@@ -31,11 +31,11 @@ impl<'de, T: ReadText> Visitor<'de> for ObjectSeed<'_, '_, T> {
             let Some(at) = self.members.0.iter().position(|(known, _)| *known == name) else {
                 let problem = unknown(&name, self.members);
                 // The path ends with the unknown member.
-                return self.reader.below(Step::Member(name.into()), |_| Err(A::Error::custom(problem)));
+                return self.reader.descend(JsonPathSegment::Member(name.into()), |_| Err(A::Error::custom(problem)));
             };
             let (name, member) = &self.members.0[at];
             let twice = std::mem::replace(&mut seen[at], true);
-            self.reader.below(Step::Member(name.as_str().into()), |reader| match twice {
+            self.reader.descend(JsonPathSegment::Member(name.as_str().into()), |reader| match twice {
                 true => Err(A::Error::custom("duplicate field")),
                 false => map.next_value_seed(MemberSeed { reader, members: self.members, member, into: self.into }),
             })?;
@@ -44,7 +44,7 @@ impl<'de, T: ReadText> Visitor<'de> for ObjectSeed<'_, '_, T> {
     }
 }
 
-fn unknown(name: &str, members: &Members) -> String {
+fn unknown(name: &str, members: &JsonMembers) -> String {
     let known = || members.0.iter().map(|(known, _)| known.as_str());
     let near = known().map(|known| (strsim::damerau_levenshtein(&known.to_lowercase(), &name.to_lowercase()), known));
     match near.min().filter(|(edits, known)| *edits <= JSON_SUGGESTION_MAX_EDITS.min(known.len() / 2)) {
@@ -55,9 +55,9 @@ fn unknown(name: &str, members: &Members) -> String {
 
 /// Reads the value of one member, treating `null` as absent.
 struct MemberSeed<'r, 't, T> {
-    pub reader: &'r mut Reader<'t, T>,
-    pub members: &'static Members,
-    member: &'static Member,
+    pub reader: &'r mut MessageDecoder<'t, T>,
+    pub members: &'static JsonMembers,
+    member: &'static JsonMember,
     pub into: &'r mut DynamicMessage,
 }
 
@@ -87,15 +87,15 @@ impl<'de, T: ReadText> Visitor<'de> for MemberSeed<'_, '_, T> {
     fn visit_some<D: Deserializer<'de>>(self, from: D) -> Result<(), D::Error> {
         let Self { reader, members, member, into } = self;
         match member {
-            Member::Field(place) => reader.field(members, place, &place.path, into, from),
-            Member::Object(members) => from.deserialize_map(ObjectSeed { reader, members, into }),
+            JsonMember::Field(place) => reader.field(members, place, &place.path, into, from),
+            JsonMember::Object(members) => from.deserialize_map(ObjectSeed { reader, members, into }),
         }
     }
 }
 
 /// Reads the items of a repeated field.
 pub(super) struct ListSeed<'r, 't, T> {
-    pub reader: &'r mut Reader<'t, T>,
+    pub reader: &'r mut MessageDecoder<'t, T>,
     pub kind: &'r Kind,
 }
 
@@ -110,8 +110,8 @@ impl<'de, T: ReadText> Visitor<'de> for ListSeed<'_, '_, T> {
         let Self { reader, kind } = self;
         let mut values = Vec::new();
         loop {
-            let next = |reader: &mut Reader<'_, T>| seq.next_element_seed(SingleSeed { reader, kind });
-            match reader.below(Step::Item(values.len()), next)? {
+            let next = |reader: &mut MessageDecoder<'_, T>| seq.next_element_seed(SingleSeed { reader, kind });
+            match reader.descend(JsonPathSegment::Item(values.len()), next)? {
                 Some(value) => values.push(value),
                 None => return Ok(Field::List(values)),
             }
@@ -121,7 +121,7 @@ impl<'de, T: ReadText> Visitor<'de> for ListSeed<'_, '_, T> {
 
 /// Reads the entries of a map.
 pub(super) struct MapSeed<'r, 't, T> {
-    pub reader: &'r mut Reader<'t, T>,
+    pub reader: &'r mut MessageDecoder<'t, T>,
     pub kind: &'r Kind,
 }
 
@@ -136,7 +136,7 @@ impl<'de, T: ReadText> Visitor<'de> for MapSeed<'_, '_, T> {
         let Self { reader, kind } = self;
         let mut values = HashMap::new();
         while let Some(name) = map.next_key::<String>()? {
-            let value = reader.below(Step::Member(name.clone().into()), |reader| {
+            let value = reader.descend(JsonPathSegment::Member(name.clone().into()), |reader| {
                 match values.contains_key(&MapKey::String(name.clone())) {
                     true => Err(A::Error::custom("duplicate key")),
                     false => map.next_value_seed(SingleSeed { reader, kind }),
@@ -151,7 +151,7 @@ impl<'de, T: ReadText> Visitor<'de> for MapSeed<'_, '_, T> {
         let mut values = HashMap::new();
         loop {
             let at = values.len();
-            let next = self.reader.below(Step::Item(at), |_| match seq.next_element::<Pair>()? {
+            let next = self.reader.descend(JsonPathSegment::Item(at), |_| match seq.next_element::<Pair>()? {
                 Some(pair) if values.contains_key(&MapKey::String(pair.key.clone())) => {
                     Err(A::Error::custom(format_args!("duplicate key `{}`", pair.key)))
                 }
@@ -175,7 +175,7 @@ struct Pair {
 
 /// Reads one item of a list or a map.
 struct SingleSeed<'r, 't, T> {
-    pub reader: &'r mut Reader<'t, T>,
+    pub reader: &'r mut MessageDecoder<'t, T>,
     pub kind: &'r Kind,
 }
 

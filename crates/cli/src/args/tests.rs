@@ -6,7 +6,7 @@ use super::*;
 fn told(line: &str) -> String {
     // `_` stands for a space within a word.
     let words = std::iter::once("bascule").chain(line.split(' ').filter(|word| !word.is_empty()));
-    match Arguments::try_parse_from(words.map(|word| word.replace('_', " "))) {
+    match CliArgs::try_parse_from(words.map(|word| word.replace('_', " "))) {
         Ok(arguments) => format!("{:?}", arguments.noun),
         Err(error) => {
             let text = error.to_string();
@@ -24,7 +24,7 @@ fn told(line: &str) -> String {
 #[test]
 fn the_definition_is_sound() {
     use clap::CommandFactory;
-    Arguments::command().debug_assert();
+    CliArgs::command().debug_assert();
 }
 
 #[test]
@@ -277,8 +277,8 @@ fn what_is_missing_is_told_to_programs_too() {
         ("queue receive q --wait 21", "invalid value '21' for '--wait <SECONDS>': 21 is not in 0..=20"),
     ];
     for (line, expected) in rows {
-        let error = Arguments::try_parse_from(std::iter::once("bascule").chain(line.split(' '))).unwrap_err();
-        assert_eq!(crate::explain::Explanation::of_usage(&error).what, expected, "{line}");
+        let error = CliArgs::try_parse_from(std::iter::once("bascule").chain(line.split(' '))).unwrap_err();
+        assert_eq!(crate::explain::ErrorReport::of_usage(&error).what, expected, "{line}");
     }
 }
 
@@ -298,8 +298,8 @@ fn secrets_have_no_place_on_the_command_line_and_are_not_repeated() {
     ];
     for line in lines {
         let words = std::iter::once("bascule").chain(line.split(' '));
-        let error = Arguments::try_parse_from(words).unwrap_err();
-        let said = crate::explain::Explanation::of_usage(&error);
+        let error = CliArgs::try_parse_from(words).unwrap_err();
+        let said = crate::explain::ErrorReport::of_usage(&error);
         assert!(!error.to_string().contains("hunter2") && !format!("{said:?}").contains("hunter2"), "{line}: {error}");
     }
 }
@@ -307,17 +307,17 @@ fn secrets_have_no_place_on_the_command_line_and_are_not_repeated() {
 #[test]
 fn a_glance_finds_the_format() {
     let rows = [
-        ("bus list", Format::Table, Color::Auto),
-        ("-o json bus lst", Format::Json, Color::Auto),
-        ("bus lst -ojson --color=never", Format::Json, Color::Never),
-        ("bus lst -o=json --color always", Format::Json, Color::Always),
-        ("bus lst --output=json -o table", Format::Table, Color::Auto),
-        ("bus lst --output", Format::Table, Color::Auto),
-        ("bus lst -- -o json", Format::Table, Color::Auto),
+        ("bus list", OutputFormat::Table, Color::Auto),
+        ("-o json bus lst", OutputFormat::Json, Color::Auto),
+        ("bus lst -ojson --color=never", OutputFormat::Json, Color::Never),
+        ("bus lst -o=json --color always", OutputFormat::Json, Color::Always),
+        ("bus lst --output=json -o table", OutputFormat::Table, Color::Auto),
+        ("bus lst --output", OutputFormat::Table, Color::Auto),
+        ("bus lst -- -o json", OutputFormat::Table, Color::Auto),
     ];
     for (line, format, color) in rows {
         let words: Vec<OsString> = std::iter::once("bascule").chain(line.split(' ')).map(OsString::from).collect();
-        assert_eq!(glance(&words), Glance { format, color }, "{line}");
+        assert_eq!(scan_output_options(&words), OutputOptions { format, color }, "{line}");
     }
 }
 
@@ -334,6 +334,6 @@ fn colours_are_for_terminals() {
     ];
     for (color, is_terminal, set, expected) in rows {
         let variable = |name: &str| set.filter(|(known, _)| *known == name).map(|(_, value)| OsString::from(value));
-        assert_eq!(coloured(color, is_terminal, variable), expected, "{color:?} {set:?}");
+        assert_eq!(should_colour(color, is_terminal, variable), expected, "{color:?} {set:?}");
     }
 }

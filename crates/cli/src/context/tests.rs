@@ -65,12 +65,12 @@ fn the_file_is_found_in_order() {
         (None, &odd, false, Err(1)),
         (None, &[], true, Err(0)),
     ];
-    let book = Book::default();
+    let store = ContextStore::default();
     for (named, variables, exists, expected) in rows {
         let variable =
             |name: &str| variables.iter().find(|(known, _)| *known == name).map(|(_, value)| OsString::from(value));
-        match (find(named.map(Path::new), variable, &book, |_| exists), expected) {
-            (Ok(spot), Ok(wanted)) => assert_eq!(spot, Spot::File(wanted.into())),
+        match (find(named.map(Path::new), variable, &store, |_| exists), expected) {
+            (Ok(location), Ok(wanted)) => assert_eq!(location, ContextLocation::File(wanted.into())),
             (Err(Error::NoContext { looked }), Err(count)) => assert_eq!(looked.len(), count, "{looked:?}"),
             (other, _) => panic!("{variables:?}: {other:?}"),
         }

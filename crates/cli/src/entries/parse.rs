@@ -10,7 +10,7 @@ use crate::entries;
 use crate::inputs::Problem;
 use crate::inputs::events::Item;
 use crate::inputs::json::type_name;
-use crate::output::cut;
+use crate::output::truncate_cell;
 
 const KEYS: [&str; 7] = ["Source", "DetailType", "Detail", "Resources", "Time", "EventBusName", "TraceHeader"];
 /// The start of the year 10000 in Unix seconds. Larger numbers are read as milliseconds.
@@ -62,7 +62,7 @@ fn set(entry: &mut PutEventsRequestEntry, key: &str, json: &str) -> Result<(), S
                 Err(_) => vec![string(json)?],
             };
         }
-        "Time" => entries::at(entry, time(json)?),
+        "Time" => entries::set_time(entry, time(json)?),
         "EventBusName" => entry.event_bus_name = string(json)?,
         _ => entry.trace_header = string(json)?,
     }
@@ -88,7 +88,7 @@ fn time(json: &str) -> Result<u64, String> {
         Err(_) => json.parse().ok().and_then(unix),
     };
     let allowed = "a time with a UTC offset, such as \"2026-01-02T03:04:05Z\", or seconds or milliseconds since 1970";
-    seconds.ok_or_else(|| format!("found {}, expected {allowed}", cut(json)))
+    seconds.ok_or_else(|| format!("found {}, expected {allowed}", truncate_cell(json)))
 }
 
 /// Collects an object's members, including repeated ones.

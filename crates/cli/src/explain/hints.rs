@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bascule_api::reasons::Reason;
 
 use crate::quote;
-use crate::session::{FLAG, Place, VARIABLE};
+use crate::session::{FLAG, TokenLocation, VARIABLE};
 
 /// The hint for missing randomness, which request ids and retry jitter need.
 pub(super) const ENTROPY: &str = "check that /dev/urandom can be read";
@@ -114,10 +114,10 @@ pub(super) fn denied(operation: &str, metadata: &BTreeMap<String, String>) -> St
 }
 
 /// Returns the hint for a rejected session token.
-pub(super) fn session(place: &Place) -> String {
+pub(super) fn session(place: &TokenLocation) -> String {
     let leave = match place {
-        Place::Variable => format!("`unset {VARIABLE}`"),
-        Place::File(path) => format!("omit `{FLAG} {}`", quote::word(&path.to_string_lossy())),
+        TokenLocation::Variable => format!("`unset {VARIABLE}`"),
+        TokenLocation::File(path) => format!("omit `{FLAG} {}`", quote::word(&path.to_string_lossy())),
     };
     format!(
         "the session has expired, was revoked, or belongs to another certificate; {leave} to act as yourself, \

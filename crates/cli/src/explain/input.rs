@@ -1,10 +1,10 @@
 //! Explains mistakes in input files and patterns.
 
 use crate::error::Error;
-use crate::explain::Explanation;
+use crate::explain::ErrorReport;
 
-pub(super) fn explain(error: &Error) -> Explanation {
-    let here = |code, why: &str, hint: &str| Explanation::here(code, error.to_string(), why, hint);
+pub(super) fn explain(error: &Error) -> ErrorReport {
+    let here = |code, why: &str, hint: &str| ErrorReport::new(code, error.to_string(), why, hint);
     match error {
         Error::Pattern { excess, .. } => {
             let hint = match excess.is_empty() {
@@ -17,7 +17,7 @@ pub(super) fn explain(error: &Error) -> Explanation {
             let inner = super::explain(source);
             let why =
                 if inner.why.is_empty() { format!("see {location}") } else { format!("{}; see {location}", inner.why) };
-            Explanation { why, ..inner }
+            ErrorReport { why, ..inner }
         }
         Error::SecretMultiline { .. } => here(
             "SECRET_UNUSABLE",

@@ -3,11 +3,11 @@
 use std::path::Path;
 
 use crate::error::Error;
-use crate::explain::{Exit, Explanation, explain};
+use crate::explain::{ErrorReport, Exit, explain};
 
 /// Explains what is wrong with the context file.
-pub(super) fn context(error: &Error) -> Explanation {
-    let invalid = |why: &str, hint: String| Explanation::here("CONTEXT_INVALID", error.to_string(), why, hint);
+pub(super) fn context(error: &Error) -> ErrorReport {
+    let invalid = |why: &str, hint: String| ErrorReport::new("CONTEXT_INVALID", error.to_string(), why, hint);
     let all = |words: &[&str]| match words {
         [before @ .., last] if !before.is_empty() => format!("`{}` and `{last}`", before.join("`, `")),
         words => format!("`{}`", words.join("`, `")),
@@ -21,7 +21,7 @@ pub(super) fn context(error: &Error) -> Explanation {
             };
             let hint = "select a context with `--context` or `BASCULE_CONTEXT`, or save one with `bascule context add \
                  NAME --file PATH`; `basculed dev` writes a context file";
-            Explanation::here("CONTEXT_NOT_FOUND", error.to_string(), why, hint)
+            ErrorReport::new("CONTEXT_NOT_FOUND", error.to_string(), why, hint)
         }
         Error::ContextUnknown { nearest, known, .. } => {
             let known: Vec<&str> = known.iter().map(String::as_str).collect();
@@ -35,7 +35,7 @@ pub(super) fn context(error: &Error) -> Explanation {
                      contains `.` or `/`"
                     .to_owned(),
             };
-            Explanation::here("CONTEXT_NOT_FOUND", error.to_string(), why, hint)
+            ErrorReport::new("CONTEXT_NOT_FOUND", error.to_string(), why, hint)
         }
         Error::ContextKey { nearest, keys, .. } => {
             let keys = format!("the keys are {}", all(keys));
@@ -46,7 +46,7 @@ pub(super) fn context(error: &Error) -> Explanation {
             invalid("an unknown key is usually a typo", hint)
         }
         Error::ContextValue { .. } => invalid("", "put the value between double quotes".to_owned()),
-        Error::ContextLacks { key, .. } => invalid(
+        Error::ContextKeyMissing { key, .. } => invalid(
             "all four keys are needed",
             format!("add `{key}`; the keys are {}", all(&["endpoint", "ca", "certificate", "key"])),
         ),
@@ -55,7 +55,7 @@ pub(super) fn context(error: &Error) -> Explanation {
 }
 
 /// Explains that other users can read a key or token file; `what` says which kind it is.
-pub(super) fn open(error: &Error, what: &str, path: &Path) -> Explanation {
+pub(super) fn insecure_file_mode(error: &Error, what: &str, path: &Path) -> ErrorReport {
     let close = format!("run `chmod 600 {}`; if someone else may have read the file,", path.display());
     let (code, why, hint) = match what {
         "key file" => (
@@ -69,12 +69,12 @@ pub(super) fn open(error: &Error, what: &str, path: &Path) -> Explanation {
             format!("{close} revoke the role's sessions with `bascule role revoke-sessions NAME`"),
         ),
     };
-    Explanation::here(code, error.to_string(), why, hint)
+    ErrorReport::new(code, error.to_string(), why, hint)
 }
 
 /// Explains an error in reading or applying a resource folder.
-pub(super) fn folder(error: &Error) -> Explanation {
-    let here = |code, why: String, hint: &str| Explanation::here(code, error.to_string(), why, hint);
+pub(super) fn folder(error: &Error) -> ErrorReport {
+    let here = |code, why: String, hint: &str| ErrorReport::new(code, error.to_string(), why, hint);
     match error {
         Error::SecretsMissing { missing } => {
             let needs = |(connection, name): &(String, String)| format!("connection `{connection}` needs `{name}`");
@@ -83,12 +83,12 @@ pub(super) fn folder(error: &Error) -> Explanation {
             here("SECRET_MISSING", each.join(", "), hint)
         }
         Error::EntryFailed { message, .. } => {
-            here("ENTRY_FAILED", message.clone(), "fix the problem and try again").ending(Exit::Refused)
+            here("ENTRY_FAILED", message.clone(), "fix the problem and try again").with_exit(Exit::Refused)
         }
-        Error::PartDenied { source, .. } => {
+        Error::SectionDenied { source, .. } => {
             let hint = "ask for the permission, or remove this section from the folder to leave it unmanaged; \
                  nothing was changed";
-            here("PART_DENIED", explain(source).why, hint).ending(Exit::Refused)
+            here("PART_DENIED", explain(source).why, hint).with_exit(Exit::Refused)
         }
         Error::OwnAccess { .. } => here(
             "OWN_ACCESS",
@@ -100,7 +100,7 @@ pub(super) fn folder(error: &Error) -> Explanation {
             "the resource does not exist in the cluster, or you lack permission to read it".to_owned(),
             "use the literal id, or define the unit in the same folder",
         )
-        .ending(Exit::Refused),
+        .with_exit(Exit::Refused),
         Error::SecretEmpty { .. } => here(
             "SECRET_EMPTY",
             "a secret must have at least one byte, not counting a trailing newline".to_owned(),

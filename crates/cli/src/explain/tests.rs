@@ -16,7 +16,7 @@ fn call(intent: Intent, source: Failure) -> Error {
 
 fn text(error: &Error) -> String {
     let mut out = Vec::new();
-    explain(error).write(Format::Table, false, &mut out).unwrap();
+    explain(error).write(OutputFormat::Table, false, &mut out).unwrap();
     String::from_utf8(out).unwrap()
 }
 
@@ -153,13 +153,13 @@ fn what_is_wrong_here_is_told_alike() {
              hint: check the path and the file's permissions\n",
         ),
         (
-            Error::KeyOpen { what: "key file", path: "op.key".into(), mode: 0o644 },
+            Error::InsecureFileMode { what: "key file", path: "op.key".into(), mode: 0o644 },
             "error: the key file `op.key` must be readable only by its owner (its mode is 0644) \
              (KEY_FILE_OPEN)\n\x20 why: anyone who can read the key has all of its owner's permissions\n\x20 \
              hint: run `chmod 600 op.key`; if someone else may have read the file, get a new certificate\n",
         ),
         (
-            Error::NotAdmitted { operation: "PutRule".into(), alert: "CertificateRevoked".into() },
+            Error::CertificateRejected { operation: "PutRule".into(), alert: "CertificateRevoked".into() },
             "error: PutRule was not sent: the cluster rejected your certificate (CERTIFICATE_REFUSED)\n\x20 \
              why: the cluster closed the connection with TLS alert `CertificateRevoked`\n\x20 hint: the \
              certificate was revoked: get a new one and update the context file\n",
@@ -176,7 +176,7 @@ fn what_is_wrong_here_is_told_alike() {
              fix `endpoint` in the context file\n",
         ),
         (
-            Error::ContextLacks { path: "c.toml".into(), key: "ca" },
+            Error::ContextKeyMissing { path: "c.toml".into(), key: "ca" },
             "error: `c.toml` is missing the key `ca` (CONTEXT_INVALID)\n\x20 why: all four keys are \
              needed\n\x20 hint: add `ca`; the keys are `endpoint`, `ca`, `certificate` and `key`\n",
         ),
@@ -219,17 +219,17 @@ fn exit_codes_tell_refused_from_unreachable_from_unknown() {
 fn an_unknown_put_is_not_said_to_be_repeatable() {
     let source = Failure::Deadline { deadline_ms: 1 };
     let error = failed("PutEvents", Intent::Write, Repeat::IfRefused, None, source);
-    let told = explain(&error);
-    assert_eq!(told.what, "PutEvents timed out; the outcome is unknown");
-    assert_eq!(told.hint, "check whether the command took effect before you retry");
+    let report = explain(&error);
+    assert_eq!(report.what, "PutEvents timed out; the outcome is unknown");
+    assert_eq!(report.hint, "check whether the command took effect before you retry");
 }
 
 #[test]
 fn every_reason_has_a_hint_for_people() {
     for reason in Reason::ALL {
-        let told = explain(&refusal(Refusal::new(*reason, "no")));
-        assert!(told.hint.len() > 8 && !told.hint.ends_with('.'), "{reason:?}: {}", told.hint);
-        assert_eq!(told.code, reason.name());
+        let report = explain(&refusal(Refusal::new(*reason, "no")));
+        assert!(report.hint.len() > 8 && !report.hint.ends_with('.'), "{reason:?}: {}", report.hint);
+        assert_eq!(report.code, reason.name());
     }
 }
 
@@ -239,7 +239,7 @@ fn errors_are_json_for_programs() {
         .with_field("name", "70 characters, at most 64")
         .with_request_id("9f0c");
     let mut out = Vec::new();
-    explain(&refusal(pattern)).write(Format::Json, true, &mut out).unwrap();
+    explain(&refusal(pattern)).write(OutputFormat::Json, true, &mut out).unwrap();
     let written: serde_json::Value = serde_json::from_slice(&out).unwrap();
     let expected = serde_json::json!({"Error": {
         "Code": "VALIDATION_FAILED",
@@ -255,10 +255,10 @@ fn errors_are_json_for_programs() {
 
 #[test]
 fn texts_of_others_do_not_rule_the_terminal() {
-    let told = text(&refusal(Refusal::new(Reason::ValidationFailed, "a\u{1b}[2Jb\nc")));
-    assert!(told.contains("a\\u{1b}[2Jb\\nc"), "{told}");
+    let report = text(&refusal(Refusal::new(Reason::ValidationFailed, "a\u{1b}[2Jb\nc")));
+    assert!(report.contains("a\\u{1b}[2Jb\\nc"), "{report}");
     let mut out = Vec::new();
-    explain(&Error::SecretEmpty { path: "s".into() }).write(Format::Table, true, &mut out).unwrap();
+    explain(&Error::SecretEmpty { path: "s".into() }).write(OutputFormat::Table, true, &mut out).unwrap();
     assert!(String::from_utf8(out).unwrap().starts_with("\u{1b}[1;31merror:\u{1b}[0m the secret file `s` is empty"));
 }
 
@@ -287,15 +287,15 @@ fn denials_name_the_command_that_explains_them() {
     for (metadata, expected) in rows {
         let mut refusal = Refusal::new(Reason::AccessDenied, "no");
         refusal.metadata = metadata;
-        let told = explain(&self::refusal(refusal));
-        assert!(told.hint.ends_with(&expected), "{}", told.hint);
+        let report = explain(&self::refusal(refusal));
+        assert!(report.hint.ends_with(&expected), "{}", report.hint);
     }
     for operation in ["AssumeRole", "SimulatePrincipalPolicy"] {
         // `authz explain` would not help with these operations.
         let denied = Refusal::new(Reason::AccessDenied, "no").with_metadata("principal", user.1);
         let denied = denied.with_metadata("action", "a:b").with_metadata("resource", "*");
         let source = Failure::Refused(Box::new(denied));
-        let told = explain(&failed(operation, Intent::Read, Repeat::Freely, None, source));
-        assert!(!told.hint.contains("authz explain"), "{}", told.hint);
+        let report = explain(&failed(operation, Intent::Read, Repeat::Freely, None, source));
+        assert!(!report.hint.contains("authz explain"), "{}", report.hint);
     }
 }

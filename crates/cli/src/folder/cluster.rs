@@ -6,39 +6,39 @@ use bascule_api::iam::v1::{DescribeControlPolicyRequest, GetPolicyRequest};
 use bascule_api::reasons::Reason;
 use bascule_model::arn::Scope;
 
+use crate::client::{ApiClient, read_call};
 use crate::error::Error;
-use crate::folder::differ::{Action, Step, Thing};
-use crate::folder::ids::{Ids, ORGANIZATION};
-use crate::folder::resource::Resource;
-use crate::link::{Link, ask};
-use crate::verbs::held;
+use crate::folder::ids::{IdPlaceholders, ORGANIZATION};
+use crate::folder::plan::{ApplyStep, StepAction, StepResource};
+use crate::folder::resource::FileResource;
+use crate::verbs::required_field;
 
 /// The state shared by all steps of a plan.
-pub struct Cluster {
+pub struct ApplyContext {
     /// The client for the cluster.
-    pub link: Link,
+    pub client: ApiClient,
     /// Partition, region and account.
     pub home: Option<Scope>,
     /// The cluster's generated ids, extended as units are created.
-    pub ids: Ids,
+    pub ids: IdPlaceholders,
     /// ARNs of the policies that earlier steps create.
     pub planned: BTreeSet<String>,
 }
 
-impl Cluster {
+impl ApplyContext {
     fn home(&self) -> Result<&Scope, Error> {
-        held(self.home.as_ref(), "ListEventBuses", "arn")
+        required_field(self.home.as_ref(), "ListEventBuses", "arn")
     }
 
     /// Records the policies that a plan creates, because later steps may attach them.
     ///
     /// # Errors
-    /// Fails like [`Cluster::policy_arn`].
-    pub fn expect(&mut self, steps: &[Step]) -> Result<(), Error> {
-        for step in steps.iter().filter(|step| step.action == Action::Create) {
+    /// Fails like [`ApplyContext::policy_arn`].
+    pub fn record_planned_policies(&mut self, steps: &[ApplyStep]) -> Result<(), Error> {
+        for step in steps.iter().filter(|step| step.action == StepAction::Create) {
             let arn = match &step.thing {
-                Thing::Policy(it) => self.policy_arn(&it.wanted.path, &it.wanted.policy_name)?,
-                Thing::ControlPolicy(it) => self.control_policy_arn(&it.wanted)?,
+                StepResource::Policy(it) => self.policy_arn(&it.wanted.path, &it.wanted.policy_name)?,
+                StepResource::ControlPolicy(it) => self.control_policy_arn(&it.wanted)?,
                 _ => continue,
             };
             self.planned.insert(arn);
@@ -49,7 +49,7 @@ impl Cluster {
     /// The ARN of a managed policy of the account.
     ///
     /// # Errors
-    /// Fails with [`Error::AnswerLacks`] if the account is unknown.
+    /// Fails with [`Error::MissingResponseField`] if the account is unknown.
     pub fn policy_arn(&self, path: &str, name: &str) -> Result<String, Error> {
         let home = self.home()?;
         let path = if path.is_empty() { "/" } else { path };
@@ -59,8 +59,8 @@ impl Cluster {
     /// The ARN of a control policy of the organization.
     ///
     /// # Errors
-    /// Fails like [`Cluster::policy_arn`], or with [`Error::IdUnknown`].
-    pub fn control_policy_arn(&self, policy: &impl Resource) -> Result<String, Error> {
+    /// Fails like [`ApplyContext::policy_arn`], or with [`Error::IdUnknown`].
+    pub fn control_policy_arn(&self, policy: &impl FileResource) -> Result<String, Error> {
         let home = self.home()?;
         let arn = format!(
             "arn:{}:organizations::{}:policy/{ORGANIZATION}/{}",
@@ -74,8 +74,8 @@ impl Cluster {
     /// Builds the ARN of a built-in control policy from its suffix.
     ///
     /// # Errors
-    /// Fails like [`Cluster::policy_arn`].
-    pub fn shipped(&self, end: &str) -> Result<String, Error> {
+    /// Fails like [`ApplyContext::policy_arn`].
+    pub fn builtin_policy_arn(&self, end: &str) -> Result<String, Error> {
         Ok(format!("arn:{}:organizations{end}", self.home()?.partition()))
     }
 
@@ -84,7 +84,7 @@ impl Cluster {
     ///
     /// # Errors
     /// Fails with [`Error::EntryFailed`] if the policy is missing, or with the error of the lookup.
-    pub async fn demand_policy(&self, arn: &str) -> Result<(), Error> {
+    pub async fn require_policy(&self, arn: &str) -> Result<(), Error> {
         if self.planned.contains(arn) {
             return Ok(());
         }
@@ -92,11 +92,11 @@ impl Cluster {
         let found = match arn.contains(":organizations:") {
             true => {
                 let request = DescribeControlPolicyRequest { policy_arn, allow_stale: false };
-                ask!(self.link, organizations.describe_control_policy, request).await.map(drop)
+                read_call!(self.client, organizations.describe_control_policy, request).await.map(drop)
             }
             false => {
                 let request = GetPolicyRequest { policy_arn, allow_stale: false };
-                ask!(self.link, policies.get_policy, request).await.map(drop)
+                read_call!(self.client, policies.get_policy, request).await.map(drop)
             }
         };
         match found.as_ref().err().and_then(Error::reason) {

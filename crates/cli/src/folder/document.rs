@@ -11,10 +11,10 @@ use bascule_api::v1::{ConnectionState, HttpMethod, LogDetail, LogLevel, Paramete
 use serde::{Deserialize, Serialize};
 
 use crate::folder::generic::Definition;
-use crate::folder::message::Written;
-use crate::folder::secret::Reference;
-use crate::folder::words::{PatternText, Word};
-use crate::verbs::target::file::One as Target;
+use crate::folder::message::FileMessage;
+use crate::folder::secret::SecretReference;
+use crate::folder::values::{EnumName, PatternText};
+use crate::verbs::target::file::TargetDocument as Target;
 
 /// The service's defaults.
 pub const VISIBILITY_TIMEOUT_SECONDS: u32 = 30;
@@ -23,49 +23,49 @@ pub const MESSAGE_RETENTION_SECONDS: u32 = 345_600;
 /// One YAML document of a resource file.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default, rename_all = "PascalCase")]
-pub struct Document {
+pub struct ResourceFile {
     /// A bus.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub event_bus: Option<Bus>,
+    pub event_bus: Option<BusDocument>,
     /// Queues.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub queues: Vec<Queue>,
+    pub queues: Vec<QueueDocument>,
     /// Connections.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub connections: Vec<Connection>,
+    pub connections: Vec<ConnectionDocument>,
     /// Resources of the generic types, which read and write their own sections.
     #[serde(skip)]
     pub generic: Vec<Definition>,
     /// Per-account quotas; omitted ones stay unchanged.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub quotas: Option<Written<QuotaValues>>,
+    pub quotas: Option<FileMessage<QuotaValues>>,
     /// The policies attached to the organization's root.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub organization: Option<Written<Organization>>,
+    pub organization: Option<FileMessage<Organization>>,
     /// The organization's control policies.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub control_policies: Option<Vec<Written<ControlPolicy>>>,
+    pub control_policies: Option<Vec<FileMessage<ControlPolicy>>>,
     /// Units of the organization.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub organizational_units: Option<Vec<Written<OrganizationalUnit>>>,
+    pub organizational_units: Option<Vec<FileMessage<OrganizationalUnit>>>,
     /// Accounts of the organization.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub accounts: Option<Vec<Written<Account>>>,
+    pub accounts: Option<Vec<FileMessage<Account>>>,
     /// Managed policies.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub policies: Option<Vec<Written<Policy>>>,
+    pub policies: Option<Vec<FileMessage<Policy>>>,
     /// Roles.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub roles: Option<Vec<Written<Role>>>,
+    pub roles: Option<Vec<FileMessage<Role>>>,
     /// Users.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub users: Option<Vec<Written<User>>>,
+    pub users: Option<Vec<FileMessage<User>>>,
 }
 
 /// A bus with its rules.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "PascalCase")]
-pub struct Bus {
+pub struct BusDocument {
     /// Name.
     pub name: String,
     /// Description.
@@ -76,10 +76,10 @@ pub struct Bus {
     pub kms_key_identifier: String,
     /// Queue for events whose encryption failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub dead_letter_config: Option<DeadLetter>,
+    pub dead_letter_config: Option<BusDeadLetterDocument>,
     /// Logging settings.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub log_config: Option<Log>,
+    pub log_config: Option<LogDocument>,
     /// The resource policy. Empty removes the policy; `None` leaves it unchanged.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub policy: Option<PatternText>,
@@ -88,13 +88,13 @@ pub struct Bus {
     pub tags: BTreeMap<String, String>,
     /// Rules.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub rules: Vec<Rule>,
+    pub rules: Vec<RuleDocument>,
 }
 
 /// Where dead letters go.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "PascalCase")]
-pub struct DeadLetter {
+pub struct BusDeadLetterDocument {
     /// The queue.
     pub arn: String,
 }
@@ -102,18 +102,18 @@ pub struct DeadLetter {
 /// The logging settings of a bus.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "PascalCase")]
-pub struct Log {
+pub struct LogDocument {
     /// The log level.
-    pub level: Word<LogLevel>,
+    pub level: EnumName<LogLevel>,
     /// Whether logs include event content.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub include_detail: Option<Word<LogDetail>>,
+    pub include_detail: Option<EnumName<LogDetail>>,
 }
 
 /// A rule with its targets.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "PascalCase")]
-pub struct Rule {
+pub struct RuleDocument {
     /// Name.
     pub name: String,
     /// Description.
@@ -121,7 +121,7 @@ pub struct Rule {
     pub description: String,
     /// Whether the rule is enabled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub state: Option<Word<RuleState>>,
+    pub state: Option<EnumName<RuleState>>,
     /// Pattern, as text or as YAML.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub event_pattern: Option<PatternText>,
@@ -142,7 +142,7 @@ pub struct Rule {
 /// A queue.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "PascalCase")]
-pub struct Queue {
+pub struct QueueDocument {
     /// Name.
     pub name: String,
     /// How long a received message is hidden, in seconds.
@@ -153,7 +153,7 @@ pub struct Queue {
     pub message_retention_period: Option<u32>,
     /// Moves messages to a dead-letter queue after too many receives.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub redrive_policy: Option<Redrive>,
+    pub redrive_policy: Option<RedriveDocument>,
     /// Maximum number of messages; unlimited if absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_messages: Option<u64>,
@@ -171,7 +171,7 @@ pub struct Queue {
 /// Moves messages to a dead-letter queue after too many receives.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "PascalCase")]
-pub struct Redrive {
+pub struct RedriveDocument {
     /// The dead-letter queue.
     pub dead_letter_target_arn: String,
     /// Number of receives after which a message is moved.
@@ -181,7 +181,7 @@ pub struct Redrive {
 /// A connection.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "PascalCase")]
-pub struct Connection {
+pub struct ConnectionDocument {
     /// Name.
     pub name: String,
     /// Description.
@@ -192,16 +192,16 @@ pub struct Connection {
     pub kms_key_identifier: String,
     /// `DEAUTHORIZED` if its secrets were destroyed; then it has no parameters.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub state: Option<Word<ConnectionState>>,
+    pub state: Option<EnumName<ConnectionState>>,
     /// How its requests are authorized.
-    #[serde(default, skip_serializing_if = "Auth::is_empty")]
-    pub auth_parameters: Auth,
+    #[serde(default, skip_serializing_if = "AuthDocument::is_empty")]
+    pub auth_parameters: AuthDocument,
 }
 
 /// The credentials of a connection. Exactly one of the four methods must be set.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default, rename_all = "PascalCase")]
-pub struct Auth {
+pub struct AuthDocument {
     /// An API key sent in a header.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub api_key_auth_parameters: Option<ApiKey>,
@@ -213,13 +213,13 @@ pub struct Auth {
     pub oauth_parameters: Option<OAuth>,
     /// Secrets that sign requests.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub signing_secrets: Vec<Reference>,
+    pub signing_secrets: Vec<SecretReference>,
     /// Parameters added to each request.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub invocation_http_parameters: Vec<Parameter>,
+    pub invocation_http_parameters: Vec<ParameterDocument>,
 }
 
-impl Auth {
+impl AuthDocument {
     fn is_empty(&self) -> bool {
         *self == Self::default()
     }
@@ -240,7 +240,7 @@ pub struct ApiKey {
     /// The header.
     pub api_key_name: String,
     /// The key.
-    pub api_key_value: Reference,
+    pub api_key_value: SecretReference,
 }
 
 /// User and password.
@@ -250,7 +250,7 @@ pub struct Basic {
     /// User.
     pub username: String,
     /// Password.
-    pub password: Reference,
+    pub password: SecretReference,
 }
 
 /// OAuth client credentials.
@@ -260,12 +260,12 @@ pub struct OAuth {
     /// Address of the token endpoint.
     pub authorization_endpoint: String,
     /// Method of the token request.
-    pub http_method: Word<HttpMethod>,
+    pub http_method: EnumName<HttpMethod>,
     /// The client.
     pub client_parameters: Client,
     /// Parameters added to the token request.
     #[serde(rename = "OAuthHttpParameters", default, skip_serializing_if = "Vec::is_empty")]
-    pub oauth_http_parameters: Vec<Parameter>,
+    pub oauth_http_parameters: Vec<ParameterDocument>,
 }
 
 /// An OAuth client.
@@ -277,15 +277,15 @@ pub struct Client {
     pub client_id: String,
     /// The client secret.
     #[serde(rename = "ClientSecret")]
-    pub client_secret: Reference,
+    pub client_secret: SecretReference,
 }
 
 /// A request parameter with a plain or secret value.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "PascalCase")]
-pub struct Parameter {
+pub struct ParameterDocument {
     /// The part of the request that carries the parameter.
-    pub place: Word<ParameterPlace>,
+    pub place: EnumName<ParameterPlace>,
     /// The parameter's name.
     pub key: String,
     /// The value, for a plain parameter.
@@ -293,13 +293,13 @@ pub struct Parameter {
     pub value: Option<String>,
     /// The reference to the value, for a secret parameter.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub secret: Option<Reference>,
+    pub secret: Option<SecretReference>,
 }
 
-impl Bus {
+impl BusDocument {
     /// Returns the canonical form used for comparison and export: sorted, with default values removed.
     #[must_use]
-    pub fn normal(mut self) -> Self {
+    pub fn normalized(mut self) -> Self {
         self.dead_letter_config.take_if(|it| it.arn.is_empty());
         self.rules.sort_by(|one, other| one.name.cmp(&other.name));
         for rule in &mut self.rules {
@@ -312,22 +312,22 @@ impl Bus {
     }
 
     /// Returns a copy without the rules.
-    pub fn alone(&self) -> Self {
+    pub fn without_rules(&self) -> Self {
         Self { rules: Vec::new(), ..self.clone() }
     }
 }
 
-impl Rule {
+impl RuleDocument {
     /// Returns a copy without the targets.
-    pub fn alone(&self) -> Self {
+    pub fn without_targets(&self) -> Self {
         Self { targets: Vec::new(), ..self.clone() }
     }
 }
 
-impl Queue {
+impl QueueDocument {
     /// Removes values that equal the defaults.
     #[must_use]
-    pub fn normal(mut self) -> Self {
+    pub fn normalized(mut self) -> Self {
         self.visibility_timeout.take_if(|seconds| *seconds == VISIBILITY_TIMEOUT_SECONDS);
         self.message_retention_period.take_if(|seconds| *seconds == MESSAGE_RETENTION_SECONDS);
         self.max_messages.take_if(|limit| *limit == 0);
@@ -336,16 +336,16 @@ impl Queue {
     }
 }
 
-impl Connection {
+impl ConnectionDocument {
     /// Removes values that equal the defaults. Parameters keep their order, because requests use it.
     #[must_use]
-    pub fn normal(mut self) -> Self {
+    pub fn normalized(mut self) -> Self {
         self.state.take_if(|state| state.0 == ConnectionState::Authorized);
         if self.auth_parameters.is_nameless() {
-            self.state = Some(Word(ConnectionState::Deauthorized));
+            self.state = Some(EnumName(ConnectionState::Deauthorized));
         }
         if self.is_deauthorized() {
-            self.auth_parameters = Auth::default();
+            self.auth_parameters = AuthDocument::default();
         }
         self
     }
@@ -361,7 +361,7 @@ impl Connection {
     /// Fails with a message that describes the violation.
     pub fn check(&self) -> Result<(), String> {
         match self.state {
-            Some(Word(ConnectionState::Deauthorized)) => return Ok(()),
+            Some(EnumName(ConnectionState::Deauthorized)) => return Ok(()),
             Some(_) => return Err(format!("connection `{}`: `State` must be AUTHORIZED or DEAUTHORIZED", self.name)),
             None => {}
         }
@@ -391,9 +391,9 @@ impl Connection {
     }
 
     /// Returns the connection's secret references, each with a label such as `PASSWORD`.
-    pub fn secrets_mut(&mut self) -> Vec<(String, &mut Reference)> {
-        let mut all: Vec<(String, &mut Reference)> = Vec::new();
-        let Auth {
+    pub fn secrets_mut(&mut self) -> Vec<(String, &mut SecretReference)> {
+        let mut all: Vec<(String, &mut SecretReference)> = Vec::new();
+        let AuthDocument {
             api_key_auth_parameters,
             basic_auth_parameters,
             oauth_parameters,
@@ -423,10 +423,10 @@ impl Connection {
 
     /// Returns a copy with blank secret references, for comparison.
     #[must_use]
-    pub fn bare(&self) -> Self {
+    pub fn without_secrets(&self) -> Self {
         let mut bare = self.clone();
         for (_, secret) in bare.secrets_mut() {
-            *secret = Reference::Env(String::new());
+            *secret = SecretReference::Env(String::new());
         }
         bare
     }

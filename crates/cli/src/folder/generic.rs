@@ -8,12 +8,12 @@ use bascule_api::json::{self, ContractMessage, Style, Times, Value};
 use bascule_api::v1::Warning;
 use serde::{Serialize, Serializer};
 
+use crate::client::ApiClient;
 use crate::error::Error;
-use crate::folder::differ::Action;
+use crate::folder::plan::StepAction;
 use crate::inputs::Problem;
 use crate::inputs::yaml::{self, Node};
-use crate::link::Link;
-use crate::verbs::Writing;
+use crate::verbs::WriteArgs;
 
 /// A request in progress.
 pub type Pending<'a, T> = Pin<Box<dyn Future<Output = Result<T, Error>> + 'a>>;
@@ -38,12 +38,12 @@ pub struct ResourceType {
     /// Reads one resource from a file.
     pub parse: fn(&Node) -> Result<Definition, Problem>,
     /// Lists the resources in the cluster.
-    pub list: for<'a> fn(&'a Link) -> Pending<'a, Vec<Definition>>,
+    pub list: for<'a> fn(&'a ApiClient) -> Pending<'a, Vec<Definition>>,
     /// Creates, updates or deletes one resource.
     pub write: Write,
 }
 
-type Write = for<'a> fn(&'a Link, Action, &'a Definition, &'a Writing) -> Pending<'a, Vec<Warning>>;
+type Write = for<'a> fn(&'a ApiClient, StepAction, &'a Definition, &'a WriteArgs) -> Pending<'a, Vec<Warning>>;
 
 /// Whether a file must have a field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

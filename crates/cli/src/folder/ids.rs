@@ -20,7 +20,7 @@ const ID_MIN_CHARS: usize = 12;
 
 /// Maps placeholders to ids.
 #[derive(Debug, Clone, Default)]
-pub struct Ids(Vec<(String, String)>);
+pub struct IdPlaceholders(Vec<(String, String)>);
 
 /// Returns the placeholder for the unit at `path`.
 pub fn unit(path: &str) -> String {
@@ -28,13 +28,13 @@ pub fn unit(path: &str) -> String {
 }
 
 /// Returns the path in a unit placeholder.
-pub fn unit_path(word: &str) -> Option<&str> {
-    word.strip_prefix(UNIT)?.strip_suffix('>')
+pub fn unit_path(placeholder: &str) -> Option<&str> {
+    placeholder.strip_prefix(UNIT)?.strip_suffix('>')
 }
 
 /// Escapes a unit's name as a path segment. Quotes and backslashes are escaped too, because placeholders appear in
 /// JSON.
-pub fn step(name: &str) -> String {
+pub fn path_segment(name: &str) -> String {
     let one = |c: char| match c {
         '/' | '%' | '<' | '>' | '"' | '\\' => format!("%{:02X}", u32::from(c)),
         other => other.to_string(),
@@ -42,25 +42,25 @@ pub fn step(name: &str) -> String {
     name.chars().map(one).collect()
 }
 
-impl Ids {
+impl IdPlaceholders {
     /// Records the id for a placeholder.
-    pub fn learn(&mut self, word: String, id: String) {
-        self.0.push((word, id));
+    pub fn insert(&mut self, placeholder: String, id: String) {
+        self.0.push((placeholder, id));
     }
 
     /// Looks up the id for a placeholder.
-    fn id_of(&self, word: &str) -> Option<&str> {
-        self.0.iter().rev().find(|(known, _)| known == word).map(|(_, id)| id.as_str())
+    fn id_of(&self, placeholder: &str) -> Option<&str> {
+        self.0.iter().rev().find(|(known, _)| known == placeholder).map(|(_, id)| id.as_str())
     }
 
     /// Replaces ids with placeholders.
-    pub fn written(&self, text: &str) -> String {
-        if let Some((word, _)) = self.0.iter().find(|(_, id)| id == text) {
-            return word.clone();
+    pub fn to_placeholders(&self, text: &str) -> String {
+        if let Some((placeholder, _)) = self.0.iter().find(|(_, id)| id == text) {
+            return placeholder.clone();
         }
         let mut text = text.to_owned();
-        for (word, id) in self.0.iter().filter(|(_, id)| id.len() >= ID_MIN_CHARS) {
-            text = text.replace(id, word);
+        for (placeholder, id) in self.0.iter().filter(|(_, id)| id.len() >= ID_MIN_CHARS) {
+            text = text.replace(id, placeholder);
         }
         match self.id_of(ROOT) {
             Some(root) => text.replace(&format!("{ORGANIZATION}/{root}"), &format!("{ORGANIZATION}/{ROOT}")),
@@ -77,14 +77,14 @@ impl Ids {
         while let Some(at) = rest.find('<') {
             let (before, from) = rest.split_at(at);
             done.push_str(before);
-            let word = from.split_inclusive('>').next().unwrap_or_default();
-            if !matches!(word, CLUSTER | ORGANIZATION | ROOT) && unit_path(word).is_none() {
+            let placeholder = from.split_inclusive('>').next().unwrap_or_default();
+            if !matches!(placeholder, CLUSTER | ORGANIZATION | ROOT) && unit_path(placeholder).is_none() {
                 done.push('<');
                 rest = &from[1..];
                 continue;
             }
-            done.push_str(self.id_of(word).ok_or_else(|| Error::IdUnknown { word: word.to_owned() })?);
-            rest = &from[word.len()..];
+            done.push_str(self.id_of(placeholder).ok_or_else(|| Error::IdUnknown { word: placeholder.to_owned() })?);
+            rest = &from[placeholder.len()..];
         }
         Ok(done + rest)
     }
@@ -94,16 +94,16 @@ impl Ids {
 mod tests {
     use super::*;
 
-    fn ids() -> Ids {
-        let mut ids = Ids::default();
-        for (word, id) in [
+    fn ids() -> IdPlaceholders {
+        let mut ids = IdPlaceholders::default();
+        for (placeholder, id) in [
             (CLUSTER, "0b9c2f6e-0000-4000-8000-000000000001"),
             (ORGANIZATION, "o-a1b2c3d4e5"),
             (ROOT, "r-team"),
             ("<unit:/Shops>", "ou-team-11111111"),
             ("<unit:/Shops/A%2FB>", "ou-team-22222222"),
         ] {
-            ids.learn(word.to_owned(), id.to_owned());
+            ids.insert(placeholder.to_owned(), id.to_owned());
         }
         ids
     }
@@ -123,18 +123,18 @@ mod tests {
             ("a < b <c> <unit:", "a < b <c> <unit:"),
             ("", ""),
         ];
-        for (id, word) in rows {
-            assert_eq!(ids().written(id), word);
-            assert_eq!(ids().resolved(word).unwrap(), id);
+        for (id, placeholder) in rows {
+            assert_eq!(ids().to_placeholders(id), placeholder);
+            assert_eq!(ids().resolved(placeholder).unwrap(), id);
         }
     }
 
     #[test]
     fn a_word_without_an_id_is_named() {
-        for (text, word) in [("<unit:/New>/*", "<unit:/New>"), ("a <organization>", ORGANIZATION)] {
-            let refused = Ids::default().resolved(text).unwrap_err().to_string();
-            assert!(refused.contains(&format!("`{word}`")), "{refused}");
+        for (text, placeholder) in [("<unit:/New>/*", "<unit:/New>"), ("a <organization>", ORGANIZATION)] {
+            let refused = IdPlaceholders::default().resolved(text).unwrap_err().to_string();
+            assert!(refused.contains(&format!("`{placeholder}`")), "{refused}");
         }
-        assert_eq!(step("a/b \"c\" <50%> é"), "a%2Fb %22c%22 %3C50%25%3E é");
+        assert_eq!(path_segment("a/b \"c\" <50%> é"), "a%2Fb %22c%22 %3C50%25%3E é");
     }
 }

@@ -4,8 +4,8 @@ use bascule_api::json::{self, ContractMessage, Object, ReadText, Style, Times, V
 use serde::de::{Deserialize, Deserializer, Error};
 use serde::ser::{Serialize, SerializeMap, Serializer};
 
-use crate::folder::resource::Resource;
-use crate::folder::words::PatternText;
+use crate::folder::resource::FileResource;
+use crate::folder::values::PatternText;
 use crate::output::yaml::Verbatim;
 
 /// Omits empty and default values.
@@ -16,18 +16,18 @@ const POLICIES: [&str; 3] = ["AssumeRolePolicyDocument", "Content", "PolicyDocum
 
 /// A message as it is written into a file.
 #[derive(Debug, Clone, PartialEq, Default)]
-pub struct Written<M>(pub M);
+pub struct FileMessage<M>(pub M);
 
-impl<M: ContractMessage> Serialize for Written<M> {
+impl<M: ContractMessage> Serialize for FileMessage<M> {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
         members(json::encode(&self.0, STYLE), to)
     }
 }
 
-impl<'de, M: Resource> Deserialize<'de> for Written<M> {
+impl<'de, M: FileResource> Deserialize<'de> for FileMessage<M> {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
         // Prefer the parser's error: its line number is more useful than the field path.
-        let message: M = json::decode_with(from, &mut Texts).map_err(|error| error.source)?;
+        let message: M = json::decode_with(from, &mut PolicyTextReader).map_err(|error| error.source)?;
         if message.name().is_empty() { Err(D::Error::missing_field(M::NAMED_BY)) } else { Ok(Self(message)) }
     }
 }
@@ -36,19 +36,19 @@ fn members<S: Serializer>(object: Object, to: S) -> Result<S::Ok, S::Error> {
     let mut map = to.serialize_map(None)?;
     for (name, value) in object {
         let is_policy = POLICIES.contains(&name.as_str());
-        map.serialize_entry(&name, &Readable { value, is_policy })?;
+        map.serialize_entry(&name, &FileValue { value, is_policy })?;
     }
     map.end()
 }
 
 /// A field value that serializes policies as block strings.
 #[derive(Clone)]
-struct Readable {
+struct FileValue {
     value: Value,
     is_policy: bool,
 }
 
-impl Serialize for Readable {
+impl Serialize for FileValue {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
         match &self.value {
             Value::Text(text) if self.is_policy => Verbatim(text).serialize(to),
@@ -62,9 +62,9 @@ impl Serialize for Readable {
 }
 
 /// Reads policies written as a string or as YAML.
-struct Texts;
+struct PolicyTextReader;
 
-impl ReadText for Texts {
+impl ReadText for PolicyTextReader {
     fn text<'de, D: Deserializer<'de>>(&mut self, name: &str, from: D) -> Result<String, D::Error> {
         match POLICIES.contains(&name) {
             true => PatternText::deserialize(from).map(|text| text.0),

@@ -4,13 +4,13 @@ use std::path::Path;
 
 use bascule_pattern::Pattern;
 use bascule_policy::limits::DOCUMENT_LIMIT_BYTES;
-use bascule_policy::{Kind, Policy};
+use bascule_policy::{DocumentKind, Policy};
 
 use crate::error::Error;
-use crate::folder::document::Document;
-use crate::folder::message::Written;
-use crate::folder::resource::{Resource, Text};
-use crate::folder::words::PatternText;
+use crate::folder::document::ResourceFile;
+use crate::folder::message::FileMessage;
+use crate::folder::resource::{FileResource, StringKind};
+use crate::folder::values::PatternText;
 use crate::inputs::yaml::{self, Node, Value};
 use crate::inputs::{Problem, pattern};
 use crate::verbs::RESOURCE_TYPES;
@@ -37,7 +37,7 @@ pub fn sections() -> Vec<&'static str> {
 ///
 /// # Errors
 /// Fails with [`Error::Folder`], which never quotes a value that could be a secret.
-pub fn documents(path: &Path, text: &str) -> Result<Vec<(Document, Node)>, Error> {
+pub fn documents(path: &Path, text: &str) -> Result<Vec<(ResourceFile, Node)>, Error> {
     let read = |node: Node| Ok((document(&node, path.parent().unwrap_or(Path::new("")))?, node));
     yaml::documents(text).and_then(|nodes| nodes.into_iter().map(read).collect()).map_err(|problem: Problem| {
         let hint = problem.hint.unwrap_or_else(|| "run `bascule export DIR` to see valid files".to_owned());
@@ -45,19 +45,19 @@ pub fn documents(path: &Path, text: &str) -> Result<Vec<(Document, Node)>, Error
     })
 }
 
-fn document(node: &Node, folder: &Path) -> Result<Document, Problem> {
+fn document(node: &Node, folder: &Path) -> Result<ResourceFile, Problem> {
     node.check_keys(&sections())?;
     let built_in = node.children().iter().filter(|entry| RESOURCE_TYPES.iter().all(|kind| kind.section != entry.key));
-    let mut document: Document =
+    let mut document: ResourceFile =
         Node { line: node.line, key: String::new(), value: Value::Map(built_in.cloned().collect()) }.read()?;
     for kind in RESOURCE_TYPES {
         document.generic.extend(kind.read(node)?);
     }
     for (connection, node) in document.connections.iter_mut().zip(node.items("Connections")) {
-        *connection = connection.clone().normal();
+        *connection = connection.clone().normalized();
         connection.check().map_err(|problem| Problem::new(node.line, problem))?;
         for (_, reference) in connection.secrets_mut() {
-            reference.settle(folder);
+            reference.resolve_path(folder);
         }
     }
     for policy in policies(&mut document) {
@@ -104,19 +104,19 @@ pub fn line_of(document: &Node, name: &str) -> u64 {
 }
 
 /// A policy and the resource that it belongs to.
-struct Found {
+struct EmbeddedPolicy {
     of: &'static str,
     name: String,
-    kind: Kind,
+    kind: DocumentKind,
     text: String,
 }
 
 /// Collects a document's policies for local validation. The cluster can only validate policies of existing resources.
-fn policies(document: &mut Document) -> Vec<Found> {
+fn policies(document: &mut ResourceFile) -> Vec<EmbeddedPolicy> {
     let mut found = Vec::new();
     let mut of_resource = |of, name: &str, policy: &Option<PatternText>| {
         let text = policy.iter().map(|policy| policy.0.clone()).filter(|text| !text.is_empty());
-        found.extend(text.map(|text| Found { of, name: name.to_owned(), kind: Kind::Resource, text }));
+        found.extend(text.map(|text| EmbeddedPolicy { of, name: name.to_owned(), kind: DocumentKind::Resource, text }));
     };
     if let Some(bus) = &document.event_bus {
         of_resource("policy of bus", &bus.name, &bus.policy);
@@ -131,12 +131,14 @@ fn policies(document: &mut Document) -> Vec<Found> {
     found
 }
 
-fn add<M: Resource>(section: &mut Option<Vec<Written<M>>>, found: &mut Vec<Found>) {
-    for Written(it) in section.iter_mut().flatten() {
+fn add<M: FileResource>(section: &mut Option<Vec<FileMessage<M>>>, found: &mut Vec<EmbeddedPolicy>) {
+    for FileMessage(it) in section.iter_mut().flatten() {
         let name = it.name();
         let texts = it.texts().into_iter().filter_map(|(kind, text)| match kind {
-            Text::Policy(kind) => Some(Found { of: M::KIND, name: name.clone(), kind, text: text.clone() }),
-            Text::Plain => None,
+            StringKind::Policy(kind) => {
+                Some(EmbeddedPolicy { of: M::KIND, name: name.clone(), kind, text: text.clone() })
+            }
+            StringKind::Plain => None,
         });
         found.extend(texts);
     }

@@ -2,8 +2,8 @@
 
 use bascule_api::admin::v1::QuotaValues;
 
-use crate::folder::differ::{Action, Change, Step, Thing, differing};
-use crate::folder::message::Written;
+use crate::folder::message::FileMessage;
+use crate::folder::plan::{ApplyStep, ResourceDiff, StepAction, StepResource, changed_fields};
 
 /// Returns a mutable reference to each quota.
 fn each(it: &mut QuotaValues) -> [&mut u32; 7] {
@@ -40,25 +40,25 @@ fn merged(wanted: &QuotaValues, live: &QuotaValues, is_taken: impl Fn(u32, u32) 
 }
 
 /// Adds the step that raises quotas, if there is one.
-pub fn raise(wanted: Option<&QuotaValues>, live: Option<&QuotaValues>, steps: &mut Vec<Step>) {
+pub fn raise(wanted: Option<&QuotaValues>, live: Option<&QuotaValues>, steps: &mut Vec<ApplyStep>) {
     if let (Some(wanted), Some(live)) = (wanted, live) {
         add(*live, merged(wanted, live, |is, should| should > is), steps);
     }
 }
 
 /// Adds the step that lowers quotas, if needed. Assumes that the increases were already applied.
-pub fn lower(wanted: Option<&QuotaValues>, live: Option<&QuotaValues>, steps: &mut Vec<Step>) {
+pub fn lower(wanted: Option<&QuotaValues>, live: Option<&QuotaValues>, steps: &mut Vec<ApplyStep>) {
     if let (Some(wanted), Some(live)) = (wanted, live) {
         let raised = merged(wanted, live, |is, should| should > is);
         add(raised, merged(wanted, live, |_, _| true), steps);
     }
 }
 
-fn add(before: QuotaValues, wanted: QuotaValues, steps: &mut Vec<Step>) {
-    let changes = differing(Some(&Written(before)), &Written(wanted)).unwrap_or_default();
+fn add(before: QuotaValues, wanted: QuotaValues, steps: &mut Vec<ApplyStep>) {
+    let changes = changed_fields(Some(&FileMessage(before)), &FileMessage(wanted)).unwrap_or_default();
     if !changes.is_empty() {
-        let thing = Thing::Quotas(Box::new(Change { before: Some(before), wanted }));
-        steps.push(Step { action: Action::Update, thing, changes });
+        let thing = StepResource::Quotas(Box::new(ResourceDiff { before: Some(before), wanted }));
+        steps.push(ApplyStep { action: StepAction::Update, thing, changes });
     }
 }
 
@@ -85,7 +85,7 @@ mod tests {
             raise(Some(&wanted), Some(&live), &mut first);
             lower(Some(&wanted), Some(&live), &mut last);
             let changes =
-                |steps: Vec<Step>| steps.into_iter().flat_map(|step| step.changes).collect::<Vec<_>>().join(",");
+                |steps: Vec<ApplyStep>| steps.into_iter().flat_map(|step| step.changes).collect::<Vec<_>>().join(",");
             assert_eq!(format!("{}|{}", changes(first), changes(last)), expected);
         }
     }

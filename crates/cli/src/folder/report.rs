@@ -1,14 +1,14 @@
 //! The summary of an export: resource counts and omissions.
 
 use crate::folder::Setup;
-use crate::folder::live::parts::LeftOut;
-use crate::folder::resource::{Part, Resource};
-use crate::output::record::{Item, Record};
-use crate::output::{Part as Line, View, visible, warning};
+use crate::folder::current::sections::Omission;
+use crate::folder::resource::{FileResource, SetupSection};
+use crate::output::record::{Record, RecordValue};
+use crate::output::{CommandOutput, OutputBlock as Line, escape_controls, warning};
 
 /// Adds the counts and omissions to an export's output.
-pub fn added(mut view: View, setup: &Setup, left_out: &[LeftOut]) -> View {
-    fn count<M: Resource>(words: &str, part: &Part<M>) -> Option<String> {
+pub fn with_summary(mut view: CommandOutput, setup: &Setup, left_out: &[Omission]) -> CommandOutput {
+    fn count<M: FileResource>(words: &str, part: &SetupSection<M>) -> Option<String> {
         part.as_ref().map(|things| format!("{words}: {}", things.len()))
     }
     let counts = [
@@ -23,10 +23,10 @@ pub fn added(mut view: View, setup: &Setup, left_out: &[LeftOut]) -> View {
     if !counts.is_empty() {
         view.add(Line::Line(counts.join(", ")));
     }
-    for LeftOut { what, why } in left_out {
-        view.add(Line::Line(warning::line(&visible(&format!("not exported: {what}: {why}")))));
+    for Omission { what, why } in left_out {
+        view.add(Line::Line(warning::line(&escape_controls(&format!("not exported: {what}: {why}")))));
     }
-    let record = |it: &LeftOut| Item::Record(Record::new().text("Part", &it.what).text("Reason", &it.why));
+    let record = |it: &Omission| RecordValue::Record(Record::new().text("Part", &it.what).text("Reason", &it.why));
     view.json = view.json.list("LeftOut", left_out.iter().map(record).collect());
     view
 }

@@ -9,9 +9,9 @@ use bascule_api::iam::v1::{
     Account, AccountState, ControlPolicy, ControlPolicyType, Organization, OrganizationalUnit, Policy, Role, User,
 };
 use bascule_api::json::ContractMessage;
-use bascule_policy::Kind;
+use bascule_policy::DocumentKind;
 
-use crate::folder::ids::{self, Ids};
+use crate::folder::ids::{self, IdPlaceholders};
 
 /// The default maximum session duration of a role, in seconds.
 pub const MAX_SESSION_SECONDS: u32 = 3_600;
@@ -21,19 +21,19 @@ pub const FULL_ACCESS: &str = "::aws:policy/service_control_policy/p-FullAWSAcce
 const FULL_ACCESS_TO_RESOURCES: &str = "::aws:policy/resource_control_policy/p-RCPFullAWSAccess";
 
 /// Resources of one type, by name. `None` if the folder omits the section, which leaves those resources unchanged.
-pub type Part<M> = Option<BTreeMap<String, M>>;
+pub type SetupSection<M> = Option<BTreeMap<String, M>>;
 
 /// The kind of a string field in a resource.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Text {
+pub enum StringKind {
     /// A policy of this kind.
-    Policy(Kind),
+    Policy(DocumentKind),
     /// Any other string that can contain cluster-generated ids.
     Plain,
 }
 
 /// A resource that files store as an API message.
-pub trait Resource: ContractMessage + Clone + PartialEq {
+pub trait FileResource: ContractMessage + Clone + PartialEq {
     /// The resource type, for display.
     const KIND: &'static str;
     /// The field that holds the resource's name.
@@ -48,14 +48,14 @@ pub trait Resource: ContractMessage + Clone + PartialEq {
     fn normalise(&mut self);
 
     /// Returns the policies and other strings that can contain cluster-generated ids.
-    fn texts(&mut self) -> Vec<(Text, &mut String)>;
+    fn texts(&mut self) -> Vec<(StringKind, &mut String)>;
 }
 
 /// Normalizes resources, replaces ids with placeholders, and indexes the resources by name.
-pub fn written<M: Resource>(things: Vec<M>, ids: &Ids) -> BTreeMap<String, M> {
+pub fn with_placeholders<M: FileResource>(things: Vec<M>, ids: &IdPlaceholders) -> BTreeMap<String, M> {
     let one = |mut it: M| {
         for (_, text) in it.texts() {
-            *text = ids.written(text);
+            *text = ids.to_placeholders(text);
         }
         it.normalise();
         (it.name(), it)
@@ -74,7 +74,7 @@ fn sort(texts: &mut Vec<String>) {
 }
 
 /// Clears the path if it is the default, `/`.
-fn shorten(path: &mut String) {
+fn clear_default_path(path: &mut String) {
     if path == "/" {
         path.clear();
     }
@@ -89,13 +89,13 @@ fn normalise_control(attached: &mut Vec<String>) {
     }
 }
 
-fn plain(texts: &mut [String]) -> impl Iterator<Item = (Text, &mut String)> {
-    texts.iter_mut().map(|text| (Text::Plain, text))
+fn plain(texts: &mut [String]) -> impl Iterator<Item = (StringKind, &mut String)> {
+    texts.iter_mut().map(|text| (StringKind::Plain, text))
 }
 
-const IDENTITY: Text = Text::Policy(Kind::Identity);
+const IDENTITY: StringKind = StringKind::Policy(DocumentKind::Identity);
 
-impl Resource for Policy {
+impl FileResource for Policy {
     const KIND: &'static str = "policy";
     const NAMED_BY: &'static str = "PolicyName";
     const FIXED: &'static [&'static str] = &["PolicyName", "Path", "Description"];
@@ -107,15 +107,15 @@ impl Resource for Policy {
     fn normalise(&mut self) {
         let Self { policy_name, path, description, policy_document, .. } = std::mem::take(self);
         *self = Self { policy_name, path, description, policy_document, ..Self::default() };
-        shorten(&mut self.path);
+        clear_default_path(&mut self.path);
     }
 
-    fn texts(&mut self) -> Vec<(Text, &mut String)> {
+    fn texts(&mut self) -> Vec<(StringKind, &mut String)> {
         vec![(IDENTITY, &mut self.policy_document)]
     }
 }
 
-impl Resource for User {
+impl FileResource for User {
     const KIND: &'static str = "user";
     const NAMED_BY: &'static str = "UserName";
     const FIXED: &'static [&'static str] = &["UserName", "Path"];
@@ -127,19 +127,19 @@ impl Resource for User {
     fn normalise(&mut self) {
         self.arn.clear();
         (self.creation_time, self.last_modified_time) = (None, None);
-        shorten(&mut self.path);
+        clear_default_path(&mut self.path);
         sort(&mut self.identities);
         sort(&mut self.attached_policy_arns);
         self.inline_policies.sort_by(|one, other| one.policy_name.cmp(&other.policy_name));
     }
 
-    fn texts(&mut self) -> Vec<(Text, &mut String)> {
+    fn texts(&mut self) -> Vec<(StringKind, &mut String)> {
         let inline = self.inline_policies.iter_mut().map(|it| (IDENTITY, &mut it.policy_document));
         inline.chain(plain(&mut self.identities)).collect()
     }
 }
 
-impl Resource for Role {
+impl FileResource for Role {
     const KIND: &'static str = "role";
     const NAMED_BY: &'static str = "RoleName";
     const FIXED: &'static [&'static str] = &["RoleName", "Path"];
@@ -151,7 +151,7 @@ impl Resource for Role {
     fn normalise(&mut self) {
         self.arn.clear();
         (self.creation_time, self.last_modified_time, self.sessions_revoked_before_time) = (None, None, None);
-        shorten(&mut self.path);
+        clear_default_path(&mut self.path);
         if self.max_session_duration_seconds == MAX_SESSION_SECONDS {
             self.max_session_duration_seconds = 0;
         }
@@ -159,13 +159,13 @@ impl Resource for Role {
         self.inline_policies.sort_by(|one, other| one.policy_name.cmp(&other.policy_name));
     }
 
-    fn texts(&mut self) -> Vec<(Text, &mut String)> {
+    fn texts(&mut self) -> Vec<(StringKind, &mut String)> {
         let inline = self.inline_policies.iter_mut().map(|it| (IDENTITY, &mut it.policy_document));
-        inline.chain([(Text::Policy(Kind::Trust), &mut self.assume_role_policy_document)]).collect()
+        inline.chain([(StringKind::Policy(DocumentKind::Trust), &mut self.assume_role_policy_document)]).collect()
     }
 }
 
-impl Resource for ControlPolicy {
+impl FileResource for ControlPolicy {
     const KIND: &'static str = "control policy";
     const NAMED_BY: &'static str = "Name";
     const FIXED: &'static [&'static str] = &["Name", "Type", "Description"];
@@ -184,16 +184,16 @@ impl Resource for ControlPolicy {
         *self = Self { name, r#type, description, content, ..Self::default() };
     }
 
-    fn texts(&mut self) -> Vec<(Text, &mut String)> {
+    fn texts(&mut self) -> Vec<(StringKind, &mut String)> {
         let kind = match self.r#type() {
-            ControlPolicyType::ResourceControlPolicy => Kind::Rcp,
-            _ => Kind::Scp,
+            ControlPolicyType::ResourceControlPolicy => DocumentKind::Rcp,
+            _ => DocumentKind::Scp,
         };
-        vec![(Text::Policy(kind), &mut self.content)]
+        vec![(StringKind::Policy(kind), &mut self.content)]
     }
 }
 
-impl Resource for OrganizationalUnit {
+impl FileResource for OrganizationalUnit {
     const KIND: &'static str = "unit";
     const NAMED_BY: &'static str = "Name";
     const FIXED: &'static [&'static str] = &["Name", "ParentId"];
@@ -204,29 +204,29 @@ impl Resource for OrganizationalUnit {
             "" | ids::ROOT => "",
             other => ids::unit_path(other).unwrap_or(other),
         };
-        if self.name.is_empty() { String::new() } else { format!("{above}/{}", ids::step(&self.name)) }
+        if self.name.is_empty() { String::new() } else { format!("{above}/{}", ids::path_segment(&self.name)) }
     }
 
     fn normalise(&mut self) {
         let Self { name, parent_id, attached_policy_arns, .. } = std::mem::take(self);
         *self = Self { name, parent_id, attached_policy_arns, ..Self::default() };
-        below_root(&mut self.parent_id);
+        clear_default_parent(&mut self.parent_id);
         normalise_control(&mut self.attached_policy_arns);
     }
 
-    fn texts(&mut self) -> Vec<(Text, &mut String)> {
-        plain(&mut self.attached_policy_arns).chain([(Text::Plain, &mut self.parent_id)]).collect()
+    fn texts(&mut self) -> Vec<(StringKind, &mut String)> {
+        plain(&mut self.attached_policy_arns).chain([(StringKind::Plain, &mut self.parent_id)]).collect()
     }
 }
 
 /// Clears the parent if it is the default, the root.
-fn below_root(parent: &mut String) {
+fn clear_default_parent(parent: &mut String) {
     if parent == ids::ROOT {
         parent.clear();
     }
 }
 
-impl Resource for Account {
+impl FileResource for Account {
     const KIND: &'static str = "account";
     const NAMED_BY: &'static str = "Id";
     const FIXED: &'static [&'static str] = &["Id", "Name"];
@@ -238,20 +238,20 @@ impl Resource for Account {
     fn normalise(&mut self) {
         let Self { id, name, parent_id, state, attached_policy_arns, .. } = std::mem::take(self);
         *self = Self { id, name, parent_id, state, attached_policy_arns, ..Self::default() };
-        below_root(&mut self.parent_id);
+        clear_default_parent(&mut self.parent_id);
         if self.state() == AccountState::Active {
             self.set_state(AccountState::Unspecified);
         }
         normalise_control(&mut self.attached_policy_arns);
     }
 
-    fn texts(&mut self) -> Vec<(Text, &mut String)> {
-        plain(&mut self.attached_policy_arns).chain([(Text::Plain, &mut self.parent_id)]).collect()
+    fn texts(&mut self) -> Vec<(StringKind, &mut String)> {
+        plain(&mut self.attached_policy_arns).chain([(StringKind::Plain, &mut self.parent_id)]).collect()
     }
 }
 
 /// For the organization itself, a folder holds only the policies attached to the root.
-impl Resource for Organization {
+impl FileResource for Organization {
     const KIND: &'static str = "organization";
     const NAMED_BY: &'static str = "";
     const FIXED: &'static [&'static str] = &[];
@@ -266,12 +266,12 @@ impl Resource for Organization {
         normalise_control(&mut self.attached_policy_arns);
     }
 
-    fn texts(&mut self) -> Vec<(Text, &mut String)> {
+    fn texts(&mut self) -> Vec<(StringKind, &mut String)> {
         plain(&mut self.attached_policy_arns).collect()
     }
 }
 
-impl Resource for QuotaValues {
+impl FileResource for QuotaValues {
     const KIND: &'static str = "quotas";
     const NAMED_BY: &'static str = "";
     const FIXED: &'static [&'static str] = &[];
@@ -282,7 +282,7 @@ impl Resource for QuotaValues {
 
     fn normalise(&mut self) {}
 
-    fn texts(&mut self) -> Vec<(Text, &mut String)> {
+    fn texts(&mut self) -> Vec<(StringKind, &mut String)> {
         Vec::new()
     }
 }

@@ -8,7 +8,7 @@ use bascule_api::v1::{ParameterPlace, Secret};
 use serde::{Deserialize, Serialize};
 
 use crate::error::Error;
-use crate::folder::document::Connection;
+use crate::folder::document::ConnectionDocument;
 use crate::inputs::{self, Inputs};
 use crate::limits::SECRET_MAX_BYTES;
 
@@ -18,14 +18,14 @@ const PREFIX: &str = "BASCULE_SECRET_";
 /// Where a secret is found.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub enum Reference {
+pub enum SecretReference {
     /// An environment variable.
     Env(String),
     /// A file.
     File(PathBuf),
 }
 
-impl Reference {
+impl SecretReference {
     /// Returns the variable's name, if the reference is to an environment variable.
     pub fn variable(&self) -> Option<String> {
         match self {
@@ -35,7 +35,7 @@ impl Reference {
     }
 
     /// Resolves a file reference relative to `folder`.
-    pub fn settle(&mut self, folder: &Path) {
+    pub fn resolve_path(&mut self, folder: &Path) {
         if let Self::File(path) = self {
             *path = folder.join(inputs::expand_home(&*path));
         }
@@ -44,7 +44,7 @@ impl Reference {
 
 /// The secrets that were found.
 #[derive(Default)]
-pub struct Secrets(BTreeMap<Reference, Secret>);
+pub struct Secrets(BTreeMap<SecretReference, Secret>);
 
 impl Secrets {
     /// Finds the secrets of these connections.
@@ -53,7 +53,7 @@ impl Secrets {
     /// Fails with [`Error::SecretsMissing`], listing all unset variables, or if a secret is unusable. Errors never
     /// contain a secret.
     pub fn find(
-        connections: &[Connection],
+        connections: &[ConnectionDocument],
         variable: impl Fn(&str) -> Option<OsString>,
         inputs: &mut Inputs,
     ) -> Result<Self, Error> {
@@ -63,8 +63,8 @@ impl Secrets {
             let credentials = credentials(connection);
             for (_, reference) in copy.secrets_mut() {
                 let secret = match &*reference {
-                    Reference::File(path) => inputs.secret("File", path)?,
-                    Reference::Env(name) => {
+                    SecretReference::File(path) => inputs.secret("File", path)?,
+                    SecretReference::Env(name) => {
                         let value = variable(name).filter(|value| !value.is_empty());
                         let Some(value) = value.and_then(|value| value.into_string().ok()) else {
                             missing.insert((connection.name.clone(), name.clone()));
@@ -79,8 +79,8 @@ impl Secrets {
                 };
                 let secret = match &*reference {
                     _ if !credentials.contains(reference) => secret,
-                    Reference::File(path) => inputs::single_line(secret, path.display())?,
-                    Reference::Env(name) => inputs::single_line(secret, name)?,
+                    SecretReference::File(path) => inputs::single_line(secret, path.display())?,
+                    SecretReference::Env(name) => inputs::single_line(secret, name)?,
                 };
                 found.0.insert(reference.clone(), secret);
             }
@@ -92,13 +92,13 @@ impl Secrets {
     }
 
     /// The secret of a reference, if it was found.
-    pub fn get(&self, reference: &Reference) -> Option<Secret> {
+    pub fn get(&self, reference: &SecretReference) -> Option<Secret> {
         self.0.get(reference).cloned()
     }
 }
 
 /// Gives each secret reference a unique variable name, built from the connection's name and the secret's label.
-pub fn name(connections: &mut BTreeMap<String, Connection>) {
+pub fn assign_variable_names(connections: &mut BTreeMap<String, ConnectionDocument>) {
     let mut taken = BTreeSet::new();
     for (connection, it) in connections {
         for (what, reference) in it.secrets_mut() {
@@ -110,13 +110,13 @@ pub fn name(connections: &mut BTreeMap<String, Connection>) {
                 count += 1;
                 unique = format!("{PREFIX}{name}_{count}");
             }
-            *reference = Reference::Env(unique);
+            *reference = SecretReference::Env(unique);
         }
     }
 }
 
 /// The secrets that must fit on one line: all except query and body parameters.
-fn credentials(connection: &Connection) -> Vec<Reference> {
+fn credentials(connection: &ConnectionDocument) -> Vec<SecretReference> {
     let mut connection = connection.clone();
     let auth = &mut connection.auth_parameters;
     let oauth = auth.oauth_parameters.iter_mut().map(|it| &mut it.oauth_http_parameters);

@@ -13,17 +13,19 @@ use bascule_api::v1::{
     TargetFailure, UntagResourceRequest, UpdateEventBusRequest, UpdateQueueRequest, Warning,
 };
 
+use crate::client::{ApiClient, read_call, write_call};
 use crate::error::Error;
-use crate::folder::cluster::Cluster;
-use crate::folder::differ::{Action, Change, POLICY, Step, TAGS, Thing};
-use crate::folder::document::{Bus, Log, MESSAGE_RETENTION_SECONDS, Queue, Rule, VISIBILITY_TIMEOUT_SECONDS};
-use crate::folder::resource::Resource;
+use crate::folder::cluster::ApplyContext;
+use crate::folder::document::{
+    BusDocument, LogDocument, MESSAGE_RETENTION_SECONDS, QueueDocument, RuleDocument, VISIBILITY_TIMEOUT_SECONDS,
+};
+use crate::folder::plan::{ApplyStep, POLICY, ResourceDiff, StepAction, StepResource, TAGS};
+use crate::folder::resource::FileResource;
 use crate::folder::secret::Secrets;
-use crate::folder::{ids, live};
-use crate::link::{Link, ask, tell};
+use crate::folder::{current, ids};
 use crate::output::policy_warning;
-use crate::verbs::target::file::One as Target;
-use crate::verbs::{Writing, held};
+use crate::verbs::target::file::TargetDocument as Target;
+use crate::verbs::{WriteArgs, required_field};
 
 mod attachments;
 mod connection;
@@ -33,7 +35,7 @@ mod policy;
 
 /// Whether a step is applied or only validated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Mode {
+pub enum ApplyMode {
     /// Run all checks without changing anything.
     Validate,
     /// Apply the change.
@@ -44,27 +46,36 @@ pub enum Mode {
 ///
 /// # Errors
 /// Fails if a placeholder cannot be resolved or an API call fails.
-pub async fn take(step: &Step, mode: Mode, secrets: &Secrets, cluster: &mut Cluster) -> Result<Vec<Warning>, Error> {
-    let writing = Writing { validate_only: mode == Mode::Validate, request_id: None };
+pub async fn execute(
+    step: &ApplyStep,
+    mode: ApplyMode,
+    secrets: &Secrets,
+    cluster: &mut ApplyContext,
+) -> Result<Vec<Warning>, Error> {
+    let writing = WriteArgs { validate_only: mode == ApplyMode::Validate, request_id: None };
     match &step.thing {
-        Thing::Policy(_) | Thing::Role(_) | Thing::User(_) => take_principal(step, &writing, cluster).await,
-        Thing::Quotas(_) | Thing::ControlPolicy(_) | Thing::Unit(_) | Thing::Account(_) | Thing::Organization(_) => {
-            take_organization(step, &writing, cluster).await
+        StepResource::Policy(_) | StepResource::Role(_) | StepResource::User(_) => {
+            execute_principal(step, &writing, cluster).await
         }
-        Thing::Generic(it) => (it.kind.write)(&cluster.link, step.action, it, &writing).await,
-        Thing::Connection(it) => {
-            connection::take(step, it, secrets, &writing, &cluster.link).await.map(|()| Vec::new())
+        StepResource::Quotas(_)
+        | StepResource::ControlPolicy(_)
+        | StepResource::Unit(_)
+        | StepResource::Account(_)
+        | StepResource::Organization(_) => execute_organization(step, &writing, cluster).await,
+        StepResource::Generic(it) => (it.kind.write)(&cluster.client, step.action, it, &writing).await,
+        StepResource::Connection(it) => {
+            connection::execute(step, it, secrets, &writing, &cluster.client).await.map(|()| Vec::new())
         }
         _ => {
-            let mut warnings = take_resource(step, mode, &cluster.link).await?;
-            warnings.extend(policy::settle(step, &writing, cluster).await?);
+            let mut warnings = execute_resource(step, mode, &cluster.client).await?;
+            warnings.extend(policy::apply(step, &writing, cluster).await?);
             Ok(warnings)
         }
     }
 }
 
 /// Replaces the placeholders in a change with ids.
-fn resolved<M: Resource>(it: &Change<M>, cluster: &Cluster) -> Result<Change<M>, Error> {
+fn resolved<M: FileResource>(it: &ResourceDiff<M>, cluster: &ApplyContext) -> Result<ResourceDiff<M>, Error> {
     let one = |it: &M| -> Result<M, Error> {
         let mut it = it.clone();
         for (_, text) in it.texts() {
@@ -72,44 +83,56 @@ fn resolved<M: Resource>(it: &Change<M>, cluster: &Cluster) -> Result<Change<M>,
         }
         Ok(it)
     };
-    Ok(Change { before: it.before.as_ref().map(one).transpose()?, wanted: one(&it.wanted)? })
+    Ok(ResourceDiff { before: it.before.as_ref().map(one).transpose()?, wanted: one(&it.wanted)? })
 }
 
-async fn take_principal(step: &Step, writing: &Writing, cluster: &Cluster) -> Result<Vec<Warning>, Error> {
-    let is_deleted = step.action == Action::Delete;
+async fn execute_principal(
+    step: &ApplyStep,
+    writing: &WriteArgs,
+    cluster: &ApplyContext,
+) -> Result<Vec<Warning>, Error> {
+    let is_deleted = step.action == StepAction::Delete;
     match &step.thing {
-        Thing::Policy(it) if is_deleted => iam::delete_policy(&it.wanted, writing, cluster).await,
-        Thing::Policy(it) => iam::put_policy(&resolved(it, cluster)?, writing, cluster).await,
-        Thing::Role(it) if is_deleted => iam::delete_role(&it.wanted, writing, cluster).await,
-        Thing::Role(it) => iam::put_role(&resolved(it, cluster)?, writing, cluster).await,
-        Thing::User(it) if is_deleted => iam::delete_user(&it.wanted, writing, cluster).await,
-        Thing::User(it) => iam::put_user(&resolved(it, cluster)?, writing, cluster).await,
+        StepResource::Policy(it) if is_deleted => iam::delete_policy(&it.wanted, writing, cluster).await,
+        StepResource::Policy(it) => iam::put_policy(&resolved(it, cluster)?, writing, cluster).await,
+        StepResource::Role(it) if is_deleted => iam::delete_role(&it.wanted, writing, cluster).await,
+        StepResource::Role(it) => iam::put_role(&resolved(it, cluster)?, writing, cluster).await,
+        StepResource::User(it) if is_deleted => iam::delete_user(&it.wanted, writing, cluster).await,
+        StepResource::User(it) => iam::put_user(&resolved(it, cluster)?, writing, cluster).await,
         _ => Ok(Vec::new()),
     }
 }
 
-async fn take_organization(step: &Step, writing: &Writing, cluster: &mut Cluster) -> Result<Vec<Warning>, Error> {
-    let is_deleted = step.action == Action::Delete;
+async fn execute_organization(
+    step: &ApplyStep,
+    writing: &WriteArgs,
+    cluster: &mut ApplyContext,
+) -> Result<Vec<Warning>, Error> {
+    let is_deleted = step.action == StepAction::Delete;
     match &step.thing {
-        Thing::Quotas(it) => organization::set_quotas(&it.wanted, writing, &cluster.link).await?,
-        Thing::ControlPolicy(it) if is_deleted => organization::delete_policy(&it.wanted, writing, cluster).await?,
-        Thing::ControlPolicy(it) => return organization::put_policy(&resolved(it, cluster)?, writing, cluster).await,
-        Thing::Unit(it) => {
+        StepResource::Quotas(it) => organization::set_quotas(&it.wanted, writing, &cluster.client).await?,
+        StepResource::ControlPolicy(it) if is_deleted => {
+            organization::delete_policy(&it.wanted, writing, cluster).await?
+        }
+        StepResource::ControlPolicy(it) => {
+            return organization::put_policy(&resolved(it, cluster)?, writing, cluster).await;
+        }
+        StepResource::Unit(it) => {
             let word = ids::unit(&it.wanted.name());
             match is_deleted {
                 true => organization::delete_unit(&word, writing, cluster).await?,
                 false => organization::put_unit(&resolved(it, cluster)?, writing, cluster, word).await?,
             }
         }
-        Thing::Account(it) => organization::put_account(&resolved(it, cluster)?, writing, cluster).await?,
-        Thing::Organization(it) => organization::put_root(&resolved(it, cluster)?, writing, cluster).await?,
+        StepResource::Account(it) => organization::put_account(&resolved(it, cluster)?, writing, cluster).await?,
+        StepResource::Organization(it) => organization::put_root(&resolved(it, cluster)?, writing, cluster).await?,
         _ => {}
     }
     Ok(Vec::new())
 }
 
 /// Converts policy warnings to step warnings, dropping informational notes.
-fn warned(warnings: Vec<PolicyWarning>) -> Vec<Warning> {
+fn to_warnings(warnings: Vec<PolicyWarning>) -> Vec<Warning> {
     let warning = |it: PolicyWarning| Warning {
         warning_message: format!("{}: {}", it.place, it.message),
         warning_code: it.code,
@@ -118,19 +141,19 @@ fn warned(warnings: Vec<PolicyWarning>) -> Vec<Warning> {
     warnings.into_iter().filter(|it| !policy_warning::is_note(it)).map(warning).collect()
 }
 
-async fn take_resource(step: &Step, mode: Mode, link: &Link) -> Result<Vec<Warning>, Error> {
+async fn execute_resource(step: &ApplyStep, mode: ApplyMode, client: &ApiClient) -> Result<Vec<Warning>, Error> {
     let mut warnings = Vec::new();
-    let request_id = link.request_id(None)?;
-    let validate_only = mode == Mode::Validate;
-    let call = Call { request_id, validate_only, link };
+    let request_id = client.request_id(None)?;
+    let validate_only = mode == ApplyMode::Validate;
+    let call = StepCall { request_id, validate_only, client };
     match (&step.thing, step.action) {
-        (Thing::Queue(it), Action::Delete) => warnings = call.delete_queue(it).await?,
-        (Thing::Queue(it), Action::Create) => call.create_queue(it).await?,
-        (Thing::Queue(it), Action::Update) if step.changes.iter().any(|field| field != POLICY) => {
+        (StepResource::Queue(it), StepAction::Delete) => warnings = call.delete_queue(it).await?,
+        (StepResource::Queue(it), StepAction::Create) => call.create_queue(it).await?,
+        (StepResource::Queue(it), StepAction::Update) if step.changes.iter().any(|field| field != POLICY) => {
             call.update_queue(it).await?;
         }
-        (Thing::Bus(it), Action::Create) => warnings = call.create_bus(it).await?,
-        (Thing::Bus(it), Action::Update) => {
+        (StepResource::Bus(it), StepAction::Create) => warnings = call.create_bus(it).await?,
+        (StepResource::Bus(it), StepAction::Update) => {
             if step.changes.iter().any(|field| field != POLICY && field != TAGS) {
                 warnings = call.update_bus(it).await?;
             }
@@ -138,27 +161,27 @@ async fn take_resource(step: &Step, mode: Mode, link: &Link) -> Result<Vec<Warni
                 return Ok(warnings);
             };
             let request = DescribeEventBusRequest { name: it.name.clone(), allow_stale: false };
-            let found = ask!(*link, event_buses.describe_event_bus, request).await?.event_bus;
-            retag(held(found, "DescribeEventBus", "event_bus")?.arn, wanted, mode, link).await?;
+            let found = read_call!(*client, event_buses.describe_event_bus, request).await?.event_bus;
+            retag(required_field(found, "DescribeEventBus", "event_bus")?.arn, wanted, mode, client).await?;
         }
-        (Thing::Bus(it), Action::Delete) => {
+        (StepResource::Bus(it), StepAction::Delete) => {
             let request = DeleteEventBusRequest { name: it.name.clone(), request_id: call.request_id, validate_only };
-            warnings = tell!(*link, event_buses.delete_event_bus, request).await?.warnings;
+            warnings = write_call!(*client, event_buses.delete_event_bus, request).await?.warnings;
         }
-        (Thing::Rule(bus, it), Action::Delete) => call.delete_rule(bus, it).await?,
-        (Thing::Rule(bus, it), Action::Create) => call.put_rule(bus, it).await?,
-        (Thing::Rule(bus, it), Action::Update) => {
+        (StepResource::Rule(bus, it), StepAction::Delete) => call.delete_rule(bus, it).await?,
+        (StepResource::Rule(bus, it), StepAction::Create) => call.put_rule(bus, it).await?,
+        (StepResource::Rule(bus, it), StepAction::Update) => {
             call.put_rule(bus, it).await?;
             let Some(wanted) = step.changes.iter().any(|field| field == TAGS).then_some(&it.tags) else {
                 return Ok(warnings);
             };
             let request =
                 DescribeRuleRequest { name: it.name.clone(), event_bus_name: bus.clone(), allow_stale: false };
-            let found = ask!(*link, rules.describe_rule, request).await?.rule;
-            retag(held(found, "DescribeRule", "rule")?.arn, wanted, mode, link).await?;
+            let found = read_call!(*client, rules.describe_rule, request).await?.rule;
+            retag(required_field(found, "DescribeRule", "rule")?.arn, wanted, mode, client).await?;
         }
-        (Thing::Target(bus, rule, it), Action::Delete) => call.remove_target(bus, rule, it).await?,
-        (Thing::Target(bus, rule, it), _) => warnings = call.put_target(bus, rule, it).await?,
+        (StepResource::Target(bus, rule, it), StepAction::Delete) => call.remove_target(bus, rule, it).await?,
+        (StepResource::Target(bus, rule, it), _) => warnings = call.put_target(bus, rule, it).await?,
         _ => {}
     }
     Ok(warnings)
@@ -166,41 +189,46 @@ async fn take_resource(step: &Step, mode: Mode, link: &Link) -> Result<Vec<Warni
 
 /// Sets the tags of a bus or rule to `wanted`. This takes separate calls, because updating the resource leaves its tags
 /// unchanged.
-async fn retag(arn: String, wanted: &BTreeMap<String, String>, mode: Mode, link: &Link) -> Result<(), Error> {
-    let before = live::tags(link, arn.clone()).await?;
-    let validate_only = mode == Mode::Validate;
+async fn retag(
+    arn: String,
+    wanted: &BTreeMap<String, String>,
+    mode: ApplyMode,
+    client: &ApiClient,
+) -> Result<(), Error> {
+    let before = current::tags(client, arn.clone()).await?;
+    let validate_only = mode == ApplyMode::Validate;
     let tag_keys: Vec<String> = before.keys().filter(|key| !wanted.contains_key(*key)).cloned().collect();
     if !tag_keys.is_empty() {
-        let request_id = link.request_id(None)?;
+        let request_id = client.request_id(None)?;
         let request = UntagResourceRequest { resource_arn: arn.clone(), tag_keys, request_id, validate_only };
-        tell!(*link, tags.untag_resource, request).await?;
+        write_call!(*client, tags.untag_resource, request).await?;
     }
     let fresh = wanted.iter().filter(|(key, value)| before.get(*key) != Some(*value));
     let tags: BTreeMap<String, String> = fresh.map(|(key, value)| (key.clone(), value.clone())).collect();
     if !tags.is_empty() {
-        let request_id = link.request_id(None)?;
+        let request_id = client.request_id(None)?;
         let request = TagResourceRequest { resource_arn: arn, tags, request_id, validate_only };
-        tell!(*link, tags.tag_resource, request).await?;
+        write_call!(*client, tags.tag_resource, request).await?;
     }
     Ok(())
 }
 
 /// Turns a failed entry into an error. Each call has only one entry.
-fn settled(failed: Vec<TargetFailure>) -> Result<(), Error> {
+fn check_entries(failed: Vec<TargetFailure>) -> Result<(), Error> {
     match failed.into_iter().next() {
         None => Ok(()),
         Some(failure) => Err(Error::EntryFailed { code: failure.error_code, message: failure.error_message }),
     }
 }
 
-struct Call<'a> {
+struct StepCall<'a> {
     request_id: String,
     validate_only: bool,
-    link: &'a Link,
+    client: &'a ApiClient,
 }
 
-impl Call<'_> {
-    async fn create_queue(self, it: &Queue) -> Result<(), Error> {
+impl StepCall<'_> {
+    async fn create_queue(self, it: &QueueDocument) -> Result<(), Error> {
         let request = CreateQueueRequest {
             name: it.name.clone(),
             visibility_timeout_seconds: it.visibility_timeout,
@@ -215,10 +243,10 @@ impl Call<'_> {
             request_id: self.request_id,
             validate_only: self.validate_only,
         };
-        tell!(*self.link, queues.create_queue, request).await.map(drop)
+        write_call!(*self.client, queues.create_queue, request).await.map(drop)
     }
 
-    async fn update_queue(self, it: &Queue) -> Result<(), Error> {
+    async fn update_queue(self, it: &QueueDocument) -> Result<(), Error> {
         let request = UpdateQueueRequest {
             queue_name: it.name.clone(),
             // Omitted settings are reset to their defaults.
@@ -229,19 +257,19 @@ impl Call<'_> {
             request_id: self.request_id,
             validate_only: self.validate_only,
         };
-        tell!(*self.link, queues.update_queue, request).await.map(drop)
+        write_call!(*self.client, queues.update_queue, request).await.map(drop)
     }
 
-    async fn delete_queue(self, it: &Queue) -> Result<Vec<Warning>, Error> {
+    async fn delete_queue(self, it: &QueueDocument) -> Result<Vec<Warning>, Error> {
         let request = DeleteQueueRequest {
             queue_name: it.name.clone(),
             request_id: self.request_id,
             validate_only: self.validate_only,
         };
-        Ok(tell!(*self.link, queues.delete_queue, request).await?.warnings)
+        Ok(write_call!(*self.client, queues.delete_queue, request).await?.warnings)
     }
 
-    async fn create_bus(self, it: &Bus) -> Result<Vec<Warning>, Error> {
+    async fn create_bus(self, it: &BusDocument) -> Result<Vec<Warning>, Error> {
         let request = CreateEventBusRequest {
             name: it.name.clone(),
             event_source_name: String::new(),
@@ -253,10 +281,10 @@ impl Call<'_> {
             request_id: self.request_id,
             validate_only: self.validate_only,
         };
-        Ok(tell!(*self.link, event_buses.create_event_bus, request).await?.warnings)
+        Ok(write_call!(*self.client, event_buses.create_event_bus, request).await?.warnings)
     }
 
-    async fn update_bus(self, it: &Bus) -> Result<Vec<Warning>, Error> {
+    async fn update_bus(self, it: &BusDocument) -> Result<Vec<Warning>, Error> {
         // An empty ARN removes the dead-letter queue.
         let dead_letters = it.dead_letter_config.as_ref().map(|it| it.arn.clone()).unwrap_or_default();
         let request = UpdateEventBusRequest {
@@ -268,10 +296,10 @@ impl Call<'_> {
             request_id: self.request_id,
             validate_only: self.validate_only,
         };
-        Ok(tell!(*self.link, event_buses.update_event_bus, request).await?.warnings)
+        Ok(write_call!(*self.client, event_buses.update_event_bus, request).await?.warnings)
     }
 
-    async fn put_rule(self, bus: &str, it: &Rule) -> Result<(), Error> {
+    async fn put_rule(self, bus: &str, it: &RuleDocument) -> Result<(), Error> {
         let request = PutRuleRequest {
             name: it.name.clone(),
             event_bus_name: bus.to_owned(),
@@ -284,7 +312,7 @@ impl Call<'_> {
             request_id: self.request_id,
             validate_only: self.validate_only,
         };
-        tell!(*self.link, rules.put_rule, request).await.map(drop)
+        write_call!(*self.client, rules.put_rule, request).await.map(drop)
     }
 
     async fn put_target(self, bus: &str, rule: &str, it: &Target) -> Result<Vec<Warning>, Error> {
@@ -295,9 +323,9 @@ impl Call<'_> {
             request_id: self.request_id,
             validate_only: self.validate_only,
         };
-        let answer = tell!(*self.link, targets.put_targets, request).await?;
-        settled(answer.failed_entries)?;
-        Ok(answer.warnings)
+        let response = write_call!(*self.client, targets.put_targets, request).await?;
+        check_entries(response.failed_entries)?;
+        Ok(response.warnings)
     }
 
     async fn remove_target(self, bus: &str, rule: &str, it: &Target) -> Result<(), Error> {
@@ -309,10 +337,10 @@ impl Call<'_> {
             request_id: self.request_id,
             validate_only: self.validate_only,
         };
-        settled(tell!(*self.link, targets.remove_targets, request).await?.failed_entries)
+        check_entries(write_call!(*self.client, targets.remove_targets, request).await?.failed_entries)
     }
 
-    async fn delete_rule(self, bus: &str, it: &Rule) -> Result<(), Error> {
+    async fn delete_rule(self, bus: &str, it: &RuleDocument) -> Result<(), Error> {
         let request = DeleteRuleRequest {
             name: it.name.clone(),
             event_bus_name: bus.to_owned(),
@@ -320,11 +348,11 @@ impl Call<'_> {
             request_id: self.request_id,
             validate_only: self.validate_only,
         };
-        tell!(*self.link, rules.delete_rule, request).await.map(drop)
+        write_call!(*self.client, rules.delete_rule, request).await.map(drop)
     }
 }
 
-fn log(log: &Log) -> LogConfig {
+fn log(log: &LogDocument) -> LogConfig {
     let detail = log.include_detail.map_or(LogDetail::Unspecified, |word| word.0);
     LogConfig { level: log.level.0.into(), include_detail: detail.into() }
 }

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::explain::explain;
-use crate::folder::differ::{Manner, plan};
+use crate::folder::plan::{PlanOptions, plan};
 
 const WHOLE: &str = r#"
 EventBus:
@@ -50,7 +50,7 @@ fn told(text: &str) -> String {
 fn a_folder_reads_back_as_the_same_bytes() {
     let first = setup(WHOLE).unwrap();
     let folder = tempfile::tempdir().unwrap();
-    first.write(folder.path(), Over::OwnFiles).unwrap();
+    first.write(folder.path(), OverwriteMode::OwnFiles).unwrap();
     let second = Setup::read(folder.path()).unwrap().0;
     assert_eq!(second.files().unwrap(), first.files().unwrap());
     let orders = fs::read_to_string(folder.path().join("buses/orders.yaml")).unwrap();
@@ -63,12 +63,12 @@ fn a_folder_reads_back_as_the_same_bytes() {
     // Obsolete exported files are removed; the user's own files are kept.
     fs::write(folder.path().join("mine.yaml"), "Queues: []\n").unwrap();
     let empty = Setup { buses: first.buses.clone(), ..Setup::default() };
-    empty.write(folder.path(), Over::OwnFiles).unwrap();
+    empty.write(folder.path(), OverwriteMode::OwnFiles).unwrap();
     // A user's own file is replaced only with `--overwrite`.
     let own = folder.path().join("buses/orders.yaml");
     fs::write(&own, "Queues: []\n").unwrap();
-    assert!(empty.write(folder.path(), Over::OwnFiles).unwrap_err().to_string().contains("`--overwrite`"));
-    empty.write(folder.path(), Over::Anything).unwrap();
+    assert!(empty.write(folder.path(), OverwriteMode::OwnFiles).unwrap_err().to_string().contains("`--overwrite`"));
+    empty.write(folder.path(), OverwriteMode::Anything).unwrap();
     assert_eq!(fs::read_to_string(own).unwrap(), orders);
     assert!(!folder.path().join("queues.yaml").exists() && folder.path().join("mine.yaml").exists());
 }
@@ -113,9 +113,9 @@ fn mistakes_are_named_with_line_and_suggestion() {
     assert!(!told.contains("hunter2"), "{told}");
 }
 
-fn steps(wanted: &str, live: &str, manner: Manner) -> Vec<String> {
-    let plan = plan(&setup(wanted).unwrap(), &setup(live).unwrap(), manner).unwrap();
-    let one = |step: &differ::Step| {
+fn steps(wanted: &str, live: &str, options: PlanOptions) -> Vec<String> {
+    let plan = plan(&setup(wanted).unwrap(), &setup(live).unwrap(), options).unwrap();
+    let one = |step: &plan::ApplyStep| {
         format!("{:?} {} {} {}", step.action, step.thing.kind(), step.thing.name(), step.changes.join(","))
     };
     plan.steps.iter().map(one).collect()
@@ -124,9 +124,9 @@ fn steps(wanted: &str, live: &str, manner: Manner) -> Vec<String> {
 #[test]
 fn steps_come_in_the_order_of_what_needs_what() {
     let none = "Queues: []\n";
-    let manner = Manner::default();
+    let options = PlanOptions::default();
     assert_eq!(
-        steps(WHOLE, none, manner),
+        steps(WHOLE, none, options),
         [
             "Create queue dead ",
             "Create bus orders ",
@@ -138,10 +138,10 @@ fn steps_come_in_the_order_of_what_needs_what() {
             "Create target orders/paid/b ",
         ]
     );
-    assert!(steps(WHOLE, WHOLE, manner).is_empty());
-    assert!(steps(none, WHOLE, manner).is_empty());
+    assert!(steps(WHOLE, WHOLE, options).is_empty());
+    assert!(steps(none, WHOLE, options).is_empty());
     assert_eq!(
-        steps(none, WHOLE, Manner { prune: true, ..manner }),
+        steps(none, WHOLE, PlanOptions { prune: true, ..options }),
         [
             "Delete target orders/paid/a ",
             "Delete target orders/paid/b ",
@@ -155,13 +155,13 @@ fn steps_come_in_the_order_of_what_needs_what() {
     );
     let other =
         WHOLE.replace("all orders", "every order").replace("DISABLED", "ENABLED").replace("{Env: KEY}", "{Env: LOCK}");
-    assert_eq!(steps(&other, WHOLE, manner), ["Update bus orders Description", "Update rule orders/early State"]);
-    let renewed = steps(WHOLE, WHOLE, Manner { renew_secrets: true, ..manner });
+    assert_eq!(steps(&other, WHOLE, options), ["Update bus orders Description", "Update rule orders/early State"]);
+    let renewed = steps(WHOLE, WHOLE, PlanOptions { renew_secrets: true, ..options });
     assert_eq!(renewed, ["Update connection c AuthParameters"]);
     let longer = WHOLE.replace("MessageRetentionPeriod: 60", "MessageRetentionPeriod: 61");
-    assert_eq!(steps(&longer, WHOLE, manner), ["Update queue dead MessageRetentionPeriod"]);
+    assert_eq!(steps(&longer, WHOLE, options), ["Update queue dead MessageRetentionPeriod"]);
     let keyed = WHOLE.replace("MessageRetentionPeriod: 60", "MessageRetentionPeriod: 60, KmsKeyIdentifier: k");
-    let refused = plan(&setup(&keyed).unwrap(), &setup(WHOLE).unwrap(), manner).unwrap_err();
+    let refused = plan(&setup(&keyed).unwrap(), &setup(WHOLE).unwrap(), options).unwrap_err();
     assert_eq!(refused.to_string(), "the queue `dead` cannot be changed: KmsKeyIdentifier");
 }
 
@@ -189,20 +189,20 @@ Quotas: {QueuesPerAccount: 7}
 
 #[test]
 fn parts_come_before_what_needs_them_and_go_after_it() {
-    let manner = Manner::default();
+    let options = PlanOptions::default();
     let all = format!("{WHOLE}{PARTS}");
     let mut empty = setup("Quotas: {QueuesPerAccount: 9}\n").unwrap();
     // A cluster always has an organization root.
     empty.organization = setup("Organization: {}\n").unwrap().organization;
-    let plan = plan(&setup(&all).unwrap(), &empty, manner).unwrap();
+    let plan = plan(&setup(&all).unwrap(), &empty, options).unwrap();
     let names: Vec<String> =
         plan.steps.iter().map(|step| format!("{} {}", step.thing.kind(), step.thing.name())).collect();
     let expected = "control policy service_control_policy/c, unit /a, unit /a/b, account 000000000002, policy p, role r, user ci, queue dead";
     assert!(names.join(", ").starts_with(expected), "{names:?}");
     assert_eq!(names.last().unwrap(), "quotas cluster");
-    assert!(steps(&all, &all, manner).is_empty());
+    assert!(steps(&all, &all, options).is_empty());
     // Pruning affects only the sections that the folder defines.
-    let prune = Manner { prune: true, ..manner };
+    let prune = PlanOptions { prune: true, ..options };
     assert!(steps("Queues: []\n", PARTS, prune).is_empty());
     let none = "Users: []\nRoles: []\nPolicies: []\nOrganizationalUnits: []\nControlPolicies: []\nAccounts: []\n";
     let deleted = [
@@ -216,14 +216,14 @@ fn parts_come_before_what_needs_them_and_go_after_it() {
     assert_eq!(steps(none, PARTS, prune), deleted);
     // Reformatting a policy is not a change.
     let other = PARTS.replace(r#""Effect":"Deny","Action":"*","#, r#""Action": "*", "Effect": "Deny", "#);
-    assert!(steps(&other, PARTS, manner).is_empty());
+    assert!(steps(&other, PARTS, options).is_empty());
     let moved = PARTS.replace("ParentId: '<unit:/a/b>'", "State: CLOSED").replace("shop/ci", "shop/cd");
     assert_eq!(
-        steps(&moved, PARTS, manner),
+        steps(&moved, PARTS, options),
         ["Update account 000000000002 ParentId,State", "Update user ci Identities"]
     );
     let renamed =
-        super::differ::plan(&setup(&PARTS.replace("Path: /,", "Path: /a/,")).unwrap(), &setup(PARTS).unwrap(), manner);
+        super::plan::plan(&setup(&PARTS.replace("Path: /,", "Path: /a/,")).unwrap(), &setup(PARTS).unwrap(), options);
     assert_eq!(renamed.unwrap_err().to_string(), "the policy `p` cannot be changed: Path");
 }
 
@@ -231,16 +231,16 @@ fn parts_come_before_what_needs_them_and_go_after_it() {
 fn parts_read_back_as_the_same_bytes_and_empty_ones_stay() {
     let folder = tempfile::tempdir().unwrap();
     let first = setup(PARTS).unwrap();
-    first.write(folder.path(), Over::OwnFiles).unwrap();
+    first.write(folder.path(), OverwriteMode::OwnFiles).unwrap();
     assert_eq!(Setup::read(folder.path()).unwrap().0.files().unwrap(), first.files().unwrap());
     let users = fs::read_to_string(folder.path().join("users.yaml")).unwrap();
     let expected = "Users:\n- UserName: ci\n  Identities:\n  - spiffe://shop/ci\n  AttachedPolicyArns:\n  - arn:aws:iam::000000000001:policy/p\n";
-    assert_eq!(users.strip_prefix(HEAD), Some(expected));
+    assert_eq!(users.strip_prefix(FILE_HEADER), Some(expected));
     // An unquoted account id is read as a string.
     let roles = fs::read_to_string(folder.path().join("roles.yaml")).unwrap();
     assert!(roles.contains(r#""Principal":{"AWS":"000000000001"}"#), "{roles}");
     let none = Setup { users: Some(BTreeMap::new()), ..Setup::default() };
-    assert_eq!(none.files().unwrap()[Path::new("users.yaml")], format!("{HEAD}Users: []\n"));
+    assert_eq!(none.files().unwrap()[Path::new("users.yaml")], format!("{FILE_HEADER}Users: []\n"));
 }
 
 #[test]
@@ -278,11 +278,11 @@ fn connections_without_secrets_can_be_applied() {
     let without = "Connections:\n- {Name: c, State: DEAUTHORIZED}\n";
     // A deauthorized API key connection, as earlier releases exported it.
     let earlier = "Connections:\n- {Name: c, AuthParameters: {ApiKeyAuthParameters: {ApiKeyName: '', ApiKeyValue: {Env: KEY}}}}\n";
-    let manner = Manner { renew_secrets: true, ..Manner::default() };
-    assert!(steps(without, earlier, manner).is_empty() && steps(earlier, without, manner).is_empty());
-    assert_eq!(steps(without, signing, manner), ["Update connection c AuthParameters,State"]);
-    assert_eq!(steps(signing, without, manner), ["Update connection c AuthParameters,State"]);
-    let plan = plan(&setup(without).unwrap(), &Setup::default(), manner).unwrap();
+    let options = PlanOptions { renew_secrets: true, ..PlanOptions::default() };
+    assert!(steps(without, earlier, options).is_empty() && steps(earlier, without, options).is_empty());
+    assert_eq!(steps(without, signing, options), ["Update connection c AuthParameters,State"]);
+    assert_eq!(steps(signing, without, options), ["Update connection c AuthParameters,State"]);
+    let plan = plan(&setup(without).unwrap(), &Setup::default(), options).unwrap();
     assert!(plan.steps[0].needs_secrets().is_none());
     assert!(told("Connections:\n- {Name: c}\n").contains("or set `State: DEAUTHORIZED`"));
 }
@@ -292,7 +292,13 @@ fn generic_resources_keep_their_file_format() {
     let text = "ApiDestinations:\n- Name: d\n  Description: e\n  ConnectionArn: c\n  InvocationEndpoint: h\n  HttpMethod: PUT\n";
     let with_rate = |rate| format!("{text}  InvocationRateLimitPerSecond: {rate}\n");
     for (read, written) in [(with_rate(5), with_rate(5)), (with_rate(300), text.to_owned())] {
-        assert_eq!(setup(&read).unwrap().files().unwrap()[Path::new("destinations.yaml")], format!("{HEAD}{written}"));
+        assert_eq!(
+            setup(&read).unwrap().files().unwrap()[Path::new("destinations.yaml")],
+            format!("{FILE_HEADER}{written}")
+        );
     }
-    assert_eq!(steps(text, &with_rate(5), Manner::default()), ["Update destination d InvocationRateLimitPerSecond"]);
+    assert_eq!(
+        steps(text, &with_rate(5), PlanOptions::default()),
+        ["Update destination d InvocationRateLimitPerSecond"]
+    );
 }

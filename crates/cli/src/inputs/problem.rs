@@ -33,7 +33,7 @@ impl Problem {
         let hint = format!("{advice} the allowed keys are `{}`", allowed.join("`, `"));
         // Without a space after the colon, YAML takes `Password:secret` for a key.
         let key = key.split_inclusive([':', '=']).next().unwrap_or(key);
-        Self::new(line, format!("unknown key `{}`", crate::output::cut(key))).with_hint(hint)
+        Self::new(line, format!("unknown key `{}`", crate::output::truncate_cell(key))).with_hint(hint)
     }
 
     /// A required key that is absent.

@@ -2,25 +2,25 @@
 
 use bascule_api::iam::v1::{ConsideredStatement, ContextEntry, EvaluationResult, PolicyDecision};
 
-use crate::output::record::{Item, Record};
-use crate::output::{Part, View, whole_rows};
+use crate::output::record::{Record, RecordValue};
+use crate::output::{CommandOutput, OutputBlock, whole_rows};
 
 /// Converts a decision to a record, keeping `Statements` even when empty.
 fn record(it: &EvaluationResult) -> Record {
-    let statements = Record::all(&it.statements).into_iter().map(Item::Record).collect();
+    let statements = Record::all(&it.statements).into_iter().map(RecordValue::Record).collect();
     Record::of(it).without(&["Statements"]).items("Statements", statements)
 }
 
 /// Shows one decision, with the verdict first. `given` holds the context keys from `--key`.
-pub fn one(it: &EvaluationResult, given: &[ContextEntry], control_index: u64) -> View {
+pub fn one(it: &EvaluationResult, given: &[ContextEntry], control_index: u64) -> CommandOutput {
     let parts = vec![
-        Part::Line(verdict(it)),
-        Part::Line(format!("{} on {}", it.action_name, it.resource_arn)),
+        OutputBlock::Line(verdict(it)),
+        OutputBlock::Line(format!("{} on {}", it.action_name, it.resource_arn)),
         statements(&it.statements),
     ];
-    let mut view = View::new(parts, record(it).number("ControlIndex", control_index));
+    let mut view = CommandOutput::new(parts, record(it).number("ControlIndex", control_index));
     if !it.missing_context_keys.is_empty() {
-        view.add(Part::Block(missing(it, given)));
+        view.add(OutputBlock::Block(missing(it, given)));
     }
     view
 }
@@ -36,7 +36,7 @@ fn verdict(it: &EvaluationResult) -> String {
 
 /// Lists the statements that cover the action, in evaluation order. Nothing is truncated, because a policy's name is at
 /// the end of its ARN.
-fn statements(all: &[ConsideredStatement]) -> Part {
+fn statements(all: &[ConsideredStatement]) -> OutputBlock {
     let columns = [
         ("LAYER", "Layer"),
         ("LEVEL", "Level"),
@@ -48,7 +48,7 @@ fn statements(all: &[ConsideredStatement]) -> Part {
     ];
     let named = |it: &ConsideredStatement| Record::of(it).text("Name", &name(it));
     match all.is_empty() {
-        true => Part::Line("no policy statement covers this action".to_owned()),
+        true => OutputBlock::Line("no policy statement covers this action".to_owned()),
         false => whole_rows(&all.iter().map(named).collect::<Vec<_>>(), &columns),
     }
 }
@@ -81,12 +81,12 @@ fn missing(it: &EvaluationResult, given: &[ContextEntry]) -> Vec<String> {
 }
 
 /// A list of decisions.
-pub fn many(results: &[EvaluationResult], control_index: u64) -> View {
+pub fn many(results: &[EvaluationResult], control_index: u64) -> CommandOutput {
     let columns =
         [("ACTION", "ActionName"), ("RESOURCE", "ResourceArn"), ("DECISION", "Decision"), ("REASON", "Reason")];
     let more = [("MISSING KEYS", "MissingContextKeys")];
-    let view = View::list("Results", results.iter().map(record).collect(), &columns, &more, "no results");
+    let view = CommandOutput::list("Results", results.iter().map(record).collect(), &columns, &more, "no results");
     // Do not truncate: the end of the reason names the deciding statement.
     let parts = vec![whole_rows(&results.iter().map(record).collect::<Vec<_>>(), &columns)];
-    View { parts, json: view.json.clone().number("ControlIndex", control_index), ..view }
+    CommandOutput { parts, json: view.json.clone().number("ControlIndex", control_index), ..view }
 }

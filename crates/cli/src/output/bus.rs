@@ -2,11 +2,11 @@
 
 use bascule_api::v1::EventBus;
 
-use crate::output::View;
+use crate::output::CommandOutput;
 use crate::output::record::Record;
 
 /// A list of buses.
-pub fn list(buses: &[EventBus]) -> View {
+pub fn list(buses: &[EventBus]) -> CommandOutput {
     let columns = [("NAME", "Name"), ("DESCRIPTION", "Description"), ("CREATED", "CreationTime"), ("ARN", "Arn")];
     let more = [
         ("KEY", "KmsKeyIdentifier"),
@@ -14,5 +14,5 @@ pub fn list(buses: &[EventBus]) -> View {
         ("LOG", "LogConfig.Level"),
         ("CHANGED", "LastModifiedTime"),
     ];
-    View::list("EventBuses", Record::all(buses), &columns, &more, "no buses")
+    CommandOutput::list("EventBuses", Record::all(buses), &columns, &more, "no buses")
 }

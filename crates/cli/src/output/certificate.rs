@@ -2,12 +2,12 @@
 
 use bascule_api::admin::v1::RevokedCertificate;
 
-use crate::output::View;
+use crate::output::CommandOutput;
 use crate::output::record::Record;
 
 /// A list of revoked certificates.
-pub fn revoked(all: &[RevokedCertificate]) -> View {
+pub fn revoked(all: &[RevokedCertificate]) -> CommandOutput {
     let columns =
         [("SERIAL", "SerialNumber"), ("IDENTITY", "Identity"), ("REVOKED", "RevocationTime"), ("REASON", "Reason")];
-    View::list("RevokedCertificates", Record::all(all), &columns, &[], "no revoked certificates")
+    CommandOutput::list("RevokedCertificates", Record::all(all), &columns, &[], "no revoked certificates")
 }

@@ -8,8 +8,8 @@ use bascule_api::admin::v1::{
 use bascule_model::size;
 use bascule_model::time::Millis;
 
-use crate::output::record::{Item, Record};
-use crate::output::{Part, View, availability, rows};
+use crate::output::record::{Record, RecordValue};
+use crate::output::{CommandOutput, OutputBlock, availability, rows};
 
 /// A node whose clock is off by more than this gives up leadership of its groups.
 const CLOCK_LIMIT_MS: u64 = 2_000;
@@ -20,18 +20,18 @@ pub fn node(node: &Node) -> Record {
 }
 
 /// A list of nodes.
-pub fn nodes(nodes: &[Node]) -> View {
+pub fn nodes(nodes: &[Node]) -> CommandOutput {
     let columns = [("NODE", "Id"), ("ZONE", "Zone"), ("STATE", "State"), ("ADDRESS", "Address"), ("BUILD", "Build")];
     let more = [("API", "ApiAddress"), ("NAMES", "Names"), ("JOINED", "JoinedTime"), ("CHANGED", "LastModifiedTime")];
-    View::list("Nodes", nodes.iter().map(node).collect(), &columns, &more, "no nodes are registered")
+    CommandOutput::list("Nodes", nodes.iter().map(node).collect(), &columns, &more, "no nodes are registered")
 }
 
 /// A list of join tokens.
-pub fn tokens(tokens: &[JoinToken]) -> View {
+pub fn tokens(tokens: &[JoinToken]) -> CommandOutput {
     let columns =
         [("TOKEN", "Id"), ("ZONE", "Zone"), ("GOOD UNTIL", "ExpirationTime"), ("USED BY NODE", "UsedByNodeId")];
     let more = [("CREATED", "CreationTime")];
-    View::list("JoinTokens", Record::all(tokens), &columns, &more, "no join tokens")
+    CommandOutput::list("JoinTokens", Record::all(tokens), &columns, &more, "no join tokens")
 }
 
 /// The name of a group.
@@ -39,14 +39,14 @@ fn name(group: u32) -> String {
     if group == 0 { "control".to_owned() } else { format!("shard-{group}") }
 }
 
-fn listed(nodes: &[u64]) -> String {
+fn join_ids(nodes: &[u64]) -> String {
     nodes.iter().map(u64::to_string).collect::<Vec<String>>().join(", ")
 }
 
 /// Formats a plan, with one line for each group that changes.
 pub fn plan_lines(plan: &Plan) -> Vec<String> {
     let line = |it: &GroupAssignment| {
-        let steps = plan.steps.iter().filter(|step| step.group_id == it.group_id).map(step_words);
+        let steps = plan.steps.iter().filter(|step| step.group_id == it.group_id).map(describe_step);
         let steps = steps.collect::<Vec<String>>().join(", then ");
         let steps = if steps.is_empty() { "nothing to move".to_owned() } else { steps };
         format!("{}: {steps}", name(it.group_id))
@@ -54,8 +54,8 @@ pub fn plan_lines(plan: &Plan) -> Vec<String> {
     plan.assignments.iter().map(line).collect()
 }
 
-fn step_words(step: &PlanStep) -> String {
-    let nodes = listed(&step.node_ids);
+fn describe_step(step: &PlanStep) -> String {
+    let nodes = join_ids(&step.node_ids);
     match step.action() {
         PlanAction::AddLearner => format!("add learner {nodes}"),
         PlanAction::ChangeVoters => format!("set voters to {nodes}"),
@@ -79,13 +79,13 @@ pub fn upgrade_lines(it: &Upgrade) -> Vec<String> {
         lines.push(format!(
             "an upgrade to level {} is in progress; upgrade the nodes that still run an older build: {}",
             it.highest_level,
-            listed(&it.older_node_ids)
+            join_ids(&it.older_node_ids)
         ));
     }
     if !it.silent_node_ids.is_empty() {
         lines.push(format!(
             "these nodes are not responding, so their build is unknown: {}",
-            listed(&it.silent_node_ids)
+            join_ids(&it.silent_node_ids)
         ));
     }
     if it.older_node_ids.is_empty() && it.next_level > it.level {
@@ -106,7 +106,7 @@ pub fn upgrade_lines(it: &Upgrade) -> Vec<String> {
     lines
 }
 
-fn sight(it: &NodeSight) -> Record {
+fn node_status_record(it: &NodeSight) -> Record {
     Record::of(it).without(&["ModifiedIndex"])
 }
 
@@ -114,7 +114,7 @@ fn sight(it: &NodeSight) -> Record {
 fn disk(it: &NodeDisk) -> Record {
     let sizes =
         [("FreeBytes", it.free_bytes), ("TotalBytes", it.total_bytes), ("RefuseBelowBytes", it.refuse_below_bytes)];
-    Record::of(it).reworded(sizes.map(|(name, bytes)| (name, size::show(bytes))))
+    Record::of(it).with_replaced(sizes.map(|(name, bytes)| (name, size::format(bytes))))
 }
 
 /// The greatest lag of a group's replicas, if one is known.
@@ -126,7 +126,7 @@ fn group(it: &Group) -> Record {
     let of = |votes: bool| {
         let nodes: Vec<u64> =
             it.replicas.iter().filter(|replica| replica.votes == votes).map(|replica| replica.node_id).collect();
-        listed(&nodes)
+        join_ids(&nodes)
     };
     let leader = if it.leader_node_id == 0 { "none".to_owned() } else { it.leader_node_id.to_string() };
     let record = Record::new()
@@ -145,46 +145,46 @@ fn group(it: &Group) -> Record {
 }
 
 /// Shows the cluster's status, with problems first.
-pub fn status(answer: &DescribeClusterResponse) -> View {
-    let nodes: Vec<Record> = answer.nodes.iter().map(sight).collect();
-    let groups: Vec<Record> = answer.groups.iter().map(group).collect();
-    let wrong = wrong(answer);
-    let head = format!("cluster {} as node {} sees it", answer.cluster_id, answer.seen_from_node_id);
-    let mut parts = vec![Part::Line(head)];
+pub fn status(response: &DescribeClusterResponse) -> CommandOutput {
+    let nodes: Vec<Record> = response.nodes.iter().map(node_status_record).collect();
+    let groups: Vec<Record> = response.groups.iter().map(group).collect();
+    let wrong = find_problems(response);
+    let head = format!("cluster {} as node {} sees it", response.cluster_id, response.seen_from_node_id);
+    let mut parts = vec![OutputBlock::Line(head)];
     parts.push(match wrong.is_empty() {
-        true => Part::Line("no problems found".to_owned()),
-        false => Part::Block(wrong.clone()),
+        true => OutputBlock::Line("no problems found".to_owned()),
+        false => OutputBlock::Block(wrong.clone()),
     });
     if !nodes.is_empty() {
         parts.push(rows(&nodes, &NODE_COLUMNS));
     }
-    if !answer.disks.is_empty() {
-        parts.push(rows(&answer.disks.iter().map(disk).collect::<Vec<Record>>(), &DISK_COLUMNS));
+    if !response.disks.is_empty() {
+        parts.push(rows(&response.disks.iter().map(disk).collect::<Vec<Record>>(), &DISK_COLUMNS));
     }
     parts.push(rows(&groups, &GROUP_COLUMNS));
-    let moves = answer.plan.as_ref().map(plan_lines).unwrap_or_default();
+    let moves = response.plan.as_ref().map(plan_lines).unwrap_or_default();
     if !moves.is_empty() {
         let lines = std::iter::once("pending moves:".to_owned()).chain(moves);
-        parts.push(Part::Block(lines.collect()));
+        parts.push(OutputBlock::Block(lines.collect()));
     }
-    if let Some(it) = &answer.upgrade {
-        parts.push(Part::Block(upgrade_lines(it)));
+    if let Some(it) = &response.upgrade {
+        parts.push(OutputBlock::Block(upgrade_lines(it)));
     }
     let json = Record::new()
-        .text("ClusterId", &answer.cluster_id)
-        .text("Arn", &answer.arn)
-        .number("SeenFromNodeId", answer.seen_from_node_id)
-        .items("Wrong", wrong.into_iter().map(Item::Text).collect())
-        .items("Nodes", nodes.into_iter().map(Item::Record).collect())
-        .items("Groups", groups.into_iter().map(Item::Record).collect())
-        .record("Plan", answer.plan.as_ref().map(Record::with_empty_lists).unwrap_or_default());
-    let json = match &answer.upgrade {
+        .text("ClusterId", &response.cluster_id)
+        .text("Arn", &response.arn)
+        .number("SeenFromNodeId", response.seen_from_node_id)
+        .items("Wrong", wrong.into_iter().map(RecordValue::Text).collect())
+        .items("Nodes", nodes.into_iter().map(RecordValue::Record).collect())
+        .items("Groups", groups.into_iter().map(RecordValue::Record).collect())
+        .record("Plan", response.plan.as_ref().map(Record::with_empty_lists).unwrap_or_default());
+    let json = match &response.upgrade {
         Some(it) => json.record("Upgrade", Record::with_empty_lists(it)),
         // Nodes with an older build do not report upgrades.
         None => json,
     };
-    let json = json.list("Disks", Record::all(&answer.disks).into_iter().map(Item::Record).collect());
-    View::new(parts, json)
+    let json = json.list("Disks", Record::all(&response.disks).into_iter().map(RecordValue::Record).collect());
+    CommandOutput::new(parts, json)
 }
 
 const NODE_COLUMNS: [(&str, &str); 8] = [
@@ -217,10 +217,10 @@ const GROUP_COLUMNS: [(&str, &str); 7] = [
 ];
 
 /// Lists the cluster's problems and their remedies, most severe first.
-pub fn wrong(answer: &DescribeClusterResponse) -> Vec<String> {
-    let mut lines = Vec::from_iter(availability::outage(answer));
-    lines.extend(answer.disks.iter().filter_map(full));
-    for it in &answer.nodes {
+pub fn find_problems(response: &DescribeClusterResponse) -> Vec<String> {
+    let mut lines = Vec::from_iter(availability::outage(response));
+    lines.extend(response.disks.iter().filter_map(disk_warning));
+    for it in &response.nodes {
         let node = it.node.clone().unwrap_or_default();
         if !it.reachable && node.state() != NodeState::Joining {
             lines.push(availability::unresponsive(&node, it.silent_ms));
@@ -246,13 +246,13 @@ pub fn wrong(answer: &DescribeClusterResponse) -> Vec<String> {
             ));
         }
     }
-    lines.extend(availability::at_risk(answer));
-    lines.extend(answer.ending_certificates.iter().map(ending));
+    lines.extend(availability::at_risk(response));
+    lines.extend(response.ending_certificates.iter().map(expiry_warning));
     lines
 }
 
 /// Describes a certificate that expires soon, and the remedy.
-fn ending(it: &EndingCertificate) -> String {
+fn expiry_warning(it: &EndingCertificate) -> String {
     let seconds = it.expiration_time.as_ref().map_or(0, |time| time.seconds);
     let until = Millis(seconds.unsigned_abs().saturating_mul(1_000)).rfc3339_seconds();
     let identity = &it.identity;
@@ -274,8 +274,8 @@ fn ending(it: &EndingCertificate) -> String {
 }
 
 /// Describes a disk that is low on space.
-fn full(it: &NodeDisk) -> Option<String> {
-    let (free, refuse) = (size::show(it.free_bytes), size::show(it.refuse_below_bytes));
+fn disk_warning(it: &NodeDisk) -> Option<String> {
+    let (free, refuse) = (size::format(it.free_bytes), size::format(it.refuse_below_bytes));
     let what = match it.stage() {
         DiskStage::Unspecified | DiskStage::Ample => return None,
         DiskStage::Low => format!("is filling up: {free} free; below {refuse} the node rejects new events"),
@@ -340,8 +340,8 @@ mod tests {
             (vec![node(3, NodeState::Joining, false, 0)], vec![], vec!["node 3 has been admitted"]),
             (vec![node(3, NodeState::Draining, true, 0)], vec![], vec!["node 3 is drained"]),
         ] {
-            let answer = DescribeClusterResponse { nodes, groups, ..Default::default() };
-            let lines = wrong(&answer);
+            let response = DescribeClusterResponse { nodes, groups, ..Default::default() };
+            let lines = find_problems(&response);
             assert_eq!(lines.len(), starts.len(), "{lines:?}");
             for (line, start) in lines.iter().zip(starts) {
                 assert!(line.starts_with(start), "{line}");
@@ -395,7 +395,8 @@ mod tests {
             let (identity, reason) = ("x".to_owned(), "no key".to_owned());
             let ending =
                 EndingCertificate { owner: owner.into(), identity, reason, expiration_time, ..Default::default() };
-            let lines = wrong(&DescribeClusterResponse { ending_certificates: vec![ending], ..Default::default() });
+            let lines =
+                find_problems(&DescribeClusterResponse { ending_certificates: vec![ending], ..Default::default() });
             assert!(lines.len() == 1 && lines[0].starts_with(start) && lines[0].contains(part), "{lines:?}");
         }
     }
@@ -416,7 +417,7 @@ mod tests {
                 refuse_below_bytes: 50 * mib,
                 stage: stage.into(),
             };
-            let lines = wrong(&DescribeClusterResponse { disks: vec![disk], ..Default::default() });
+            let lines = find_problems(&DescribeClusterResponse { disks: vec![disk], ..Default::default() });
             assert_eq!(lines.len(), usize::from(expected.is_some()), "{lines:?}");
             assert!(expected.is_none_or(|expected| lines[0].starts_with(expected)), "{lines:?}");
         }

@@ -2,11 +2,11 @@
 
 use bascule_api::v1::Connection;
 
-use crate::output::View;
+use crate::output::CommandOutput;
 use crate::output::record::Record;
 
 /// A list of connections.
-pub fn list(connections: &[Connection]) -> View {
+pub fn list(connections: &[Connection]) -> CommandOutput {
     let columns = [
         ("NAME", "Name"),
         ("STATE", "ConnectionState"),
@@ -20,5 +20,5 @@ pub fn list(connections: &[Connection]) -> View {
         ("CREATED", "CreationTime"),
         ("CHANGED", "LastModifiedTime"),
     ];
-    View::list("Connections", Record::all(connections), &columns, &more, "no connections")
+    CommandOutput::list("Connections", Record::all(connections), &columns, &more, "no connections")
 }

@@ -2,12 +2,12 @@
 
 use bascule_api::admin::v1::DeadLetter;
 
-use crate::link::Rest;
+use crate::client::RemainingItems;
 use crate::output::record::Record;
-use crate::output::{Part, View};
+use crate::output::{CommandOutput, OutputBlock};
 
 /// Lists dead letters and notes whether there are more. Tables omit the event bodies.
-pub fn list(letters: &[DeadLetter], rest: Rest) -> View {
+pub fn list(letters: &[DeadLetter], rest: RemainingItems) -> CommandOutput {
     let columns = [
         ("SINCE", "DeadLetteredTime"),
         ("EVENT", "EventId"),
@@ -18,9 +18,9 @@ pub fn list(letters: &[DeadLetter], rest: Rest) -> View {
         ("MESSAGE", "ERROR_MESSAGE"),
     ];
     let more = [("TARGET ARN", "TARGET_ARN"), ("EXHAUSTED", "EXHAUSTED_RETRY_CONDITION")];
-    let mut view = View::list("DeadLetters", Record::all(letters), &columns, &more, "no dead letters");
-    if rest == Rest::More {
-        view.add(Part::Line("there are more dead letters; raise `--limit` to list them".to_owned()));
+    let mut view = CommandOutput::list("DeadLetters", Record::all(letters), &columns, &more, "no dead letters");
+    if rest == RemainingItems::More {
+        view.add(OutputBlock::Line("there are more dead letters; raise `--limit` to list them".to_owned()));
         view.json = view.json.flag("Truncated", true);
     }
     view

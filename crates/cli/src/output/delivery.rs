@@ -3,10 +3,10 @@
 use bascule_api::admin::v1::{DeliveryState, TargetDelivery};
 
 use crate::output::record::Record;
-use crate::output::{Part, View};
+use crate::output::{CommandOutput, OutputBlock};
 
 /// Lists the delivery counts of a rule's targets.
-pub fn list(targets: &[TargetDelivery]) -> View {
+pub fn list(targets: &[TargetDelivery]) -> CommandOutput {
     let columns = [
         ("TARGET", "TargetId"),
         ("STATE", "State"),
@@ -20,11 +20,14 @@ pub fn list(targets: &[TargetDelivery]) -> View {
     ];
     let more = [("REASON", "Reason"), ("ARN", "TargetArn")];
     let none = "the rule has no such targets";
-    let view = View::list("Targets", Record::all(targets), &columns, &more, none);
-    let told: Vec<Part> =
-        targets.iter().filter_map(|target| forbidden(target).or_else(|| failing(target))).map(Part::Line).collect();
-    let above = |below: Vec<Part>| told.iter().cloned().chain(below).collect();
-    View { parts: above(view.parts), wide: view.wide.map(above), ..view }
+    let view = CommandOutput::list("Targets", Record::all(targets), &columns, &more, none);
+    let told: Vec<OutputBlock> = targets
+        .iter()
+        .filter_map(|target| forbidden(target).or_else(|| failing(target)))
+        .map(OutputBlock::Line)
+        .collect();
+    let above = |below: Vec<OutputBlock>| told.iter().cloned().chain(below).collect();
+    CommandOutput { parts: above(view.parts), wide: view.wide.map(above), ..view }
 }
 
 /// Returns a warning if policies deny delivery to the target. Checks the reason as well as the state, because a target

@@ -2,11 +2,11 @@
 
 use bascule_api::v1::ApiDestination;
 
-use crate::output::View;
+use crate::output::CommandOutput;
 use crate::output::record::Record;
 
 /// A list of destinations.
-pub fn list(destinations: &[ApiDestination]) -> View {
+pub fn list(destinations: &[ApiDestination]) -> CommandOutput {
     let columns = [
         ("NAME", "Name"),
         ("STATE", "ApiDestinationState"),
@@ -20,5 +20,5 @@ pub fn list(destinations: &[ApiDestination]) -> View {
         ("CREATED", "CreationTime"),
         ("ARN", "ApiDestinationArn"),
     ];
-    View::list("ApiDestinations", Record::all(destinations), &columns, &more, "no destinations")
+    CommandOutput::list("ApiDestinations", Record::all(destinations), &columns, &more, "no destinations")
 }

@@ -2,18 +2,18 @@
 
 use serde::de::IgnoredAny;
 
-use crate::output::Part;
+use crate::output::OutputBlock;
 
 /// Shows a document under a heading.
-pub fn below(head: &str, document: &str) -> Part {
+pub fn with_heading(head: &str, document: &str) -> OutputBlock {
     let mut lines = vec![head.to_owned()];
     lines.extend(indented(document).lines().map(str::to_owned));
-    Part::Block(lines)
+    OutputBlock::Block(lines)
 }
 
 /// Shows a document without a heading.
-pub fn alone(document: &str) -> Part {
-    Part::Block(indented(document).lines().map(str::to_owned).collect())
+pub fn without_heading(document: &str) -> OutputBlock {
+    OutputBlock::Block(indented(document).lines().map(str::to_owned).collect())
 }
 
 /// Indents JSON, preserving key order and the spelling of values. Invalid JSON is returned unchanged.

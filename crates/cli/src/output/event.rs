@@ -7,12 +7,15 @@ use serde_json::Value;
 
 use crate::inputs::events::Origin;
 use crate::limits::FAILURES_SHOWN_MAX_COUNT;
-use crate::output::record::{Item, Record};
-use crate::output::{Format, Part, View, cut, program, safe, visible, whole_rows};
+use crate::output::record::{Record, RecordValue};
+use crate::output::{
+    CommandOutput, OutputBlock, OutputFormat, escape_controls, escape_json_controls, truncate_cell, whole_rows,
+    write_machine_readable,
+};
 
 /// The result of publishing one entry.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Fate {
+pub enum PublishResult {
     /// Accepted; the id is empty when it was only validated.
     Accepted {
         /// The event id.
@@ -31,7 +34,7 @@ pub enum Fate {
 
 /// The results of publishing all entries.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Report {
+pub struct PublishReport {
     /// Entries that were accepted.
     pub accepted_count: u64,
     /// Entries that were refused, plus lines that could not be parsed.
@@ -39,7 +42,7 @@ pub struct Report {
     /// Entries whose outcome is unknown.
     pub unknown_count: u64,
     /// Line numbers with their results. Accepted entries are included only if `keeps_ids` is set.
-    pub fates: Vec<(Origin, Fate)>,
+    pub statuses: Vec<(Origin, PublishResult)>,
     /// The first line that was not sent, if publishing stopped early.
     pub not_sent_from: Option<Origin>,
     /// The highest control index in the responses.
@@ -50,16 +53,16 @@ pub struct Report {
     pub is_validated_only: bool,
 }
 
-impl Report {
+impl PublishReport {
     /// Records the result of the entry on `line`.
-    pub fn add(&mut self, origin: Origin, fate: Fate) {
-        match &fate {
-            Fate::Accepted { .. } => self.accepted_count += 1,
-            Fate::Failed { .. } => self.failed_count += 1,
-            Fate::Unknown => self.unknown_count += 1,
+    pub fn add(&mut self, origin: Origin, status: PublishResult) {
+        match &status {
+            PublishResult::Accepted { .. } => self.accepted_count += 1,
+            PublishResult::Failed { .. } => self.failed_count += 1,
+            PublishResult::Unknown => self.unknown_count += 1,
         }
-        if self.keeps_ids || !matches!(fate, Fate::Accepted { .. }) {
-            self.fates.push((origin, fate));
+        if self.keeps_ids || !matches!(status, PublishResult::Accepted { .. }) {
+            self.statuses.push((origin, status));
         }
     }
 
@@ -74,30 +77,35 @@ impl Report {
     }
 
     /// Renders the report, sorted by line number.
-    pub fn view(mut self) -> View {
-        self.fates.sort();
-        let mut parts = vec![Part::Line(self.summary())];
+    pub fn view(mut self) -> CommandOutput {
+        self.statuses.sort();
+        let mut parts = vec![OutputBlock::Line(self.summary())];
         // Table output shows the event id only for a single entry.
-        if let [(_, Fate::Accepted { id })] = self.fates.as_slice()
+        if let [(_, PublishResult::Accepted { id })] = self.statuses.as_slice()
             && !id.is_empty()
         {
-            parts.push(Part::Line(format!("event id {id}")));
+            parts.push(OutputBlock::Line(format!("event id {id}")));
         }
         if self.unknown_count > 0 {
-            let unknown = self.fates.iter().filter(|(_, fate)| *fate == Fate::Unknown).map(|(origin, _)| origin);
+            let unknown =
+                self.statuses.iter().filter(|(_, status)| *status == PublishResult::Unknown).map(|(origin, _)| origin);
             let lines = match unknown.clone().map(|origin| origin.entry).collect::<Option<Vec<_>>>() {
                 Some(entries) => ranges(entries.into_iter(), ("entry", "entries")),
                 None => ranges(unknown.map(|origin| origin.line), ("line", "lines")),
             };
-            parts.push(Part::Line(format!("outcome unknown for {lines}: possibly published, so not retried")));
+            parts.push(OutputBlock::Line(format!("outcome unknown for {lines}: possibly published, so not retried")));
         }
         if let Some(Origin { entry: Some(entry), .. }) = self.not_sent_from {
-            parts.push(Part::Line(format!("not sent: from entry {entry} on")));
+            parts.push(OutputBlock::Line(format!("not sent: from entry {entry} on")));
         } else if let Some(Origin { line, .. }) = self.not_sent_from {
-            parts.push(Part::Line(format!("not sent: from line {line} on")));
+            parts.push(OutputBlock::Line(format!("not sent: from line {line} on")));
         }
-        let failures: Vec<Record> =
-            self.fates.iter().filter(|(_, fate)| matches!(fate, Fate::Failed { .. })).map(record).collect();
+        let failures: Vec<Record> = self
+            .statuses
+            .iter()
+            .filter(|(_, status)| matches!(status, PublishResult::Failed { .. }))
+            .map(record)
+            .collect();
         if !failures.is_empty() {
             let mut columns = vec![("LINE", "Line"), ("CODE", "ErrorCode"), ("MESSAGE", "ErrorMessage")];
             if failures.iter().any(|it| it.get("Entry").is_some()) {
@@ -106,9 +114,9 @@ impl Report {
             parts.push(whole_rows(&failures[..failures.len().min(FAILURES_SHOWN_MAX_COUNT)], &columns));
         }
         if let Some(more) = failures.len().checked_sub(FAILURES_SHOWN_MAX_COUNT).filter(|more| *more > 0) {
-            parts.push(Part::Line(format!("and {more} more failures; `-o json` lists them all")));
+            parts.push(OutputBlock::Line(format!("and {more} more failures; `-o json` lists them all")));
         }
-        View::new(parts, self.json())
+        CommandOutput::new(parts, self.json())
     }
 
     fn json(&self) -> Record {
@@ -116,7 +124,7 @@ impl Report {
             .number("AcceptedEntryCount", self.accepted_count)
             .number("FailedEntryCount", self.failed_count)
             .number("UnknownEntryCount", self.unknown_count)
-            .items("Entries", self.fates.iter().map(|fate| Item::Record(record(fate))).collect());
+            .items("Entries", self.statuses.iter().map(|status| RecordValue::Record(record(status))).collect());
         let json = match self.not_sent_from {
             Some(Origin { line, entry: None }) => json.number("NotSentFromLine", line),
             Some(Origin { line, entry: Some(entry) }) => {
@@ -128,15 +136,15 @@ impl Report {
     }
 }
 
-fn record((origin, fate): &(Origin, Fate)) -> Record {
+fn record((origin, status): &(Origin, PublishResult)) -> Record {
     let mut record = Record::new().number("Line", origin.line);
     if let Some(entry) = origin.entry {
         record = record.number("Entry", entry);
     }
-    match fate {
-        Fate::Accepted { id } => record.text("EventId", id),
-        Fate::Failed { code, message } => record.text("ErrorCode", code).text("ErrorMessage", message),
-        Fate::Unknown => record.text("ErrorCode", "OUTCOME_UNKNOWN"),
+    match status {
+        PublishResult::Accepted { id } => record.text("EventId", id),
+        PublishResult::Failed { code, message } => record.text("ErrorCode", code).text("ErrorMessage", message),
+        PublishResult::Unknown => record.text("ErrorCode", "OUTCOME_UNKNOWN"),
     }
 }
 
@@ -162,28 +170,30 @@ fn ranges(lines: impl Iterator<Item = u64>, (one, many): (&str, &str)) -> String
 ///
 /// # Errors
 /// Fails if writing to `to` fails.
-pub fn tailed(event: &TailedEvent, format: Format, to: &mut dyn Write) -> io::Result<()> {
+pub fn write_tailed_event(event: &TailedEvent, format: OutputFormat, to: &mut dyn Write) -> io::Result<()> {
     let whole = match format {
-        Format::Json | Format::Jsonl => return writeln!(to, "{}", safe(&packed(&event.event))),
-        Format::Yaml => {
+        OutputFormat::Json | OutputFormat::Jsonl => {
+            return writeln!(to, "{}", escape_json_controls(&compact_json(&event.event)));
+        }
+        OutputFormat::Yaml => {
             writeln!(to, "---")?;
             let record = Record::new().text("EventId", &event.event_id).text("Event", &event.event);
-            return program(&record, format, to);
+            return write_machine_readable(&record, format, to);
         }
-        Format::Wide => true,
-        Format::Table => false,
+        OutputFormat::Wide => true,
+        OutputFormat::Table => false,
     };
     let value: Value = serde_json::from_str(&event.event).unwrap_or_default();
-    let field = |name: &str| value.get(name).and_then(Value::as_str).map_or_else(|| "-".to_owned(), visible);
+    let field = |name: &str| value.get(name).and_then(Value::as_str).map_or_else(|| "-".to_owned(), escape_controls);
     let detail = value.get("detail").map(Value::to_string).unwrap_or_default();
-    let detail = visible(&detail);
-    let detail = if whole { detail } else { cut(&detail) };
+    let detail = escape_controls(&detail);
+    let detail = if whole { detail } else { truncate_cell(&detail) };
     let (time, source, kind) = (field("time"), field("source"), field("detail-type"));
-    writeln!(to, "{time}  {source}  {kind}  {}  {detail}", visible(&event.event_id))
+    writeln!(to, "{time}  {source}  {kind}  {}  {detail}", escape_controls(&event.event_id))
 }
 
 /// Removes whitespace between JSON tokens, preserving number formats and duplicate keys.
-fn packed(text: &str) -> String {
+fn compact_json(text: &str) -> String {
     let mut packed = String::with_capacity(text.len());
     let (mut inside, mut escaped) = (false, false);
     for c in text.chars() {
@@ -214,7 +224,7 @@ mod tests {
             ("{\n\t\"a\"\r\n:{}}", r#"{"a":{}}"#),
             ("", ""),
         ] {
-            assert_eq!(packed(text), expected);
+            assert_eq!(compact_json(text), expected);
         }
     }
 
@@ -225,16 +235,16 @@ mod tests {
         let event = TailedEvent { event_id: "i".to_owned(), event: text.to_owned() };
         let json = r#"{"time":"2026-01-02T03:04:05Z","source":"shop","detail-type":"Paid\u001b[2J","detail":{"n":1}}"#;
         for (format, expected) in [
-            (Format::Table, "2026-01-02T03:04:05Z  shop  Paid\\u{1b}[2J  i  {\"n\":1}\n".to_owned()),
-            (Format::Jsonl, format!("{json}\n")),
-            (Format::Json, format!("{json}\n")),
+            (OutputFormat::Table, "2026-01-02T03:04:05Z  shop  Paid\\u{1b}[2J  i  {\"n\":1}\n".to_owned()),
+            (OutputFormat::Jsonl, format!("{json}\n")),
+            (OutputFormat::Json, format!("{json}\n")),
         ] {
             let mut out = Vec::new();
-            tailed(&event, format, &mut out).unwrap();
+            write_tailed_event(&event, format, &mut out).unwrap();
             assert_eq!(String::from_utf8(out).unwrap(), expected, "{format:?}");
         }
         let mut out = Vec::new();
-        tailed(&event, Format::Yaml, &mut out).unwrap();
+        write_tailed_event(&event, OutputFormat::Yaml, &mut out).unwrap();
         assert!(String::from_utf8(out).unwrap().starts_with("---\nEventId: i\nEvent: "));
     }
 }

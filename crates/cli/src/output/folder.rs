@@ -3,13 +3,13 @@
 use std::path::PathBuf;
 
 use crate::folder::Setup;
-use crate::folder::differ::{Action, Plan, Step};
-use crate::output::record::{Item, Record};
-use crate::output::{Part, View, warning};
+use crate::folder::plan::{ApplyPlan, ApplyStep, StepAction};
+use crate::output::record::{Record, RecordValue};
+use crate::output::{CommandOutput, OutputBlock, warning};
 
 /// The result of a step.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Fate {
+pub enum StepResult {
     /// The step is planned.
     Planned,
     /// The step is planned, but cannot be validated yet.
@@ -23,21 +23,21 @@ pub enum Fate {
 }
 
 /// Shows the steps of a plan with their results and warnings.
-pub fn steps(plan: &Plan, fates: &[Fate], warnings: &[Vec<String>]) -> View {
+pub fn steps(plan: &ApplyPlan, statuses: &[StepResult], warnings: &[Vec<String>]) -> CommandOutput {
     let none = Vec::new();
     let warnings_of = |at: usize| warnings.get(at).unwrap_or(&none);
-    let record = |(at, (step, fate)): (usize, (&Step, &Fate))| {
+    let record = |(at, (step, status)): (usize, (&ApplyStep, &StepResult))| {
         let action = match step.action {
-            Action::Create => "create",
-            Action::Update => "update",
-            Action::Delete => "delete",
+            StepAction::Create => "create",
+            StepAction::Update => "update",
+            StepAction::Delete => "delete",
         };
-        let (state, note) = match fate {
-            Fate::Planned => ("planned", ""),
-            Fate::Unchecked(why) => ("planned", why.as_str()),
-            Fate::Done => ("done", ""),
-            Fate::Refused(why) => ("refused", why.as_str()),
-            Fate::NotDone => ("not done", ""),
+        let (state, note) = match status {
+            StepResult::Planned => ("planned", ""),
+            StepResult::Unchecked(why) => ("planned", why.as_str()),
+            StepResult::Done => ("done", ""),
+            StepResult::Refused(why) => ("refused", why.as_str()),
+            StepResult::NotDone => ("not done", ""),
         };
         Record::new()
             .text("Action", action)
@@ -48,7 +48,7 @@ pub fn steps(plan: &Plan, fates: &[Fate], warnings: &[Vec<String>]) -> View {
             .text("Note", note)
             .texts("Warnings", warnings_of(at))
     };
-    let records = plan.steps.iter().zip(fates).enumerate().map(record).collect();
+    let records = plan.steps.iter().zip(statuses).enumerate().map(record).collect();
     let columns = [
         ("ACTION", "Action"),
         ("KIND", "Kind"),
@@ -57,26 +57,32 @@ pub fn steps(plan: &Plan, fates: &[Fate], warnings: &[Vec<String>]) -> View {
         ("STATE", "State"),
         ("NOTE", "Note"),
     ];
-    let mut view = View::list("Steps", records, &columns, &[], "nothing to do");
+    let mut view = CommandOutput::list("Steps", records, &columns, &[], "nothing to do");
     // Print warnings as separate lines, because a table would truncate them.
     for (at, step) in plan.steps.iter().enumerate() {
         for text in warnings_of(at) {
-            view.add(Part::Line(warning::line(&format!("{} `{}`: {text}", step.thing.kind(), step.thing.name()))));
+            view.add(OutputBlock::Line(warning::line(&format!(
+                "{} `{}`: {text}",
+                step.thing.kind(),
+                step.thing.name()
+            ))));
         }
     }
-    let count = |action: Action| plan.steps.iter().filter(|step| step.action == action).count();
-    let (create, update, delete) = (count(Action::Create), count(Action::Update), count(Action::Delete));
+    let count = |action: StepAction| plan.steps.iter().filter(|step| step.action == action).count();
+    let (create, update, delete) = (count(StepAction::Create), count(StepAction::Update), count(StepAction::Delete));
     if !plan.steps.is_empty() {
-        view.add(Part::Line(match fates.iter().any(|fate| matches!(fate, Fate::Done | Fate::NotDone)) {
-            false => format!("{create} to create, {update} to update, {delete} to delete"),
-            true => {
-                let done = fates.iter().filter(|fate| **fate == Fate::Done).count();
-                format!("{done} of {} steps done", plan.steps.len())
-            }
-        }));
+        view.add(OutputBlock::Line(
+            match statuses.iter().any(|status| matches!(status, StepResult::Done | StepResult::NotDone)) {
+                false => format!("{create} to create, {update} to update, {delete} to delete"),
+                true => {
+                    let done = statuses.iter().filter(|status| **status == StepResult::Done).count();
+                    format!("{done} of {} steps done", plan.steps.len())
+                }
+            },
+        ));
     }
     if plan.left_alone_count > 0 {
-        view.add(Part::Line(format!(
+        view.add(OutputBlock::Line(format!(
             "resources kept that are not in the folder: {}; use `--prune` to delete them",
             plan.left_alone_count
         )));
@@ -91,7 +97,7 @@ pub fn steps(plan: &Plan, fates: &[Fate], warnings: &[Vec<String>]) -> View {
 }
 
 /// Shows the resource counts and files of an export.
-pub fn exported(setup: &Setup, paths: &[PathBuf]) -> View {
+pub fn exported(setup: &Setup, paths: &[PathBuf]) -> CommandOutput {
     let rules = setup.buses.values().map(|bus| bus.rules.len()).sum::<usize>();
     let mut text = format!(
         "buses: {}, rules: {rules}, queues: {}, connections: {}",
@@ -103,20 +109,21 @@ pub fn exported(setup: &Setup, paths: &[PathBuf]) -> View {
         text += &format!(", {}: {}", kind.plural, setup.generic.of(kind).count());
     }
     let files: Vec<String> = paths.iter().map(|path| path.to_string_lossy().into_owned()).collect();
-    let mut parts = vec![Part::Line(text)];
-    parts.extend(files.iter().map(|file| Part::Line(file.clone())));
-    let secrets: Vec<Item> = setup
+    let mut parts = vec![OutputBlock::Line(text)];
+    parts.extend(files.iter().map(|file| OutputBlock::Line(file.clone())));
+    let secrets: Vec<RecordValue> = setup
         .connections
         .values()
         .flat_map(|connection| {
             let mut connection = connection.clone();
             let names = connection.secrets_mut().into_iter().filter_map(|(_, reference)| reference.variable());
-            names.map(Item::Text).collect::<Vec<_>>()
+            names.map(RecordValue::Text).collect::<Vec<_>>()
         })
         .collect();
     if !secrets.is_empty() {
         let names: Vec<String> = secrets.iter().map(ToString::to_string).collect();
-        parts.push(Part::Line(format!("secrets are not exported; `apply` takes them from {}", names.join(", "))));
+        parts
+            .push(OutputBlock::Line(format!("secrets are not exported; `apply` takes them from {}", names.join(", "))));
     }
-    View::new(parts, Record::new().texts("Files", &files).list("SecretVariables", secrets))
+    CommandOutput::new(parts, Record::new().texts("Files", &files).list("SecretVariables", secrets))
 }

@@ -2,11 +2,11 @@
 
 use bascule_api::iam::v1::{Account, OrganizationalUnit};
 
-use crate::output::View;
+use crate::output::CommandOutput;
 use crate::output::record::Record;
 
 /// A list of units.
-pub fn units(units: &[OrganizationalUnit]) -> View {
+pub fn units(units: &[OrganizationalUnit]) -> CommandOutput {
     let columns = [
         ("ID", "Id"),
         ("NAME", "Name"),
@@ -20,11 +20,11 @@ pub fn units(units: &[OrganizationalUnit]) -> View {
         ("CHANGED", "LastModifiedTime"),
         ("ARN", "Arn"),
     ];
-    View::list("OrganizationalUnits", Record::all(units), &columns, &more, "no units")
+    CommandOutput::list("OrganizationalUnits", Record::all(units), &columns, &more, "no units")
 }
 
 /// A list of accounts.
-pub fn accounts(accounts: &[Account]) -> View {
+pub fn accounts(accounts: &[Account]) -> CommandOutput {
     let columns = [
         ("ID", "Id"),
         ("NAME", "Name"),
@@ -40,5 +40,5 @@ pub fn accounts(accounts: &[Account]) -> View {
         ("CHANGED", "LastModifiedTime"),
         ("ARN", "Arn"),
     ];
-    View::list("Accounts", Record::all(accounts), &columns, &more, "no accounts")
+    CommandOutput::list("Accounts", Record::all(accounts), &columns, &more, "no accounts")
 }

@@ -3,22 +3,24 @@
 use bascule_api::iam::v1::{InlinePolicy, Role, User};
 
 use crate::output::record::Record;
-use crate::output::{Part, View, document};
+use crate::output::{CommandOutput, OutputBlock, document};
 
-fn below(policies: &[InlinePolicy]) -> impl Iterator<Item = Part> {
-    policies.iter().map(|it| document::below(&format!("inline policy `{}`:", it.policy_name), &it.policy_document))
+fn inline_policy_blocks(policies: &[InlinePolicy]) -> impl Iterator<Item = OutputBlock> {
+    policies
+        .iter()
+        .map(|it| document::with_heading(&format!("inline policy `{}`:", it.policy_name), &it.policy_document))
 }
 
 /// A user with its documents.
-pub fn one_user(it: &User) -> View {
+pub fn one_user(it: &User) -> CommandOutput {
     let json = Record::of(it);
-    let mut parts = vec![Part::Fields(json.clone().without(&["InlinePolicies"]).flat())];
-    parts.extend(below(&it.inline_policies));
-    View::new(parts, json)
+    let mut parts = vec![OutputBlock::Fields(json.clone().without(&["InlinePolicies"]).flat())];
+    parts.extend(inline_policy_blocks(&it.inline_policies));
+    CommandOutput::new(parts, json)
 }
 
 /// A list of users.
-pub fn users(users: &[User]) -> View {
+pub fn users(users: &[User]) -> CommandOutput {
     let columns = [
         ("NAME", "UserName"),
         ("PATH", "Path"),
@@ -32,22 +34,23 @@ pub fn users(users: &[User]) -> View {
         ("CHANGED", "LastModifiedTime"),
         ("ARN", "Arn"),
     ];
-    View::list("Users", Record::all(users), &columns, &more, "no users")
+    CommandOutput::list("Users", Record::all(users), &columns, &more, "no users")
 }
 
 /// A role with its documents.
-pub fn one_role(it: &Role) -> View {
+pub fn one_role(it: &Role) -> CommandOutput {
     let json = Record::of(it);
-    let mut parts = vec![Part::Fields(json.clone().without(&["AssumeRolePolicyDocument", "InlinePolicies"]).flat())];
+    let mut parts =
+        vec![OutputBlock::Fields(json.clone().without(&["AssumeRolePolicyDocument", "InlinePolicies"]).flat())];
     if !it.assume_role_policy_document.is_empty() {
-        parts.push(document::below("trust policy:", &it.assume_role_policy_document));
+        parts.push(document::with_heading("trust policy:", &it.assume_role_policy_document));
     }
-    parts.extend(below(&it.inline_policies));
-    View::new(parts, json)
+    parts.extend(inline_policy_blocks(&it.inline_policies));
+    CommandOutput::new(parts, json)
 }
 
 /// A list of roles.
-pub fn roles(roles: &[Role]) -> View {
+pub fn roles(roles: &[Role]) -> CommandOutput {
     let columns = [
         ("NAME", "RoleName"),
         ("PATH", "Path"),
@@ -62,5 +65,5 @@ pub fn roles(roles: &[Role]) -> View {
         ("CHANGED", "LastModifiedTime"),
         ("ARN", "Arn"),
     ];
-    View::list("Roles", Record::all(roles), &columns, &more, "no roles")
+    CommandOutput::list("Roles", Record::all(roles), &columns, &more, "no roles")
 }

@@ -8,7 +8,7 @@ use serde::ser::{Serialize, SerializeMap, Serializer};
 
 /// One value.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Item {
+pub enum RecordValue {
     /// Text.
     Text(String),
     /// A count or measure.
@@ -18,7 +18,7 @@ pub enum Item {
     /// A secret, included only in machine-readable output.
     Secret(Hidden),
     /// A list.
-    List(Vec<Item>),
+    List(Vec<RecordValue>),
     /// A nested record.
     Record(Record),
 }
@@ -35,7 +35,7 @@ impl fmt::Debug for Hidden {
 
 /// An ordered list of named values.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Record(Vec<(Cow<'static, str>, Item)>);
+pub struct Record(Vec<(Cow<'static, str>, RecordValue)>);
 
 impl Record {
     /// Creates an empty record.
@@ -67,14 +67,17 @@ impl Record {
 
     /// Replaces the values of the given fields with strings.
     #[must_use]
-    pub fn reworded<const N: usize>(mut self, texts: [(&str, String); N]) -> Self {
+    pub fn with_replaced<const N: usize>(mut self, texts: [(&str, String); N]) -> Self {
         for (name, text) in texts {
-            self.0.iter_mut().filter(|(key, _)| key == name).for_each(|(_, item)| *item = Item::Text(text.clone()));
+            self.0
+                .iter_mut()
+                .filter(|(key, _)| key == name)
+                .for_each(|(_, item)| *item = RecordValue::Text(text.clone()));
         }
         self
     }
 
-    fn with(mut self, key: impl Into<Cow<'static, str>>, item: Item) -> Self {
+    fn with(mut self, key: impl Into<Cow<'static, str>>, item: RecordValue) -> Self {
         self.0.push((key.into(), item));
         self
     }
@@ -84,26 +87,26 @@ impl Record {
     pub fn text(self, key: &'static str, text: &str) -> Self {
         match text.is_empty() {
             true => self,
-            false => self.with(key, Item::Text(text.to_owned())),
+            false => self.with(key, RecordValue::Text(text.to_owned())),
         }
     }
 
     /// Adds a secret.
     #[must_use]
     pub fn secret(self, key: &'static str, text: String) -> Self {
-        self.with(key, Item::Secret(Hidden(text)))
+        self.with(key, RecordValue::Secret(Hidden(text)))
     }
 
     /// Adds a number.
     #[must_use]
     pub fn number(self, key: &'static str, number: u64) -> Self {
-        self.with(key, Item::Number(number))
+        self.with(key, RecordValue::Number(number))
     }
 
     /// Adds a flag.
     #[must_use]
     pub fn flag(self, key: &'static str, flag: bool) -> Self {
-        self.with(key, Item::Flag(flag))
+        self.with(key, RecordValue::Flag(flag))
     }
 
     /// Adds an API enum value by name, without its prefix. Skips `UNSPECIFIED`.
@@ -117,7 +120,7 @@ impl Record {
 
     /// Adds a list, unless it is empty.
     #[must_use]
-    pub fn list(self, key: &'static str, items: Vec<Item>) -> Self {
+    pub fn list(self, key: &'static str, items: Vec<RecordValue>) -> Self {
         match items.is_empty() {
             true => self,
             false => self.items(key, items),
@@ -126,14 +129,14 @@ impl Record {
 
     /// Adds a list, even if it is empty.
     #[must_use]
-    pub fn items(self, key: &'static str, items: Vec<Item>) -> Self {
-        self.with(key, Item::List(items))
+    pub fn items(self, key: &'static str, items: Vec<RecordValue>) -> Self {
+        self.with(key, RecordValue::List(items))
     }
 
     /// Adds a list of strings, unless it is empty.
     #[must_use]
     pub fn texts<T: AsRef<str>>(self, key: &'static str, texts: &[T]) -> Self {
-        self.list(key, texts.iter().map(|text| Item::Text(text.as_ref().to_owned())).collect())
+        self.list(key, texts.iter().map(|text| RecordValue::Text(text.as_ref().to_owned())).collect())
     }
 
     /// Adds a record, unless it is empty.
@@ -141,17 +144,17 @@ impl Record {
     pub fn record(self, key: &'static str, record: Record) -> Self {
         match record.0.is_empty() {
             true => self,
-            false => self.with(key, Item::Record(record)),
+            false => self.with(key, RecordValue::Record(record)),
         }
     }
 
     /// Returns the value at a dot-separated path.
-    pub fn get(&self, path: &str) -> Option<&Item> {
+    pub fn get(&self, path: &str) -> Option<&RecordValue> {
         let (first, rest) = path.split_once('.').map_or((path, None), |(first, rest)| (first, Some(rest)));
         let (_, item) = self.0.iter().find(|(key, _)| key == first)?;
         match (item, rest) {
             (item, None) => Some(item),
-            (Item::Record(record), Some(rest)) => record.get(rest),
+            (RecordValue::Record(record), Some(rest)) => record.get(rest),
             _ => None,
         }
     }
@@ -161,10 +164,10 @@ impl Record {
         let mut out = Vec::new();
         for (key, item) in &self.0 {
             match item {
-                Item::Record(record) => {
+                RecordValue::Record(record) => {
                     out.extend(record.flat().into_iter().map(|(inner, value)| (format!("{key}.{inner}"), value)));
                 }
-                Item::List(items) if items.iter().any(|item| matches!(item, Item::Record(_))) => {
+                RecordValue::List(items) if items.iter().any(|item| matches!(item, RecordValue::Record(_))) => {
                     for (at, item) in items.iter().enumerate() {
                         let one = Record::new().with(format!("{key}[{at}]"), item.clone());
                         out.extend(one.flat());
@@ -183,7 +186,7 @@ impl From<Object> for Record {
     }
 }
 
-impl From<Value> for Item {
+impl From<Value> for RecordValue {
     fn from(value: Value) -> Self {
         match value {
             Value::Bool(flag) => Self::Flag(flag),
@@ -197,21 +200,21 @@ impl From<Value> for Item {
     }
 }
 
-impl fmt::Display for Item {
+impl fmt::Display for RecordValue {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Item::Text(text) => f.write_str(text),
-            Item::Secret(_) => f.write_str("(not shown)"),
-            Item::Number(number) => write!(f, "{number}"),
-            Item::Flag(true) => f.write_str("yes"),
-            Item::Flag(false) => f.write_str("no"),
-            Item::List(items) => {
+            RecordValue::Text(text) => f.write_str(text),
+            RecordValue::Secret(_) => f.write_str("(not shown)"),
+            RecordValue::Number(number) => write!(f, "{number}"),
+            RecordValue::Flag(true) => f.write_str("yes"),
+            RecordValue::Flag(false) => f.write_str("no"),
+            RecordValue::List(items) => {
                 for (at, item) in items.iter().enumerate() {
                     write!(f, "{}{item}", if at == 0 { "" } else { ", " })?;
                 }
                 Ok(())
             }
-            Item::Record(record) => {
+            RecordValue::Record(record) => {
                 for (at, (key, value)) in record.flat().iter().enumerate() {
                     write!(f, "{}{key}={value}", if at == 0 { "" } else { ", " })?;
                 }
@@ -221,15 +224,15 @@ impl fmt::Display for Item {
     }
 }
 
-impl Serialize for Item {
+impl Serialize for RecordValue {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
         match self {
-            Item::Text(text) => to.serialize_str(text),
-            Item::Secret(Hidden(text)) => to.serialize_str(text),
-            Item::Number(number) => to.serialize_u64(*number),
-            Item::Flag(flag) => to.serialize_bool(*flag),
-            Item::List(items) => to.collect_seq(items),
-            Item::Record(record) => record.serialize(to),
+            RecordValue::Text(text) => to.serialize_str(text),
+            RecordValue::Secret(Hidden(text)) => to.serialize_str(text),
+            RecordValue::Number(number) => to.serialize_u64(*number),
+            RecordValue::Flag(flag) => to.serialize_bool(*flag),
+            RecordValue::List(items) => to.collect_seq(items),
+            RecordValue::Record(record) => record.serialize(to),
         }
     }
 }

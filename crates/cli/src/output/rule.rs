@@ -2,11 +2,11 @@
 
 use bascule_api::v1::Rule;
 
-use crate::output::View;
+use crate::output::CommandOutput;
 use crate::output::record::Record;
 
 /// A list of rules.
-pub fn list(rules: &[Rule]) -> View {
+pub fn list(rules: &[Rule]) -> CommandOutput {
     let columns = [
         ("NAME", "Name"),
         ("BUS", "EventBusName"),
@@ -15,5 +15,5 @@ pub fn list(rules: &[Rule]) -> View {
         ("PATTERN", "EventPattern"),
     ];
     let more = [("DESCRIPTION", "Description"), ("ROLE", "RoleArn"), ("MANAGED BY", "ManagedBy"), ("ARN", "Arn")];
-    View::list("Rules", Record::all(rules), &columns, &more, "no rules")
+    CommandOutput::list("Rules", Record::all(rules), &columns, &more, "no rules")
 }

@@ -2,11 +2,11 @@
 
 use bascule_api::v1::{Target, TargetFailure};
 
-use crate::output::record::{Item, Record};
-use crate::output::{Part, View, whole_rows};
+use crate::output::record::{Record, RecordValue};
+use crate::output::{CommandOutput, OutputBlock, whole_rows};
 
 /// A list of targets.
-pub fn list(targets: &[Target]) -> View {
+pub fn list(targets: &[Target]) -> CommandOutput {
     let columns = [
         ("ID", "Id"),
         ("ARN", "Arn"),
@@ -21,22 +21,22 @@ pub fn list(targets: &[Target]) -> View {
         ("INPUT PATH", "InputPath"),
         ("TRANSFORMER", "InputTransformer"),
     ];
-    View::list("Targets", Record::all(targets), &columns, &more, "no targets")
+    CommandOutput::list("Targets", Record::all(targets), &columns, &more, "no targets")
 }
 
 /// The names of rules that have a target.
-pub fn rule_names(names: &[String]) -> View {
-    let lines = names.iter().map(|name| Part::Line(name.clone()));
+pub fn rule_names(names: &[String]) -> CommandOutput {
+    let lines = names.iter().map(|name| OutputBlock::Line(name.clone()));
     let parts = match names.is_empty() {
-        true => vec![Part::Line("no rules".to_owned())],
+        true => vec![OutputBlock::Line("no rules".to_owned())],
         false => lines.collect(),
     };
-    let items = names.iter().map(|name| Item::Text(name.clone())).collect();
-    View::new(parts, Record::new().items("RuleNames", items)).of_items("RuleNames")
+    let items = names.iter().map(|name| RecordValue::Text(name.clone())).collect();
+    CommandOutput::new(parts, Record::new().items("RuleNames", items)).of_items("RuleNames")
 }
 
 /// Shows the results of changing the targets `ids`. `done` is the past-tense verb for those that succeeded.
-pub fn outcome(ids: &[String], failed: &[TargetFailure], done: &str, control_index: u64) -> View {
+pub fn outcome(ids: &[String], failed: &[TargetFailure], done: &str, control_index: u64) -> CommandOutput {
     let records = Record::all(failed);
     let columns = [("TARGET", "TargetId"), ("CODE", "ErrorCode"), ("MESSAGE", "ErrorMessage")];
     let summary = match (failed.len(), ids) {
@@ -44,14 +44,14 @@ pub fn outcome(ids: &[String], failed: &[TargetFailure], done: &str, control_ind
         (0, ids) => format!("targets `{}` {done}", ids.join("`, `")),
         (count, ids) => format!("{} {done}, {count} failed", ids.len().saturating_sub(count)),
     };
-    let mut parts = vec![Part::Line(summary)];
+    let mut parts = vec![OutputBlock::Line(summary)];
     if !records.is_empty() {
         // Do not truncate: the end of a message says what to correct.
         parts.push(whole_rows(&records, &columns));
     }
     let json = Record::new()
         .number("FailedEntryCount", records.len() as u64)
-        .items("FailedEntries", records.into_iter().map(Item::Record).collect())
+        .items("FailedEntries", records.into_iter().map(RecordValue::Record).collect())
         .number("ControlIndex", control_index);
-    View::new(parts, json)
+    CommandOutput::new(parts, json)
 }

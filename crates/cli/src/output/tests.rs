@@ -9,31 +9,31 @@ use bascule_api::v1::{
 };
 
 use super::*;
-use crate::link::Rest;
-use crate::output::event::{Fate, Report};
+use crate::client::RemainingItems;
+use crate::output::event::{PublishReport, PublishResult};
 
-fn text(view: &View, format: Format) -> String {
+fn text(view: &CommandOutput, format: OutputFormat) -> String {
     let mut out = Vec::new();
     view.write(format, false, &mut out).unwrap();
     String::from_utf8(out).unwrap()
 }
 
 /// Compares the table exactly, and the JSON ignoring whitespace.
-fn check(view: &View, table: &str, json: &str) {
-    assert_eq!(text(view, Format::Table).trim_end(), table.trim_matches('\n'));
-    let written: serde_json::Value = serde_json::from_str(&text(view, Format::Json)).unwrap();
+fn check(view: &CommandOutput, table: &str, json: &str) {
+    assert_eq!(text(view, OutputFormat::Table).trim_end(), table.trim_matches('\n'));
+    let written: serde_json::Value = serde_json::from_str(&text(view, OutputFormat::Json)).unwrap();
     assert_eq!(written, serde_json::from_str::<serde_json::Value>(json).unwrap(), "{written}");
     // The other formats hold the same data.
-    let yaml: serde_json::Value = serde_saphyr::from_str(&text(view, Format::Yaml)).unwrap();
+    let yaml: serde_json::Value = serde_saphyr::from_str(&text(view, OutputFormat::Yaml)).unwrap();
     assert_eq!(yaml, written);
-    let lines = text(view, Format::Jsonl);
+    let lines = text(view, OutputFormat::Jsonl);
     let lines: Vec<serde_json::Value> = lines.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     match view.items {
         Some(key) => assert_eq!(serde_json::Value::Array(lines), written[key]),
         None => assert_eq!(lines, [written]),
     }
     // A wide table has the same rows, and starts with the same columns.
-    let (narrow, wide) = (text(view, Format::Table), text(view, Format::Wide));
+    let (narrow, wide) = (text(view, OutputFormat::Table), text(view, OutputFormat::Wide));
     assert_eq!(narrow.lines().count(), wide.lines().count());
     for (narrow, wide) in narrow.lines().zip(wide.lines()).take(1) {
         let words = |line: &str| line.split_whitespace().map(str::to_owned).collect::<Vec<_>>();
@@ -76,7 +76,7 @@ orders   all orders   2026-11-23T09:30:00Z  arn:aws:events:eu:1:event-bus/orders
     );
     check(&bus::list(&[]), "no buses", r#"{"EventBuses": []}"#);
     check(
-        &View::one(Record::of(&a_bus())),
+        &CommandOutput::one(Record::of(&a_bus())),
         r"
 Name:                     orders
 Arn:                      arn:aws:events:eu:1:event-bus/orders
@@ -112,7 +112,7 @@ paid  orders  DISABLED  -         {"source":["shop"]}"#,
         &format!("{{\"Rules\": [{json}]}}"),
     );
     check(
-        &View::one(Record::of(&rule)),
+        &CommandOutput::one(Record::of(&rule)),
         r#"
 Name:          paid
 Arn:           arn:r
@@ -143,19 +143,19 @@ fn owed_events() {
         state: EventDeliveryState::Ended.into(),
         ..Default::default()
     };
-    let mut answer = GetEventResponse {
+    let mut response = GetEventResponse {
         event_id: "e7".into(),
         event_bus_arn: "arn:b".into(),
         event: r#"{"source":"shop"}"#.into(),
         deliveries: vec![parked, ended],
         ..Default::default()
     };
-    at!(answer.accepted_time);
+    at!(response.accepted_time);
     let deliveries = r#"[{"RuleName": "paid", "TargetId": "hook", "TargetArn": "arn:h", "State": "PENDING", "AttemptCount": 3,
         "DueTime": "2026-11-23T09:30:00Z", "LastErrorCode": "ERROR_FROM_TARGET"},
         {"RuleName": "paid", "TargetId": "log", "TargetArn": "arn:l", "State": "ENDED", "AttemptCount": 0}]"#;
     check(
-        &owed::event(&answer),
+        &pending_event::event(&response),
         r#"
 EventId:       e7
 EventBusArn:   arn:b
@@ -173,7 +173,7 @@ paid  log     ENDED    0         -                     -"#,
     );
     let sealed = GetEventResponse { event_id: "e7".into(), ..Default::default() };
     check(
-        &owed::event(&sealed),
+        &pending_event::event(&sealed),
         r"
 EventId:  e7
 Hops:     0
@@ -250,7 +250,7 @@ hook  ACTIVE  POST    https://example.com/*  300",
         &format!("{{\"ApiDestinations\": [{json}]}}"),
     );
     check(
-        &View::one(Record::of(&destination)),
+        &CommandOutput::one(Record::of(&destination)),
         r"
 Name:                          hook
 ApiDestinationArn:             arn:h
@@ -296,7 +296,7 @@ shop  AUTHORIZED  BASIC          2026-11-23T09:30:00Z  arn:c",
         &format!("{{\"Connections\": [{json}]}}"),
     );
     check(
-        &View::one(Record::of(&connection)),
+        &CommandOutput::one(Record::of(&connection)),
         r"
 Name:                                                      shop
 ConnectionArn:                                             arn:c
@@ -327,14 +327,14 @@ NAME   VISIBILITY S  RETENTION S  CREATED  ARN
 inbox  30            345600       -        arn:q",
         r#"{"Queues": [{"Name": "inbox", "Arn": "arn:q", "VisibilityTimeout": 30, "MessageRetentionPeriod": 345600}]}"#,
     );
-    let answer = DescribeQueueResponse {
+    let response = DescribeQueueResponse {
         queue: Some(queue.clone()),
         visible_message_count: 7,
         in_flight_message_count: 2,
         ..Default::default()
     };
     check(
-        &queue::description(&answer),
+        &queue::description(&response),
         r"
 Name:                       inbox
 Arn:                        arn:q
@@ -427,7 +427,7 @@ fn dead_letters_and_deliveries() {
     };
     at!(letter.dead_lettered_time);
     check(
-        &dead_letter::list(&[letter], Rest::Nothing),
+        &dead_letter::list(&[letter], RemainingItems::Nothing),
         r"
 SINCE                 EVENT  TARGET  CODE     RETRIES  RULE   MESSAGE
 2026-11-23T09:30:00Z  e1     t       TIMEOUT  185      arn:r  no answer",
@@ -436,7 +436,7 @@ SINCE                 EVENT  TARGET  CODE     RETRIES  RULE   MESSAGE
             "RETRY_ATTEMPTS": 185, "DeadLetteredTime": "2026-11-23T09:30:00Z", "Event": "{}"}]}"#,
     );
     check(
-        &dead_letter::list(&[], Rest::More),
+        &dead_letter::list(&[], RemainingItems::More),
         "no dead letters\nthere are more dead letters; raise `--limit` to list them",
         r#"{"DeadLetters": [], "Truncated": true}"#,
     );
@@ -459,10 +459,10 @@ t       -      9          0              0          0        0              1   
 
 #[test]
 fn reports() {
-    let failed = |code: &str| Fate::Failed { code: code.into(), message: "no".into() };
-    let one = Report {
+    let failed = |code: &str| PublishResult::Failed { code: code.into(), message: "no".into() };
+    let one = PublishReport {
         accepted_count: 1,
-        fates: vec![(1.into(), Fate::Accepted { id: "e1".into() })],
+        statuses: vec![(1.into(), PublishResult::Accepted { id: "e1".into() })],
         control_index: 7,
         ..Default::default()
     };
@@ -472,16 +472,16 @@ fn reports() {
         r#"{"AcceptedEntryCount": 1, "FailedEntryCount": 0, "UnknownEntryCount": 0,
             "Entries": [{"Line": 1, "EventId": "e1"}], "ControlIndex": 7}"#,
     );
-    let many = Report {
+    let many = PublishReport {
         accepted_count: 20,
         failed_count: 2,
         unknown_count: 4,
-        fates: vec![
-            (12.into(), Fate::Unknown),
+        statuses: vec![
+            (12.into(), PublishResult::Unknown),
             (30.into(), failed("ENTRY_INVALID")),
-            (11.into(), Fate::Unknown),
-            (13.into(), Fate::Unknown),
-            (15.into(), Fate::Unknown),
+            (11.into(), PublishResult::Unknown),
+            (13.into(), PublishResult::Unknown),
+            (15.into(), PublishResult::Unknown),
             (2.into(), failed("ENTRY_DETAIL_MALFORMED")),
         ],
         not_sent_from: Some(41.into()),
@@ -503,9 +503,9 @@ LINE  CODE                    MESSAGE
             {"Line": 13, "ErrorCode": "OUTCOME_UNKNOWN"}, {"Line": 15, "ErrorCode": "OUTCOME_UNKNOWN"},
             {"Line": 30, "ErrorCode": "ENTRY_INVALID", "ErrorMessage": "no"}], "NotSentFromLine": 41, "ControlIndex": 0}"#,
     );
-    let mut crowd = Report { is_validated_only: true, ..Default::default() };
+    let mut crowd = PublishReport { is_validated_only: true, ..Default::default() };
     (1..=103).for_each(|line| crowd.add(line.into(), failed("X")));
-    let written = text(&crowd.view(), Format::Table);
+    let written = text(&crowd.view(), OutputFormat::Table);
     assert!(written.starts_with("0 would be accepted, 103 failed\n"), "{written}");
     assert!(written.contains("100   X") && !written.contains("101   X"), "{written}");
     assert!(written.ends_with("and 3 more failures; `-o json` lists them all\n"), "{written}");
@@ -514,24 +514,24 @@ LINE  CODE                    MESSAGE
 #[test]
 fn json_keeps_the_order_and_spells_what_terminals_obey() {
     let record = Record::new().text("Name", "b").text("Arn", "a\u{9b}31m\u{7f}ü");
-    let view = View::one(record);
-    assert_eq!(text(&view, Format::Json), "{\n  \"Name\": \"b\",\n  \"Arn\": \"a\\u009b31m\\u007fü\"\n}\n");
-    assert_eq!(text(&view, Format::Table), "Name:  b\nArn:   a\\u{9b}31m\\u{7f}ü\n");
+    let view = CommandOutput::one(record);
+    assert_eq!(text(&view, OutputFormat::Json), "{\n  \"Name\": \"b\",\n  \"Arn\": \"a\\u009b31m\\u007fü\"\n}\n");
+    assert_eq!(text(&view, OutputFormat::Table), "Name:  b\nArn:   a\\u{9b}31m\\u{7f}ü\n");
 }
 
 #[test]
 fn long_cells_are_cut_in_lists_alone() {
     let record = || Record::new().text("Name", &"ü".repeat(200));
-    let list = View::list("Things", vec![record()], &[("NAME", "Name")], &[], "none");
-    assert_eq!(text(&list, Format::Table), format!("NAME\n{}…\n", "ü".repeat(96)));
-    assert!(text(&list, Format::Json).contains(&"ü".repeat(200)));
-    assert!(text(&View::one(record()), Format::Table).contains(&"ü".repeat(200)));
+    let list = CommandOutput::list("Things", vec![record()], &[("NAME", "Name")], &[], "none");
+    assert_eq!(text(&list, OutputFormat::Table), format!("NAME\n{}…\n", "ü".repeat(96)));
+    assert!(text(&list, OutputFormat::Json).contains(&"ü".repeat(200)));
+    assert!(text(&CommandOutput::one(record()), OutputFormat::Table).contains(&"ü".repeat(200)));
 }
 
 #[test]
 fn only_heads_are_bold_and_only_in_colour() {
-    let view = View::list("Things", vec![Record::new().text("Name", "a")], &[("NAME", "Name")], &[], "none");
+    let view = CommandOutput::list("Things", vec![Record::new().text("Name", "a")], &[("NAME", "Name")], &[], "none");
     let mut out = Vec::new();
-    view.write(Format::Table, true, &mut out).unwrap();
+    view.write(OutputFormat::Table, true, &mut out).unwrap();
     assert_eq!(String::from_utf8(out).unwrap(), "\u{1b}[1mNAME\u{1b}[0m\na\n");
 }

@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use bascule_api::iam::v1::{Account, AccountState, Organization, OrganizationalUnit};
 
 use crate::limits::TREE_MAX_DEPTH;
-use crate::output::record::{Item, Record};
-use crate::output::{Part, View};
+use crate::output::record::{Record, RecordValue};
+use crate::output::{CommandOutput, OutputBlock};
 
 /// Renders the tree. It is read in several calls, so a concurrent move can leave orphans, which are listed after the
 /// tree.
-pub fn tree(organization: &Organization, units: &[OrganizationalUnit], accounts: &[Account]) -> View {
-    let mut growing = Growing { units: BTreeMap::new(), accounts: BTreeMap::new() };
+pub fn tree(organization: &Organization, units: &[OrganizationalUnit], accounts: &[Account]) -> CommandOutput {
+    let mut growing = TreeRenderer { units: BTreeMap::new(), accounts: BTreeMap::new() };
     for unit in units {
         growing.units.entry(&unit.parent_id).or_default().push(unit);
     }
@@ -26,28 +26,28 @@ pub fn tree(organization: &Organization, units: &[OrganizationalUnit], accounts:
         attached(&organization.attached_policy_arns)
     );
     let mut lines = vec![head];
-    let below = growing.grow(root, "", 0, &mut lines);
+    let below = growing.render(root, "", 0, &mut lines);
     let json = Record::new().record("Organization", Record::of(organization)).record("Tree", below);
-    let mut view = View::new(vec![Part::Block(lines)], json);
-    let adrift = growing.adrift();
+    let mut view = CommandOutput::new(vec![OutputBlock::Block(lines)], json);
+    let adrift = growing.orphans();
     if !adrift.is_empty() {
-        view.add(Part::Line("the tree changed while it was being read; no parent was found for:".to_owned()));
-        adrift.iter().for_each(|id| view.add(Part::Line(format!("  {id}"))));
+        view.add(OutputBlock::Line("the tree changed while it was being read; no parent was found for:".to_owned()));
+        adrift.iter().for_each(|id| view.add(OutputBlock::Line(format!("  {id}"))));
         view.json = view.json.texts("Adrift", &adrift);
     }
     view
 }
 
 /// The units and accounts not yet rendered, by parent id.
-struct Growing<'a> {
+struct TreeRenderer<'a> {
     units: BTreeMap<&'a str, Vec<&'a OrganizationalUnit>>,
     accounts: BTreeMap<&'a str, Vec<&'a Account>>,
 }
 
-impl Growing<'_> {
+impl TreeRenderer<'_> {
     /// Renders the descendants of `parent` as lines and as a record. Each is consumed once, so a cyclic response cannot
     /// cause a loop.
-    fn grow(&mut self, parent: &str, before: &str, depth: usize, lines: &mut Vec<String>) -> Record {
+    fn render(&mut self, parent: &str, before: &str, depth: usize, lines: &mut Vec<String>) -> Record {
         if depth == TREE_MAX_DEPTH {
             return Record::new();
         }
@@ -64,20 +64,20 @@ impl Growing<'_> {
             let closed = if account.state() == AccountState::Closed { ", closed" } else { "" };
             let policies = attached(&account.attached_policy_arns);
             lines.push(format!("{before}{fork}account {} `{}`{closed}{policies}", account.id, account.name));
-            account_items.push(Item::Record(Record::of(account)));
+            account_items.push(RecordValue::Record(Record::of(account)));
         }
         for unit in units {
             let (fork, trunk) = branch();
             let policies = attached(&unit.attached_policy_arns);
             lines.push(format!("{before}{fork}unit {} `{}`{policies}", unit.id, unit.name));
-            let below = self.grow(&unit.id, &format!("{before}{trunk}"), depth + 1, lines);
-            unit_items.push(Item::Record(Record::of(unit).record("Below", below)));
+            let below = self.render(&unit.id, &format!("{before}{trunk}"), depth + 1, lines);
+            unit_items.push(RecordValue::Record(Record::of(unit).record("Below", below)));
         }
         Record::new().list("Accounts", account_items).list("OrganizationalUnits", unit_items)
     }
 
     /// Returns the ids of the units and accounts that were not reached from the root.
-    fn adrift(&self) -> Vec<String> {
+    fn orphans(&self) -> Vec<String> {
         let units = self.units.values().flatten().map(|unit| unit.id.clone());
         units.chain(self.accounts.values().flatten().map(|account| account.id.clone())).collect()
     }
@@ -99,7 +99,7 @@ fn attached(arns: &[String]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::output::Format;
+    use crate::output::OutputFormat;
 
     fn unit(id: &str, parent: &str) -> OrganizationalUnit {
         OrganizationalUnit { id: id.into(), name: format!("n-{id}"), parent_id: parent.into(), ..Default::default() }
@@ -122,7 +122,7 @@ mod tests {
             ..Default::default()
         };
         let mut out = Vec::new();
-        tree(&organization, units, accounts).write(Format::Table, false, &mut out).unwrap();
+        tree(&organization, units, accounts).write(OutputFormat::Table, false, &mut out).unwrap();
         String::from_utf8(out).unwrap()
     }
 

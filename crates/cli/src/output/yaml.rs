@@ -4,7 +4,7 @@ use std::io;
 
 use serde::{Serialize, Serializer};
 
-use crate::output::obeyed;
+use crate::output::is_terminal_control;
 
 /// Serializes one document, ending with a newline. Multi-line strings are quoted on one line unless they are
 /// [`Verbatim`].
@@ -15,8 +15,8 @@ pub fn text(value: &impl Serialize) -> io::Result<String> {
     let options = serde_saphyr::ser_options! { prefer_block_scalars: false, min_fold_chars: 0 };
     let text = serde_saphyr::to_string_with_options(value, options).map_err(io::Error::other)?;
     // Fall back to JSON, which is valid YAML and can escape every control character.
-    match text.contains(|c: char| c != '\n' && obeyed(c)) {
-        true => Ok(crate::output::safe(&serde_json::to_string_pretty(value)?) + "\n"),
+    match text.contains(|c: char| c != '\n' && is_terminal_control(c)) {
+        true => Ok(crate::output::escape_json_controls(&serde_json::to_string_pretty(value)?) + "\n"),
         false if text.ends_with('\n') => Ok(text),
         false => Ok(text + "\n"),
     }
@@ -28,7 +28,7 @@ pub struct Verbatim<'a>(pub &'a str);
 impl Serialize for Verbatim<'_> {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
         // A block cannot preserve surrounding whitespace or control characters, so quote such strings.
-        let plain = |c: char| c == '\n' || !obeyed(c);
+        let plain = |c: char| c == '\n' || !is_terminal_control(c);
         match self.0.chars().all(plain) && self.0.trim() == self.0 && !self.0.is_empty() {
             true => serde_saphyr::LitStr(self.0).serialize(to),
             false => to.serialize_str(self.0),
@@ -85,7 +85,7 @@ mod tests {
             let text = self::text(&map).unwrap();
             let back: BTreeMap<String, String> = serde_saphyr::from_str(&text).unwrap();
             assert_eq!(back["Key"], words, "{text}");
-            assert!(!text.chars().any(|c| c != '\n' && obeyed(c)), "{text:?}");
+            assert!(!text.chars().any(|c| c != '\n' && is_terminal_control(c)), "{text:?}");
         }
     }
 }

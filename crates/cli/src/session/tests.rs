@@ -17,7 +17,7 @@ fn file(bytes: &[u8], mode: u32) -> (TempDir, PathBuf) {
 }
 
 /// The token, or the code of the error and its exit code.
-fn read(source: &Source) -> Result<Option<String>, (String, u8)> {
+fn read(source: &IdentitySource) -> Result<Option<String>, (String, u8)> {
     source.token().map(|token| token.map(|token| token.0)).map_err(|error| {
         let told = explain(&error);
         assert!(!format!("{error:?} {told:?}").contains("hunter2"), "{error:?} {told:?}");
@@ -29,15 +29,15 @@ fn read(source: &Source) -> Result<Option<String>, (String, u8)> {
 fn tokens_come_from_the_file_that_is_named_else_from_the_environment() {
     let (_folder, path) = file(b"of.file\n", 0o600);
     let rows = [
-        (Some(&*path), Some("of.variable"), Some("of.file"), Some(Place::File(path.clone()))),
-        (Some(&*path), None, Some("of.file"), Some(Place::File(path.clone()))),
-        (None, Some("of.variable"), Some("of.variable"), Some(Place::Variable)),
+        (Some(&*path), Some("of.variable"), Some("of.file"), Some(TokenLocation::File(path.clone()))),
+        (Some(&*path), None, Some("of.file"), Some(TokenLocation::File(path.clone()))),
+        (None, Some("of.variable"), Some("of.variable"), Some(TokenLocation::Variable)),
         (None, Some(""), None, None),
         (None, None, None, None),
     ];
     for (named, set, token, place) in rows {
-        let source = Source::find(named, |name| set.filter(|_| name == VARIABLE).map(OsString::from));
-        assert_eq!((read(&source), source.place()), (Ok(token.map(str::to_owned)), place));
+        let source = IdentitySource::find(named, |name| set.filter(|_| name == VARIABLE).map(OsString::from));
+        assert_eq!((read(&source), source.location()), (Ok(token.map(str::to_owned)), place));
     }
 }
 
@@ -60,16 +60,16 @@ fn what_is_no_token_is_refused_and_not_shown() {
     for (bytes, mode, expected) in rows {
         let (_folder, path) = file(bytes, mode);
         let expected = expected.map(|token| Some(token.to_owned())).map_err(|(code, exit)| (code.to_owned(), exit));
-        assert_eq!(read(&Source::File(path)), expected, "{:?}", String::from_utf8_lossy(bytes));
+        assert_eq!(read(&IdentitySource::File(path)), expected, "{:?}", String::from_utf8_lossy(bytes));
     }
-    assert_eq!(read(&Source::File("/nowhere/at/all".into())), Err(("FILE_UNREADABLE".to_owned(), 2)));
-    assert_eq!(read(&Source::Variable("hunter2\u{7f}".into())), Err(("CREDENTIALS_UNUSABLE".to_owned(), 2)));
-    assert_eq!(read(&Source::Variable(" ".into())), Err(("ARGUMENT_INVALID".to_owned(), 2)));
+    assert_eq!(read(&IdentitySource::File("/nowhere/at/all".into())), Err(("FILE_UNREADABLE".to_owned(), 2)));
+    assert_eq!(read(&IdentitySource::Variable("hunter2\u{7f}".into())), Err(("CREDENTIALS_UNUSABLE".to_owned(), 2)));
+    assert_eq!(read(&IdentitySource::Variable(" ".into())), Err(("ARGUMENT_INVALID".to_owned(), 2)));
 }
 
 #[test]
 fn tokens_are_not_shown() {
-    let source = Source::Variable("hunter2".into());
+    let source = IdentitySource::Variable("hunter2".into());
     let token = source.token().unwrap();
     assert_eq!(format!("{source:?} {token:?}"), "Source(Some(Variable)) Some(Token(..))");
 }

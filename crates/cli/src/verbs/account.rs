@@ -6,11 +6,11 @@ use bascule_api::iam::v1::{
 };
 use clap::{Args, Subcommand};
 
+use crate::client::{ApiClient, list_all, read_call, send_change};
 use crate::error::Error;
-use crate::link::{Link, ask, change, listed};
 use crate::output::record::Record;
-use crate::output::{View, organization};
-use crate::verbs::{Desk, Outcome, Reading, Writing, held, said, shown};
+use crate::output::{CommandOutput, organization};
+use crate::verbs::{CliContext, CliOutcome, ReadArgs, WriteArgs, change_message, required_field, written_resource};
 
 /// The subcommands for accounts.
 #[derive(Debug, Subcommand)]
@@ -24,9 +24,9 @@ pub enum Verb {
     /// Move an account to the root or to a unit
     Move(Move),
     /// Close an account: its users and roles lose all access, but its resources are kept
-    Close(Change),
+    Close(AccountArgs),
     /// Reopen a closed account
-    Reopen(Change),
+    Reopen(AccountArgs),
 }
 
 /// The account to create.
@@ -45,7 +45,7 @@ pub struct Create {
     #[arg(long, value_name = "NAME", default_value = "", hide_default_value = true)]
     role_name: String,
     #[command(flatten)]
-    writing: Writing,
+    writing: WriteArgs,
 }
 
 /// Which accounts to list.
@@ -55,7 +55,7 @@ pub struct List {
     #[arg(long, value_name = "ID", default_value = "", hide_default_value = true)]
     parent: String,
     #[command(flatten)]
-    reading: Reading,
+    reading: ReadArgs,
 }
 
 /// The account to show.
@@ -64,7 +64,7 @@ pub struct Show {
     /// Account id: 12 digits
     id: String,
     #[command(flatten)]
-    reading: Reading,
+    reading: ReadArgs,
 }
 
 /// The account to move and its new parent.
@@ -76,28 +76,28 @@ pub struct Move {
     #[arg(long, value_name = "ID")]
     parent: String,
     #[command(flatten)]
-    writing: Writing,
+    writing: WriteArgs,
 }
 
 /// The account to close or open.
 #[derive(Debug, Args)]
-pub struct Change {
+pub struct AccountArgs {
     /// Account id: 12 digits
     id: String,
     #[command(flatten)]
-    writing: Writing,
+    writing: WriteArgs,
 }
 
 /// Runs the subcommand.
 ///
 /// # Errors
 /// Fails if the input is invalid or an API call fails.
-pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
-    let link = desk.dial.link().await?;
+pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    let client = ctx.connector.connect().await?;
     match verb {
         Verb::Create(it) => {
-            let answer = change!(
-                link,
+            let response = send_change!(
+                client,
                 it.writing,
                 organizations.create_account(CreateAccountRequest {
                     account_id: it.id.clone(),
@@ -106,13 +106,17 @@ pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
                     role_name: it.role_name,
                 })
             );
-            let json = answer.account.as_ref().map(Record::of);
-            let json = shown(&it.writing, json, "CreateAccount", "account")?;
-            Ok(Outcome::changed(said(&it.writing, "account", &it.id, "created"), json, answer.control_index))
+            let json = response.account.as_ref().map(Record::of);
+            let json = written_resource(&it.writing, json, "CreateAccount", "account")?;
+            Ok(CliOutcome::changed(
+                change_message(&it.writing, "account", &it.id, "created"),
+                json,
+                response.control_index,
+            ))
         }
         Verb::List(it) => {
-            let all = listed!(
-                link,
+            let all = list_all!(
+                client,
                 organizations
                     .list_accounts(ListAccountsRequest {
                         parent_id: it.parent.clone(),
@@ -120,48 +124,54 @@ pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
                     })
                     .accounts
             );
-            Ok(Outcome::done(organization::accounts(&all)))
+            Ok(CliOutcome::done(organization::accounts(&all)))
         }
         Verb::Show(it) => {
             let request = DescribeAccountRequest { account_id: it.id, allow_stale: it.reading.allow_stale };
-            let answer = ask!(link, organizations.describe_account, request).await?;
-            let found = held(answer.account, "DescribeAccount", "account")?;
-            Ok(Outcome::done(View::one(Record::of(&found))))
+            let response = read_call!(client, organizations.describe_account, request).await?;
+            let found = required_field(response.account, "DescribeAccount", "account")?;
+            Ok(CliOutcome::done(CommandOutput::one(Record::of(&found))))
         }
-        Verb::Move(it) => relocate(it, &link).await,
-        Verb::Close(it) => close(it, &link).await,
-        Verb::Reopen(it) => reopen(it, &link).await,
+        Verb::Move(it) => relocate(it, &client).await,
+        Verb::Close(it) => close(it, &client).await,
+        Verb::Reopen(it) => reopen(it, &client).await,
     }
 }
 
-async fn relocate(it: Move, link: &Link) -> Result<Outcome, Error> {
-    let answer = change!(
-        *link,
+async fn relocate(it: Move, client: &ApiClient) -> Result<CliOutcome, Error> {
+    let response = send_change!(
+        *client,
         it.writing,
         organizations.move_account(MoveAccountRequest { account_id: it.id.clone(), parent_id: it.parent.clone() })
     );
-    let json = answer.account.as_ref().map(Record::of);
-    let json = shown(&it.writing, json, "MoveAccount", "account")?;
-    let text = said(&it.writing, "account", &it.id, &format!("moved to `{}`", it.parent));
-    Ok(Outcome::changed(text, json, answer.control_index))
+    let json = response.account.as_ref().map(Record::of);
+    let json = written_resource(&it.writing, json, "MoveAccount", "account")?;
+    let text = change_message(&it.writing, "account", &it.id, &format!("moved to `{}`", it.parent));
+    Ok(CliOutcome::changed(text, json, response.control_index))
 }
 
-async fn close(it: Change, link: &Link) -> Result<Outcome, Error> {
-    let answer =
-        change!(*link, it.writing, organizations.close_account(CloseAccountRequest { account_id: it.id.clone() }));
-    let json = answer.account.as_ref().map(Record::of);
-    let json = shown(&it.writing, json, "CloseAccount", "account")?;
+async fn close(it: AccountArgs, client: &ApiClient) -> Result<CliOutcome, Error> {
+    let response = send_change!(
+        *client,
+        it.writing,
+        organizations.close_account(CloseAccountRequest { account_id: it.id.clone() })
+    );
+    let json = response.account.as_ref().map(Record::of);
+    let json = written_resource(&it.writing, json, "CloseAccount", "account")?;
     let undo = format!("bascule account reopen {}", it.id);
-    let text = said(&it.writing, "account", &it.id, "closed");
-    Ok(Outcome::changed(text, json, answer.control_index).undone_by(&it.writing, undo))
+    let text = change_message(&it.writing, "account", &it.id, "closed");
+    Ok(CliOutcome::changed(text, json, response.control_index).with_undo(&it.writing, undo))
 }
 
-async fn reopen(it: Change, link: &Link) -> Result<Outcome, Error> {
-    let answer =
-        change!(*link, it.writing, organizations.reopen_account(ReopenAccountRequest { account_id: it.id.clone() }));
-    let json = answer.account.as_ref().map(Record::of);
-    let json = shown(&it.writing, json, "ReopenAccount", "account")?;
+async fn reopen(it: AccountArgs, client: &ApiClient) -> Result<CliOutcome, Error> {
+    let response = send_change!(
+        *client,
+        it.writing,
+        organizations.reopen_account(ReopenAccountRequest { account_id: it.id.clone() })
+    );
+    let json = response.account.as_ref().map(Record::of);
+    let json = written_resource(&it.writing, json, "ReopenAccount", "account")?;
     let undo = format!("bascule account close {}", it.id);
-    let text = said(&it.writing, "account", &it.id, "reopened");
-    Ok(Outcome::changed(text, json, answer.control_index).undone_by(&it.writing, undo))
+    let text = change_message(&it.writing, "account", &it.id, "reopened");
+    Ok(CliOutcome::changed(text, json, response.control_index).with_undo(&it.writing, undo))
 }

@@ -11,14 +11,14 @@ use bascule_api::iam::v1::{
 };
 use clap::{Args, Subcommand};
 
+use crate::client::{ApiClient, read_call};
 use crate::error::Error;
 use crate::explain::Exit;
-use crate::link::{Link, ask};
-use crate::output::{Part, View, authorization};
-use crate::verbs::{Desk, Outcome, Reading, whoami};
+use crate::output::{CommandOutput, OutputBlock, authorization};
+use crate::verbs::{CliContext, CliOutcome, ReadArgs, whoami};
 
 /// The text shown after the help.
-const AFTER: &str = "Exit codes: 0 all actions are allowed; 1 an action is denied; see `bascule --help` for the others. The \
+const AFTER_HELP: &str = "Exit codes: 0 all actions are allowed; 1 an action is denied; see `bascule --help` for the others. The \
      cluster supplies the condition keys for principal, resource and time; set other keys with `--key`. You can \
      also check another account's principal against your own resources: the result shows your resources' \
      statements and whether the other account allows the action.";
@@ -27,10 +27,10 @@ const AFTER: &str = "Exit codes: 0 all actions are allowed; 1 an action is denie
 #[derive(Debug, Subcommand)]
 pub enum Verb {
     /// Explain whether an action is allowed, which statement decides, and why the others do not apply
-    #[command(after_help = AFTER)]
+    #[command(after_help = AFTER_HELP)]
     Explain(Explain),
     /// Check several actions against several resources, optionally with draft policies
-    #[command(after_help = AFTER)]
+    #[command(after_help = AFTER_HELP)]
     Simulate(Simulate),
 }
 
@@ -48,7 +48,7 @@ pub struct Explain {
     #[arg(long = "key", value_name = "KEY=VALUE")]
     keys: Vec<String>,
     #[command(flatten)]
-    reading: Reading,
+    reading: ReadArgs,
 }
 
 /// The decisions to make.
@@ -70,74 +70,81 @@ pub struct Simulate {
     #[arg(long = "policy", value_name = "FILE")]
     policies: Vec<PathBuf>,
     #[command(flatten)]
-    reading: Reading,
+    reading: ReadArgs,
 }
 
 /// Runs a `bascule authz` subcommand.
 ///
 /// # Errors
 /// Fails if the input is invalid or an API call fails.
-pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
+pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     match verb {
-        Verb::Explain(it) => explain(it, desk).await,
-        Verb::Simulate(it) => simulate(it, desk).await,
+        Verb::Explain(it) => explain(it, ctx).await,
+        Verb::Simulate(it) => simulate(it, ctx).await,
     }
 }
 
-async fn explain(it: Explain, desk: &mut Desk) -> Result<Outcome, Error> {
-    let (principal, context_entries) = (Principal::parse(&it.principal)?, entries(&it.keys)?);
-    let link = desk.dial.link().await?;
+async fn explain(it: Explain, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    let (principal, context_entries) = (PrincipalArg::parse(&it.principal)?, entries(&it.keys)?);
+    let client = ctx.connector.connect().await?;
     let request = SimulatePrincipalPolicyRequest {
-        policy_source_arn: principal.arn(&link).await?,
+        policy_source_arn: principal.arn(&client).await?,
         action_names: vec![it.action],
         resource_arns: it.resource.into_iter().collect(),
         context_entries: context_entries.clone(),
         policy_input_list: Vec::new(),
         allow_stale: it.reading.allow_stale,
     };
-    let answer = decided(&link, request).await?;
-    let exit = verdict(&answer.results);
-    let lacks = || Error::AnswerLacks { operation: "SimulatePrincipalPolicy", field: "results" };
-    let result = answer.results.first().ok_or_else(lacks)?;
-    Ok(Outcome {
+    let response = run_simulation(&client, request).await?;
+    let exit = verdict(&response.results);
+    let lacks = || Error::MissingResponseField { operation: "SimulatePrincipalPolicy", field: "results" };
+    let result = response.results.first().ok_or_else(lacks)?;
+    Ok(CliOutcome {
         exit,
-        ..Outcome::done(principal.noted(authorization::one(result, &context_entries, answer.control_index)))
+        ..CliOutcome::done(principal.with_session_note(authorization::one(
+            result,
+            &context_entries,
+            response.control_index,
+        )))
     })
 }
 
-async fn simulate(it: Simulate, desk: &mut Desk) -> Result<Outcome, Error> {
-    let (principal, context_entries) = (Principal::parse(&it.principal)?, entries(&it.keys)?);
-    let inputs = &mut desk.inputs;
+async fn simulate(it: Simulate, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    let (principal, context_entries) = (PrincipalArg::parse(&it.principal)?, entries(&it.keys)?);
+    let inputs = &mut ctx.inputs;
     let policies = it.policies.iter().map(|path| inputs.policy("--policy", path));
     let policy_input_list = policies.collect::<Result<_, _>>()?;
-    let link = desk.dial.link().await?;
+    let client = ctx.connector.connect().await?;
     let request = SimulatePrincipalPolicyRequest {
-        policy_source_arn: principal.arn(&link).await?,
+        policy_source_arn: principal.arn(&client).await?,
         action_names: it.actions,
         resource_arns: it.resources,
         context_entries,
         policy_input_list,
         allow_stale: it.reading.allow_stale,
     };
-    let answer = decided(&link, request).await?;
-    let exit = verdict(&answer.results);
-    Ok(Outcome { exit, ..Outcome::done(principal.noted(authorization::many(&answer.results, answer.control_index))) })
+    let response = run_simulation(&client, request).await?;
+    let exit = verdict(&response.results);
+    Ok(CliOutcome {
+        exit,
+        ..CliOutcome::done(principal.with_session_note(authorization::many(&response.results, response.control_index)))
+    })
 }
 
 /// Runs the simulation and rejects an incomplete response, since a missing decision would count as allowed.
-async fn decided(
-    link: &Link,
+async fn run_simulation(
+    client: &ApiClient,
     request: SimulatePrincipalPolicyRequest,
 ) -> Result<SimulatePrincipalPolicyResponse, Error> {
     let count = request.action_names.len() * request.resource_arns.len().max(1);
-    let answer = ask!(link, authorization.simulate_principal_policy, request).await?;
-    let lacks = |field| Error::AnswerLacks { operation: "SimulatePrincipalPolicy", field };
-    if answer.results.len() != count {
+    let response = read_call!(client, authorization.simulate_principal_policy, request).await?;
+    let lacks = |field| Error::MissingResponseField { operation: "SimulatePrincipalPolicy", field };
+    if response.results.len() != count {
         return Err(lacks("results"));
     }
-    match answer.results.iter().any(|it| it.decision() == PolicyDecision::Unspecified) {
+    match response.results.iter().any(|it| it.decision() == PolicyDecision::Unspecified) {
         true => Err(lacks("decision")),
-        false => Ok(answer),
+        false => Ok(response),
     }
 }
 
@@ -150,7 +157,7 @@ fn verdict(results: &[EvaluationResult]) -> Exit {
 
 /// The principal whose access is checked.
 #[derive(Debug, PartialEq, Eq)]
-enum Principal {
+enum PrincipalArg {
     /// A principal given by ARN.
     Arn(String),
     /// The role of a session.
@@ -164,7 +171,7 @@ enum Principal {
     Own(String),
 }
 
-impl Principal {
+impl PrincipalArg {
     fn parse(text: &str) -> Result<Self, Error> {
         let named = |kind: &str| text.strip_prefix(kind).is_some_and(|name| !name.is_empty());
         if text.starts_with("arn:") {
@@ -180,19 +187,19 @@ impl Principal {
         Err(Error::Argument { flag: "PRINCIPAL", problem })
     }
 
-    async fn arn(&self, link: &Link) -> Result<String, Error> {
+    async fn arn(&self, client: &ApiClient) -> Result<String, Error> {
         match self {
             Self::Arn(arn) | Self::RoleOf { role: arn, .. } => Ok(arn.clone()),
-            Self::Own(resource) => whoami::own(link, resource).await,
+            Self::Own(resource) => whoami::arn_in_own_account(client, resource).await,
         }
     }
 
     /// For a session, adds a note that the decision is for its role and may differ for the session.
-    fn noted(&self, mut view: View) -> View {
+    fn with_session_note(&self, mut view: CommandOutput) -> CommandOutput {
         if let Self::RoleOf { session, .. } = self {
             let text =
                 format!("this result is for the role; the session policy and tags of `{session}` were not evaluated");
-            view.add(Part::Line(text));
+            view.add(OutputBlock::Line(text));
         }
         view
     }
@@ -214,7 +221,7 @@ fn entries(pairs: &[String]) -> Result<Vec<ContextEntry>, Error> {
         let Some((key, values)) = pair.split_once('=').filter(|(key, _)| !key.is_empty()) else {
             return Err(Error::Argument { flag: "--key", problem: "expected `KEY=VALUE[,VALUE]`".to_owned() });
         };
-        let values = apart(values);
+        let values = split_values(values);
         // Key names are case-insensitive.
         match entries.iter_mut().find(|entry| entry.key.eq_ignore_ascii_case(key)) {
             Some(entry) => entry.values.extend(values),
@@ -225,7 +232,7 @@ fn entries(pairs: &[String]) -> Result<Vec<ContextEntry>, Error> {
 }
 
 /// Splits on unescaped commas.
-fn apart(text: &str) -> Vec<String> {
+fn split_values(text: &str) -> Vec<String> {
     let mut values = vec![String::new()];
     let mut chars = text.chars().peekable();
     while let Some(c) = chars.next() {
@@ -262,7 +269,7 @@ mod tests {
             ("", None),
         ];
         for (text, expected) in rows {
-            let read = Principal::parse(text).ok().map(|it| format!("{it:?}"));
+            let read = PrincipalArg::parse(text).ok().map(|it| format!("{it:?}"));
             assert_eq!(read.as_deref(), expected, "{text}");
         }
     }

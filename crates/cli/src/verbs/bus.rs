@@ -10,13 +10,13 @@ use bascule_api::v1::{
 };
 use clap::{ArgGroup, Args, Subcommand, ValueEnum};
 
+use crate::client::{all_pages, read_call, write_call};
 use crate::error::Error;
 use crate::limits::PAGE_MAX_COUNT;
-use crate::link::{ask, every, tell};
 use crate::output::record::Record;
-use crate::output::{View, bus};
-use crate::verbs::pairs::named;
-use crate::verbs::{Desk, Outcome, Reading, Writing, held, said, shown};
+use crate::output::{CommandOutput, bus};
+use crate::verbs::pairs::parse_pairs;
+use crate::verbs::{CliContext, CliOutcome, ReadArgs, WriteArgs, change_message, required_field, written_resource};
 
 pub mod permission;
 pub mod policy;
@@ -66,7 +66,7 @@ pub enum Detail {
 
 /// The settings of a bus.
 #[derive(Debug, Args)]
-pub struct Settings {
+pub struct BusSettingsArgs {
     /// Description, at most 512 characters; empty for none
     #[arg(long)]
     description: Option<String>,
@@ -84,7 +84,7 @@ pub struct Settings {
     log_detail: Option<Detail>,
 }
 
-impl Settings {
+impl BusSettingsArgs {
     fn dead_letters(&self) -> Option<DeadLetterConfig> {
         self.dead_letter_arn.clone().map(|arn| DeadLetterConfig { arn })
     }
@@ -117,9 +117,9 @@ pub struct Create {
     #[arg(long = "tag", value_name = "KEY=VALUE")]
     tags: Vec<String>,
     #[command(flatten)]
-    settings: Settings,
+    settings: BusSettingsArgs,
     #[command(flatten)]
-    writing: Writing,
+    writing: WriteArgs,
 }
 
 /// Which buses to list.
@@ -129,7 +129,7 @@ pub struct List {
     #[arg(long, default_value = "", hide_default_value = true)]
     prefix: String,
     #[command(flatten)]
-    reading: Reading,
+    reading: ReadArgs,
 }
 
 /// The bus to show.
@@ -139,7 +139,7 @@ pub struct Describe {
     #[arg(default_value = "default")]
     name: String,
     #[command(flatten)]
-    reading: Reading,
+    reading: ReadArgs,
 }
 
 /// The bus settings to update.
@@ -150,9 +150,9 @@ pub struct Update {
     /// Name or ARN
     name: String,
     #[command(flatten)]
-    settings: Settings,
+    settings: BusSettingsArgs,
     #[command(flatten)]
-    writing: Writing,
+    writing: WriteArgs,
 }
 
 /// The bus to delete.
@@ -161,44 +161,44 @@ pub struct Delete {
     /// Name or ARN
     name: String,
     #[command(flatten)]
-    writing: Writing,
+    writing: WriteArgs,
 }
 
 /// Runs the subcommand.
 ///
 /// # Errors
 /// Fails if the input is invalid or an API call fails.
-pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
+pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     match verb {
-        Verb::Create(create) => self::create(create, desk).await,
-        Verb::List(list) => self::list(list, desk).await,
+        Verb::Create(create) => self::create(create, ctx).await,
+        Verb::List(list) => self::list(list, ctx).await,
         Verb::Describe(describe) => {
-            let link = desk.dial.link().await?;
+            let client = ctx.connector.connect().await?;
             let request = DescribeEventBusRequest { name: describe.name, allow_stale: describe.reading.allow_stale };
-            let answer = ask!(link, event_buses.describe_event_bus, request).await?;
-            let found = held(answer.event_bus, "DescribeEventBus", "event_bus")?;
-            Ok(Outcome::done(View::one(Record::of(&found))))
+            let response = read_call!(client, event_buses.describe_event_bus, request).await?;
+            let found = required_field(response.event_bus, "DescribeEventBus", "event_bus")?;
+            Ok(CliOutcome::done(CommandOutput::one(Record::of(&found))))
         }
-        Verb::Update(update) => self::update(update, desk).await,
+        Verb::Update(update) => self::update(update, ctx).await,
         Verb::Delete(delete) => {
-            let link = desk.dial.link().await?;
+            let client = ctx.connector.connect().await?;
             let request = DeleteEventBusRequest {
                 name: delete.name.clone(),
-                request_id: link.request_id(delete.writing.request_id.as_ref())?,
+                request_id: client.request_id(delete.writing.request_id.as_ref())?,
                 validate_only: delete.writing.validate_only,
             };
-            let answer = tell!(link, event_buses.delete_event_bus, request).await?;
-            let text = said(&delete.writing, "bus", &delete.name, "deleted");
-            Ok(Outcome::changed(text, Record::new(), answer.control_index).with_warnings(&answer.warnings))
+            let response = write_call!(client, event_buses.delete_event_bus, request).await?;
+            let text = change_message(&delete.writing, "bus", &delete.name, "deleted");
+            Ok(CliOutcome::changed(text, Record::new(), response.control_index).with_warnings(&response.warnings))
         }
-        Verb::Policy(verb) => policy::run(verb, desk).await,
-        Verb::Permission(verb) => permission::run(verb, desk).await,
+        Verb::Policy(verb) => policy::run(verb, ctx).await,
+        Verb::Permission(verb) => permission::run(verb, ctx).await,
     }
 }
 
-async fn create(create: Create, desk: &mut Desk) -> Result<Outcome, Error> {
-    let tags = named("--tag", &create.tags)?;
-    let link = desk.dial.link().await?;
+async fn create(create: Create, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    let tags = parse_pairs("--tag", &create.tags)?;
+    let client = ctx.connector.connect().await?;
     let request = CreateEventBusRequest {
         name: create.name.clone(),
         event_source_name: create.event_source_name.unwrap_or_default(),
@@ -207,46 +207,48 @@ async fn create(create: Create, desk: &mut Desk) -> Result<Outcome, Error> {
         description: create.settings.description.unwrap_or_default(),
         kms_key_identifier: create.settings.kms_key_identifier.unwrap_or_default(),
         tags,
-        request_id: link.request_id(create.writing.request_id.as_ref())?,
+        request_id: client.request_id(create.writing.request_id.as_ref())?,
         validate_only: create.writing.validate_only,
     };
-    let answer = tell!(link, event_buses.create_event_bus, request).await?;
-    let bus = shown(&create.writing, answer.event_bus.as_ref().map(Record::of), "CreateEventBus", "event_bus")?;
-    let text = said(&create.writing, "bus", &create.name, "created");
+    let response = write_call!(client, event_buses.create_event_bus, request).await?;
+    let bus =
+        written_resource(&create.writing, response.event_bus.as_ref().map(Record::of), "CreateEventBus", "event_bus")?;
+    let text = change_message(&create.writing, "bus", &create.name, "created");
     let undo = format!("bascule bus delete {}", create.name);
-    let outcome = Outcome::changed(text, bus, answer.control_index).undone_by(&create.writing, undo);
-    Ok(outcome.with_warnings(&answer.warnings))
+    let outcome = CliOutcome::changed(text, bus, response.control_index).with_undo(&create.writing, undo);
+    Ok(outcome.with_warnings(&response.warnings))
 }
 
-async fn update(update: Update, desk: &mut Desk) -> Result<Outcome, Error> {
-    let link = desk.dial.link().await?;
+async fn update(update: Update, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    let client = ctx.connector.connect().await?;
     let request = UpdateEventBusRequest {
         name: update.name.clone(),
         dead_letter_config: update.settings.dead_letters(),
         log_config: update.settings.log(),
         description: update.settings.description,
         kms_key_identifier: update.settings.kms_key_identifier,
-        request_id: link.request_id(update.writing.request_id.as_ref())?,
+        request_id: client.request_id(update.writing.request_id.as_ref())?,
         validate_only: update.writing.validate_only,
     };
-    let answer = tell!(link, event_buses.update_event_bus, request).await?;
-    let bus = shown(&update.writing, answer.event_bus.as_ref().map(Record::of), "UpdateEventBus", "event_bus")?;
-    let text = said(&update.writing, "bus", &update.name, "changed");
-    Ok(Outcome::changed(text, bus, answer.control_index).with_warnings(&answer.warnings))
+    let response = write_call!(client, event_buses.update_event_bus, request).await?;
+    let bus =
+        written_resource(&update.writing, response.event_bus.as_ref().map(Record::of), "UpdateEventBus", "event_bus")?;
+    let text = change_message(&update.writing, "bus", &update.name, "changed");
+    Ok(CliOutcome::changed(text, bus, response.control_index).with_warnings(&response.warnings))
 }
 
-async fn list(list: List, desk: &mut Desk) -> Result<Outcome, Error> {
-    let link = desk.dial.link().await?;
-    let all = every(|page_token| {
+async fn list(list: List, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    let client = ctx.connector.connect().await?;
+    let all = all_pages(|page_token| {
         let request = ListEventBusesRequest {
             name_prefix: list.prefix.clone(),
             allow_stale: list.reading.allow_stale,
             page_size: PAGE_MAX_COUNT,
             page_token,
         };
-        let page = ask!(link, event_buses.list_event_buses, request);
+        let page = read_call!(client, event_buses.list_event_buses, request);
         async move { page.await.map(|page| (page.event_buses, page.next_page_token)) }
     })
     .await?;
-    Ok(Outcome::done(bus::list(&all)))
+    Ok(CliOutcome::done(bus::list(&all)))
 }

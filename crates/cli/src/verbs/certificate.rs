@@ -5,14 +5,14 @@ use std::path::Path;
 use bascule_api::admin::v1::{ListRevokedCertificatesRequest, RevokeCertificateRequest};
 use clap::{Args, Subcommand};
 
+use crate::client::{list_all, send_change};
 use crate::error::Error;
-use crate::link::{change, listed};
 use crate::output::record::Record;
-use crate::output::{Part, certificate};
-use crate::verbs::{Desk, Outcome, Reading, Writing, shown};
+use crate::output::{OutputBlock, certificate};
+use crate::verbs::{CliContext, CliOutcome, ReadArgs, WriteArgs, written_resource};
 
 /// The text shown after the help.
-pub const AFTER: &str = "These commands cover certificates issued by the cluster's own CA: node certificates and those from `basculed \
+pub const AFTER_HELP: &str = "These commands cover certificates issued by the cluster's own CA: node certificates and those from `basculed \
      issue`. To revoke a certificate issued by your own CA (tls.authorities), use that CA's revocation list \
      (tls.crls).";
 
@@ -22,7 +22,7 @@ pub enum Verb {
     /// Revoke a certificate on all nodes, within seconds. This cannot be undone
     Revoke(Revoke),
     /// List revoked certificates
-    List(Reading),
+    List(ReadArgs),
 }
 
 /// The certificate to revoke.
@@ -36,25 +36,25 @@ pub struct Revoke {
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
     reason: String,
     #[command(flatten)]
-    writing: Writing,
+    writing: WriteArgs,
 }
 
 /// Runs the subcommand.
 ///
 /// # Errors
 /// Fails if the input is invalid or an API call fails.
-pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
+pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     match verb {
-        Verb::Revoke(it) => revoke(it, desk).await,
+        Verb::Revoke(it) => revoke(it, ctx).await,
         Verb::List(reading) => {
-            let link = desk.dial.link().await?;
-            let all = listed!(
-                link,
+            let client = ctx.connector.connect().await?;
+            let all = list_all!(
+                client,
                 certificates
                     .list_revoked_certificates(ListRevokedCertificatesRequest { allow_stale: reading.allow_stale })
                     .revoked_certificates
             );
-            Ok(Outcome::done(certificate::revoked(&all)))
+            Ok(CliOutcome::done(certificate::revoked(&all)))
         }
     }
 }
@@ -65,25 +65,25 @@ fn is_file(text: &str) -> bool {
 }
 
 /// Extracts the first certificate from PEM text, so that a private key in the same file is never sent.
-fn certificate_alone(text: &str) -> Option<&str> {
+fn first_certificate(text: &str) -> Option<&str> {
     const END: &str = "-----END CERTIFICATE-----";
     let rest = text.get(text.find("-----BEGIN CERTIFICATE-----")?..)?;
     rest.get(..rest.find(END)? + END.len())
 }
 
-async fn revoke(it: Revoke, desk: &mut Desk) -> Result<Outcome, Error> {
+async fn revoke(it: Revoke, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     const FILE: &str = "FILE";
     let (serial_number, pem) = if is_file(&it.certificate) {
-        let text = desk.inputs.pem(FILE, Path::new(&it.certificate))?;
+        let text = ctx.inputs.pem(FILE, Path::new(&it.certificate))?;
         let problem = format!("`{}` holds no certificate", it.certificate);
         let none = || Error::Argument { flag: FILE, problem };
-        (String::new(), certificate_alone(&text).ok_or_else(none)?.to_owned())
+        (String::new(), first_certificate(&text).ok_or_else(none)?.to_owned())
     } else {
         (it.certificate, String::new())
     };
-    let link = desk.dial.link().await?;
-    let answer = change!(
-        link,
+    let client = ctx.connector.connect().await?;
+    let response = send_change!(
+        client,
         it.writing,
         certificates.revoke_certificate(RevokeCertificateRequest {
             serial_number: serial_number,
@@ -91,19 +91,19 @@ async fn revoke(it: Revoke, desk: &mut Desk) -> Result<Outcome, Error> {
             reason: it.reason
         })
     );
-    let json = answer.revoked_certificate.as_ref().map(Record::of);
-    let json = shown(&it.writing, json, "RevokeCertificate", "revoked_certificate")?;
-    let revoked = answer.revoked_certificate.unwrap_or_default();
+    let json = response.revoked_certificate.as_ref().map(Record::of);
+    let json = written_resource(&it.writing, json, "RevokeCertificate", "revoked_certificate")?;
+    let revoked = response.revoked_certificate.unwrap_or_default();
     let text = match it.writing.validate_only {
         true => "the certificate would be revoked".to_owned(),
         false => format!("certificate {} is revoked: every node refuses it within seconds", revoked.serial_number),
     };
-    let json = json.flag("CoversCallers", answer.covers_callers);
-    let mut outcome = Outcome::changed(text, json, answer.control_index);
-    if !answer.covers_callers {
+    let json = json.flag("CoversCallers", response.covers_callers);
+    let mut outcome = CliOutcome::changed(text, json, response.control_index);
+    if !response.covers_callers {
         let warning = "warning: this does not affect clients, whose certificates come from another CA (tls.authorities); \
              revoke those with that CA's revocation list (tls.crls)";
-        outcome.view.add(Part::Line(warning.to_owned()));
+        outcome.view.add(OutputBlock::Line(warning.to_owned()));
     }
     Ok(outcome)
 }
@@ -133,10 +133,10 @@ mod tests {
         let (key, first, second) =
             (block("PRIVATE KEY", "secret"), block("CERTIFICATE", "one"), block("CERTIFICATE", "two"));
         for text in [format!("{key}{first}{second}"), format!("{first}{key}"), first.clone()] {
-            assert_eq!(certificate_alone(&text), Some(first.trim_end()));
+            assert_eq!(first_certificate(&text), Some(first.trim_end()));
         }
         for text in [&key, "", "-----BEGIN CERTIFICATE-----\nhalf"] {
-            assert_eq!(certificate_alone(text), None, "{text}");
+            assert_eq!(first_certificate(text), None, "{text}");
         }
     }
 }

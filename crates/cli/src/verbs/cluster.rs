@@ -9,11 +9,11 @@ use bascule_api::admin::v1::{
 };
 use clap::{Args, Subcommand};
 
+use crate::client::{ApiClient, list_all, read_call, send_change};
 use crate::error::Error;
-use crate::link::{Link, ask, change, listed};
 use crate::output::record::Record;
-use crate::output::{Part, cluster};
-use crate::verbs::{Desk, Outcome, Reading, Writing, said};
+use crate::output::{OutputBlock, cluster};
+use crate::verbs::{CliContext, CliOutcome, ReadArgs, WriteArgs, change_message};
 
 pub mod drain;
 pub mod offline;
@@ -23,7 +23,7 @@ pub mod token;
 pub mod upgrade;
 
 /// Cleanup instructions shown after removing or replacing a node, which does not erase its own keys.
-const KEPT: [&str; 4] = [
+const CLEANUP_NOTICE: [&str; 4] = [
     "once the node is removed, the other nodes reject its certificate and close its connections within seconds",
     "its machine still holds the cluster's root key and CA key, and removing a node does not rotate them:",
     "  1. stop basculed on that machine, and destroy its data folder, its `keys.root` and its `tls.folder`",
@@ -31,8 +31,8 @@ const KEPT: [&str; 4] = [
 ];
 
 /// Returns the cleanup instructions for a removed node.
-fn kept() -> Part {
-    Part::Block(KEPT.map(str::to_owned).to_vec())
+fn cleanup_notice() -> OutputBlock {
+    OutputBlock::Block(CLEANUP_NOTICE.map(str::to_owned).to_vec())
 }
 
 /// The subcommands for the cluster.
@@ -45,14 +45,14 @@ pub enum Verb {
     /// Show the status of nodes and groups, any problems, and how to fix them
     Status,
     /// List nodes
-    Members(Members),
+    Members(MembersArgs),
     /// Manage the tokens that let new nodes join
     #[command(subcommand)]
     Token(token::Verb),
     /// Move all leadership off a node, and wait until it can be stopped; it keeps its replicas
     Drain(drain::Drain),
     /// Let a drained node lead again
-    Resume(Turn),
+    Resume(NodeArgs),
     /// Restart nodes one at a time, draining each and waiting for it to recover
     Restart(restart::Restart),
     /// Move a node's replicas away and remove it permanently; without `--yes`, only show the plan
@@ -66,21 +66,21 @@ pub enum Verb {
 
 /// Which nodes to list.
 #[derive(Debug, Default, Args)]
-pub struct Members {
+pub struct MembersArgs {
     /// Include removed nodes
     #[arg(long)]
     all: bool,
     #[command(flatten)]
-    reading: Reading,
+    reading: ReadArgs,
 }
 
 /// The node to resume.
 #[derive(Debug, Args)]
-pub struct Turn {
+pub struct NodeArgs {
     /// Node id
     node: u64,
     #[command(flatten)]
-    writing: Writing,
+    writing: WriteArgs,
 }
 
 /// The node to remove.
@@ -92,70 +92,73 @@ pub struct Remove {
     #[arg(long)]
     yes: bool,
     #[command(flatten)]
-    writing: Writing,
+    writing: WriteArgs,
 }
 
 /// Runs the subcommand.
 ///
 /// # Errors
 /// Fails if the input is invalid or an API call fails.
-pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
+pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     match verb {
         // These run locally and need no context.
-        Verb::Init(it) => Err(offline::init(&it, &desk.variable)),
-        Verb::Join(it) => Err(offline::join(&it, &desk.variable)),
+        Verb::Init(it) => Err(offline::init(&it, &ctx.variable)),
+        Verb::Join(it) => Err(offline::join(&it, &ctx.variable)),
         Verb::Status => {
-            let link = desk.dial.link().await?;
-            let answer = ask!(link, cluster.describe_cluster, DescribeClusterRequest {}).await?;
-            Ok(Outcome::done(cluster::status(&answer)))
+            let client = ctx.connector.connect().await?;
+            let response = read_call!(client, cluster.describe_cluster, DescribeClusterRequest {}).await?;
+            Ok(CliOutcome::done(cluster::status(&response)))
         }
-        Verb::Members(it) => Ok(Outcome::done(cluster::nodes(&nodes(&desk.dial.link().await?, &it).await?))),
-        Verb::Token(verb) => token::run(verb, &desk.dial.link().await?).await,
-        Verb::Drain(it) => Box::pin(drain::run(it, &desk.dial.link().await?)).await,
+        Verb::Members(it) => Ok(CliOutcome::done(cluster::nodes(&nodes(&ctx.connector.connect().await?, &it).await?))),
+        Verb::Token(verb) => token::run(verb, &ctx.connector.connect().await?).await,
+        Verb::Drain(it) => Box::pin(drain::run(it, &ctx.connector.connect().await?)).await,
         Verb::Resume(it) => {
-            let link = desk.dial.link().await?;
-            let request = change!(link, it.writing, cluster.resume_node(ResumeNodeRequest { node_id: it.node }));
-            let text = said(&it.writing, "node", &it.node.to_string(), "resumed");
-            Ok(moved(text, request.node.as_ref(), request.plan.as_ref(), request.control_index))
+            let client = ctx.connector.connect().await?;
+            let request = send_change!(client, it.writing, cluster.resume_node(ResumeNodeRequest { node_id: it.node }));
+            let text = change_message(&it.writing, "node", &it.node.to_string(), "resumed");
+            Ok(plan_outcome(text, request.node.as_ref(), request.plan.as_ref(), request.control_index))
         }
-        Verb::Restart(it) => Box::pin(restart::run(it, desk)).await,
-        Verb::Upgrade(verb) => upgrade::run(verb, &desk.dial.link().await?).await,
-        Verb::Remove(it) => remove(it, &desk.dial.link().await?).await,
+        Verb::Restart(it) => Box::pin(restart::run(it, ctx)).await,
+        Verb::Upgrade(verb) => upgrade::run(verb, &ctx.connector.connect().await?).await,
+        Verb::Remove(it) => remove(it, &ctx.connector.connect().await?).await,
         Verb::Replace(it) => {
-            let link = desk.dial.link().await?;
-            Box::pin(replace::run(it, &link, desk)).await
+            let client = ctx.connector.connect().await?;
+            Box::pin(replace::run(it, &client, ctx)).await
         }
     }
 }
 
-async fn nodes(link: &Link, which: &Members) -> Result<Vec<Node>, Error> {
-    Ok(listed!(
-        link,
+async fn nodes(client: &ApiClient, which: &MembersArgs) -> Result<Vec<Node>, Error> {
+    Ok(list_all!(
+        client,
         cluster.list_nodes(ListNodesRequest { include_gone: which.all, allow_stale: which.reading.allow_stale }).nodes
     ))
 }
 
-async fn remove(it: Remove, link: &Link) -> Result<Outcome, Error> {
-    let writing = Writing { validate_only: it.writing.validate_only || !it.yes, ..it.writing };
-    let answer = change!(link, writing, cluster.remove_node(RemoveNodeRequest { node_id: it.node }));
-    let text = said(&writing, "node", &it.node.to_string(), "removed");
-    let mut outcome = moved(text, answer.node.as_ref(), answer.plan.as_ref(), answer.control_index);
+async fn remove(it: Remove, client: &ApiClient) -> Result<CliOutcome, Error> {
+    let writing = WriteArgs { validate_only: it.writing.validate_only || !it.yes, ..it.writing };
+    let response = send_change!(client, writing, cluster.remove_node(RemoveNodeRequest { node_id: it.node }));
+    let text = change_message(&writing, "node", &it.node.to_string(), "removed");
+    let mut outcome = plan_outcome(text, response.node.as_ref(), response.plan.as_ref(), response.control_index);
     if !writing.validate_only {
-        outcome.view.add(kept());
+        outcome.view.add(cleanup_notice());
     }
     if !it.yes {
-        outcome.view.add(Part::Line("nothing was changed: add `--yes` to proceed; this cannot be undone".to_owned()));
+        outcome
+            .view
+            .add(OutputBlock::Line("nothing was changed: add `--yes` to proceed; this cannot be undone".to_owned()));
     }
     Ok(outcome)
 }
 
 /// Shows a node's state change and the resulting plan.
-fn moved(text: String, node: Option<&Node>, plan: Option<&Plan>, control_index: u64) -> Outcome {
+fn plan_outcome(text: String, node: Option<&Node>, plan: Option<&Plan>, control_index: u64) -> CliOutcome {
     let plan = plan.cloned().unwrap_or_default();
     let json = node.map(cluster::node).unwrap_or_default().record("Plan", Record::with_empty_lists(&plan));
-    let mut outcome = Outcome::changed(text, json, control_index);
+    let mut outcome = CliOutcome::changed(text, json, control_index);
     let lines = cluster::plan_lines(&plan);
-    let part = if lines.is_empty() { Part::Line("nothing to move".to_owned()) } else { Part::Block(lines) };
+    let part =
+        if lines.is_empty() { OutputBlock::Line("nothing to move".to_owned()) } else { OutputBlock::Block(lines) };
     outcome.view.add(part);
     outcome
 }

@@ -10,13 +10,13 @@ use bascule_api::v1::{
 };
 use clap::{ArgGroup, Args, Subcommand, ValueEnum};
 
+use crate::client::{all_pages, read_call, write_call};
 use crate::error::Error;
 use crate::limits::PAGE_MAX_COUNT;
-use crate::link::{ask, every, tell};
 use crate::output::record::Record;
-use crate::output::{View, connection};
+use crate::output::{CommandOutput, connection};
 use crate::verbs::connection::authorization::Authorization;
-use crate::verbs::{Desk, Outcome, Reading, Writing, held, said, shown};
+use crate::verbs::{CliContext, CliOutcome, ReadArgs, WriteArgs, change_message, required_field, written_resource};
 
 pub mod authorization;
 
@@ -32,14 +32,14 @@ pub enum Verb {
     /// Update a connection; new credentials fully replace the old ones, and other omitted settings stay unchanged
     Update(Box<Update>),
     /// Destroy a connection's secrets but keep the connection; use `update` to set new ones
-    Deauthorize(Named),
+    Deauthorize(ConnectionArgs),
     /// Delete a connection that no destination uses
-    Delete(Named),
+    Delete(ConnectionArgs),
 }
 
 /// The state of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum State {
+pub enum ConnectionStateArg {
     /// Ready for use.
     Authorized,
     /// Without credentials, or the authorization server refused them.
@@ -56,23 +56,23 @@ pub enum State {
     Deleting,
 }
 
-impl From<State> for ConnectionState {
-    fn from(state: State) -> Self {
+impl From<ConnectionStateArg> for ConnectionState {
+    fn from(state: ConnectionStateArg) -> Self {
         match state {
-            State::Authorized => Self::Authorized,
-            State::Deauthorized => Self::Deauthorized,
-            State::Authorizing => Self::Authorizing,
-            State::Deauthorizing => Self::Deauthorizing,
-            State::Creating => Self::Creating,
-            State::Updating => Self::Updating,
-            State::Deleting => Self::Deleting,
+            ConnectionStateArg::Authorized => Self::Authorized,
+            ConnectionStateArg::Deauthorized => Self::Deauthorized,
+            ConnectionStateArg::Authorizing => Self::Authorizing,
+            ConnectionStateArg::Deauthorizing => Self::Deauthorizing,
+            ConnectionStateArg::Creating => Self::Creating,
+            ConnectionStateArg::Updating => Self::Updating,
+            ConnectionStateArg::Deleting => Self::Deleting,
         }
     }
 }
 
 /// The connection to create.
 #[derive(Debug, Args)]
-#[command(group = ArgGroup::new("given").required(true).multiple(true).args(authorization::WAYS))]
+#[command(group = ArgGroup::new("given").required(true).multiple(true).args(authorization::METHOD_ARGS))]
 pub struct Create {
     /// Name, 1 to 64 characters from `.-_A-Za-z0-9`
     name: String,
@@ -85,7 +85,7 @@ pub struct Create {
     #[arg(long, value_name = "KEY", default_value = "", hide_default_value = true)]
     kms_key_identifier: String,
     #[command(flatten)]
-    writing: Writing,
+    writing: WriteArgs,
 }
 
 /// Which connections to list.
@@ -96,9 +96,9 @@ pub struct List {
     prefix: String,
     /// Only those in this state
     #[arg(long)]
-    state: Option<State>,
+    state: Option<ConnectionStateArg>,
     #[command(flatten)]
-    reading: Reading,
+    reading: ReadArgs,
 }
 
 /// The connection to show.
@@ -107,13 +107,13 @@ pub struct Describe {
     /// Name
     name: String,
     #[command(flatten)]
-    reading: Reading,
+    reading: ReadArgs,
 }
 
 /// The connection settings to update.
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("change").required(true).multiple(true)
-    .args(["description", "kms_key_identifier"]).args(authorization::WAYS))]
+    .args(["description", "kms_key_identifier"]).args(authorization::METHOD_ARGS))]
 pub struct Update {
     /// Name
     name: String,
@@ -126,100 +126,104 @@ pub struct Update {
     #[arg(long, value_name = "KEY")]
     kms_key_identifier: Option<String>,
     #[command(flatten)]
-    writing: Writing,
+    writing: WriteArgs,
 }
 
 /// The connection to deauthorize or delete.
 #[derive(Debug, Args)]
-pub struct Named {
+pub struct ConnectionArgs {
     /// Name
     name: String,
     #[command(flatten)]
-    writing: Writing,
+    writing: WriteArgs,
 }
 
 /// Runs the subcommand.
 ///
 /// # Errors
 /// Fails if the input is invalid or an API call fails.
-pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
+pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     match verb {
-        Verb::Create(create) => self::create(*create, desk).await,
-        Verb::List(list) => self::list(list, desk).await,
+        Verb::Create(create) => self::create(*create, ctx).await,
+        Verb::List(list) => self::list(list, ctx).await,
         Verb::Describe(describe) => {
-            let link = desk.dial.link().await?;
+            let client = ctx.connector.connect().await?;
             let request = DescribeConnectionRequest { name: describe.name, allow_stale: describe.reading.allow_stale };
-            let answer = ask!(link, connections.describe_connection, request).await?;
-            let found = held(answer.connection, "DescribeConnection", "connection")?;
-            Ok(Outcome::done(View::one(Record::of(&found))))
+            let response = read_call!(client, connections.describe_connection, request).await?;
+            let found = required_field(response.connection, "DescribeConnection", "connection")?;
+            Ok(CliOutcome::done(CommandOutput::one(Record::of(&found))))
         }
-        Verb::Update(update) => self::update(*update, desk).await,
+        Verb::Update(update) => self::update(*update, ctx).await,
         Verb::Deauthorize(it) => {
-            let link = desk.dial.link().await?;
+            let client = ctx.connector.connect().await?;
             let request = DeauthorizeConnectionRequest {
                 name: it.name.clone(),
-                request_id: link.request_id(it.writing.request_id.as_ref())?,
+                request_id: client.request_id(it.writing.request_id.as_ref())?,
                 validate_only: it.writing.validate_only,
             };
-            let answer = tell!(link, connections.deauthorize_connection, request).await?;
-            let left = answer.connection.as_ref().map(Record::of);
-            let left = shown(&it.writing, left, "DeauthorizeConnection", "connection")?;
-            let text = said(&it.writing, "connection", &it.name, "deauthorized");
-            Ok(Outcome::changed(text, left, answer.control_index))
+            let response = write_call!(client, connections.deauthorize_connection, request).await?;
+            let left = response.connection.as_ref().map(Record::of);
+            let left = written_resource(&it.writing, left, "DeauthorizeConnection", "connection")?;
+            let text = change_message(&it.writing, "connection", &it.name, "deauthorized");
+            Ok(CliOutcome::changed(text, left, response.control_index))
         }
         Verb::Delete(it) => {
-            let link = desk.dial.link().await?;
+            let client = ctx.connector.connect().await?;
             let request = DeleteConnectionRequest {
                 name: it.name.clone(),
-                request_id: link.request_id(it.writing.request_id.as_ref())?,
+                request_id: client.request_id(it.writing.request_id.as_ref())?,
                 validate_only: it.writing.validate_only,
             };
-            let answer = tell!(link, connections.delete_connection, request).await?;
-            let text = said(&it.writing, "connection", &it.name, "deleted");
-            Ok(Outcome::changed(text, Record::new(), answer.control_index))
+            let response = write_call!(client, connections.delete_connection, request).await?;
+            let text = change_message(&it.writing, "connection", &it.name, "deleted");
+            Ok(CliOutcome::changed(text, Record::new(), response.control_index))
         }
     }
 }
 
-async fn create(create: Create, desk: &mut Desk) -> Result<Outcome, Error> {
-    let authorization = create.authorization.read(&mut desk.inputs)?;
-    let link = desk.dial.link().await?;
+async fn create(create: Create, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    let authorization = create.authorization.read(&mut ctx.inputs)?;
+    let client = ctx.connector.connect().await?;
     let request = CreateConnectionRequest {
         name: create.name.clone(),
         description: create.description,
         authorization,
         kms_key_identifier: create.kms_key_identifier,
-        request_id: link.request_id(create.writing.request_id.as_ref())?,
+        request_id: client.request_id(create.writing.request_id.as_ref())?,
         validate_only: create.writing.validate_only,
     };
-    let answer = tell!(link, connections.create_connection, request).await?;
-    let made = answer.connection.as_ref().map(Record::of);
-    let made = shown(&create.writing, made, "CreateConnection", "connection")?;
-    let text = said(&create.writing, "connection", &create.name, "created");
+    let response = write_call!(client, connections.create_connection, request).await?;
+    let made = response.connection.as_ref().map(Record::of);
+    let made = written_resource(&create.writing, made, "CreateConnection", "connection")?;
+    let text = change_message(&create.writing, "connection", &create.name, "created");
     let undo = format!("bascule connection delete {}", create.name);
-    Ok(Outcome::changed(text, made, answer.control_index).undone_by(&create.writing, undo))
+    Ok(CliOutcome::changed(text, made, response.control_index).with_undo(&create.writing, undo))
 }
 
-async fn update(update: Update, desk: &mut Desk) -> Result<Outcome, Error> {
-    let authorization = update.authorization.read(&mut desk.inputs)?;
-    let link = desk.dial.link().await?;
+async fn update(update: Update, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    let authorization = update.authorization.read(&mut ctx.inputs)?;
+    let client = ctx.connector.connect().await?;
     let request = UpdateConnectionRequest {
         name: update.name.clone(),
         description: update.description,
         authorization,
         kms_key_identifier: update.kms_key_identifier,
-        request_id: link.request_id(update.writing.request_id.as_ref())?,
+        request_id: client.request_id(update.writing.request_id.as_ref())?,
         validate_only: update.writing.validate_only,
     };
-    let answer = tell!(link, connections.update_connection, request).await?;
-    let made = answer.connection.as_ref().map(Record::of);
-    let made = shown(&update.writing, made, "UpdateConnection", "connection")?;
-    Ok(Outcome::changed(said(&update.writing, "connection", &update.name, "changed"), made, answer.control_index))
+    let response = write_call!(client, connections.update_connection, request).await?;
+    let made = response.connection.as_ref().map(Record::of);
+    let made = written_resource(&update.writing, made, "UpdateConnection", "connection")?;
+    Ok(CliOutcome::changed(
+        change_message(&update.writing, "connection", &update.name, "changed"),
+        made,
+        response.control_index,
+    ))
 }
 
-async fn list(list: List, desk: &mut Desk) -> Result<Outcome, Error> {
-    let link = desk.dial.link().await?;
-    let all = every(|page_token| {
+async fn list(list: List, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    let client = ctx.connector.connect().await?;
+    let all = all_pages(|page_token| {
         let request = ListConnectionsRequest {
             name_prefix: list.prefix.clone(),
             allow_stale: list.reading.allow_stale,
@@ -227,9 +231,9 @@ async fn list(list: List, desk: &mut Desk) -> Result<Outcome, Error> {
             page_token,
             connection_state: list.state.map_or(ConnectionState::Unspecified, ConnectionState::from).into(),
         };
-        let page = ask!(link, connections.list_connections, request);
+        let page = read_call!(client, connections.list_connections, request);
         async move { page.await.map(|page| (page.connections, page.next_page_token)) }
     })
     .await?;
-    Ok(Outcome::done(connection::list(&all)))
+    Ok(CliOutcome::done(connection::list(&all)))
 }

@@ -8,12 +8,12 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 
-use crate::context::book::{Book, Entry, is_name};
-use crate::context::{self, Settings, Spot};
+use crate::context::store::{ContextStore, SavedContext, is_name};
+use crate::context::{self, ContextLocation, ContextSettings};
 use crate::error::Error;
-use crate::output::View;
+use crate::output::CommandOutput;
 use crate::output::record::Record;
-use crate::verbs::{Desk, Outcome};
+use crate::verbs::{CliContext, CliOutcome};
 
 /// The subcommands for contexts.
 #[derive(Debug, Subcommand)]
@@ -21,7 +21,7 @@ pub enum Verb {
     /// List the named contexts
     List,
     /// Show a context's endpoint and credential files
-    Show(Named),
+    Show(ShowContextArgs),
     /// Set the current context
     Use(Use),
     /// Save a context under a name; key files are referenced, not copied
@@ -32,7 +32,7 @@ pub enum Verb {
 
 /// The context to show.
 #[derive(Debug, Args)]
-pub struct Named {
+pub struct ShowContextArgs {
     /// Context name or file [default: the current context]
     name: Option<PathBuf>,
 }
@@ -80,21 +80,21 @@ pub struct Add {
 ///
 /// # Errors
 /// Fails if the context is unknown or invalid, or cannot be saved.
-pub fn run(verb: Verb, desk: &Desk) -> Result<Outcome, Error> {
-    let folder = context::folder(&*desk.variable);
-    let mut book = Book::read(folder.as_deref())?;
+pub fn run(verb: Verb, ctx: &CliContext) -> Result<CliOutcome, Error> {
+    let folder = context::folder(&*ctx.variable);
+    let mut store = ContextStore::read(folder.as_deref())?;
     match verb {
-        Verb::List => Ok(Outcome::done(list(&book, chosen(desk, &book).ok()))),
+        Verb::List => Ok(CliOutcome::done(list(&store, chosen(ctx, &store).ok()))),
         Verb::Show(named) => {
-            let word = named.name.as_deref().or(desk.named.as_deref());
-            let spot = context::find(word, &*desk.variable, &book, Path::is_file)?;
-            Ok(Outcome::done(View::one(record(&spot, &book, &context::settings(&spot, &book)?))))
+            let word = named.name.as_deref().or(ctx.named.as_deref());
+            let location = context::find(word, &*ctx.variable, &store, Path::is_file)?;
+            Ok(CliOutcome::done(CommandOutput::one(record(&location, &store, &context::settings(&location, &store)?))))
         }
         Verb::Use(Use { name }) => {
-            book.get(&name).ok_or_else(|| book.unknown(&name))?;
-            let undo = book.current.replace(name.clone()).filter(|before| *before != name);
-            book.write(&written(folder)?)?;
-            let mut outcome = Outcome::done(said(desk, &name, "is now the current context"));
+            store.get(&name).ok_or_else(|| store.unknown(&name))?;
+            let undo = store.current.replace(name.clone()).filter(|before| *before != name);
+            store.write(&require_folder(folder)?)?;
+            let mut outcome = CliOutcome::done(change_output(ctx, &name, "is now the current context"));
             outcome.undo = undo.map(|before| format!("bascule context use {before}"));
             Ok(outcome)
         }
@@ -104,35 +104,35 @@ pub fn run(verb: Verb, desk: &Desk) -> Result<Outcome, Error> {
                 let problem = format!("`{name}` is not a valid name: use 1 to 64 characters from `-_A-Za-z0-9`");
                 return Err(Error::Argument { flag: "NAME", problem });
             }
-            if book.get(&name).is_some() && !add.replace {
+            if store.get(&name).is_some() && !add.replace {
                 let problem = format!("context `{name}` already exists; use `--replace` to overwrite it");
                 return Err(Error::Argument { flag: "NAME", problem });
             }
-            let is_new = book.get(&name).is_none();
+            let is_new = store.get(&name).is_none();
             let (in_use, entry) = (add.in_use, add.entry()?);
-            book.put(&name, entry);
+            store.put(&name, entry);
             if in_use {
-                book.current = Some(name.clone());
+                store.current = Some(name.clone());
             }
             // Report an unusable context now rather than on first use.
-            context::load(&context::settings(&Spot::Named(name.clone()), &book)?)?;
-            book.write(&written(folder)?)?;
-            let mut outcome = Outcome::done(said(desk, &name, "saved"));
+            context::load(&context::settings(&ContextLocation::Named(name.clone()), &store)?)?;
+            store.write(&require_folder(folder)?)?;
+            let mut outcome = CliOutcome::done(change_output(ctx, &name, "saved"));
             outcome.undo = is_new.then(|| format!("bascule context remove {name}"));
             Ok(outcome)
         }
         Verb::Remove(Use { name }) => {
-            if !book.remove(&name) {
-                return Err(book.unknown(&name));
+            if !store.remove(&name) {
+                return Err(store.unknown(&name));
             }
-            book.write(&written(folder)?)?;
-            Ok(Outcome::done(said(desk, &name, "removed")))
+            store.write(&require_folder(folder)?)?;
+            Ok(CliOutcome::done(change_output(ctx, &name, "removed")))
         }
     }
 }
 
 impl Add {
-    fn entry(self) -> Result<Entry, Error> {
+    fn entry(self) -> Result<SavedContext, Error> {
         let absolute = |path: PathBuf| {
             std::path::absolute(crate::inputs::resolve(&path)).map_err(|source| Error::Unreadable {
                 what: "file",
@@ -141,8 +141,8 @@ impl Add {
             })
         };
         match (self.file, self.endpoint, self.ca, self.certificate, self.key) {
-            (Some(file), ..) => Ok(Entry::File(absolute(file)?)),
-            (None, endpoints, Some(ca), Some(certificate), Some(key)) => Ok(Entry::Settings(Settings {
+            (Some(file), ..) => Ok(SavedContext::File(absolute(file)?)),
+            (None, endpoints, Some(ca), Some(certificate), Some(key)) => Ok(SavedContext::Settings(ContextSettings {
                 endpoints,
                 role: self.role.filter(|role| !role.is_empty()),
                 ca: absolute(ca)?,
@@ -156,35 +156,35 @@ impl Add {
 }
 
 /// Which context a command would use.
-fn chosen(desk: &Desk, book: &Book) -> Result<Spot, Error> {
-    context::find(desk.named.as_deref(), &*desk.variable, book, Path::is_file)
+fn chosen(ctx: &CliContext, store: &ContextStore) -> Result<ContextLocation, Error> {
+    context::find(ctx.named.as_deref(), &*ctx.variable, store, Path::is_file)
 }
 
-fn written(folder: Option<PathBuf>) -> Result<PathBuf, Error> {
+fn require_folder(folder: Option<PathBuf>) -> Result<PathBuf, Error> {
     folder.ok_or(Error::NoSettingsFolder)
 }
 
 /// Formats the message for a change, with a warning if the environment overrides the current context.
-fn said(desk: &Desk, name: &str, done: &str) -> View {
-    let mut view = View::line(format!("context `{name}` {done}"), Record::new().text("Name", name));
-    if context::set(&*desk.variable, context::VARIABLE).is_some() {
+fn change_output(ctx: &CliContext, name: &str, done: &str) -> CommandOutput {
+    let mut view = CommandOutput::line(format!("context `{name}` {done}"), Record::new().text("Name", name));
+    if context::non_empty_var(&*ctx.variable, context::VARIABLE).is_some() {
         let text = format!("`{}` is set in this shell and overrides the current context", context::VARIABLE);
-        view.add(crate::output::Part::Line(text));
+        view.add(crate::output::OutputBlock::Line(text));
     }
     view
 }
 
-fn list(book: &Book, chosen: Option<Spot>) -> View {
-    let one = |(name, _): (&str, &Entry)| {
-        let spot = Spot::Named(name.to_owned());
-        let in_use = chosen.as_ref() == Some(&spot);
-        match context::settings(&spot, book) {
-            Ok(settings) => record(&spot, book, &settings).flag("InUse", in_use),
+fn list(store: &ContextStore, chosen: Option<ContextLocation>) -> CommandOutput {
+    let one = |(name, _): (&str, &SavedContext)| {
+        let location = ContextLocation::Named(name.to_owned());
+        let in_use = chosen.as_ref() == Some(&location);
+        match context::settings(&location, store) {
+            Ok(settings) => record(&location, store, &settings).flag("InUse", in_use),
             // A broken context must not prevent listing the others.
             Err(error) => Record::new().text("Name", name).text("Error", &error.to_string()).flag("InUse", in_use),
         }
     };
-    let records = book.entries().map(one).collect();
+    let records = store.entries().map(one).collect();
     let columns = [("NAME", "Name"), ("IN USE", "InUse"), ("ENDPOINT", "Endpoint"), ("FILE", "File")];
     let more = [
         ("ENDPOINTS", "Endpoints"),
@@ -194,14 +194,20 @@ fn list(book: &Book, chosen: Option<Spot>) -> View {
         ("KEY", "Key"),
         ("ERROR", "Error"),
     ];
-    View::list("Contexts", records, &columns, &more, "no contexts; `bascule context add NAME --file PATH` adds one")
+    CommandOutput::list(
+        "Contexts",
+        records,
+        &columns,
+        &more,
+        "no contexts; `bascule context add NAME --file PATH` adds one",
+    )
 }
 
-fn record(spot: &Spot, book: &Book, settings: &Settings) -> Record {
-    let (name, file) = match spot {
-        Spot::File(path) => ("", path.to_string_lossy().into_owned()),
-        Spot::Named(name) => match book.get(name) {
-            Some(Entry::File(path)) => (name.as_str(), path.to_string_lossy().into_owned()),
+fn record(location: &ContextLocation, store: &ContextStore, settings: &ContextSettings) -> Record {
+    let (name, file) = match location {
+        ContextLocation::File(path) => ("", path.to_string_lossy().into_owned()),
+        ContextLocation::Named(name) => match store.get(name) {
+            Some(SavedContext::File(path)) => (name.as_str(), path.to_string_lossy().into_owned()),
             _ => (name.as_str(), String::new()),
         },
     };

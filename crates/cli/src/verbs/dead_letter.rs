@@ -3,11 +3,11 @@
 use bascule_api::admin::v1::{DeadLetter, ListDeadLettersRequest};
 use clap::{Args, Subcommand};
 
+use crate::client::{first_items, read_call};
 use crate::error::Error;
 use crate::limits::PAGE_MAX_COUNT;
-use crate::link::{ask, first};
 use crate::output::dead_letter;
-use crate::verbs::{Desk, Outcome};
+use crate::verbs::{CliContext, CliOutcome};
 
 /// The subcommands for dead letters.
 #[derive(Debug, Subcommand)]
@@ -37,15 +37,15 @@ pub struct List {
 ///
 /// # Errors
 /// Fails if the input is invalid or an API call fails.
-pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
+pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     let Verb::List(list) = verb;
-    let link = desk.dial.link().await?;
+    let client = ctx.connector.connect().await?;
     // Tables do not show event bodies, so do not fetch them.
-    let omit_event = list.omit_event || desk.format.is_for_people();
+    let omit_event = list.omit_event || ctx.format.is_human_readable();
     let max_count = list.limit.map_or(usize::MAX, |limit| usize::try_from(limit).unwrap_or(usize::MAX));
     // The API lists one shard group after another, so the oldest dead letter can be on any page.
     let time = |letter: &DeadLetter| letter.dead_lettered_time.map(|time| (time.seconds, time.nanos));
-    let (letters, rest) = first(max_count, time, |page_token| {
+    let (letters, rest) = first_items(max_count, time, |page_token| {
         let request = ListDeadLettersRequest {
             event_bus_name: list.bus.clone(),
             rule_arn: list.rule_arn.clone(),
@@ -53,9 +53,9 @@ pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
             page_size: PAGE_MAX_COUNT,
             page_token,
         };
-        let page = ask!(link, dead_letters.list_dead_letters, request);
+        let page = read_call!(client, dead_letters.list_dead_letters, request);
         async move { page.await.map(|page| (page.dead_letters, page.next_page_token)) }
     })
     .await?;
-    Ok(Outcome::done(dead_letter::list(&letters, rest)))
+    Ok(CliOutcome::done(dead_letter::list(&letters, rest)))
 }

@@ -3,10 +3,10 @@
 use bascule_api::admin::v1::DescribeDeliveryRequest;
 use clap::{Args, Subcommand};
 
+use crate::client::read_call;
 use crate::error::Error;
-use crate::link::ask;
 use crate::output::delivery;
-use crate::verbs::{Desk, Outcome};
+use crate::verbs::{CliContext, CliOutcome};
 
 /// The subcommands for deliveries.
 #[derive(Debug, Subcommand)]
@@ -33,11 +33,11 @@ pub struct Describe {
 ///
 /// # Errors
 /// Fails if the input is invalid or an API call fails.
-pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
+pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     let Verb::Describe(describe) = verb;
-    let link = desk.dial.link().await?;
+    let client = ctx.connector.connect().await?;
     let request =
         DescribeDeliveryRequest { event_bus_name: describe.bus, rule: describe.rule, target_id: describe.target };
-    let answer = ask!(link, deliveries.describe_delivery, request).await?;
-    Ok(Outcome::done(delivery::list(&answer.targets)))
+    let response = read_call!(client, deliveries.describe_delivery, request).await?;
+    Ok(CliOutcome::done(delivery::list(&response.targets)))
 }

@@ -7,7 +7,7 @@ use bascule_api::v1::{
 use clap::ValueEnum;
 
 use crate::output::destination;
-use crate::verbs::resource::{Field, commands};
+use crate::verbs::resource::{IntoRequestField, commands};
 
 commands! {
     one: "a" "destination",
@@ -33,7 +33,7 @@ commands! {
         endpoint: String => invocation_endpoint,
         /// HTTP method: POST, GET, HEAD, OPTIONS, PUT, PATCH or DELETE
         #[arg(long, ignore_case = true, hide_possible_values = true)]
-        method: Method => http_method,
+        method: HttpMethodArg => http_method,
     },
     optional: {
         /// Maximum requests per second from each node; defaults to 300 for a new destination
@@ -50,7 +50,7 @@ commands! {
 /// The HTTP method.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 #[value(rename_all = "UPPER")]
-pub enum Method {
+pub enum HttpMethodArg {
     /// POST.
     Post,
     /// GET.
@@ -67,7 +67,7 @@ pub enum Method {
     Delete,
 }
 
-impl Field<i32> for Method {
+impl IntoRequestField<i32> for HttpMethodArg {
     fn field(self) -> i32 {
         let method = match self {
             Self::Post => HttpMethod::Post,
@@ -82,8 +82,8 @@ impl Field<i32> for Method {
     }
 }
 
-impl Field<i32> for Option<Method> {
+impl IntoRequestField<i32> for Option<HttpMethodArg> {
     fn field(self) -> i32 {
-        self.map_or(HttpMethod::Unspecified.into(), Field::field)
+        self.map_or(HttpMethod::Unspecified.into(), IntoRequestField::field)
     }
 }

@@ -10,14 +10,14 @@ use std::path::PathBuf;
 use bascule_api::v1::PutEventsRequestEntry;
 use clap::{Args, Subcommand};
 
-use crate::entries::{self, Source};
+use crate::entries::{self, EntrySource};
 use crate::error::Error;
 use crate::inputs::events::Events;
 use crate::inputs::{self, Inputs};
 use crate::limits::{IN_FLIGHT_COUNT, IN_FLIGHT_MAX_COUNT};
-use crate::verbs::event::progress::Progress;
-use crate::verbs::event::publish::{Feed, Plan};
-use crate::verbs::{Desk, Outcome};
+use crate::verbs::event::progress::PublishProgress;
+use crate::verbs::event::publish::{BatchReader, PublishOptions};
+use crate::verbs::{CliContext, CliOutcome};
 
 pub mod get;
 pub mod progress;
@@ -30,13 +30,13 @@ pub enum Verb {
     /// Publish one event, or many with `--file`
     Put(Box<Put>),
     /// Show an event that has pending deliveries, and the status of each delivery
-    Get(get::Arguments),
+    Get(get::GetEventArgs),
     /// Stream events as they are accepted, without consuming them
     ///
     /// Shows only the events accepted by the node that you are connected to. If that node stops or becomes unreachable,
     /// the command exits with an error. Unlike `queue subscribe`, it does not reconnect, because it would miss the
     /// events accepted in between.
-    Tail(tail::Arguments),
+    Tail(tail::TailArgs),
 }
 
 /// The events to publish.
@@ -79,9 +79,9 @@ pub struct Put {
 }
 
 impl Put {
-    fn source(self, inputs: &mut Inputs) -> Result<Source, Error> {
+    fn source(self, inputs: &mut Inputs) -> Result<EntrySource, Error> {
         if let Some(file) = self.file {
-            return Ok(Source::File(file));
+            return Ok(EntrySource::File(file));
         }
         let detail = self.detail.unwrap_or_default();
         let mut wire = PutEventsRequestEntry {
@@ -93,9 +93,9 @@ impl Put {
             ..Default::default()
         };
         if let Some(seconds) = self.time {
-            entries::at(&mut wire, seconds);
+            entries::set_time(&mut wire, seconds);
         }
-        Ok(Source::One(Box::new(wire)))
+        Ok(EntrySource::One(Box::new(wire)))
     }
 }
 
@@ -103,40 +103,40 @@ impl Put {
 ///
 /// # Errors
 /// Fails if the input is invalid or an API call fails.
-pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
+pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     match verb {
-        Verb::Put(put) => publish(*put, desk).await,
-        Verb::Get(get) => get::run(get, desk).await,
-        Verb::Tail(tail) => tail::run(tail, desk).await,
+        Verb::Put(put) => publish(*put, ctx).await,
+        Verb::Get(get) => get::run(get, ctx).await,
+        Verb::Tail(tail) => tail::run(tail, ctx).await,
     }
 }
 
-async fn publish(put: Put, desk: &mut Desk) -> Result<Outcome, Error> {
-    let plan = Plan {
+async fn publish(put: Put, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    let plan = PublishOptions {
         in_flight_count: put.in_flight,
         validate_only: put.validate_only,
         min_control_index: put.min_control_index,
-        keep_ids: put.file.is_none() || !desk.format.is_for_people(),
+        keep_ids: put.file.is_none() || !ctx.format.is_human_readable(),
     };
-    match put.source(&mut desk.inputs)? {
-        Source::One(wire) => {
-            let link = desk.dial.link().await?;
-            publish::one(&link, *wire, plan).await
+    match put.source(&mut ctx.inputs)? {
+        EntrySource::One(wire) => {
+            let client = ctx.connector.connect().await?;
+            publish::one(&client, *wire, plan).await
         }
-        Source::File(path) => {
+        EntrySource::File(path) => {
             if !inputs::is_stream(&path) {
-                entries::check(&path, Events::new(desk.inputs.lines("--file", &path)?.from))?;
+                entries::check(&path, Events::new(ctx.inputs.lines("--file", &path)?.from))?;
             }
-            let link = desk.dial.link().await?;
-            let lines = desk.inputs.lines("--file", &path)?;
-            let progress = match desk.watched {
-                true => Progress::on_stderr(lines.size_bytes),
-                false => Progress::hidden(),
+            let client = ctx.connector.connect().await?;
+            let lines = ctx.inputs.lines("--file", &path)?;
+            let progress = match ctx.stderr_is_terminal {
+                true => PublishProgress::on_stderr(lines.size_bytes),
+                false => PublishProgress::hidden(),
             };
             // A blocking read from a pipe would delay handling Ctrl-C, so keep the default signal handler in that case.
             let waits = lines.size_bytes.is_none();
             let stop = async { if waits { pending().await } else { interrupted().await } };
-            Ok(publish::all(&link, Feed::new(path, lines.from), plan, &progress, stop).await)
+            Ok(publish::all(&client, BatchReader::new(path, lines.from), plan, &progress, stop).await)
         }
     }
 }

@@ -10,31 +10,31 @@ use bascule_api::reasons::Reason;
 use bascule_api::v1::Warning;
 use clap::Args;
 
+use crate::client::ApiClient;
 use crate::error::Error;
 use crate::explain::{Exit, explain};
-use crate::folder::cluster::Cluster;
-use crate::folder::differ::{Action, Manner, Plan as Steps, Step, Thing, plan};
-use crate::folder::document::Queue;
+use crate::folder::cluster::ApplyContext;
+use crate::folder::current::CurrentSetup;
+use crate::folder::dangling_references::PredictedState;
+use crate::folder::document::QueueDocument;
 use crate::folder::listing::Listing;
-use crate::folder::live::Live;
-use crate::folder::missing::After;
+use crate::folder::plan::{ApplyPlan as Steps, ApplyStep, PlanOptions, StepAction, StepResource, plan};
 use crate::folder::secret::Secrets;
-use crate::folder::step::{Mode, take};
-use crate::folder::{Over, Setup, ids, live, report};
+use crate::folder::step::{ApplyMode, execute};
+use crate::folder::{OverwriteMode, Setup, current, ids, report};
 use crate::inputs::{self, pattern};
-use crate::link::Link;
-use crate::output::folder::{Fate, exported, steps};
-use crate::output::visible;
-use crate::verbs::{Desk, Outcome, follow};
+use crate::output::escape_controls;
+use crate::output::folder::{StepResult, exported, steps};
+use crate::verbs::{CliContext, CliOutcome, streaming};
 
 /// The `--detailed-exitcode` result for a plan with changes, following the convention of similar tools.
-const SOMETHING_TO_DO: Exit = Exit::Usage;
+const HAS_CHANGES: Exit = Exit::Usage;
 
 /// The options of `bascule plan`.
 #[derive(Debug, Args)]
-pub struct Plan {
+pub struct PlanArgs {
     #[command(flatten)]
-    given: Given,
+    given: FolderArgs,
     /// Exit with 0 if there are no changes, 2 if there are changes, and 1 on any error
     #[arg(long)]
     detailed_exitcode: bool,
@@ -44,12 +44,12 @@ pub struct Plan {
 #[derive(Debug, Args)]
 pub struct Apply {
     #[command(flatten)]
-    given: Given,
+    given: FolderArgs,
 }
 
 /// The options shared by `plan` and `apply`.
 #[derive(Debug, Args)]
-pub struct Given {
+pub struct FolderArgs {
     /// Folder with `.yaml` files, as `bascule export` writes them
     dir: PathBuf,
     /// Delete resources that exist in the cluster but not in the folder
@@ -70,18 +70,23 @@ pub struct Export {
     overwrite: bool,
 }
 
-impl Given {
+impl FolderArgs {
     /// Reads the cluster and returns the plan, the predicted result and the cluster handle.
-    async fn steps(&self, wanted: Setup, listing: &Listing, link: Link) -> Result<(Steps, After, Cluster), Error> {
-        let manner = Manner { prune: self.prune, renew_secrets: self.renew_secrets };
-        let Live { setup, cluster, caller, .. } = live::read(link, Some(&wanted)).await?;
-        let wanted = wanted.written(&cluster.ids);
-        let plan = plan(&wanted, &setup, manner)?;
-        if plan.steps.iter().any(|step| step.action == Action::Delete) {
+    async fn steps(
+        &self,
+        wanted: Setup,
+        listing: &Listing,
+        client: ApiClient,
+    ) -> Result<(Steps, PredictedState, ApplyContext), Error> {
+        let options = PlanOptions { prune: self.prune, renew_secrets: self.renew_secrets };
+        let CurrentSetup { setup, cluster, caller, .. } = current::read(client, Some(&wanted)).await?;
+        let wanted = wanted.with_placeholders(&cluster.ids);
+        let plan = plan(&wanted, &setup, options)?;
+        if plan.steps.iter().any(|step| step.action == StepAction::Delete) {
             listing.check_prune()?;
         }
         caller.map_or(Ok(()), |caller| caller.check(&plan))?;
-        let after = After::of(&wanted, &setup, self.prune, cluster.home.clone());
+        let after = PredictedState::of(&wanted, &setup, self.prune, cluster.home.clone());
         Ok((plan, after, cluster))
     }
 }
@@ -90,77 +95,77 @@ impl Given {
 ///
 /// # Errors
 /// Fails if the input is invalid or an API call fails.
-pub async fn show(given: Plan, desk: &mut Desk) -> Result<Outcome, Error> {
-    match (dry_run(&given, desk).await, given.detailed_exitcode) {
+pub async fn show(given: PlanArgs, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    match (dry_run(&given, ctx).await, given.detailed_exitcode) {
         (Ok(outcome), true) => {
             let exit = match outcome.exit {
                 Exit::Done if outcome.view.is_empty_list() => Exit::Done,
-                Exit::Done => SOMETHING_TO_DO,
+                Exit::Done => HAS_CHANGES,
                 _ => Exit::Negative,
             };
-            Ok(Outcome { exit, ..outcome })
+            Ok(CliOutcome { exit, ..outcome })
         }
-        (Err(error), true) => Ok(Outcome { exit: Exit::Negative, ..Outcome::failed(error) }),
+        (Err(error), true) => Ok(CliOutcome { exit: Exit::Negative, ..CliOutcome::failed(error) }),
         (ended, false) => ended,
     }
 }
 
-async fn dry_run(given: &Plan, desk: &mut Desk) -> Result<Outcome, Error> {
+async fn dry_run(given: &PlanArgs, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     // Read the folder first, so that its errors are reported even without a cluster.
     let (wanted, listing) = Setup::read(&inputs::expand_home(&given.given.dir))?;
-    let link = desk.dial.link().await?;
-    let (plan, after, mut cluster) = given.given.steps(wanted, &listing, link).await?;
-    cluster.expect(&plan.steps)?;
-    let (mut fates, mut warnings, mut exit) = (Vec::new(), Vec::new(), Exit::Done);
+    let client = ctx.connector.connect().await?;
+    let (plan, after, mut cluster) = given.given.steps(wanted, &listing, client).await?;
+    cluster.record_planned_policies(&plan.steps)?;
+    let (mut statuses, mut warnings, mut exit) = (Vec::new(), Vec::new(), Exit::Done);
     for step in &plan.steps {
-        let (fate, told) = rehearse(step, &plan.steps, desk, &mut cluster).await?;
+        let (status, told) = validate_step(step, &plan.steps, ctx, &mut cluster).await?;
         // Earlier steps may resolve "not found" and "in use" warnings, so drop those.
         let lasting = told.into_iter().filter(|it| {
             let code = Reason::from_name(&it.warning_code);
             !matches!(code, Some(Reason::ResourceNotFound | Reason::ResourceInUse))
         });
         warnings.push(after.warnings(step).into_iter().chain(lasting.map(|it| it.warning_message)).collect());
-        if let Fate::Refused(_) = fate {
+        if let StepResult::Refused(_) = status {
             exit = Exit::Refused;
         }
-        fates.push(fate);
+        statuses.push(status);
     }
-    Ok(Outcome { exit, ..report_steps(&plan, &fates, warnings, &listing) })
+    Ok(CliOutcome { exit, ..report_steps(&plan, &statuses, warnings, &listing) })
 }
 
 /// Asks the cluster to validate a step. A step that fails only because it depends on an earlier one is reported as
 /// unchecked.
-async fn rehearse(
-    step: &Step,
-    steps: &[Step],
-    desk: &mut Desk,
-    cluster: &mut Cluster,
-) -> Result<(Fate, Vec<Warning>), Error> {
+async fn validate_step(
+    step: &ApplyStep,
+    steps: &[ApplyStep],
+    ctx: &mut CliContext,
+    cluster: &mut ApplyContext,
+) -> Result<(StepResult, Vec<Warning>), Error> {
     let needed: Vec<_> = step.needs_secrets().cloned().into_iter().collect();
-    let secrets = match Secrets::find(&needed, &*desk.variable, &mut desk.inputs) {
+    let secrets = match Secrets::find(&needed, &*ctx.variable, &mut ctx.inputs) {
         Ok(secrets) => secrets,
-        Err(error) => return Ok((Fate::Unchecked(explain(&error).why), Vec::new())),
+        Err(error) => return Ok((StepResult::Unchecked(explain(&error).why), Vec::new())),
     };
-    match take(step, Mode::Validate, &secrets, cluster).await {
-        Ok(warnings) => Ok((Fate::Planned, warnings)),
+    match execute(step, ApplyMode::Validate, &secrets, cluster).await {
+        Ok(warnings) => Ok((StepResult::Planned, warnings)),
         Err(error) => {
             let told = explain(&error);
             let reason = error.reason();
             let waits = match step.action {
-                Action::Delete => matches!(
+                StepAction::Delete => matches!(
                     reason,
                     // `InvalidState` covers attached policies and non-empty units.
                     Some(Reason::BusHasRules | Reason::RuleHasTargets | Reason::ResourceInUse | Reason::InvalidState)
                 ),
                 _ if needs_unit(&error, steps) => true,
                 _ if needs_earlier(step, steps) => true,
-                _ => reason == Some(Reason::ResourceNotFound) && steps.iter().any(|it| it.action == Action::Create),
+                _ => reason == Some(Reason::ResourceNotFound) && steps.iter().any(|it| it.action == StepAction::Create),
             };
             match told.exit {
                 _ if waits => {
-                    Ok((Fate::Unchecked("not validated yet: depends on earlier steps".to_owned()), Vec::new()))
+                    Ok((StepResult::Unchecked("not validated yet: depends on earlier steps".to_owned()), Vec::new()))
                 }
-                Exit::Refused => Ok((Fate::Refused(why(&error)), Vec::new())),
+                Exit::Refused => Ok((StepResult::Refused(error_summary(&error)), Vec::new())),
                 _ => Err(error),
             }
         }
@@ -169,29 +174,29 @@ async fn rehearse(
 
 /// Whether validation depends on an earlier step: a queue whose dead-letter queue is new, or a target whose role is new
 /// or changed.
-fn needs_earlier(step: &Step, steps: &[Step]) -> bool {
+fn needs_earlier(step: &ApplyStep, steps: &[ApplyStep]) -> bool {
     match &step.thing {
-        Thing::Queue(Queue { redrive_policy: Some(redrive), .. }) => {
+        StepResource::Queue(QueueDocument { redrive_policy: Some(redrive), .. }) => {
             let name = redrive.dead_letter_target_arn.rsplit(':').next().unwrap_or_default();
-            let is_it = |other: &Step| matches!(&other.thing, Thing::Queue(queue) if queue.name == name);
-            steps.iter().any(|other| other.action == Action::Create && is_it(other))
+            let is_it = |other: &ApplyStep| matches!(&other.thing, StepResource::Queue(queue) if queue.name == name);
+            steps.iter().any(|other| other.action == StepAction::Create && is_it(other))
         }
-        Thing::Target(_, _, target) => {
+        StepResource::Target(_, _, target) => {
             let name = target.role_arn().rsplit('/').next().unwrap_or_default();
-            steps.iter().any(|other| matches!(&other.thing, Thing::Role(role) if role.wanted.role_name == name))
+            steps.iter().any(|other| matches!(&other.thing, StepResource::Role(role) if role.wanted.role_name == name))
         }
         _ => false,
     }
 }
 
 /// Whether the error is an unresolved placeholder for a unit that the plan creates.
-fn needs_unit(error: &Error, steps: &[Step]) -> bool {
+fn needs_unit(error: &Error, steps: &[ApplyStep]) -> bool {
     let Error::IdUnknown { word } = error else { return false };
     let path = ids::unit_path(word);
-    steps.iter().any(|step| matches!(&step.thing, Thing::Unit(_)) && Some(step.thing.name().as_str()) == path)
+    steps.iter().any(|step| matches!(&step.thing, StepResource::Unit(_)) && Some(step.thing.name().as_str()) == path)
 }
 
-fn why(error: &Error) -> String {
+fn error_summary(error: &Error) -> String {
     let told = explain(error);
     let more = told.violations.iter().filter(|it| !told.why.contains(&it.description));
     let more = more.map(|it| format!("`{}`: {}", it.subject, it.description));
@@ -207,38 +212,43 @@ fn why(error: &Error) -> String {
 /// # Errors
 /// Fails if planning fails or a secret is missing. An error in a step is returned in the outcome, with the completed
 /// steps.
-pub async fn apply(apply: Apply, desk: &mut Desk) -> Result<Outcome, Error> {
+pub async fn apply(apply: Apply, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     let (wanted, listing) = Setup::read(&inputs::expand_home(&apply.given.dir))?;
-    let link = desk.dial.link().await?;
-    let (plan, _, mut cluster) = apply.given.steps(wanted, &listing, link).await?;
-    let needed: Vec<_> = plan.steps.iter().filter_map(Step::needs_secrets).cloned().collect();
-    let secrets = Secrets::find(&needed, &*desk.variable, &mut desk.inputs)?;
-    let (mut fates, mut warnings, mut trouble) = (Vec::new(), Vec::new(), None);
+    let client = ctx.connector.connect().await?;
+    let (plan, _, mut cluster) = apply.given.steps(wanted, &listing, client).await?;
+    let needed: Vec<_> = plan.steps.iter().filter_map(ApplyStep::needs_secrets).cloned().collect();
+    let secrets = Secrets::find(&needed, &*ctx.variable, &mut ctx.inputs)?;
+    let (mut statuses, mut warnings, mut stop_error) = (Vec::new(), Vec::new(), None);
     for (at, step) in plan.steps.iter().enumerate() {
-        match take(step, Mode::Apply, &secrets, &mut cluster).await {
+        match execute(step, ApplyMode::Apply, &secrets, &mut cluster).await {
             Ok(told) => {
                 warnings.push(told.into_iter().map(|it| it.warning_message).collect());
-                let name = visible(&step.thing.name());
+                let name = escape_controls(&step.thing.name());
                 let text = format!("{}/{} {} {} `{name}`", at + 1, plan.steps.len(), done(step), step.thing.kind());
-                follow::show(&mut desk.aside, format!("{text}\n").as_bytes()).await?;
-                fates.push(Fate::Done);
+                streaming::write_flushed(&mut ctx.stderr, format!("{text}\n").as_bytes()).await?;
+                statuses.push(StepResult::Done);
             }
             Err(error) => {
-                fates.push(Fate::Refused(why(&error)));
-                trouble = Some(error);
+                statuses.push(StepResult::Refused(error_summary(&error)));
+                stop_error = Some(error);
                 break;
             }
         }
     }
-    fates.resize(plan.steps.len(), Fate::NotDone);
-    let exit = trouble.as_ref().map_or(Exit::Done, |error| explain(error).exit);
-    Ok(Outcome { exit, trouble, ..report_steps(&plan, &fates, warnings, &listing) })
+    statuses.resize(plan.steps.len(), StepResult::NotDone);
+    let exit = stop_error.as_ref().map_or(Exit::Done, |error| explain(error).exit);
+    Ok(CliOutcome { exit, stop_error, ..report_steps(&plan, &statuses, warnings, &listing) })
 }
 
 /// Reports the steps, with warnings about their patterns and about skipped files.
-fn report_steps(plan: &Steps, fates: &[Fate], mut warnings: Vec<Vec<String>>, listing: &Listing) -> Outcome {
+fn report_steps(
+    plan: &Steps,
+    statuses: &[StepResult],
+    mut warnings: Vec<Vec<String>>,
+    listing: &Listing,
+) -> CliOutcome {
     for (step, warnings) in plan.steps.iter().zip(&mut warnings) {
-        if let (Thing::Rule(_, rule), Action::Create | Action::Update) = (&step.thing, step.action) {
+        if let (StepResource::Rule(_, rule), StepAction::Create | StepAction::Update) = (&step.thing, step.action) {
             let found = rule.event_pattern.iter().flat_map(|text| pattern::warnings(&text.0));
             warnings.extend(found.map(|it| it.warning_message));
         }
@@ -251,14 +261,14 @@ fn report_steps(plan: &Steps, fates: &[Fate], mut warnings: Vec<Vec<String>>, li
         ),
         ..Warning::default()
     });
-    Outcome::done(steps(plan, fates, &warnings)).with_warnings(&skipped.collect::<Vec<_>>())
+    CliOutcome::done(steps(plan, statuses, &warnings)).with_warnings(&skipped.collect::<Vec<_>>())
 }
 
-fn done(step: &Step) -> &'static str {
+fn done(step: &ApplyStep) -> &'static str {
     match step.action {
-        Action::Create => "created",
-        Action::Update => "changed",
-        Action::Delete => "deleted",
+        StepAction::Create => "created",
+        StepAction::Update => "changed",
+        StepAction::Delete => "deleted",
     }
 }
 
@@ -266,12 +276,12 @@ fn done(step: &Step) -> &'static str {
 ///
 /// # Errors
 /// Fails if the input is invalid or an API call fails.
-pub async fn export(export: Export, desk: &mut Desk) -> Result<Outcome, Error> {
-    let link = desk.dial.link().await?;
-    let Live { setup, left_out, .. } = live::read(link, None).await?;
-    let over = if export.overwrite { Over::Anything } else { Over::OwnFiles };
+pub async fn export(export: Export, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    let client = ctx.connector.connect().await?;
+    let CurrentSetup { setup, left_out, .. } = current::read(client, None).await?;
+    let over = if export.overwrite { OverwriteMode::Anything } else { OverwriteMode::OwnFiles };
     let paths = setup.write(&inputs::expand_home(&export.dir), over)?;
-    Ok(Outcome::done(report::added(exported(&setup, &paths), &setup, &left_out)))
+    Ok(CliOutcome::done(report::with_summary(exported(&setup, &paths), &setup, &left_out)))
 }
 
 #[cfg(test)]

@@ -6,15 +6,15 @@ use bascule_api::iam::v1::{
 };
 use clap::{Args, Subcommand};
 
+use crate::client::{ApiClient, list_all, send_change};
 use crate::error::Error;
-use crate::link::{Link, change, listed};
 use crate::output::access_key;
 use crate::output::record::Record;
 use crate::quote;
-use crate::verbs::{Desk, Outcome, Reading, Writing, held, said, shown};
+use crate::verbs::{CliContext, CliOutcome, ReadArgs, WriteArgs, change_message, required_field, written_resource};
 
 /// The text shown after the help.
-pub const AFTER: &str = "Access keys are for programs that sign requests instead of using a client certificate. This version does not \
+pub const AFTER_HELP: &str = "Access keys are for programs that sign requests instead of using a client certificate. This version does not \
      accept signed requests yet. A user can have two keys, so that you can roll out a new key before disabling \
      and deleting the old one.";
 
@@ -26,11 +26,11 @@ pub enum Verb {
     /// List the access keys of a user
     List(List),
     /// Enable an access key
-    Enable(One),
+    Enable(AccessKeyArgs),
     /// Disable an access key
-    Disable(One),
+    Disable(AccessKeyArgs),
     /// Delete an access key
-    Delete(One),
+    Delete(AccessKeyArgs),
 }
 
 /// The user to create an access key for.
@@ -40,7 +40,7 @@ pub struct Create {
     #[arg(long, value_name = "NAME", default_value = "", hide_default_value = true)]
     user: String,
     #[command(flatten)]
-    writing: Writing,
+    writing: WriteArgs,
 }
 
 /// The user whose access keys are listed.
@@ -50,90 +50,91 @@ pub struct List {
     #[arg(long, value_name = "NAME", default_value = "", hide_default_value = true)]
     user: String,
     #[command(flatten)]
-    reading: Reading,
+    reading: ReadArgs,
 }
 
 /// The access key to update or delete.
 #[derive(Debug, Args)]
-pub struct One {
+pub struct AccessKeyArgs {
     /// Id of the key
     id: String,
     /// User that owns the key [default: your own user]
     #[arg(long, value_name = "NAME", default_value = "", hide_default_value = true)]
     user: String,
     #[command(flatten)]
-    writing: Writing,
+    writing: WriteArgs,
 }
 
 /// Runs the subcommand.
 ///
 /// # Errors
 /// Fails if the input is invalid or an API call fails.
-pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
-    let link = desk.dial.link().await?;
+pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    let client = ctx.connector.connect().await?;
     match verb {
-        Verb::Create(it) => create(it, &link).await,
+        Verb::Create(it) => create(it, &client).await,
         Verb::List(it) => {
             let (user, stale) = (it.user, it.reading.allow_stale);
-            let all = listed!(
-                link,
+            let all = list_all!(
+                client,
                 access_keys
                     .list_access_keys(ListAccessKeysRequest { user_name: user.clone(), allow_stale: stale })
                     .access_keys
             );
-            Ok(Outcome::done(access_key::keys(&all)))
+            Ok(CliOutcome::done(access_key::keys(&all)))
         }
-        Verb::Enable(it) => turn(it, AccessKeyStatus::Active, &link).await,
-        Verb::Disable(it) => turn(it, AccessKeyStatus::Inactive, &link).await,
+        Verb::Enable(it) => set_status(it, AccessKeyStatus::Active, &client).await,
+        Verb::Disable(it) => set_status(it, AccessKeyStatus::Inactive, &client).await,
         Verb::Delete(it) => {
-            let answer = change!(
-                link,
+            let response = send_change!(
+                client,
                 it.writing,
                 access_keys
                     .delete_access_key(DeleteAccessKeyRequest { user_name: it.user, access_key_id: it.id.clone() })
             );
-            let text = said(&it.writing, "access key", &it.id, "deleted");
-            Ok(Outcome::changed(text, Record::new(), answer.control_index))
+            let text = change_message(&it.writing, "access key", &it.id, "deleted");
+            Ok(CliOutcome::changed(text, Record::new(), response.control_index))
         }
     }
 }
 
-async fn create(it: Create, link: &Link) -> Result<Outcome, Error> {
-    let answer = change!(
-        *link,
+async fn create(it: Create, client: &ApiClient) -> Result<CliOutcome, Error> {
+    let response = send_change!(
+        *client,
         it.writing,
         access_keys.create_access_key(CreateAccessKeyRequest { user_name: it.user.clone() })
     );
-    let CreateAccessKeyResponse { access_key, secret_access_key, control_index } = answer;
+    let CreateAccessKeyResponse { access_key, secret_access_key, control_index } = response;
     if it.writing.validate_only {
         let whose = if it.user.is_empty() { "the caller".to_owned() } else { format!("user `{}`", it.user) };
-        return Ok(Outcome::changed(
+        return Ok(CliOutcome::changed(
             format!("an access key of {whose} would be created"),
             Record::new(),
             control_index,
         ));
     }
-    let key = held(access_key, "CreateAccessKey", "access_key")?;
-    let named = said(&it.writing, "access key", &key.access_key_id, &format!("of user `{}` created", key.user_name));
+    let key = required_field(access_key, "CreateAccessKey", "access_key")?;
+    let named =
+        change_message(&it.writing, "access key", &key.access_key_id, &format!("of user `{}` created", key.user_name));
     let undo = format!("bascule key delete {} --user {}", key.access_key_id, quote::word(&key.user_name));
     let outcome = match secret_access_key {
-        Some(secret) => Outcome::done(access_key::made(named, &key, secret.value, control_index)),
+        Some(secret) => CliOutcome::done(access_key::created(named, &key, secret.value, control_index)),
         // The request id was used before, too long ago for the secret to be returned again.
         None => {
             let text = format!("{named} by an earlier request; its secret was shown then and is not shown again");
-            Outcome::changed(text, Record::of(&key), control_index)
+            CliOutcome::changed(text, Record::of(&key), control_index)
         }
     };
-    Ok(outcome.undone_by(&it.writing, undo))
+    Ok(outcome.with_undo(&it.writing, undo))
 }
 
-async fn turn(it: One, status: AccessKeyStatus, link: &Link) -> Result<Outcome, Error> {
+async fn set_status(it: AccessKeyArgs, status: AccessKeyStatus, client: &ApiClient) -> Result<CliOutcome, Error> {
     let (done, back) = match status {
         AccessKeyStatus::Active => ("enabled", "disable"),
         _ => ("disabled", "enable"),
     };
-    let answer = change!(
-        *link,
+    let response = send_change!(
+        *client,
         it.writing,
         access_keys.update_access_key(UpdateAccessKeyRequest {
             user_name: it.user.clone(),
@@ -141,9 +142,10 @@ async fn turn(it: One, status: AccessKeyStatus, link: &Link) -> Result<Outcome, 
             status: status.into(),
         })
     );
-    let key = shown(&it.writing, answer.access_key.as_ref().map(Record::of), "UpdateAccessKey", "access_key")?;
+    let key =
+        written_resource(&it.writing, response.access_key.as_ref().map(Record::of), "UpdateAccessKey", "access_key")?;
     let whose = if it.user.is_empty() { String::new() } else { format!(" --user {}", quote::word(&it.user)) };
-    let text = said(&it.writing, "access key", &it.id, done);
+    let text = change_message(&it.writing, "access key", &it.id, done);
     let undo = format!("bascule key {back} {}{whose}", it.id);
-    Ok(Outcome::changed(text, key, answer.control_index).undone_by(&it.writing, undo))
+    Ok(CliOutcome::changed(text, key, response.control_index).with_undo(&it.writing, undo))
 }

@@ -3,12 +3,12 @@
 use bascule_api::admin::v1::{CanStopNodeRequest, CanStopNodeResponse};
 use clap::{Args, Subcommand};
 
+use crate::client::read_call;
 use crate::error::Error;
 use crate::explain::Exit;
-use crate::link::ask;
 use crate::output::record::Record;
-use crate::output::{Part, View};
-use crate::verbs::{Desk, Outcome};
+use crate::output::{CommandOutput, OutputBlock};
+use crate::verbs::{CliContext, CliOutcome};
 
 /// The subcommands for one node.
 #[derive(Debug, Subcommand)]
@@ -28,19 +28,21 @@ pub struct CanStop {
 ///
 /// # Errors
 /// Fails if the input is invalid or an API call fails.
-pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
+pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     let Verb::CanStop(it) = verb;
-    let link = desk.dial.link().await?;
-    let answer = ask!(link, cluster.can_stop_node, CanStopNodeRequest { node_id: it.node }).await?;
-    let json =
-        Record::new().number("NodeId", it.node).flag("CanStop", answer.can_stop).texts("Obstacles", &answer.obstacles);
-    if answer.can_stop {
-        return Ok(Outcome::done(View::line(format!("node `{}` can be stopped", it.node), json)));
+    let client = ctx.connector.connect().await?;
+    let response = read_call!(client, cluster.can_stop_node, CanStopNodeRequest { node_id: it.node }).await?;
+    let json = Record::new()
+        .number("NodeId", it.node)
+        .flag("CanStop", response.can_stop)
+        .texts("Obstacles", &response.obstacles);
+    if response.can_stop {
+        return Ok(CliOutcome::done(CommandOutput::line(format!("node `{}` can be stopped", it.node), json)));
     }
     let head = format!("node `{}` should not be stopped now:", it.node);
-    let lines = std::iter::once(head).chain(reasons(answer).into_iter().map(|why| format!("  {why}")));
-    let view = View::new(vec![Part::Block(lines.collect())], json);
-    Ok(Outcome { exit: Exit::Negative, ..Outcome::done(view) })
+    let lines = std::iter::once(head).chain(reasons(response).into_iter().map(|why| format!("  {why}")));
+    let view = CommandOutput::new(vec![OutputBlock::Block(lines.collect())], json);
+    Ok(CliOutcome { exit: Exit::Negative, ..CliOutcome::done(view) })
 }
 
 /// Why a node cannot be stopped. Older nodes send no summary.

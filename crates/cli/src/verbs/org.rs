@@ -10,11 +10,11 @@ use bascule_api::iam::v1::{
 };
 use clap::{Args, Subcommand};
 
+use crate::client::{list_all, read_call, send_change};
 use crate::error::Error;
-use crate::link::{ask, change, listed};
 use crate::output::record::Record;
-use crate::output::{View, tree};
-use crate::verbs::{Desk, Outcome, Reading, Writing, held, said};
+use crate::output::{CommandOutput, tree};
+use crate::verbs::{CliContext, CliOutcome, ReadArgs, WriteArgs, change_message, required_field};
 
 pub mod control;
 pub mod unit;
@@ -23,9 +23,9 @@ pub mod unit;
 #[derive(Debug, Subcommand)]
 pub enum Verb {
     /// Show the organization's details
-    Show(Reading),
+    Show(ReadArgs),
     /// Show units and accounts as a tree, with their control policies
-    Tree(Reading),
+    Tree(ReadArgs),
     /// Manage organizational units
     #[command(subcommand)]
     Unit(unit::Verb),
@@ -33,84 +33,85 @@ pub enum Verb {
     #[command(subcommand)]
     Policy(control::Verb),
     /// Attach a control policy to the root, a unit or an account
-    Attach(Attachment),
+    Attach(ControlAttachmentArgs),
     /// Detach a control policy
-    Detach(Attachment),
+    Detach(ControlAttachmentArgs),
 }
 
 /// A control policy and its target.
 #[derive(Debug, Args)]
-pub struct Attachment {
+pub struct ControlAttachmentArgs {
     /// Id of the root, a unit or an account
     target: String,
     /// ARN of the control policy
     arn: String,
     #[command(flatten)]
-    writing: Writing,
+    writing: WriteArgs,
 }
 
 /// Runs the subcommand.
 ///
 /// # Errors
 /// Fails if the input is invalid or an API call fails.
-pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
+pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     match verb {
         Verb::Show(reading) => {
-            let link = desk.dial.link().await?;
+            let client = ctx.connector.connect().await?;
             let request = DescribeOrganizationRequest { allow_stale: reading.allow_stale };
-            let answer = ask!(link, organizations.describe_organization, request).await?;
-            let found = held(answer.organization, "DescribeOrganization", "organization")?;
-            Ok(Outcome::done(View::one(Record::of(&found))))
+            let response = read_call!(client, organizations.describe_organization, request).await?;
+            let found = required_field(response.organization, "DescribeOrganization", "organization")?;
+            Ok(CliOutcome::done(CommandOutput::one(Record::of(&found))))
         }
-        Verb::Tree(reading) => whole(reading, desk).await,
-        Verb::Unit(verb) => unit::run(verb, desk).await,
-        Verb::Policy(verb) => control::run(verb, desk).await,
+        Verb::Tree(reading) => show_tree(reading, ctx).await,
+        Verb::Unit(verb) => unit::run(verb, ctx).await,
+        Verb::Policy(verb) => control::run(verb, ctx).await,
         Verb::Attach(it) => {
-            let link = desk.dial.link().await?;
-            let answer = change!(
-                link,
+            let client = ctx.connector.connect().await?;
+            let response = send_change!(
+                client,
                 it.writing,
                 organizations.attach_control_policy(AttachControlPolicyRequest {
                     policy_arn: it.arn.clone(),
                     target_id: it.target.clone(),
                 })
             );
-            let text = said(&it.writing, "control policy", &it.arn, &format!("attached to `{}`", it.target));
+            let text = change_message(&it.writing, "control policy", &it.arn, &format!("attached to `{}`", it.target));
             let undo = format!("bascule org detach {} {}", it.target, it.arn);
-            Ok(Outcome::changed(text, Record::new(), answer.control_index).undone_by(&it.writing, undo))
+            Ok(CliOutcome::changed(text, Record::new(), response.control_index).with_undo(&it.writing, undo))
         }
         Verb::Detach(it) => {
-            let link = desk.dial.link().await?;
-            let answer = change!(
-                link,
+            let client = ctx.connector.connect().await?;
+            let response = send_change!(
+                client,
                 it.writing,
                 organizations.detach_control_policy(DetachControlPolicyRequest {
                     policy_arn: it.arn.clone(),
                     target_id: it.target.clone(),
                 })
             );
-            let text = said(&it.writing, "control policy", &it.arn, &format!("detached from `{}`", it.target));
+            let text =
+                change_message(&it.writing, "control policy", &it.arn, &format!("detached from `{}`", it.target));
             let undo = format!("bascule org attach {} {}", it.target, it.arn);
-            Ok(Outcome::changed(text, Record::new(), answer.control_index).undone_by(&it.writing, undo))
+            Ok(CliOutcome::changed(text, Record::new(), response.control_index).with_undo(&it.writing, undo))
         }
     }
 }
 
-async fn whole(reading: Reading, desk: &mut Desk) -> Result<Outcome, Error> {
+async fn show_tree(reading: ReadArgs, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     let stale = reading.allow_stale;
-    let link = desk.dial.link().await?;
+    let client = ctx.connector.connect().await?;
     let request = DescribeOrganizationRequest { allow_stale: stale };
-    let answer = ask!(link, organizations.describe_organization, request).await?;
-    let root = held(answer.organization, "DescribeOrganization", "organization")?;
-    let units = listed!(
-        link,
+    let response = read_call!(client, organizations.describe_organization, request).await?;
+    let root = required_field(response.organization, "DescribeOrganization", "organization")?;
+    let units = list_all!(
+        client,
         organizations
             .list_organizational_units(ListOrganizationalUnitsRequest { parent_id: String::new(), allow_stale: stale })
             .organizational_units
     );
-    let accounts = listed!(
-        link,
+    let accounts = list_all!(
+        client,
         organizations.list_accounts(ListAccountsRequest { parent_id: String::new(), allow_stale: stale }).accounts
     );
-    Ok(Outcome::done(tree::tree(&root, &units, &accounts)))
+    Ok(CliOutcome::done(tree::tree(&root, &units, &accounts)))
 }

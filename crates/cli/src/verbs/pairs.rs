@@ -10,7 +10,7 @@ use crate::error::Error;
 ///
 /// # Errors
 /// Fails with [`Error::Argument`], which never includes the value.
-pub fn named(flag: &'static str, pairs: &[String]) -> Result<BTreeMap<String, String>, Error> {
+pub fn parse_pairs(flag: &'static str, pairs: &[String]) -> Result<BTreeMap<String, String>, Error> {
     let mut map = BTreeMap::new();
     for pair in pairs {
         let (name, value) = split(flag, pair, "NAME=VALUE")?;
@@ -25,7 +25,7 @@ pub fn named(flag: &'static str, pairs: &[String]) -> Result<BTreeMap<String, St
 ///
 /// # Errors
 /// Fails with [`Error::Argument`], which never includes the value.
-pub fn placed<'a>(
+pub fn parse_parameter<'a>(
     flag: &'static str,
     text: &'a str,
     form: &'static str,
@@ -64,7 +64,7 @@ mod tests {
         ];
         for (pairs, expected) in rows {
             let pairs: Vec<String> = pairs.iter().map(|pair| (*pair).to_owned()).collect();
-            match (named("--header", &pairs), expected) {
+            match (parse_pairs("--header", &pairs), expected) {
                 (Ok(map), Ok(wanted)) => {
                     let map: Vec<(&str, &str)> =
                         map.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect();
@@ -95,7 +95,7 @@ mod tests {
             ("header:=hunter2", Err("`--parameter`: expected `PLACE:NAME=VALUE`")),
         ];
         for (text, expected) in rows {
-            let read = placed("--parameter", text, form).map_err(|error| error.to_string());
+            let read = parse_parameter("--parameter", text, form).map_err(|error| error.to_string());
             assert_eq!(read, expected.map_err(str::to_owned), "{text}");
         }
     }

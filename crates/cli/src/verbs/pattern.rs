@@ -11,33 +11,33 @@ use bascule_pattern::explain::explain;
 use bascule_pattern::{Event, Invalid, Pattern};
 use clap::{Args, Subcommand};
 
+use crate::client::{all_pages, read_call};
 use crate::error::Error;
 use crate::explain::Exit;
 use crate::inputs::Inputs;
 use crate::inputs::events::Events;
 use crate::inputs::pattern::locate;
 use crate::limits::{EVENTS_TESTED_MAX_COUNT, PAGE_MAX_COUNT};
-use crate::link::{ask, every};
-use crate::output::View;
-use crate::output::pattern::{self, Verdict};
+use crate::output::CommandOutput;
+use crate::output::pattern::{self, PatternTestResult};
 use crate::output::record::Record;
-use crate::verbs::{Desk, Outcome};
+use crate::verbs::{CliContext, CliOutcome};
 
 pub mod lint;
 
 /// The exit codes, which follow `grep`.
-const AFTER: &str = "Exit codes, as for grep: 0 at least one match (with --all: everything matched); 1 no match; 2 a pattern, \
+const AFTER_HELP: &str = "Exit codes, as for grep: 0 at least one match (with --all: everything matched); 1 no match; 2 a pattern, \
      event or file is invalid, even if others matched. With --bus or --remote, the general exit codes also apply.";
 
 /// The subcommands for patterns.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
     /// Test a pattern against events, or an event against a bus's rules; exits with 0 on a match and 1 otherwise
-    #[command(after_help = AFTER)]
+    #[command(after_help = AFTER_HELP)]
     Test(Test),
     /// Find likely mistakes in a pattern or a bus's rules: conditions that never match, always match, have no effect or
     /// are expensive
-    #[command(after_help = lint::AFTER)]
+    #[command(after_help = lint::AFTER_HELP)]
     Lint(lint::Lint),
 }
 
@@ -69,37 +69,37 @@ pub struct Test {
 ///
 /// # Errors
 /// Fails if the input is invalid or an API call fails.
-pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
+pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     let test = match verb {
-        Verb::Lint(it) => return lint::lint(&it, desk).await,
+        Verb::Lint(it) => return lint::lint(&it, ctx).await,
         Verb::Test(it) => it,
     };
     match (&test.bus, test.remote) {
-        (Some(bus), _) => rules(bus, &test, desk).await,
-        (None, true) => remote(&test, desk).await,
-        (None, false) => here(&test, &mut desk.inputs),
+        (Some(bus), _) => rules(bus, &test, ctx).await,
+        (None, true) => remote(&test, ctx).await,
+        (None, false) => test_locally(&test, &mut ctx.inputs),
     }
 }
 
 /// Tests one pattern against events locally.
-fn here(test: &Test, inputs: &mut Inputs) -> Result<Outcome, Error> {
+fn test_locally(test: &Test, inputs: &mut Inputs) -> Result<CliOutcome, Error> {
     let text = inputs.document("--pattern", test.pattern.as_deref().unwrap_or_default())?;
-    let pattern = Pattern::parse(&text).map_err(|why| refused(&why, test.pattern.as_deref(), &text))?;
+    let pattern = Pattern::parse(&text).map_err(|why| pattern_error(&why, test.pattern.as_deref(), &text))?;
     let mut verdicts = Vec::new();
     for (at, event) in test.events.iter().enumerate() {
         let text = inputs.document("--event", event)?;
         let name = event.strip_prefix('@').map_or_else(|| format!("#{}", at + 1), str::to_owned);
-        verdicts.push((name, judge(&pattern, &text)));
+        verdicts.push((name, test_event(&pattern, &text)));
     }
     if let ([(_, verdict)], []) = (verdicts.as_slice(), test.files.as_slice()) {
-        return Ok(ended(pattern::one(verdict), std::slice::from_ref(verdict), test.all));
+        return Ok(to_outcome(pattern::one(verdict), std::slice::from_ref(verdict), test.all));
     }
     for path in &test.files {
         lines(path, inputs, &pattern, &mut verdicts)?;
     }
     let view = pattern::events(&verdicts);
-    let verdicts: Vec<Verdict> = verdicts.into_iter().map(|(_, verdict)| verdict).collect();
-    Ok(ended(view, &verdicts, test.all))
+    let verdicts: Vec<PatternTestResult> = verdicts.into_iter().map(|(_, verdict)| verdict).collect();
+    Ok(to_outcome(view, &verdicts, test.all))
 }
 
 /// Tests each event of a file.
@@ -107,7 +107,7 @@ fn lines(
     path: &Path,
     inputs: &mut Inputs,
     pattern: &Pattern,
-    verdicts: &mut Vec<(String, Verdict)>,
+    verdicts: &mut Vec<(String, PatternTestResult)>,
 ) -> Result<(), Error> {
     let mut events = Events::new(inputs.lines("--events", path)?.from);
     let form = "give JSON objects, one after another or in an array";
@@ -116,102 +116,103 @@ fn lines(
             let problem = format!("there are more than {EVENTS_TESTED_MAX_COUNT} events; test them in parts");
             return Err(Error::Argument { flag: "--events", problem });
         }
-        let verdict =
-            item.json().map_or_else(|problem| Verdict::Wrong(problem.to_string()), |text| judge(pattern, text));
+        let verdict = item
+            .json()
+            .map_or_else(|problem| PatternTestResult::Failed(problem.to_string()), |text| test_event(pattern, text));
         let entry = item.origin.entry.map(|number| format!("#{number}")).unwrap_or_default();
         verdicts.push((format!("{}:{}{entry}", path.display(), item.origin.line), verdict));
     }
     Ok(())
 }
 
-fn judge(pattern: &Pattern, event: &str) -> Verdict {
+fn test_event(pattern: &Pattern, event: &str) -> PatternTestResult {
     let event = match Event::parse(event) {
         Ok(event) => event,
-        Err(error) => return Verdict::Wrong(bad_event(&error, event)),
+        Err(error) => return PatternTestResult::Failed(bad_event(&error, event)),
     };
     match explain(pattern, &event) {
-        Ok(None) => Verdict::Match,
-        Ok(Some(why)) => Verdict::No(why),
-        Err(error) => Verdict::Wrong(error.to_string()),
+        Ok(None) => PatternTestResult::Match,
+        Ok(Some(why)) => PatternTestResult::NoMatch(why),
+        Err(error) => PatternTestResult::Failed(error.to_string()),
     }
 }
 
 /// Builds the error for an invalid pattern, with EventBridge's message and any limit that was exceeded.
-fn refused(why: &Invalid, argument: Option<&str>, text: &str) -> Error {
+fn pattern_error(why: &Invalid, argument: Option<&str>, text: &str) -> Error {
     let error =
         Error::Pattern { reason: why.to_string(), excess: why.excess().map(ToString::to_string).unwrap_or_default() };
     locate(error, argument.unwrap_or_default(), text)
 }
 
 /// All rules of a bus.
-async fn rules_of(bus: &str, desk: &Desk) -> Result<Vec<Rule>, Error> {
-    let link = desk.dial.link().await?;
-    every(|page_token| {
+async fn rules_of(bus: &str, ctx: &CliContext) -> Result<Vec<Rule>, Error> {
+    let client = ctx.connector.connect().await?;
+    all_pages(|page_token| {
         let request = ListRulesRequest {
             event_bus_name: bus.to_owned(),
             page_size: PAGE_MAX_COUNT,
             page_token,
             ..ListRulesRequest::default()
         };
-        let page = ask!(link, rules.list_rules, request);
+        let page = read_call!(client, rules.list_rules, request);
         async move { page.await.map(|page| (page.rules, page.next_page_token)) }
     })
     .await
 }
 
 /// Tests one event against all rules of a bus.
-async fn rules(bus: &str, test: &Test, desk: &mut Desk) -> Result<Outcome, Error> {
+async fn rules(bus: &str, test: &Test, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     let [event] = test.events.as_slice() else {
         let problem = "pass exactly one event with `--bus`".to_owned();
         return Err(Error::Argument { flag: "--event", problem });
     };
-    let text = desk.inputs.document("--event", event)?;
+    let text = ctx.inputs.document("--event", event)?;
     let event =
         Event::parse(&text).map_err(|error| Error::Argument { flag: "--event", problem: bad_event(&error, &text) })?;
-    let rules = rules_of(bus, desk).await?;
+    let rules = rules_of(bus, ctx).await?;
     let verdict = |rule: &Rule| {
         if rule.event_pattern.is_empty() {
-            return Verdict::NoPattern;
+            return PatternTestResult::NoPattern;
         }
         match Pattern::parse(&rule.event_pattern).map(|pattern| explain(&pattern, &event)) {
-            Ok(Ok(None)) => Verdict::Match,
-            Ok(Ok(Some(why))) => Verdict::No(why),
-            Ok(Err(error)) => Verdict::Wrong(error.to_string()),
-            Err(reason) => Verdict::Wrong(reason.to_string()),
+            Ok(Ok(None)) => PatternTestResult::Match,
+            Ok(Ok(Some(why))) => PatternTestResult::NoMatch(why),
+            Ok(Err(error)) => PatternTestResult::Failed(error.to_string()),
+            Err(reason) => PatternTestResult::Failed(reason.to_string()),
         }
     };
-    let verdicts: Vec<Verdict> = rules.iter().map(verdict).collect();
-    Ok(ended(pattern::rules(&rules, &verdicts), &verdicts, test.all))
+    let verdicts: Vec<PatternTestResult> = rules.iter().map(verdict).collect();
+    Ok(to_outcome(pattern::rules(&rules, &verdicts), &verdicts, test.all))
 }
 
-async fn remote(test: &Test, desk: &mut Desk) -> Result<Outcome, Error> {
+async fn remote(test: &Test, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     let [event] = test.events.as_slice() else {
         let problem = "pass exactly one event with `--remote`".to_owned();
         return Err(Error::Argument { flag: "--event", problem });
     };
     let request = TestEventPatternRequest {
-        event_pattern: desk.inputs.document("--pattern", test.pattern.as_deref().unwrap_or_default())?,
-        event: desk.inputs.document("--event", event)?,
+        event_pattern: ctx.inputs.document("--pattern", test.pattern.as_deref().unwrap_or_default())?,
+        event: ctx.inputs.document("--event", event)?,
     };
-    let link = desk.dial.link().await?;
-    let answer = ask!(link, rules.test_event_pattern, request.clone()).await;
-    let answer =
-        answer.map_err(|error| locate(error, test.pattern.as_deref().unwrap_or_default(), &request.event_pattern))?;
-    let json = Record::new().flag("Result", answer.result);
-    let (text, exit) = if answer.result { ("match", Exit::Done) } else { ("no match", Exit::Negative) };
-    Ok(Outcome { exit, ..Outcome::done(View::line(text, json)) })
+    let client = ctx.connector.connect().await?;
+    let response = read_call!(client, rules.test_event_pattern, request.clone()).await;
+    let response =
+        response.map_err(|error| locate(error, test.pattern.as_deref().unwrap_or_default(), &request.event_pattern))?;
+    let json = Record::new().flag("Result", response.result);
+    let (text, exit) = if response.result { ("match", Exit::Done) } else { ("no match", Exit::Negative) };
+    Ok(CliOutcome { exit, ..CliOutcome::done(CommandOutput::line(text, json)) })
 }
 
-fn ended(view: View, verdicts: &[Verdict], all: bool) -> Outcome {
-    let is_match = |verdict: &Verdict| *verdict == Verdict::Match;
-    let relevant = || verdicts.iter().filter(|verdict| **verdict != Verdict::NoPattern);
+fn to_outcome(view: CommandOutput, verdicts: &[PatternTestResult], all: bool) -> CliOutcome {
+    let is_match = |verdict: &PatternTestResult| *verdict == PatternTestResult::Match;
+    let relevant = || verdicts.iter().filter(|verdict| **verdict != PatternTestResult::NoPattern);
     let holds = if all { relevant().all(is_match) } else { relevant().any(is_match) };
     let exit = match holds {
-        _ if verdicts.iter().any(|verdict| matches!(verdict, Verdict::Wrong(_))) => Exit::Usage,
+        _ if verdicts.iter().any(|verdict| matches!(verdict, PatternTestResult::Failed(_))) => Exit::Usage,
         true => Exit::Done,
         false => Exit::Negative,
     };
-    Outcome { exit, ..Outcome::done(view) }
+    CliOutcome { exit, ..CliOutcome::done(view) }
 }
 
 fn bad_event(error: &bascule_pattern::BadEvent, text: &str) -> String {

@@ -11,12 +11,12 @@ use bascule_api::iam::v1::{
 };
 use clap::{Args, Subcommand, ValueEnum};
 
+use crate::client::{list_all, read_call, send_change};
 use crate::error::Error;
-use crate::link::{ask, change, listed};
 use crate::output::policy;
 use crate::output::record::Record;
 use crate::verbs::principal::policy_arn;
-use crate::verbs::{Desk, Outcome, Reading, Writing, held, said, shown};
+use crate::verbs::{CliContext, CliOutcome, ReadArgs, WriteArgs, change_message, required_field, written_resource};
 
 pub mod lint;
 pub mod version;
@@ -36,7 +36,7 @@ pub enum Verb {
     #[command(subcommand)]
     Version(version::Verb),
     /// Check any kind of policy document offline
-    #[command(after_help = lint::AFTER)]
+    #[command(after_help = lint::AFTER_HELP)]
     Lint(lint::Lint),
 }
 
@@ -55,12 +55,12 @@ pub struct Create {
     #[arg(long, default_value = "", hide_default_value = true)]
     description: String,
     #[command(flatten)]
-    writing: Writing,
+    writing: WriteArgs,
 }
 
 /// The set of policies to list.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum Scope {
+pub enum PolicyScopeArg {
     /// Built-in policies and the account's own.
     All,
     /// Only the account's own policies.
@@ -74,9 +74,9 @@ pub enum Scope {
 pub struct List {
     /// Which policies to list
     #[arg(long, default_value = "all")]
-    scope: Scope,
+    scope: PolicyScopeArg,
     #[command(flatten)]
-    reading: Reading,
+    reading: ReadArgs,
 }
 
 /// The policy to show.
@@ -85,7 +85,7 @@ pub struct Show {
     /// Policy ARN, or the name of a built-in policy such as `BasculePublisher`
     arn: String,
     #[command(flatten)]
-    reading: Reading,
+    reading: ReadArgs,
 }
 
 /// The policy to delete.
@@ -94,55 +94,58 @@ pub struct Delete {
     /// ARN
     arn: String,
     #[command(flatten)]
-    writing: Writing,
+    writing: WriteArgs,
 }
 
 /// Runs the subcommand.
 ///
 /// # Errors
 /// Fails if the input is invalid or an API call fails.
-pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
+pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     match verb {
-        Verb::Create(it) => create(it, desk).await,
+        Verb::Create(it) => create(it, ctx).await,
         Verb::List(it) => {
             let scope = match it.scope {
-                Scope::All => PolicyScope::All,
-                Scope::Own => PolicyScope::Own,
-                Scope::Shipped => PolicyScope::Shipped,
+                PolicyScopeArg::All => PolicyScope::All,
+                PolicyScopeArg::Own => PolicyScope::Own,
+                PolicyScopeArg::Shipped => PolicyScope::Shipped,
             };
             let stale = it.reading.allow_stale;
-            let link = desk.dial.link().await?;
-            let all = listed!(
-                link,
+            let client = ctx.connector.connect().await?;
+            let all = list_all!(
+                client,
                 policies.list_policies(ListPoliciesRequest { scope: scope.into(), allow_stale: stale }).policies
             );
-            Ok(Outcome::done(policy::list(&all)))
+            Ok(CliOutcome::done(policy::list(&all)))
         }
         Verb::Show(it) => {
             let arn = policy_arn("ARN", &it.arn)?;
-            let link = desk.dial.link().await?;
+            let client = ctx.connector.connect().await?;
             let request = GetPolicyRequest { policy_arn: arn, allow_stale: it.reading.allow_stale };
-            let answer = ask!(link, policies.get_policy, request).await?;
-            Ok(Outcome::done(policy::one(&held(answer.policy, "GetPolicy", "policy")?)))
+            let response = read_call!(client, policies.get_policy, request).await?;
+            Ok(CliOutcome::done(policy::one(&required_field(response.policy, "GetPolicy", "policy")?)))
         }
         Verb::Delete(it) => {
             let arn = policy_arn("ARN", &it.arn)?;
-            let link = desk.dial.link().await?;
-            let answer =
-                change!(link, it.writing, policies.delete_policy(DeletePolicyRequest { policy_arn: arn.clone() }));
-            let text = said(&it.writing, "policy", &arn, "deleted");
-            Ok(Outcome::changed(text, Record::new(), answer.control_index))
+            let client = ctx.connector.connect().await?;
+            let response = send_change!(
+                client,
+                it.writing,
+                policies.delete_policy(DeletePolicyRequest { policy_arn: arn.clone() })
+            );
+            let text = change_message(&it.writing, "policy", &arn, "deleted");
+            Ok(CliOutcome::changed(text, Record::new(), response.control_index))
         }
-        Verb::Version(verb) => version::run(verb, desk).await,
-        Verb::Lint(it) => lint::lint(&it, &mut desk.inputs),
+        Verb::Version(verb) => version::run(verb, ctx).await,
+        Verb::Lint(it) => lint::lint(&it, &mut ctx.inputs),
     }
 }
 
-async fn create(create: Create, desk: &mut Desk) -> Result<Outcome, Error> {
-    let document = desk.inputs.policy("--document", &create.document)?;
-    let link = desk.dial.link().await?;
-    let answer = change!(
-        link,
+async fn create(create: Create, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    let document = ctx.inputs.policy("--document", &create.document)?;
+    let client = ctx.connector.connect().await?;
+    let response = send_change!(
+        client,
         create.writing,
         policies.create_policy(CreatePolicyRequest {
             policy_name: create.name.clone(),
@@ -151,9 +154,10 @@ async fn create(create: Create, desk: &mut Desk) -> Result<Outcome, Error> {
             policy_document: document,
         })
     );
-    let made = shown(&create.writing, answer.policy.as_ref().map(policy::record), "CreatePolicy", "policy")?;
-    let text = said(&create.writing, "policy", &create.name, "created");
-    let arn = answer.policy.map(|policy| policy.arn).unwrap_or_default();
-    let outcome = Outcome::changed(text, made, answer.control_index).warned(answer.warnings);
-    Ok(outcome.undone_by(&create.writing, format!("bascule policy delete {arn}")))
+    let made =
+        written_resource(&create.writing, response.policy.as_ref().map(policy::record), "CreatePolicy", "policy")?;
+    let text = change_message(&create.writing, "policy", &create.name, "created");
+    let arn = response.policy.map(|policy| policy.arn).unwrap_or_default();
+    let outcome = CliOutcome::changed(text, made, response.control_index).with_policy_warnings(response.warnings);
+    Ok(outcome.with_undo(&create.writing, format!("bascule policy delete {arn}")))
 }

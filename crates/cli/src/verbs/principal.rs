@@ -10,15 +10,15 @@ use bascule_model::name::PolicyName;
 use clap::Args;
 
 use crate::error::Error;
-use crate::output::record::{Item, Record};
-use crate::verbs::pairs::named;
-use crate::verbs::principal::calls::Principal;
-use crate::verbs::{Desk, Outcome, Reading, Writing, said};
+use crate::output::record::{Record, RecordValue};
+use crate::verbs::pairs::parse_pairs;
+use crate::verbs::principal::calls::UserOrRole;
+use crate::verbs::{CliContext, CliOutcome, ReadArgs, WriteArgs, change_message};
 
 pub mod calls;
 
 /// The name prefix of built-in identity policies.
-const SHIPPED: &str = "Bascule";
+const BUILTIN_PREFIX: &str = "Bascule";
 
 /// Which users or roles to list.
 #[derive(Debug, Args)]
@@ -27,7 +27,7 @@ pub struct List {
     #[arg(long, value_name = "PATH", default_value = "", hide_default_value = true)]
     pub path_prefix: String,
     #[command(flatten)]
-    pub reading: Reading,
+    pub reading: ReadArgs,
 }
 
 /// The user or role to show.
@@ -36,16 +36,16 @@ pub struct Show {
     /// Name
     pub name: String,
     #[command(flatten)]
-    pub reading: Reading,
+    pub reading: ReadArgs,
 }
 
 /// The user or role to delete, or the role whose sessions to revoke.
 #[derive(Debug, Args)]
-pub struct Named {
+pub struct PrincipalNameArgs {
     /// Name
     pub name: String,
     #[command(flatten)]
-    pub writing: Writing,
+    pub writing: WriteArgs,
 }
 
 /// The policy to attach or detach.
@@ -56,7 +56,7 @@ pub struct Attachment {
     /// Policy ARN, or the name of a built-in policy such as `BasculePublisher`
     pub policy: String,
     #[command(flatten)]
-    pub writing: Writing,
+    pub writing: WriteArgs,
 }
 
 /// The inline policy to set.
@@ -71,7 +71,7 @@ pub struct PutPolicy {
     #[arg(long, value_name = "FILE")]
     pub document: PathBuf,
     #[command(flatten)]
-    pub writing: Writing,
+    pub writing: WriteArgs,
 }
 
 /// The inline policy to delete.
@@ -83,7 +83,7 @@ pub struct DeletePolicy {
     #[arg(long, value_name = "NAME")]
     pub policy_name: String,
     #[command(flatten)]
-    pub writing: Writing,
+    pub writing: WriteArgs,
 }
 
 /// The tags to set.
@@ -95,7 +95,7 @@ pub struct Tag {
     #[arg(long = "tag", value_name = "KEY=VALUE", required = true)]
     pub tags: Vec<String>,
     #[command(flatten)]
-    pub writing: Writing,
+    pub writing: WriteArgs,
 }
 
 /// The tags to remove.
@@ -107,7 +107,7 @@ pub struct Untag {
     #[arg(long = "key", value_name = "KEY", required = true)]
     pub keys: Vec<String>,
     #[command(flatten)]
-    pub writing: Writing,
+    pub writing: WriteArgs,
 }
 
 /// Returns the ARN of a managed policy, given its ARN or the name of a built-in policy.
@@ -118,11 +118,11 @@ pub fn policy_arn(flag: &'static str, text: &str) -> Result<String, Error> {
     if text.starts_with("arn:") {
         return Ok(text.to_owned());
     }
-    if text.starts_with(SHIPPED) && PolicyName::parse(text).is_ok() {
+    if text.starts_with(BUILTIN_PREFIX) && PolicyName::parse(text).is_ok() {
         return Ok(format!("arn:aws:iam::aws:policy/{text}"));
     }
     let problem = format!(
-        "`{text}` is neither an ARN nor a built-in policy name (those start with `{SHIPPED}`); see `bascule \
+        "`{text}` is neither an ARN nor a built-in policy name (those start with `{BUILTIN_PREFIX}`); see `bascule \
          policy list`"
     );
     Err(Error::Argument { flag, problem })
@@ -136,76 +136,86 @@ pub fn boundary(text: &str) -> Result<String, Error> {
     if text.is_empty() { Ok(String::new()) } else { policy_arn("--boundary", text) }
 }
 
-impl Principal {
+impl UserOrRole {
     /// Attaches a managed policy, and says how to detach it.
     ///
     /// # Errors
     /// Fails if the input is invalid or an API call fails.
-    pub async fn run_attach(self, it: Attachment, desk: &mut Desk) -> Result<Outcome, Error> {
+    pub async fn run_attach(self, it: Attachment, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
         let policy = policy_arn("POLICY", &it.policy)?;
-        let control_index = self.attach(&desk.dial.link().await?, &it.writing, &it.name, &policy).await?;
-        Ok(self.moved(&it, &policy, control_index, ("attached to", "detach")))
+        let control_index = self.attach(&ctx.connector.connect().await?, &it.writing, &it.name, &policy).await?;
+        Ok(self.attachment_outcome(&it, &policy, control_index, ("attached to", "detach")))
     }
 
     /// Detaches a managed policy, and says how to attach it.
     ///
     /// # Errors
     /// Fails if the input is invalid or an API call fails.
-    pub async fn run_detach(self, it: Attachment, desk: &mut Desk) -> Result<Outcome, Error> {
+    pub async fn run_detach(self, it: Attachment, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
         let policy = policy_arn("POLICY", &it.policy)?;
-        let control_index = self.detach(&desk.dial.link().await?, &it.writing, &it.name, &policy).await?;
-        Ok(self.moved(&it, &policy, control_index, ("detached from", "attach")))
+        let control_index = self.detach(&ctx.connector.connect().await?, &it.writing, &it.name, &policy).await?;
+        Ok(self.attachment_outcome(&it, &policy, control_index, ("detached from", "attach")))
     }
 
-    fn moved(self, it: &Attachment, policy: &str, control_index: u64, (done, undo): (&str, &str)) -> Outcome {
-        let text = said(&it.writing, "policy", policy, &format!("{done} {} `{}`", self.word(), it.name));
+    fn attachment_outcome(
+        self,
+        it: &Attachment,
+        policy: &str,
+        control_index: u64,
+        (done, undo): (&str, &str),
+    ) -> CliOutcome {
+        let text = change_message(&it.writing, "policy", policy, &format!("{done} {} `{}`", self.word(), it.name));
         let undo = format!("bascule {} {undo} {} {policy}", self.word(), it.name);
-        Outcome::changed(text, Record::new(), control_index).undone_by(&it.writing, undo)
+        CliOutcome::changed(text, Record::new(), control_index).with_undo(&it.writing, undo)
     }
 
     /// Sets an inline policy.
     ///
     /// # Errors
     /// Fails if the input is invalid or an API call fails.
-    pub async fn run_put_policy(self, it: PutPolicy, desk: &mut Desk) -> Result<Outcome, Error> {
-        let document = desk.inputs.policy("--document", &it.document)?;
-        let link = desk.dial.link().await?;
+    pub async fn run_put_policy(self, it: PutPolicy, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+        let document = ctx.inputs.policy("--document", &it.document)?;
+        let client = ctx.connector.connect().await?;
         let (warnings, control_index) =
-            self.put_policy(&link, &it.writing, &it.name, (&it.policy_name, document)).await?;
+            self.put_policy(&client, &it.writing, &it.name, (&it.policy_name, document)).await?;
         let thing = format!("inline policy `{}` of {}", it.policy_name, self.word());
-        let text = said(&it.writing, &thing, &it.name, "written");
-        Ok(Outcome::changed(text, Record::new(), control_index).warned(warnings))
+        let text = change_message(&it.writing, &thing, &it.name, "written");
+        Ok(CliOutcome::changed(text, Record::new(), control_index).with_policy_warnings(warnings))
     }
 
     /// Deletes an inline policy.
     ///
     /// # Errors
     /// Fails if the input is invalid or an API call fails.
-    pub async fn run_delete_policy(self, it: DeletePolicy, desk: &mut Desk) -> Result<Outcome, Error> {
-        let link = desk.dial.link().await?;
-        let control_index = self.delete_policy(&link, &it.writing, &it.name, &it.policy_name).await?;
+    pub async fn run_delete_policy(self, it: DeletePolicy, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+        let client = ctx.connector.connect().await?;
+        let control_index = self.delete_policy(&client, &it.writing, &it.name, &it.policy_name).await?;
         let thing = format!("inline policy `{}` of {}", it.policy_name, self.word());
-        Ok(Outcome::changed(said(&it.writing, &thing, &it.name, "deleted"), Record::new(), control_index))
+        Ok(CliOutcome::changed(change_message(&it.writing, &thing, &it.name, "deleted"), Record::new(), control_index))
     }
 
     /// Sets tags.
     ///
     /// # Errors
     /// Fails if the input is invalid or an API call fails.
-    pub async fn run_tag(self, it: Tag, desk: &mut Desk) -> Result<Outcome, Error> {
-        let tags = named("--tag", &it.tags)?;
-        let control_index = self.tag(&desk.dial.link().await?, &it.writing, &it.name, tags).await?;
-        Ok(Outcome::changed(said(&it.writing, self.word(), &it.name, "tagged"), Record::new(), control_index))
+    pub async fn run_tag(self, it: Tag, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+        let tags = parse_pairs("--tag", &it.tags)?;
+        let control_index = self.tag(&ctx.connector.connect().await?, &it.writing, &it.name, tags).await?;
+        Ok(CliOutcome::changed(
+            change_message(&it.writing, self.word(), &it.name, "tagged"),
+            Record::new(),
+            control_index,
+        ))
     }
 
     /// Removes tags.
     ///
     /// # Errors
     /// Fails if the input is invalid or an API call fails.
-    pub async fn run_untag(self, it: Untag, desk: &mut Desk) -> Result<Outcome, Error> {
-        let control_index = self.untag(&desk.dial.link().await?, &it.writing, &it.name, it.keys.clone()).await?;
-        let json = Record::new().items("TagKeys", it.keys.into_iter().map(Item::Text).collect());
-        Ok(Outcome::changed(said(&it.writing, self.word(), &it.name, "untagged"), json, control_index))
+    pub async fn run_untag(self, it: Untag, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+        let control_index = self.untag(&ctx.connector.connect().await?, &it.writing, &it.name, it.keys.clone()).await?;
+        let json = Record::new().items("TagKeys", it.keys.into_iter().map(RecordValue::Text).collect());
+        Ok(CliOutcome::changed(change_message(&it.writing, self.word(), &it.name, "untagged"), json, control_index))
     }
 }
 

@@ -10,17 +10,17 @@ use bascule_api::v1::{
 };
 use clap::{ArgGroup, Args, Subcommand};
 
+use crate::client::{all_pages, read_call, write_call};
 use crate::error::Error;
 use crate::limits::PAGE_MAX_COUNT;
-use crate::link::{ask, every, tell};
 use crate::output::queue;
 use crate::output::record::Record;
-use crate::verbs::{Desk, Outcome, Reading, Writing, held, said, shown};
+use crate::verbs::{CliContext, CliOutcome, ReadArgs, WriteArgs, change_message, required_field, written_resource};
 
 pub mod messages;
 pub mod policy;
+pub mod printer;
 pub mod subscribe;
-pub mod written;
 
 /// The subcommands for queues.
 #[derive(Debug, Subcommand)]
@@ -58,7 +58,7 @@ pub enum Verb {
     /// Permanently delete received messages
     DeleteMessage(messages::Delete),
     /// Change a received message's visibility timeout
-    ChangeVisibility(messages::Change),
+    ChangeVisibility(messages::ChangeVisibilityArgs),
     /// Manage a queue's resource policy, which applies in addition to callers' own policies
     #[command(subcommand)]
     Policy(policy::Verb),
@@ -92,7 +92,7 @@ pub struct Create {
     #[arg(long, value_name = "KEY", default_value = "", hide_default_value = true)]
     kms_key_identifier: String,
     #[command(flatten)]
-    writing: Writing,
+    writing: WriteArgs,
 }
 
 /// The queue settings to update.
@@ -115,12 +115,12 @@ pub struct Update {
     #[arg(long, value_name = "SIZE", value_parser = bytes)]
     max_bytes: Option<u64>,
     #[command(flatten)]
-    writing: Writing,
+    writing: WriteArgs,
 }
 
 /// Parses a size with an optional unit.
 fn bytes(text: &str) -> Result<u64, String> {
-    bascule_model::size::read(text)
+    bascule_model::size::parse(text)
         .ok_or_else(|| "expected a whole number, optionally followed by KiB, MiB, GiB or TiB".to_owned())
 }
 
@@ -131,7 +131,7 @@ pub struct List {
     #[arg(long, default_value = "", hide_default_value = true)]
     prefix: String,
     #[command(flatten)]
-    reading: Reading,
+    reading: ReadArgs,
 }
 
 /// The queue to show.
@@ -140,7 +140,7 @@ pub struct Describe {
     /// Name or ARN
     name: String,
     #[command(flatten)]
-    reading: Reading,
+    reading: ReadArgs,
 }
 
 /// The queue to delete.
@@ -149,47 +149,47 @@ pub struct Delete {
     /// Name or ARN
     name: String,
     #[command(flatten)]
-    writing: Writing,
+    writing: WriteArgs,
 }
 
 /// Runs the subcommand.
 ///
 /// # Errors
 /// Fails if the input is invalid or an API call fails.
-pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
+pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     match verb {
-        Verb::Create(create) => self::create(create, desk).await,
-        Verb::Update(update) => self::update(update, desk).await,
-        Verb::List(list) => self::list(list, desk).await,
+        Verb::Create(create) => self::create(create, ctx).await,
+        Verb::Update(update) => self::update(update, ctx).await,
+        Verb::List(list) => self::list(list, ctx).await,
         Verb::Describe(describe) => {
-            let link = desk.dial.link().await?;
+            let client = ctx.connector.connect().await?;
             let request = DescribeQueueRequest { queue_name: describe.name, allow_stale: describe.reading.allow_stale };
-            let answer = ask!(link, queues.describe_queue, request).await?;
-            held(answer.queue.as_ref(), "DescribeQueue", "queue")?;
-            Ok(Outcome::done(queue::description(&answer)))
+            let response = read_call!(client, queues.describe_queue, request).await?;
+            required_field(response.queue.as_ref(), "DescribeQueue", "queue")?;
+            Ok(CliOutcome::done(queue::description(&response)))
         }
         Verb::Delete(delete) => {
-            let link = desk.dial.link().await?;
+            let client = ctx.connector.connect().await?;
             let request = DeleteQueueRequest {
                 queue_name: delete.name.clone(),
-                request_id: link.request_id(delete.writing.request_id.as_ref())?,
+                request_id: client.request_id(delete.writing.request_id.as_ref())?,
                 validate_only: delete.writing.validate_only,
             };
-            let answer = tell!(link, queues.delete_queue, request).await?;
-            let text = said(&delete.writing, "queue", &delete.name, "deleted");
-            Ok(Outcome::changed(text, Record::new(), answer.control_index).with_warnings(&answer.warnings))
+            let response = write_call!(client, queues.delete_queue, request).await?;
+            let text = change_message(&delete.writing, "queue", &delete.name, "deleted");
+            Ok(CliOutcome::changed(text, Record::new(), response.control_index).with_warnings(&response.warnings))
         }
-        Verb::Purge(purge) => messages::purge(purge, desk).await,
-        Verb::Receive(receive) => messages::receive(receive, desk).await,
-        Verb::Subscribe(subscribe) => subscribe::subscribe(subscribe, desk).await,
-        Verb::DeleteMessage(delete) => messages::delete(delete, desk).await,
-        Verb::ChangeVisibility(change) => messages::change(change, desk).await,
-        Verb::Policy(verb) => policy::run(verb, desk).await,
+        Verb::Purge(purge) => messages::purge(purge, ctx).await,
+        Verb::Receive(receive) => messages::receive(receive, ctx).await,
+        Verb::Subscribe(subscribe) => subscribe::subscribe(subscribe, ctx).await,
+        Verb::DeleteMessage(delete) => messages::delete(delete, ctx).await,
+        Verb::ChangeVisibility(change) => messages::change(change, ctx).await,
+        Verb::Policy(verb) => policy::run(verb, ctx).await,
     }
 }
 
-async fn create(create: Create, desk: &mut Desk) -> Result<Outcome, Error> {
-    let link = desk.dial.link().await?;
+async fn create(create: Create, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    let client = ctx.connector.connect().await?;
     let request = CreateQueueRequest {
         name: create.name.clone(),
         visibility_timeout_seconds: create.visibility_timeout,
@@ -201,47 +201,47 @@ async fn create(create: Create, desk: &mut Desk) -> Result<Outcome, Error> {
         max_messages: create.max_messages,
         max_bytes: create.max_bytes,
         kms_key_identifier: create.kms_key_identifier,
-        request_id: link.request_id(create.writing.request_id.as_ref())?,
+        request_id: client.request_id(create.writing.request_id.as_ref())?,
         validate_only: create.writing.validate_only,
     };
-    let answer = tell!(link, queues.create_queue, request).await?;
-    let made = shown(&create.writing, answer.queue.as_ref().map(Record::of), "CreateQueue", "queue")?;
-    let text = said(&create.writing, "queue", &create.name, "created");
+    let response = write_call!(client, queues.create_queue, request).await?;
+    let made = written_resource(&create.writing, response.queue.as_ref().map(Record::of), "CreateQueue", "queue")?;
+    let text = change_message(&create.writing, "queue", &create.name, "created");
     let undo = format!("bascule queue delete {}", create.name);
-    Ok(Outcome::changed(text, made, answer.control_index).undone_by(&create.writing, undo))
+    Ok(CliOutcome::changed(text, made, response.control_index).with_undo(&create.writing, undo))
 }
 
-async fn update(update: Update, desk: &mut Desk) -> Result<Outcome, Error> {
-    let link = desk.dial.link().await?;
+async fn update(update: Update, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    let client = ctx.connector.connect().await?;
     let request = UpdateQueueRequest {
         queue_name: update.name.clone(),
         visibility_timeout_seconds: update.visibility_timeout,
         message_retention_seconds: update.message_retention,
         max_messages: update.max_messages,
         max_bytes: update.max_bytes,
-        request_id: link.request_id(update.writing.request_id.as_ref())?,
+        request_id: client.request_id(update.writing.request_id.as_ref())?,
         validate_only: update.writing.validate_only,
     };
-    let answer = tell!(link, queues.update_queue, request).await?;
-    let changed = shown(&update.writing, answer.queue.as_ref().map(Record::of), "UpdateQueue", "queue")?;
-    let text = said(&update.writing, "queue", &update.name, "changed");
-    Ok(Outcome::changed(text, changed, answer.control_index))
+    let response = write_call!(client, queues.update_queue, request).await?;
+    let changed = written_resource(&update.writing, response.queue.as_ref().map(Record::of), "UpdateQueue", "queue")?;
+    let text = change_message(&update.writing, "queue", &update.name, "changed");
+    Ok(CliOutcome::changed(text, changed, response.control_index))
 }
 
-async fn list(list: List, desk: &mut Desk) -> Result<Outcome, Error> {
-    let link = desk.dial.link().await?;
-    let all = every(|page_token| {
+async fn list(list: List, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    let client = ctx.connector.connect().await?;
+    let all = all_pages(|page_token| {
         let request = ListQueuesRequest {
             name_prefix: list.prefix.clone(),
             allow_stale: list.reading.allow_stale,
             page_size: PAGE_MAX_COUNT,
             page_token,
         };
-        let page = ask!(link, queues.list_queues, request);
+        let page = read_call!(client, queues.list_queues, request);
         async move { page.await.map(|page| (page.queues, page.next_page_token)) }
     })
     .await?;
-    Ok(Outcome::done(queue::list(&all)))
+    Ok(CliOutcome::done(queue::list(&all)))
 }
 
 #[cfg(test)]

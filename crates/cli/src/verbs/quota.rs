@@ -3,17 +3,17 @@
 use bascule_api::admin::v1::{DescribeQuotasRequest, UpdateQuotasRequest};
 use clap::{ArgGroup, Args, Subcommand};
 
+use crate::client::{read_call, write_call};
 use crate::error::Error;
-use crate::link::{ask, tell};
-use crate::output::View;
+use crate::output::CommandOutput;
 use crate::output::record::Record;
-use crate::verbs::{Desk, Outcome, Reading, Writing, shown};
+use crate::verbs::{CliContext, CliOutcome, ReadArgs, WriteArgs, written_resource};
 
 /// The subcommands for quotas.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
     /// Show the quotas and their defaults
-    Describe(Reading),
+    Describe(ReadArgs),
     /// Update quotas; omitted quotas stay unchanged
     Update(Update),
 }
@@ -46,23 +46,23 @@ pub struct Update {
     #[arg(long, value_name = "COUNT")]
     event_pattern_characters: Option<u32>,
     #[command(flatten)]
-    writing: Writing,
+    writing: WriteArgs,
 }
 
 /// Runs the subcommand.
 ///
 /// # Errors
 /// Fails if the input is invalid or an API call fails.
-pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
-    let link = desk.dial.link().await?;
+pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    let client = ctx.connector.connect().await?;
     match verb {
         Verb::Describe(reading) => {
             let request = DescribeQuotasRequest { allow_stale: reading.allow_stale };
-            let answer = ask!(link, quotas.describe_quotas, request).await?;
+            let response = read_call!(client, quotas.describe_quotas, request).await?;
             let record = Record::new()
-                .record("Quotas", Record::of(&answer.quotas.unwrap_or_default()))
-                .record("Defaults", Record::of(&answer.defaults.unwrap_or_default()));
-            Ok(Outcome::done(View::one(record)))
+                .record("Quotas", Record::of(&response.quotas.unwrap_or_default()))
+                .record("Defaults", Record::of(&response.defaults.unwrap_or_default()));
+            Ok(CliOutcome::done(CommandOutput::one(record)))
         }
         Verb::Update(update) => {
             let request = UpdateQuotasRequest {
@@ -73,13 +73,14 @@ pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
                 api_destinations_per_account: update.api_destinations_per_account,
                 queues_per_account: update.queues_per_account,
                 event_pattern_characters: update.event_pattern_characters,
-                request_id: link.request_id(update.writing.request_id.as_ref())?,
+                request_id: client.request_id(update.writing.request_id.as_ref())?,
                 validate_only: update.writing.validate_only,
             };
-            let answer = tell!(link, quotas.update_quotas, request).await?;
-            let now = shown(&update.writing, answer.quotas.as_ref().map(Record::of), "UpdateQuotas", "quotas")?;
+            let response = write_call!(client, quotas.update_quotas, request).await?;
+            let now =
+                written_resource(&update.writing, response.quotas.as_ref().map(Record::of), "UpdateQuotas", "quotas")?;
             let text = if update.writing.validate_only { "quotas would be changed" } else { "quotas changed" };
-            Ok(Outcome::changed(text.to_owned(), now, answer.control_index))
+            Ok(CliOutcome::changed(text.to_owned(), now, response.control_index))
         }
     }
 }

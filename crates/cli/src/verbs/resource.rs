@@ -5,19 +5,19 @@
 //! Never: contains code specific to one resource type.
 
 /// Converts a flag's value to a request field.
-pub(super) trait Field<T> {
+pub(super) trait IntoRequestField<T> {
     /// The value of the field.
     fn field(self) -> T;
 }
 
-impl<T> Field<T> for T {
+impl<T> IntoRequestField<T> for T {
     fn field(self) -> T {
         self
     }
 }
 
 /// An omitted flag becomes an unset field.
-impl<T: Default> Field<T> for Option<T> {
+impl<T: Default> IntoRequestField<T> for Option<T> {
     fn field(self) -> T {
         self.unwrap_or_default()
     }
@@ -66,14 +66,14 @@ macro_rules! commands {
         use clap::{ArgGroup, Args, Subcommand};
 
         use $crate::error::Error;
-        use $crate::folder::differ::Action;
+        use $crate::folder::plan::StepAction;
         use $crate::folder::generic::{Definition, Presence, ResourceType};
         use $crate::limits::PAGE_MAX_COUNT;
-        use $crate::link::{Link, ask, every, tell};
-        use $crate::output::View;
+        use $crate::client::{ApiClient, read_call, all_pages, write_call};
+        use $crate::output::CommandOutput;
         use $crate::output::record::Record;
         use $crate::verbs::resource::operation;
-        use $crate::verbs::{Desk, Outcome, Reading, Writing, held, said, shown};
+        use $crate::verbs::{CliContext, CliOutcome, ReadArgs, WriteArgs, required_field, change_message, written_resource};
 
         /// This type's description for `plan`, `apply` and `export`.
         pub static TYPE: ResourceType = ResourceType {
@@ -99,10 +99,10 @@ macro_rules! commands {
             TYPE.definition(&it.name, &it)
         }
 
-        async fn definitions(link: &Link) -> Result<Vec<Definition>, Error> {
-            let all = every(|page_token| {
+        async fn definitions(client: &ApiClient) -> Result<Vec<Definition>, Error> {
+            let all = all_pages(|page_token| {
                 let request = $lists { page_size: PAGE_MAX_COUNT, page_token, ..Default::default() };
-                let page = ask!(*link, $service.$list, request);
+                let page = read_call!(*client, $service.$list, request);
                 async move { page.await.map(|page| (page.$answers, page.next_page_token)) }
             });
             let requests = all.await?.into_iter().map(|it| $creates {
@@ -116,20 +116,20 @@ macro_rules! commands {
         }
 
         async fn write(
-            link: &Link,
-            action: Action,
+            client: &ApiClient,
+            action: StepAction,
             it: &Definition,
-            writing: &Writing,
+            writing: &WriteArgs,
         ) -> Result<Vec<bascule_api::v1::Warning>, Error> {
-            let (request_id, validate_only) = (link.request_id(None)?, writing.validate_only);
+            let (request_id, validate_only) = (client.request_id(None)?, writing.validate_only);
             let it: $creates = it.request()?;
             let it = $creates { $($($may_field: $crate::verbs::resource::with_default(it.$may_field, $default),)?)* ..it };
             match action {
-                Action::Create => {
+                StepAction::Create => {
                     let request = $creates { request_id, validate_only, ..it };
-                    tell!(*link, $service.$create, request).await.map(|_| Vec::new())
+                    write_call!(*client, $service.$create, request).await.map(|_| Vec::new())
                 }
-                Action::Update => {
+                StepAction::Update => {
                     let request = $updates {
                         name: it.name,
                         description: Some(it.description),
@@ -138,11 +138,11 @@ macro_rules! commands {
                         request_id,
                         validate_only,
                     };
-                    tell!(*link, $service.$update, request).await.map(|_| Vec::new())
+                    write_call!(*client, $service.$update, request).await.map(|_| Vec::new())
                 }
-                Action::Delete => {
+                StepAction::Delete => {
                     let request = $deletes { name: it.name, request_id, validate_only };
-                    Ok(tell!(*link, $service.$delete, request).await?.warnings)
+                    Ok(write_call!(*client, $service.$delete, request).await?.warnings)
                 }
             }
         }
@@ -178,7 +178,7 @@ macro_rules! commands {
             #[arg(long, default_value = "", hide_default_value = true)]
             description: String,
             #[command(flatten)]
-            writing: Writing,
+            writing: WriteArgs,
         }
 
         /// Which resources to list.
@@ -189,7 +189,7 @@ macro_rules! commands {
             prefix: String,
             $($(#[$filter_meta])+ #[arg(default_value = "", hide_default_value = true)] $filter: String,)*
             #[command(flatten)]
-            reading: Reading,
+            reading: ReadArgs,
         }
 
         /// The resource to show.
@@ -198,7 +198,7 @@ macro_rules! commands {
             /// Name
             name: String,
             #[command(flatten)]
-            reading: Reading,
+            reading: ReadArgs,
         }
 
         /// The settings to update.
@@ -214,7 +214,7 @@ macro_rules! commands {
             #[arg(long)]
             description: Option<String>,
             #[command(flatten)]
-            writing: Writing,
+            writing: WriteArgs,
         }
 
         /// The resource to delete.
@@ -223,76 +223,76 @@ macro_rules! commands {
             /// Name
             name: String,
             #[command(flatten)]
-            writing: Writing,
+            writing: WriteArgs,
         }
 
         /// Runs the subcommand.
         ///
         /// # Errors
         /// Fails if the input is invalid or an API call fails.
-        pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
+        pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
             match verb {
-                Verb::Create(create) => self::create(create, desk).await,
-                Verb::List(list) => self::list(list, desk).await,
+                Verb::Create(create) => self::create(create, ctx).await,
+                Verb::List(list) => self::list(list, ctx).await,
                 Verb::Describe(describe) => {
-                    let link = desk.dial.link().await?;
+                    let client = ctx.connector.connect().await?;
                     let request = $describes { name: describe.name, allow_stale: describe.reading.allow_stale };
-                    let answer = ask!(link, $service.$describe, request).await?;
-                    let found = held(answer.$answer, operation(stringify!($describes)), stringify!($answer))?;
-                    Ok(Outcome::done(View::one(Record::of(&found))))
+                    let response = read_call!(client, $service.$describe, request).await?;
+                    let found = required_field(response.$answer, operation(stringify!($describes)), stringify!($answer))?;
+                    Ok(CliOutcome::done(CommandOutput::one(Record::of(&found))))
                 }
-                Verb::Update(update) => self::update(update, desk).await,
+                Verb::Update(update) => self::update(update, ctx).await,
                 Verb::Delete(delete) => {
-                    let link = desk.dial.link().await?;
+                    let client = ctx.connector.connect().await?;
                     let request = $deletes {
                         name: delete.name.clone(),
-                        request_id: link.request_id(delete.writing.request_id.as_ref())?,
+                        request_id: client.request_id(delete.writing.request_id.as_ref())?,
                         validate_only: delete.writing.validate_only,
                     };
-                    let answer = tell!(link, $service.$delete, request).await?;
-                    let text = said(&delete.writing, $one, &delete.name, "deleted");
-                    Ok(Outcome::changed(text, Record::new(), answer.control_index).with_warnings(&answer.warnings))
+                    let response = write_call!(client, $service.$delete, request).await?;
+                    let text = change_message(&delete.writing, $one, &delete.name, "deleted");
+                    Ok(CliOutcome::changed(text, Record::new(), response.control_index).with_warnings(&response.warnings))
                 }
             }
         }
 
-        async fn create(create: Create, desk: &mut Desk) -> Result<Outcome, Error> {
-            let link = desk.dial.link().await?;
+        async fn create(create: Create, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+            let client = ctx.connector.connect().await?;
             let request = $creates {
                 name: create.name.clone(),
                 description: create.description,
                 $($must_field: create.$must.field(),)*
                 $($may_field: create.$may.field(),)*
-                request_id: link.request_id(create.writing.request_id.as_ref())?,
+                request_id: client.request_id(create.writing.request_id.as_ref())?,
                 validate_only: create.writing.validate_only,
             };
-            let answer = tell!(link, $service.$create, request).await?;
-            let made = answer.$answer.as_ref().map(Record::of);
-            let made = shown(&create.writing, made, operation(stringify!($creates)), stringify!($answer))?;
-            let text = said(&create.writing, $one, &create.name, "created");
+            let response = write_call!(client, $service.$create, request).await?;
+            let made = response.$answer.as_ref().map(Record::of);
+            let made = written_resource(&create.writing, made, operation(stringify!($creates)), stringify!($answer))?;
+            let text = change_message(&create.writing, $one, &create.name, "created");
             let undo = format!("bascule {} delete {}", $one, create.name);
-            Ok(Outcome::changed(text, made, answer.control_index).undone_by(&create.writing, undo))
+            Ok(CliOutcome::changed(text, made, response.control_index).with_undo(&create.writing, undo))
         }
 
-        async fn update(update: Update, desk: &mut Desk) -> Result<Outcome, Error> {
-            let link = desk.dial.link().await?;
+        async fn update(update: Update, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+            let client = ctx.connector.connect().await?;
             let request = $updates {
                 name: update.name.clone(),
                 description: update.description,
                 $($must_field: update.$must.field(),)*
                 $($may_field: update.$may.field(),)*
-                request_id: link.request_id(update.writing.request_id.as_ref())?,
+                request_id: client.request_id(update.writing.request_id.as_ref())?,
                 validate_only: update.writing.validate_only,
             };
-            let answer = tell!(link, $service.$update, request).await?;
-            let made = answer.$answer.as_ref().map(Record::of);
-            let made = shown(&update.writing, made, operation(stringify!($updates)), stringify!($answer))?;
-            Ok(Outcome::changed(said(&update.writing, $one, &update.name, "changed"), made, answer.control_index))
+            let response = write_call!(client, $service.$update, request).await?;
+            let made = response.$answer.as_ref().map(Record::of);
+            let made = written_resource(&update.writing, made, operation(stringify!($updates)), stringify!($answer))?;
+            Ok(CliOutcome::changed(change_message(&update.writing, $one, &update.name, "changed"), made, response.control_index))
         }
 
-        async fn list(list: List, desk: &mut Desk) -> Result<Outcome, Error> {
-            let link = desk.dial.link().await?;
-            let all = every(|page_token| {
+        async fn list(list: List, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+            let client = ctx.connector.connect().await?;
+            let all = all_pages(|page_token| {
                 let request = $lists {
                     name_prefix: list.prefix.clone(),
                     $($filter_field: list.$filter.clone(),)*
@@ -300,11 +300,11 @@ macro_rules! commands {
                     page_size: PAGE_MAX_COUNT,
                     page_token,
                 };
-                let page = ask!(link, $service.$list, request);
+                let page = read_call!(client, $service.$list, request);
                 async move { page.await.map(|page| (page.$answers, page.next_page_token)) }
             })
             .await?;
-            Ok(Outcome::done($columns(&all)))
+            Ok(CliOutcome::done($columns(&all)))
         }
     };
 }

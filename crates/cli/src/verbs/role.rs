@@ -11,15 +11,17 @@ use bascule_api::iam::v1::{
 };
 use clap::{ArgGroup, Args, Subcommand};
 
+use crate::client::{list_all, read_call, send_change};
 use crate::error::Error;
-use crate::link::{ask, change, listed};
 use crate::output::principal;
 use crate::output::record::Record;
-use crate::verbs::pairs::named;
-use crate::verbs::principal::calls::Principal;
-use crate::verbs::principal::{Attachment, DeletePolicy, List, Named, PutPolicy, Show, Tag, Untag, boundary};
-use crate::verbs::role::trust::Trust;
-use crate::verbs::{Desk, Outcome, Writing, held, said, shown};
+use crate::verbs::pairs::parse_pairs;
+use crate::verbs::principal::calls::UserOrRole;
+use crate::verbs::principal::{
+    Attachment, DeletePolicy, List, PrincipalNameArgs, PutPolicy, Show, Tag, Untag, boundary,
+};
+use crate::verbs::role::trust::TrustArgs;
+use crate::verbs::{CliContext, CliOutcome, WriteArgs, change_message, required_field, written_resource};
 
 pub mod assume;
 pub mod trust;
@@ -36,7 +38,7 @@ pub enum Verb {
     /// Update a role; omitted settings stay unchanged
     Update(Update),
     /// Delete a role with its inline policies
-    Delete(Named),
+    Delete(PrincipalNameArgs),
     /// Replace a role's trust policy, which says who may assume it; existing sessions stay valid
     Trust(SetTrust),
     /// Attach a managed policy to a role
@@ -52,9 +54,9 @@ pub enum Verb {
     /// Remove tags of a role
     Untag(Untag),
     /// Revoke all existing sessions of a role
-    RevokeSessions(Named),
+    RevokeSessions(PrincipalNameArgs),
     /// Start a temporary session to act as a role
-    #[command(after_help = assume::AFTER)]
+    #[command(after_help = assume::AFTER_HELP)]
     Assume(assume::Assume),
 }
 
@@ -70,7 +72,7 @@ pub struct Create {
     #[arg(long, default_value = "", hide_default_value = true)]
     description: String,
     #[command(flatten)]
-    trust: Trust,
+    trust: TrustArgs,
     /// Maximum session duration, 3,600 to 43,200 seconds [default: 3,600]
     #[arg(long, value_name = "SECONDS")]
     max_session_seconds: Option<u32>,
@@ -81,7 +83,7 @@ pub struct Create {
     #[arg(long = "tag", value_name = "KEY=VALUE")]
     tags: Vec<String>,
     #[command(flatten)]
-    writing: Writing,
+    writing: WriteArgs,
 }
 
 /// The role settings to update.
@@ -100,7 +102,7 @@ pub struct Update {
     #[arg(long, value_name = "ARN")]
     boundary: Option<String>,
     #[command(flatten)]
-    writing: Writing,
+    writing: WriteArgs,
 }
 
 /// The role and its new trust policy.
@@ -109,59 +111,60 @@ pub struct SetTrust {
     /// Name
     name: String,
     #[command(flatten)]
-    trust: Trust,
+    trust: TrustArgs,
     #[command(flatten)]
-    writing: Writing,
+    writing: WriteArgs,
 }
 
 /// Runs the subcommand.
 ///
 /// # Errors
 /// Fails if the input is invalid or an API call fails.
-pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
+pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     match verb {
-        Verb::Create(it) => create(it, desk).await,
+        Verb::Create(it) => create(it, ctx).await,
         Verb::List(it) => {
-            let link = desk.dial.link().await?;
+            let client = ctx.connector.connect().await?;
             let (path, stale) = (it.path_prefix, it.reading.allow_stale);
-            let all = listed!(
-                link,
+            let all = list_all!(
+                client,
                 roles.list_roles(ListRolesRequest { path_prefix: path.clone(), allow_stale: stale }).roles
             );
-            Ok(Outcome::done(principal::roles(&all)))
+            Ok(CliOutcome::done(principal::roles(&all)))
         }
         Verb::Show(it) => {
-            let link = desk.dial.link().await?;
+            let client = ctx.connector.connect().await?;
             let request = GetRoleRequest { role_name: it.name, allow_stale: it.reading.allow_stale };
-            let answer = ask!(link, roles.get_role, request).await?;
-            Ok(Outcome::done(principal::one_role(&held(answer.role, "GetRole", "role")?)))
+            let response = read_call!(client, roles.get_role, request).await?;
+            Ok(CliOutcome::done(principal::one_role(&required_field(response.role, "GetRole", "role")?)))
         }
-        Verb::Update(it) => update(it, desk).await,
+        Verb::Update(it) => update(it, ctx).await,
         Verb::Delete(it) => {
-            let link = desk.dial.link().await?;
-            let answer = change!(link, it.writing, roles.delete_role(DeleteRoleRequest { role_name: it.name.clone() }));
-            let text = said(&it.writing, "role", &it.name, "deleted");
-            Ok(Outcome::changed(text, Record::new(), answer.control_index).with_warnings(&answer.warnings))
+            let client = ctx.connector.connect().await?;
+            let response =
+                send_change!(client, it.writing, roles.delete_role(DeleteRoleRequest { role_name: it.name.clone() }));
+            let text = change_message(&it.writing, "role", &it.name, "deleted");
+            Ok(CliOutcome::changed(text, Record::new(), response.control_index).with_warnings(&response.warnings))
         }
-        Verb::Trust(it) => trust(it, desk).await,
-        Verb::Attach(it) => Principal::Role.run_attach(it, desk).await,
-        Verb::Detach(it) => Principal::Role.run_detach(it, desk).await,
-        Verb::PutPolicy(it) => Principal::Role.run_put_policy(it, desk).await,
-        Verb::DeletePolicy(it) => Principal::Role.run_delete_policy(it, desk).await,
-        Verb::Tag(it) => Principal::Role.run_tag(it, desk).await,
-        Verb::Untag(it) => Principal::Role.run_untag(it, desk).await,
-        Verb::RevokeSessions(it) => revoke(it, desk).await,
-        Verb::Assume(it) => assume::assume(it, desk).await,
+        Verb::Trust(it) => trust(it, ctx).await,
+        Verb::Attach(it) => UserOrRole::Role.run_attach(it, ctx).await,
+        Verb::Detach(it) => UserOrRole::Role.run_detach(it, ctx).await,
+        Verb::PutPolicy(it) => UserOrRole::Role.run_put_policy(it, ctx).await,
+        Verb::DeletePolicy(it) => UserOrRole::Role.run_delete_policy(it, ctx).await,
+        Verb::Tag(it) => UserOrRole::Role.run_tag(it, ctx).await,
+        Verb::Untag(it) => UserOrRole::Role.run_untag(it, ctx).await,
+        Verb::RevokeSessions(it) => revoke(it, ctx).await,
+        Verb::Assume(it) => assume::assume(it, ctx).await,
     }
 }
 
-async fn create(create: Create, desk: &mut Desk) -> Result<Outcome, Error> {
-    let tags = named("--tag", &create.tags)?;
+async fn create(create: Create, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    let tags = parse_pairs("--tag", &create.tags)?;
     let boundary = boundary(&create.boundary)?;
-    let document = create.trust.document(&mut desk.inputs)?;
-    let link = desk.dial.link().await?;
-    let answer = change!(
-        link,
+    let document = create.trust.document(&mut ctx.inputs)?;
+    let client = ctx.connector.connect().await?;
+    let response = send_change!(
+        client,
         create.writing,
         roles.create_role(CreateRoleRequest {
             role_name: create.name.clone(),
@@ -173,18 +176,18 @@ async fn create(create: Create, desk: &mut Desk) -> Result<Outcome, Error> {
             tags,
         })
     );
-    let role = shown(&create.writing, answer.role.as_ref().map(Record::of), "CreateRole", "role")?;
-    let text = said(&create.writing, "role", &create.name, "created");
+    let role = written_resource(&create.writing, response.role.as_ref().map(Record::of), "CreateRole", "role")?;
+    let text = change_message(&create.writing, "role", &create.name, "created");
     let undo = format!("bascule role delete {}", create.name);
-    let outcome = Outcome::changed(text, role, answer.control_index).warned(answer.warnings);
-    Ok(outcome.undone_by(&create.writing, undo))
+    let outcome = CliOutcome::changed(text, role, response.control_index).with_policy_warnings(response.warnings);
+    Ok(outcome.with_undo(&create.writing, undo))
 }
 
-async fn update(update: Update, desk: &mut Desk) -> Result<Outcome, Error> {
+async fn update(update: Update, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     let boundary = update.boundary.as_deref().map(boundary).transpose()?;
-    let link = desk.dial.link().await?;
-    let answer = change!(
-        link,
+    let client = ctx.connector.connect().await?;
+    let response = send_change!(
+        client,
         update.writing,
         roles.update_role(UpdateRoleRequest {
             role_name: update.name.clone(),
@@ -193,31 +196,39 @@ async fn update(update: Update, desk: &mut Desk) -> Result<Outcome, Error> {
             permissions_boundary: boundary,
         })
     );
-    let role = shown(&update.writing, answer.role.as_ref().map(Record::of), "UpdateRole", "role")?;
-    Ok(Outcome::changed(said(&update.writing, "role", &update.name, "changed"), role, answer.control_index))
+    let role = written_resource(&update.writing, response.role.as_ref().map(Record::of), "UpdateRole", "role")?;
+    Ok(CliOutcome::changed(
+        change_message(&update.writing, "role", &update.name, "changed"),
+        role,
+        response.control_index,
+    ))
 }
 
-async fn trust(set: SetTrust, desk: &mut Desk) -> Result<Outcome, Error> {
-    let document = set.trust.document(&mut desk.inputs)?;
-    let link = desk.dial.link().await?;
-    let answer = change!(
-        link,
+async fn trust(set: SetTrust, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    let document = set.trust.document(&mut ctx.inputs)?;
+    let client = ctx.connector.connect().await?;
+    let response = send_change!(
+        client,
         set.writing,
         roles.update_assume_role_policy(UpdateAssumeRolePolicyRequest {
             role_name: set.name.clone(),
             assume_role_policy_document: document,
         })
     );
-    let role = shown(&set.writing, answer.role.as_ref().map(Record::of), "UpdateAssumeRolePolicy", "role")?;
-    let text = said(&set.writing, "trust policy of role", &set.name, "replaced");
-    Ok(Outcome::changed(text, role, answer.control_index).warned(answer.warnings))
+    let role =
+        written_resource(&set.writing, response.role.as_ref().map(Record::of), "UpdateAssumeRolePolicy", "role")?;
+    let text = change_message(&set.writing, "trust policy of role", &set.name, "replaced");
+    Ok(CliOutcome::changed(text, role, response.control_index).with_policy_warnings(response.warnings))
 }
 
-async fn revoke(it: Named, desk: &mut Desk) -> Result<Outcome, Error> {
-    let link = desk.dial.link().await?;
-    let answer =
-        change!(link, it.writing, roles.revoke_role_sessions(RevokeRoleSessionsRequest { role_name: it.name.clone() }));
-    let role = shown(&it.writing, answer.role.as_ref().map(Record::of), "RevokeRoleSessions", "role")?;
-    let text = said(&it.writing, "sessions of role", &it.name, "ended");
-    Ok(Outcome::changed(text, role, answer.control_index))
+async fn revoke(it: PrincipalNameArgs, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    let client = ctx.connector.connect().await?;
+    let response = send_change!(
+        client,
+        it.writing,
+        roles.revoke_role_sessions(RevokeRoleSessionsRequest { role_name: it.name.clone() })
+    );
+    let role = written_resource(&it.writing, response.role.as_ref().map(Record::of), "RevokeRoleSessions", "role")?;
+    let text = change_message(&it.writing, "sessions of role", &it.name, "ended");
+    Ok(CliOutcome::changed(text, role, response.control_index))
 }

@@ -6,14 +6,14 @@ use bascule_api::v1::{
 };
 use clap::{ArgGroup, Args, Subcommand, ValueEnum};
 
+use crate::client::{all_pages, read_call, write_call};
 use crate::error::Error;
 use crate::inputs::pattern::{locate, warnings};
 use crate::limits::PAGE_MAX_COUNT;
-use crate::link::{ask, every, tell};
 use crate::output::record::Record;
-use crate::output::{View, rule};
-use crate::verbs::pairs::named;
-use crate::verbs::{Desk, Outcome, Reading, Writing, held, said};
+use crate::output::{CommandOutput, rule};
+use crate::verbs::pairs::parse_pairs;
+use crate::verbs::{CliContext, CliOutcome, ReadArgs, WriteArgs, change_message, required_field};
 
 /// The subcommands for rules.
 #[derive(Debug, Subcommand)]
@@ -25,16 +25,16 @@ pub enum Verb {
     /// Show everything about a rule
     Describe(Describe),
     /// Enable a rule
-    Enable(Change),
+    Enable(RuleArgs),
     /// Disable a rule, so that it matches no events
-    Disable(Change),
+    Disable(RuleArgs),
     /// Delete a rule that has no targets
     Delete(Delete),
 }
 
 /// The state of a rule.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum State {
+pub enum RuleStateArg {
     /// The rule matches events.
     Enabled,
     /// The rule matches no events.
@@ -60,7 +60,7 @@ pub struct Put {
     schedule: Option<String>,
     /// State of the rule
     #[arg(long, default_value = "enabled")]
-    state: State,
+    state: RuleStateArg,
     /// Description, at most 512 characters
     #[arg(long, default_value = "", hide_default_value = true)]
     description: String,
@@ -71,7 +71,7 @@ pub struct Put {
     #[arg(long = "tag", value_name = "KEY=VALUE")]
     tags: Vec<String>,
     #[command(flatten)]
-    writing: Writing,
+    writing: WriteArgs,
 }
 
 /// Which rules to list.
@@ -84,7 +84,7 @@ pub struct List {
     #[arg(long, default_value = "", hide_default_value = true)]
     prefix: String,
     #[command(flatten)]
-    reading: Reading,
+    reading: ReadArgs,
 }
 
 /// The rule to show.
@@ -96,26 +96,26 @@ pub struct Describe {
     #[arg(long, default_value = "default")]
     bus: String,
     #[command(flatten)]
-    reading: Reading,
+    reading: ReadArgs,
 }
 
 /// The rule to change.
 #[derive(Debug, Args)]
-pub struct Change {
+pub struct RuleArgs {
     /// Name
     name: String,
     /// Name or ARN of the bus
     #[arg(long, default_value = "default")]
     bus: String,
     #[command(flatten)]
-    writing: Writing,
+    writing: WriteArgs,
 }
 
 /// The rule to delete.
 #[derive(Debug, Args)]
 pub struct Delete {
     #[command(flatten)]
-    rule: Change,
+    rule: RuleArgs,
     /// Delete the rule even if a service manages it
     #[arg(long)]
     force: bool,
@@ -125,75 +125,75 @@ pub struct Delete {
 ///
 /// # Errors
 /// Fails if the input is invalid or an API call fails.
-pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
+pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     match verb {
-        Verb::Put(put) => self::put(put, desk).await,
-        Verb::List(list) => self::list(list, desk).await,
+        Verb::Put(put) => self::put(put, ctx).await,
+        Verb::List(list) => self::list(list, ctx).await,
         Verb::Describe(describe) => {
-            let link = desk.dial.link().await?;
+            let client = ctx.connector.connect().await?;
             let request = DescribeRuleRequest {
                 name: describe.name,
                 event_bus_name: describe.bus,
                 allow_stale: describe.reading.allow_stale,
             };
-            let answer = ask!(link, rules.describe_rule, request).await?;
-            let found = held(answer.rule, "DescribeRule", "rule")?;
-            Ok(Outcome::done(View::one(Record::of(&found))))
+            let response = read_call!(client, rules.describe_rule, request).await?;
+            let found = required_field(response.rule, "DescribeRule", "rule")?;
+            Ok(CliOutcome::done(CommandOutput::one(Record::of(&found))))
         }
         Verb::Enable(it) => {
-            let link = desk.dial.link().await?;
+            let client = ctx.connector.connect().await?;
             let request = EnableRuleRequest {
                 name: it.name.clone(),
                 event_bus_name: it.bus.clone(),
-                request_id: link.request_id(it.writing.request_id.as_ref())?,
+                request_id: client.request_id(it.writing.request_id.as_ref())?,
                 validate_only: it.writing.validate_only,
             };
-            let answer = tell!(link, rules.enable_rule, request).await?;
-            let text = said(&it.writing, "rule", &it.name, "enabled");
+            let response = write_call!(client, rules.enable_rule, request).await?;
+            let text = change_message(&it.writing, "rule", &it.name, "enabled");
             let undo = format!("bascule rule disable {} --bus {}", it.name, it.bus);
-            Ok(Outcome::changed(text, Record::new(), answer.control_index).undone_by(&it.writing, undo))
+            Ok(CliOutcome::changed(text, Record::new(), response.control_index).with_undo(&it.writing, undo))
         }
         Verb::Disable(it) => {
-            let link = desk.dial.link().await?;
+            let client = ctx.connector.connect().await?;
             let request = DisableRuleRequest {
                 name: it.name.clone(),
                 event_bus_name: it.bus.clone(),
-                request_id: link.request_id(it.writing.request_id.as_ref())?,
+                request_id: client.request_id(it.writing.request_id.as_ref())?,
                 validate_only: it.writing.validate_only,
             };
-            let answer = tell!(link, rules.disable_rule, request).await?;
-            let text = said(&it.writing, "rule", &it.name, "disabled");
+            let response = write_call!(client, rules.disable_rule, request).await?;
+            let text = change_message(&it.writing, "rule", &it.name, "disabled");
             let undo = format!("bascule rule enable {} --bus {}", it.name, it.bus);
-            Ok(Outcome::changed(text, Record::new(), answer.control_index).undone_by(&it.writing, undo))
+            Ok(CliOutcome::changed(text, Record::new(), response.control_index).with_undo(&it.writing, undo))
         }
         Verb::Delete(Delete { rule: it, force }) => {
-            let link = desk.dial.link().await?;
+            let client = ctx.connector.connect().await?;
             let request = DeleteRuleRequest {
                 name: it.name.clone(),
                 event_bus_name: it.bus,
                 force,
-                request_id: link.request_id(it.writing.request_id.as_ref())?,
+                request_id: client.request_id(it.writing.request_id.as_ref())?,
                 validate_only: it.writing.validate_only,
             };
-            let answer = tell!(link, rules.delete_rule, request).await?;
-            let text = said(&it.writing, "rule", &it.name, "deleted");
-            Ok(Outcome::changed(text, Record::new(), answer.control_index))
+            let response = write_call!(client, rules.delete_rule, request).await?;
+            let text = change_message(&it.writing, "rule", &it.name, "deleted");
+            Ok(CliOutcome::changed(text, Record::new(), response.control_index))
         }
     }
 }
 
-async fn put(put: Put, desk: &mut Desk) -> Result<Outcome, Error> {
+async fn put(put: Put, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     let pattern = match &put.pattern {
-        Some(value) => desk.inputs.document("--pattern", value)?,
+        Some(value) => ctx.inputs.document("--pattern", value)?,
         None => String::new(),
     };
-    let tags = named("--tag", &put.tags)?;
+    let tags = parse_pairs("--tag", &put.tags)?;
     let state = match put.state {
-        State::Enabled => RuleState::Enabled,
-        State::Disabled => RuleState::Disabled,
-        State::EnabledWithAllCloudtrailManagementEvents => RuleState::EnabledWithAllCloudtrailManagementEvents,
+        RuleStateArg::Enabled => RuleState::Enabled,
+        RuleStateArg::Disabled => RuleState::Disabled,
+        RuleStateArg::EnabledWithAllCloudtrailManagementEvents => RuleState::EnabledWithAllCloudtrailManagementEvents,
     };
-    let link = desk.dial.link().await?;
+    let client = ctx.connector.connect().await?;
     let request = PutRuleRequest {
         name: put.name.clone(),
         event_bus_name: put.bus,
@@ -203,19 +203,19 @@ async fn put(put: Put, desk: &mut Desk) -> Result<Outcome, Error> {
         description: put.description,
         role_arn: put.role_arn,
         tags,
-        request_id: link.request_id(put.writing.request_id.as_ref())?,
+        request_id: client.request_id(put.writing.request_id.as_ref())?,
         validate_only: put.writing.validate_only,
     };
-    let answer = tell!(link, rules.put_rule, request).await;
-    let answer = answer.map_err(|error| locate(error, put.pattern.as_deref().unwrap_or_default(), &pattern))?;
-    let json = Record::new().text("RuleArn", &answer.rule_arn);
-    Ok(Outcome::changed(said(&put.writing, "rule", &put.name, "written"), json, answer.control_index)
+    let response = write_call!(client, rules.put_rule, request).await;
+    let response = response.map_err(|error| locate(error, put.pattern.as_deref().unwrap_or_default(), &pattern))?;
+    let json = Record::new().text("RuleArn", &response.rule_arn);
+    Ok(CliOutcome::changed(change_message(&put.writing, "rule", &put.name, "written"), json, response.control_index)
         .with_warnings(&warnings(&pattern)))
 }
 
-async fn list(list: List, desk: &mut Desk) -> Result<Outcome, Error> {
-    let link = desk.dial.link().await?;
-    let all = every(|page_token| {
+async fn list(list: List, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    let client = ctx.connector.connect().await?;
+    let all = all_pages(|page_token| {
         let request = ListRulesRequest {
             event_bus_name: list.bus.clone(),
             name_prefix: list.prefix.clone(),
@@ -223,9 +223,9 @@ async fn list(list: List, desk: &mut Desk) -> Result<Outcome, Error> {
             page_size: PAGE_MAX_COUNT,
             page_token,
         };
-        let page = ask!(link, rules.list_rules, request);
+        let page = read_call!(client, rules.list_rules, request);
         async move { page.await.map(|page| (page.rules, page.next_page_token)) }
     })
     .await?;
-    Ok(Outcome::done(rule::list(&all)))
+    Ok(CliOutcome::done(rule::list(&all)))
 }

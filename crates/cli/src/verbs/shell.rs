@@ -6,11 +6,11 @@ use std::path::{Path, PathBuf};
 use clap::{Args, CommandFactory, ValueEnum};
 use clap_complete::aot;
 
-use crate::args::Arguments;
+use crate::args::CliArgs;
 use crate::error::Error;
 use crate::output::record::Record;
-use crate::output::{Part, View};
-use crate::verbs::Outcome;
+use crate::output::{CommandOutput, OutputBlock};
+use crate::verbs::CliOutcome;
 
 /// A supported shell.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -42,9 +42,9 @@ pub struct Man {
 }
 
 /// Generates the completion script.
-pub fn completion(completion: &Completion) -> Outcome {
+pub fn completion(completion: &Completion) -> CliOutcome {
     let mut script = Vec::new();
-    let mut command = Arguments::command();
+    let mut command = CliArgs::command();
     let shell = match completion.shell {
         Shell::Bash => aot::Shell::Bash,
         Shell::Zsh => aot::Shell::Zsh,
@@ -58,9 +58,9 @@ pub fn completion(completion: &Completion) -> Outcome {
 ///
 /// # Errors
 /// Fails if the folder cannot be written or the subcommand does not exist.
-pub fn man(man: &Man) -> Result<Outcome, Error> {
+pub fn man(man: &Man) -> Result<CliOutcome, Error> {
     // Build the whole command tree, so that each page has the full command name and the global options.
-    let mut command = Arguments::command();
+    let mut command = CliArgs::command();
     command.build();
     let Some(dir) = &man.dir else {
         let mut found = &command;
@@ -85,7 +85,7 @@ pub fn man(man: &Man) -> Result<Outcome, Error> {
     }
     let names: Vec<&String> = pages.iter().map(|(name, _)| name).collect();
     let text = format!("{} pages written to `{}`", pages.len(), dir.display());
-    Ok(Outcome::done(View::line(text, Record::new().texts("Pages", &names))))
+    Ok(CliOutcome::done(CommandOutput::line(text, Record::new().texts("Pages", &names))))
 }
 
 fn page(command: &clap::Command) -> Result<Vec<u8>, Error> {
@@ -103,19 +103,19 @@ fn gather(command: &clap::Command, name: &str, pages: &mut Vec<(String, Vec<u8>)
     Ok(())
 }
 
-fn raw(key: &'static str, text: &[u8]) -> Outcome {
+fn raw(key: &'static str, text: &[u8]) -> CliOutcome {
     let text = String::from_utf8_lossy(text).into_owned();
     let json = Record::new().text(key, &text);
-    Outcome::done(View::new(vec![Part::Raw(text)], json))
+    CliOutcome::done(CommandOutput::new(vec![OutputBlock::Raw(text)], json))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn printed(outcome: &Outcome) -> String {
+    fn printed(outcome: &CliOutcome) -> String {
         let mut out = Vec::new();
-        outcome.view.write(crate::output::Format::Table, false, &mut out).unwrap();
+        outcome.view.write(crate::output::OutputFormat::Table, false, &mut out).unwrap();
         String::from_utf8(out).unwrap()
     }
 
@@ -123,7 +123,7 @@ mod tests {
     fn each_shell_gets_a_script_with_every_noun() {
         for shell in [Shell::Bash, Shell::Zsh, Shell::Fish] {
             let script = printed(&completion(&Completion { shell }));
-            for noun in Arguments::command().get_subcommands() {
+            for noun in CliArgs::command().get_subcommands() {
                 assert!(script.contains(noun.get_name()), "{shell:?} {}", noun.get_name());
             }
         }

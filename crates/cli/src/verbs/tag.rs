@@ -3,12 +3,12 @@
 use bascule_api::v1::{ListTagsForResourceRequest, TagResourceRequest, UntagResourceRequest};
 use clap::{Args, Subcommand};
 
+use crate::client::{read_call, write_call};
 use crate::error::Error;
-use crate::link::{ask, tell};
-use crate::output::View;
-use crate::output::record::{Item, Record};
-use crate::verbs::pairs::named;
-use crate::verbs::{Desk, Outcome, Reading, Writing, said};
+use crate::output::CommandOutput;
+use crate::output::record::{Record, RecordValue};
+use crate::verbs::pairs::parse_pairs;
+use crate::verbs::{CliContext, CliOutcome, ReadArgs, WriteArgs, change_message};
 
 /// The subcommands for tags.
 #[derive(Debug, Subcommand)]
@@ -27,7 +27,7 @@ pub struct List {
     /// ARN of the bus, rule or API destination
     arn: String,
     #[command(flatten)]
-    reading: Reading,
+    reading: ReadArgs,
 }
 
 /// The tags to set.
@@ -39,7 +39,7 @@ pub struct Set {
     #[arg(long = "tag", value_name = "KEY=VALUE", required = true)]
     tags: Vec<String>,
     #[command(flatten)]
-    writing: Writing,
+    writing: WriteArgs,
 }
 
 /// The tags to remove.
@@ -51,48 +51,54 @@ pub struct Remove {
     #[arg(long = "key", value_name = "KEY", required = true)]
     keys: Vec<String>,
     #[command(flatten)]
-    writing: Writing,
+    writing: WriteArgs,
 }
 
 /// Runs the subcommand.
 ///
 /// # Errors
 /// Fails if the input is invalid or an API call fails.
-pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
+pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     match verb {
         Verb::List(list) => {
-            let link = desk.dial.link().await?;
+            let client = ctx.connector.connect().await?;
             let request = ListTagsForResourceRequest { resource_arn: list.arn, allow_stale: list.reading.allow_stale };
-            let answer = ask!(link, tags.list_tags_for_resource, request).await?;
+            let response = read_call!(client, tags.list_tags_for_resource, request).await?;
             let tag = |(key, value): (&String, &String)| Record::new().text("Key", key).text("Value", value);
-            let records = answer.tags.iter().map(tag).collect();
-            Ok(Outcome::done(View::list("Tags", records, &[("KEY", "Key"), ("VALUE", "Value")], &[], "no tags")))
+            let records = response.tags.iter().map(tag).collect();
+            Ok(CliOutcome::done(CommandOutput::list(
+                "Tags",
+                records,
+                &[("KEY", "Key"), ("VALUE", "Value")],
+                &[],
+                "no tags",
+            )))
         }
         Verb::Set(set) => {
-            let tags = named("--tag", &set.tags)?;
-            let link = desk.dial.link().await?;
+            let tags = parse_pairs("--tag", &set.tags)?;
+            let client = ctx.connector.connect().await?;
             let request = TagResourceRequest {
                 resource_arn: set.arn.clone(),
                 tags,
-                request_id: link.request_id(set.writing.request_id.as_ref())?,
+                request_id: client.request_id(set.writing.request_id.as_ref())?,
                 validate_only: set.writing.validate_only,
             };
-            let answer = tell!(link, tags.tag_resource, request).await?;
-            let text = said(&set.writing, "resource", &set.arn, "tagged");
-            Ok(Outcome::changed(text, Record::new(), answer.control_index))
+            let response = write_call!(client, tags.tag_resource, request).await?;
+            let text = change_message(&set.writing, "resource", &set.arn, "tagged");
+            Ok(CliOutcome::changed(text, Record::new(), response.control_index))
         }
         Verb::Remove(remove) => {
-            let link = desk.dial.link().await?;
+            let client = ctx.connector.connect().await?;
             let request = UntagResourceRequest {
                 resource_arn: remove.arn.clone(),
                 tag_keys: remove.keys.clone(),
-                request_id: link.request_id(remove.writing.request_id.as_ref())?,
+                request_id: client.request_id(remove.writing.request_id.as_ref())?,
                 validate_only: remove.writing.validate_only,
             };
-            let answer = tell!(link, tags.untag_resource, request).await?;
-            let json = Record::new().items("TagKeys", remove.keys.iter().cloned().map(Item::Text).collect());
-            let text = said(&remove.writing, "resource", &remove.arn, "untagged");
-            Ok(Outcome::changed(text, json, answer.control_index))
+            let response = write_call!(client, tags.untag_resource, request).await?;
+            let json = Record::new().items("TagKeys", remove.keys.iter().cloned().map(RecordValue::Text).collect());
+            let text = change_message(&remove.writing, "resource", &remove.arn, "untagged");
+            Ok(CliOutcome::changed(text, json, response.control_index))
         }
     }
 }

@@ -12,13 +12,13 @@ use bascule_api::v1::{
 };
 use clap::{Args, Subcommand};
 
+use crate::client::{all_pages, read_call, write_call};
 use crate::error::Error;
 use crate::inputs::Inputs;
 use crate::limits::PAGE_MAX_COUNT;
-use crate::link::{ask, every, tell};
 use crate::output::target;
-use crate::verbs::pairs::named;
-use crate::verbs::{Desk, Outcome, Reading, Writing};
+use crate::verbs::pairs::parse_pairs;
+use crate::verbs::{CliContext, CliOutcome, ReadArgs, WriteArgs};
 
 pub mod file;
 
@@ -91,7 +91,7 @@ pub struct Put {
         "input_path", "input_template"])]
     file: Option<PathBuf>,
     #[command(flatten)]
-    writing: Writing,
+    writing: WriteArgs,
 }
 
 /// The rule whose targets are listed.
@@ -104,7 +104,7 @@ pub struct List {
     #[arg(long, default_value = "default")]
     bus: String,
     #[command(flatten)]
-    reading: Reading,
+    reading: ReadArgs,
 }
 
 /// The targets to remove.
@@ -123,7 +123,7 @@ pub struct Remove {
     #[arg(long)]
     force: bool,
     #[command(flatten)]
-    writing: Writing,
+    writing: WriteArgs,
 }
 
 /// The target to look for.
@@ -136,19 +136,19 @@ pub struct Rules {
     #[arg(long, default_value = "default")]
     bus: String,
     #[command(flatten)]
-    reading: Reading,
+    reading: ReadArgs,
 }
 
 /// Runs the subcommand.
 ///
 /// # Errors
 /// Fails if the input is invalid or an API call fails.
-pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
+pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     match verb {
-        Verb::Put(put) => self::put(*put, desk).await,
-        Verb::List(list) => self::list(list, desk).await,
-        Verb::Remove(remove) => self::remove(remove, desk).await,
-        Verb::Rules(rules) => self::rules(rules, desk).await,
+        Verb::Put(put) => self::put(*put, ctx).await,
+        Verb::List(list) => self::list(list, ctx).await,
+        Verb::Remove(remove) => self::remove(remove, ctx).await,
+        Verb::Rules(rules) => self::rules(rules, ctx).await,
     }
 }
 
@@ -163,8 +163,8 @@ impl Put {
             (attempts, age) => Some(RetryPolicy { maximum_retry_attempts: attempts, maximum_event_age_seconds: age }),
         };
         let http = HttpParameters {
-            header_parameters: named("--header", &self.headers)?,
-            query_string_parameters: named("--query", &self.queries)?,
+            header_parameters: parse_pairs("--header", &self.headers)?,
+            query_string_parameters: parse_pairs("--query", &self.queries)?,
             path_parameter_values: self.path_values.clone(),
         };
         Ok(vec![Target {
@@ -185,55 +185,55 @@ impl Put {
     fn transformer(&self, inputs: &mut Inputs) -> Result<Option<InputTransformer>, Error> {
         let Some(template) = &self.input_template else { return Ok(None) };
         Ok(Some(InputTransformer {
-            input_paths_map: named("--input-variable", &self.input_variables)?,
+            input_paths_map: parse_pairs("--input-variable", &self.input_variables)?,
             input_template: inputs.document("--input-template", template)?,
         }))
     }
 }
 
-async fn put(put: Put, desk: &mut Desk) -> Result<Outcome, Error> {
-    let targets = put.targets(&mut desk.inputs)?;
+async fn put(put: Put, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    let targets = put.targets(&mut ctx.inputs)?;
     let ids: Vec<String> = targets.iter().map(|target| target.id.clone()).collect();
-    let link = desk.dial.link().await?;
+    let client = ctx.connector.connect().await?;
     let request = PutTargetsRequest {
         rule: put.rule,
         event_bus_name: put.bus,
         targets,
-        request_id: link.request_id(put.writing.request_id.as_ref())?,
+        request_id: client.request_id(put.writing.request_id.as_ref())?,
         validate_only: put.writing.validate_only,
     };
-    let answer = tell!(link, targets.put_targets, request).await?;
-    let view = target::outcome(&ids, &answer.failed_entries, &done(&put.writing, "written"), answer.control_index);
-    Ok(Outcome::of_entries(view, answer.failed_entries.len()).with_warnings(&answer.warnings))
+    let response = write_call!(client, targets.put_targets, request).await?;
+    let view = target::outcome(&ids, &response.failed_entries, &done(&put.writing, "written"), response.control_index);
+    Ok(CliOutcome::of_entries(view, response.failed_entries.len()).with_warnings(&response.warnings))
 }
 
-async fn remove(remove: Remove, desk: &mut Desk) -> Result<Outcome, Error> {
-    let link = desk.dial.link().await?;
+async fn remove(remove: Remove, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    let client = ctx.connector.connect().await?;
     let request = RemoveTargetsRequest {
         rule: remove.rule,
         event_bus_name: remove.bus,
         ids: remove.ids.clone(),
         force: remove.force,
-        request_id: link.request_id(remove.writing.request_id.as_ref())?,
+        request_id: client.request_id(remove.writing.request_id.as_ref())?,
         validate_only: remove.writing.validate_only,
     };
-    let answer = tell!(link, targets.remove_targets, request).await?;
+    let response = write_call!(client, targets.remove_targets, request).await?;
     let done = done(&remove.writing, "removed");
-    let view = target::outcome(&remove.ids, &answer.failed_entries, &done, answer.control_index);
-    Ok(Outcome::of_entries(view, answer.failed_entries.len()))
+    let view = target::outcome(&remove.ids, &response.failed_entries, &done, response.control_index);
+    Ok(CliOutcome::of_entries(view, response.failed_entries.len()))
 }
 
 /// Prefixes `word` with "would be" for a validate-only call.
-fn done(writing: &Writing, word: &str) -> String {
+fn done(writing: &WriteArgs, word: &str) -> String {
     match writing.validate_only {
         true => format!("would be {word}"),
         false => word.to_owned(),
     }
 }
 
-async fn list(list: List, desk: &mut Desk) -> Result<Outcome, Error> {
-    let link = desk.dial.link().await?;
-    let all = every(|page_token| {
+async fn list(list: List, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    let client = ctx.connector.connect().await?;
+    let all = all_pages(|page_token| {
         let request = ListTargetsByRuleRequest {
             rule: list.rule.clone(),
             event_bus_name: list.bus.clone(),
@@ -241,16 +241,16 @@ async fn list(list: List, desk: &mut Desk) -> Result<Outcome, Error> {
             page_size: PAGE_MAX_COUNT,
             page_token,
         };
-        let page = ask!(link, targets.list_targets_by_rule, request);
+        let page = read_call!(client, targets.list_targets_by_rule, request);
         async move { page.await.map(|page| (page.targets, page.next_page_token)) }
     })
     .await?;
-    Ok(Outcome::done(target::list(&all)))
+    Ok(CliOutcome::done(target::list(&all)))
 }
 
-async fn rules(rules: Rules, desk: &mut Desk) -> Result<Outcome, Error> {
-    let link = desk.dial.link().await?;
-    let all = every(|page_token| {
+async fn rules(rules: Rules, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    let client = ctx.connector.connect().await?;
+    let all = all_pages(|page_token| {
         let request = ListRuleNamesByTargetRequest {
             target_arn: rules.arn.clone(),
             event_bus_name: rules.bus.clone(),
@@ -258,9 +258,9 @@ async fn rules(rules: Rules, desk: &mut Desk) -> Result<Outcome, Error> {
             page_size: PAGE_MAX_COUNT,
             page_token,
         };
-        let page = ask!(link, targets.list_rule_names_by_target, request);
+        let page = read_call!(client, targets.list_rule_names_by_target, request);
         async move { page.await.map(|page| (page.rule_names, page.next_page_token)) }
     })
     .await?;
-    Ok(Outcome::done(target::rule_names(&all)))
+    Ok(CliOutcome::done(target::rule_names(&all)))
 }

@@ -13,11 +13,11 @@ use tonic::transport::server::TcpIncoming;
 use tonic::transport::{Endpoint, Server};
 
 use super::*;
-use crate::args::Arguments;
-use crate::chance::System;
+use crate::args::CliArgs;
+use crate::entropy::DeviceEntropy;
 use crate::explain::explain;
-use crate::session::Source;
-use crate::verbs::tests::cluster::Fake;
+use crate::session::IdentitySource;
+use crate::verbs::tests::cluster::MockCluster;
 
 pub mod cluster;
 mod iam;
@@ -27,44 +27,44 @@ pub mod snapshots;
 /// Runs a command line with the given stdin. Returns the output, the exit code and the requests sent.
 pub async fn run_line(line: &str, stdin: &str) -> (String, u8, Vec<String>) {
     let words = std::iter::once("bascule").chain(line.split(' '));
-    let arguments = Arguments::try_parse_from(words).unwrap();
+    let arguments = CliArgs::try_parse_from(words).unwrap();
     let format = arguments.output;
     let (ended, seen, written) = run_parsed(arguments, stdin, Arc::new(|_| None)).await;
-    let (out, exit) = told(ended, format);
+    let (out, exit) = render_result(ended, format);
     (written + &out, exit, seen)
 }
 
 /// Runs a command in the given environment. Returns its result, the requests sent and its streamed output.
 pub async fn run_parsed(
-    arguments: Arguments,
+    arguments: CliArgs,
     stdin: &str,
-    variable: Variable,
-) -> (Result<Outcome, Error>, Vec<String>, String) {
-    let (out, aside) = (Paper::default(), Paper::default());
-    let (ended, seen) = run_on((&out, &aside), arguments, stdin, variable).await;
+    variable: EnvLookup,
+) -> (Result<CliOutcome, Error>, Vec<String>, String) {
+    let (out, stderr) = (OutputCapture::default(), OutputCapture::default());
+    let (ended, seen) = run_on((&out, &stderr), arguments, stdin, variable).await;
     (ended, seen, out.text())
 }
 
 /// Runs a command with the given stdout and stderr buffers.
 pub async fn run_on(
-    (out, aside): (&Paper, &Paper),
-    arguments: Arguments,
+    (out, stderr): (&OutputCapture, &OutputCapture),
+    arguments: CliArgs,
     stdin: &str,
-    variable: Variable,
-) -> (Result<Outcome, Error>, Vec<String>) {
+    variable: EnvLookup,
+) -> (Result<CliOutcome, Error>, Vec<String>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
-    let fake = Fake::default();
-    let (out, aside) = (out.outlet(), aside.outlet());
+    let fake = MockCluster::default();
+    let (out, stderr) = (out.outlet(), stderr.outlet());
     let server = cluster::served(Server::builder(), &fake).serve_with_incoming(TcpIncoming::from(listener));
     let client = async {
         let channel = Endpoint::from_shared(format!("http://{address}")).unwrap().connect().await.unwrap();
-        let entropy = Arc::new(System);
-        let source = Source::find(arguments.session_token_file.as_deref(), &*variable);
-        let dial = Dial::Open(Session::over(channel, entropy.clone()), source, entropy);
+        let entropy = Arc::new(DeviceEntropy);
+        let source = IdentitySource::find(arguments.session_token_file.as_deref(), &*variable);
+        let connector = ClientConnector::Open(Session::over(channel, entropy.clone()), source, entropy);
         let inputs = Inputs::new(Box::new(Cursor::new(stdin.as_bytes().to_vec())));
-        let mut desk = Desk { variable, out, aside, ..Desk::unwatched(dial, inputs, arguments.output) };
-        run(arguments.noun, &mut desk).await
+        let mut ctx = CliContext { variable, out, stderr, ..CliContext::for_test(connector, inputs, arguments.output) };
+        run(arguments.noun, &mut ctx).await
     };
     let ended = tokio::select! {
         ended = client => ended,
@@ -76,19 +76,19 @@ pub async fn run_on(
 
 /// Captures a command's streamed output.
 #[derive(Debug, Clone)]
-pub struct Paper {
+pub struct OutputCapture {
     written: Arc<Mutex<Vec<u8>>>,
     /// The capacity in bytes.
     room: usize,
 }
 
-impl Default for Paper {
+impl Default for OutputCapture {
     fn default() -> Self {
         Self::of(usize::MAX)
     }
 }
 
-impl Paper {
+impl OutputCapture {
     /// A buffer that reports a full disk once its capacity is reached.
     pub fn of(room: usize) -> Self {
         Self { written: Arc::default(), room }
@@ -100,12 +100,12 @@ impl Paper {
     }
 
     /// Returns a writer to this buffer.
-    pub fn outlet(&self) -> Outlet {
+    pub fn outlet(&self) -> AsyncOutput {
         Box::new(self.clone())
     }
 }
 
-impl AsyncWrite for Paper {
+impl AsyncWrite for OutputCapture {
     fn poll_write(self: Pin<&mut Self>, _: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         let mut written = self.written.lock().unwrap();
         if written.len() + bytes.len() > self.room {
@@ -125,16 +125,16 @@ impl AsyncWrite for Paper {
 }
 
 /// Renders a command's result or error, and returns it with the exit code.
-pub fn told(ended: Result<Outcome, Error>, format: Format) -> (String, u8) {
+pub fn render_result(ended: Result<CliOutcome, Error>, format: OutputFormat) -> (String, u8) {
     let mut out = Vec::new();
-    let (exit, trouble) = match ended {
+    let (exit, stop_error) = match ended {
         Ok(outcome) => {
             outcome.view.write(format, false, &mut out).unwrap();
-            (outcome.exit, outcome.trouble)
+            (outcome.exit, outcome.stop_error)
         }
         Err(error) => (explain(&error).exit, Some(error)),
     };
-    if let Some(error) = trouble {
+    if let Some(error) = stop_error {
         explain(&error).write(format, false, &mut out).unwrap();
     }
     (String::from_utf8(out).unwrap(), exit as u8)
@@ -143,10 +143,10 @@ pub fn told(ended: Result<Outcome, Error>, format: Format) -> (String, u8) {
 /// Each row has a command line, expected parts of the last request, and the first output line. Every command must
 /// succeed.
 async fn check(rows: &[(&str, &[&str], &str)]) {
-    for (line, asked, answer) in rows {
+    for (line, asked, response) in rows {
         let (out, exit, seen) = run_line(line, "hunter2\n").await;
         assert_eq!(exit, 0, "{line}: {out}");
-        assert_eq!(out.lines().next(), Some(*answer), "{line}: {out}");
+        assert_eq!(out.lines().next(), Some(*response), "{line}: {out}");
         let last = seen.last().unwrap();
         for part in *asked {
             assert!(last.contains(part), "{line}: `{part}` is not in {last}");

@@ -5,16 +5,16 @@ use bascule_api::iam::v1::{
 };
 use clap::{ArgGroup, Args, Subcommand};
 
+use crate::client::{list_all, read_call, send_change, write_call};
 use crate::error::Error;
-use crate::link::{ask, change, listed, tell};
 use crate::output::principal;
 use crate::output::record::Record;
-use crate::verbs::pairs::named;
-use crate::verbs::principal::calls::Principal;
+use crate::verbs::pairs::parse_pairs;
+use crate::verbs::principal::calls::UserOrRole;
 use crate::verbs::principal::{
-    Attachment, DeletePolicy, List, Named, PutPolicy, Show, Tag, Untag, boundary, policy_arn,
+    Attachment, DeletePolicy, List, PrincipalNameArgs, PutPolicy, Show, Tag, Untag, boundary, policy_arn,
 };
-use crate::verbs::{Desk, Outcome, Writing, held, said, shown};
+use crate::verbs::{CliContext, CliOutcome, WriteArgs, change_message, required_field, written_resource};
 
 /// The subcommands for users.
 #[derive(Debug, Subcommand)]
@@ -28,10 +28,10 @@ pub enum Verb {
     /// Update a user; omitted settings stay unchanged
     Update(Update),
     /// Delete a user and its inline policies; its certificate identities can then be reused
-    Delete(Named),
+    Delete(PrincipalNameArgs),
     /// Manage the certificate identities that map to a user
     #[command(subcommand)]
-    Identity(Identity),
+    Identity(IdentityVerb),
     /// Attach a managed policy to a user
     Attach(Attachment),
     /// Detach a managed policy from a user
@@ -48,7 +48,7 @@ pub enum Verb {
 
 /// The subcommands for identities.
 #[derive(Debug, Subcommand)]
-pub enum Identity {
+pub enum IdentityVerb {
     /// Replace all identities of a user
     Set(SetIdentities),
 }
@@ -77,7 +77,7 @@ pub struct Create {
     #[arg(long = "attach", value_name = "ARN")]
     attach: Vec<String>,
     #[command(flatten)]
-    writing: Writing,
+    writing: WriteArgs,
 }
 
 /// The user settings to update.
@@ -93,7 +93,7 @@ pub struct Update {
     #[arg(long, value_name = "ARN")]
     boundary: Option<String>,
     #[command(flatten)]
-    writing: Writing,
+    writing: WriteArgs,
 }
 
 /// The user and its new identities.
@@ -109,53 +109,54 @@ pub struct SetIdentities {
     #[arg(long)]
     none: bool,
     #[command(flatten)]
-    writing: Writing,
+    writing: WriteArgs,
 }
 
 /// Runs the subcommand.
 ///
 /// # Errors
 /// Fails if the input is invalid or an API call fails.
-pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
+pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     match verb {
-        Verb::Create(it) => create(it, desk).await,
+        Verb::Create(it) => create(it, ctx).await,
         Verb::List(it) => {
-            let link = desk.dial.link().await?;
+            let client = ctx.connector.connect().await?;
             let (path, stale) = (it.path_prefix, it.reading.allow_stale);
-            let all = listed!(
-                link,
+            let all = list_all!(
+                client,
                 users.list_users(ListUsersRequest { path_prefix: path.clone(), allow_stale: stale }).users
             );
-            Ok(Outcome::done(principal::users(&all)))
+            Ok(CliOutcome::done(principal::users(&all)))
         }
         Verb::Show(it) => {
-            let link = desk.dial.link().await?;
+            let client = ctx.connector.connect().await?;
             let request = GetUserRequest { user_name: it.name, allow_stale: it.reading.allow_stale };
-            let answer = ask!(link, users.get_user, request).await?;
-            Ok(Outcome::done(principal::one_user(&held(answer.user, "GetUser", "user")?)))
+            let response = read_call!(client, users.get_user, request).await?;
+            Ok(CliOutcome::done(principal::one_user(&required_field(response.user, "GetUser", "user")?)))
         }
-        Verb::Update(it) => update(it, desk).await,
+        Verb::Update(it) => update(it, ctx).await,
         Verb::Delete(it) => {
-            let link = desk.dial.link().await?;
-            let answer = change!(link, it.writing, users.delete_user(DeleteUserRequest { user_name: it.name.clone() }));
-            let text = said(&it.writing, "user", &it.name, "deleted");
-            Ok(Outcome::changed(text, Record::new(), answer.control_index))
+            let client = ctx.connector.connect().await?;
+            let response =
+                send_change!(client, it.writing, users.delete_user(DeleteUserRequest { user_name: it.name.clone() }));
+            let text = change_message(&it.writing, "user", &it.name, "deleted");
+            Ok(CliOutcome::changed(text, Record::new(), response.control_index))
         }
-        Verb::Identity(Identity::Set(it)) => identities(it, desk).await,
-        Verb::Attach(it) => Principal::User.run_attach(it, desk).await,
-        Verb::Detach(it) => Principal::User.run_detach(it, desk).await,
-        Verb::PutPolicy(it) => Principal::User.run_put_policy(it, desk).await,
-        Verb::DeletePolicy(it) => Principal::User.run_delete_policy(it, desk).await,
-        Verb::Tag(it) => Principal::User.run_tag(it, desk).await,
-        Verb::Untag(it) => Principal::User.run_untag(it, desk).await,
+        Verb::Identity(IdentityVerb::Set(it)) => identities(it, ctx).await,
+        Verb::Attach(it) => UserOrRole::User.run_attach(it, ctx).await,
+        Verb::Detach(it) => UserOrRole::User.run_detach(it, ctx).await,
+        Verb::PutPolicy(it) => UserOrRole::User.run_put_policy(it, ctx).await,
+        Verb::DeletePolicy(it) => UserOrRole::User.run_delete_policy(it, ctx).await,
+        Verb::Tag(it) => UserOrRole::User.run_tag(it, ctx).await,
+        Verb::Untag(it) => UserOrRole::User.run_untag(it, ctx).await,
     }
 }
 
-async fn create(create: Create, desk: &mut Desk) -> Result<Outcome, Error> {
-    let tags = named("--tag", &create.tags)?;
+async fn create(create: Create, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    let tags = parse_pairs("--tag", &create.tags)?;
     let boundary = boundary(&create.boundary)?;
     let policies = create.attach.iter().map(|policy| policy_arn("--attach", policy)).collect::<Result<Vec<_>, _>>()?;
-    let link = desk.dial.link().await?;
+    let client = ctx.connector.connect().await?;
     let request = CreateUserRequest {
         user_name: create.name.clone(),
         path: create.path,
@@ -163,17 +164,17 @@ async fn create(create: Create, desk: &mut Desk) -> Result<Outcome, Error> {
         permissions_boundary: boundary,
         tags,
         identities: create.identities,
-        request_id: link.request_id(create.writing.request_id.as_ref())?,
+        request_id: client.request_id(create.writing.request_id.as_ref())?,
         validate_only: create.writing.validate_only,
     };
-    let answer = tell!(link, users.create_user, request).await?;
-    let (mut user, mut control_index, mut trouble) = (answer.user, answer.control_index, None);
-    let mut text = said(&create.writing, "user", &create.name, "created");
+    let response = write_call!(client, users.create_user, request).await?;
+    let (mut user, mut control_index, mut stop_error) = (response.user, response.control_index, None);
+    let mut text = change_message(&create.writing, "user", &create.name, "created");
     if create.writing.validate_only && !policies.is_empty() {
         text.push_str("; the policy attachments were not validated, because the user does not exist yet");
     }
     for policy in policies.iter().filter(|_| !create.writing.validate_only) {
-        match Principal::User.attach(&link, &Writing::default(), &create.name, policy).await {
+        match UserOrRole::User.attach(&client, &WriteArgs::default(), &create.name, policy).await {
             Ok(index) => {
                 control_index = index;
                 user.iter_mut().for_each(|user| user.attached_policy_arns.push(policy.clone()));
@@ -181,7 +182,7 @@ async fn create(create: Create, desk: &mut Desk) -> Result<Outcome, Error> {
             Err(source) => {
                 let created = format!("user `{}`", create.name);
                 let command = format!("bascule user attach {} {policy}", create.name);
-                trouble = Some(Error::NotAttached { created, command, source: Box::new(source) });
+                stop_error = Some(Error::NotAttached { created, command, source: Box::new(source) });
                 break;
             }
         }
@@ -190,20 +191,20 @@ async fn create(create: Create, desk: &mut Desk) -> Result<Outcome, Error> {
     if !attached.is_empty() {
         text.push_str(&format!(" and `{attached}` attached"));
     }
-    let json = shown(&create.writing, user.as_ref().map(Record::of), "CreateUser", "user")?;
+    let json = written_resource(&create.writing, user.as_ref().map(Record::of), "CreateUser", "user")?;
     let undo = format!("bascule user delete {}", create.name);
-    let outcome = Outcome::changed(text, json, control_index).undone_by(&create.writing, undo);
-    Ok(match trouble {
-        Some(error) => outcome.troubled(error),
+    let outcome = CliOutcome::changed(text, json, control_index).with_undo(&create.writing, undo);
+    Ok(match stop_error {
+        Some(error) => outcome.with_error(error),
         None => outcome,
     })
 }
 
-async fn update(update: Update, desk: &mut Desk) -> Result<Outcome, Error> {
+async fn update(update: Update, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     let boundary = update.boundary.as_deref().map(boundary).transpose()?;
-    let link = desk.dial.link().await?;
-    let answer = change!(
-        link,
+    let client = ctx.connector.connect().await?;
+    let response = send_change!(
+        client,
         update.writing,
         users.update_user(UpdateUserRequest {
             user_name: update.name.clone(),
@@ -211,18 +212,22 @@ async fn update(update: Update, desk: &mut Desk) -> Result<Outcome, Error> {
             permissions_boundary: boundary,
         })
     );
-    let user = shown(&update.writing, answer.user.as_ref().map(Record::of), "UpdateUser", "user")?;
-    Ok(Outcome::changed(said(&update.writing, "user", &update.name, "changed"), user, answer.control_index))
+    let user = written_resource(&update.writing, response.user.as_ref().map(Record::of), "UpdateUser", "user")?;
+    Ok(CliOutcome::changed(
+        change_message(&update.writing, "user", &update.name, "changed"),
+        user,
+        response.control_index,
+    ))
 }
 
-async fn identities(set: SetIdentities, desk: &mut Desk) -> Result<Outcome, Error> {
-    let link = desk.dial.link().await?;
-    let answer = change!(
-        link,
+async fn identities(set: SetIdentities, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    let client = ctx.connector.connect().await?;
+    let response = send_change!(
+        client,
         set.writing,
         users.set_user_identities(SetUserIdentitiesRequest { user_name: set.name.clone(), identities: set.identities })
     );
-    let user = shown(&set.writing, answer.user.as_ref().map(Record::of), "SetUserIdentities", "user")?;
-    let text = said(&set.writing, "identities of user", &set.name, "replaced");
-    Ok(Outcome::changed(text, user, answer.control_index))
+    let user = written_resource(&set.writing, response.user.as_ref().map(Record::of), "SetUserIdentities", "user")?;
+    let text = change_message(&set.writing, "identities of user", &set.name, "replaced");
+    Ok(CliOutcome::changed(text, user, response.control_index))
 }

@@ -1,11 +1,11 @@
 //! `bascule version`.
 
-use crate::output::View;
+use crate::output::CommandOutput;
 use crate::output::record::Record;
-use crate::verbs::Outcome;
+use crate::verbs::CliOutcome;
 
 /// Returns the CLI's version without contacting the cluster.
-pub fn run() -> Outcome {
+pub fn run() -> CliOutcome {
     let version = env!("CARGO_PKG_VERSION");
-    Outcome::done(View::line(format!("bascule {version}"), Record::new().text("Version", version)))
+    CliOutcome::done(CommandOutput::line(format!("bascule {version}"), Record::new().text("Version", version)))
 }

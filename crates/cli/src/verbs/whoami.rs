@@ -4,52 +4,53 @@ use bascule_api::error::Error as Failure;
 use bascule_api::iam::v1::GetCallerIdentityRequest;
 use bascule_api::reasons::Reason;
 
+use crate::client::{ApiClient, read_call};
 use crate::error::Error;
 use crate::explain::Exit;
-use crate::link::{Link, ask};
 use crate::output::session;
-use crate::verbs::{Desk, Outcome};
+use crate::verbs::{CliContext, CliOutcome};
 
 /// The text shown after the help.
-pub const AFTER: &str = "This command needs no permissions. If your identity cannot make any other call, the `Problem` field \
+pub const AFTER_HELP: &str = "This command needs no permissions. If your identity cannot make any other call, the `Problem` field \
      explains why.";
 
 /// Shows the caller's identity.
 ///
 /// # Errors
 /// Fails if the input is invalid or an API call fails.
-pub async fn run(desk: &mut Desk) -> Result<Outcome, Error> {
-    let link = desk.dial.link().await?;
-    let answer = ask!(link, sessions.get_caller_identity, GetCallerIdentityRequest {}).await?;
+pub async fn run(ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    let client = ctx.connector.connect().await?;
+    let response = read_call!(client, sessions.get_caller_identity, GetCallerIdentityRequest {}).await?;
     // Scripts use the exit code to check whether they have access.
-    let exit = if answer.problem.is_empty() { Exit::Done } else { Exit::Refused };
-    Ok(Outcome { exit, ..Outcome::done(session::caller(&answer)) })
+    let exit = if response.problem.is_empty() { Exit::Done } else { Exit::Refused };
+    Ok(CliOutcome { exit, ..CliOutcome::done(session::caller(&response)) })
 }
 
 /// Looks up the caller's account and returns the ARN of `resource`, such as `role/deploy`, in it.
 ///
 /// # Errors
 /// Fails with [`Error::AccountUnknown`] if the caller maps to no principal, or if an older cluster denies the lookup.
-pub async fn own(link: &Link, resource: &str) -> Result<String, Error> {
-    let asked = ask!(link, sessions.get_caller_identity, GetCallerIdentityRequest {}).await;
-    let answer = asked.map_err(|error| {
+pub async fn arn_in_own_account(client: &ApiClient, resource: &str) -> Result<String, Error> {
+    let asked = read_call!(client, sessions.get_caller_identity, GetCallerIdentityRequest {}).await;
+    let response = asked.map_err(|error| {
         let Error::Call(failed) = &error else { return error };
         let Failure::Refused(refusal) = &failed.source else { return error };
         if refusal.reason != Reason::AccessDenied {
             return error;
         }
-        let likely = refusal.metadata.get("principal").and_then(|principal| beside(principal, resource));
+        let likely = refusal.metadata.get("principal").and_then(|principal| arn_in_account_of(principal, resource));
         Error::AccountUnknown { name: resource.to_owned(), likely, source: Box::new(error) }
     })?;
-    if !answer.problem.is_empty() {
-        let source = Error::EntryFailed { code: Reason::AccessDenied.name().to_owned(), message: answer.problem };
+    if !response.problem.is_empty() {
+        let source = Error::EntryFailed { code: Reason::AccessDenied.name().to_owned(), message: response.problem };
         return Err(Error::AccountUnknown { name: resource.to_owned(), likely: None, source: Box::new(source) });
     }
-    beside(&answer.arn, resource).ok_or(Error::AnswerLacks { operation: "GetCallerIdentity", field: "arn" })
+    arn_in_account_of(&response.arn, resource)
+        .ok_or(Error::MissingResponseField { operation: "GetCallerIdentity", field: "arn" })
 }
 
 /// The ARN of `resource` in the account of a principal.
-fn beside(principal: &str, resource: &str) -> Option<String> {
+fn arn_in_account_of(principal: &str, resource: &str) -> Option<String> {
     let parts: Vec<&str> = principal.split(':').collect();
     match parts[..] {
         ["arn", partition, "iam" | "sts", "", account, _] if !partition.is_empty() && !account.is_empty() => {
@@ -73,7 +74,7 @@ mod tests {
             ("", None),
         ];
         for (principal, expected) in rows {
-            assert_eq!(beside(principal, "role/r").as_deref(), expected, "{principal}");
+            assert_eq!(arn_in_account_of(principal, "role/r").as_deref(), expected, "{principal}");
         }
     }
 }

@@ -6,16 +6,16 @@ use bascule_model::ambient::{Clock, Entropy};
 use bascule_model::id::ClusterId;
 use bascule_model::limits::PRINCIPAL_NAME_LIMIT_CHARS;
 use bascule_model::time::Millis;
-use bascule_pki::authority::{Issued, Leaf};
+use bascule_pki::authority::{IssuedCert, Leaf};
 use bascule_pki::inventory;
 use bascule_pki::revoked::hex;
 use bascule_pki::secret::write_private;
 use bascule_pki::spiffe::SpiffeId;
 
-use crate::certificates::{AUTHORITY, CONTEXT, Office, context_of, endpoint, serial, validity};
+use crate::certificates::{AUTHORITY, CONTEXT, CertIssuer, context_of, endpoint, serial, validity};
 use crate::config::Settings;
+use crate::data_dir;
 use crate::error::Error;
-use crate::folder;
 use crate::limits::LEAF_VALID_SECONDS;
 
 const CERTIFICATE: &str = "client.pem";
@@ -25,7 +25,7 @@ const NODES: &str = "node";
 
 /// The subject of a client certificate.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Whose {
+pub enum ClientSubject {
     /// `spiffe://<cluster id>/<name>`.
     Name(String),
     /// A DNS name, without a URI.
@@ -34,9 +34,9 @@ pub enum Whose {
 
 /// A request for a client certificate.
 #[derive(Debug, Clone)]
-pub struct Wish {
+pub struct IssueRequest {
     /// The certificate's subject.
-    pub whose: Whose,
+    pub subject: ClientSubject,
     /// The certificate's lifetime.
     pub valid_seconds: i64,
     /// The output directory.
@@ -50,18 +50,18 @@ pub struct Wish {
 /// Issues the certificate and returns the next steps to print.
 ///
 /// # Errors
-/// Fails with [`Error::NotIssued`] if the name or lifetime is invalid, [`Error::Present`] if an output file exists
+/// Fails with [`Error::NotIssued`] if the name or lifetime is invalid, [`Error::PathsExist`] if an output file exists
 /// (nothing is issued), [`Error::File`] or [`Error::Pki`].
 pub fn issue(
     settings: &Settings,
     cluster: ClusterId,
-    wish: &Wish,
+    request: &IssueRequest,
     clock: &dyn Clock,
     entropy: &dyn Entropy,
 ) -> Result<String, Error> {
     let refused = |why: String| Error::NotIssued { why };
-    let (leaf, identity) = match &wish.whose {
-        Whose::Name(name) => {
+    let (leaf, identity) = match &request.subject {
+        ClientSubject::Name(name) => {
             if name == NODES || name.starts_with(&format!("{NODES}/")) {
                 return Err(refused(format!("the name `{name}` is reserved for nodes; choose another name")));
             }
@@ -69,49 +69,49 @@ pub fn issue(
             let identity = id.as_str().to_owned();
             (Leaf::Client(id), identity)
         }
-        Whose::Dns(name) => (Leaf::Named(name.clone()), format!("dns:{name}")),
+        ClientSubject::Dns(name) => (Leaf::Named(name.clone()), format!("dns:{name}")),
     };
-    if !(1..=LEAF_VALID_SECONDS).contains(&wish.valid_seconds) {
+    if !(1..=LEAF_VALID_SECONDS).contains(&request.valid_seconds) {
         return Err(refused(format!("`--valid` must be between 1s and {}d", LEAF_VALID_SECONDS / 86_400)));
     }
-    let office = Office::open(&settings.tls.folder, clock, entropy)?;
-    let span = validity(clock, wish.valid_seconds);
-    let authority = inventory::of_pem(office.authority.certificate_pem())?;
+    let issuer = CertIssuer::open(&settings.tls.folder, clock, entropy)?;
+    let span = validity(clock, request.valid_seconds);
+    let authority = inventory::parse_pem(issuer.authority.certificate_pem())?;
     if authority.iter().any(|facts| facts.not_after_unix_s < span.not_after_unix_s) {
         return Err(refused("the certificate would expire after the cluster CA; use a shorter `--valid`".to_owned()));
     }
-    let at = |name: &str| wish.out.join(name);
+    let at = |name: &str| request.out.join(name);
     let files = [CERTIFICATE, KEY, AUTHORITY, CONTEXT].map(at);
     let present: Vec<_> = files.iter().filter(|path| path.symlink_metadata().is_ok()).cloned().collect();
     if !present.is_empty() {
-        return Err(Error::Present { present });
+        return Err(Error::PathsExist { present });
     }
-    let issued = office.authority.issue(&leaf, span, serial(entropy)?);
-    let Issued { certificate_pem, key } = issued.map_err(|error| match error {
+    let issued = issuer.authority.issue(&leaf, span, serial(entropy)?);
+    let IssuedCert { certificate_pem, key } = issued.map_err(|error| match error {
         named @ bascule_pki::Error::BadIdentity { .. } => refused(named.to_string()),
         other => Error::Pki(other),
     })?;
-    folder::make(&wish.out)?;
+    data_dir::create_dir(&request.out)?;
     write_private(&at(KEY), &key)?;
-    folder::write_new(&at(CERTIFICATE), 0o644, certificate_pem.as_bytes())?;
-    folder::write_new(&at(AUTHORITY), 0o644, office.authority.certificate_pem().as_bytes())?;
+    data_dir::write_new(&at(CERTIFICATE), 0o644, certificate_pem.as_bytes())?;
+    data_dir::write_new(&at(AUTHORITY), 0o644, issuer.authority.certificate_pem().as_bytes())?;
     let host = settings.tls.names.first().map_or("localhost", String::as_str);
-    let endpoint = wish.endpoint.clone().unwrap_or_else(|| endpoint(host, settings.listen.grpc.port()));
+    let endpoint = request.endpoint.clone().unwrap_or_else(|| endpoint(host, settings.listen.grpc.port()));
     let context = context_of(&endpoint, AUTHORITY, CERTIFICATE, KEY);
-    folder::write_new(&at(CONTEXT), 0o600, context.as_bytes())?;
-    Ok(told(&identity, &certificate_pem, span.not_after_unix_s, wish))
+    data_dir::write_new(&at(CONTEXT), 0o600, context.as_bytes())?;
+    Ok(next_steps(&identity, &certificate_pem, span.not_after_unix_s, request))
 }
 
-fn told(identity: &str, certificate_pem: &str, until_unix_s: i64, wish: &Wish) -> String {
+fn next_steps(identity: &str, certificate_pem: &str, until_unix_s: i64, request: &IssueRequest) -> String {
     let until = Millis(until_unix_s.unsigned_abs().saturating_mul(1_000));
-    let facts = inventory::of_pem(certificate_pem).unwrap_or_default();
+    let facts = inventory::parse_pem(certificate_pem).unwrap_or_default();
     let serial = facts.first().map(|facts| hex(&facts.serial)).unwrap_or_default();
-    let (Whose::Name(name) | Whose::Dns(name)) = &wish.whose;
+    let (ClientSubject::Name(name) | ClientSubject::Dns(name)) = &request.subject;
     let user: String =
         name.replace('/', "-").trim_start_matches('-').chars().take(PRINCIPAL_NAME_LIMIT_CHARS).collect();
-    let context = wish.out.join(CONTEXT);
+    let context = request.out.join(CONTEXT);
     let context = std::path::absolute(&context).unwrap_or(context);
-    let node: Vec<String> = wish.node_arguments.iter().map(|argument| shell_word(argument)).collect();
+    let node: Vec<String> = request.node_arguments.iter().map(|argument| shell_word(argument)).collect();
     format!(
         "Issued a certificate for {identity}, valid until {until}, in {out}\n\
          As an administrator, create its user. Add `--attach POLICY` to give it permissions:\n  \
@@ -121,7 +121,7 @@ fn told(identity: &str, certificate_pem: &str, until_unix_s: i64, wish: &Wish) -
          If it is for another machine, move the folder there and leave no copy of {KEY} here.\n\
          To revoke it:\n  \
          basculed revoke --serial {serial} {node}\n",
-        out = wish.out.display(),
+        out = request.out.display(),
         context = shell_word(&context.to_string_lossy()),
         node = node.join(" "),
     )

@@ -10,18 +10,18 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use bascule_model::ambient::{Clock, Entropy};
-use bascule_pki::inventory::{self, ListFacts};
-use bascule_pki::revoked::{hex, parse_serial, plain};
+use bascule_pki::inventory::{self, CrlInfo};
+use bascule_pki::revoked::{hex, normalize_serial, parse_serial};
 
-use crate::certificates::{AUTHORITY, Office, beside, now_unix_s, own_crl, validity};
+use crate::certificates::{AUTHORITY, CertIssuer, now_unix_s, own_crl, staging_path, validity};
 use crate::config::Settings;
+use crate::data_dir;
 use crate::error::{Error, file};
-use crate::folder;
 use crate::limits::{LIST_VALID_SECONDS, PEM_LIMIT_BYTES};
 
 /// Selects the certificate to revoke.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Which {
+pub enum CertSelector {
     /// The certificate with this serial number, in hexadecimal.
     Serial(String),
     /// The first certificate of this PEM file.
@@ -30,7 +30,7 @@ pub enum Which {
 
 /// The result of revoking a certificate.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Revoked {
+pub struct RevokeOutcome {
     /// The certificate's serial number.
     pub serial: Vec<u8>,
     /// Whether the certificate was already revoked.
@@ -42,19 +42,24 @@ pub struct Revoked {
 /// # Errors
 /// Fails with [`Error::NotIssued`] if the serial number is invalid or the file has no certificate from the cluster CA,
 /// and otherwise with [`Error::File`] or [`Error::Pki`].
-pub fn revoke(settings: &Settings, which: &Which, clock: &dyn Clock, entropy: &dyn Entropy) -> Result<Revoked, Error> {
+pub fn revoke(
+    settings: &Settings,
+    which: &CertSelector,
+    clock: &dyn Clock,
+    entropy: &dyn Entropy,
+) -> Result<RevokeOutcome, Error> {
     let own = settings.tls.folder.join(AUTHORITY);
     let serial = match which {
-        Which::Serial(text) => {
+        CertSelector::Serial(text) => {
             let refused =
                 || Error::NotIssued { why: format!("`{}` is not a hexadecimal serial number", text.escape_default()) };
             parse_serial(text).ok_or_else(refused)?
         }
-        Which::Certificate(path) => read_certificate(path, &own)?,
+        CertSelector::Certificate(path) => read_certificate(path, &own)?,
     };
-    let office = Office::open(&settings.tls.folder, clock, entropy)?;
-    let listed = office.list([serial.clone()], Sign::Always)?;
-    Ok(Revoked { again: listed.is_some_and(|listed| listed.added == 0), serial })
+    let issuer = CertIssuer::open(&settings.tls.folder, clock, entropy)?;
+    let listed = issuer.update_crl([serial.clone()], SignMode::Always)?;
+    Ok(RevokeOutcome { again: listed.is_some_and(|listed| listed.added == 0), serial })
 }
 
 /// Returns the serial number of the first certificate in a file. The cluster CA must have issued it.
@@ -65,12 +70,12 @@ fn read_certificate(path: &Path, own: &Path) -> Result<Vec<u8>, Error> {
         return Err(refused("is too large for a certificate"));
     }
     let text = bascule_pki::pem::read(path).map_err(file("read", path))?;
-    if inventory::of_pem(&text)?.is_empty() {
+    if inventory::parse_pem(&text)?.is_empty() {
         return Err(refused("contains no certificate"));
     }
     let issuance = inventory::issuance(&text)?;
     let own = bascule_pki::pem::read(own).map_err(file("read", own))?;
-    let own = inventory::of_pem(&own)?.into_iter().next().map(|facts| facts.subject).unwrap_or_default();
+    let own = inventory::parse_pem(&own)?.into_iter().next().map(|facts| facts.subject).unwrap_or_default();
     if issuance.issuer != own {
         let why = format!(
             "was issued by `{}`, not by the cluster CA (`{own}`): revoke it at its issuer, and add the \
@@ -84,7 +89,7 @@ fn read_certificate(path: &Path, own: &Path) -> Result<Vec<u8>, Error> {
 
 /// When to re-sign a revocation list that has no new entries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Sign {
+pub enum SignMode {
     /// Always re-sign.
     Always,
     /// Re-sign once half of the list's lifetime has passed.
@@ -93,7 +98,7 @@ pub enum Sign {
 
 /// The state of the revocation list after an update.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Listed {
+pub struct CrlState {
     /// The number of serial numbers added.
     pub added: usize,
     /// All serial numbers on the list.
@@ -102,13 +107,13 @@ pub struct Listed {
     pub due_unix_s: i64,
 }
 
-impl Office<'_> {
+impl CertIssuer<'_> {
     /// Re-signs the revocation list, if it exists.
     ///
     /// # Errors
     /// Fails with [`Error::File`] or [`Error::Pki`].
     pub fn renew_list(&self) -> Result<bool, Error> {
-        self.list([], Sign::Always).map(|list| list.is_some())
+        self.update_crl([], SignMode::Always).map(|list| list.is_some())
     }
 
     /// Adds serial numbers to the revocation list; entries are never removed. Returns `None` if there is no list and
@@ -116,14 +121,18 @@ impl Office<'_> {
     ///
     /// # Errors
     /// Fails with [`Error::File`] or [`Error::Pki`], leaving the old list in place.
-    pub fn list(&self, more: impl IntoIterator<Item = Vec<u8>>, sign: Sign) -> Result<Option<Listed>, Error> {
+    pub fn update_crl(
+        &self,
+        more: impl IntoIterator<Item = Vec<u8>>,
+        sign: SignMode,
+    ) -> Result<Option<CrlState>, Error> {
         // The lock is released on drop.
         let _lock = lock(&self.folder)?;
         let known = read(&self.folder)?;
         let until = known.as_ref().map_or(0, |list| list.until_unix_s);
         let number = known.as_ref().map_or(0, |list| list.number);
         let mut revoked = known.map(|list| list.revoked).unwrap_or_default();
-        let mut serials: BTreeSet<Vec<u8>> = revoked.iter().map(|serial| plain(serial).to_vec()).collect();
+        let mut serials: BTreeSet<Vec<u8>> = revoked.iter().map(|serial| normalize_serial(serial).to_vec()).collect();
         let before = revoked.len();
         revoked.extend(more.into_iter().filter(|serial| serials.insert(serial.clone())));
         let added = revoked.len() - before;
@@ -131,14 +140,14 @@ impl Office<'_> {
             return Ok(None);
         }
         let due_unix_s = due(until);
-        if added == 0 && sign == Sign::IfDue && now_unix_s(self.clock) < due_unix_s {
-            return Ok(Some(Listed { added, serials, due_unix_s }));
+        if added == 0 && sign == SignMode::IfDue && now_unix_s(self.clock) < due_unix_s {
+            return Ok(Some(CrlState { added, serials, due_unix_s }));
         }
         let span = validity(self.clock, LIST_VALID_SECONDS);
         let pem = self.authority.revocation_list(&revoked, number.saturating_add(1), span)?;
         let path = own_crl(&self.folder);
-        folder::replace(&path, &beside(&path), pem.as_bytes()).map_err(file("written", &path))?;
-        Ok(Some(Listed { added, serials, due_unix_s: due(span.not_after_unix_s) }))
+        data_dir::replace(&path, &staging_path(&path), pem.as_bytes()).map_err(file("written", &path))?;
+        Ok(Some(CrlState { added, serials, due_unix_s: due(span.not_after_unix_s) }))
     }
 }
 
@@ -169,10 +178,10 @@ fn lock(folder: &Path) -> Result<File, Error> {
 ///
 /// # Errors
 /// Fails if the list is unreadable or invalid. Treating it as empty would lose revocations on the next write.
-pub fn read(folder: &Path) -> Result<Option<ListFacts>, Error> {
+pub fn read(folder: &Path) -> Result<Option<CrlInfo>, Error> {
     let path = own_crl(folder);
     match bascule_pki::pem::read(&path) {
-        Ok(text) => Ok(Some(inventory::of_list(&text)?)),
+        Ok(text) => Ok(Some(inventory::parse_crl(&text)?)),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
         Err(error) => Err(file("read", &path)(error)),
     }
@@ -180,7 +189,7 @@ pub fn read(folder: &Path) -> Result<Option<ListFacts>, Error> {
 
 /// Formats the result line of `basculed revoke`.
 #[must_use]
-pub fn did(revoked: &Revoked) -> String {
+pub fn summary(revoked: &RevokeOutcome) -> String {
     let did = if revoked.again { "was already revoked" } else { "is revoked" };
     format!("{} {did}", hex(&revoked.serial))
 }

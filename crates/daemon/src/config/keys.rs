@@ -2,7 +2,7 @@
 
 /// The type of a key's value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Kind {
+pub enum ValueType {
     /// A non-empty string.
     Text,
     /// A path. A relative path is resolved against the configuration file's directory.
@@ -23,18 +23,18 @@ pub enum Kind {
 
 /// The default of a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Unsaid {
+pub enum KeyDefault {
     /// A default value, in environment variable syntax.
-    Is(&'static str),
+    Value(&'static str),
     /// The key is optional and unset by default.
-    Nothing,
+    Unset,
     /// The key is required.
-    Refused,
+    Required,
 }
 
 /// When a changed value takes effect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Applies {
+pub enum TakesEffect {
     /// At SIGHUP.
     Reload,
     /// At the next start.
@@ -42,30 +42,30 @@ pub enum Applies {
     /// When certificates are issued: `init` and `renew`.
     Issue,
     /// Never after `init`.
-    Life,
+    Never,
 }
 
 /// The definition of a configuration key.
 #[derive(Debug, Clone, Copy)]
-pub struct Key {
+pub struct ConfigKey {
     /// The name, as `section.key`.
     pub name: &'static str,
     /// The type of the value.
-    pub kind: Kind,
+    pub kind: ValueType,
     /// The default.
-    pub unsaid: Unsaid,
+    pub default: KeyDefault,
     /// The description, in full sentences.
     pub about: &'static str,
     /// The unit, or an empty string.
     pub unit: &'static str,
     /// When a change takes effect.
-    pub applies: Applies,
+    pub applies: TakesEffect,
 }
 
-impl Key {
+impl ConfigKey {
     /// Defines a key that is read at startup.
-    pub const fn new(name: &'static str, kind: Kind, unsaid: Unsaid) -> Self {
-        Self { name, kind, unsaid, about: "", unit: "", applies: Applies::Start }
+    pub const fn new(name: &'static str, kind: ValueType, default: KeyDefault) -> Self {
+        Self { name, kind, default, about: "", unit: "", applies: TakesEffect::Start }
     }
 
     /// Sets the description.
@@ -79,7 +79,7 @@ impl Key {
     }
 
     /// Sets when a change takes effect.
-    pub const fn applies(self, applies: Applies) -> Self {
+    pub const fn applies(self, applies: TakesEffect) -> Self {
         Self { applies, ..self }
     }
 
@@ -100,8 +100,8 @@ pub const PREFIX: &str = "BASCULE__";
 
 /// Returns the name in `known` that is closest to the misspelled name `wrong`.
 pub fn nearest<'a>(wrong: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
-    let lower = wrong.to_ascii_lowercase();
-    let ranked = known.into_iter().map(|name| (strsim::damerau_levenshtein(&lower, name), name));
+    let lowercase = wrong.to_ascii_lowercase();
+    let ranked = known.into_iter().map(|name| (strsim::damerau_levenshtein(&lowercase, name), name));
     // Allow fewer edits for short names, which are within two edits of too many words.
     let near = ranked.filter(|(edits, name)| *edits <= 1 + name.len() / 4 && *edits < name.len());
     near.min().map(|(_, name)| name)

@@ -6,13 +6,13 @@ use std::path::{Path, PathBuf};
 
 use toml::de::{DeTable, DeValue};
 
-use crate::config::keys::{self, Key, Kind, PREFIX, Unsaid};
-use crate::config::register::{self, KEYS};
-use crate::config::{Place, Problem};
+use crate::config::keys::{self, ConfigKey, KeyDefault, PREFIX, ValueType};
+use crate::config::registry::{self, KEYS};
+use crate::config::{ConfigError, ValueSource};
 
 /// A typed configuration value.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Value {
+pub enum ConfigValue {
     /// A string, or one of a fixed set of words.
     Text(String),
     /// A path.
@@ -31,17 +31,17 @@ pub enum Value {
 
 /// The values and errors collected so far.
 #[derive(Debug, Clone, Default)]
-pub struct Values {
-    said: BTreeMap<&'static str, (Value, Place)>,
+pub struct LayeredValues {
+    values: BTreeMap<&'static str, (ConfigValue, ValueSource)>,
     omitted: Vec<&'static str>,
-    problems: Vec<Problem>,
+    problems: Vec<ConfigError>,
 }
 
-impl Values {
+impl LayeredValues {
     /// Applies the subcommand's own defaults.
-    pub fn preset(&mut self, presumed: &[(&'static str, String)]) {
-        for (name, text) in presumed {
-            self.text(name, text, Place::Unsaid);
+    pub fn preset(&mut self, defaults: &[(&'static str, String)]) {
+        for (name, text) in defaults {
+            self.text(name, text, ValueSource::Default);
         }
     }
 
@@ -49,32 +49,32 @@ impl Values {
     pub fn file(&mut self, path: &Path, text: &str) {
         let line = |offset: usize| {
             let before = text.as_bytes().get(..offset).unwrap_or(text.as_bytes());
-            Place::Line(path.to_owned(), before.iter().filter(|byte| **byte == b'\n').count() + 1)
+            ValueSource::Line(path.to_owned(), before.iter().filter(|byte| **byte == b'\n').count() + 1)
         };
         let (table, errors) = DeTable::parse_recoverable(text);
         for error in &errors {
-            let place = line(error.span().map_or(0, |span| span.start));
-            self.problem(place, error.message().lines().next().unwrap_or("invalid TOML").to_owned());
+            let source = line(error.span().map_or(0, |span| span.start));
+            self.problem(source, error.message().lines().next().unwrap_or("invalid TOML").to_owned());
         }
         let folder = path.parent().unwrap_or(Path::new(""));
         for (name, value) in table.get_ref() {
-            let (section, place) = (name.get_ref().as_ref(), line(name.span().start));
+            let (section, source) = (name.get_ref().as_ref(), line(name.span().start));
             let DeValue::Table(entries) = value.get_ref() else {
                 // A syntax error leaves a partial entry behind. That error has already been reported.
                 if errors.is_empty() {
-                    self.problem(place, stray(section));
+                    self.problem(source, outside_section(section));
                 }
                 continue;
             };
             if !KEYS.iter().any(|key| key.parts().0 == section) {
-                self.problem(place, no_section(section));
+                self.problem(source, no_section(section));
                 continue;
             }
             for (name, value) in entries {
-                let place = line(name.span().start);
-                match register::find(&format!("{section}.{}", name.get_ref())) {
-                    Some(key) => self.toml(key, value.get_ref(), place, folder),
-                    None => self.problem(place, no_key(section, name.get_ref())),
+                let source = line(name.span().start);
+                match registry::find(&format!("{section}.{}", name.get_ref())) {
+                    Some(key) => self.toml(key, value.get_ref(), source, folder),
+                    None => self.problem(source, no_key(section, name.get_ref())),
                 }
             }
         }
@@ -83,13 +83,13 @@ impl Values {
     /// Applies environment variables.
     pub fn variables(&mut self, variables: &[(String, String)]) {
         for (name, text) in variables.iter().filter(|(name, _)| name.starts_with(PREFIX)) {
-            let place = Place::Variable(name.clone());
+            let source = ValueSource::Variable(name.clone());
             match KEYS.iter().find(|key| key.variable() == *name) {
-                Some(key) => self.text(key.name, text, place),
+                Some(key) => self.text(key.name, text, source),
                 None => {
-                    let known: Vec<String> = KEYS.iter().map(Key::variable).collect();
+                    let known: Vec<String> = KEYS.iter().map(ConfigKey::variable).collect();
                     let meant = strsim_upper(name, &known);
-                    self.problem(place, format!("unknown configuration variable{}", suggest(meant)));
+                    self.problem(source, format!("unknown configuration variable{}", suggest(meant)));
                 }
             }
         }
@@ -99,27 +99,27 @@ impl Values {
     pub fn flags(&mut self, flags: &[String]) {
         for flag in flags {
             let Some((name, text)) = flag.split_once('=') else {
-                self.problem(Place::Flag(flag.clone()), "expected the form `section.key=value`".to_owned());
+                self.problem(ValueSource::Flag(flag.clone()), "expected the form `section.key=value`".to_owned());
                 continue;
             };
-            let place = Place::Flag(name.to_owned());
-            match register::find(name) {
-                Some(key) => self.text(key.name, text, place),
+            let source = ValueSource::Flag(name.to_owned());
+            match registry::find(name) {
+                Some(key) => self.text(key.name, text, source),
                 None => {
                     let meant = keys::nearest(name, KEYS.iter().map(|key| key.name));
-                    self.problem(place, format!("unknown key `{name}`{}", suggest(meant)));
+                    self.problem(source, format!("unknown key `{name}`{}", suggest(meant)));
                 }
             }
         }
     }
 
     /// Applies the values fixed by the subcommand, and records an error if the user set any of them.
-    pub fn decide(&mut self, decided: &[(&'static str, String)]) {
-        for (name, text) in decided {
-            if let Some((_, place)) = self.said.remove(name).filter(|(_, place)| *place != Place::Unsaid) {
-                self.problem(place, format!("`{name}` cannot be set, because this command chooses its value"));
+    pub fn force(&mut self, forced: &[(&'static str, String)]) {
+        for (name, text) in forced {
+            if let Some((_, source)) = self.values.remove(name).filter(|(_, source)| *source != ValueSource::Default) {
+                self.problem(source, format!("`{name}` cannot be set, because this command chooses its value"));
             }
-            self.text(name, text, Place::Unsaid);
+            self.text(name, text, ValueSource::Default);
         }
     }
 
@@ -129,24 +129,24 @@ impl Values {
     }
 
     /// Records an error.
-    pub fn problem(&mut self, place: Place, text: String) {
-        self.problems.push(Problem { place, text });
+    pub fn problem(&mut self, source: ValueSource, text: String) {
+        self.problems.push(ConfigError { source, text });
     }
 
     /// Removes and returns a key's value and source, falling back to the default. Returns `None` if neither exists.
-    pub fn take(&mut self, name: &'static str) -> Option<(Value, Place)> {
-        if let Some(found) = self.said.remove(name) {
+    pub fn take(&mut self, name: &'static str) -> Option<(ConfigValue, ValueSource)> {
+        if let Some(found) = self.values.remove(name) {
             return Some(found);
         }
-        let key = register::find(name)?;
-        match key.unsaid {
-            Unsaid::Is(_) if self.omitted.contains(&name) => None,
-            Unsaid::Is(text) => parse(key.kind, text).ok().map(|value| (value, Place::Unsaid)),
-            Unsaid::Nothing => None,
-            Unsaid::Refused => {
+        let key = registry::find(name)?;
+        match key.default {
+            KeyDefault::Value(_) if self.omitted.contains(&name) => None,
+            KeyDefault::Value(text) => parse(key.kind, text).ok().map(|value| (value, ValueSource::Default)),
+            KeyDefault::Unset => None,
+            KeyDefault::Required => {
                 // A key with an invalid value already has an error; do not also report it as missing.
                 if !self.problems.iter().any(|problem| problem.text.starts_with(&format!("`{name}` "))) {
-                    self.problem(Place::Unsaid, format!("`{name}` must be set"));
+                    self.problem(ValueSource::Default, format!("`{name}` must be set"));
                 }
                 None
             }
@@ -154,44 +154,52 @@ impl Values {
     }
 
     /// Returns a key's value and source without removing them, or `None` if the key was not set.
-    pub fn said(&self, name: &str) -> Option<&(Value, Place)> {
-        self.said.get(name)
+    pub fn get(&self, name: &str) -> Option<&(ConfigValue, ValueSource)> {
+        self.values.get(name)
     }
 
     /// Returns all errors. Call this after taking all keys.
-    pub fn problems(self) -> Vec<Problem> {
+    pub fn problems(self) -> Vec<ConfigError> {
         self.problems
     }
 
-    fn text(&mut self, name: &'static str, text: &str, place: Place) {
-        let Some(key) = register::find(name) else { return };
+    fn text(&mut self, name: &'static str, text: &str, source: ValueSource) {
+        let Some(key) = registry::find(name) else { return };
         // An environment file with Windows line endings leaves a carriage return in each value.
         match parse(key.kind, text.trim_end_matches('\r')) {
-            Ok(value) => drop(self.said.insert(name, (value, place))),
-            Err(why) => self.problem(place, format!("`{name}` {why}")),
+            Ok(value) => drop(self.values.insert(name, (value, source))),
+            Err(why) => self.problem(source, format!("`{name}` {why}")),
         }
     }
 
-    fn toml(&mut self, key: &'static Key, value: &DeValue<'_>, place: Place, folder: &Path) {
+    fn toml(&mut self, key: &'static ConfigKey, value: &DeValue<'_>, source: ValueSource, folder: &Path) {
         let parsed = match (key.kind, value) {
-            (Kind::Texts | Kind::Paths, DeValue::Array(items)) => {
+            (ValueType::Texts | ValueType::Paths, DeValue::Array(items)) => {
                 let texts: Option<Vec<&str>> = items.iter().map(|item| item.get_ref().as_str()).collect();
                 match texts {
                     Some(texts) if texts.iter().all(|text| !text.is_empty()) => list(key.kind, &texts),
                     _ => Err("must be a list of non-empty strings".to_owned()),
                 }
             }
-            (Kind::Count(..), DeValue::Integer(number)) if number.radix() == 10 => parse(key.kind, number.as_str()),
-            (Kind::Flag, DeValue::Boolean(flag)) => Ok(Value::Flag(*flag)),
-            (Kind::Text | Kind::Path | Kind::Address | Kind::OneOf(_), DeValue::String(text)) => parse(key.kind, text),
-            (Kind::Count(..) | Kind::Flag, DeValue::String(_)) => Err(with_found(key.kind, "a value in quotes")),
-            (Kind::Texts | Kind::Paths, _) => Err(with_found(key.kind, "a value without `[` and `]`")),
-            (Kind::Text | Kind::Address, DeValue::Integer(_)) => Err(with_found(key.kind, "a number without quotes")),
+            (ValueType::Count(..), DeValue::Integer(number)) if number.radix() == 10 => {
+                parse(key.kind, number.as_str())
+            }
+            (ValueType::Flag, DeValue::Boolean(flag)) => Ok(ConfigValue::Flag(*flag)),
+            (ValueType::Text | ValueType::Path | ValueType::Address | ValueType::OneOf(_), DeValue::String(text)) => {
+                parse(key.kind, text)
+            }
+            (ValueType::Count(..) | ValueType::Flag, DeValue::String(_)) => {
+                Err(with_found(key.kind, "a value in quotes"))
+            }
+            (ValueType::Texts | ValueType::Paths, _) => Err(with_found(key.kind, "a value without `[` and `]`")),
+            (ValueType::Text | ValueType::Address, DeValue::Integer(_)) => {
+                Err(with_found(key.kind, "a number without quotes"))
+            }
             _ => Err(with_found(key.kind, &format!("a TOML {}", value.type_str()))),
         };
         match parsed {
-            Ok(value) => drop(self.said.insert(key.name, (based(value, folder), place))),
-            Err(why) => self.problem(place, format!("`{}` {why}", key.name)),
+            Ok(value) => drop(self.values.insert(key.name, (resolve_paths(value, folder), source))),
+            Err(why) => self.problem(source, format!("`{}` {why}", key.name)),
         }
     }
 }
@@ -200,55 +208,55 @@ impl Values {
 ///
 /// # Errors
 /// Fails with a description of the expected form.
-pub fn parse(kind: Kind, text: &str) -> Result<Value, String> {
+pub fn parse(kind: ValueType, text: &str) -> Result<ConfigValue, String> {
     let refused = || Err(with_found(kind, &format!("`{}`", text.escape_debug())));
     match kind {
-        Kind::Texts | Kind::Paths => {
+        ValueType::Texts | ValueType::Paths => {
             let items: Vec<&str> = text.split(',').map(str::trim).filter(|item| !item.is_empty()).collect();
             list(kind, &items)
         }
-        _ if text.is_empty() || text.contains('\0') => Err(wanted(kind)),
-        Kind::Text => Ok(Value::Text(text.to_owned())),
-        Kind::Path => path(text).map(Value::Path),
-        Kind::Address => text.parse().map(Value::Address).or_else(|_| refused()),
-        Kind::Count(least, most) => match text.replace('_', "").parse() {
-            Ok(count) if (least..=most).contains(&count) => Ok(Value::Count(count)),
+        _ if text.is_empty() || text.contains('\0') => Err(expected_form(kind)),
+        ValueType::Text => Ok(ConfigValue::Text(text.to_owned())),
+        ValueType::Path => path(text).map(ConfigValue::Path),
+        ValueType::Address => text.parse().map(ConfigValue::Address).or_else(|_| refused()),
+        ValueType::Count(least, most) => match text.replace('_', "").parse() {
+            Ok(count) if (least..=most).contains(&count) => Ok(ConfigValue::Count(count)),
             _ => refused(),
         },
-        Kind::Flag => text.to_ascii_lowercase().parse().map(Value::Flag).or_else(|_| refused()),
-        Kind::OneOf(words) if words.iter().any(|word| word.eq_ignore_ascii_case(text)) => {
-            Ok(Value::Text(text.to_ascii_lowercase()))
+        ValueType::Flag => text.to_ascii_lowercase().parse().map(ConfigValue::Flag).or_else(|_| refused()),
+        ValueType::OneOf(words) if words.iter().any(|word| word.eq_ignore_ascii_case(text)) => {
+            Ok(ConfigValue::Text(text.to_ascii_lowercase()))
         }
-        Kind::OneOf(_) => refused(),
+        ValueType::OneOf(_) => refused(),
     }
 }
 
-fn list(kind: Kind, items: &[&str]) -> Result<Value, String> {
+fn list(kind: ValueType, items: &[&str]) -> Result<ConfigValue, String> {
     Ok(match kind {
-        Kind::Paths => Value::Paths(items.iter().map(|item| path(item)).collect::<Result<_, _>>()?),
-        _ => Value::Texts(items.iter().map(|item| (*item).to_owned()).collect()),
+        ValueType::Paths => ConfigValue::Paths(items.iter().map(|item| path(item)).collect::<Result<_, _>>()?),
+        _ => ConfigValue::Texts(items.iter().map(|item| (*item).to_owned()).collect()),
     })
 }
 
 /// Describes the expected form of a value, for error messages.
-pub fn wanted(kind: Kind) -> String {
+pub fn expected_form(kind: ValueType) -> String {
     match kind {
-        Kind::Text => "must be a non-empty string".to_owned(),
-        Kind::Path => "must be a path".to_owned(),
-        Kind::Address => "must be `address:port`, for example `127.0.0.1:6470` or `[::1]:6470`".to_owned(),
-        Kind::Count(least, u64::MAX) => format!("must be a whole number of at least {least}"),
-        Kind::Count(least, most) => format!("must be a whole number from {least} to {most}"),
-        Kind::Flag => "must be `true` or `false`".to_owned(),
-        Kind::Texts | Kind::Paths => "must be a list of strings".to_owned(),
-        Kind::OneOf(words) => format!("must be one of `{}`", words.join("`, `")),
+        ValueType::Text => "must be a non-empty string".to_owned(),
+        ValueType::Path => "must be a path".to_owned(),
+        ValueType::Address => "must be `address:port`, for example `127.0.0.1:6470` or `[::1]:6470`".to_owned(),
+        ValueType::Count(least, u64::MAX) => format!("must be a whole number of at least {least}"),
+        ValueType::Count(least, most) => format!("must be a whole number from {least} to {most}"),
+        ValueType::Flag => "must be `true` or `false`".to_owned(),
+        ValueType::Texts | ValueType::Paths => "must be a list of strings".to_owned(),
+        ValueType::OneOf(words) => format!("must be one of `{}`", words.join("`, `")),
     }
 }
 
 /// Resolves relative paths against the configuration file's directory, not the working directory.
-fn based(value: Value, folder: &Path) -> Value {
+fn resolve_paths(value: ConfigValue, folder: &Path) -> ConfigValue {
     match value {
-        Value::Path(path) => Value::Path(folder.join(path)),
-        Value::Paths(paths) => Value::Paths(paths.into_iter().map(|path| folder.join(path)).collect()),
+        ConfigValue::Path(path) => ConfigValue::Path(folder.join(path)),
+        ConfigValue::Paths(paths) => ConfigValue::Paths(paths.into_iter().map(|path| folder.join(path)).collect()),
         other => other,
     }
 }
@@ -261,7 +269,7 @@ fn sections() -> impl Iterator<Item = &'static str> {
     KEYS.iter().map(|key| key.parts().0)
 }
 
-fn stray(name: &str) -> String {
+fn outside_section(name: &str) -> String {
     let owner = KEYS.iter().find(|key| key.parts().1 == name).map(|key| key.name);
     format!("`{name}` must be inside a section{}", suggest(owner))
 }
@@ -271,7 +279,7 @@ fn no_section(section: &str) -> String {
 }
 
 fn no_key(section: &str, name: &str) -> String {
-    let here = KEYS.iter().map(Key::parts).filter(|(owner, _)| *owner == section).map(|(_, key)| key);
+    let here = KEYS.iter().map(ConfigKey::parts).filter(|(owner, _)| *owner == section).map(|(_, key)| key);
     let elsewhere = || KEYS.iter().find(|key| key.parts().1 == name).map(|key| key.name);
     let meant = keys::nearest(name, here).or_else(elsewhere);
     format!("unknown key `{name}` in `[{section}]`{}", suggest(meant))
@@ -282,8 +290,8 @@ fn strsim_upper<'a>(name: &str, known: &'a [String]) -> Option<&'a str> {
     ranked.filter(|(edits, _)| *edits <= 4).min().map(|(_, known)| known)
 }
 
-fn with_found(kind: Kind, found: &str) -> String {
-    format!("{}; found {found}", wanted(kind))
+fn with_found(kind: ValueType, found: &str) -> String {
+    format!("{}; found {found}", expected_form(kind))
 }
 
 /// Parses a path. `~` is refused because `init` and the service often run as different users, and would use different folders.

@@ -2,9 +2,9 @@
 
 use serde_json::{Map, Value as Json, json};
 
-use crate::config::keys::{Key, Kind, Unsaid};
-use crate::config::layers::{Value, parse};
-use crate::config::register::{KEYS, SECTIONS};
+use crate::config::keys::{ConfigKey, KeyDefault, ValueType};
+use crate::config::layers::{ConfigValue, parse};
+use crate::config::registry::{KEYS, SECTIONS};
 
 /// A rough pattern for addresses. The parser does the exact check.
 const ADDRESS: &str = "^(\\[[0-9A-Fa-f:.]+\\]|[0-9.]+):[0-9]{1,5}$";
@@ -32,9 +32,9 @@ fn section(name: &str, about: &str) -> Json {
     json!({"description": about, "type": "object", "additionalProperties": false, "properties": keys})
 }
 
-fn property(key: &Key) -> Json {
+fn property(key: &ConfigKey) -> Json {
     let mut said = shape(key.kind);
-    let must = if key.unsaid == Unsaid::Refused {
+    let must = if key.default == KeyDefault::Required {
         " Required: set it in this file, in the environment or with a flag."
     } else {
         ""
@@ -47,16 +47,16 @@ fn property(key: &Key) -> Json {
     Json::Object(said)
 }
 
-fn shape(kind: Kind) -> Map<String, Json> {
+fn shape(kind: ValueType) -> Map<String, Json> {
     let text = json!({"type": "string", "minLength": 1});
     let shape = match kind {
-        Kind::Text | Kind::Path => text,
-        Kind::Address => json!({"type": "string", "pattern": ADDRESS}),
-        Kind::Count(least, u64::MAX) => json!({"type": "integer", "minimum": least}),
-        Kind::Count(least, most) => json!({"type": "integer", "minimum": least, "maximum": most}),
-        Kind::Flag => json!({"type": "boolean"}),
-        Kind::Texts | Kind::Paths => json!({"type": "array", "items": text}),
-        Kind::OneOf(words) => json!({"type": "string", "enum": words}),
+        ValueType::Text | ValueType::Path => text,
+        ValueType::Address => json!({"type": "string", "pattern": ADDRESS}),
+        ValueType::Count(least, u64::MAX) => json!({"type": "integer", "minimum": least}),
+        ValueType::Count(least, most) => json!({"type": "integer", "minimum": least, "maximum": most}),
+        ValueType::Flag => json!({"type": "boolean"}),
+        ValueType::Texts | ValueType::Paths => json!({"type": "array", "items": text}),
+        ValueType::OneOf(words) => json!({"type": "string", "enum": words}),
     };
     match shape {
         Json::Object(shape) => shape,
@@ -65,21 +65,21 @@ fn shape(kind: Kind) -> Map<String, Json> {
 }
 
 /// A key's default in JSON.
-fn default(key: &Key) -> Option<Json> {
-    let Unsaid::Is(text) = key.unsaid else { return None };
+fn default(key: &ConfigKey) -> Option<Json> {
+    let KeyDefault::Value(text) = key.default else { return None };
     parse(key.kind, text).ok().map(|value| json(&value))
 }
 
 /// A value in JSON.
 #[must_use]
-pub fn json(value: &Value) -> Json {
+pub fn json(value: &ConfigValue) -> Json {
     match value {
-        Value::Text(text) => text.as_str().into(),
-        Value::Path(path) => path.display().to_string().into(),
-        Value::Address(address) => address.to_string().into(),
-        Value::Count(count) => (*count).into(),
-        Value::Flag(flag) => (*flag).into(),
-        Value::Texts(texts) => texts.as_slice().into(),
-        Value::Paths(paths) => paths.iter().map(|path| path.display().to_string()).collect(),
+        ConfigValue::Text(text) => text.as_str().into(),
+        ConfigValue::Path(path) => path.display().to_string().into(),
+        ConfigValue::Address(address) => address.to_string().into(),
+        ConfigValue::Count(count) => (*count).into(),
+        ConfigValue::Flag(flag) => (*flag).into(),
+        ConfigValue::Texts(texts) => texts.as_slice().into(),
+        ConfigValue::Paths(paths) => paths.iter().map(|path| path.display().to_string()).collect(),
     }
 }

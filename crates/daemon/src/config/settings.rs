@@ -17,8 +17,8 @@ use bascule_storage::tables::Compression;
 use bascule_targets::egress::Egress;
 use tracing::Level;
 
-use crate::config::layers::{Value, Values};
-use crate::config::{Place, Refused};
+use crate::config::layers::{ConfigValue, LayeredValues};
+use crate::config::{InvalidConfig, ValueSource};
 use crate::limits::ZONE_LIMIT_CHARS;
 use crate::space;
 
@@ -26,25 +26,25 @@ use crate::space;
 #[derive(Debug, Clone, PartialEq)]
 pub struct Settings {
     /// `[node]`.
-    pub node: Node,
+    pub node: NodeConfig,
     /// `[listen]`.
-    pub listen: Listen,
+    pub listen: ListenConfig,
     /// `[peers]`.
-    pub peers: Peers,
+    pub peers: PeersConfig,
     /// `[tls]`.
-    pub tls: Tls,
+    pub tls: TlsConfig,
     /// `[keys] root`: the root key file, outside the data folder.
     pub root_key: PathBuf,
     /// `[storage] compress_tables`: whether the encrypted rows are compressed on disk.
     pub compression: Compression,
     /// `[storage]`: the free space thresholds for warning, rejecting new events and pausing writes.
-    pub space: space::Limits,
+    pub space: space::SpaceThresholds,
     /// `[limits]`.
-    pub limits: Limits,
+    pub limits: LimitsConfig,
     /// `[delivery]`.
-    pub delivery: Delivery,
+    pub delivery: DeliveryConfig,
     /// `[log]`.
-    pub log: Log,
+    pub log: LoggingConfig,
     /// `[raft]`.
     pub timing: Timing,
     /// `[raft] start_limit_ms`: how long groups may take to elect a leader at startup.
@@ -53,7 +53,7 @@ pub struct Settings {
 
 /// The `[node]` section.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Node {
+pub struct NodeConfig {
     /// The data folder.
     pub data: PathBuf,
     /// The node id, which never changes.
@@ -68,7 +68,7 @@ pub struct Node {
 
 /// The `[listen]` section.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Listen {
+pub struct ListenConfig {
     /// The address of the gRPC API.
     pub grpc: SocketAddr,
     /// The address for peers. `None` in `dev` unless set explicitly.
@@ -79,7 +79,7 @@ pub struct Listen {
 
 /// The `[peers]` section.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Peers {
+pub struct PeersConfig {
     /// The `host:port` advertised to peers. `None` means the address that the listener binds to.
     pub address: Option<String>,
     /// Peer addresses that override those stored in the cluster.
@@ -88,7 +88,7 @@ pub struct Peers {
 
 /// The `[tls]` section.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Tls {
+pub struct TlsConfig {
     /// The certificate directory.
     pub folder: PathBuf,
     /// The names and addresses in the server certificate. The context file uses the first.
@@ -100,7 +100,7 @@ pub struct Tls {
     /// The CA certificates used to verify clients.
     pub authorities: PathBuf,
     /// Whether the server certificate, key and client CAs are managed externally instead of created by `init`.
-    pub foreign: bool,
+    pub external: bool,
     /// Revocation lists.
     pub crls: Vec<PathBuf>,
     /// SPIFFE ids of the first administrator. If empty, the default operator id is used.
@@ -109,7 +109,7 @@ pub struct Tls {
 
 /// The `[limits]` section.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Limits {
+pub struct LimitsConfig {
     /// Maximum concurrent connections.
     pub connections: usize,
     /// Maximum concurrent connections per client address.
@@ -128,7 +128,7 @@ pub struct Limits {
 
 /// The `[delivery]` section.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Delivery {
+pub struct DeliveryConfig {
     /// Maximum deliveries per group that are in flight or whose outcome is not yet stored.
     pub max_unconfirmed: usize,
     /// Private address ranges in which targets are allowed.
@@ -141,16 +141,16 @@ pub struct Delivery {
 
 /// The `[log]` section.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Log {
+pub struct LoggingConfig {
     /// The minimum level to log.
     pub level: Level,
     /// The log format.
-    pub format: Format,
+    pub format: LogFormat,
 }
 
 /// The format of log lines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Format {
+pub enum LogFormat {
     /// Text on a terminal, else JSON.
     Auto,
     /// One JSON object per line.
@@ -162,20 +162,20 @@ pub enum Format {
 /// Validates the merged values and builds the settings.
 ///
 /// # Errors
-/// Fails with [`Refused`], which lists every error.
-pub fn build(values: Values) -> Result<Settings, Refused> {
-    let mut reading = Reading { values };
+/// Fails with [`InvalidConfig`], which lists every error.
+pub fn build(values: LayeredValues) -> Result<Settings, InvalidConfig> {
+    let mut reading = SettingsReader { values };
     let node = reading.node();
     let listen = reading.listen();
     let peers = reading.peers(listen.peer);
     let tls = reading.tls();
     let root_key = reading.path("keys.root");
     let compression = match reading.values.take("storage.compress_tables") {
-        Some((Value::Flag(false), _)) => Compression::Off,
+        Some((ConfigValue::Flag(false), _)) => Compression::Off,
         _ => Compression::On,
     };
     let space = reading.space();
-    let limits = Limits {
+    let limits = LimitsConfig {
         connections: reading.size("limits.connections"),
         address_connections: reading.size("limits.address_connections"),
         connection_age_ms: reading.count("limits.connection_age_ms"),
@@ -189,10 +189,10 @@ pub fn build(values: Values) -> Result<Settings, Refused> {
     let timing = reading.timing();
     let start_limit = Duration::from_millis(reading.count("raft.start_limit_ms"));
     if let Some(node) = &node {
-        reading.apart("keys.root", &root_key, &node.data);
-        reading.apart("tls.folder", &tls.folder, &node.data);
+        reading.require_outside("keys.root", &root_key, &node.data);
+        reading.require_outside("tls.folder", &tls.folder, &node.data);
         if let Some(folder) = &delivery.log_folder {
-            reading.apart("delivery.log_folder", folder, &node.data);
+            reading.require_outside("delivery.log_folder", folder, &node.data);
         }
     }
     match (node, reading.values.problems()) {
@@ -210,21 +210,21 @@ pub fn build(values: Values) -> Result<Settings, Refused> {
             timing,
             start_limit,
         }),
-        (_, problems) => Err(Refused(problems)),
+        (_, problems) => Err(InvalidConfig(problems)),
     }
 }
 
 /// Extracts typed values one by one. A missing value records an error, so the placeholder returned for it is never
 /// used.
-struct Reading {
-    values: Values,
+struct SettingsReader {
+    values: LayeredValues,
 }
 
 /// A valid partition and region, used to validate each part of a scope on its own.
-const SOUND: (&str, &str) = ("aws", "us-east-1");
+const VALID_SCOPE: (&str, &str) = ("aws", "us-east-1");
 
-impl Reading {
-    fn node(&mut self) -> Option<Node> {
+impl SettingsReader {
+    fn node(&mut self) -> Option<NodeConfig> {
         let data = self.path("node.data");
         let id = NodeId(self.count("node.id"));
         let zone = self.checked("node.zone", |text| {
@@ -234,7 +234,7 @@ impl Reading {
         });
         let scope = self.scope();
         let groups = u32::try_from(self.count("node.groups")).unwrap_or(u32::MAX);
-        Some(Node { data, id, zone: zone.unwrap_or_default(), scope: scope?, groups })
+        Some(NodeConfig { data, id, zone: zone.unwrap_or_default(), scope: scope?, groups })
     }
 
     /// Validates account, partition and region separately so that each gets its own error. Returns `None` after an
@@ -242,28 +242,29 @@ impl Reading {
     fn scope(&mut self) -> Option<Scope> {
         let account = self.checked("node.account", |text| AccountId::parse(text).map_err(reason));
         let any = account.unwrap_or_default();
-        let partition = self.checked("node.partition", |text| judged(text, SOUND.1, any).map(|_| text.to_owned()));
-        let region = self.checked("node.region", |text| judged(SOUND.0, text, any).map(|_| text.to_owned()));
-        judged(&partition?, &region?, account?).ok()
+        let partition =
+            self.checked("node.partition", |text| parse_scope(text, VALID_SCOPE.1, any).map(|_| text.to_owned()));
+        let region = self.checked("node.region", |text| parse_scope(VALID_SCOPE.0, text, any).map(|_| text.to_owned()));
+        parse_scope(&partition?, &region?, account?).ok()
     }
 
-    fn listen(&mut self) -> Listen {
+    fn listen(&mut self) -> ListenConfig {
         let grpc = self.address("listen.grpc");
         let peer = self.maybe_address("listen.peer");
-        let (admin, place) = self.address("listen.admin");
-        let exposed = matches!(self.values.take("listen.admin_exposed"), Some((Value::Flag(true), _)));
+        let (admin, source) = self.address("listen.admin");
+        let exposed = matches!(self.values.take("listen.admin_exposed"), Some((ConfigValue::Flag(true), _)));
         if !exposed && !admin.ip().is_loopback() {
             let text = format!(
                 "`listen.admin` is `{admin}`, which is not a loopback address, and this listener has no \
                  authentication; set `listen.admin_exposed = true` to allow it"
             );
-            self.values.problem(place, text);
+            self.values.problem(source, text);
         }
-        Listen { grpc: grpc.0, peer, admin }
+        ListenConfig { grpc: grpc.0, peer, admin }
     }
 
-    fn peers(&mut self, listen: Option<SocketAddr>) -> Peers {
-        let said = self.checked("peers.address", |text| match token::address_fault(text) {
+    fn peers(&mut self, listen: Option<SocketAddr>) -> PeersConfig {
+        let said = self.checked("peers.address", |text| match token::address_error(text) {
             None => Ok(text.to_owned()),
             Some(why) => Err(format!("must be `host:port`: {why}")),
         });
@@ -272,39 +273,39 @@ impl Reading {
                 "`peers.address` must be set, because `listen.peer` is the wildcard address `{listen}`, which \
                  peers cannot connect to"
             );
-            self.values.problem(Place::Unsaid, text);
+            self.values.problem(ValueSource::Default, text);
         }
         let address = said.or_else(|| listen.filter(|listen| listen.port() != 0).map(|listen| listen.to_string()));
-        let (texts, place) = self.texts("peers.seeds");
+        let (texts, source) = self.texts("peers.seeds");
         let mut seeds = BTreeMap::new();
         for text in texts {
             match seed(&text) {
                 Some((node, address)) if !seeds.contains_key(&node) => drop(seeds.insert(node, address)),
                 Some((node, _)) => {
-                    self.values.problem(place.clone(), format!("`peers.seeds` names node `{}` twice", node.0));
+                    self.values.problem(source.clone(), format!("`peers.seeds` names node `{}` twice", node.0));
                 }
-                None => self.values.problem(place.clone(), format!("`peers.seeds`: `{text}` must be `N=host:port`")),
+                None => self.values.problem(source.clone(), format!("`peers.seeds`: `{text}` must be `N=host:port`")),
             }
         }
-        Peers { address, seeds }
+        PeersConfig { address, seeds }
     }
 
-    fn tls(&mut self) -> Tls {
+    fn tls(&mut self) -> TlsConfig {
         let folder = self.path("tls.folder");
         let names = self.names();
         let own = ["tls.certificate", "tls.key", "tls.authorities"].map(|name| self.maybe_path(name));
-        let foreign = own.iter().any(Option::is_some);
-        if foreign && own.iter().any(Option::is_none) {
+        let external = own.iter().any(Option::is_some);
+        if external && own.iter().any(Option::is_none) {
             let text = "`tls.certificate`, `tls.key` and `tls.authorities` must be set together";
-            self.values.problem(Place::Unsaid, text.to_owned());
+            self.values.problem(ValueSource::Default, text.to_owned());
         }
         let [certificate, key, authorities] = own;
-        let operators = self.operators(foreign);
-        Tls {
+        let operators = self.operators(external);
+        TlsConfig {
             certificate: certificate.unwrap_or_else(|| folder.join("server.pem")),
             key: key.unwrap_or_else(|| folder.join("server.key")),
             authorities: authorities.unwrap_or_else(|| folder.join("authority.pem")),
-            foreign,
+            external,
             crls: self.paths("tls.crls"),
             operators,
             names,
@@ -313,70 +314,70 @@ impl Reading {
     }
 
     fn names(&mut self) -> Vec<String> {
-        let (names, place) = self.texts("tls.names");
+        let (names, source) = self.texts("tls.names");
         for name in names.iter().filter(|name| !bascule_pki::authority::is_server_name(name)) {
             let text = format!(
                 "`tls.names`: `{name}` is not a host name or IP address; list each name separately, without scheme or port, \
                  as in `[\"localhost\", \"127.0.0.1\"]`"
             );
-            self.values.problem(place.clone(), text);
+            self.values.problem(source.clone(), text);
         }
         if names.is_empty() {
-            self.values.problem(place, "`tls.names` must contain at least one name".to_owned());
+            self.values.problem(source, "`tls.names` must contain at least one name".to_owned());
         }
         names
     }
 
-    fn operators(&mut self, foreign: bool) -> BTreeSet<String> {
-        let (operators, place) = self.texts("tls.operators");
+    fn operators(&mut self, external: bool) -> BTreeSet<String> {
+        let (operators, source) = self.texts("tls.operators");
         for error in operators.iter().filter_map(|id| SpiffeId::parse(id).err()) {
-            self.values.problem(place.clone(), format!("`tls.operators`: {error}"));
+            self.values.problem(source.clone(), format!("`tls.operators`: {error}"));
         }
-        if foreign && operators.is_empty() {
+        if external && operators.is_empty() {
             let text = "`tls.operators` must contain at least one SPIFFE id when `tls.certificate` is set";
-            self.values.problem(place.clone(), text.to_owned());
+            self.values.problem(source.clone(), text.to_owned());
         }
         let operators: BTreeSet<String> = operators.into_iter().collect();
         if operators.len() > USER_IDENTITIES_LIMIT_COUNT {
             let (count, max) = (operators.len(), USER_IDENTITIES_LIMIT_COUNT);
-            self.values.problem(place, format!("`tls.operators` has {count} ids; the limit is {max}"));
+            self.values.problem(source, format!("`tls.operators` has {count} ids; the limit is {max}"));
         }
         operators
     }
 
-    fn delivery(&mut self) -> Delivery {
+    fn delivery(&mut self) -> DeliveryConfig {
         let max_unconfirmed = self.size("delivery.max_unconfirmed_deliveries");
-        let (allow_private, place) = self.texts("delivery.allow_private");
+        let (allow_private, source) = self.texts("delivery.allow_private");
         if let Err(error) = Egress::new(allow_private.clone()) {
-            self.values.problem(place, format!("`delivery.allow_private`: {error}"));
+            self.values.problem(source, format!("`delivery.allow_private`: {error}"));
         }
         let (roots, log_folder) = (self.maybe_path("delivery.roots"), self.maybe_path("delivery.log_folder"));
-        Delivery { max_unconfirmed, allow_private, roots, log_folder }
+        DeliveryConfig { max_unconfirmed, allow_private, roots, log_folder }
     }
 
-    fn space(&mut self) -> space::Limits {
+    fn space(&mut self) -> space::SpaceThresholds {
         let names = ["storage.warn_free", "storage.refuse_free", "storage.pause_free"];
-        let [warn, refuse, pause] = names.map(|name| self.checked(name, space::Limit::read));
+        let [warn, refuse, pause] = names.map(|name| self.checked(name, space::SpaceThreshold::parse));
         // Check the order only if all three thresholds parsed; an invalid one already has an error.
         let sound = warn.is_some() && refuse.is_some() && pause.is_some();
         let (warn, refuse, pause) = (warn.unwrap_or_default(), refuse.unwrap_or_default(), pause.unwrap_or_default());
-        let limits = space::Limits { warn, refuse, pause };
-        if let Some((less, more)) = limits.disorder().filter(|_| sound) {
-            self.values.problem(Place::Unsaid, format!("`{less}` must not be more than `{more}`"));
+        let limits = space::SpaceThresholds { warn, refuse, pause };
+        if let Some((less, more)) = limits.misordered().filter(|_| sound) {
+            self.values.problem(ValueSource::Default, format!("`{less}` must not be more than `{more}`"));
         }
         limits
     }
 
-    fn log(&mut self) -> Log {
+    fn log(&mut self) -> LoggingConfig {
         let level = self.checked("log.level", |text| text.parse().map_err(|_| "is not a log level".to_owned()));
         let format = self.checked("log.format", |text| {
             Ok(match text {
-                "json" => Format::Json,
-                "text" => Format::Text,
-                _ => Format::Auto,
+                "json" => LogFormat::Json,
+                "text" => LogFormat::Text,
+                _ => LogFormat::Auto,
             })
         });
-        Log { level: level.unwrap_or(Level::INFO), format: format.unwrap_or(Format::Auto) }
+        LoggingConfig { level: level.unwrap_or(Level::INFO), format: format.unwrap_or(LogFormat::Auto) }
     }
 
     fn timing(&mut self) -> Timing {
@@ -386,26 +387,26 @@ impl Reading {
         if heartbeat_ms >= election_min_ms || election_min_ms >= election_max_ms {
             let text = "`raft.heartbeat_ms` must be less than `raft.election_min_ms`, which must be less than \
                  `raft.election_max_ms`";
-            self.values.problem(Place::Unsaid, text.to_owned());
+            self.values.problem(ValueSource::Default, text.to_owned());
         }
         Timing { heartbeat_ms, election_min_ms, election_max_ms }
     }
 
     /// Rejects a path inside the data folder, where it would end up in copies and backups of the data.
-    fn apart(&mut self, name: &'static str, path: &Path, data: &Path) {
+    fn require_outside(&mut self, name: &'static str, path: &Path, data: &Path) {
         if path.starts_with(data) {
             let text =
                 format!("`{name}` is `{}`, but must be outside the data folder `{}`", path.display(), data.display());
-            self.values.problem(Place::Unsaid, text);
+            self.values.problem(ValueSource::Default, text);
         }
     }
 
     fn checked<T>(&mut self, name: &'static str, check: impl FnOnce(&str) -> Result<T, String>) -> Option<T> {
-        let Some((Value::Text(text), place)) = self.values.take(name) else { return None };
+        let Some((ConfigValue::Text(text), source)) = self.values.take(name) else { return None };
         match check(&text) {
             Ok(value) => Some(value),
             Err(why) => {
-                self.values.problem(place, format!("`{name}` {why}"));
+                self.values.problem(source, format!("`{name}` {why}"));
                 None
             }
         }
@@ -413,7 +414,7 @@ impl Reading {
 
     fn count(&mut self, name: &'static str) -> u64 {
         match self.values.take(name) {
-            Some((Value::Count(count), _)) => count,
+            Some((ConfigValue::Count(count), _)) => count,
             _ => 0,
         }
     }
@@ -426,23 +427,23 @@ impl Reading {
         u32::try_from(self.count(name)).unwrap_or(u32::MAX)
     }
 
-    fn address(&mut self, name: &'static str) -> (SocketAddr, Place) {
+    fn address(&mut self, name: &'static str) -> (SocketAddr, ValueSource) {
         match self.values.take(name) {
-            Some((Value::Address(address), place)) => (address, place),
-            _ => (SocketAddr::from((Ipv4Addr::LOCALHOST, 0)), Place::Unsaid),
+            Some((ConfigValue::Address(address), source)) => (address, source),
+            _ => (SocketAddr::from((Ipv4Addr::LOCALHOST, 0)), ValueSource::Default),
         }
     }
 
     fn maybe_address(&mut self, name: &'static str) -> Option<SocketAddr> {
         match self.values.take(name) {
-            Some((Value::Address(address), _)) => Some(address),
+            Some((ConfigValue::Address(address), _)) => Some(address),
             _ => None,
         }
     }
 
     fn maybe_path(&mut self, name: &'static str) -> Option<PathBuf> {
         match self.values.take(name) {
-            Some((Value::Path(path), _)) => Some(path),
+            Some((ConfigValue::Path(path), _)) => Some(path),
             _ => None,
         }
     }
@@ -453,15 +454,15 @@ impl Reading {
 
     fn paths(&mut self, name: &'static str) -> Vec<PathBuf> {
         match self.values.take(name) {
-            Some((Value::Paths(paths), _)) => paths,
+            Some((ConfigValue::Paths(paths), _)) => paths,
             _ => Vec::new(),
         }
     }
 
-    fn texts(&mut self, name: &'static str) -> (Vec<String>, Place) {
+    fn texts(&mut self, name: &'static str) -> (Vec<String>, ValueSource) {
         match self.values.take(name) {
-            Some((Value::Texts(texts), place)) => (texts, place),
-            _ => (Vec::new(), Place::Unsaid),
+            Some((ConfigValue::Texts(texts), source)) => (texts, source),
+            _ => (Vec::new(), ValueSource::Default),
         }
     }
 }
@@ -470,10 +471,10 @@ impl Reading {
 fn seed(text: &str) -> Option<(NodeId, String)> {
     let (node, address) = text.split_once('=')?;
     let node = NodeId(node.parse().ok().filter(|node| *node > 0)?);
-    token::address_fault(address).is_none().then(|| (node, address.to_owned()))
+    token::address_error(address).is_none().then(|| (node, address.to_owned()))
 }
 
-fn judged(partition: &str, region: &str, account: AccountId) -> Result<Scope, String> {
+fn parse_scope(partition: &str, region: &str, account: AccountId) -> Result<Scope, String> {
     Scope::new(partition, region, account).map_err(reason)
 }
 

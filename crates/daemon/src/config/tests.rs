@@ -3,29 +3,29 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::keys::Unsaid;
-use super::register::KEYS;
+use super::keys::KeyDefault;
+use super::registry::KEYS;
 use super::*;
 
 const NEEDED: &str = "[node]\nregion = \"us-east-1\"\naccount = \"123456789012\"\n";
 
 /// Loads a configuration from the given file contents, variables and flags.
-fn told(text: &str, variables: &[(&str, &str)], flags: &[&str]) -> Result<Settings, Vec<String>> {
+fn load_config(text: &str, variables: &[(&str, &str)], flags: &[&str]) -> Result<Settings, Vec<String>> {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("b.toml");
     std::fs::write(&path, text).unwrap();
-    let sources = Sources {
+    let sources = ConfigSources {
         file: Some(path.clone()),
         variables: variables.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect(),
         flags: flags.iter().map(|flag| (*flag).to_owned()).collect(),
-        ..Sources::default()
+        ..ConfigSources::default()
     };
-    let shorter = |problem: &Problem| problem.to_string().replace(&path.display().to_string(), "b.toml");
+    let shorter = |problem: &ConfigError| problem.to_string().replace(&path.display().to_string(), "b.toml");
     read(&sources).map_err(|refused| refused.0.iter().map(shorter).collect())
 }
 
 fn check(text: &str, expected: &[&str]) {
-    assert_eq!(told(text, &[], &[]).err().unwrap_or_default(), expected, "{text}");
+    assert_eq!(load_config(text, &[], &[]).err().unwrap_or_default(), expected, "{text}");
 }
 
 #[test]
@@ -88,25 +88,26 @@ fn everything_wrong_is_told_at_once() {
 #[test]
 fn broken_toml_is_told_with_its_line() {
     for (text, line) in [("[node\n", 1), ("[node]\nid = = 1\n", 2), ("[node]\nid = 1\nid = 2\n", 3)] {
-        let problems = told(&format!("{text}{}", NEEDED.replace("[node]\n", "")), &[], &[]).unwrap_err();
+        let problems = load_config(&format!("{text}{}", NEEDED.replace("[node]\n", "")), &[], &[]).unwrap_err();
         assert!(
             problems.iter().any(|problem| problem.starts_with(&format!("b.toml:{line}: "))),
             "{text}: {problems:?}"
         );
     }
-    let refused = read(&Sources { file: Some("/nowhere/b.toml".into()), ..Sources::default() }).unwrap_err();
+    let refused =
+        read(&ConfigSources { file: Some("/nowhere/b.toml".into()), ..ConfigSources::default() }).unwrap_err();
     assert!(refused.to_string().starts_with("/nowhere/b.toml: cannot read the file: "), "{refused}");
 }
 
 #[test]
 fn what_settings_demand_of_each_other_is_told() {
-    let with = |more: &str| told(&format!("{NEEDED}{more}"), &[], &[]).unwrap_err().join(" | ");
+    let with = |more: &str| load_config(&format!("{NEEDED}{more}"), &[], &[]).unwrap_err().join(" | ");
     let exposed = with("[listen]\nadmin = \"0.0.0.0:6472\"");
     assert!(
         exposed.starts_with("b.toml:5: `listen.admin` is `0.0.0.0:6472`, which is not a loopback address"),
         "{exposed}"
     );
-    told(&format!("{NEEDED}[listen]\nadmin = \"0.0.0.0:6472\"\nadmin_exposed = true"), &[], &[]).unwrap();
+    load_config(&format!("{NEEDED}[listen]\nadmin = \"0.0.0.0:6472\"\nadmin_exposed = true"), &[], &[]).unwrap();
     let nowhere = with("[listen]\npeer = \"0.0.0.0:6473\"");
     assert!(
         nowhere.contains("`peers.address` must be set, because `listen.peer` is the wildcard address `0.0.0.0:6473`"),
@@ -140,7 +141,7 @@ fn what_settings_demand_of_each_other_is_told() {
 fn each_layer_covers_those_below() {
     let text = format!("{NEEDED}zone = \"file\"\nid = 2\n[limits]\ncalls = 7\n");
     let variables = [("BASCULE__NODE__ID", "3"), ("BASCULE__NODE__ZONE", "variable"), ("OTHER__NODE__ID", "x")];
-    let settings = told(&text, &variables, &["node.id=4", "tls.names=a,b", "limits.stop_ms=2_000"]).unwrap();
+    let settings = load_config(&text, &variables, &["node.id=4", "tls.names=a,b", "limits.stop_ms=2_000"]).unwrap();
     assert_eq!(settings.node.id.0, 4);
     assert_eq!(settings.node.zone, "variable");
     assert_eq!(settings.limits.calls, 7);
@@ -148,7 +149,7 @@ fn each_layer_covers_those_below() {
     assert_eq!(settings.limits.stop, Duration::from_secs(2));
     assert_eq!(settings.tls.names, ["a", "b"]);
     let variables = [("BASCULE__NODE__DAAT", "/x"), ("BASCULE__LOG__LEVEL", "loud"), ("BASCULE__", "")];
-    let problems = told(NEEDED, &variables, &["node.zne=a", "zone"]).unwrap_err();
+    let problems = load_config(NEEDED, &variables, &["node.zne=a", "zone"]).unwrap_err();
     assert_eq!(
         problems,
         [
@@ -163,11 +164,11 @@ fn each_layer_covers_those_below() {
 
 #[test]
 fn what_a_verb_decides_nobody_else_may_say() {
-    let of = |variables: Vec<(String, String)>| Sources {
-        presumed: vec![("node.region", "us-east-1".into()), ("node.account", "000000000000".into())],
+    let of = |variables: Vec<(String, String)>| ConfigSources {
+        defaults: vec![("node.region", "us-east-1".into()), ("node.account", "000000000000".into())],
         variables,
-        decided: vec![("node.data", "/d".into())],
-        ..Sources::default()
+        forced: vec![("node.data", "/d".into())],
+        ..ConfigSources::default()
     };
     assert_eq!(read(&of(Vec::new())).unwrap().node.data, Path::new("/d"));
     let refused = read(&of(vec![("BASCULE__NODE__DATA".into(), "/e".into())])).unwrap_err();
@@ -189,27 +190,27 @@ fn a_node_is_found_where_it_says_or_listens() {
             2,
         ),
     ] {
-        let peers = told(&format!("{NEEDED}{more}"), &[], &[]).unwrap().peers;
+        let peers = load_config(&format!("{NEEDED}{more}"), &[], &[]).unwrap().peers;
         assert_eq!((peers.address.as_deref(), peers.seeds.len()), (address, seeds), "{more}");
     }
 }
 
 #[test]
 fn a_default_may_be_left_out_by_a_verb() {
-    let of = |flags: &[&str]| Sources {
-        presumed: vec![("node.region", "us-east-1".into()), ("node.account", "000000000000".into())],
+    let of = |flags: &[&str]| ConfigSources {
+        defaults: vec![("node.region", "us-east-1".into()), ("node.account", "000000000000".into())],
         flags: flags.iter().map(|flag| (*flag).to_owned()).collect(),
         omitted: vec!["listen.peer"],
-        ..Sources::default()
+        ..ConfigSources::default()
     };
     assert_eq!(read(&of(&[])).unwrap().listen.peer, None);
     assert!(read(&of(&["listen.peer=127.0.0.1:0"])).unwrap().listen.peer.is_some());
-    assert!(says(&of(&["node.id=2"]), "node.id") && !says(&of(&[]), "node.id") && !says(&of(&[]), "node.region"));
+    assert!(is_set(&of(&["node.id=2"]), "node.id") && !is_set(&of(&[]), "node.id") && !is_set(&of(&[]), "node.region"));
 }
 
 #[test]
 fn relative_paths_are_taken_from_the_files_folder() {
-    let settings = told(&format!("{NEEDED}data = \"d\"\n[keys]\nroot = \"k\""), &[], &[]).unwrap();
+    let settings = load_config(&format!("{NEEDED}data = \"d\"\n[keys]\nroot = \"k\""), &[], &[]).unwrap();
     assert_eq!(settings.node.data.parent(), settings.root_key.parent());
     assert!(settings.node.data.is_absolute());
 }
@@ -218,9 +219,9 @@ fn relative_paths_are_taken_from_the_files_folder() {
 fn the_example_is_accepted_and_says_every_key_with_its_default() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../config/basculed.toml");
     let text = std::fs::read_to_string(&path).unwrap();
-    let example = read(&Sources { file: Some(path), ..Sources::default() }).unwrap();
+    let example = read(&ConfigSources { file: Some(path), ..ConfigSources::default() }).unwrap();
     // Apart from the required keys, every value in the example must equal its default.
-    let bare = told("[node]\nregion = \"eu-central-1\"\naccount = \"000000000000\"\n", &[], &[]).unwrap();
+    let bare = load_config("[node]\nregion = \"eu-central-1\"\naccount = \"000000000000\"\n", &[], &[]).unwrap();
     assert_eq!(example, bare);
     let mut section = "";
     let mut said = BTreeSet::new();
@@ -234,7 +235,7 @@ fn the_example_is_accepted_and_says_every_key_with_its_default() {
     for key in KEYS {
         assert!(said.contains(key.name), "config/basculed.toml says nothing of `{}`", key.name);
     }
-    let optional = KEYS.iter().filter(|key| key.unsaid == Unsaid::Nothing).count();
+    let optional = KEYS.iter().filter(|key| key.default == KeyDefault::Unset).count();
     assert_eq!(text.lines().filter(|line| commented(line).is_some()).count(), optional);
 }
 
@@ -252,8 +253,8 @@ fn what_is_commented_out_in_the_example_is_sound_too() {
         .map(|line| commented(line).unwrap_or(line))
         .map(|line| if line == "operators = []" { "operators = [\"spiffe://a/b\"]" } else { line })
         .collect();
-    let settings = told(&uncommented.join("\n"), &[], &[]).unwrap();
-    assert!(settings.tls.foreign && settings.delivery.roots.is_some() && settings.delivery.log_folder.is_some());
+    let settings = load_config(&uncommented.join("\n"), &[], &[]).unwrap();
+    assert!(settings.tls.external && settings.delivery.roots.is_some() && settings.delivery.log_folder.is_some());
 }
 
 /// Asserts that a checked-in file matches the generated text.
@@ -266,7 +267,7 @@ fn golden(path: &str, command: &str, text: &str) {
 #[test]
 fn schema_and_page_in_the_tree_are_what_the_binary_prints() {
     golden("config/basculed.schema.json", "config schema", &schema::schema());
-    golden("docs/configuration.md", "config docs", &page::page());
+    golden("docs/configuration.md", "config docs", &reference::page());
 }
 
 #[test]
@@ -295,7 +296,7 @@ fn the_schemas_bounds_are_the_readers() {
             }
             other => panic!("{}: `{other}`", key.name),
         }
-        assert_eq!(said.get("default").is_some(), matches!(key.unsaid, Unsaid::Is(_)), "{}", key.name);
+        assert_eq!(said.get("default").is_some(), matches!(key.default, KeyDefault::Value(_)), "{}", key.name);
     }
     assert_eq!(schema["properties"]["tls"]["properties"]["names"]["default"][0], "localhost");
     assert_eq!(schema["properties"]["node"]["additionalProperties"], false);
@@ -306,13 +307,13 @@ fn every_value_is_told_with_its_layer() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("b.toml");
     std::fs::write(&path, format!("{NEEDED}zone = \"z\"\n")).unwrap();
-    let sources = Sources {
+    let sources = ConfigSources {
         file: Some(path.clone()),
         variables: vec![("BASCULE__NODE__ID".into(), "3".into())],
         flags: vec!["tls.names=a,b".into()],
-        ..Sources::default()
+        ..ConfigSources::default()
     };
-    let text = told::told(&sources, told::Form::Toml).unwrap();
+    let text = show::render(&sources, show::ConfigFormat::Toml).unwrap();
     let file = path.display();
     for line in [
         &format!("zone = \"z\" # {file}:4"),
@@ -327,15 +328,16 @@ fn every_value_is_told_with_its_layer() {
     // The printed TOML must parse back to the same settings.
     let again = folder.path().join("again.toml");
     std::fs::write(&again, &text).unwrap();
-    assert_eq!(read(&Sources { file: Some(again), ..Sources::default() }), read(&sources));
-    let json: serde_json::Value = serde_json::from_str(&told::told(&sources, told::Form::Json).unwrap()).unwrap();
+    assert_eq!(read(&ConfigSources { file: Some(again), ..ConfigSources::default() }), read(&sources));
+    let json: serde_json::Value =
+        serde_json::from_str(&show::render(&sources, show::ConfigFormat::Json).unwrap()).unwrap();
     assert_eq!(
         json["node.id"],
         serde_json::json!({"value": 3, "layer": "environment", "place": "environment BASCULE__NODE__ID"})
     );
     assert_eq!(json["limits.calls"], serde_json::json!({"value": 4096, "layer": "default", "place": null}));
-    let wrong = Sources { flags: vec!["node.id=0".into()], ..sources };
-    assert!(told::told(&wrong, told::Form::Toml).is_err());
+    let wrong = ConfigSources { flags: vec!["node.id=0".into()], ..sources };
+    assert!(show::render(&wrong, show::ConfigFormat::Toml).is_err());
 }
 
 #[test]
@@ -346,10 +348,10 @@ fn unexpanded_paths_and_invalid_names_are_refused() {
         ("[tls]\nnames = ['a, b']", "b.toml:5: `tls.names`: `a, b` is not"),
         ("[tls]\nnames = ['a:6470']", "b.toml:5: `tls.names`: `a:6470` is not"),
     ] {
-        let problems = told(&format!("{NEEDED}{more}"), &[], &[]).unwrap_err();
+        let problems = load_config(&format!("{NEEDED}{more}"), &[], &[]).unwrap_err();
         assert!(problems[0].starts_with(expected), "{problems:?}");
     }
     let windows = format!("\u{feff}{}", NEEDED.replace('\n', "\r\n"));
-    let settings = told(&windows, &[("BASCULE__LOG__LEVEL", "DEBUG\r")], &[]).unwrap();
+    let settings = load_config(&windows, &[("BASCULE__LOG__LEVEL", "DEBUG\r")], &[]).unwrap();
     assert_eq!(settings.log.level, tracing::Level::DEBUG);
 }

@@ -8,7 +8,7 @@ const FORMAT: u32 = 1;
 /// The result of a check, ordered from best to worst.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Status {
+pub enum CheckStatus {
     /// The check passed.
     Ok,
     /// The check could not run or does not apply yet.
@@ -19,7 +19,7 @@ pub enum Status {
     Fail,
 }
 
-impl Status {
+impl CheckStatus {
     const ALL: [Self; 4] = [Self::Ok, Self::Warn, Self::Fail, Self::Skipped];
 
     const fn word(self) -> &'static str {
@@ -204,75 +204,76 @@ impl Check {
 
 /// One check's outcome.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Finding {
+pub struct CheckResult {
     /// The check that ran.
     pub check: Check,
     /// The result.
-    pub status: Status,
+    pub status: CheckStatus,
     /// What the check observed.
     pub seen: String,
     /// The suggested fix, or an empty string.
     pub advice: String,
 }
 
-impl Finding {
+impl CheckResult {
     /// Creates a finding for a check that passed.
     pub fn ok(check: Check, seen: impl Into<String>) -> Self {
-        Self { check, status: Status::Ok, seen: seen.into(), advice: String::new() }
+        Self { check, status: CheckStatus::Ok, seen: seen.into(), advice: String::new() }
     }
 
     /// Creates a finding for a check that could not run.
     pub fn skipped(check: Check, reason: impl Into<String>) -> Self {
-        Self { check, status: Status::Skipped, seen: reason.into(), advice: String::new() }
+        Self { check, status: CheckStatus::Skipped, seen: reason.into(), advice: String::new() }
     }
 
     /// Creates a warning.
     pub fn warn(check: Check, seen: impl Into<String>, advice: impl Into<String>) -> Self {
-        Self { check, status: Status::Warn, seen: seen.into(), advice: advice.into() }
+        Self { check, status: CheckStatus::Warn, seen: seen.into(), advice: advice.into() }
     }
 
     /// Creates a failure.
     pub fn fail(check: Check, seen: impl Into<String>, advice: impl Into<String>) -> Self {
-        Self { check, status: Status::Fail, seen: seen.into(), advice: advice.into() }
+        Self { check, status: CheckStatus::Fail, seen: seen.into(), advice: advice.into() }
     }
 }
 
 /// The results of all checks.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Report {
+pub struct DoctorReport {
     /// The configuration file that was checked.
     pub config: Option<String>,
     /// The process id of the daemon that is using the data folder.
     pub running: Option<u32>,
     /// The findings, in the order of [`Check::ALL`].
-    pub findings: Vec<Finding>,
+    pub findings: Vec<CheckResult>,
 }
 
 #[derive(Serialize)]
-struct Written<'a> {
+struct JsonReport<'a> {
     format: u32,
     version: &'a str,
     config: Option<&'a str>,
     running_pid: Option<u32>,
-    verdict: Status,
-    findings: Vec<Row<'a>>,
+    verdict: CheckStatus,
+    findings: Vec<JsonFinding<'a>>,
 }
 
 #[derive(Serialize)]
-struct Row<'a> {
+struct JsonFinding<'a> {
     check: &'a str,
-    status: Status,
+    status: CheckStatus,
     seen: &'a str,
     why: &'a str,
     advice: &'a str,
 }
 
-impl Report {
+impl DoctorReport {
     /// Returns the worst status, ignoring skipped checks.
     #[must_use]
-    pub fn verdict(&self) -> Status {
-        let judged = self.findings.iter().map(|finding| finding.status).filter(|status| *status != Status::Skipped);
-        judged.max().unwrap_or(Status::Ok)
+    pub fn verdict(&self) -> CheckStatus {
+        let judged =
+            self.findings.iter().map(|finding| finding.status).filter(|status| *status != CheckStatus::Skipped);
+        judged.max().unwrap_or(CheckStatus::Ok)
     }
 
     /// Renders the report as JSON.
@@ -280,12 +281,12 @@ impl Report {
     /// # Errors
     /// Fails if JSON encoding fails.
     pub fn json(&self, version: &str) -> Result<String, serde_json::Error> {
-        let row = |finding: &'_ Finding| (finding.check.name(), finding.check.why(), finding.status);
+        let row = |finding: &'_ CheckResult| (finding.check.name(), finding.check.why(), finding.status);
         let rows = self.findings.iter().map(|finding| {
             let (check, why, status) = row(finding);
-            Row { check, status, seen: &finding.seen, why, advice: &finding.advice }
+            JsonFinding { check, status, seen: &finding.seen, why, advice: &finding.advice }
         });
-        let written = Written {
+        let written = JsonReport {
             format: FORMAT,
             version,
             config: self.config.as_deref(),
@@ -310,7 +311,7 @@ impl Report {
         }
         let count = |status| self.findings.iter().filter(|finding| finding.status == status).count();
         let counts: Vec<String> =
-            Status::ALL.iter().map(|status| format!("{} {}", count(*status), status.word())).collect();
+            CheckStatus::ALL.iter().map(|status| format!("{} {}", count(*status), status.word())).collect();
         text + &counts.join(", ") + "\n"
     }
 }

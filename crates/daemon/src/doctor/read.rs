@@ -16,35 +16,35 @@ use std::fs::File;
 use std::io::Read;
 use std::path::Path;
 
-use crate::ambient::Air;
 use crate::config::Settings;
-use crate::doctor::readings::{Configuration, Holder, Node, Readings, Seen};
+use crate::doctor::readings::{ConfigReadings, LockHolder, NodeReadings, Observation, Readings};
 use crate::error::Error;
 use crate::limits::SYSTEM_FILE_LIMIT_BYTES;
+use crate::system::Env;
 
 /// Collects all readings.
-pub fn read(configuration: Configuration, settings: Option<&Settings>, air: &Air) -> Readings {
-    let node = settings.map(|settings| node(settings, air));
+pub fn read(configuration: ConfigReadings, settings: Option<&Settings>, env: &Env) -> Readings {
+    let node = settings.map(|settings| node(settings, env));
     let running = match node.as_ref().map(|node| node.folder.holder) {
-        Some(Holder::Process(id)) => Some(id),
+        Some(LockHolder::Process(id)) => Some(id),
         _ => None,
     };
-    let host = host::read(running, &*air.clock);
+    let host = host::read(running, &*env.clock);
     Readings { configuration, host, node }
 }
 
-fn node(settings: &Settings, air: &Air) -> Node {
+fn node(settings: &Settings, env: &Env) -> NodeReadings {
     let folder = folder::read(settings);
     let ports = ports::read(settings.listen);
-    let root_key = folder::root_key(settings, &folder.state, air);
-    Node {
+    let root_key = folder::root_key(settings, &folder.state, env);
+    NodeReadings {
         disk: disk::read(&settings.node.data, settings.space),
         log_folder: folder::log(settings),
         keys: folder::keys(settings),
-        stored: stored::read(settings, &folder, &root_key, air),
+        stored: stored::read(settings, &folder, &root_key, env),
         root_key,
-        trust: trust::read(settings, air),
-        peers: peers::read(settings, air),
+        trust: trust::read(settings, env),
+        peers: peers::read(settings, env),
         ports,
         connections: settings.limits.connections as u64,
         election_min_ms: settings.timing.election_min_ms,
@@ -53,13 +53,13 @@ fn node(settings: &Settings, air: &Air) -> Node {
 }
 
 /// Reads a system file as text, up to a size limit.
-fn text_of(path: &Path) -> Seen<String> {
+fn text_of(path: &Path) -> Observation<String> {
     let mut text = String::new();
     let read = File::open(path).and_then(|file| file.take(SYSTEM_FILE_LIMIT_BYTES).read_to_string(&mut text));
     read.map(|_| text).map_err(|error| format!("cannot read `{}`: {error}", path.display()))
 }
 
 /// Formats an error with its chain of causes.
-fn told(error: impl Into<Error>) -> String {
+fn error_chain(error: impl Into<Error>) -> String {
     error.into().chain()
 }

@@ -4,27 +4,27 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use bascule_model::time::Millis;
-use bascule_pki::inventory::Facts;
+use bascule_pki::inventory::CertInfo;
 
 use crate::space;
 
 /// An observed value, or the reason why it is unavailable.
-pub type Seen<T> = Result<T, String>;
+pub type Observation<T> = Result<T, String>;
 
 /// All readings.
 #[derive(Debug, Clone)]
 pub struct Readings {
     /// The configuration.
-    pub configuration: Configuration,
+    pub configuration: ConfigReadings,
     /// The machine, and the resource limits of the daemon or of this process.
-    pub host: Host,
+    pub host: HostReadings,
     /// Readings that depend on the configuration. `None` if the configuration is invalid.
-    pub node: Option<Node>,
+    pub node: Option<NodeReadings>,
 }
 
 /// The result of loading the configuration.
 #[derive(Debug, Clone, Default)]
-pub struct Configuration {
+pub struct ConfigReadings {
     /// The configuration file. `None` if no file was given or found at the default path.
     pub file: Option<PathBuf>,
     /// The configuration errors.
@@ -32,52 +32,52 @@ pub struct Configuration {
 }
 
 /// A resource limit; `None` means unlimited.
-pub type Limit = Option<u64>;
+pub type ResourceLimit = Option<u64>;
 
 /// Readings about the machine.
 #[derive(Debug, Clone)]
-pub struct Host {
+pub struct HostReadings {
     /// The limit on open files.
-    pub open_files_limit: Seen<Limit>,
+    pub open_files_limit: Observation<ResourceLimit>,
     /// The size limit for core dumps.
-    pub core_limit_bytes: Seen<Limit>,
+    pub core_limit_bytes: Observation<ResourceLimit>,
     /// The kernel's `core_pattern` setting.
-    pub core_pattern: Seen<String>,
+    pub core_pattern: Observation<String>,
     /// Devices and files that pages are swapped to.
-    pub swaps: Seen<Vec<String>>,
+    pub swaps: Observation<Vec<String>>,
     /// The swap limit of the daemon's cgroup.
-    pub swap_limit_bytes: Seen<Limit>,
+    pub swap_limit_bytes: Observation<ResourceLimit>,
     /// The memory limit of the daemon's cgroup.
-    pub memory_limit_bytes: Seen<Limit>,
+    pub memory_limit_bytes: Observation<ResourceLimit>,
     /// The machine's total memory.
-    pub memory_bytes: Seen<u64>,
+    pub memory_bytes: Observation<u64>,
     /// The system time.
     pub wall: Millis,
     /// Whether the clock is known to be synchronized.
-    pub synchronised: Seen<bool>,
+    pub synchronised: Observation<bool>,
 }
 
 /// Readings that depend on the configuration.
 #[derive(Debug, Clone)]
-pub struct Node {
+pub struct NodeReadings {
     /// The data folder.
-    pub folder: DataFolder,
+    pub folder: DataDirReadings,
     /// The log target directory, if configured.
-    pub log_folder: Option<LogFolder>,
+    pub log_folder: Option<LogDirReadings>,
     /// The disk of the data folder.
-    pub disk: Disk,
+    pub disk: DiskReadings,
     /// The key files.
     pub keys: Vec<KeyFile>,
     /// Whether the root key decrypts the node keys.
-    pub root_key: Seen<Opened>,
+    pub root_key: Observation<RootKeyMatch>,
     /// Whether a node can start from the databases.
-    pub stored: Seen<Stored>,
+    pub stored: Observation<DatabaseHealth>,
     /// Certificates.
-    pub trust: Trust,
+    pub trust: TlsReadings,
     /// The other nodes.
-    pub peers: Peers,
+    pub peers: PeerReadings,
     /// The gRPC and admin ports.
-    pub ports: [Port; 2],
+    pub ports: [PortReadings; 2],
     /// `limits.connections`.
     pub connections: u64,
     /// `raft.election_min_ms`.
@@ -86,47 +86,47 @@ pub struct Node {
 
 /// Readings about the data folder.
 #[derive(Debug, Clone)]
-pub struct DataFolder {
+pub struct DataDirReadings {
     /// The directory's path.
     pub path: PathBuf,
     /// Whether the directory is initialized and valid.
-    pub state: State,
+    pub state: DataDirState,
     /// Permission bits and owner's uid.
-    pub access: Seen<Access>,
+    pub access: Observation<FileAccess>,
     /// The holder of the directory lock.
-    pub holder: Holder,
+    pub holder: LockHolder,
 }
 
 /// Readings about the log target directory.
 #[derive(Debug, Clone)]
-pub struct LogFolder {
+pub struct LogDirReadings {
     /// The directory's path.
     pub path: PathBuf,
     /// Whether the directory is inside the data folder after resolving symbolic links.
     pub inside: bool,
     /// The mode and owner, or `None` if the directory does not exist.
-    pub access: Seen<Option<Access>>,
+    pub access: Observation<Option<FileAccess>>,
 }
 
 /// The state of a data folder.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum State {
+pub enum DataDirState {
     /// The directory is missing or empty.
-    Unmade,
+    Uninitialized,
     /// The directory is initialized and matches the configuration.
-    Made {
+    Initialized {
         /// The cluster id.
         cluster: String,
     },
     /// The directory is invalid, for the given reason.
-    Wrong(String),
+    Invalid(String),
     /// This user lacks permission to inspect the directory.
-    Unseen(String),
+    Inaccessible(String),
 }
 
 /// Mode and owner.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Access {
+pub struct FileAccess {
     /// Permission bits.
     pub mode: u32,
     /// The owner's uid.
@@ -137,32 +137,32 @@ pub struct Access {
 
 /// The holder of a data folder's lock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Holder {
+pub enum LockHolder {
     /// The directory is not locked.
-    Nobody,
+    Unlocked,
     /// The process with this id.
     Process(u32),
     /// A process whose id is not visible in this PID namespace.
-    Somebody,
+    UnknownProcess,
 }
 
 /// Readings about the data disk.
 #[derive(Debug, Clone)]
-pub struct Disk {
+pub struct DiskReadings {
     /// The inspected path: the data folder or its nearest existing ancestor.
     pub at: PathBuf,
     /// The file system's magic number.
-    pub kind: Seen<u64>,
+    pub kind: Observation<u64>,
     /// Whether the file system is mounted read-only.
     pub read_only: bool,
     /// Bytes available to this user, and total bytes.
-    pub bytes: Seen<(u64, u64)>,
+    pub bytes: Observation<(u64, u64)>,
     /// The configured free space thresholds.
-    pub limits: space::Limits,
+    pub limits: space::SpaceThresholds,
     /// Free and total inodes. The total is zero if the file system does not count them.
-    pub inodes: Seen<(u64, u64)>,
+    pub inodes: Observation<(u64, u64)>,
     /// The latency of each test sync, in microseconds.
-    pub syncs_us: Seen<Vec<u64>>,
+    pub syncs_us: Observation<Vec<u64>>,
 }
 
 /// Readings about a key file.
@@ -173,12 +173,12 @@ pub struct KeyFile {
     /// Whether the node needs this key to run.
     pub needed: bool,
     /// The mode and owner, or `None` if the file does not exist.
-    pub access: Seen<Option<Access>>,
+    pub access: Observation<Option<FileAccess>>,
 }
 
 /// The result of decrypting the node keys with the root key.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Opened {
+pub enum RootKeyMatch {
     /// Decryption succeeded.
     Yes,
     /// Decryption failed, or the root key is invalid.
@@ -187,9 +187,9 @@ pub enum Opened {
 
 /// The state of the databases.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Stored {
+pub enum DatabaseHealth {
     /// All acknowledged writes are present.
-    Whole {
+    Intact {
         /// Unsynced file tails that the next start will truncate.
         cuts: Vec<String>,
         /// Whether every row was read within the time limit.
@@ -206,28 +206,28 @@ pub const OWN_AUTHORITY: &str = "cluster CA";
 
 /// Readings about certificates.
 #[derive(Debug, Clone)]
-pub struct Trust {
+pub struct TlsReadings {
     /// Whether the API certificates are managed externally.
-    pub foreign: bool,
+    pub external: bool,
     /// Whether the listener can load its certificates. The outer error means that they are not yet created or not
     /// accessible.
-    pub listener: Seen<Result<(), String>>,
+    pub listener: Observation<Result<(), String>>,
     /// The certificate files.
-    pub files: Vec<Chain>,
+    pub files: Vec<CertFile>,
     /// The earliest expiry of any revocation list.
     pub lists_until_unix_s: Option<i64>,
     /// Whether the node can renew certificates from the cluster CA. The outer error means that this could not be
     /// checked.
-    pub renewal: Seen<Result<(), String>>,
+    pub renewal: Observation<Result<(), String>>,
     /// The result of loading the CA certificates for targets.
     pub targets: Result<(), String>,
     /// The result of a handshake with the operator certificate, for each server name.
-    pub handshakes: Seen<Vec<(String, Result<(), String>)>>,
+    pub handshakes: Observation<Vec<(String, Result<(), String>)>>,
 }
 
 /// The certificates of one file.
 #[derive(Debug, Clone)]
-pub struct Chain {
+pub struct CertFile {
     /// The file's purpose, as shown in the report.
     pub purpose: &'static str,
     /// The file's path.
@@ -235,35 +235,35 @@ pub struct Chain {
     /// Whether the certificates are independent, so that an expired one is skipped and the rest still work.
     pub bundle: bool,
     /// The parsed certificates, or the reason why the file cannot be read.
-    pub facts: Seen<Vec<Facts>>,
+    pub facts: Observation<Vec<CertInfo>>,
 }
 
 /// Readings about peers.
 #[derive(Debug, Clone)]
-pub struct Peers {
+pub struct PeerReadings {
     /// The peer port, or `None` if there is no peer listener.
-    pub port: Option<Port>,
+    pub port: Option<PortReadings>,
     /// The node id that peers would accept the certificate for, or why they would reject it. The outer error means that
     /// this could not be checked.
-    pub certificate: Seen<Result<u64, String>>,
+    pub certificate: Observation<Result<u64, String>>,
     /// The responses of the probed peers.
-    pub seeds: Seen<Vec<Seed>>,
+    pub seeds: Observation<Vec<PeerProbe>>,
 }
 
 /// A node whose address is configured.
 #[derive(Debug, Clone)]
-pub struct Seed {
+pub struct PeerProbe {
     /// The node id.
     pub node: u64,
     /// The peer address.
     pub address: String,
     /// The peer's response.
-    pub answer: Seen<Answer>,
+    pub answer: Observation<ProbeResponse>,
 }
 
 /// A peer's response to a probe.
 #[derive(Debug, Clone)]
-pub struct Answer {
+pub struct ProbeResponse {
     /// How far the peer's clock is ahead of this machine's, in milliseconds.
     pub clock_ahead_ms: i64,
     /// The peer's version.
@@ -272,26 +272,26 @@ pub struct Answer {
 
 /// Readings about a listen port.
 #[derive(Debug, Clone)]
-pub struct Port {
+pub struct PortReadings {
     /// The configuration key that sets the address.
     pub key: &'static str,
     /// The address.
     pub address: SocketAddr,
     /// The result of a test bind.
-    pub tried: Tried,
+    pub tried: BindResult,
     /// The readiness response, if this is the admin port and it is in use.
     pub answer: Option<Result<(), String>>,
 }
 
 /// The result of a test bind.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Tried {
+pub enum BindResult {
     /// The port is available.
     Free,
     /// The system chooses the port.
-    Chosen,
+    Ephemeral,
     /// The port is in use.
-    Held,
+    InUse,
     /// Permission was denied.
     Denied,
     /// No interface has this address.

@@ -3,23 +3,24 @@
 use std::path::{Path, PathBuf};
 
 use bascule_model::time::Millis;
-use bascule_pki::inventory::Facts;
+use bascule_pki::inventory::CertInfo;
 
-use super::finding::{Check, Finding};
-use super::judge::judge;
+use super::checks::evaluate;
+use super::finding::{Check, CheckResult};
 use super::readings::{
-    Access, Answer, Chain, DataFolder, Disk, Holder, Host, KeyFile, LogFolder, Node, Opened, Peers, Port, Readings,
-    Seed, Seen, State, Stored, Tried, Trust,
+    BindResult, CertFile, DataDirReadings, DataDirState, DatabaseHealth, DiskReadings, FileAccess, HostReadings,
+    KeyFile, LockHolder, LogDirReadings, NodeReadings, Observation, PeerProbe, PeerReadings, PortReadings,
+    ProbeResponse, Readings, RootKeyMatch, TlsReadings,
 };
 use super::*;
-use crate::space::{Limit, Limits};
+use crate::space::{SpaceThreshold, SpaceThresholds};
 
 const NOW_S: i64 = 1_795_426_200;
 const DAY_S: i64 = 86_400;
 const GIB: u64 = 1 << 30;
 
-fn facts(from_days: i64, to_days: i64) -> Facts {
-    Facts {
+fn facts(from_days: i64, to_days: i64) -> CertInfo {
+    CertInfo {
         subject: "CN=a".to_owned(),
         serial: vec![1],
         not_before_unix_s: NOW_S + from_days * DAY_S,
@@ -29,8 +30,8 @@ fn facts(from_days: i64, to_days: i64) -> Facts {
     }
 }
 
-fn host() -> Host {
-    Host {
+fn host() -> HostReadings {
+    HostReadings {
         open_files_limit: Ok(Some(65_536)),
         core_limit_bytes: Ok(Some(0)),
         core_pattern: Ok("core".to_owned()),
@@ -43,45 +44,50 @@ fn host() -> Host {
     }
 }
 
-fn node() -> Node {
+fn node() -> NodeReadings {
     let key = |path: &str, needed| KeyFile {
         path: path.into(),
         needed,
-        access: Ok(Some(Access { mode: 0o600, owner: 990, group: 1 })),
+        access: Ok(Some(FileAccess { mode: 0o600, owner: 990, group: 1 })),
     };
-    let port = |key, address: &str| Port { key, address: address.parse().unwrap(), tried: Tried::Held, answer: None };
-    let chain = |purpose, path: &str, days| Chain {
+    let port = |key, address: &str| PortReadings {
+        key,
+        address: address.parse().unwrap(),
+        tried: BindResult::InUse,
+        answer: None,
+    };
+    let chain = |purpose, path: &str, days| CertFile {
         purpose,
         path: path.into(),
         bundle: purpose != "server's certificate",
         facts: Ok(vec![facts(-1, days)]),
     };
-    Node {
-        folder: DataFolder {
+    NodeReadings {
+        folder: DataDirReadings {
             path: "/var/lib/bascule".into(),
-            state: State::Made { cluster: "0707".to_owned() },
-            access: Ok(Access { mode: 0o700, owner: 990, group: 1 }),
-            holder: Holder::Process(4_242),
+            state: DataDirState::Initialized { cluster: "0707".to_owned() },
+            access: Ok(FileAccess { mode: 0o700, owner: 990, group: 1 }),
+            holder: LockHolder::Process(4_242),
         },
         log_folder: None,
-        disk: Disk {
+        disk: DiskReadings {
             at: "/var/lib/bascule".into(),
             kind: Ok(0xEF53),
             read_only: false,
             bytes: Ok((60 * GIB, 100 * GIB)),
-            limits: Limits {
-                warn: Limit::read("15%,20GiB").unwrap(),
-                refuse: Limit::read("10%,5GiB").unwrap(),
-                pause: Limit::read("5%,1GiB").unwrap(),
+            limits: SpaceThresholds {
+                warn: SpaceThreshold::parse("15%,20GiB").unwrap(),
+                refuse: SpaceThreshold::parse("10%,5GiB").unwrap(),
+                pause: SpaceThreshold::parse("5%,1GiB").unwrap(),
             },
             inodes: Ok((900_000, 1_000_000)),
             syncs_us: Ok(vec![900, 1_100, 4_000, 1_000]),
         },
         keys: vec![key("/etc/bascule/keys/root.key", true), key("/etc/bascule/pki/operator.key", false)],
-        root_key: Ok(Opened::Yes),
+        root_key: Ok(RootKeyMatch::Yes),
         stored: Err("a basculed runs on it".to_owned()),
-        trust: Trust {
-            foreign: false,
+        trust: TlsReadings {
+            external: false,
             listener: Ok(Ok(())),
             files: vec![
                 chain("server's certificate", "/etc/bascule/pki/server.pem", 364),
@@ -94,9 +100,9 @@ fn node() -> Node {
         },
         ports: [
             port("listen.grpc", "127.0.0.1:6470"),
-            Port { answer: Some(Ok(())), ..port("listen.admin", "127.0.0.1:6472") },
+            PortReadings { answer: Some(Ok(())), ..port("listen.admin", "127.0.0.1:6472") },
         ],
-        peers: Peers {
+        peers: PeerReadings {
             port: Some(port("listen.peer", "127.0.0.1:6473")),
             certificate: Ok(Ok(1)),
             seeds: Ok(vec![seed(2, 3), seed(3, -20)]),
@@ -106,40 +112,40 @@ fn node() -> Node {
     }
 }
 
-fn seed(node: u64, clock_ahead_ms: i64) -> Seed {
-    let answer = Ok(Answer { clock_ahead_ms, build: "0.0.0".to_owned() });
-    Seed { node, address: format!("n{node}:6473"), answer }
+fn seed(node: u64, clock_ahead_ms: i64) -> PeerProbe {
+    let answer = Ok(ProbeResponse { clock_ahead_ms, build: "0.0.0".to_owned() });
+    PeerProbe { node, address: format!("n{node}:6473"), answer }
 }
 
 fn readings() -> Readings {
     let file = Some(PathBuf::from("/etc/bascule/basculed.toml"));
-    Readings { configuration: Configuration { file, problems: Vec::new() }, host: host(), node: Some(node()) }
+    Readings { configuration: ConfigReadings { file, problems: Vec::new() }, host: host(), node: Some(node()) }
 }
 
-fn report(change: impl FnOnce(&mut Readings)) -> Report {
+fn report(change: impl FnOnce(&mut Readings)) -> DoctorReport {
     let mut readings = readings();
     change(&mut readings);
-    judge(&readings, Asked::default())
+    evaluate(&readings, CheckOptions::default())
 }
 
-fn found(report: &Report, check: Check) -> &Finding {
+fn found(report: &DoctorReport, check: Check) -> &CheckResult {
     report.findings.iter().find(|finding| finding.check == check).unwrap()
 }
 
 /// Applies `change`, then asserts the check's status, that its text contains `words`, and that any problem comes with
 /// advice.
 #[track_caller]
-fn check(check: Check, status: Status, words: &str, change: impl FnOnce(&mut Readings)) {
+fn check(check: Check, status: CheckStatus, words: &str, change: impl FnOnce(&mut Readings)) {
     let report = report(change);
     let finding = found(&report, check);
     assert_eq!(finding.status, status, "{finding:?}");
     assert!(finding.seen.contains(words), "`{words}` in {finding:?}");
     let silent = finding.advice.is_empty();
-    assert_eq!(silent, matches!(status, Status::Ok | Status::Skipped), "{finding:?}");
+    assert_eq!(silent, matches!(status, CheckStatus::Ok | CheckStatus::Skipped), "{finding:?}");
     assert_eq!(report.findings.len(), Check::ALL.len());
 }
 
-fn of_node(change: impl FnOnce(&mut Node)) -> impl FnOnce(&mut Readings) {
+fn of_node(change: impl FnOnce(&mut NodeReadings)) -> impl FnOnce(&mut Readings) {
     |readings| change(readings.node.as_mut().unwrap())
 }
 
@@ -153,15 +159,15 @@ fn every_check_is_told_once_and_in_order() {
     });
     let told: Vec<Check> = report.findings.iter().map(|finding| finding.check).collect();
     assert_eq!(told, Check::ALL);
-    assert_eq!(report.verdict(), Status::Fail);
-    assert_eq!(found(&report, Check::DiskSpace).status, Status::Skipped);
+    assert_eq!(report.verdict(), CheckStatus::Fail);
+    assert_eq!(found(&report, Check::DiskSpace).status, CheckStatus::Skipped);
 }
 
 #[test]
 fn the_machine_is_judged() {
-    use Status::{Fail, Ok as Well, Skipped, Warn};
-    type Change = fn(&mut Host);
-    let rows: [(Check, Status, &str, Change); 20] = [
+    use CheckStatus::{Fail, Ok as Well, Skipped, Warn};
+    type Change = fn(&mut HostReadings);
+    let rows: [(Check, CheckStatus, &str, Change); 20] = [
         (Check::OpenFiles, Well, "65536", |_| {}),
         (Check::OpenFiles, Well, "no limit", |host| host.open_files_limit = Ok(None)),
         (Check::OpenFiles, Warn, "16384", |host| host.open_files_limit = Ok(Some(16_384))),
@@ -197,9 +203,9 @@ fn the_machine_is_judged() {
 
 #[test]
 fn the_disk_is_judged() {
-    use Status::{Fail, Ok as Well, Skipped, Warn};
-    type Change = fn(&mut Disk);
-    let rows: [(Check, Status, &str, Change); 20] = [
+    use CheckStatus::{Fail, Ok as Well, Skipped, Warn};
+    type Change = fn(&mut DiskReadings);
+    let rows: [(Check, CheckStatus, &str, Change); 20] = [
         (Check::FileSystem, Well, "ext4", |_| {}),
         (Check::FileSystem, Warn, "tmpfs", |disk| disk.kind = Ok(0x0102_1994)),
         (Check::FileSystem, Warn, "overlay", |disk| disk.kind = Ok(0x794C_7630)),
@@ -226,29 +232,31 @@ fn the_disk_is_judged() {
     }
 }
 
-fn log(inside: bool, access: Seen<Option<(u32, u32)>>) -> Option<LogFolder> {
-    let access = access.map(|access| access.map(|(mode, owner)| Access { mode, owner, group: 1 }));
-    Some(LogFolder { path: "/var/log/bascule".into(), inside, access })
+fn log(inside: bool, access: Observation<Option<(u32, u32)>>) -> Option<LogDirReadings> {
+    let access = access.map(|access| access.map(|(mode, owner)| FileAccess { mode, owner, group: 1 }));
+    Some(LogDirReadings { path: "/var/log/bascule".into(), inside, access })
 }
 
 #[test]
 fn folder_keys_and_ports_are_judged() {
-    use Status::{Fail, Ok as Well, Skipped, Warn};
-    type Change = fn(&mut Node);
+    use CheckStatus::{Fail, Ok as Well, Skipped, Warn};
+    type Change = fn(&mut NodeReadings);
     let down: Change = |node| {
-        node.folder.holder = Holder::Nobody;
-        node.ports.iter_mut().for_each(|port| port.tried = Tried::Free);
+        node.folder.holder = LockHolder::Unlocked;
+        node.ports.iter_mut().for_each(|port| port.tried = BindResult::Free);
     };
-    let rows: [(Check, Status, &str, Change); 33] = [
+    let rows: [(Check, CheckStatus, &str, Change); 33] = [
         (Check::GrpcPort, Skipped, "lacks permission to check", |node| {
-            node.folder.state = State::Unseen("no".to_owned())
+            node.folder.state = DataDirState::Inaccessible("no".to_owned())
         }),
         (Check::DataFolder, Well, "process 4242 is using it", |_| {}),
         (Check::DataFolder, Well, "no basculed is using it", down),
-        (Check::DataFolder, Skipped, "run `basculed init`", |node| node.folder.state = State::Unmade),
-        (Check::DataFolder, Skipped, "no", |node| node.folder.state = State::Unseen("no".to_owned())),
-        (Check::DataFolder, Fail, "bad", |node| node.folder.state = State::Wrong("bad".to_owned())),
-        (Check::DataFolder, Warn, "0755", |node| node.folder.access = Ok(Access { mode: 0o755, owner: 990, group: 1 })),
+        (Check::DataFolder, Skipped, "run `basculed init`", |node| node.folder.state = DataDirState::Uninitialized),
+        (Check::DataFolder, Skipped, "no", |node| node.folder.state = DataDirState::Inaccessible("no".to_owned())),
+        (Check::DataFolder, Fail, "bad", |node| node.folder.state = DataDirState::Invalid("bad".to_owned())),
+        (Check::DataFolder, Warn, "0755", |node| {
+            node.folder.access = Ok(FileAccess { mode: 0o755, owner: 990, group: 1 })
+        }),
         (Check::LogFolder, Well, "the daemon's log", |_| {}),
         (Check::LogFolder, Well, "created at startup", |node| node.log_folder = log(false, Ok(None))),
         (Check::LogFolder, Well, "exists", |node| node.log_folder = log(false, Ok(Some((0o750, 990))))),
@@ -257,35 +265,37 @@ fn folder_keys_and_ports_are_judged() {
         (Check::LogFolder, Skipped, "no", |node| node.log_folder = log(false, Err("no".to_owned()))),
         (Check::KeyFiles, Well, "2 found", |_| {}),
         (Check::KeyFiles, Fail, "mode 0640", |node| {
-            node.keys[0].access = Ok(Some(Access { mode: 0o640, owner: 990, group: 1 }))
+            node.keys[0].access = Ok(Some(FileAccess { mode: 0o640, owner: 990, group: 1 }))
         }),
         (Check::KeyFiles, Fail, "mode 0604", |node| {
-            node.keys[1].access = Ok(Some(Access { mode: 0o604, owner: 0, group: 1 }))
+            node.keys[1].access = Ok(Some(FileAccess { mode: 0o604, owner: 0, group: 1 }))
         }),
         (Check::KeyFiles, Fail, "belongs to user 0", |node| {
-            node.keys[0].access = Ok(Some(Access { mode: 0o600, owner: 0, group: 1 }));
+            node.keys[0].access = Ok(Some(FileAccess { mode: 0o600, owner: 0, group: 1 }));
         }),
         (Check::KeyFiles, Well, "2 found", |node| {
-            node.keys[1].access = Ok(Some(Access { mode: 0o400, owner: 0, group: 1 }))
+            node.keys[1].access = Ok(Some(FileAccess { mode: 0o400, owner: 0, group: 1 }))
         }),
         (Check::KeyFiles, Fail, "root.key` is missing", |node| node.keys[0].access = Ok(None)),
         (Check::KeyFiles, Well, "1 found", |node| node.keys[1].access = Ok(None)),
         (Check::KeyFiles, Skipped, "no key files exist yet", |node| {
-            node.folder.state = State::Unmade;
+            node.folder.state = DataDirState::Uninitialized;
             node.keys.iter_mut().for_each(|key| key.access = Ok(None));
         }),
         (Check::KeyFiles, Skipped, "no", |node| node.keys[0].access = Err("no".to_owned())),
-        (Check::RootKey, Fail, "other", |node| node.root_key = Ok(Opened::No("other".to_owned()))),
+        (Check::RootKey, Fail, "other", |node| node.root_key = Ok(RootKeyMatch::No("other".to_owned()))),
         (Check::RootKey, Skipped, "no", |node| node.root_key = Err("no".to_owned())),
         (Check::GrpcPort, Well, "in use, and basculed is running", |_| {}),
         (Check::GrpcPort, Well, "is free", down),
-        (Check::GrpcPort, Warn, "nothing is listening", |node| node.ports[0].tried = Tried::Free),
-        (Check::GrpcPort, Fail, "another process", |node| node.folder.holder = Holder::Nobody),
-        (Check::GrpcPort, Fail, "lacks permission to listen", |node| node.ports[0].tried = Tried::Denied),
-        (Check::GrpcPort, Fail, "not an address of this machine", |node| node.ports[0].tried = Tried::NoSuchAddress),
+        (Check::GrpcPort, Warn, "nothing is listening", |node| node.ports[0].tried = BindResult::Free),
+        (Check::GrpcPort, Fail, "another process", |node| node.folder.holder = LockHolder::Unlocked),
+        (Check::GrpcPort, Fail, "lacks permission to listen", |node| node.ports[0].tried = BindResult::Denied),
+        (Check::GrpcPort, Fail, "not an address of this machine", |node| {
+            node.ports[0].tried = BindResult::NoSuchAddress
+        }),
         (Check::AdminPort, Well, "is ready", |_| {}),
         (Check::AdminPort, Warn, "starting", |node| node.ports[1].answer = Some(Err("it is starting".to_owned()))),
-        (Check::AdminPort, Well, "picked at startup", |node| node.ports[1].tried = Tried::Chosen),
+        (Check::AdminPort, Well, "picked at startup", |node| node.ports[1].tried = BindResult::Ephemeral),
     ];
     for (what, status, words, change) in rows {
         check(what, status, words, of_node(change));
@@ -294,17 +304,17 @@ fn folder_keys_and_ports_are_judged() {
 
 #[test]
 fn stored_data_is_judged() {
-    use Status::{Fail, Ok as Well, Skipped};
+    use CheckStatus::{Fail, Ok as Well, Skipped};
     let whole = |cuts: &[&str], is_read_through| {
         let cuts = cuts.iter().map(|&cut| cut.to_owned()).collect();
-        Ok(Stored::Whole { cuts, is_read_through })
+        Ok(DatabaseHealth::Intact { cuts, is_read_through })
     };
     let rows = [
         (Skipped, "runs on it", Err("a basculed runs on it".to_owned())),
         (Well, "every row was read", whole(&[], true)),
         (Well, "before the time limit", whole(&[], false)),
         (Well, "unsynced data: `a.log` from byte 9 on, zeros;", whole(&["`a.log` from byte 9 on, zeros"], true)),
-        (Fail, "byte 7 of `b.log`", Ok(Stored::Damaged("missing at byte 7 of `b.log`".to_owned()))),
+        (Fail, "byte 7 of `b.log`", Ok(DatabaseHealth::Damaged("missing at byte 7 of `b.log`".to_owned()))),
     ];
     for (status, words, stored) in rows {
         check(Check::StoredData, status, words, of_node(|node| node.stored = stored));
@@ -313,9 +323,9 @@ fn stored_data_is_judged() {
 
 #[test]
 fn certificates_are_judged() {
-    use Status::{Fail, Ok as Well, Skipped, Warn};
-    type Change = fn(&mut Trust);
-    let rows: [(Check, Status, &str, Change); 21] = [
+    use CheckStatus::{Fail, Ok as Well, Skipped, Warn};
+    type Change = fn(&mut TlsReadings);
+    let rows: [(Check, CheckStatus, &str, Change); 21] = [
         (Check::Certificates, Well, "revocation lists are usable", |_| {}),
         (Check::TargetTrust, Well, "targets are usable", |_| {}),
         (Check::TargetTrust, Fail, "no authority", |trust| trust.targets = Err("no authority".to_owned())),
@@ -345,7 +355,7 @@ fn certificates_are_judged() {
             trust.files[1].facts = Ok(vec![facts(-3_290, 360)])
         }),
         (Check::CertificateExpiry, Well, "", |trust| {
-            (trust.foreign, trust.files[1].facts) = (true, Ok(vec![facts(-3_290, 360)]));
+            (trust.external, trust.files[1].facts) = (true, Ok(vec![facts(-3_290, 360)]));
         }),
         (Check::CertificateRenewal, Well, "months before", |_| {}),
         (Check::CertificateRenewal, Warn, "no key", |trust| trust.renewal = Ok(Err("no key".to_owned()))),
@@ -358,25 +368,25 @@ fn certificates_are_judged() {
     for (what, status, words, change) in rows {
         check(what, status, words, of_node(|node| change(&mut node.trust)));
     }
-    let asked = Asked { expiry_seconds: Some(400 * DAY_S) };
-    let report = judge(&readings(), asked);
+    let options = CheckOptions { expiry_seconds: Some(400 * DAY_S) };
+    let report = evaluate(&readings(), options);
     assert_eq!(found(&report, Check::CertificateExpiry).status, Warn);
     assert_eq!((exit(&report, FailOn::Warn), exit(&report, FailOn::Fail)), (EXIT_WARN, 0));
 }
 
 #[test]
 fn the_other_nodes_are_judged() {
-    use Status::{Fail, Ok as Well, Skipped, Warn};
-    type Change = fn(&mut Peers);
+    use CheckStatus::{Fail, Ok as Well, Skipped, Warn};
+    type Change = fn(&mut PeerReadings);
     let alone: Change = |peers| {
         let why = || "the node is alone".to_owned();
-        *peers = Peers { port: None, certificate: Err(why()), seeds: Err(why()) };
+        *peers = PeerReadings { port: None, certificate: Err(why()), seeds: Err(why()) };
     };
-    let rows: [(Check, Status, &str, Change); 16] = [
+    let rows: [(Check, CheckStatus, &str, Change); 16] = [
         (Check::PeerPort, Well, "127.0.0.1:6473 is in use, and basculed is running", |_| {}),
         (Check::PeerPort, Well, "no peer listener", alone),
         (Check::PeerPort, Fail, "not an address of this machine", |peers| {
-            peers.port.as_mut().unwrap().tried = Tried::NoSuchAddress;
+            peers.port.as_mut().unwrap().tried = BindResult::NoSuchAddress;
         }),
         (Check::PeerCertificate, Well, "valid for node 1", |_| {}),
         (Check::PeerCertificate, Fail, "it is node 2's", |peers| {
@@ -387,7 +397,7 @@ fn the_other_nodes_are_judged() {
         (Check::Peers, Skipped, "no other nodes", |peers| peers.seeds = Ok(Vec::new())),
         (Check::Peers, Skipped, "alone", alone),
         (Check::Peers, Warn, "node 3 at `n3:6473`: gone", |peers| {
-            let gone = Seed { answer: Err("gone".to_owned()), ..seed(3, 0) };
+            let gone = PeerProbe { answer: Err("gone".to_owned()), ..seed(3, 0) };
             peers.seeds = Ok(vec![seed(2, 0), gone]);
         }),
         (Check::PeerClocks, Well, "node 3 is ahead by -20 ms", |_| {}),
@@ -405,17 +415,17 @@ fn the_other_nodes_are_judged() {
 #[test]
 fn without_a_file_defaults_are_looked_at() {
     let report = report(|readings| readings.configuration.file = None);
-    assert_eq!(found(&report, Check::Configuration).status, Status::Skipped);
-    assert_eq!((report.verdict(), exit(&report, FailOn::Warn)), (Status::Ok, 0));
+    assert_eq!(found(&report, Check::Configuration).status, CheckStatus::Skipped);
+    assert_eq!((report.verdict(), exit(&report, FailOn::Warn)), (CheckStatus::Ok, 0));
 }
 
 /// Builds a report with every status, for the golden files that pin the output format for scripts.
-fn mixed() -> Report {
+fn mixed() -> DoctorReport {
     report(|readings| {
         readings.host.swaps = Ok(vec!["/dev/dm-1".to_owned()]);
         readings.host.synchronised = Err("nobody says".to_owned());
         let node = readings.node.as_mut().unwrap();
-        node.keys[0].access = Ok(Some(Access { mode: 0o640, owner: 990, group: 1 }));
+        node.keys[0].access = Ok(Some(FileAccess { mode: 0o640, owner: 990, group: 1 }));
     })
 }
 
@@ -436,9 +446,9 @@ fn what_is_said_is_stable() {
 #[test]
 fn spans_are_read() {
     for (text, seconds) in [("30d", Some(2_592_000)), ("12h", Some(43_200)), ("1m", Some(60)), ("45s", Some(45))] {
-        assert_eq!(span(text).ok(), seconds, "{text}");
+        assert_eq!(parse_duration(text).ok(), seconds, "{text}");
     }
     for text in ["", "30", "d", "-1d", "1dd", "1.5h", "1w", "99999999999s"] {
-        assert!(span(text).is_err(), "{text}");
+        assert!(parse_duration(text).is_err(), "{text}");
     }
 }

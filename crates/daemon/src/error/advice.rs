@@ -10,7 +10,7 @@ use crate::space;
 impl Error {
     /// Formats the error, its causes and the advice on one line.
     #[must_use]
-    pub fn explained(&self) -> String {
+    pub fn with_advice(&self) -> String {
         let what = self.chain();
         match self.advice() {
             "" => what,
@@ -22,12 +22,14 @@ impl Error {
     fn advice(&self) -> &'static str {
         match self {
             Self::Config(_) => "Fix these errors, then verify the configuration with `basculed check`",
-            Self::Plant { .. } => "Unset the variable",
-            Self::Present { .. } => "Choose other paths, or move these away if they are no longer needed",
-            Self::NotWhole { .. } => {
+            Self::InjectedFault { .. } => "Unset the variable",
+            Self::PathsExist { .. } => "Choose other paths, or move these away if they are no longer needed",
+            Self::InconsistentDataDir { .. } => {
                 "Restore the data folder, or replace the node: docs/troubleshooting.md#data-folder-lost"
             }
-            Self::Differs { .. } => "Correct the configuration, or point `node.data` to the matching data folder",
+            Self::IdentityMismatch { .. } => {
+                "Correct the configuration, or point `node.data` to the matching data folder"
+            }
             Self::InUse { .. } => "Stop the other process first, or use another data folder",
             Self::NotLoopback { .. } => {
                 "Use 127.0.0.1 or [::1], or set up a node for remote clients with `basculed init`"
@@ -43,9 +45,9 @@ impl Error {
                  reissues the node's certificates"
             }
             Self::Egress(_) => "Correct the ranges",
-            Self::File { source, .. } => of_file(source),
-            Self::Socket { source, .. } => of_socket(source),
-            Self::Storage(_) | Self::Rows { .. } | Self::Disk { .. } => of_disk(&self.chain()),
+            Self::File { source, .. } => file_advice(source),
+            Self::Socket { source, .. } => socket_advice(source),
+            Self::Storage(_) | Self::Rows { .. } | Self::Disk { .. } => disk_advice(&self.chain()),
             Self::Groups(StartError::Timing { .. }) => "Correct the section `[raft]` of the configuration",
             Self::Groups(_) | Self::GroupStopped { .. } | Self::Init { .. } => {
                 "Start the node again. If the error repeats, run `basculed doctor` and see \
@@ -54,7 +56,7 @@ impl Error {
             Self::Entropy(_) | Self::Metrics { .. } | Self::System { .. } => {
                 "Check the process limits on threads, open files and memory, and run `basculed doctor`"
             }
-            Self::Panicked { .. } | Self::Ended(_) => {
+            Self::Panicked { .. } | Self::TaskExited(_) => {
                 "This is a bug in basculed; please report this line. After a restart, the node recovers from \
                  its logs"
             }
@@ -70,16 +72,16 @@ impl Error {
             | Self::LossOfMember { .. }
             | Self::LossInCluster { .. }
             | Self::Damaged(_)
-            | Self::DamageMet { .. }
-            | Self::Outcast { .. }
+            | Self::DamageDetected { .. }
+            | Self::Removed { .. }
             | Self::NotReady { .. }
-            | Self::Told { .. }
-            | Self::StopTooLong => "",
+            | Self::AlreadyReported { .. }
+            | Self::ShutdownTimeout => "",
         }
     }
 }
 
-fn of_file(source: &io::Error) -> &'static str {
+fn file_advice(source: &io::Error) -> &'static str {
     match source.kind() {
         ErrorKind::NotFound => "Provide the missing file, or correct the path in the configuration",
         ErrorKind::PermissionDenied => "Give the user that runs basculed access to it",
@@ -93,7 +95,7 @@ fn of_file(source: &io::Error) -> &'static str {
     }
 }
 
-fn of_socket(source: &io::Error) -> &'static str {
+fn socket_advice(source: &io::Error) -> &'static str {
     match source.kind() {
         ErrorKind::AddrInUse => {
             "Another process uses this port: find it with `ss -ltnp` and stop it, or set another port"
@@ -104,7 +106,7 @@ fn of_socket(source: &io::Error) -> &'static str {
     }
 }
 
-fn of_disk(why: &str) -> &'static str {
+fn disk_advice(why: &str) -> &'static str {
     if space::is_full(why) {
         "Free some space or grow the disk: docs/troubleshooting.md#disk-full"
     } else {
@@ -120,10 +122,10 @@ mod tests {
 
     use bascule_model::ambient::TaskKind;
     use bascule_model::uid::GroupId;
-    use bascule_replication::groups::ending::Cause;
+    use bascule_replication::groups::stop_cause::GroupStopCause;
 
     use super::*;
-    use crate::ambient::Ended;
+    use crate::system::TaskExit;
 
     fn file(kind: ErrorKind) -> Error {
         Error::File { verb: "read", path: PathBuf::from("/etc/bascule/pki/server.pem"), source: kind.into() }
@@ -145,29 +147,29 @@ mod tests {
             (disk("IO error: Input/output error"), ["Input/output error", "kernel log"]),
             (Error::InUse { folder: "/data".into() }, ["`/data` is in use", "Stop the other process"]),
         ] {
-            let line = error.explained();
+            let line = error.with_advice();
             assert!(parts.iter().all(|part| line.contains(part)) && !line.contains('\n'), "{line}");
         }
     }
 
     #[test]
     fn what_ended_a_task_is_said_in_the_place_of_the_task() {
-        let ended = |panicked| Error::Ended(Ended { kind: TaskKind::Leading, panicked });
+        let ended = |panicked| Error::TaskExited(TaskExit { kind: TaskKind::Leading, panicked });
         let full = || Some("No space left on device".to_owned());
-        let stopped = Cause::Stopped { group: GroupId(3), why: "an unknown command".to_owned() };
-        let outcast = Cause::Outcast("this node was removed".to_owned());
+        let stopped = GroupStopCause::Stopped { group: GroupId(3), why: "an unknown command".to_owned() };
+        let outcast = GroupStopCause::Removed("this node was removed".to_owned());
         for (error, failure, cause, panic, expected) in [
             (ended(false), full(), Some(&stopped), None, "No space left"),
             (ended(false), None, Some(&stopped), None, "shard-3 has failed on this node: an unknown command"),
             (ended(false), full(), Some(&outcast), None, "this node was removed"),
             (ended(true), None, None, Some("index out of bounds, at a.rs:1:1"), "a.rs:1:1"),
             (ended(false), None, None, None, "exited unexpectedly"),
-            (Error::StopTooLong, full(), None, None, "No space left"),
-            (Error::StopTooLong, None, None, None, "limits.stop_ms"),
+            (Error::ShutdownTimeout, full(), None, None, "No space left"),
+            (Error::ShutdownTimeout, None, None, None, "limits.stop_ms"),
             // A specific error is not replaced by a recorded cause.
             (socket(ErrorKind::AddrInUse), full(), Some(&stopped), None, "127.0.0.1:6470"),
         ] {
-            let line = error.because(failure, cause, panic).explained();
+            let line = error.with_root_cause(failure, cause, panic).with_advice();
             assert!(line.contains(expected), "{line}, not {expected}");
         }
     }

@@ -11,62 +11,62 @@ use tokio::sync::oneshot;
 use bascule_model::ambient::{Clock, Spawn, TaskKind};
 use bascule_model::size;
 use bascule_replication::groups::Groups;
-use bascule_statemachine::ports::space::{Space, Stage};
+use bascule_statemachine::ports::disk_space::{DataDisk, DiskPressure};
 use bascule_storage::raftlog::Logs;
 use bascule_storage::tables::Database;
 
-use crate::disks::Disks;
-use crate::limits::{RECLAIM_INTERVAL_MS, RECLAIM_SPARE_PART, SPACE_LOOK_INTERVAL_MS};
-use crate::space::Limits;
+use crate::databases::Databases;
+use crate::limits::{RECLAIM_INTERVAL_MS, RECLAIM_SPARE_PART, SPACE_POLL_MS};
+use crate::space::SpaceThresholds;
 
 /// The latest measurement.
 #[derive(Default)]
-struct Latest(Mutex<Option<Space>>);
+struct LatestSpace(Mutex<Option<DataDisk>>);
 
-impl Latest {
-    fn get(&self) -> Option<Space> {
+impl LatestSpace {
+    fn get(&self) -> Option<DataDisk> {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn stage(&self) -> Stage {
-        self.get().map_or(Stage::Ample, |space| space.stage)
+    fn stage(&self) -> DiskPressure {
+        self.get().map_or(DiskPressure::Ample, |space| space.stage)
     }
 
-    fn set(&self, space: Space) {
+    fn set(&self, space: DataDisk) {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(space);
     }
 }
 
 /// Monitors the data disk.
-pub struct Watch {
+pub struct SpaceMonitor {
     data: PathBuf,
-    limits: Limits,
+    limits: SpaceThresholds,
     groups: Weak<Groups>,
     log: Weak<Logs>,
     tables: Weak<Database>,
     clock: Arc<dyn Clock>,
     spawn: Arc<dyn Spawn>,
-    latest: Arc<Latest>,
+    latest: Arc<LatestSpace>,
     /// Whether a reclaim is in progress.
     reclaims: Arc<AtomicBool>,
 }
 
-impl Watch {
+impl SpaceMonitor {
     /// Creates the monitor and measures once, so that the disk stage is known before the first call.
     #[must_use]
-    pub fn begin(
-        (data, limits): (PathBuf, Limits),
+    pub fn start(
+        (data, limits): (PathBuf, SpaceThresholds),
         groups: &Arc<Groups>,
-        disks: &Disks,
+        databases: &Databases,
         clock: Arc<dyn Clock>,
         spawn: Arc<dyn Spawn>,
         meter: &Meter,
     ) -> Self {
-        let (log, tables) = (Arc::downgrade(&disks.log), Arc::downgrade(&disks.tables));
+        let (log, tables) = (Arc::downgrade(&databases.log), Arc::downgrade(&databases.tables));
         let (groups, latest, reclaims) = (Arc::downgrade(groups), Arc::default(), Arc::default());
         let watch = Self { data, limits, groups, log, tables, clock, spawn, latest, reclaims };
-        show(meter, &watch.latest);
-        watch.take(watch.limits.look(&watch.data, Stage::Ample));
+        register_metrics(meter, &watch.latest);
+        watch.record(watch.limits.measure(&watch.data, DiskPressure::Ample));
         watch
     }
 
@@ -74,19 +74,20 @@ impl Watch {
     pub async fn run(self) {
         let mut reclaimed = None;
         loop {
-            tokio::time::sleep(Duration::from_millis(SPACE_LOOK_INTERVAL_MS)).await;
+            tokio::time::sleep(Duration::from_millis(SPACE_POLL_MS)).await;
             if self.groups.strong_count() == 0 {
                 return;
             }
             let (done, looked) = oneshot::channel();
             let (data, limits, before) = (self.data.clone(), self.limits, self.latest.stage());
             // Use a blocking thread so that a hung file system cannot stall other tasks.
-            let look = move || drop(done.send(limits.look(&data, before)));
-            self.spawn.block(TaskKind::Upkeep, Box::new(look));
+            let look = move || drop(done.send(limits.measure(&data, before)));
+            self.spawn.block(TaskKind::Maintenance, Box::new(look));
             let Ok(seen) = looked.await else { continue };
-            self.take(seen);
+            self.record(seen);
             let now = self.clock.boot();
-            if self.latest.stage() >= Stage::Refusing && reclaimed.is_none_or(|at| now.since(at) >= RECLAIM_INTERVAL_MS)
+            if self.latest.stage() >= DiskPressure::Refusing
+                && reclaimed.is_none_or(|at| now.since(at) >= RECLAIM_INTERVAL_MS)
             {
                 reclaimed = Some(now);
                 self.reclaim();
@@ -94,7 +95,7 @@ impl Watch {
         }
     }
 
-    fn take(&self, seen: Result<Space, String>) {
+    fn record(&self, seen: Result<DataDisk, String>) {
         let space = match seen {
             Ok(space) => space,
             Err(why) => return tracing::warn!(why, "cannot determine the free disk space"),
@@ -105,32 +106,35 @@ impl Watch {
             groups.set_space(space);
         }
         if space.stage != before {
-            self.tell(space, before);
+            self.log_change(space, before);
         }
     }
 
     /// Logs a stage change with its effect and advice.
-    fn tell(&self, space: Space, before: Stage) {
-        let (data, free, total) = (self.data.display(), size::show(space.free_bytes), size::show(space.total_bytes));
-        let refuse = size::show(space.refuse_below_bytes);
+    fn log_change(&self, space: DataDisk, before: DiskPressure) {
+        let (data, free, total) =
+            (self.data.display(), size::format(space.free_bytes), size::format(space.total_bytes));
+        let refuse = size::format(space.refuse_below_bytes);
         match space.stage {
-            Stage::Ample => tracing::info!("the disk of `{data}` has enough space again: {free} of {total} are free"),
-            Stage::Low if before > Stage::Low => {
+            DiskPressure::Ample => {
+                tracing::info!("the disk of `{data}` has enough space again: {free} of {total} are free")
+            }
+            DiskPressure::Low if before > DiskPressure::Low => {
                 tracing::warn!(
                     "accepting new events again, but disk space is still low: the disk of `{data}` has {free} \
                      of {total} free"
                 );
             }
-            Stage::Low => tracing::warn!(
+            DiskPressure::Low => tracing::warn!(
                 "the disk of `{data}` is filling up: {free} of {total} are free, and below {refuse} new \
                  events are refused. Free some space or grow the disk: docs/troubleshooting.md#disk-full"
             ),
-            Stage::Refusing => tracing::error!(
+            DiskPressure::Refusing => tracing::error!(
                 "new events are refused because the disk of `{data}` has only {free} of {total} free, less \
                  than {refuse}. Deliveries, deletes and reads continue. Free some space or grow the disk: \
                  docs/troubleshooting.md#disk-full"
             ),
-            Stage::Paused => tracing::error!(
+            DiskPressure::Paused => tracing::error!(
                 "all writes are paused because the disk of `{data}` has only {free} of {total} free. The node \
                  keeps running and resumes automatically. Free some space or grow the disk: \
                  docs/troubleshooting.md#disk-full"
@@ -156,14 +160,14 @@ impl Watch {
             }
             reclaims.store(false, Ordering::Release);
         };
-        self.spawn.block(TaskKind::Upkeep, Box::new(work));
+        self.spawn.block(TaskKind::Maintenance, Box::new(work));
     }
 }
 
 /// Registers the disk metrics.
-fn show(meter: &Meter, latest: &Arc<Latest>) {
-    type Row = (&'static str, &'static str, fn(&Space) -> u64);
-    const GAUGES: [Row; 3] = [
+fn register_metrics(meter: &Meter, latest: &Arc<LatestSpace>) {
+    type DiskGauge = (&'static str, &'static str, fn(&DataDisk) -> u64);
+    const GAUGES: [DiskGauge; 3] = [
         ("bascule_disk_free_bytes", "Free space on the data disk.", |it| it.free_bytes),
         ("bascule_disk_size_bytes", "Total size of the data disk.", |it| it.total_bytes),
         (

@@ -7,15 +7,15 @@
 use std::sync::{Arc, Weak};
 
 use bascule_replication::groups::Groups;
-use bascule_replication::groups::figures::Figures;
+use bascule_replication::groups::metrics::GroupMetrics;
 use bascule_statemachine::ports::propose::Propose;
 use opentelemetry::KeyValue;
 use opentelemetry::metrics::{AsyncInstrument, Meter};
 
 /// A per-group metric: name, description and accessor.
-type Row = (&'static str, &'static str, fn(&Figures) -> u64);
+type GroupMetricDef = (&'static str, &'static str, fn(&GroupMetrics) -> u64);
 
-const GAUGES: [Row; 7] = [
+const GAUGES: [GroupMetricDef; 7] = [
     ("bascule_raft_term", "The group's term at this node.", |it| it.standing.term),
     ("bascule_raft_leader_node", "Node id of the group's leader as seen by this node, or 0 if unknown.", |it| {
         it.leader.map_or(0, |leader| leader.0)
@@ -33,7 +33,7 @@ const GAUGES: [Row; 7] = [
     ("bascule_raft_purged_index", "Index of the last entry purged from this node's log.", |it| it.standing.purged),
 ];
 
-const COUNTERS: [Row; 7] = [
+const COUNTERS: [GroupMetricDef; 7] = [
     ("bascule_raft_elections", "Elections in which this node was a candidate.", |it| it.counts.elections),
     ("bascule_raft_leaders_followed", "Leaders of the group that this node has seen, including itself.", |it| {
         it.counts.leaders
@@ -59,12 +59,12 @@ const COUNTERS: [Row; 7] = [
 pub fn watch(meter: &Meter, groups: &Arc<Groups>) {
     let weak = Arc::downgrade(groups);
     for (name, description, value) in GAUGES {
-        let seen = each(&weak, value);
-        meter.u64_observable_gauge(name).with_description(description).with_callback(seen).build();
+        let observer = each(&weak, value);
+        meter.u64_observable_gauge(name).with_description(description).with_callback(observer).build();
     }
     for (name, description, value) in COUNTERS {
-        let seen = each(&weak, value);
-        meter.u64_observable_counter(name).with_description(description).with_callback(seen).build();
+        let observer = each(&weak, value);
+        meter.u64_observable_counter(name).with_description(description).with_callback(observer).build();
     }
     watch_roles(meter, &weak);
     watch_followers(meter, &weak);
@@ -74,13 +74,13 @@ pub fn watch(meter: &Meter, groups: &Arc<Groups>) {
 /// Returns a callback that observes one value per group.
 fn each(
     groups: &Weak<Groups>,
-    value: fn(&Figures) -> u64,
+    value: fn(&GroupMetrics) -> u64,
 ) -> impl Fn(&dyn AsyncInstrument<u64>) + Send + Sync + 'static {
     let groups = Weak::clone(groups);
-    move |seen| {
+    move |observer| {
         let Some(groups) = groups.upgrade() else { return };
-        for it in groups.figures() {
-            seen.observe(value(&it), &[KeyValue::new("group", it.group.to_string())]);
+        for it in groups.metrics() {
+            observer.observe(value(&it), &[KeyValue::new("group", it.group.to_string())]);
         }
     }
 }
@@ -90,11 +90,11 @@ fn watch_roles(meter: &Meter, groups: &Weak<Groups>) {
     meter
         .u64_observable_gauge("bascule_raft_role")
         .with_description("Always 1; the `role` label gives this node's role in the group.")
-        .with_callback(move |seen| {
+        .with_callback(move |observer| {
             let Some(groups) = weak.upgrade() else { return };
-            for it in groups.figures() {
+            for it in groups.metrics() {
                 let labels = [KeyValue::new("group", it.group.to_string()), KeyValue::new("role", it.role.name())];
-                seen.observe(1, &labels);
+                observer.observe(1, &labels);
             }
         })
         .build();
@@ -102,9 +102,9 @@ fn watch_roles(meter: &Meter, groups: &Weak<Groups>) {
     meter
         .u64_observable_gauge("bascule_raft_groups_led")
         .with_description("Groups that this node leads, the control group included.")
-        .with_callback(move |seen| {
+        .with_callback(move |observer| {
             let Some(groups) = weak.upgrade() else { return };
-            seen.observe(groups.led().len() as u64 + u64::from(groups.control_term().is_some()), &[]);
+            observer.observe(groups.led_groups().len() as u64 + u64::from(groups.control_term().is_some()), &[]);
         })
         .build();
 }
@@ -115,14 +115,14 @@ fn watch_followers(meter: &Meter, groups: &Weak<Groups>) {
     meter
         .u64_observable_gauge("bascule_raft_follower_lag_entries")
         .with_description("Log entries that each follower has not acknowledged yet, for groups that this node leads.")
-        .with_callback(move |seen| {
+        .with_callback(move |observer| {
             let Some(groups) = weak.upgrade() else { return };
-            for it in groups.figures() {
+            for it in groups.metrics() {
                 for follower in &it.followers {
                     // A follower that has never responded counts as missing the whole log.
                     let lag = follower.lag_entries.unwrap_or(it.standing.last);
                     let node = KeyValue::new("node", i64::try_from(follower.node.0).unwrap_or(i64::MAX));
-                    seen.observe(lag, &[KeyValue::new("group", it.group.to_string()), node]);
+                    observer.observe(lag, &[KeyValue::new("group", it.group.to_string()), node]);
                 }
             }
         })
@@ -133,10 +133,10 @@ fn watch_proposals(meter: &Meter, groups: Weak<Groups>) {
     meter
         .u64_observable_gauge("bascule_raft_pending_bytes")
         .with_description("Bytes of commands waiting to be appended to the log, for shard groups that this node leads.")
-        .with_callback(move |seen| {
+        .with_callback(move |observer| {
             let Some(groups) = groups.upgrade() else { return };
-            for led in groups.led() {
-                seen.observe(led.waiting_bytes as u64, &[KeyValue::new("group", led.group.to_string())]);
+            for led in groups.led_groups() {
+                observer.observe(led.waiting_bytes as u64, &[KeyValue::new("group", led.group.to_string())]);
             }
         })
         .build();

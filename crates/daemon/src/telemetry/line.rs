@@ -16,30 +16,30 @@ use tracing_subscriber::registry::LookupSpan;
 const SECRET: [&str; 8] =
     ["authorization", "password", "secret", "token", "credential", "credentials", "cookie", "payload"];
 /// The standard keys of every JSON line, in order.
-const OWN: [&str; 6] = ["ts", "level", "target", "msg", "node", "zone"];
+const STANDARD_KEYS: [&str; 6] = ["ts", "level", "target", "msg", "node", "zone"];
 
 /// Formats log lines.
-pub struct Lines {
+pub struct LineFormatter {
     clock: Arc<dyn Clock>,
     json: bool,
     node: u64,
     zone: String,
 }
 
-impl Lines {
+impl LineFormatter {
     /// Creates a formatter for the given node and zone.
     pub fn new(clock: Arc<dyn Clock>, json: bool, node: u64, zone: &str) -> Self {
         Self { clock, json, node, zone: zone.to_owned() }
     }
 }
 
-impl<S, N> FormatEvent<S, N> for Lines
+impl<S, N> FormatEvent<S, N> for LineFormatter
 where
     S: Subscriber + for<'a> LookupSpan<'a>,
     N: for<'a> FormatFields<'a> + 'static,
 {
     fn format_event(&self, _: &FmtContext<'_, S, N>, mut out: Writer<'_>, event: &Event<'_>) -> fmt::Result {
-        let mut fields = Fields::default();
+        let mut fields = LogFields::default();
         event.record(&mut fields);
         let (level, target) = (event.metadata().level().as_str(), event.metadata().target());
         let ts = stamp(self.clock.wall());
@@ -71,12 +71,12 @@ fn quoted(text: &str) -> Value {
 }
 
 #[derive(Default)]
-struct Fields {
+struct LogFields {
     message: String,
     others: Vec<(String, Value)>,
 }
 
-impl Fields {
+impl LogFields {
     fn put(&mut self, field: &Field, value: Value) {
         let name = field.name();
         if name == "message" {
@@ -85,12 +85,12 @@ impl Fields {
         }
         let secret = name.split(['_', '.']).any(|word| SECRET.contains(&word));
         // Rename fields that would collide with a standard key.
-        let name = if OWN.contains(&name) { format!("field_{name}") } else { name.to_owned() };
+        let name = if STANDARD_KEYS.contains(&name) { format!("field_{name}") } else { name.to_owned() };
         self.others.push((name, if secret { quoted("hidden") } else { value }));
     }
 }
 
-impl Visit for Fields {
+impl Visit for LogFields {
     fn record_debug(&mut self, field: &Field, value: &dyn fmt::Debug) {
         self.put(field, quoted(&format!("{value:?}")));
     }
@@ -138,9 +138,9 @@ mod tests {
 
     use super::*;
 
-    struct Still;
+    struct FixedClock;
 
-    impl Clock for Still {
+    impl Clock for FixedClock {
         fn wall(&self) -> Millis {
             Millis(1_795_426_200_007)
         }
@@ -151,9 +151,9 @@ mod tests {
     }
 
     #[derive(Clone, Default)]
-    struct Kept(Arc<Mutex<Vec<u8>>>);
+    struct CapturedOutput(Arc<Mutex<Vec<u8>>>);
 
-    impl io::Write for Kept {
+    impl io::Write for CapturedOutput {
         fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
             self.0.lock().unwrap().write(bytes)
         }
@@ -163,7 +163,7 @@ mod tests {
         }
     }
 
-    impl<'a> MakeWriter<'a> for Kept {
+    impl<'a> MakeWriter<'a> for CapturedOutput {
         type Writer = Self;
 
         fn make_writer(&'a self) -> Self {
@@ -172,8 +172,8 @@ mod tests {
     }
 
     fn written(json: bool, log: impl FnOnce()) -> String {
-        let kept = Kept::default();
-        let lines = Lines::new(Arc::new(Still), json, 3, "zone-a");
+        let kept = CapturedOutput::default();
+        let lines = LineFormatter::new(Arc::new(FixedClock), json, 3, "zone-a");
         let layer = tracing_subscriber::fmt::layer().event_format(lines).with_writer(kept.clone());
         tracing::subscriber::with_default(tracing_subscriber::registry().with(layer), log);
         let bytes = kept.0.lock().unwrap().clone();

@@ -18,21 +18,21 @@ use tower::util::MapResponseLayer;
 
 use bascule_api::FILE_DESCRIPTOR_SET;
 use bascule_api::limits::MESSAGE_MAX_BYTES;
-use bascule_model::ambient::{Pending, Spawn, TaskKind};
+use bascule_model::ambient::{PortFuture, Spawn, TaskKind};
 use bascule_pki::server::ServerTls;
 
-use crate::endings::Endings;
-use crate::family::Front;
+use crate::cert_expiry::ExpiryTracker;
+use crate::handlers::ApiService;
 use crate::limits::{
     ACCEPT_PAUSE_MS, ARRIVAL_LIMIT_MS, CONNECTION_LIMIT_RESETS_LOCAL, CONNECTION_LIMIT_RESETS_PENDING,
     CONNECTION_LIMIT_STREAMS, CONNECTION_WINDOW_BYTES, HANDSHAKE_LIMIT_MS, HEADERS_LIMIT_BYTES, KEEPALIVE_INTERVAL_MS,
     KEEPALIVE_LIMIT_MS, STREAM_WINDOW_BYTES,
 };
-use crate::listener::connections::{Bounds, Connections};
-use crate::listener::retire::Retire;
-use crate::listener::secured::Secured;
-use crate::listener::{services, unheard};
-use crate::rooms::Rooms;
+use crate::listener::connections::{ConnectionLimits, ConnectionTracker};
+use crate::listener::drain::DrainSignal;
+use crate::listener::tls_connection::ClientTlsConnection;
+use crate::listener::{services, transport_errors};
+use crate::services::Services;
 use crate::stack::Stack;
 
 /// A listener failure.
@@ -40,11 +40,11 @@ use crate::stack::Stack;
 pub enum Error {
     /// The reflection service could not load the API descriptors.
     #[error("cannot load the API descriptors for gRPC reflection: {0}")]
-    Contract(String),
+    Descriptors(String),
 }
 
 /// The listener's dependencies and limits.
-pub struct Options {
+pub struct ListenerOptions {
     /// The bound socket.
     pub socket: TcpListener,
     /// The TLS configuration.
@@ -52,11 +52,11 @@ pub struct Options {
     /// The middleware stack.
     pub stack: Arc<Stack>,
     /// The services that handlers use.
-    pub rooms: Rooms,
+    pub services: Services,
     /// Maximum concurrent connections. Further ones wait in the kernel's accept queue.
     pub connections_limit: usize,
     /// Per-address and age limits.
-    pub bounds: Bounds,
+    pub bounds: ConnectionLimits,
     /// Spawns connection tasks.
     pub spawn: Arc<dyn Spawn>,
     /// Creates the connection metrics.
@@ -64,17 +64,18 @@ pub struct Options {
 }
 
 /// Serves one connection until it closes.
-type Talk = dyn Fn(Secured, Gone, &Retire) -> Pending<'static, ()> + Send + Sync;
+type ServeConnection =
+    dyn Fn(ClientTlsConnection, ClosedReceiver, &DrainSignal) -> PortFuture<'static, ()> + Send + Sync;
 /// Resolves when the connection closes.
-type Gone = oneshot::Receiver<()>;
+type ClosedReceiver = oneshot::Receiver<()>;
 
 /// Serves until `stop` is set, then stops accepting connections and waits for in-flight calls.
 ///
 /// # Errors
 /// Fails if the reflection service cannot be built.
-pub async fn serve(options: Options, mut stop: watch::Receiver<bool>) -> Result<(), Error> {
-    let Options { socket, tls, stack, rooms, connections_limit, bounds, spawn, meter } = options;
-    let connections = Connections::new(bounds, Arc::clone(&rooms.clock), &meter);
+pub async fn serve(options: ListenerOptions, mut stop: watch::Receiver<bool>) -> Result<(), Error> {
+    let ListenerOptions { socket, tls, stack, services, connections_limit, bounds, spawn, meter } = options;
+    let connections = ConnectionTracker::new(bounds, Arc::clone(&services.clock), &meter);
     let router = Server::builder()
         .max_concurrent_streams(CONNECTION_LIMIT_STREAMS)
         .http2_max_header_list_size(HEADERS_LIMIT_BYTES)
@@ -85,51 +86,53 @@ pub async fn serve(options: Options, mut stop: watch::Receiver<bool>) -> Result<
         .http2_keepalive_interval(Some(Duration::from_millis(KEEPALIVE_INTERVAL_MS)))
         .http2_keepalive_timeout(Some(Duration::from_millis(KEEPALIVE_LIMIT_MS)))
         .timeout(Duration::from_millis(ARRIVAL_LIMIT_MS))
-        .layer(MapResponseLayer::new(unheard::reasoned))
+        .layer(MapResponseLayer::new(transport_errors::add_reason))
         .add_service(health().await)
         .add_service(reflection()?);
-    let router = services::add(router, &Front::new(&stack, &rooms), MESSAGE_MAX_BYTES);
+    let router = services::add(router, &ApiService::new(&stack, &services), MESSAGE_MAX_BYTES);
     let (alive, mut ended) = mpsc::channel::<Infallible>(1);
     let stopping = stop.clone();
     // Use one server per connection, because tonic can only drain all of a server's connections together.
-    let talk = move |secured: Secured, gone: Gone, retire: &Retire| -> Pending<'static, ()> {
-        let (router, alive, retired, mut stop) = (router.clone(), alive.clone(), retire.asked(), stopping.clone());
-        let parting = async move {
-            tokio::select! {
-                () = retired => {}
-                _ = stop.wait_for(|stop| *stop) => {}
-            }
+    let serve_connection =
+        move |secured: ClientTlsConnection, gone: ClosedReceiver, drain: &DrainSignal| -> PortFuture<'static, ()> {
+            let (router, alive, retired, mut stop) =
+                (router.clone(), alive.clone(), drain.triggered(), stopping.clone());
+            let parting = async move {
+                tokio::select! {
+                    () = retired => {}
+                    _ = stop.wait_for(|stop| *stop) => {}
+                }
+            };
+            let end = stream::once(gone).filter_map(|_| ready(None));
+            let incoming = stream::iter([Ok::<_, io::Error>(secured)]).chain(end);
+            Box::pin(async move {
+                if let Err(error) = router.serve_with_incoming_shutdown(incoming, parting).await {
+                    tracing::warn!(%error, "failed to serve a client connection");
+                }
+                drop(alive);
+            })
         };
-        let end = stream::once(gone).filter_map(|_| ready(None));
-        let incoming = stream::iter([Ok::<_, io::Error>(secured)]).chain(end);
-        Box::pin(async move {
-            if let Err(error) = router.serve_with_incoming_shutdown(incoming, parting).await {
-                tracing::warn!(%error, "failed to serve a client connection");
-            }
-            drop(alive);
-        })
-    };
-    let door = Door {
+    let acceptor = ClientAcceptor {
         tls: Arc::clone(&tls),
         connections: Arc::clone(&connections),
-        talk: Arc::new(talk),
-        endings: Arc::clone(&rooms.endings),
+        serve_connection: Arc::new(serve_connection),
+        expiring_certs: Arc::clone(&services.expiring_certs),
         spawn,
         stop: stop.clone(),
     };
     let living = async {
         tokio::select! {
-            () = door.open(&socket, connections_limit) => {}
+            () = acceptor.accept_loop(&socket, connections_limit) => {}
             _ = stop.wait_for(|stop| *stop) => {}
         }
         stack.drain();
         // Each connection task and the acceptor hold a sender, so `recv` returns once all of them are gone.
-        drop((door, socket));
+        drop((acceptor, socket));
         let _ = ended.recv().await;
     };
     tokio::select! {
         () = living => {}
-        () = stack.cut_stalled() => {}
+        () = stack.abort_stalled() => {}
         () = connections.watch(&tls) => {}
     }
     Ok(())
@@ -149,27 +152,27 @@ fn reflection() -> Result<ServerReflectionServer<impl ServerReflection>, Error> 
         .register_encoded_file_descriptor_set(FILE_DESCRIPTOR_SET)
         .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
         .build_v1()
-        .map_err(|error| Error::Contract(error.to_string()))
+        .map_err(|error| Error::Descriptors(error.to_string()))
 }
 
 /// Accepts connections and spawns a task for each.
-struct Door {
+struct ClientAcceptor {
     tls: Arc<ServerTls>,
-    connections: Arc<Connections>,
-    talk: Arc<Talk>,
-    endings: Arc<Endings>,
+    connections: Arc<ConnectionTracker>,
+    serve_connection: Arc<ServeConnection>,
+    expiring_certs: Arc<ExpiryTracker>,
     spawn: Arc<dyn Spawn>,
     stop: watch::Receiver<bool>,
 }
 
-impl Door {
+impl ClientAcceptor {
     /// Runs the accept loop.
-    async fn open(&self, socket: &TcpListener, connections_limit: usize) {
+    async fn accept_loop(&self, socket: &TcpListener, connections_limit: usize) {
         let places = Arc::new(Semaphore::new(connections_limit));
         loop {
             let Ok(place) = Arc::clone(&places).acquire_owned().await else { return };
             match socket.accept().await {
-                Ok((tcp, from)) => self.knock(tcp, from.ip().to_canonical(), place),
+                Ok((tcp, from)) => self.spawn_connection(tcp, from.ip().to_canonical(), place),
                 Err(error) => {
                     tracing::warn!(%error, "cannot accept a connection; retrying");
                     tokio::time::sleep(Duration::from_millis(ACCEPT_PAUSE_MS)).await;
@@ -179,14 +182,15 @@ impl Door {
     }
 
     /// Spawns a task that performs the handshake and serves the connection.
-    fn knock(&self, tcp: TcpStream, from: IpAddr, place: OwnedSemaphorePermit) {
-        let Some(seat) = self.connections.seat(from, place) else {
+    fn spawn_connection(&self, tcp: TcpStream, from: IpAddr, place: OwnedSemaphorePermit) {
+        let Some(slot) = self.connections.reserve_slot(from, place) else {
             tracing::debug!(%from, "connection rejected: too many connections from this address");
-            self.connections.refused("address");
+            self.connections.count_rejected("address");
             return;
         };
-        let (tls, connections, talk) = (Arc::clone(&self.tls), Arc::clone(&self.connections), Arc::clone(&self.talk));
-        let (endings, mut stop) = (Arc::clone(&self.endings), self.stop.clone());
+        let (tls, connections, serve_connection) =
+            (Arc::clone(&self.tls), Arc::clone(&self.connections), Arc::clone(&self.serve_connection));
+        let (expiring_certs, mut stop) = (Arc::clone(&self.expiring_certs), self.stop.clone());
         let handshake = async move {
             // Responses are small, so send them without delay.
             let _ = tcp.set_nodelay(true);
@@ -196,13 +200,13 @@ impl Door {
             };
             match shaken {
                 Ok((stream, peer)) => {
-                    endings.called(&peer);
-                    let (secured, gone) = Secured::new(stream, from, Arc::new(peer), seat, connections);
-                    let retire = secured.retire().clone();
-                    talk(secured, gone, &retire).await;
+                    expiring_certs.observe_client(&peer);
+                    let (secured, gone) = ClientTlsConnection::new(stream, from, Arc::new(peer), slot, connections);
+                    let drain = secured.drain_signal().clone();
+                    serve_connection(secured, gone, &drain).await;
                 }
                 Err(error) => {
-                    connections.refused("handshake");
+                    connections.count_rejected("handshake");
                     tracing::info!(%error, %from, "connection rejected: TLS handshake failed");
                 }
             }

@@ -4,16 +4,16 @@
 //! Out: requests, each with its connection's client certificate.
 //! Never: authorizing or validating a request.
 
+mod abort;
 mod connections;
-mod cut;
+mod drain;
+mod frame_monitor;
 pub mod grpc;
-mod pace;
 mod request;
-mod retire;
-mod secured;
 mod services;
-mod unheard;
+mod tls_connection;
+mod transport_errors;
 
-pub use connections::Bounds;
-pub(crate) use cut::Cut;
-pub(crate) use retire::Retire;
+pub(crate) use abort::AbortSignal;
+pub use connections::ConnectionLimits;
+pub(crate) use drain::DrainSignal;

@@ -11,7 +11,7 @@ use tonic::{Code, Request, Status, Streaming};
 use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
 
-use crate::stack::{Caller, Incoming, NoSession, Requests};
+use crate::stack::{ClientInfo, Incoming, RequestStream, SessionTokenError};
 
 /// The gRPC deadline header.
 const TIMEOUT: &str = "grpc-timeout";
@@ -25,7 +25,7 @@ const SCHEME: &str = "Bearer ";
 /// Fails with [`Reason::Internal`] if the request did not come through the listener.
 pub(super) fn one<Q>(request: Request<Q>) -> Result<Incoming<Q>, Refusal> {
     let missing = || Refusal::new(Reason::Internal, "internal error: the request has no connection information");
-    let caller = request.extensions().get::<Caller>().cloned().ok_or_else(missing)?;
+    let caller = request.extensions().get::<ClientInfo>().cloned().ok_or_else(missing)?;
     let (deadline, token) = (deadline(request.metadata()), token(request.metadata()));
     Ok(Incoming { caller, deadline, token, request: request.into_inner() })
 }
@@ -34,21 +34,21 @@ pub(super) fn one<Q>(request: Request<Q>) -> Result<Incoming<Q>, Refusal> {
 ///
 /// # Errors
 /// Fails like [`one`].
-pub(super) fn many<Q: Send + 'static>(request: Request<Streaming<Q>>) -> Result<Incoming<Requests<Q>>, Refusal> {
+pub(super) fn many<Q: Send + 'static>(request: Request<Streaming<Q>>) -> Result<Incoming<RequestStream<Q>>, Refusal> {
     let Incoming { caller, deadline, token, request } = one(request)?;
     // Stop reading after the first malformed message.
     let requests = stream::unfold(Some(request), |requests| async {
         let mut requests = requests?;
         match requests.message().await {
             Ok(request) => Some((Ok(request?), Some(requests))),
-            Err(status) => Some((Err(broken(&status)), None)),
+            Err(status) => Some((Err(decode_error(&status)), None)),
         }
     });
-    Ok(Incoming { caller, deadline, token, request: Requests::new(requests) })
+    Ok(Incoming { caller, deadline, token, request: RequestStream::new(requests) })
 }
 
 /// Converts tonic's error for a malformed or truncated message.
-fn broken(status: &Status) -> Refusal {
+fn decode_error(status: &Status) -> Refusal {
     let reason = match status.code() {
         Code::OutOfRange => Reason::RequestTooLarge,
         Code::Internal | Code::InvalidArgument | Code::Unimplemented => Reason::ValidationFailed,
@@ -58,14 +58,14 @@ fn broken(status: &Status) -> Refusal {
 }
 
 /// Returns the request's encrypted session token, if any.
-fn token(metadata: &MetadataMap) -> Result<Option<Vec<u8>>, NoSession> {
+fn token(metadata: &MetadataMap) -> Result<Option<Vec<u8>>, SessionTokenError> {
     let mut headers = metadata.get_all(AUTHORIZATION).iter();
     let Some(header) = headers.next() else { return Ok(None) };
     if headers.next().is_some() {
-        return Err(NoSession::Header);
+        return Err(SessionTokenError::Header);
     }
-    let text = header.to_str().ok().and_then(|text| text.strip_prefix(SCHEME)).ok_or(NoSession::Header)?;
-    URL_SAFE_NO_PAD.decode(text).map(Some).map_err(|_| NoSession::Unauthentic)
+    let text = header.to_str().ok().and_then(|text| text.strip_prefix(SCHEME)).ok_or(SessionTokenError::Header)?;
+    URL_SAFE_NO_PAD.decode(text).map(Some).map_err(|_| SessionTokenError::Unauthentic)
 }
 
 /// Returns the deadline that the caller set, if any.
@@ -133,10 +133,10 @@ mod tests {
         assert_eq!(of(&[]), Ok(None));
         assert_eq!(of(&["Bearer aHVudGVyMg"]), Ok(Some(b"hunter2".to_vec())));
         for bad in [&["bearer aHVudGVyMg"][..], &["Basic aHVudGVyMg"], &["Bearer"], &[""], &["Bearer a", "Bearer a"]] {
-            assert_eq!(of(bad), Err(NoSession::Header), "{bad:?}");
+            assert_eq!(of(bad), Err(SessionTokenError::Header), "{bad:?}");
         }
         for bad in ["Bearer aHVudGVyMg==", "Bearer a b", "Bearer *"] {
-            assert_eq!(of(&[bad]), Err(NoSession::Unauthentic), "{bad}");
+            assert_eq!(of(&[bad]), Err(SessionTokenError::Unauthentic), "{bad}");
         }
     }
 }

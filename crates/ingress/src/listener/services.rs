@@ -12,29 +12,29 @@ use bascule_api::iam::v1 as iam;
 use bascule_api::status::Refusal;
 use bascule_api::v1;
 
-use crate::family::{Front, Handle};
+use crate::handlers::{ApiService, RequestHandler};
 use crate::listener::request;
-use crate::stack::{Answers, Incoming};
+use crate::stack::{Incoming, ResponseStream};
 
 /// A response stream in the form that tonic expects.
-type Streamed<A> = Pin<Box<dyn Stream<Item = Result<A, Status>> + Send>>;
+type GrpcStream<A> = Pin<Box<dyn Stream<Item = Result<A, Status>> + Send>>;
 
 /// Dispatches a request to its handler.
-async fn handled<Q>(
-    front: &Front,
+async fn dispatch<Q>(
+    service: &ApiService,
     incoming: Result<Incoming<Q>, Refusal>,
-) -> Result<<Front as Handle<Q>>::Answer, Refusal>
+) -> Result<<ApiService as RequestHandler<Q>>::Answer, Refusal>
 where
-    Front: Handle<Q>,
+    ApiService: RequestHandler<Q>,
 {
-    front.handle(incoming?).await
+    service.handle(incoming?).await
 }
 
-fn answered<A>(answer: Result<A, Refusal>) -> Result<Response<A>, Status> {
+fn unary_response<A>(answer: Result<A, Refusal>) -> Result<Response<A>, Status> {
     answer.map(Response::new).map_err(|refusal| refusal.to_status())
 }
 
-fn streamed<A: 'static>(answers: Result<Answers<A>, Refusal>) -> Result<Response<Streamed<A>>, Status> {
+fn stream_response<A: 'static>(answers: Result<ResponseStream<A>, Refusal>) -> Result<Response<GrpcStream<A>>, Status> {
     let answers = answers.map_err(|refusal| refusal.to_status())?;
     Ok(Response::new(Box::pin(answers.map(|answer| answer.map_err(|refusal| refusal.to_status())))))
 }
@@ -45,23 +45,23 @@ macro_rules! services {
         $(+ { $($more:tt)+ })?
     })+) => {
         $(#[tonic::async_trait]
-        impl $package::$module::$service for Front {
+        impl $package::$module::$service for ApiService {
             $(async fn $method(
                 &self,
                 request: Request<$package::$request>,
             ) -> Result<Response<$package::$answer>, Status> {
-                answered(handled(self, request::one(request)).await)
+                unary_response(dispatch(self, request::one(request)).await)
             })+
             $($($more)+)?
         })+
 
         /// The names of all API services, for health checks.
-        pub(super) const NAMES: &[&str] = &[$($package::$module::$server::<Front>::NAME,)+];
+        pub(super) const NAMES: &[&str] = &[$($package::$module::$server::<ApiService>::NAME,)+];
 
         /// Adds every service to a router.
-        pub(super) fn add<L: Clone>(router: Router<L>, front: &Front, max_bytes: usize) -> Router<L> {
+        pub(super) fn add<L: Clone>(router: Router<L>, service: &ApiService, max_bytes: usize) -> Router<L> {
             router$(.add_service(
-                $package::$module::$server::new(front.clone())
+                $package::$module::$server::new(service.clone())
                     .max_decoding_message_size(max_bytes)
                     .max_encoding_message_size(max_bytes),
             ))+
@@ -74,13 +74,13 @@ services! {
         put_events PutEventsRequest PutEventsResponse;
         get_event GetEventRequest GetEventResponse;
         + {
-            type TailEventsStream = Streamed<v1::TailEventsResponse>;
+            type TailEventsStream = GrpcStream<v1::TailEventsResponse>;
 
             async fn tail_events(
                 &self,
                 request: Request<v1::TailEventsRequest>,
             ) -> Result<Response<Self::TailEventsStream>, Status> {
-                streamed(handled(self, request::one(request)).await)
+                stream_response(dispatch(self, request::one(request)).await)
             }
         }
     }
@@ -136,13 +136,13 @@ services! {
         delete_message DeleteMessageRequest DeleteMessageResponse;
         change_message_visibility ChangeMessageVisibilityRequest ChangeMessageVisibilityResponse;
         + {
-            type SubscribeStream = Streamed<v1::SubscribeResponse>;
+            type SubscribeStream = GrpcStream<v1::SubscribeResponse>;
 
             async fn subscribe(
                 &self,
                 request: Request<Streaming<v1::SubscribeRequest>>,
             ) -> Result<Response<Self::SubscribeStream>, Status> {
-                streamed(handled(self, request::many(request)).await)
+                stream_response(dispatch(self, request::many(request)).await)
             }
         }
     }

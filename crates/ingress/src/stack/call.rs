@@ -8,19 +8,19 @@ use std::time::Duration;
 use bascule_api::limits::ATTEMPT_DEADLINE_MAX_MS;
 use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
-use bascule_pki::peer::Peer;
+use bascule_pki::peer::TlsPeer;
 
 use crate::operation::Operation;
-use crate::stack::incoming::{Caller, Incoming};
-use crate::stack::session::NoSession;
+use crate::stack::incoming::{ClientInfo, Incoming};
+use crate::stack::session::SessionTokenError;
 
 /// An accepted call with its deadline.
 pub struct Call {
     operation: Operation,
-    caller: Caller,
+    caller: ClientInfo,
     limit: Duration,
     /// The encrypted session token. Never logged.
-    token: Result<Option<Vec<u8>>, NoSession>,
+    token: Result<Option<Vec<u8>>, SessionTokenError>,
 }
 
 impl Call {
@@ -58,18 +58,18 @@ impl Call {
         self.operation
     }
 
-    pub(super) const fn peer(&self) -> &Arc<Peer> {
+    pub(super) const fn peer(&self) -> &Arc<TlsPeer> {
         &self.caller.peer
     }
 
     /// The token of a session, if the call has one.
-    pub(super) fn token(&self) -> Result<Option<&[u8]>, NoSession> {
+    pub(super) fn token(&self) -> Result<Option<&[u8]>, SessionTokenError> {
         self.token.as_ref().map(Option::as_deref).map_err(|why| *why)
     }
 
     /// Resolves when the call's connection starts draining.
-    pub(super) fn retired(&self) -> impl Future<Output = ()> + Send + use<> {
-        self.caller.retire.asked()
+    pub(super) fn draining(&self) -> impl Future<Output = ()> + Send + use<> {
+        self.caller.drain.triggered()
     }
 
     /// The caller's address, if the listener knows it.

@@ -8,30 +8,30 @@ use std::time::Duration;
 use futures_util::{Stream, StreamExt};
 
 use bascule_api::status::Refusal;
-use bascule_pki::peer::Peer;
+use bascule_pki::peer::TlsPeer;
 
-use crate::listener::{Cut, Retire};
-use crate::stack::session::NoSession;
+use crate::listener::{AbortSignal, DrainSignal};
+use crate::stack::session::SessionTokenError;
 
 /// The client at the other end of a connection.
 #[derive(Debug, Clone)]
-pub struct Caller {
-    pub(crate) peer: Arc<Peer>,
+pub struct ClientInfo {
+    pub(crate) peer: Arc<TlsPeer>,
     /// The client's IP address, if known.
     pub(crate) from: Option<IpAddr>,
     /// Aborts the connection immediately.
-    pub(crate) cut: Cut,
+    pub(crate) abort: AbortSignal,
     /// Closes the connection after its calls finish.
-    pub(crate) retire: Retire,
+    pub(crate) drain: DrainSignal,
 }
 
 /// A request with its metadata.
 pub struct Incoming<Q> {
-    pub(crate) caller: Caller,
+    pub(crate) caller: ClientInfo,
     /// The caller's timeout, if set. Holds an error if the header is malformed.
     pub(crate) deadline: Result<Option<Duration>, Refusal>,
     /// The encrypted session token, if any. Never logged.
-    pub(crate) token: Result<Option<Vec<u8>>, NoSession>,
+    pub(crate) token: Result<Option<Vec<u8>>, SessionTokenError>,
     pub(crate) request: Q,
 }
 
@@ -44,9 +44,9 @@ impl<Q> Incoming<Q> {
 }
 
 /// A stream of requests that ends at the first error.
-pub struct Requests<Q>(Pin<Box<dyn Stream<Item = Result<Q, Refusal>> + Send>>);
+pub struct RequestStream<Q>(Pin<Box<dyn Stream<Item = Result<Q, Refusal>> + Send>>);
 
-impl<Q> Requests<Q> {
+impl<Q> RequestStream<Q> {
     /// Wraps a transport's request stream.
     pub(crate) fn new(requests: impl Stream<Item = Result<Q, Refusal>> + Send + 'static) -> Self {
         Self(Box::pin(requests))
@@ -60,4 +60,4 @@ impl<Q> Requests<Q> {
 
 /// A stream of responses that ends at the first error. It is polled only when the connection can send, so nothing is
 /// produced for a client that does not read.
-pub type Answers<A> = Pin<Box<dyn Stream<Item = Result<A, Refusal>> + Send>>;
+pub type ResponseStream<A> = Pin<Box<dyn Stream<Item = Result<A, Refusal>> + Send>>;

@@ -8,7 +8,7 @@ use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
 use bascule_model::time::BootMillis;
 use bascule_model::uid::{GroupId, NodeId, name_nodes};
-use bascule_routing::viewer::Viewer;
+use bascule_routing::view_store::ViewStore;
 use bascule_statemachine::ports::cluster::{Cluster, Status};
 
 use crate::limits::MAJORITY_CACHE_MS;
@@ -16,14 +16,14 @@ use crate::limits::MAJORITY_CACHE_MS;
 /// Checks whether this node hears from a majority of the control group.
 pub(super) struct MajorityCheck {
     cluster: Arc<dyn Cluster>,
-    viewer: Arc<Viewer>,
+    view_store: Arc<ViewStore>,
     /// The last result. Every call fails during an outage, and reading the status for each would add load.
     cached: Mutex<Option<(BootMillis, Option<String>)>>,
 }
 
 impl MajorityCheck {
-    pub(super) fn new(cluster: Arc<dyn Cluster>, viewer: Arc<Viewer>) -> Self {
-        Self { cluster, viewer, cached: Mutex::default() }
+    pub(super) fn new(cluster: Arc<dyn Cluster>, view_store: Arc<ViewStore>) -> Self {
+        Self { cluster, view_store, cached: Mutex::default() }
     }
 
     /// Replaces the error's message if a lost majority explains it.
@@ -41,7 +41,7 @@ impl MajorityCheck {
             return message;
         }
         let status = self.cluster.status().await.ok()?;
-        let view = self.viewer.now();
+        let view = self.view_store.current();
         let message = view.members.assignment(GroupId::CONTROL).and_then(|it| lost_majority(&status, &it.voters));
         *self.cached.lock() = Some((now, message.clone()));
         message

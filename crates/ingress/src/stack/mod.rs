@@ -7,21 +7,21 @@
 //!
 //! The deadline and authentication come first, so that no work is unbounded or done for unknown clients. Authorization
 //! precedes validation, so that errors reveal nothing to unauthorized callers: [`access`] lists the required
-//! permissions and [`authority`] checks them. Streams pass through the same stages in [`streams`].
+//! permissions and [`authorization`] checks them. Streams pass through the same stages in [`streams`].
 
 mod access;
-mod authority;
+mod authenticated;
+mod authorization;
+mod authorized;
 mod call;
-mod checked;
 mod incoming;
-mod known;
 mod majority;
-mod permitted;
-mod places;
-mod rates;
+mod rate_limits;
 mod session;
-mod stalls;
+mod stalled_streams;
+mod stream_slots;
 mod streams;
+mod validated;
 
 use std::future::Future;
 use std::sync::Arc;
@@ -37,31 +37,31 @@ use bascule_keyring::session::SessionKeys;
 use bascule_model::ambient::Clock;
 use bascule_model::arn::Scope;
 use bascule_pki::server::ServerTls;
-use bascule_routing::viewer::Viewer;
+use bascule_routing::view_store::ViewStore;
 use bascule_statemachine::ports::cluster::Cluster;
 
 use crate::limits::{BUSY_RETRY_MS, SIMULATIONS_LIMIT_COUNT};
 use crate::operation::Operation;
-use crate::stack::authority::Authority;
+use crate::stack::authorization::RequestAuthorizer;
 use crate::stack::majority::MajorityCheck;
-use crate::stack::places::Places;
-use crate::stack::rates::Rates;
-use crate::stack::stalls::Stalls;
+use crate::stack::rate_limits::KeyedRateLimiter;
+use crate::stack::stalled_streams::StallDetector;
+use crate::stack::stream_slots::StreamSlots;
 
 pub(crate) use access::resources;
-pub use access::{Accesses, Asking, Asks, Named};
-pub use authority::{Simulant, Simulated};
+pub use access::{Accesses, NamedResource, RequestScope, RequiresPermissions};
+pub use authenticated::{Authenticated, AuthenticatedPrincipal};
+pub use authorization::{PolicySimulation, SimulatedPrincipal};
+pub use authorized::Authorized;
 pub use call::Call;
-pub use checked::Checked;
-pub use incoming::{Answers, Caller, Incoming, Requests};
-pub use known::{Known, Principal};
-pub use permitted::Permitted;
-pub use session::{Claims, NoSession};
-pub use streams::{Held, Opened, Opening};
+pub use incoming::{ClientInfo, Incoming, RequestStream, ResponseStream};
+pub use session::{Claims, SessionTokenError};
+pub use streams::{OpenStream, OpeningStream, StreamPermit};
+pub use validated::Validated;
 
 /// Admission settings of the middleware stack.
 #[derive(Debug, Clone)]
-pub struct Settings {
+pub struct StackSettings {
     /// The partition, region and account to use until the cluster is initialized.
     pub scope: Scope,
     /// Maximum concurrent calls. Further calls are rejected as overloaded.
@@ -74,17 +74,17 @@ pub struct Settings {
 
 /// The stack of one node; all listeners share it.
 pub struct Stack {
-    authority: Arc<Authority>,
+    authority: Arc<RequestAuthorizer>,
     majority: MajorityCheck,
     tls: Arc<ServerTls>,
     sessions: Arc<SessionKeys>,
     clock: Arc<dyn Clock>,
     simulations: Semaphore,
-    callers: Rates<String>,
-    buses: Rates<String>,
+    callers: KeyedRateLimiter<String>,
+    buses: KeyedRateLimiter<String>,
     open: Semaphore,
-    places: Arc<Places>,
-    stalls: Arc<Stalls>,
+    slots: Arc<StreamSlots>,
+    stalls: Arc<StallDetector>,
     draining: watch::Sender<bool>,
     calls: Counter<u64>,
     durations: Histogram<f64>,
@@ -95,10 +95,10 @@ impl Stack {
     /// A stack for the connections of `tls`.
     #[must_use]
     pub fn new(
-        settings: &Settings,
+        settings: &StackSettings,
         tls: Arc<ServerTls>,
         sessions: Arc<SessionKeys>,
-        viewer: Arc<Viewer>,
+        view_store: Arc<ViewStore>,
         cluster: Arc<dyn Cluster>,
         clock: Arc<dyn Clock>,
         meter: &Meter,
@@ -121,16 +121,21 @@ impl Stack {
         }
         let open = Semaphore::new(settings.calls_limit);
         Self {
-            majority: MajorityCheck::new(cluster, Arc::clone(&viewer)),
-            authority: Arc::new(Authority::new(settings.scope.clone(), viewer, Arc::clone(&tls), Arc::clone(&clock))),
+            majority: MajorityCheck::new(cluster, Arc::clone(&view_store)),
+            authority: Arc::new(RequestAuthorizer::new(
+                settings.scope.clone(),
+                view_store,
+                Arc::clone(&tls),
+                Arc::clone(&clock),
+            )),
             tls,
             sessions,
             clock,
             simulations: Semaphore::new(SIMULATIONS_LIMIT_COUNT),
-            callers: Rates::new(settings.principal_calls_per_second),
-            buses: Rates::new(settings.bus_events_per_second),
+            callers: KeyedRateLimiter::new(settings.principal_calls_per_second),
+            buses: KeyedRateLimiter::new(settings.bus_events_per_second),
             open,
-            places: Arc::default(),
+            slots: Arc::default(),
             stalls: Arc::default(),
             draining: watch::Sender::new(false),
             calls,
@@ -140,7 +145,7 @@ impl Stack {
     }
 
     /// Waits for a simulation slot. Simulations use more CPU than any other call.
-    pub(crate) async fn simulating(&self) -> Result<SemaphorePermit<'_>, AcquireError> {
+    pub(crate) async fn simulation_slot(&self) -> Result<SemaphorePermit<'_>, AcquireError> {
         self.simulations.acquire().await
     }
 
@@ -168,11 +173,11 @@ impl Stack {
     pub async fn run<Q, T, A, W>(
         &self,
         incoming: Incoming<Q>,
-        check: impl FnOnce(&Permitted, Q) -> Result<T, Refusal>,
-        handle: impl FnOnce(Checked<T>) -> W,
+        check: impl FnOnce(&Authorized, Q) -> Result<T, Refusal>,
+        handle: impl FnOnce(Validated<T>) -> W,
     ) -> Result<A, Refusal>
     where
-        Q: Asks,
+        Q: RequiresPermissions,
         W: Future<Output = Result<A, Refusal>>,
     {
         let (operation, began) = (Q::OPERATION, self.clock.boot());
@@ -189,42 +194,42 @@ impl Stack {
         result
     }
 
-    fn known(&self, call: Call) -> Result<Known, Refusal> {
-        Known::authenticate(call, &self.tls, &self.sessions, self.clock.wall())
+    fn authenticate(&self, call: Call) -> Result<Authenticated, Refusal> {
+        Authenticated::authenticate(call, &self.tls, &self.sessions, self.clock.wall())
     }
 
     /// Applies the per-caller rate limit. It is keyed by certificate, because a caller can create many sessions, and
     /// runs before authorization, because denials cost CPU too.
-    fn paced(&self, known: &Known) -> Result<(), Refusal> {
-        let identity = known.principal().identity().to_string();
+    fn check_caller_rate(&self, authenticated: &Authenticated) -> Result<(), Refusal> {
+        let identity = authenticated.principal().identity().to_string();
         let taken = self.callers.take(identity.clone(), 1, self.clock.boot());
-        taken.map_err(|wait| too_often("calls of one principal in a second", &identity, wait))
+        taken.map_err(|wait| throttled("calls of one principal in a second", &identity, wait))
     }
 
     /// Applies the rate limit of the bus with this ARN.
     ///
     /// # Errors
     /// Fails with [`Reason::Throttled`] if the limit is exceeded.
-    pub(crate) fn paced_bus(&self, bus: &str, events: u32) -> Result<(), Refusal> {
+    pub(crate) fn check_bus_rate(&self, bus: &str, events: u32) -> Result<(), Refusal> {
         let taken = self.buses.take(bus.to_owned(), events, self.clock.boot());
-        taken.map_err(|wait| too_often("events of one bus in a second", bus, wait))
+        taken.map_err(|wait| throttled("events of one bus in a second", bus, wait))
     }
 
     async fn stages<Q, T, A, W>(
         &self,
         operation: Operation,
         incoming: Incoming<Q>,
-        check: impl FnOnce(&Permitted, Q) -> Result<T, Refusal>,
-        handle: impl FnOnce(Checked<T>) -> W,
+        check: impl FnOnce(&Authorized, Q) -> Result<T, Refusal>,
+        handle: impl FnOnce(Validated<T>) -> W,
     ) -> Result<A, Refusal>
     where
-        Q: Asks,
+        Q: RequiresPermissions,
         W: Future<Output = Result<A, Refusal>>,
     {
         let (incoming, request) = incoming.split();
         let call = Call::accept(operation, incoming)?;
         if *self.draining.borrow() {
-            return Err(about_to_stop());
+            return Err(shutting_down());
         }
         let Ok(_open) = self.open.try_acquire() else {
             let retry = Duration::from_millis(BUSY_RETRY_MS);
@@ -232,11 +237,11 @@ impl Stack {
                 .with_retry_after(retry));
         };
         let limit = call.limit();
-        let known = self.known(call)?;
-        self.paced(&known)?;
-        let permit = Permitted::authorise(known, &request, &self.authority)?;
-        let checked = Checked::validate(permit, request, check)?;
-        match tokio::time::timeout(limit, handle(checked)).await {
+        let authenticated = self.authenticate(call)?;
+        self.check_caller_rate(&authenticated)?;
+        let permit = Authorized::authorize(authenticated, &request, &self.authority)?;
+        let validated = Validated::validate(permit, request, check)?;
+        match tokio::time::timeout(limit, handle(validated)).await {
             Ok(answer) => answer,
             Err(_) => {
                 let message = format!("the call's deadline of {} ms passed", limit.as_millis());
@@ -246,12 +251,12 @@ impl Stack {
     }
 }
 
-fn too_often(limit: &str, whose: &str, wait: Duration) -> Refusal {
+fn throttled(limit: &str, whose: &str, wait: Duration) -> Refusal {
     let message = format!("`{whose}` has reached this node's rate limit `{limit}`; slow down and try again");
     Refusal::new(Reason::Throttled, message.clone()).with_quota(limit, message).with_retry_after(wait)
 }
 
 /// Returns the error for calls that arrive during shutdown.
-pub(crate) fn about_to_stop() -> Refusal {
+pub(crate) fn shutting_down() -> Refusal {
     Refusal::new(Reason::Draining, "this node is shutting down; try another node")
 }

@@ -10,7 +10,7 @@ use bascule_keyring::session::SessionKeys;
 use bascule_model::identity::Identity;
 use bascule_model::time::Millis;
 use bascule_model::uid::Uid;
-use bascule_routing::rights::Session;
+use bascule_routing::authorizer::Session;
 
 use crate::limits::SESSION_AHEAD_LIMIT_MS;
 
@@ -38,7 +38,7 @@ pub struct Claims {
 
 /// Why a session token was rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub enum NoSession {
+pub enum SessionTokenError {
     /// The authorization header is malformed or repeated.
     #[error("expected exactly one authorization header of the form `Bearer TOKEN`")]
     Header,
@@ -47,10 +47,10 @@ pub enum NoSession {
     Unauthentic,
     /// The session has expired.
     #[error("the session has expired: assume the role again")]
-    Over,
+    Expired,
     /// The issue time is too far ahead of this node's clock.
     #[error("the session's issue time is in the future: check the clocks of the nodes")]
-    Ahead,
+    IssuedInFuture,
 }
 
 impl Claims {
@@ -58,31 +58,36 @@ impl Claims {
     ///
     /// # Errors
     /// Fails if encryption fails or the token is too large.
-    pub fn seal(
+    pub fn encrypt(
         &self,
         keys: &SessionKeys,
         bearer: &Identity,
     ) -> Result<(String, usize), bascule_keyring::error::Error> {
         let text = serde_json::to_vec(self).map_err(|_| bascule_keyring::error::Error::CipherRefused)?;
-        let token = keys.seal(&bearer.to_string(), &text)?;
+        let token = keys.encrypt(&bearer.to_string(), &text)?;
         Ok((URL_SAFE_NO_PAD.encode(&token), token.len()))
     }
 
     /// Decrypts and validates a token for the connection's certificate identity.
-    pub(super) fn open(keys: &SessionKeys, bearer: &Identity, token: &[u8], now: Millis) -> Result<Self, NoSession> {
-        let plain = keys.open(&bearer.to_string(), token).map_err(|_| NoSession::Unauthentic)?;
-        let claims: Self = serde_json::from_slice(&plain).map_err(|_| NoSession::Unauthentic)?;
-        claims.holds(now)?;
+    pub(super) fn decrypt(
+        keys: &SessionKeys,
+        bearer: &Identity,
+        token: &[u8],
+        now: Millis,
+    ) -> Result<Self, SessionTokenError> {
+        let plain = keys.decrypt(&bearer.to_string(), token).map_err(|_| SessionTokenError::Unauthentic)?;
+        let claims: Self = serde_json::from_slice(&plain).map_err(|_| SessionTokenError::Unauthentic)?;
+        claims.check_validity(now)?;
         Ok(claims)
     }
 
     /// Checks the validity period at both ends, so that a clock jump cannot extend a session.
-    pub(super) const fn holds(&self, now: Millis) -> Result<(), NoSession> {
+    pub(super) const fn check_validity(&self, now: Millis) -> Result<(), SessionTokenError> {
         if now.0 >= self.expires_ms {
-            return Err(NoSession::Over);
+            return Err(SessionTokenError::Expired);
         }
         if self.issued_ms > now.0.saturating_add(SESSION_AHEAD_LIMIT_MS) {
-            return Err(NoSession::Ahead);
+            return Err(SessionTokenError::IssuedInFuture);
         }
         Ok(())
     }
@@ -125,15 +130,15 @@ mod tests {
         for (now, expected) in [
             (issued, Ok(())),
             (issued + HOUR_MS - 1, Ok(())),
-            (issued + HOUR_MS, Err(NoSession::Over)),
-            (issued + 1_000 * HOUR_MS, Err(NoSession::Over)),
-            (u64::MAX, Err(NoSession::Over)),
+            (issued + HOUR_MS, Err(SessionTokenError::Expired)),
+            (issued + 1_000 * HOUR_MS, Err(SessionTokenError::Expired)),
+            (u64::MAX, Err(SessionTokenError::Expired)),
             // The boundary of the allowed clock skew.
             (issued - SESSION_AHEAD_LIMIT_MS, Ok(())),
-            (issued - SESSION_AHEAD_LIMIT_MS - 1, Err(NoSession::Ahead)),
-            (0, Err(NoSession::Ahead)),
+            (issued - SESSION_AHEAD_LIMIT_MS - 1, Err(SessionTokenError::IssuedInFuture)),
+            (0, Err(SessionTokenError::IssuedInFuture)),
         ] {
-            assert_eq!(claims(issued).holds(Millis(now)), expected, "{now}");
+            assert_eq!(claims(issued).check_validity(Millis(now)), expected, "{now}");
         }
     }
 }

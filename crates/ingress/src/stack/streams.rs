@@ -1,6 +1,6 @@
 //! Runs streams through the middleware stages when they open, and rechecks them while they are open.
 //!
-//! A handler receives either a [`Held`], or an [`Opening`] that becomes an [`Opened`] once the first request is
+//! A handler receives either a [`StreamPermit`], or an [`OpeningStream`] that becomes an [`OpenStream`] once the first request is
 //! authorized, so it cannot proceed without a permit. The first request names the stream's resource. Every later
 //! request is authenticated, authorized and validated like a unary call.
 
@@ -19,28 +19,28 @@ use bascule_api::status::Refusal;
 
 use crate::limits::BUSY_RETRY_MS;
 use crate::operation::Operation;
-use crate::stack::access::{Asks, Settles};
+use crate::stack::access::{RequiresPermissions, StreamPermissions};
+use crate::stack::authenticated::Authenticated;
+use crate::stack::authorized::Authorized;
 use crate::stack::call::Call;
-use crate::stack::incoming::{Answers, Caller, Incoming, Requests};
-use crate::stack::known::Known;
-use crate::stack::permitted::Permitted;
-use crate::stack::places::Place;
-use crate::stack::{Stack, about_to_stop};
+use crate::stack::incoming::{ClientInfo, Incoming, RequestStream, ResponseStream};
+use crate::stack::stream_slots::StreamSlot;
+use crate::stack::{Stack, shutting_down};
 
 /// An authorized stream's permit, slot and deadline.
-pub struct Held {
+pub struct StreamPermit {
     // Must be dropped before the permit, which keeps the slot's connection key alive.
-    _place: Place,
-    permit: Permitted,
+    _slot: StreamSlot,
+    permit: Authorized,
     stack: Arc<Stack>,
     /// The caller's deadline, or a time decades away if there is none.
     end: Pin<Box<Sleep>>,
 }
 
-impl Held {
+impl StreamPermit {
     /// The permit with which it was opened.
     #[must_use]
-    pub const fn permit(&self) -> &Permitted {
+    pub const fn permit(&self) -> &Authorized {
         &self.permit
     }
 
@@ -55,70 +55,70 @@ impl Held {
     /// Returns [`Reason::DeadlineExceeded`] once the caller's deadline has passed.
     pub async fn ended(&mut self) -> Refusal {
         (&mut self.end).await;
-        too_late()
+        deadline_exceeded()
     }
 }
 
-fn too_late() -> Refusal {
+fn deadline_exceeded() -> Refusal {
     Refusal::new(Reason::DeadlineExceeded, "the stream's deadline passed")
 }
 
 /// An authenticated bidirectional stream that is waiting for its first request.
-pub struct Opening<Q> {
-    admitted: Admitted,
+pub struct OpeningStream<Q> {
+    admitted: AuthenticatedStream,
     stack: Arc<Stack>,
-    requests: Requests<Q>,
+    requests: RequestStream<Q>,
 }
 
 /// An authenticated stream.
-struct Admitted {
-    known: Known,
+struct AuthenticatedStream {
+    authenticated: Authenticated,
     /// The caller's deadline, or a time decades away if there is none.
     end: Pin<Box<Sleep>>,
     connection: usize,
 }
 
-impl<Q: Asks + Default> Opening<Q> {
+impl<Q: RequiresPermissions + Default> OpeningStream<Q> {
     /// Waits for the first request and authorizes the stream. Returns `None` if no request arrives within `limit`.
     ///
     /// # Errors
-    /// Fails like [`Opened::next`], or with [`Reason::LimitExceeded`] or [`Reason::Overloaded`] if too many streams are
+    /// Fails like [`OpenStream::next`], or with [`Reason::LimitExceeded`] or [`Reason::Overloaded`] if too many streams are
     /// open.
     pub async fn first<T>(
         mut self,
         limit: Duration,
-        check: impl FnOnce(&Permitted, Q) -> Result<T, Refusal>,
-    ) -> Result<Option<(Opened<Q>, T)>, Refusal> {
+        check: impl FnOnce(&Authorized, Q) -> Result<T, Refusal>,
+    ) -> Result<Option<(OpenStream<Q>, T)>, Refusal> {
         let request = tokio::select! {
             request = self.requests.next() => request?,
             () = tokio::time::sleep(limit) => None,
-            () = &mut self.admitted.end => return Err(too_late()),
+            () = &mut self.admitted.end => return Err(deadline_exceeded()),
         };
-        self.admitted.known.recheck(&self.stack.tls, self.stack.clock.wall())?;
+        self.admitted.authenticated.recheck(&self.stack.tls, self.stack.clock.wall())?;
         let nothing = Q::default();
-        let Admitted { known, end, connection } = self.admitted;
-        let permit = Permitted::authorise(known, request.as_ref().unwrap_or(&nothing), &self.stack.authority)?;
+        let AuthenticatedStream { authenticated, end, connection } = self.admitted;
+        let permit = Authorized::authorize(authenticated, request.as_ref().unwrap_or(&nothing), &self.stack.authority)?;
         let Some(request) = request else { return Ok(None) };
         let asked = check(&permit, request)?;
         let held = self.stack.hold(permit, end, connection)?;
-        Ok(Some((Opened { held, requests: self.requests }, asked)))
+        Ok(Some((OpenStream { held, requests: self.requests }, asked)))
     }
 }
 
 /// An authorized bidirectional stream.
-pub struct Opened<Q> {
-    held: Held,
-    requests: Requests<Q>,
+pub struct OpenStream<Q> {
+    held: StreamPermit,
+    requests: RequestStream<Q>,
 }
 
-impl<Q: Settles> Opened<Q> {
+impl<Q: StreamPermissions> OpenStream<Q> {
     /// The permit with which it was opened.
     #[must_use]
-    pub const fn permit(&self) -> &Permitted {
+    pub const fn permit(&self) -> &Authorized {
         self.held.permit()
     }
 
-    /// See [`Held::recheck`].
+    /// See [`StreamPermit::recheck`].
     ///
     /// # Errors
     /// Fails if the caller is no longer authenticated or authorized.
@@ -133,7 +133,7 @@ impl<Q: Settles> Opened<Q> {
     /// large, the deadline passes, or the client disconnects.
     pub async fn next<T>(
         &mut self,
-        check: impl FnOnce(&Permitted, Q) -> Result<T, Refusal>,
+        check: impl FnOnce(&Authorized, Q) -> Result<T, Refusal>,
     ) -> Result<Option<T>, Refusal> {
         let request = tokio::select! {
             request = self.requests.next() => request?,
@@ -142,13 +142,13 @@ impl<Q: Settles> Opened<Q> {
         self.recheck()?;
         let Some(request) = request else { return Ok(None) };
         let permit = self.held.permit();
-        permit.also(&request.later(permit.opened_on()))?;
+        permit.authorize_next(&request.later(permit.opened_on()))?;
         check(permit, request).map(Some)
     }
 }
 
 /// Returns the error that ends a stream when its connection drains, asking the client to reconnect.
-fn retired() -> Refusal {
+fn connection_draining() -> Refusal {
     let retry = Duration::from_millis(BUSY_RETRY_MS);
     Refusal::new(Reason::Draining, "the server is closing this connection: reconnect and open the stream again")
         .with_retry_after(retry)
@@ -156,7 +156,7 @@ fn retired() -> Refusal {
 
 impl Stack {
     /// Runs the stall detector, which aborts connections whose client has stopped reading.
-    pub(crate) async fn cut_stalled(&self) {
+    pub(crate) async fn abort_stalled(&self) {
         self.stalls.watch(&*self.clock, || self.is_draining()).await;
     }
 
@@ -167,18 +167,18 @@ impl Stack {
     /// Fails if the stream is not admitted.
     pub fn stream<Q, A, S>(
         self: &Arc<Self>,
-        incoming: Incoming<Requests<Q>>,
-        handle: impl FnOnce(Opening<Q>) -> S,
-    ) -> Result<Answers<A>, Refusal>
+        incoming: Incoming<RequestStream<Q>>,
+        handle: impl FnOnce(OpeningStream<Q>) -> S,
+    ) -> Result<ResponseStream<A>, Refusal>
     where
-        Q: Asks,
+        Q: RequiresPermissions,
         S: Stream<Item = Result<A, Refusal>> + Send + 'static,
         A: Send + 'static,
     {
         let (incoming, requests) = incoming.split();
-        self.answered(Q::OPERATION, incoming, |incoming| {
+        self.monitor_stream(Q::OPERATION, incoming, |incoming| {
             let admitted = self.admit(Q::OPERATION, incoming)?;
-            Ok(handle(Opening { admitted, stack: Arc::clone(self), requests }))
+            Ok(handle(OpeningStream { admitted, stack: Arc::clone(self), requests }))
         })
     }
 
@@ -187,63 +187,63 @@ impl Stack {
     ///
     /// # Errors
     /// Fails if a stage or the handler rejects the call.
-    pub fn follow<Q, T, A, S>(
+    pub fn server_stream<Q, T, A, S>(
         self: &Arc<Self>,
         incoming: Incoming<Q>,
-        check: impl FnOnce(&Permitted, Q) -> Result<T, Refusal>,
-        handle: impl FnOnce(Held, T) -> Result<S, Refusal>,
-    ) -> Result<Answers<A>, Refusal>
+        check: impl FnOnce(&Authorized, Q) -> Result<T, Refusal>,
+        handle: impl FnOnce(StreamPermit, T) -> Result<S, Refusal>,
+    ) -> Result<ResponseStream<A>, Refusal>
     where
-        Q: Asks,
+        Q: RequiresPermissions,
         S: Stream<Item = Result<A, Refusal>> + Send + 'static,
         A: Send + 'static,
     {
         let (incoming, request) = incoming.split();
-        self.answered(Q::OPERATION, incoming, |incoming| {
-            let Admitted { known, end, connection } = self.admit(Q::OPERATION, incoming)?;
-            let permit = Permitted::authorise(known, &request, &self.authority)?;
+        self.monitor_stream(Q::OPERATION, incoming, |incoming| {
+            let AuthenticatedStream { authenticated, end, connection } = self.admit(Q::OPERATION, incoming)?;
+            let permit = Authorized::authorize(authenticated, &request, &self.authority)?;
             let asked = check(&permit, request)?;
             handle(self.hold(permit, end, connection)?, asked)
         })
     }
 
-    fn answered<A, S>(
+    fn monitor_stream<A, S>(
         self: &Arc<Self>,
         operation: Operation,
         incoming: Incoming<()>,
         open: impl FnOnce(Incoming<()>) -> Result<S, Refusal>,
-    ) -> Result<Answers<A>, Refusal>
+    ) -> Result<ResponseStream<A>, Refusal>
     where
         S: Stream<Item = Result<A, Refusal>> + Send + 'static,
         A: Send + 'static,
     {
-        let Caller { cut, retire, .. } = incoming.caller.clone();
+        let ClientInfo { abort, drain, .. } = incoming.caller.clone();
         // If the client just disconnects, the outcome is recorded as cancelled.
-        let mut ending = Ending::new(self, operation);
-        let answers = match open(incoming) {
-            Ok(answers) => answers,
+        let mut ending = StreamMetricsGuard::new(self, operation);
+        let responses = match open(incoming) {
+            Ok(responses) => responses,
             Err(refusal) => {
                 ending.with(refusal.reason.name());
                 return Err(refusal);
             }
         };
-        let (clock, pulse) = (Arc::clone(&self.clock), self.stalls.pulse(operation, cut, self.clock.boot()));
-        let mut answers = Box::pin(answers.map(Some).chain(stream::iter([None])));
-        let (mut retiring, mut over) = (Box::pin(retire.asked()), false);
-        let answers = stream::poll_fn(move |cx| {
-            pulse.beat(clock.boot());
+        let (clock, pulse) = (Arc::clone(&self.clock), self.stalls.register(operation, abort, self.clock.boot()));
+        let mut responses = Box::pin(responses.map(Some).chain(stream::iter([None])));
+        let (mut retiring, mut over) = (Box::pin(drain.triggered()), false);
+        let responses = stream::poll_fn(move |cx| {
+            pulse.record_poll(clock.boot());
             if over {
                 return Poll::Ready(None);
             }
-            let answer = answers.as_mut().poll_next(cx);
+            let answer = responses.as_mut().poll_next(cx);
             // Send responses that are ready before ending the stream.
             if answer.is_pending() && retiring.as_mut().poll(cx).is_ready() {
                 over = true;
-                return Poll::Ready(Some(Some(Err(retired()))));
+                return Poll::Ready(Some(Some(Err(connection_draining()))));
             }
             answer
         });
-        let answers = answers.filter_map(move |answer| {
+        let responses = responses.filter_map(move |answer| {
             match &answer {
                 Some(Ok(_)) => {}
                 Some(Err(refusal)) => ending.with(refusal.reason.name()),
@@ -251,36 +251,41 @@ impl Stack {
             }
             ready(answer)
         });
-        Ok(Box::pin(answers))
+        Ok(Box::pin(responses))
     }
 
     /// Runs the stages that do not need the request message.
-    fn admit(&self, operation: Operation, incoming: Incoming<()>) -> Result<Admitted, Refusal> {
+    fn admit(&self, operation: Operation, incoming: Incoming<()>) -> Result<AuthenticatedStream, Refusal> {
         let call = Call::open(operation, incoming)?;
         if *self.draining.borrow() {
-            return Err(about_to_stop());
+            return Err(shutting_down());
         }
         let (end, connection) = (Box::pin(tokio::time::sleep(call.limit())), Arc::as_ptr(call.peer()).addr());
-        let known = self.known(call)?;
-        self.paced(&known)?;
-        Ok(Admitted { known, end, connection })
+        let authenticated = self.authenticate(call)?;
+        self.check_caller_rate(&authenticated)?;
+        Ok(AuthenticatedStream { authenticated, end, connection })
     }
 
     /// Reserves a stream slot. This comes last, so that unauthorized callers cannot use up slots.
-    fn hold(self: &Arc<Self>, permit: Permitted, end: Pin<Box<Sleep>>, connection: usize) -> Result<Held, Refusal> {
-        let place = self.places.take(connection)?;
-        Ok(Held { _place: place, permit, stack: Arc::clone(self), end })
+    fn hold(
+        self: &Arc<Self>,
+        permit: Authorized,
+        end: Pin<Box<Sleep>>,
+        connection: usize,
+    ) -> Result<StreamPermit, Refusal> {
+        let place = self.slots.take(connection)?;
+        Ok(StreamPermit { _slot: place, permit, stack: Arc::clone(self), end })
     }
 }
 
 /// Tracks an open stream in the metrics and records its outcome on drop.
-struct Ending {
+struct StreamMetricsGuard {
     stack: Arc<Stack>,
     operation: Operation,
     outcome: &'static str,
 }
 
-impl Ending {
+impl StreamMetricsGuard {
     fn new(stack: &Arc<Stack>, operation: Operation) -> Self {
         stack.streams.add(1, &[KeyValue::new("operation", operation.name())]);
         Self { stack: Arc::clone(stack), operation, outcome: Reason::Cancelled.name() }
@@ -291,7 +296,7 @@ impl Ending {
     }
 }
 
-impl Drop for Ending {
+impl Drop for StreamMetricsGuard {
     fn drop(&mut self) {
         let Self { operation, outcome, .. } = self;
         let labels = [KeyValue::new("operation", operation.name()), KeyValue::new("outcome", *outcome)];

@@ -5,13 +5,13 @@ use std::sync::Arc;
 use proptest::prelude::*;
 
 use super::*;
-use crate::provider::local::Local;
-use crate::testing::Steps;
+use crate::provider::local::LocalProvider;
+use crate::testing::CounterEntropy;
 
 const CLUSTER: ClusterId = ClusterId([1; 16]);
 
-fn root(byte: u8) -> Local {
-    Local::new(Secret::new([byte; 32]), Arc::new(Steps::new(u64::from(byte))))
+fn root(byte: u8) -> LocalProvider {
+    LocalProvider::new(Secret::new([byte; 32]), Arc::new(CounterEntropy::new(u64::from(byte))))
 }
 
 fn same(one: &NodeKeys, two: &NodeKeys) -> bool {
@@ -21,12 +21,12 @@ fn same(one: &NodeKeys, two: &NodeKeys) -> bool {
 #[test]
 fn keys_survive_a_restart_and_a_new_root_key() {
     let data = tempfile::tempdir().unwrap();
-    let entropy = Steps::new(7);
-    let keys = NodeKeys::draw(&entropy).unwrap();
+    let entropy = CounterEntropy::new(7);
+    let keys = NodeKeys::generate(&entropy).unwrap();
     assert_ne!(keys.at_rest.expose(), keys.index.expose());
     keys.create(data.path(), CLUSTER, &root(1), &entropy).unwrap();
     assert!(same(&keys, &NodeKeys::load(data.path(), CLUSTER, &root(1)).unwrap()));
-    let again = NodeKeys::draw(&entropy).unwrap().create(data.path(), CLUSTER, &root(1), &entropy);
+    let again = NodeKeys::generate(&entropy).unwrap().create(data.path(), CLUSTER, &root(1), &entropy);
     assert!(matches!(again, Err(Error::Io { source, .. }) if source.kind() == ErrorKind::AlreadyExists));
     assert!(matches!(NodeKeys::load(data.path(), CLUSTER, &root(2)), Err(Error::OtherProviderKey { .. })));
 
@@ -45,8 +45,8 @@ fn keys_survive_a_restart_and_a_new_root_key() {
 #[test]
 fn an_altered_file_is_refused() {
     let data = tempfile::tempdir().unwrap();
-    let entropy = Steps::new(7);
-    NodeKeys::draw(&entropy).unwrap().create(data.path(), CLUSTER, &root(1), &entropy).unwrap();
+    let entropy = CounterEntropy::new(7);
+    NodeKeys::generate(&entropy).unwrap().create(data.path(), CLUSTER, &root(1), &entropy).unwrap();
     let path = data.path().join(FILE_NAME);
     let good = fs::read(&path).unwrap();
     for bit in 0..good.len() * 8 {
@@ -54,7 +54,7 @@ fn an_altered_file_is_refused() {
         altered[bit / 8] ^= 1 << (bit % 8);
         match parse(&altered, CLUSTER) {
             Ok(None) => {}
-            Err(Error::Open(OpenError::UnknownVersion { .. })) => assert_eq!(bit / 8, MAGIC.len()),
+            Err(Error::Decrypt(DecryptError::UnknownVersion { .. })) => assert_eq!(bit / 8, MAGIC.len()),
             other => panic!("bit {bit}: {other:?}"),
         }
     }
@@ -68,8 +68,8 @@ fn an_altered_file_is_refused() {
 #[test]
 fn the_two_keys_cannot_change_places() {
     let data = tempfile::tempdir().unwrap();
-    let entropy = Steps::new(7);
-    NodeKeys::draw(&entropy).unwrap().create(data.path(), CLUSTER, &root(1), &entropy).unwrap();
+    let entropy = CounterEntropy::new(7);
+    NodeKeys::generate(&entropy).unwrap().create(data.path(), CLUSTER, &root(1), &entropy).unwrap();
     let path = data.path().join(FILE_NAME);
     let good = fs::read(&path).unwrap();
     let head = MAGIC.len() + 1 + 16;

@@ -15,8 +15,8 @@ use bascule_model::file_mode::is_systemd_credential;
 use zeroize::Zeroizing;
 
 use crate::cipher::{self, COMMITMENT_BYTES, Subkey, TAG_BYTES};
-use crate::error::{Error, OpenError};
-use crate::provider::{KeyContext, Provider, WrappedKey};
+use crate::error::{DecryptError, Error};
+use crate::provider::{KeyContext, KeyProvider, WrappedKey};
 use crate::secret::Secret;
 
 const HEAD: &[u8; 14] = b"bascule-key-1 ";
@@ -33,13 +33,13 @@ const WRAPPED_BYTES: usize = 1 + ID_BYTES + SALT_BYTES + COMMITMENT_BYTES + Secr
 const LABEL: &str = "bascule local wrap";
 
 /// A provider key from a local file.
-pub struct Local {
+pub struct LocalProvider {
     secret: Secret,
     id: [u8; ID_BYTES],
     entropy: Arc<dyn Entropy>,
 }
 
-impl Local {
+impl LocalProvider {
     /// Creates a provider from a key in memory.
     #[must_use]
     pub fn new(secret: Secret, entropy: Arc<dyn Entropy>) -> Self {
@@ -50,7 +50,7 @@ impl Local {
     /// Reads the key file at `path`, which may be a link.
     ///
     /// # Errors
-    /// Fails with [`Error::KeyInsideData`], [`Error::KeyFileOpen`], [`Error::NotAKeyFile`] or [`Error::Io`].
+    /// Fails with [`Error::KeyInsideData`], [`Error::KeyFileExposed`], [`Error::NotAKeyFile`] or [`Error::Io`].
     pub fn load(path: &Path, data_folder: &Path, entropy: Arc<dyn Entropy>) -> Result<Self, Error> {
         let real = canonical(path)?;
         refuse_inside(&real, data_folder)?;
@@ -62,7 +62,7 @@ impl Local {
         }
         let mode = facts.permissions().mode() & PERMISSION_BITS;
         if mode & !MODE != 0 && !is_systemd_credential(mode, facts.uid(), facts.gid()) {
-            return Err(Error::KeyFileOpen { path: path.to_owned(), mode });
+            return Err(Error::KeyFileExposed { path: path.to_owned(), mode });
         }
         let mut text = Zeroizing::new([0; 2 * FILE_BYTES]);
         let length = read_up_to(&mut file, &mut text[..]).map_err(io_at(path))?;
@@ -97,7 +97,7 @@ impl Local {
     }
 }
 
-impl Provider for Local {
+impl KeyProvider for LocalProvider {
     fn name(&self) -> &'static str {
         "local"
     }
@@ -115,7 +115,7 @@ impl Provider for Local {
         let start = bytes.len();
         bytes.extend_from_slice(secret.expose());
         // The salt makes the subkey new for each wrap, so its counter stays at zero.
-        let tag = subkey.seal(0, &associated, &mut bytes[start..])?;
+        let tag = subkey.encrypt(0, &associated, &mut bytes[start..])?;
         bytes.extend_from_slice(&tag);
         WrappedKey::new(bytes).ok_or(Error::CipherRefused)
     }
@@ -125,9 +125,9 @@ impl Provider for Local {
         match bytes.first() {
             Some(&FORMAT) if bytes.len() == WRAPPED_BYTES => {}
             Some(&FORMAT) | None => return Err(Error::WrongWrap),
-            Some(&version) => return Err(OpenError::UnknownVersion { version }.into()),
+            Some(&version) => return Err(DecryptError::UnknownVersion { version }.into()),
         }
-        let (clear, sealed) = bytes.split_at(WRAPPED_BYTES - Secret::LEN_BYTES - TAG_BYTES);
+        let (clear, encrypted) = bytes.split_at(WRAPPED_BYTES - Secret::LEN_BYTES - TAG_BYTES);
         let (id, rest) = clear[1..].split_at(ID_BYTES);
         if id != self.id {
             return Err(Error::OtherProviderKey { wanted: hex::encode(id), present: self.id() });
@@ -138,12 +138,12 @@ impl Provider for Local {
             return Err(Error::WrongWrap);
         }
         let associated = [&context.encode(), clear].concat();
-        let opened = subkey.open(0, &associated, sealed).map_err(|_| Error::WrongWrap)?;
+        let opened = subkey.decrypt(0, &associated, encrypted).map_err(|_| Error::WrongWrap)?;
         Secret::from_slice(&opened).ok_or(Error::WrongWrap)
     }
 }
 
-impl fmt::Debug for Local {
+impl fmt::Debug for LocalProvider {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(out, "Local({})", self.id())
     }

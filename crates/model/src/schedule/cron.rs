@@ -3,37 +3,37 @@
 use jiff::civil::{Date, Weekday};
 use jiff::tz::TimeZone;
 
-use super::field::{Range, Set};
+use super::field::{CronField, CronValues};
 use crate::time::Millis;
 
-const MINUTES: Range = Range { name: "minutes", least: 0, most: 59, names: &[] };
-const HOURS: Range = Range { name: "hours", least: 0, most: 23, names: &[] };
-const DAYS: Range = Range { name: "day-of-month", least: 1, most: 31, names: &[] };
-const MONTHS: Range = Range {
+const MINUTES: CronField = CronField { name: "minutes", least: 0, most: 59, names: &[] };
+const HOURS: CronField = CronField { name: "hours", least: 0, most: 23, names: &[] };
+const DAYS: CronField = CronField { name: "day-of-month", least: 1, most: 31, names: &[] };
+const MONTHS: CronField = CronField {
     name: "month",
     least: 1,
     most: 12,
     names: &["JAN", "FEB", "MAR", "APR", "MAY", "JUN", "JUL", "AUG", "SEP", "OCT", "NOV", "DEC"],
 };
-const WEEKDAYS: Range =
-    Range { name: "day-of-week", least: 1, most: 7, names: &["SUN", "MON", "TUE", "WED", "THU", "FRI", "SAT"] };
-const YEARS: Range = Range { name: "year", least: 1970, most: 2199, names: &[] };
+const WEEKDAYS: CronField =
+    CronField { name: "day-of-week", least: 1, most: 7, names: &["SUN", "MON", "TUE", "WED", "THU", "FRI", "SAT"] };
+const YEARS: CronField = CronField { name: "year", least: 1970, most: 2199, names: &[] };
 
 /// A parsed cron expression, in UTC with one-minute resolution.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Cron {
-    minutes: Set,
-    hours: Set,
+    minutes: CronValues,
+    hours: CronValues,
     days: Days,
-    months: Set,
-    years: Set,
+    months: CronValues,
+    years: CronValues,
 }
 
 /// The matching days, from whichever of day-of-month and day-of-week is not `?`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Days {
     /// Days of the month.
-    OfMonth(Set),
+    OfMonth(CronValues),
     /// `L`: the last day of the month.
     Last,
     /// `LW`: the last weekday (Monday to Friday) of the month.
@@ -41,7 +41,7 @@ enum Days {
     /// `3W`: the weekday nearest to the 3rd, within the same month.
     NearestWorking(i8),
     /// Days of the week, Sunday first.
-    OfWeek(Set),
+    OfWeek(CronValues),
     /// `6L`: the last Friday.
     LastOfWeek(u16),
     /// `6#3`: the third Friday.
@@ -109,7 +109,7 @@ impl Cron {
     }
 
     fn is_due_on(&self, date: Date) -> bool {
-        let is = |value: i16, set: &Set| u16::try_from(value).is_ok_and(|value| set.has(value));
+        let is = |value: i16, set: &CronValues| u16::try_from(value).is_ok_and(|value| set.has(value));
         is(date.year(), &self.years) && is(i16::from(date.month()), &self.months) && self.days.have(date)
     }
 }

@@ -2,7 +2,7 @@
 
 /// A cron field's name, value range and value names. The first name stands for the lowest value.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Range {
+pub(super) struct CronField {
     pub(super) name: &'static str,
     pub(super) least: u16,
     pub(super) most: u16,
@@ -11,12 +11,12 @@ pub(super) struct Range {
 
 /// The set of values that a field matches.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Set {
+pub(super) struct CronValues {
     least: u16,
     bits: Vec<bool>,
 }
 
-impl Set {
+impl CronValues {
     pub(super) fn has(&self, value: u16) -> bool {
         value.checked_sub(self.least).and_then(|at| self.bits.get(usize::from(at))).copied().unwrap_or(false)
     }
@@ -28,7 +28,7 @@ impl Set {
     }
 }
 
-impl Range {
+impl CronField {
     /// Parses a value given as a number or a name.
     pub(super) fn value(&self, text: &str) -> Result<u16, String> {
         let named = self.names.iter().zip(self.least..).find(|(name, _)| name.eq_ignore_ascii_case(text));
@@ -40,8 +40,8 @@ impl Range {
     }
 
     /// Parses a list such as `a,b-c,d/e,*`.
-    pub(super) fn set(&self, text: &str) -> Result<Set, String> {
-        let mut set = Set { least: self.least, bits: vec![false; usize::from(self.most - self.least) + 1] };
+    pub(super) fn set(&self, text: &str) -> Result<CronValues, String> {
+        let mut set = CronValues { least: self.least, bits: vec![false; usize::from(self.most - self.least) + 1] };
         for item in text.split(',') {
             let (span, step) = match item.split_once('/') {
                 Some((span, step)) => (span, Some(self.step(step)?)),

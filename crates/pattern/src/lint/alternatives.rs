@@ -2,7 +2,7 @@
 
 use crate::ast::{Conjunction, Matcher, Path};
 use crate::lint::cover;
-use crate::lint::envelope::{self, Place, Share};
+use crate::lint::envelope::{self, FieldSchema, MatchExtent};
 
 /// Whether `wide` matches every bus event that `narrow` matches. Returns false if unsure.
 pub fn covers(wide: &Conjunction, narrow: &Conjunction) -> bool {
@@ -11,13 +11,16 @@ pub fn covers(wide: &Conjunction, narrow: &Conjunction) -> bool {
             narrow == wide || narrow.iter().all(|narrow| wide.iter().any(|wide| cover::covers(wide, narrow)))
         }
         // Applies only to fields outside arrays, which cannot conflict with other fields.
-        None => matches!(Place::of(path), Place::Text(_) | Place::Nothing) && Place::of(path).share(wide) == Share::All,
+        None => {
+            matches!(FieldSchema::of(path), FieldSchema::Text(_) | FieldSchema::Nothing)
+                && FieldSchema::of(path).share(wide) == MatchExtent::All
+        }
     })
 }
 
 /// Returns each redundant alternative with an alternative that covers it. Skips alternatives that match nothing.
 pub fn covered(alternatives: &[Conjunction]) -> Vec<(&Conjunction, &Conjunction)> {
-    let live: Vec<&Conjunction> = alternatives.iter().filter(|it| envelope::share(it) != Share::None).collect();
+    let live: Vec<&Conjunction> = alternatives.iter().filter(|it| envelope::share(it) != MatchExtent::None).collect();
     cover::covered(&live, covers)
 }
 

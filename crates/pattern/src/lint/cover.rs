@@ -1,7 +1,7 @@
 //! Decides whether one matcher covers another or is disjoint from it, returning false if unsure.
 
 use crate::ast::{Matcher, Range, Text};
-use crate::evaluate::takes;
+use crate::evaluate::accepts;
 use crate::event::Value;
 use crate::wildcard;
 
@@ -10,30 +10,30 @@ const NOTHING: &[u8] = &[];
 
 /// Whether `wide` accepts everything that `narrow` accepts, including a missing field.
 pub fn covers(wide: &Matcher, narrow: &Matcher) -> bool {
-    if let Some(value) = only(narrow) {
-        return takes(wide, &value);
+    if let Some(value) = single_value(narrow) {
+        return accepts(wide, &value);
     }
     match (wide, narrow) {
         _ if wide == narrow => true,
         (Matcher::Exists(false), _) | (_, Matcher::Exists(false)) => false,
         (Matcher::Exists(true), _) => true,
         // `anything-but` cannot be nested, so this recurses at most twice.
-        (Matcher::AnythingBut(others), _) => others.iter().all(|other| are_apart(other, narrow)),
+        (Matcher::AnythingBut(others), _) => others.iter().all(|other| are_disjoint(other, narrow)),
         (_, Matcher::Exists(true) | Matcher::AnythingBut(_)) => false,
         (Matcher::Numeric(wide), Matcher::Numeric(narrow)) => contains(wide, narrow),
         (Matcher::Cidr(wide), Matcher::Cidr(narrow)) => wide.bits <= narrow.bits && wide.contains(narrow.address),
         (Matcher::Cidr(wide), Matcher::Address(narrow)) => wide.contains(*narrow),
-        _ => is_of_texts(narrow) && (takes_every_text(wide) || includes(wide, narrow)),
+        _ => is_string_matcher(narrow) && (accepts_every_string(wide) || includes(wide, narrow)),
     }
 }
 
 /// Whether no value is accepted by both matchers.
-fn are_apart(one: &Matcher, other: &Matcher) -> bool {
-    if let Some(value) = only(one) {
-        return !takes(other, &value);
+fn are_disjoint(one: &Matcher, other: &Matcher) -> bool {
+    if let Some(value) = single_value(one) {
+        return !accepts(other, &value);
     }
-    if let Some(value) = only(other) {
-        return !takes(one, &value);
+    if let Some(value) = single_value(other) {
+        return !accepts(one, &value);
     }
     match (one, other) {
         (Matcher::Exists(exists), _) | (_, Matcher::Exists(exists)) => !exists,
@@ -46,12 +46,12 @@ fn are_apart(one: &Matcher, other: &Matcher) -> bool {
             !block.contains(*it)
         }
         (Matcher::Address(one), Matcher::Address(other)) => one != other,
-        _ => is_of_texts(one) != is_of_texts(other) || clash(one, other),
+        _ => is_string_matcher(one) != is_string_matcher(other) || clash(one, other),
     }
 }
 
 /// Whether the matchers together accept every value of every type.
-pub fn take_every_value(matchers: &[Matcher]) -> bool {
+pub fn accept_every_value(matchers: &[Matcher]) -> bool {
     let beside = |at: usize, excepted: &Matcher| {
         matchers.iter().enumerate().any(|(place, matcher)| place != at && covers(matcher, excepted))
     };
@@ -79,17 +79,16 @@ pub fn covered<T: Copy>(all: &[T], covers: impl Fn(T, T) -> bool) -> Vec<(T, T)>
 }
 
 /// Whether the matcher accepts every string, including the empty one.
-pub fn takes_every_text(matcher: &Matcher) -> bool {
+pub fn accepts_every_string(matcher: &Matcher) -> bool {
     match matcher {
         Matcher::Exists(exists) => *exists,
-        matcher => {
-            Form::of(matcher).is_some_and(|form| form.pieces.len() > 1 && form.pieces.iter().all(|it| it.is_empty()))
-        }
+        matcher => WildcardForm::of(matcher)
+            .is_some_and(|form| form.pieces.len() > 1 && form.pieces.iter().all(|it| it.is_empty())),
     }
 }
 
 /// Returns the accepted value, if the matcher accepts exactly one.
-fn only(matcher: &Matcher) -> Option<Value> {
+fn single_value(matcher: &Matcher) -> Option<Value> {
     Some(match matcher {
         Matcher::Null => Value::Null,
         Matcher::Boolean(value) => Value::Boolean(*value),
@@ -104,19 +103,19 @@ fn only(matcher: &Matcher) -> Option<Value> {
 }
 
 /// Whether the matcher accepts only strings.
-pub fn is_of_texts(matcher: &Matcher) -> bool {
-    matches!(matcher, Matcher::Address(_) | Matcher::Cidr(_)) || Form::of(matcher).is_some()
+pub fn is_string_matcher(matcher: &Matcher) -> bool {
+    matches!(matcher, Matcher::Address(_) | Matcher::Cidr(_)) || WildcardForm::of(matcher).is_some()
 }
 
 /// A string matcher expressed as a wildcard.
-pub struct Form<'m> {
+pub struct WildcardForm<'m> {
     /// The literal pieces between the stars.
     pub pieces: Vec<&'m [u8]>,
     /// Whether case is ignored.
     pub folded: bool,
 }
 
-impl<'m> Form<'m> {
+impl<'m> WildcardForm<'m> {
     /// Converts a matcher. Returns `None` for non-strings and for addresses, which have many notations.
     pub fn of(matcher: &'m Matcher) -> Option<Self> {
         let (pieces, folded): (Vec<&'m [u8]>, _) = match matcher {
@@ -140,9 +139,9 @@ impl<'m> Form<'m> {
 
 /// Returns the pieces of both forms, in lower case if either ignores case. Returns `None` if that needs non-ASCII case
 /// folding.
-fn alike(one: &Form<'_>, other: &Form<'_>) -> Option<(Vec<Text>, Vec<Text>)> {
+fn comparable_pieces(one: &WildcardForm<'_>, other: &WildcardForm<'_>) -> Option<(Vec<Text>, Vec<Text>)> {
     let folded = one.folded || other.folded;
-    let pieces = |form: &Form<'_>| -> Vec<Text> {
+    let pieces = |form: &WildcardForm<'_>| -> Vec<Text> {
         let lower = |piece: &&[u8]| if folded { piece.to_ascii_lowercase().into() } else { Text::from(*piece) };
         form.pieces.iter().map(lower).collect()
     };
@@ -151,11 +150,11 @@ fn alike(one: &Form<'_>, other: &Form<'_>) -> Option<(Vec<Text>, Vec<Text>)> {
 
 /// Whether every string that matches `narrow` also matches `wide`.
 fn includes(wide: &Matcher, narrow: &Matcher) -> bool {
-    let (Some(wide), Some(narrow)) = (Form::of(wide), Form::of(narrow)) else { return false };
+    let (Some(wide), Some(narrow)) = (WildcardForm::of(wide), WildcardForm::of(narrow)) else { return false };
     if narrow.folded && !wide.folded {
         return false;
     }
-    let Some((wide, narrow)) = alike(&wide, &narrow) else { return false };
+    let Some((wide, narrow)) = comparable_pieces(&wide, &narrow) else { return false };
     if let [whole] = &narrow[..] {
         return wildcard::matches(&wide, whole);
     }
@@ -170,7 +169,7 @@ fn includes(wide: &Matcher, narrow: &Matcher) -> bool {
     let mut at = 0;
     inner.iter().all(|piece| {
         while let Some(text) = left.get(at) {
-            if let Some(place) = place(text, piece) {
+            if let Some(place) = find_piece(text, piece) {
                 left[at] = &text[place + piece.len()..];
                 return true;
             }
@@ -180,14 +179,14 @@ fn includes(wide: &Matcher, narrow: &Matcher) -> bool {
     })
 }
 
-fn place(text: &[u8], piece: &[u8]) -> Option<usize> {
+fn find_piece(text: &[u8], piece: &[u8]) -> Option<usize> {
     (0..=text.len().checked_sub(piece.len())?).find(|at| text[*at..].starts_with(piece))
 }
 
 /// Whether the matchers have conflicting prefixes or suffixes.
 fn clash(one: &Matcher, other: &Matcher) -> bool {
-    let (Some(one), Some(other)) = (Form::of(one), Form::of(other)) else { return false };
-    let Some((one, other)) = alike(&one, &other) else { return false };
+    let (Some(one), Some(other)) = (WildcardForm::of(one), WildcardForm::of(other)) else { return false };
+    let Some((one, other)) = comparable_pieces(&one, &other) else { return false };
     let differ = |pair: (&u8, &u8)| pair.0 != pair.1;
     let ends = |pieces: &[Text]| Some((pieces.first()?.clone(), pieces.last()?.clone()));
     let (Some((first, last)), Some((other_first, other_last))) = (ends(&one), ends(&other)) else { return false };

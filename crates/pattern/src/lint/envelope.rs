@@ -3,13 +3,13 @@
 //! Based on the user guide's page on event structure and on how PutEvents builds an event.
 
 use crate::ast::{Conjunction, Matcher, Text};
-use crate::lint::cover::{self, Form};
+use crate::lint::cover::{self, WildcardForm};
 
 /// The values that an event can have at a path.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Place {
+pub enum FieldSchema {
     /// Exactly one string.
-    Text(Shape),
+    Text(StringFormat),
     /// Any number of strings.
     Texts,
     /// Never a leaf value.
@@ -20,18 +20,18 @@ pub enum Place {
 
 /// The format of a string field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Shape {
+pub enum StringFormat {
     /// Any string.
     Any,
     /// Any non-empty string.
-    Filled,
+    NonEmpty,
     /// A fixed-length template: `9` is a digit, `f` is a lower-case hex digit, and other characters are literal.
-    Like(&'static str),
+    Template(&'static str),
 }
 
 /// How many of the possible values a matcher accepts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Share {
+pub enum MatchExtent {
     /// Nothing.
     None,
     /// Some, or unknown.
@@ -41,22 +41,22 @@ pub enum Share {
 }
 
 /// The envelope fields and their schemas.
-pub const FIELDS: [(&str, Place); 9] = [
-    ("version", Place::Text(Shape::Like("0"))),
-    ("id", Place::Text(Shape::Like("ffffffff-ffff-ffff-ffff-ffffffffffff"))),
-    ("detail-type", Place::Text(Shape::Filled)),
-    ("source", Place::Text(Shape::Filled)),
-    ("account", Place::Text(Shape::Like("999999999999"))),
-    ("time", Place::Text(Shape::Like("9999-99-99T99:99:99Z"))),
-    ("region", Place::Text(Shape::Filled)),
-    ("resources", Place::Texts),
+pub const FIELDS: [(&str, FieldSchema); 9] = [
+    ("version", FieldSchema::Text(StringFormat::Template("0"))),
+    ("id", FieldSchema::Text(StringFormat::Template("ffffffff-ffff-ffff-ffff-ffffffffffff"))),
+    ("detail-type", FieldSchema::Text(StringFormat::NonEmpty)),
+    ("source", FieldSchema::Text(StringFormat::NonEmpty)),
+    ("account", FieldSchema::Text(StringFormat::Template("999999999999"))),
+    ("time", FieldSchema::Text(StringFormat::Template("9999-99-99T99:99:99Z"))),
+    ("region", FieldSchema::Text(StringFormat::NonEmpty)),
+    ("resources", FieldSchema::Texts),
     // `detail` is an object, so it has no leaf value of its own.
-    (DETAIL, Place::Nothing),
+    (DETAIL, FieldSchema::Nothing),
 ];
 /// The field whose content the publisher defines.
 pub const DETAIL: &str = "detail";
 
-impl Place {
+impl FieldSchema {
     /// Returns the schema of the field at `path`.
     pub fn of(path: &[Text]) -> Self {
         let [first, below @ ..] = path else { return Self::Nothing };
@@ -68,67 +68,67 @@ impl Place {
     }
 
     /// Whether a field's condition holds for no event, for some, or for all.
-    pub fn share(self, matchers: &[Matcher]) -> Share {
+    pub fn share(self, matchers: &[Matcher]) -> MatchExtent {
         let takes_absence = matchers.contains(&Matcher::Exists(false));
         let takes_every_value =
-            || cover::take_every_value(matchers) || self.shares(matchers).any(|it| it == Share::All);
+            || cover::accept_every_value(matchers) || self.shares(matchers).any(|it| it == MatchExtent::All);
         match self {
-            Self::Nothing if takes_absence => Share::All,
-            Self::Nothing => Share::None,
-            Self::Text(_) | Self::Texts if self.shares(matchers).all(|it| it == Share::None) => Share::None,
-            Self::Text(_) if takes_every_value() => Share::All,
-            Self::Texts | Self::Anything if takes_absence && takes_every_value() => Share::All,
-            _ => Share::Some,
+            Self::Nothing if takes_absence => MatchExtent::All,
+            Self::Nothing => MatchExtent::None,
+            Self::Text(_) | Self::Texts if self.shares(matchers).all(|it| it == MatchExtent::None) => MatchExtent::None,
+            Self::Text(_) if takes_every_value() => MatchExtent::All,
+            Self::Texts | Self::Anything if takes_absence && takes_every_value() => MatchExtent::All,
+            _ => MatchExtent::Some,
         }
     }
 
-    fn shares(self, matchers: &[Matcher]) -> impl Iterator<Item = Share> {
+    fn shares(self, matchers: &[Matcher]) -> impl Iterator<Item = MatchExtent> {
         matchers.iter().map(move |matcher| self.of_matcher(matcher))
     }
 
     /// Returns how many of this field's possible values `matcher` accepts.
-    pub fn of_matcher(self, matcher: &Matcher) -> Share {
+    pub fn of_matcher(self, matcher: &Matcher) -> MatchExtent {
         match (self, matcher) {
             (Self::Text(shape), matcher) => shape.share(matcher),
             // The list may be empty.
-            (Self::Texts, Matcher::Exists(false)) => Share::Some,
-            (Self::Texts, matcher) => Shape::Any.share(matcher),
-            (Self::Nothing, Matcher::Exists(false)) => Share::All,
-            (Self::Nothing, _) => Share::None,
-            (Self::Anything, _) => Share::Some,
+            (Self::Texts, Matcher::Exists(false)) => MatchExtent::Some,
+            (Self::Texts, matcher) => StringFormat::Any.share(matcher),
+            (Self::Nothing, Matcher::Exists(false)) => MatchExtent::All,
+            (Self::Nothing, _) => MatchExtent::None,
+            (Self::Anything, _) => MatchExtent::Some,
         }
     }
 }
 
-impl Shape {
+impl StringFormat {
     /// Returns how many strings of this format `matcher` accepts.
-    fn share(self, matcher: &Matcher) -> Share {
+    fn share(self, matcher: &Matcher) -> MatchExtent {
         match matcher {
             // `anything-but` cannot be nested, so this recurses only once.
             Matcher::AnythingBut(others) => {
                 let mut shares = others.iter().map(|other| self.share(other));
-                if shares.clone().any(|share| share == Share::All) {
-                    Share::None
-                } else if shares.all(|share| share == Share::None) {
-                    Share::All
+                if shares.clone().any(|share| share == MatchExtent::All) {
+                    MatchExtent::None
+                } else if shares.all(|share| share == MatchExtent::None) {
+                    MatchExtent::All
                 } else {
-                    Share::Some
+                    MatchExtent::Some
                 }
             }
-            matcher if cover::takes_every_text(matcher) => Share::All,
-            matcher if !cover::is_of_texts(matcher) => Share::None,
-            matcher => match (self, Form::of(matcher)) {
-                (Self::Any, _) | (Self::Filled, None) => Share::Some,
-                (Self::Filled, Some(form)) if matches!(form.pieces[..], [[]]) => Share::None,
-                (Self::Filled, Some(_)) => Share::Some,
+            matcher if cover::accepts_every_string(matcher) => MatchExtent::All,
+            matcher if !cover::is_string_matcher(matcher) => MatchExtent::None,
+            matcher => match (self, WildcardForm::of(matcher)) {
+                (Self::Any, _) | (Self::NonEmpty, None) => MatchExtent::Some,
+                (Self::NonEmpty, Some(form)) if matches!(form.pieces[..], [[]]) => MatchExtent::None,
+                (Self::NonEmpty, Some(_)) => MatchExtent::Some,
                 // No template describes an IP address.
-                (Self::Like(_), None) => Share::None,
-                (Self::Like(_), Some(form)) if !form.is_plain() => Share::Some,
-                (Self::Like(model), Some(form)) => match fits(model.as_bytes(), &form) {
-                    false => Share::None,
+                (Self::Template(_), None) => MatchExtent::None,
+                (Self::Template(_), Some(form)) if !form.is_plain() => MatchExtent::Some,
+                (Self::Template(model), Some(form)) => match fits(model.as_bytes(), &form) {
+                    false => MatchExtent::None,
                     // The template describes exactly one string.
-                    true if !model.contains(['9', 'f']) => Share::All,
-                    true => Share::Some,
+                    true if !model.contains(['9', 'f']) => MatchExtent::All,
+                    true => MatchExtent::Some,
                 },
             },
         }
@@ -137,7 +137,7 @@ impl Shape {
 
 /// Whether any string described by the template `model` matches `form`. Takes the earliest position for each piece,
 /// which is never worse than a later one.
-fn fits(model: &[u8], form: &Form<'_>) -> bool {
+fn fits(model: &[u8], form: &WildcardForm<'_>) -> bool {
     let stands = |at: usize, piece: &[u8]| {
         let models = model.get(at..at + piece.len());
         models.is_some_and(|models| models.iter().zip(piece).all(|(model, byte)| is_like(*model, *byte, form.folded)))
@@ -167,15 +167,15 @@ fn is_like(model: u8, byte: u8, folded: bool) -> bool {
 }
 
 /// Whether an alternative matches no event of a bus, some, or all.
-pub fn share(conjunction: &Conjunction) -> Share {
-    let shares = || conjunction.iter().map(|(path, matchers)| Place::of(path).share(matchers));
+pub fn share(conjunction: &Conjunction) -> MatchExtent {
+    let shares = || conjunction.iter().map(|(path, matchers)| FieldSchema::of(path).share(matchers));
     // Two detail values may be in different elements of an array, and then do not match together.
-    let inside = conjunction.keys().filter(|path| Place::of(path) == Place::Anything).count();
-    if shares().any(|share| share == Share::None) {
-        Share::None
-    } else if inside < 2 && shares().all(|share| share == Share::All) {
-        Share::All
+    let inside = conjunction.keys().filter(|path| FieldSchema::of(path) == FieldSchema::Anything).count();
+    if shares().any(|share| share == MatchExtent::None) {
+        MatchExtent::None
+    } else if inside < 2 && shares().all(|share| share == MatchExtent::All) {
+        MatchExtent::All
     } else {
-        Share::Some
+        MatchExtent::Some
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::ast::{Matcher, Text};
 use crate::explain;
-use crate::lint::envelope::{DETAIL, FIELDS, Place, Shape, Share};
+use crate::lint::envelope::{DETAIL, FIELDS, FieldSchema, MatchExtent, StringFormat};
 use crate::lint::{Code, Findings, cover};
 use crate::parse::{OR, RESERVED};
 
@@ -11,41 +11,41 @@ const SOURCES_RESERVED: [&[u8]; 2] = [b"aws.", b"bascule."];
 
 /// Whether a matcher accepts few enough events to be useful as an index key.
 pub fn is_selective(matcher: &Matcher) -> bool {
-    !matches!(matcher, Matcher::Exists(_) | Matcher::AnythingBut(_)) && !cover::takes_every_text(matcher)
+    !matches!(matcher, Matcher::Exists(_) | Matcher::AnythingBut(_)) && !cover::accepts_every_string(matcher)
 }
 
 /// Runs all checks on one field.
-pub fn look(path: &[Text], matchers: &[Matcher], findings: &mut Findings) {
-    let place = Place::of(path);
+pub fn check(path: &[Text], matchers: &[Matcher], findings: &mut Findings) {
+    let place = FieldSchema::of(path);
     let share = place.share(matchers);
-    if place == Place::Nothing {
+    if place == FieldSchema::Nothing {
         match share {
-            Share::All => {
+            MatchExtent::All => {
                 let message = "no event has a value at this path, so the condition is always true; remove it";
                 findings.add(Code::AlwaysTrue, path, message);
             }
-            _ => findings.add(Code::FieldImpossible, path, nothing_there(path)),
+            _ => findings.add(Code::FieldImpossible, path, impossible_field_message(path)),
         }
         return;
     }
-    for matcher in matchers.iter().filter(|matcher| place.of_matcher(matcher) == Share::None) {
-        findings.add(Code::ValueImpossible, path, never_there(path, place, matcher));
+    for matcher in matchers.iter().filter(|matcher| place.of_matcher(matcher) == MatchExtent::None) {
+        findings.add(Code::ValueImpossible, path, impossible_value_message(path, place, matcher));
     }
     match share {
-        Share::None => return,
-        Share::All => findings.add(Code::AlwaysTrue, path, "this condition is true for every event; remove it"),
-        Share::Some => list(path, matchers, findings),
+        MatchExtent::None => return,
+        MatchExtent::All => findings.add(Code::AlwaysTrue, path, "this condition is true for every event; remove it"),
+        MatchExtent::Some => check_list(path, matchers, findings),
     }
     hints(path, place, matchers, findings);
 }
 
 /// Reports list entries that overlap each other.
-fn list(path: &[Text], matchers: &[Matcher], findings: &mut Findings) {
+fn check_list(path: &[Text], matchers: &[Matcher], findings: &mut Findings) {
     let but = matchers.iter().find(|matcher| matches!(matcher, Matcher::AnythingBut(_)));
     let others = matchers.iter().filter(|matcher| **matcher != Matcher::Exists(false)).count();
     match but {
         _ if others < 2 => {}
-        _ if cover::take_every_value(matchers) => {
+        _ if cover::accept_every_value(matchers) => {
             let message = match but {
                 Some(_) => {
                     "only one list entry has to match, so together these entries match every value; put all \
@@ -79,7 +79,7 @@ fn list(path: &[Text], matchers: &[Matcher], findings: &mut Findings) {
 }
 
 /// Reports possible mistakes and needlessly expensive conditions.
-fn hints(path: &[Text], place: Place, matchers: &[Matcher], findings: &mut Findings) {
+fn hints(path: &[Text], place: FieldSchema, matchers: &[Matcher], findings: &mut Findings) {
     if let Some(name) = operator(path) {
         let message = format!(
             "`{name}` is treated as a field name here; to use the operator, put it in a list: \
@@ -90,11 +90,11 @@ fn hints(path: &[Text], place: Place, matchers: &[Matcher], findings: &mut Findi
     if let [Matcher::AnythingBut(_)] = matchers {
         let arrays = "an array matches if at least one of its values is not excluded";
         let message = match place {
-            Place::Anything => Some(format!(
+            FieldSchema::Anything => Some(format!(
                 "events without this field do not match unless you add `{{\"exists\":false}}` to the list; \
                  {arrays}"
             )),
-            Place::Texts => Some(format!("{arrays}, and an empty array does not match")),
+            FieldSchema::Texts => Some(format!("{arrays}, and an empty array does not match")),
             _ => None,
         };
         message.into_iter().for_each(|message| findings.add(Code::AnythingButPartial, path, message));
@@ -139,7 +139,7 @@ fn operator(path: &[Text]) -> Option<&'static str> {
 }
 
 /// Explains why no event has a value at `path`, and suggests a correction.
-fn nothing_there(path: &[Text]) -> String {
+fn impossible_field_message(path: &[Text]) -> String {
     let name = |key: &Text| String::from_utf8_lossy(key).into_owned();
     let (Some(first), below) = (path.first().map(name), path.len() > 1) else { return String::new() };
     let is_known = FIELDS.iter().any(|(known, _)| *known == first);
@@ -158,7 +158,7 @@ fn nothing_there(path: &[Text]) -> String {
         _ if is_known && below => {
             format!("`{first}` has no fields, so this condition never matches; put the list directly under `{first}`")
         }
-        _ => match FIELDS.iter().find(|(known, _)| plain(known) == plain(&first)) {
+        _ => match FIELDS.iter().find(|(known, _)| normalize_name(known) == normalize_name(&first)) {
             Some((known, _)) => {
                 format!("events have no field `{first}`, so this condition never matches; use `{known}`")
             }
@@ -171,22 +171,24 @@ fn nothing_there(path: &[Text]) -> String {
 }
 
 /// Normalizes case, punctuation and a plural `s`, to recognize misspelled names.
-fn plain(name: &str) -> String {
+fn normalize_name(name: &str) -> String {
     let letters = name.chars().filter(char::is_ascii_alphanumeric);
     letters.collect::<String>().to_ascii_lowercase().trim_end_matches('s').to_owned()
 }
 
 /// Explains why an existing field never has a value that `matcher` accepts.
-fn never_there(path: &[Text], place: Place, matcher: &Matcher) -> String {
+fn impossible_value_message(path: &[Text], place: FieldSchema, matcher: &Matcher) -> String {
     let (name, spelled) = (explain::joined(path), explain::matcher(matcher));
     let is = match place {
-        Place::Text(Shape::Like(model)) if !model.contains(['9', 'f']) => format!("is always \"{model}\""),
-        Place::Text(Shape::Like(model)) => match &name[..] {
+        FieldSchema::Text(StringFormat::Template(model)) if !model.contains(['9', 'f']) => {
+            format!("is always \"{model}\"")
+        }
+        FieldSchema::Text(StringFormat::Template(model)) => match &name[..] {
             "account" => "is a string of 12 digits".to_owned(),
             "time" => "is a string such as \"2026-11-23T09:30:00Z\"".to_owned(),
             _ => format!("is a string such as \"{}\"", model.replace('f', "7")),
         },
-        Place::Texts => "contains only strings".to_owned(),
+        FieldSchema::Texts => "contains only strings".to_owned(),
         _ => "is always a non-empty string".to_owned(),
     };
     format!("`{spelled}` never matches, because `{name}` {is}; correct or remove it")

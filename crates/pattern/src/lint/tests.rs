@@ -9,7 +9,7 @@ use super::*;
 use crate::Event;
 
 /// Codes and paths, as `CODE path`.
-fn told(pattern: &str) -> Vec<String> {
+fn finding_codes(pattern: &str) -> Vec<String> {
     let findings = lint(pattern).unwrap();
     findings.iter().map(|it| format!("{} {}", it.code.word(), it.path).trim_end().to_owned()).collect()
 }
@@ -77,7 +77,7 @@ fn what_people_get_wrong_is_found() {
     ];
     let mut wrong = Vec::new();
     for (pattern, expected) in rows {
-        let told = told(pattern);
+        let told = finding_codes(pattern);
         if told != expected {
             wrong.push(format!("{pattern}: {told:?}, expected {expected:?}"));
         }
@@ -95,9 +95,11 @@ fn of_alternatives_that_cover_each_other_in_a_ring_one_stays() {
 #[test]
 fn many_combinations_and_long_patterns_are_remarked_on() {
     let or = |name: &str| format!("\"{name}\":{{\"$or\":[{}]}}", [r#"{"x":[1]}"#; 11].join(","));
-    assert!(told(&format!("{{\"detail\":{{{},{}}}}}", or("a"), or("b"))).contains(&"COMBINATIONS_MANY".to_owned()));
+    assert!(
+        finding_codes(&format!("{{\"detail\":{{{},{}}}}}", or("a"), or("b"))).contains(&"COMBINATIONS_MANY".to_owned())
+    );
     let long = format!("{{\"source\":[\"{}\"]}}", "x".repeat(2_048));
-    assert_eq!(told(&long), ["PATTERN_LONG"]);
+    assert_eq!(finding_codes(&long), ["PATTERN_LONG"]);
 }
 
 #[test]
@@ -241,7 +243,7 @@ fn of(path: &Path, matchers: &[Matcher]) -> Pattern {
 }
 
 /// Checks the pattern's definite findings against one event.
-fn held(text: &str, event: &Event) -> Result<(), String> {
+fn check_findings(text: &str, event: &Event) -> Result<(), String> {
     let Ok(pattern) = Pattern::parse(text) else { return Ok(()) };
     let matches = |pattern: &Pattern| pattern.matches(event).unwrap();
     let whole = matches(&pattern);
@@ -256,17 +258,17 @@ fn held(text: &str, event: &Event) -> Result<(), String> {
     let mut shorter = pattern.clone();
     for alternative in &mut shorter.alternatives {
         for (path, matchers) in alternative.iter_mut() {
-            let (place, alone) = (Place::of(path), matches(&of(path, matchers)));
+            let (place, alone) = (FieldSchema::of(path), matches(&of(path, matchers)));
             match place.share(matchers) {
-                Share::None => demand(!alone, &format!("{path:?} holds"))?,
-                Share::All => demand(alone, &format!("{path:?} does not hold"))?,
-                Share::Some => {}
+                MatchExtent::None => demand(!alone, &format!("{path:?} holds"))?,
+                MatchExtent::All => demand(alone, &format!("{path:?} does not hold"))?,
+                MatchExtent::Some => {}
             }
-            for matcher in matchers.iter().filter(|matcher| place.of_matcher(matcher) == Share::None) {
+            for matcher in matchers.iter().filter(|matcher| place.of_matcher(matcher) == MatchExtent::None) {
                 demand(!matches(&of(path, std::slice::from_ref(matcher))), &format!("{matcher:?} holds"))?;
             }
             let is_there = matches(&of(path, &[Matcher::Exists(true)]));
-            if cover::take_every_value(matchers) && is_there {
+            if cover::accept_every_value(matchers) && is_there {
                 demand(alone, &format!("{matchers:?} does not take every value"))?;
             }
             let covered: Vec<Matcher> = cover::covered(&matchers.iter().collect::<Vec<_>>(), cover::covers)
@@ -300,7 +302,7 @@ proptest! {
     fn what_is_called_certain_is_so(pattern in pattern(), events in prop::collection::vec(event(), 8)) {
         let text = pattern.to_string();
         for event in events {
-            if let Err(problem) = held(&text, &Event::parse(&event.to_string()).unwrap()) {
+            if let Err(problem) = check_findings(&text, &Event::parse(&event.to_string()).unwrap()) {
                 return Err(TestCaseError::fail(format!("{problem}, event {event}")));
             }
         }

@@ -8,7 +8,7 @@ use crate::number::Number;
 
 /// Kinds of keys.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub enum Family {
+pub enum AnchorKind {
     /// A string.
     Exact,
     /// A string's first bytes.
@@ -51,7 +51,7 @@ pub enum Family {
 /// An index key, and whether having the key guarantees that a value matches.
 #[derive(Debug, Clone)]
 pub struct Anchor<'p> {
-    pub family: Family,
+    pub family: AnchorKind,
     /// Prefix length: in bytes, or in bits for a CIDR block.
     pub first: u8,
     /// Suffix length in bytes.
@@ -67,7 +67,7 @@ const PART_MAX_BYTES: usize = 32;
 const WINDOW_MAX_BYTES: usize = 4;
 
 impl<'p> Anchor<'p> {
-    fn plain(family: Family, bytes: impl Into<Cow<'p, [u8]>>) -> Self {
+    fn plain(family: AnchorKind, bytes: impl Into<Cow<'p, [u8]>>) -> Self {
         Self { family, first: 0, last: 0, bytes: bytes.into(), exact: true, range: None }
     }
 
@@ -78,47 +78,48 @@ impl<'p> Anchor<'p> {
     /// Returns the key of a matcher, or `None` if it matches a missing field.
     pub fn of(matcher: &'p Matcher) -> Option<Self> {
         Some(match matcher {
-            Matcher::Null => Self::plain(Family::Null, &[][..]),
-            Matcher::Boolean(false) => Self::plain(Family::False, &[][..]),
-            Matcher::Boolean(true) => Self::plain(Family::True, &[][..]),
-            Matcher::Number(Number::Double(value)) => Self::plain(Family::Number, number_key(*value).to_vec()),
-            Matcher::Number(Number::Text(text)) => Self::plain(Family::NumberText, text.as_bytes()),
-            Matcher::String(text) => Self::plain(Family::Exact, &**text),
-            Matcher::Address(address) => Self::plain(Family::Address, address_key(*address).to_vec()),
-            Matcher::Exists(true) => Self::plain(Family::Present, &[][..]),
+            Matcher::Null => Self::plain(AnchorKind::Null, &[][..]),
+            Matcher::Boolean(false) => Self::plain(AnchorKind::False, &[][..]),
+            Matcher::Boolean(true) => Self::plain(AnchorKind::True, &[][..]),
+            Matcher::Number(Number::Double(value)) => Self::plain(AnchorKind::Number, number_key(*value).to_vec()),
+            Matcher::Number(Number::Text(text)) => Self::plain(AnchorKind::NumberText, text.as_bytes()),
+            Matcher::String(text) => Self::plain(AnchorKind::Exact, &**text),
+            Matcher::Address(address) => Self::plain(AnchorKind::Address, address_key(*address).to_vec()),
+            Matcher::Exists(true) => Self::plain(AnchorKind::Present, &[][..]),
             Matcher::Exists(false) => return None,
-            Matcher::AnythingBut(_) => Self::plain(Family::Present, &[][..]).inexact(),
-            Matcher::Prefix(text) => Self::first(Family::Prefix, text),
-            Matcher::Suffix(text) => Self::last(Family::Suffix, text),
+            Matcher::AnythingBut(_) => Self::plain(AnchorKind::Present, &[][..]).inexact(),
+            Matcher::Prefix(text) => Self::first(AnchorKind::Prefix, text),
+            Matcher::Suffix(text) => Self::last(AnchorKind::Suffix, text),
             Matcher::EqualsIgnoreCase(text) | Matcher::PrefixIgnoreCase(text) | Matcher::SuffixIgnoreCase(text)
                 if !text.is_ascii() =>
             {
-                Self::plain(Family::AnyString, &[][..]).inexact()
+                Self::plain(AnchorKind::AnyString, &[][..]).inexact()
             }
-            Matcher::EqualsIgnoreCase(text) => Self::plain(Family::Folded, text.to_ascii_lowercase()),
-            Matcher::PrefixIgnoreCase(text) => Self::first(Family::FoldedPrefix, text).lower(),
-            Matcher::SuffixIgnoreCase(text) => Self::last(Family::FoldedSuffix, text).lower(),
+            Matcher::EqualsIgnoreCase(text) => Self::plain(AnchorKind::Folded, text.to_ascii_lowercase()),
+            Matcher::PrefixIgnoreCase(text) => Self::first(AnchorKind::FoldedPrefix, text).lower(),
+            Matcher::SuffixIgnoreCase(text) => Self::last(AnchorKind::FoldedSuffix, text).lower(),
             Matcher::Wildcard(pieces) => Self::wildcard(pieces),
             Matcher::Cidr(block) => {
-                let family = if matches!(block.address, Address::V4(_)) { Family::Block4 } else { Family::Block6 };
+                let family =
+                    if matches!(block.address, Address::V4(_)) { AnchorKind::Block4 } else { AnchorKind::Block6 };
                 let key = block_key(block.address, block.bits).to_vec();
                 Self { first: block.bits, ..Self::plain(family, key) }
             }
-            Matcher::Numeric(range) => Self { range: Some(*range), ..Self::plain(Family::Range, &[][..]) },
+            Matcher::Numeric(range) => Self { range: Some(*range), ..Self::plain(AnchorKind::Range, &[][..]) },
         })
     }
 
-    fn first(family: Family, text: &'p [u8]) -> Self {
+    fn first(family: AnchorKind, text: &'p [u8]) -> Self {
         if text.is_empty() {
-            return Self::plain(Family::AnyString, &[][..]);
+            return Self::plain(AnchorKind::AnyString, &[][..]);
         }
         let len = text.len().min(PART_MAX_BYTES);
         Self { first: len as u8, exact: len == text.len(), ..Self::plain(family, &text[..len]) }
     }
 
-    fn last(family: Family, text: &'p [u8]) -> Self {
+    fn last(family: AnchorKind, text: &'p [u8]) -> Self {
         if text.is_empty() {
-            return Self::plain(Family::AnyString, &[][..]);
+            return Self::plain(AnchorKind::AnyString, &[][..]);
         }
         let len = text.len().min(PART_MAX_BYTES);
         Self { last: len as u8, exact: len == text.len(), ..Self::plain(family, &text[text.len() - len..]) }
@@ -131,17 +132,17 @@ impl<'p> Anchor<'p> {
     fn wildcard(pieces: &'p [Text]) -> Self {
         let [first, inner @ .., last] = pieces else {
             return pieces.first().map_or_else(
-                || Self::plain(Family::AnyString, &[][..]).inexact(),
-                |whole| Self::plain(Family::Exact, &**whole),
+                || Self::plain(AnchorKind::AnyString, &[][..]).inexact(),
+                |whole| Self::plain(AnchorKind::Exact, &**whole),
             );
         };
         // An empty piece between two stars adds no constraint.
         let simple = inner.iter().all(|piece| piece.is_empty());
         match (first.is_empty(), last.is_empty()) {
-            (true, true) if simple => Self::plain(Family::AnyString, &[][..]),
+            (true, true) if simple => Self::plain(AnchorKind::AnyString, &[][..]),
             (true, true) => Self::window(inner),
-            (false, true) => Self::first(Family::Prefix, first).only_if(simple),
-            (true, false) => Self::last(Family::Suffix, last).only_if(simple),
+            (false, true) => Self::first(AnchorKind::Prefix, first).only_if(simple),
+            (true, false) => Self::last(AnchorKind::Suffix, last).only_if(simple),
             (false, false) => Self::ends(first, last),
         }
     }
@@ -155,35 +156,35 @@ impl<'p> Anchor<'p> {
         let round = |len: usize| 1 << len.min(8).ilog2();
         let (from, to) = (round(first.len()), round(last.len()));
         let bytes = [&first[..from], &last[last.len() - to..]].concat();
-        Self { first: from as u8, last: to as u8, ..Self::plain(Family::Ends, bytes).inexact() }
+        Self { first: from as u8, last: to as u8, ..Self::plain(AnchorKind::Ends, bytes).inexact() }
     }
 
     fn window(inner: &'p [Text]) -> Self {
         let longest = inner.iter().max_by_key(|piece| piece.len()).map_or(&[][..], |piece| piece);
         let len = longest.len().min(WINDOW_MAX_BYTES);
-        Self { first: len as u8, ..Self::plain(Family::Window, &longest[longest.len() - len..]).inexact() }
+        Self { first: len as u8, ..Self::plain(AnchorKind::Window, &longest[longest.len() - len..]).inexact() }
     }
 
     /// Shortens the key, which makes it less selective.
-    pub fn cut(mut self, first: u8, last: u8) -> Self {
+    pub fn shorten(mut self, first: u8, last: u8) -> Self {
         if (first, last) == (self.first, self.last) {
             return self;
         }
         match self.family {
-            Family::Prefix | Family::FoldedPrefix => {
+            AnchorKind::Prefix | AnchorKind::FoldedPrefix => {
                 self.bytes = match self.bytes {
                     Cow::Borrowed(bytes) => Cow::Borrowed(&bytes[..usize::from(first)]),
                     Cow::Owned(bytes) => Cow::Owned(bytes[..usize::from(first)].to_vec()),
                 };
             }
-            Family::Suffix | Family::FoldedSuffix => {
+            AnchorKind::Suffix | AnchorKind::FoldedSuffix => {
                 let from = self.bytes.len() - usize::from(last);
                 self.bytes = match self.bytes {
                     Cow::Borrowed(bytes) => Cow::Borrowed(&bytes[from..]),
                     Cow::Owned(bytes) => Cow::Owned(bytes[from..].to_vec()),
                 };
             }
-            Family::Block4 | Family::Block6 => {
+            AnchorKind::Block4 | AnchorKind::Block6 => {
                 // The key's host bits have already been shifted out.
                 let lost = self.first - first;
                 self.bytes = Cow::Owned(match address_of(&self.bytes) {
@@ -198,20 +199,26 @@ impl<'p> Anchor<'p> {
     }
 
     /// Estimates the fraction of events that have this key, without any knowledge of the events.
-    pub fn breadth(&self) -> f64 {
+    pub fn estimated_frequency(&self) -> f64 {
         let bits = |bits: i32| 0.5_f64.powi(bits.min(40));
         match self.family {
-            Family::Exact | Family::Folded | Family::Number | Family::NumberText | Family::Address => 0.0,
-            Family::Prefix | Family::Suffix | Family::FoldedPrefix | Family::FoldedSuffix | Family::Ends => {
-                bits(3 * (i32::from(self.first) + i32::from(self.last)))
-            }
-            Family::Window => 8.0 * bits(3 * i32::from(self.first)),
-            Family::Block4 | Family::Block6 => bits(i32::from(self.first) / 2),
+            AnchorKind::Exact
+            | AnchorKind::Folded
+            | AnchorKind::Number
+            | AnchorKind::NumberText
+            | AnchorKind::Address => 0.0,
+            AnchorKind::Prefix
+            | AnchorKind::Suffix
+            | AnchorKind::FoldedPrefix
+            | AnchorKind::FoldedSuffix
+            | AnchorKind::Ends => bits(3 * (i32::from(self.first) + i32::from(self.last))),
+            AnchorKind::Window => 8.0 * bits(3 * i32::from(self.first)),
+            AnchorKind::Block4 | AnchorKind::Block6 => bits(i32::from(self.first) / 2),
             // Estimated separately, from the bounds of the other ranges.
-            Family::Range | Family::Except => 0.0,
-            Family::Null | Family::False | Family::True => 0.2,
-            Family::AnyString => 0.6,
-            Family::Present => 0.7,
+            AnchorKind::Range | AnchorKind::Except => 0.0,
+            AnchorKind::Null | AnchorKind::False | AnchorKind::True => 0.2,
+            AnchorKind::AnyString => 0.6,
+            AnchorKind::Present => 0.7,
         }
     }
 }

@@ -6,13 +6,13 @@ use std::arch::x86_64::{
     _mm256_cmpeq_epi8, _mm256_loadu_si256, _mm256_movemask_epi8, _mm256_or_si256, _mm256_set1_epi8, _pext_u64,
 };
 
-use crate::matcher::block::{Block, Kernel, Signs, Step};
-use crate::matcher::bytes::Bytes;
-use crate::matcher::grammar::{self, Read};
-use crate::matcher::marks::{Marks, Outline, Source};
-use crate::matcher::paths::Node;
+use crate::matcher::block::{Block, BlockStep, Kernel, StructuralMasks};
+use crate::matcher::bytes::ByteClasses;
+use crate::matcher::grammar::{self, TextSummary};
+use crate::matcher::marks::{Marks, Outline, OutlineSource};
+use crate::matcher::paths::PathId;
 use crate::matcher::scan::Scan;
-use crate::matcher::text::Broken;
+use crate::matcher::text::MalformedJson;
 
 /// Proof that the CPU supports the required instructions. Only `detect` can create it.
 #[derive(Debug, Clone, Copy)]
@@ -31,7 +31,13 @@ impl Avx2 {
     }
 
     /// AVX2 version of [`grammar::read`].
-    pub fn read(self, text: &[u8], around: usize, bytes: &mut Bytes, outlines: &mut [Outline]) -> Result<Read, Broken> {
+    pub fn read(
+        self,
+        text: &[u8],
+        around: usize,
+        bytes: &mut ByteClasses,
+        outlines: &mut [Outline],
+    ) -> Result<TextSummary, MalformedJson> {
         // SAFETY: `self` exists, so `detect` has seen every feature that `read` is compiled for.
         unsafe { read(self, text, around, bytes, outlines) }
     }
@@ -43,19 +49,25 @@ impl Avx2 {
     }
 
     /// AVX2 version of [`Scan::object`].
-    pub fn object<S: Source>(self, scan: Scan<'_, '_, S>, node: Node) -> Result<(), Broken> {
+    pub fn object<S: OutlineSource>(self, scan: Scan<'_, '_, S>, node: PathId) -> Result<(), MalformedJson> {
         // SAFETY: `self` exists, so `detect` has seen every feature that `object` is compiled for.
         unsafe { object(scan, node) }
     }
 }
 
 #[target_feature(enable = "avx2,pclmulqdq,bmi1,bmi2,lzcnt,popcnt")]
-fn object<S: Source>(scan: Scan<'_, '_, S>, node: Node) -> Result<(), Broken> {
+fn object<S: OutlineSource>(scan: Scan<'_, '_, S>, node: PathId) -> Result<(), MalformedJson> {
     scan.object(node)
 }
 
 #[target_feature(enable = "avx2,pclmulqdq,bmi1,bmi2,lzcnt,popcnt")]
-fn read(kernel: Avx2, text: &[u8], around: usize, bytes: &mut Bytes, outlines: &mut [Outline]) -> Result<Read, Broken> {
+fn read(
+    kernel: Avx2,
+    text: &[u8],
+    around: usize,
+    bytes: &mut ByteClasses,
+    outlines: &mut [Outline],
+) -> Result<TextSummary, MalformedJson> {
     grammar::read(kernel, text, around, bytes, outlines)
 }
 
@@ -72,7 +84,7 @@ impl Kernel for Avx2 {
     }
 
     #[inline(always)]
-    fn signs(self, block: &Block) -> Signs {
+    fn signs(self, block: &Block) -> StructuralMasks {
         // SAFETY: `self` exists, so `detect` has seen AVX2.
         unsafe { signs(block) }
     }
@@ -90,7 +102,7 @@ impl Kernel for Avx2 {
     }
 
     #[inline(always)]
-    fn step<S: Step>(self, bytes: &mut Bytes, at: usize) {
+    fn step<S: BlockStep>(self, bytes: &mut ByteClasses, at: usize) {
         // SAFETY: `self` exists, so `detect` has seen AVX2.
         unsafe { step::<S>(bytes, at) }
     }
@@ -127,12 +139,12 @@ fn bits(block: &Block) -> [u64; 8] {
 
 #[inline]
 #[target_feature(enable = "avx2")]
-fn signs(block: &Block) -> Signs {
+fn signs(block: &Block) -> StructuralMasks {
     let halves = load(block);
     let is = |half, byte: u8| _mm256_cmpeq_epi8(half, _mm256_set1_epi8(byte as i8));
     // `[` and `{` differ in one bit, and so do `]` and `}`.
     let curled = halves.map(|half| _mm256_or_si256(half, _mm256_set1_epi8(0x20)));
-    Signs {
+    StructuralMasks {
         quote: tops(halves.map(|half| is(half, b'"'))),
         backslash: tops(halves.map(|half| is(half, b'\\'))),
         open: tops(curled.map(|half| is(half, b'{'))),
@@ -145,7 +157,7 @@ fn signs(block: &Block) -> Signs {
 /// Not inlined: inside a loop, the compiler vectorizes this differently and produces slower code.
 #[inline(never)]
 #[target_feature(enable = "avx2")]
-fn step<S: Step>(bytes: &mut Bytes, at: usize) {
+fn step<S: BlockStep>(bytes: &mut ByteClasses, at: usize) {
     S::run(bytes, at);
 }
 

@@ -2,7 +2,7 @@
 
 #[cfg(target_arch = "x86_64")]
 use crate::matcher::avx2::Avx2;
-use crate::matcher::bytes::Bytes;
+use crate::matcher::bytes::ByteClasses;
 
 /// Bytes that are read at once.
 pub const BLOCK_BYTES: usize = 64;
@@ -12,7 +12,7 @@ pub type Block = [u8; BLOCK_BYTES];
 
 /// Bitmasks of a block's structural characters, including those inside strings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Signs {
+pub struct StructuralMasks {
     pub quote: u64,
     pub backslash: u64,
     /// `{` and `[`.
@@ -29,30 +29,30 @@ pub trait Kernel: Copy {
     /// Transposes the block: mask `i` holds bit `i` of every byte.
     fn bits(self, block: &Block) -> [u64; 8];
     /// Finds only the structural characters. Faster than [`Kernel::bits`].
-    fn signs(self, block: &Block) -> Signs;
+    fn signs(self, block: &Block) -> StructuralMasks;
     /// Prefix XOR: each result bit is the parity of the input bits up to that position.
     fn parity(self, bits: u64) -> u64;
     /// Extracts the bits selected by the mask `from` and packs them together.
     fn pick(self, bits: u64, from: u64) -> u64;
     /// Runs a step with this kernel's instruction set.
-    fn step<S: Step>(self, bytes: &mut Bytes, at: usize);
+    fn step<S: BlockStep>(self, bytes: &mut ByteClasses, at: usize);
 }
 
 /// An operation on four blocks at once.
-pub trait Step {
+pub trait BlockStep {
     /// Processes four blocks starting at `at`, which is a multiple of four.
-    fn run(bytes: &mut Bytes, at: usize);
+    fn run(bytes: &mut ByteClasses, at: usize);
 }
 
 /// The kernel selected for this CPU.
 #[derive(Debug, Clone, Copy)]
-pub enum Machine {
+pub enum SelectedKernel {
     #[cfg(target_arch = "x86_64")]
     Avx2(Avx2),
     Portable(Portable),
 }
 
-impl Default for Machine {
+impl Default for SelectedKernel {
     /// Selects the fastest kernel. In tests, `BASCULE_KERNEL=portable` forces the portable one.
     fn default() -> Self {
         #[cfg(test)]
@@ -77,7 +77,7 @@ impl Kernel for Portable {
         let (words, _) = block.as_chunks::<8>();
         let mut bits = [0; 8];
         for (at, word) in words.iter().enumerate() {
-            for (bits, byte) in bits.iter_mut().zip(turn(u64::from_le_bytes(*word)).to_le_bytes()) {
+            for (bits, byte) in bits.iter_mut().zip(transpose(u64::from_le_bytes(*word)).to_le_bytes()) {
                 *bits |= u64::from(byte) << (8 * at);
             }
         }
@@ -85,10 +85,10 @@ impl Kernel for Portable {
     }
 
     #[inline]
-    fn signs(self, block: &Block) -> Signs {
+    fn signs(self, block: &Block) -> StructuralMasks {
         let [b0, b1, b2, b3, b4, b5, b6, b7] = self.bits(block);
         let (bracket, mark) = (b0 & b3 & b4 & b6 & !b7, !b0 & b3 & b5 & !b6 & !b7);
-        Signs {
+        StructuralMasks {
             quote: b1 & b5 & !(b0 | b2 | b3 | b4 | b6 | b7),
             backslash: b2 & b3 & b4 & b6 & !(b0 | b1 | b5 | b7),
             open: bracket & b1 & !b2,
@@ -115,14 +115,14 @@ impl Kernel for Portable {
     }
 
     #[inline]
-    fn step<S: Step>(self, bytes: &mut Bytes, at: usize) {
+    fn step<S: BlockStep>(self, bytes: &mut ByteClasses, at: usize) {
         S::run(bytes, at);
     }
 }
 
 /// Transposes an 8×8 bit matrix.
 #[inline]
-fn turn(mut square: u64) -> u64 {
+fn transpose(mut square: u64) -> u64 {
     for (shift, mask) in [(7, 0x00AA_00AA_00AA_00AA), (14, 0x0000_CCCC_0000_CCCC), (28, 0x0000_0000_F0F0_F0F0)] {
         let change = (square ^ (square >> shift)) & mask;
         square ^= change ^ (change << shift);
@@ -140,7 +140,7 @@ mod tests {
         let of = |bit: usize| (0..64).fold(0, |bits, at| bits | u64::from(block[at] >> bit & 1) << at);
         let expected: [u64; 8] = std::array::from_fn(of);
         let are = |signs: &[u8]| (0..64).fold(0, |bits, at| bits | u64::from(signs.contains(&block[at])) << at);
-        let signs = Signs {
+        let signs = StructuralMasks {
             quote: are(b"\""),
             backslash: are(b"\\"),
             open: are(b"{["),

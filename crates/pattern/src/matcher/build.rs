@@ -5,29 +5,29 @@ use std::collections::BTreeMap;
 
 use crate::ast::{Matcher, Pattern};
 use crate::limits::{GROUP_LIMIT_LEVELS, LIST_MAX_ITEMS, SPLIT_FIELD_MAX_KEYS};
-use crate::matcher::anchor::{Anchor, Family};
-use crate::matcher::census::Census;
-use crate::matcher::code;
-use crate::matcher::except::{self, Except};
-use crate::matcher::filter::{Edges, Filter};
-use crate::matcher::hash::Few;
+use crate::matcher::anchor::{Anchor, AnchorKind};
+use crate::matcher::bytecode;
+use crate::matcher::except::{self, ExclusionSet};
+use crate::matcher::filter::{EdgeFilter, KeyFilter};
+use crate::matcher::hash::IntMap;
 use crate::matcher::lengths::Lengths;
-use crate::matcher::paths::{Node, OUTSIDE, Paths};
-use crate::matcher::posting::{Item, Posting};
-use crate::matcher::ranges::Line;
-use crate::matcher::segment::{Clause, Group, Place, Probe, Ranges, Segment, Sub};
-use crate::matcher::table::{NONE, Scope, Table};
+use crate::matcher::paths::{OUTSIDE, PathId, Paths};
+use crate::matcher::posting::{Posting, PostingItem};
+use crate::matcher::ranges::RangeTree;
+use crate::matcher::segment::{Clause, IndexGroup, KeyProbe, PathProbes, Ranges, RuleConjunction, Segment};
+use crate::matcher::selectivity::KeyCounts;
+use crate::matcher::table::{KeyTable, NONE, TableScope};
 
 /// A field of a conjunction.
 #[derive(Clone, Copy)]
 pub struct Field<'p> {
-    pub path: Node,
+    pub path: PathId,
     pub matchers: &'p [Matcher],
 }
 
 /// A conjunction that is being indexed.
 #[derive(Debug, Clone, Copy)]
-pub struct Draft {
+pub struct PendingConjunction {
     pub sub: u32,
     /// Bitmask of the fields already used to index it.
     pub used: u64,
@@ -50,7 +50,7 @@ impl<'p> Fields<'p> {
     }
 
     /// Returns the fields not yet used to index `draft`, each with its mask bit.
-    pub fn unused(&self, draft: Draft) -> impl Iterator<Item = (u64, Field<'p>)> {
+    pub fn unused(&self, draft: PendingConjunction) -> impl Iterator<Item = (u64, Field<'p>)> {
         let fields = self.of(draft.sub).iter().enumerate();
         // Fields after the 64th are checked but never indexed.
         let bits = fields.map_while(|(at, field)| Some((1_u64.checked_shl(at as u32)?, *field)));
@@ -60,9 +60,9 @@ impl<'p> Fields<'p> {
 
 /// The purpose of a key scope in the table.
 #[derive(PartialEq, Eq, Hash)]
-enum Owner {
+enum ScopePurpose {
     /// The bytecode of a path's clauses.
-    Clauses(Node),
+    Clauses(PathId),
     /// Lists of strings or numbers, each as one key.
     Lists,
 }
@@ -70,16 +70,16 @@ enum Owner {
 struct Builder<'p> {
     fields: Fields<'p>,
     segment: Segment,
-    owners: Few<Owner, Scope>,
+    owners: IntMap<ScopePurpose, TableScope>,
     scopes: u32,
 }
 
 /// The kinds of keys of one group while it is built.
 #[derive(Default)]
-struct Kinds {
-    known: Few<(Node, Family, u8, u8), usize>,
-    all: Vec<(Node, Probe)>,
-    edges: Few<Node, Edges>,
+struct GroupProbes {
+    known: IntMap<(PathId, AnchorKind, u8, u8), usize>,
+    all: Vec<(PathId, KeyProbe)>,
+    edges: IntMap<PathId, EdgeFilter>,
 }
 
 /// Builds a segment from rules sorted by number. `paths` must already contain every path they use.
@@ -88,25 +88,25 @@ pub fn segment<'p>(rules: impl Iterator<Item = (u32, &'p Pattern)>, paths: &Path
     for (rule, pattern) in rules {
         for conjunction in &pattern.alternatives {
             let each = conjunction.iter().map(|(path, matchers)| {
-                let path = paths.asked(path).unwrap_or(OUTSIDE);
+                let path = paths.find(path).unwrap_or(OUTSIDE);
                 Field { path, matchers }
             });
             fields.all.extend(each);
             fields.firsts.push(fields.all.len() as u32);
-            subs.push(Sub { rule, program: NONE });
+            subs.push(RuleConjunction { rule, program: NONE });
         }
     }
-    let drafts: Vec<Draft> =
-        (0..subs.len() as u32).map(|sub| Draft { sub, used: 0, known: NONE, settled: false }).collect();
-    let mut builder = Builder { fields, segment: Segment::empty(subs), owners: Few::default(), scopes: 0 };
+    let drafts: Vec<PendingConjunction> =
+        (0..subs.len() as u32).map(|sub| PendingConjunction { sub, used: 0, known: NONE, settled: false }).collect();
+    let mut builder = Builder { fields, segment: Segment::empty(subs), owners: IntMap::default(), scopes: 0 };
     builder.root(&drafts);
     builder.finish(paths.len())
 }
 
 impl Segment {
-    fn empty(subs: Vec<Sub>) -> Self {
+    fn empty(subs: Vec<RuleConjunction>) -> Self {
         Self {
-            table: Table::with_capacity(subs.len()),
+            table: KeyTable::with_capacity(subs.len()),
             subs,
             programs: Vec::new(),
             clauses: Vec::new(),
@@ -122,9 +122,9 @@ impl Segment {
     }
 }
 
-impl Probe {
-    fn new(family: Family, scope: Scope) -> Self {
-        Self { family, first: 0, last: 0, scope, filter: Filter::default(), sole: NONE, posting: Posting::NONE }
+impl KeyProbe {
+    fn new(family: AnchorKind, scope: TableScope) -> Self {
+        Self { family, first: 0, last: 0, scope, filter: KeyFilter::default(), sole: NONE, posting: Posting::NONE }
     }
 }
 
@@ -148,35 +148,41 @@ impl<'p> Builder<'p> {
         self.segment
     }
 
-    fn scope(&mut self) -> Scope {
+    fn scope(&mut self) -> TableScope {
         self.scopes += 1;
         self.scopes - 1
     }
 
     /// Builds the root group, which contains all conjunctions.
-    fn root(&mut self, drafts: &[Draft]) {
-        let (mut kinds, mut rest) = (Kinds::default(), Vec::with_capacity(drafts.len()));
+    fn root(&mut self, drafts: &[PendingConjunction]) {
+        let (mut kinds, mut rest) = (GroupProbes::default(), Vec::with_capacity(drafts.len()));
         self.excepted(drafts, &mut kinds, &mut rest);
         let chosen = self.choose(&rest, 0);
         self.put(&rest, &chosen, kinds, 0);
     }
 
     /// Chooses the field to index each conjunction by.
-    fn choose(&self, drafts: &[Draft], level: u32) -> Vec<Option<(u64, Field<'p>)>> {
-        let census = Census::of(drafts, &self.fields, level);
-        drafts.iter().map(|draft| census.sharpest(*draft, &self.fields, level)).collect()
+    fn choose(&self, drafts: &[PendingConjunction], level: u32) -> Vec<Option<(u64, Field<'p>)>> {
+        let census = KeyCounts::of(drafts, &self.fields, level);
+        drafts.iter().map(|draft| census.most_selective(*draft, &self.fields, level)).collect()
     }
 
     /// Indexes the conjunctions in a new group and returns its number. `kinds` may already contain keys.
-    fn put(&mut self, drafts: &[Draft], chosen: &[Option<(u64, Field<'p>)>], mut kinds: Kinds, level: u32) -> u32 {
+    fn put(
+        &mut self,
+        drafts: &[PendingConjunction],
+        chosen: &[Option<(u64, Field<'p>)>],
+        mut kinds: GroupProbes,
+        level: u32,
+    ) -> u32 {
         let number = self.segment.groups.len() as u32;
-        self.segment.groups.push(Group { always: Posting::NONE, first: 0, count: 0 });
+        self.segment.groups.push(IndexGroup { always: Posting::NONE, first: 0, count: 0 });
         let (mut keyed, mut ranged, mut always) = (Vec::new(), Vec::new(), Vec::new());
         let lengths = Lengths::of(chosen.iter().flatten().map(|(_, field)| *field));
         for (draft, chosen) in drafts.iter().zip(chosen) {
             let Some((bit, field)) = chosen else {
                 let settled = self.fields.of(draft.sub).is_empty();
-                always.push(Draft { settled, ..*draft });
+                always.push(PendingConjunction { settled, ..*draft });
                 continue;
             };
             let single = self.fields.of(draft.sub).len() == 1;
@@ -185,7 +191,8 @@ impl<'p> Builder<'p> {
             let is_known = level == 0 && !single && anchors.clone().all(|anchor| anchor.exact);
             let known = if is_known { bit.trailing_zeros() } else { draft.known };
             for anchor in anchors {
-                let draft = Draft { used: draft.used | bit, known, settled: single && anchor.exact, ..*draft };
+                let draft =
+                    PendingConjunction { used: draft.used | bit, known, settled: single && anchor.exact, ..*draft };
                 match anchor.range {
                     Some(range) => ranged.push((field.path, range, draft)),
                     None => keyed.push((self.key(&mut kinds, field.path, &anchor), draft)),
@@ -196,14 +203,14 @@ impl<'p> Builder<'p> {
         self.keyed(keyed, level);
         self.ranged(ranged, &mut kinds, level);
         let (first, count) = self.places(kinds);
-        self.segment.groups[number as usize] = Group { always, first, count };
+        self.segment.groups[number as usize] = IndexGroup { always, first, count };
         number
     }
 
     /// Indexes `anything-but` conjunctions by their excluded values, and moves the others to `rest`.
-    fn excepted(&mut self, drafts: &[Draft], kinds: &mut Kinds, rest: &mut Vec<Draft>) {
-        let (mut admitted, mut own) = (except::Kinds::default(), Kinds::default());
-        let (mut subs, mut keyed) = (BTreeMap::<Node, Vec<u32>>::new(), Vec::new());
+    fn excepted(&mut self, drafts: &[PendingConjunction], kinds: &mut GroupProbes, rest: &mut Vec<PendingConjunction>) {
+        let (mut admitted, mut own) = (except::ExclusionKinds::default(), GroupProbes::default());
+        let (mut subs, mut keyed) = (BTreeMap::<PathId, Vec<u32>>::new(), Vec::new());
         for draft in drafts {
             let fields = self.fields.of(draft.sub);
             let Some((path, keys)) = except::keys(fields).filter(|(path, keys)| admitted.admit(*path, keys)) else {
@@ -211,7 +218,7 @@ impl<'p> Builder<'p> {
                 continue;
             };
             for key in keys {
-                keyed.push((self.key(&mut own, path, &key), Draft { settled: key.exact, ..*draft }));
+                keyed.push((self.key(&mut own, path, &key), PendingConjunction { settled: key.exact, ..*draft }));
             }
             // Compile the clause too. It is needed for inexact keys and for arrays with several values.
             self.item(*draft);
@@ -222,21 +229,21 @@ impl<'p> Builder<'p> {
         let (first, _) = self.places(own);
         let places = self.segment.places.split_off(first as usize);
         for ((path, subs), place) in subs.into_iter().zip(places) {
-            let scope = self.segment.excepts.len() as Scope;
-            kinds.all.push((path, Probe::new(Family::Except, scope)));
-            kinds.edges.insert(path, Edges::ALL);
-            self.segment.excepts.push(Except { subs: subs.into(), place });
+            let scope = self.segment.excepts.len() as TableScope;
+            kinds.all.push((path, KeyProbe::new(AnchorKind::Except, scope)));
+            kinds.edges.insert(path, EdgeFilter::ALL);
+            self.segment.excepts.push(ExclusionSet { subs: subs.into(), place });
         }
     }
 
     /// Inserts a key and returns its table entry.
-    fn key(&mut self, kinds: &mut Kinds, path: Node, anchor: &Anchor<'_>) -> u32 {
+    fn key(&mut self, kinds: &mut GroupProbes, path: PathId, anchor: &Anchor<'_>) -> u32 {
         let kind = (path, anchor.family, anchor.first, anchor.last);
         let at = match kinds.known.get(&kind) {
             Some(at) => *at,
             None => {
                 let scope = self.scope();
-                let probe = Probe { first: anchor.first, last: anchor.last, ..Probe::new(anchor.family, scope) };
+                let probe = KeyProbe { first: anchor.first, last: anchor.last, ..KeyProbe::new(anchor.family, scope) };
                 kinds.all.push((path, probe));
                 kinds.known.insert(kind, kinds.all.len() - 1);
                 kinds.all.len() - 1
@@ -245,13 +252,13 @@ impl<'p> Builder<'p> {
         kinds.edges.entry(path).or_default().add(anchor);
         let probe = &mut kinds.all[at].1;
         let entry = self.segment.table.insert(probe.scope, &anchor.bytes);
-        let is_sole = probe.filter == Filter::default() || probe.sole == entry;
+        let is_sole = probe.filter == KeyFilter::default() || probe.sole == entry;
         probe.sole = if is_sole { entry } else { NONE };
         probe.filter.add(&anchor.bytes);
         entry
     }
 
-    fn keyed(&mut self, mut keyed: Vec<(u32, Draft)>, level: u32) {
+    fn keyed(&mut self, mut keyed: Vec<(u32, PendingConjunction)>, level: u32) {
         keyed.sort_unstable_by_key(|(entry, draft)| (*entry, draft.sub, !draft.settled));
         // A field may produce the same key twice.
         keyed.dedup_by_key(|(entry, draft)| (*entry, draft.sub));
@@ -264,10 +271,15 @@ impl<'p> Builder<'p> {
         }
     }
 
-    fn ranged(&mut self, mut ranged: Vec<(Node, crate::ast::Range, Draft)>, kinds: &mut Kinds, level: u32) {
+    fn ranged(
+        &mut self,
+        mut ranged: Vec<(PathId, crate::ast::Range, PendingConjunction)>,
+        kinds: &mut GroupProbes,
+        level: u32,
+    ) {
         ranged.sort_by_key(|(path, _, _)| *path);
         for same in ranged.chunk_by(|one, other| one.0 == other.0) {
-            let line = Line::cut(same.iter().map(|(_, range, _)| range));
+            let line = RangeTree::from_ranges(same.iter().map(|(_, range, _)| range));
             let mut covered = Vec::new();
             for (_, range, draft) in same {
                 line.cover(range, |node| covered.push((node, *draft)));
@@ -276,10 +288,10 @@ impl<'p> Builder<'p> {
             covered.dedup_by_key(|(node, draft)| (*node, draft.sub));
             let mut postings = vec![Posting::NONE; line.nodes()];
             for same in covered.chunk_by(|one, other| one.0 == other.0) {
-                let drafts: Vec<Draft> = same.iter().map(|(_, draft)| *draft).collect();
+                let drafts: Vec<PendingConjunction> = same.iter().map(|(_, draft)| *draft).collect();
                 postings[same[0].0] = self.posting(&drafts, level);
             }
-            let probe = Probe::new(Family::Range, self.segment.lines.len() as Scope);
+            let probe = KeyProbe::new(AnchorKind::Range, self.segment.lines.len() as TableScope);
             let mut next = vec![0];
             for (node, posting) in postings.iter().enumerate().skip(1) {
                 next.push(if posting.is_none() { next[node / 2] } else { node as u32 });
@@ -291,23 +303,23 @@ impl<'p> Builder<'p> {
     }
 
     /// Stores a group's probes by path. Returns the index of its first path and the number of paths.
-    fn places(&mut self, mut kinds: Kinds) -> (u32, u32) {
+    fn places(&mut self, mut kinds: GroupProbes) -> (u32, u32) {
         kinds.all.sort_by_key(|(path, _)| *path);
         let first = self.segment.places.len();
         for same in kinds.all.chunk_by(|one, other| one.0 == other.0) {
             let at = self.segment.probes.len() as u32;
             let edges = kinds.edges.get(&same[0].0).copied().unwrap_or_default();
-            self.segment.places.push(Place { path: same[0].0, first: at, count: same.len() as u32, edges });
+            self.segment.places.push(PathProbes { path: same[0].0, first: at, count: same.len() as u32, edges });
             for (_, probe) in same {
                 let posting = if probe.sole == NONE { NONE } else { self.segment.table.value(probe.sole) };
-                self.segment.probes.push(Probe { posting: Posting(posting), ..*probe });
+                self.segment.probes.push(KeyProbe { posting: Posting(posting), ..*probe });
             }
         }
         (first as u32, (self.segment.places.len() - first) as u32)
     }
 
     /// Builds the posting for conjunctions that share a key.
-    fn posting(&mut self, drafts: &[Draft], level: u32) -> Posting {
+    fn posting(&mut self, drafts: &[PendingConjunction], level: u32) -> Posting {
         if let [draft] = drafts {
             return Posting::item(self.item(*draft));
         }
@@ -316,13 +328,13 @@ impl<'p> Builder<'p> {
             let chosen = self.choose(drafts, level + 1);
             // A group is no faster than a list if most of its conjunctions have no key.
             if chosen.iter().flatten().count() * 2 > drafts.len() {
-                return Posting::group(self.put(drafts, &chosen, Kinds::default(), level + 1));
+                return Posting::group(self.put(drafts, &chosen, GroupProbes::default(), level + 1));
             }
         }
         self.list(drafts)
     }
 
-    fn list(&mut self, drafts: &[Draft]) -> Posting {
+    fn list(&mut self, drafts: &[PendingConjunction]) -> Posting {
         if let [draft] = drafts {
             return Posting::item(self.item(*draft));
         }
@@ -334,15 +346,15 @@ impl<'p> Builder<'p> {
         Posting::list(self.segment.lists.len() as u32 - 2)
     }
 
-    fn item(&mut self, draft: Draft) -> Item {
+    fn item(&mut self, draft: PendingConjunction) -> PostingItem {
         if !draft.settled && self.segment.subs[draft.sub as usize].program == NONE {
             let program = self.program(draft);
             self.segment.subs[draft.sub as usize].program = program;
         }
-        Item::new(draft.sub, draft.settled)
+        PostingItem::new(draft.sub, draft.settled)
     }
 
-    fn program(&mut self, Draft { sub, known, .. }: Draft) -> u32 {
+    fn program(&mut self, PendingConjunction { sub, known, .. }: PendingConjunction) -> u32 {
         let count = self.fields.of(sub).len();
         let clauses: Vec<u32> = (0..count).map(|at| self.clause(self.fields.of(sub)[at])).collect();
         let at = self.segment.programs.len() as u32;
@@ -353,9 +365,9 @@ impl<'p> Builder<'p> {
 
     /// Returns the clause for a field. Identical fields share a clause.
     fn clause(&mut self, field: Field<'p>) -> u32 {
-        let scope = self.owner(Owner::Clauses(field.path));
+        let scope = self.owner(ScopePurpose::Clauses(field.path));
         let mut text = Vec::new();
-        code::encode(field.matchers, &mut text, &mut |keys| self.many(&keys));
+        bytecode::encode(field.matchers, &mut text, &mut |keys| self.many(&keys));
         let entry = self.segment.table.insert(scope, &text);
         if self.segment.table.value(entry) == NONE {
             self.segment.table.set(entry, self.segment.clauses.len() as u32);
@@ -364,7 +376,7 @@ impl<'p> Builder<'p> {
         self.segment.table.value(entry)
     }
 
-    fn owner(&mut self, owner: Owner) -> Scope {
+    fn owner(&mut self, owner: ScopePurpose) -> TableScope {
         let new = self.scopes;
         let scope = *self.owners.entry(owner).or_insert(new);
         self.scopes += u32::from(scope == new);
@@ -372,8 +384,8 @@ impl<'p> Builder<'p> {
     }
 
     /// Returns a table scope that contains `keys`. Identical lists share a scope.
-    fn many(&mut self, keys: &[&[u8]]) -> Scope {
-        let scope = self.owner(Owner::Lists);
+    fn many(&mut self, keys: &[&[u8]]) -> TableScope {
+        let scope = self.owner(ScopePurpose::Lists);
         let mut whole = Vec::new();
         for key in keys {
             whole.extend_from_slice(&(key.len() as u32).to_le_bytes());
@@ -393,7 +405,7 @@ impl<'p> Builder<'p> {
 
 /// Whether a field can be indexed at `level`. Nested levels allow few keys, because the numbers of keys multiply across
 /// levels.
-pub fn may_pick(field: &Field<'_>, level: u32) -> bool {
+pub fn is_indexable(field: &Field<'_>, level: u32) -> bool {
     (level == 0 || field.matchers.len() <= SPLIT_FIELD_MAX_KEYS)
         && !field.matchers.is_empty()
         && !field.matchers.contains(&Matcher::Exists(false))

@@ -1,12 +1,12 @@
 //! Classifies the bytes of a batch of blocks, first by value and then by context.
 
-use crate::matcher::block::{Kernel, Step};
+use crate::matcher::block::{BlockStep, Kernel};
 use crate::matcher::marks::{Blocks, Outline};
 use crate::matcher::plane::Plane;
 
 /// Byte classes for up to [`PLANE_BLOCKS`](crate::matcher::plane::PLANE_BLOCKS) blocks. Reused between events.
 #[derive(Debug, Clone, Default)]
-pub struct Bytes {
+pub struct ByteClasses {
     /// One plane per bit position of a byte.
     bits: [Plane; 8],
     quote: Plane,
@@ -43,12 +43,12 @@ pub struct Bytes {
     pub element: Plane,
     /// Positions that are always invalid.
     pub fault: Plane,
-    pub has: Has,
+    pub has: ClassFlags,
 }
 
 /// Flags for the byte classes that occur in a batch of blocks.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Has {
+pub struct ClassFlags {
     pub backslash: bool,
     /// White space outside of strings.
     pub white: bool,
@@ -58,13 +58,13 @@ pub struct Has {
     pub odd: bool,
 }
 
-impl Bytes {
+impl ByteClasses {
     /// Finds the strings in `count` blocks, starting at block `from`.
     #[inline(always)]
     pub fn strings(
         &mut self,
         kernel: impl Kernel,
-        strings: &mut Strings,
+        strings: &mut StringState,
         blocks: &Blocks<'_>,
         (from, count): (usize, usize),
     ) {
@@ -74,9 +74,9 @@ impl Bytes {
                 plane.set(number, bits);
             }
         }
-        self.has = Has::default();
+        self.has = ClassFlags::default();
         for at in (0..count).step_by(4) {
-            kernel.step::<Quotes>(self, at);
+            kernel.step::<FindQuotes>(self, at);
         }
         for number in 0..count {
             let found = strings.next(kernel, self.quote.get(number), self.backslash.get(number));
@@ -115,11 +115,11 @@ impl Bytes {
 }
 
 /// Finds quotes and backslashes.
-struct Quotes;
+struct FindQuotes;
 
-impl Step for Quotes {
+impl BlockStep for FindQuotes {
     #[inline(always)]
-    fn run(bytes: &mut Bytes, at: usize) {
+    fn run(bytes: &mut ByteClasses, at: usize) {
         let [b0, b1, b2, b3, b4, b5, b6, b7] = bytes.bits.each_ref().map(|plane| plane.four(at));
         let quote = b5 & b1 & !(b0 | b2 | b3 | b4 | b6 | b7);
         let backslash = b6 & b4 & b3 & b2 & !(b0 | b1 | b5 | b7);
@@ -130,11 +130,11 @@ impl Step for Quotes {
 }
 
 /// Finds brackets, colons and commas outside of strings.
-pub struct Structure;
+pub struct FindStructure;
 
-impl Step for Structure {
+impl BlockStep for FindStructure {
     #[inline(always)]
-    fn run(bytes: &mut Bytes, at: usize) {
+    fn run(bytes: &mut ByteClasses, at: usize) {
         let [b0, b1, b2, b3, b4, b5, b6, b7] = bytes.bits.each_ref().map(|plane| plane.four(at));
         let outside = !(bytes.string.four(at) | b7) & b3;
         // `[`, `{` and `]`, `}`: each pair differs in one bit.
@@ -150,11 +150,11 @@ impl Step for Structure {
 }
 
 /// Finds whitespace and the characters of numbers.
-pub struct Values;
+pub struct FindValues;
 
-impl Step for Values {
+impl BlockStep for FindValues {
     #[inline(always)]
-    fn run(bytes: &mut Bytes, at: usize) {
+    fn run(bytes: &mut ByteClasses, at: usize) {
         let [b0, b1, b2, b3, b4, b5, b6, b7] = bytes.bits.each_ref().map(|plane| plane.four(at));
         let string = bytes.string.four(at);
         let high = b6 | b7;
@@ -184,7 +184,7 @@ impl Step for Values {
 
 /// String state carried from one block to the next.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Strings {
+pub struct StringState {
     /// All ones if the previous block ended inside a string.
     inside: u64,
     /// One if the next byte is escaped.
@@ -195,7 +195,7 @@ const EVEN: u64 = 0x5555_5555_5555_5555;
 
 /// The strings of a block.
 #[derive(Debug, Clone, Copy)]
-pub struct Found {
+pub struct StringMasks {
     /// Quotes that begin or end a string.
     pub quotes: u64,
     /// String bytes, including the opening quote but not the closing one.
@@ -204,10 +204,10 @@ pub struct Found {
     pub escapes: u64,
 }
 
-impl Strings {
+impl StringState {
     /// Finds the strings of the next block by its quotes and backslashes.
     #[inline(always)]
-    pub fn next(&mut self, kernel: impl Kernel, quote: u64, backslash: u64) -> Found {
+    pub fn next(&mut self, kernel: impl Kernel, quote: u64, backslash: u64) -> StringMasks {
         let (mut escaped, mut escapes) = (self.escaped, 0);
         if backslash != 0 {
             let slashes = backslash & !escaped;
@@ -223,6 +223,6 @@ impl Strings {
         let inside = kernel.parity(quotes) ^ self.inside;
         // Carry the last byte's state into the next block.
         self.inside = ((inside as i64) >> 63) as u64;
-        Found { quotes, inside, escapes }
+        StringMasks { quotes, inside, escapes }
     }
 }

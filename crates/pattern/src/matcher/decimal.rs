@@ -8,7 +8,7 @@ use crate::number::Number;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Exactness {
     /// Not determined yet.
-    Open,
+    Unknown,
     /// The double's shortest decimal form equals the written number.
     Exact,
     /// The double differs, so the number is compared by its text.
@@ -51,17 +51,17 @@ fn digits(text: &[u8]) -> Digits {
 /// The double that is nearest to the JSON number in the first `len` bytes of a text, and whether it is known to be exact.
 #[inline]
 pub fn read(text: &[u8], len: usize) -> (f64, Exactness) {
-    usual(text, len).unwrap_or_else(|| rare(&text[..len]))
+    read_fast(text, len).unwrap_or_else(|| read_slow(&text[..len]))
 }
 
 /// Fast path for numbers with at most 18 digits and no exponent. Returns `None` for hard cases.
 #[inline]
-fn usual(text: &[u8], len: usize) -> Option<(f64, Exactness)> {
+fn read_fast(text: &[u8], len: usize) -> Option<(f64, Exactness)> {
     let negative = text.first() == Some(&b'-');
     let begin = usize::from(negative);
-    let (whole, point) = row(text, begin, 0);
+    let (whole, point) = read_digits(text, begin, 0);
     let (all, fraction) = if point < len && text[point] == b'.' {
-        let (all, end) = row(text, point + 1, whole);
+        let (all, end) = read_digits(text, point + 1, whole);
         (end == len).then_some((all, len - point - 1))?
     } else {
         (point == len).then_some((whole, 0))?
@@ -75,7 +75,7 @@ fn usual(text: &[u8], len: usize) -> Option<(f64, Exactness)> {
         (near, Exactness::Exact)
     } else if fraction == 0 {
         // Without a fraction, only the conversion rounds, so the result is correctly rounded.
-        (near, Exactness::Open)
+        (near, Exactness::Unknown)
     } else {
         nearest(all, near, TENS[fraction])?
     };
@@ -84,7 +84,7 @@ fn usual(text: &[u8], len: usize) -> Option<(f64, Exactness)> {
 
 /// Appends the digits starting at `at` to `number`. Returns the result and the end position.
 #[inline(always)]
-fn row(text: &[u8], mut at: usize, mut number: u64) -> (u64, usize) {
+fn read_digits(text: &[u8], mut at: usize, mut number: u64) -> (u64, usize) {
     while let Some(eight) = text.get(at..).and_then(<[u8]>::first_chunk::<8>) {
         let digits = u64::from_le_bytes(*eight) ^ (ONES * u64::from(b'0'));
         // Digits are below ten: six more do not carry into the upper half of their byte.
@@ -157,7 +157,7 @@ fn exactness(digits: u64, left: i64, half: i64, unit: i64) -> Exactness {
     let shorter = (left - last * unit).abs().min((left + (10 - last) * unit).abs());
     if last == 0 || shorter == half || 2 * left.abs() == unit {
         // A trailing zero or a tie needs the full check.
-        Exactness::Open
+        Exactness::Unknown
     } else if shorter > half && 2 * left.abs() < unit {
         Exactness::Exact
     } else {
@@ -166,14 +166,14 @@ fn exactness(digits: u64, left: i64, half: i64, unit: i64) -> Exactness {
 }
 
 /// Slow path that handles any number.
-fn rare(text: &[u8]) -> (f64, Exactness) {
+fn read_slow(text: &[u8]) -> (f64, Exactness) {
     let value = std::str::from_utf8(text).ok().and_then(|text| text.parse::<f64>().ok()).unwrap_or(f64::INFINITY);
-    (value + 0.0, if value.is_finite() { Exactness::Open } else { Exactness::Inexact })
+    (value + 0.0, if value.is_finite() { Exactness::Unknown } else { Exactness::Inexact })
 }
 
 /// Whether the shortest decimal form of `value` equals the number in `text`.
 pub fn is_exact(text: &[u8], value: f64) -> bool {
-    let mut shortest = Short { bytes: [0; 32], len: 0 };
+    let mut shortest = StackBuffer { bytes: [0; 32], len: 0 };
     let found = digits(text);
     if found.plain && found.digits <= 19 && value != 0.0 && write!(shortest, "{:e}", value.abs()).is_ok() {
         return same(&found, &shortest.bytes[..shortest.len]);
@@ -198,12 +198,12 @@ fn same(found: &Digits, shortest: &[u8]) -> bool {
     (one, power) == (other, place)
 }
 
-struct Short {
+struct StackBuffer {
     bytes: [u8; 32],
     len: usize,
 }
 
-impl Write for Short {
+impl Write for StackBuffer {
     fn write_str(&mut self, text: &str) -> fmt::Result {
         let room = self.bytes.get_mut(self.len..self.len + text.len()).ok_or(fmt::Error)?;
         room.copy_from_slice(text.as_bytes());
@@ -221,7 +221,7 @@ mod tests {
     fn ours(text: &str) -> Number {
         let (value, exactness) = read(text.as_bytes(), text.len());
         let exact = match exactness {
-            Exactness::Open => is_exact(text.as_bytes(), value),
+            Exactness::Unknown => is_exact(text.as_bytes(), value),
             known => known == Exactness::Exact,
         };
         if exact { Number::Double(value) } else { Number::Text(text.into()) }
@@ -286,10 +286,10 @@ mod tests {
                 let below = (u128::from(2 * mantissa + 1) * power) >> (shift + 1);
                 for digits in [below, below + 1] {
                     let text = format!("{}.{:0places$}", digits / power, digits % power);
-                    let Some((value, exactness)) = usual(text.as_bytes(), text.len()) else { continue };
+                    let Some((value, exactness)) = read_fast(text.as_bytes(), text.len()) else { continue };
                     assert_eq!(value.to_bits(), text.parse::<f64>().unwrap().to_bits(), "{text}");
                     let exact = matches!(Number::read(&text), Number::Double(_));
-                    assert!(exactness == Exactness::Open || (exactness == Exactness::Exact) == exact, "{text}");
+                    assert!(exactness == Exactness::Unknown || (exactness == Exactness::Exact) == exact, "{text}");
                     easy += usize::from(digits >= 1_000_000_000_000_000);
                 }
                 asked += 2;

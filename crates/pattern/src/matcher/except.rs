@@ -4,22 +4,22 @@
 
 use crate::ast::Matcher;
 use crate::limits::EXCEPT_MAX_KINDS;
-use crate::matcher::anchor::{Anchor, Family};
+use crate::matcher::anchor::{Anchor, AnchorKind};
 use crate::matcher::build::Field;
-use crate::matcher::hash::Few;
-use crate::matcher::paths::Node;
-use crate::matcher::segment::Place;
+use crate::matcher::hash::IntMap;
+use crate::matcher::paths::PathId;
+use crate::matcher::segment::PathProbes;
 
 /// The `anything-but` conjunctions of one path.
 #[derive(Debug, Clone)]
-pub struct Except {
+pub struct ExclusionSet {
     /// Conjunction numbers, in ascending order.
     pub subs: Box<[u32]>,
     /// The keys of the excluded values.
-    pub place: Place,
+    pub place: PathProbes,
 }
 
-impl Except {
+impl ExclusionSet {
     /// Returns the memory used.
     pub fn heap_bytes(&self) -> usize {
         size_of::<Self>() + size_of_val(&*self.subs)
@@ -28,10 +28,13 @@ impl Except {
 
 /// If the conjunction is a single `anything-but`, returns its path and excluded keys. Every key must be exact or
 /// selective.
-pub fn keys<'p>(fields: &[Field<'p>]) -> Option<(Node, Vec<Anchor<'p>>)> {
+pub fn keys<'p>(fields: &[Field<'p>]) -> Option<(PathId, Vec<Anchor<'p>>)> {
     let [Field { path, matchers: [Matcher::AnythingBut(others)] }] = fields else { return None };
     let is_fit = |anchor: &Anchor<'_>| {
-        let is_common = matches!(anchor.family, Family::Present | Family::AnyString | Family::Window | Family::Range);
+        let is_common = matches!(
+            anchor.family,
+            AnchorKind::Present | AnchorKind::AnyString | AnchorKind::Window | AnchorKind::Range
+        );
         anchor.exact && anchor.range.is_none() || !is_common
     };
     let key = |other| Anchor::of(other).filter(is_fit);
@@ -41,11 +44,11 @@ pub fn keys<'p>(fields: &[Field<'p>]) -> Option<(Node, Vec<Anchor<'p>>)> {
 
 /// The kinds of keys used per path. Their number is limited, because each costs one lookup per value.
 #[derive(Default)]
-pub struct Kinds(Few<Node, Vec<(Family, u8, u8)>>);
+pub struct ExclusionKinds(IntMap<PathId, Vec<(AnchorKind, u8, u8)>>);
 
-impl Kinds {
+impl ExclusionKinds {
     /// Registers the kinds of `keys`. Returns false and changes nothing if they exceed the limit.
-    pub fn admit(&mut self, path: Node, keys: &[Anchor<'_>]) -> bool {
+    pub fn admit(&mut self, path: PathId, keys: &[Anchor<'_>]) -> bool {
         let known = self.0.entry(path).or_default();
         let before = known.len();
         for key in keys {

@@ -1,6 +1,6 @@
 //! Small bit filters that rule out most strings without hashing when there are few keys.
 
-use crate::matcher::anchor::{Anchor, Family};
+use crate::matcher::anchor::{Anchor, AnchorKind};
 
 /// The bit of a letter, which is the same in upper and lower case.
 #[inline]
@@ -10,23 +10,31 @@ fn letter(byte: u8) -> u32 {
 
 /// The first and last characters of the strings that can match a path's keys.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Edges {
+pub struct EdgeFilter {
     first: u32,
     last: u32,
 }
 
-impl Edges {
+impl EdgeFilter {
     /// A filter that passes every string.
     pub const ALL: Self = Self { first: !0, last: !0 };
 
     /// Adds a key.
     pub fn add(&mut self, anchor: &Anchor<'_>) {
         match (anchor.family, &*anchor.bytes) {
-            (Family::Exact | Family::Prefix | Family::Ends | Family::Folded | Family::FoldedPrefix, [first, ..]) => {
-                self.first |= letter(*first)
-            }
-            (Family::Suffix | Family::FoldedSuffix, [.., last]) => self.last |= letter(*last),
-            (Family::Number | Family::NumberText | Family::Null | Family::False | Family::True, _) => {}
+            (
+                AnchorKind::Exact
+                | AnchorKind::Prefix
+                | AnchorKind::Ends
+                | AnchorKind::Folded
+                | AnchorKind::FoldedPrefix,
+                [first, ..],
+            ) => self.first |= letter(*first),
+            (AnchorKind::Suffix | AnchorKind::FoldedSuffix, [.., last]) => self.last |= letter(*last),
+            (
+                AnchorKind::Number | AnchorKind::NumberText | AnchorKind::Null | AnchorKind::False | AnchorKind::True,
+                _,
+            ) => {}
             _ => *self = Self::ALL,
         }
     }
@@ -41,9 +49,9 @@ impl Edges {
 
 /// A 64-bit Bloom filter with one bit per key.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Filter(u64);
+pub struct KeyFilter(u64);
 
-impl Filter {
+impl KeyFilter {
     /// Derives a key's bit from its first byte, last byte and length, ignoring case.
     #[inline]
     fn of(first: u8, last: u8, len: usize) -> u64 {
@@ -80,11 +88,11 @@ mod tests {
     fn what_was_added_is_never_lacking() {
         let keys: Vec<Vec<u8>> = (0..300_u32).map(|at| format!("{:x}", at * at).into_bytes()).collect();
         for few in keys.chunks(5) {
-            let mut filter = Filter::default();
+            let mut filter = KeyFilter::default();
             few.iter().for_each(|key| filter.add(key));
             assert!(few.iter().all(|key| !filter.lacks(key) && !filter.lacks(&key.to_ascii_uppercase())));
             assert!(keys.iter().filter(|key| filter.lacks(key)).count() > keys.len() / 2);
         }
-        assert!(Filter::default().lacks(b"") && Filter::default().lacks(b"a"));
+        assert!(KeyFilter::default().lacks(b"") && KeyFilter::default().lacks(b"a"));
     }
 }

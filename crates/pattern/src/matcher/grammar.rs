@@ -3,14 +3,14 @@
 //! A byte's validity depends only on the bytes before it, so text after the closing brace has no effect.
 
 use crate::limits::JSON_LIMIT_DEPTH;
-use crate::matcher::block::{BLOCK_BYTES, Kernel, Step};
-use crate::matcher::bytes::{Bytes, Strings, Structure, Values};
+use crate::matcher::block::{BLOCK_BYTES, BlockStep, Kernel};
+use crate::matcher::bytes::{ByteClasses, FindStructure, FindValues, StringState};
 use crate::matcher::marks::{Blocks, Outline};
 use crate::matcher::plane::PLANE_BLOCKS;
-use crate::matcher::text::{self, Broken};
+use crate::matcher::text::{self, MalformedJson};
 
 /// A summary of the validated text.
-pub struct Read {
+pub struct TextSummary {
     pub blocks: usize,
     /// Whether the text contains a backslash.
     pub slashed: bool,
@@ -25,36 +25,36 @@ pub fn read(
     kernel: impl Kernel,
     text: &[u8],
     around: usize,
-    bytes: &mut Bytes,
+    bytes: &mut ByteClasses,
     outlines: &mut [Outline],
-) -> Result<Read, Broken> {
-    if text.iter().find(|byte| !is_white(**byte)) != Some(&b'{') {
-        return Err(Broken);
+) -> Result<TextSummary, MalformedJson> {
+    if text.iter().find(|byte| !is_whitespace(**byte)) != Some(&b'{') {
+        return Err(MalformedJson);
     }
     let blocks = Blocks::upto(text, outlines.len());
-    let mut levels = Levels { limit: JSON_LIMIT_DEPTH - around, ..Levels::default() };
-    let (mut strings, mut order, mut brackets) = (Strings::default(), Order::default(), Brackets::default());
-    let mut read = Read { blocks: 0, slashed: false, dotted: false };
+    let mut levels = NestingStack { limit: JSON_LIMIT_DEPTH - around, ..NestingStack::default() };
+    let (mut strings, mut order, mut brackets) = (StringState::default(), BlockCarry::default(), Brackets::default());
+    let mut read = TextSummary { blocks: 0, slashed: false, dotted: false };
     let mut known = 0;
     begin(bytes);
     for outlines in outlines.chunks_mut(PLANE_BLOCKS) {
         let (from, count) = (read.blocks, outlines.len());
         let base = from * BLOCK_BYTES;
         bytes.strings(kernel, &mut strings, &blocks, (from, count));
-        steps::<Structure>(kernel, bytes, count);
-        steps::<Values>(kernel, bytes, count);
+        steps::<FindStructure>(kernel, bytes, count);
+        steps::<FindValues>(kernel, bytes, count);
         if bytes.has.words || known > base {
-            known = words(bytes, text, (base, count), known);
+            known = check_literals(bytes, text, (base, count), known);
         }
         if bytes.has.white {
-            pass_white(bytes, count);
-            steps::<Places<true>>(kernel, bytes, count);
+            skip_whitespace(bytes, count);
+            steps::<CheckValuePositions<true>>(kernel, bytes, count);
         } else {
-            steps::<Places<false>>(kernel, bytes, count);
-            bytes.colon.turn();
-            bytes.lead.turn();
+            steps::<CheckValuePositions<false>>(kernel, bytes, count);
+            bytes.colon.next_batch();
+            bytes.lead.next_batch();
         }
-        steps::<Numbers>(kernel, bytes, count);
+        steps::<CheckNumbers>(kernel, bytes, count);
         read.slashed |= bytes.has.backslash;
         let has_fault = order.next(bytes, count, text, base);
         for (number, outline) in outlines.iter_mut().enumerate() {
@@ -71,29 +71,29 @@ pub fn read(
             if wrong != 0 || levels.is_closed {
                 levels.follow(&brackets)?;
                 read.dotted = order.dotted;
-                return if levels.is_closed { Ok(read) } else { Err(Broken) };
+                return if levels.is_closed { Ok(read) } else { Err(MalformedJson) };
             }
         }
-        turn(bytes);
+        next_batch(bytes);
     }
     levels.follow(&brackets)?;
     read.dotted = order.dotted;
-    if levels.is_closed { Ok(read) } else { Err(Broken) }
+    if levels.is_closed { Ok(read) } else { Err(MalformedJson) }
 }
 
-fn is_white(byte: u8) -> bool {
+fn is_whitespace(byte: u8) -> bool {
     matches!(byte, b' ' | b'\t' | b'\n' | b'\r')
 }
 
 #[inline(always)]
-fn steps<S: Step>(kernel: impl Kernel, bytes: &mut Bytes, count: usize) {
+fn steps<S: BlockStep>(kernel: impl Kernel, bytes: &mut ByteClasses, count: usize) {
     for at in (0..count).step_by(4) {
         kernel.step::<S>(bytes, at);
     }
 }
 
 /// Resets the state for a new text. Simulates a preceding colon, so that a value is expected.
-fn begin(bytes: &mut Bytes) {
+fn begin(bytes: &mut ByteClasses) {
     for plane in [&mut bytes.lead, &mut bytes.scalar, &mut bytes.digit, &mut bytes.minus, &mut bytes.point] {
         plane.begin(0);
     }
@@ -102,18 +102,18 @@ fn begin(bytes: &mut Bytes) {
 }
 
 /// Carries the state of a full batch of blocks into the next batch.
-fn turn(bytes: &mut Bytes) {
+fn next_batch(bytes: &mut ByteClasses) {
     for plane in [&mut bytes.scalar, &mut bytes.digit, &mut bytes.minus, &mut bytes.point, &mut bytes.zero] {
-        plane.turn();
+        plane.next_batch();
     }
 }
 
 /// Validates literals and numbers with exponents one by one, and removes them from the number planes. `known` is the
 /// position validated so far; returns its new value.
 #[inline(never)]
-fn words(bytes: &mut Bytes, text: &[u8], (base, count): (usize, usize), mut known: usize) -> usize {
+fn check_literals(bytes: &mut ByteClasses, text: &[u8], (base, count): (usize, usize), mut known: usize) -> usize {
     if known > base {
-        forget(bytes, base - 1, known, (base, count));
+        clear_number_bits(bytes, base - 1, known, (base, count));
     }
     for number in 0..count {
         let place = base + number * BLOCK_BYTES;
@@ -122,14 +122,14 @@ fn words(bytes: &mut Bytes, text: &[u8], (base, count): (usize, usize), mut know
         while odd != 0 {
             let at = place + odd.trailing_zeros() as usize;
             // The padding after the text is all spaces, so `at` is within the text.
-            let begin = text[..at].iter().rposition(|byte| text::is_end(*byte)).map_or(0, |end| end + 1);
+            let begin = text[..at].iter().rposition(|byte| text::is_delimiter(*byte)).map_or(0, |end| end + 1);
             // Advance at least one byte: an escaped quote can occur outside a string.
-            let behind = text[at + 1..].iter().position(|byte| text::is_end(*byte));
+            let behind = text[at + 1..].iter().position(|byte| text::is_delimiter(*byte));
             known = behind.map_or(text.len(), |len| at + 1 + len);
             if !text::is_scalar(text, begin) {
                 bytes.fault.set(number, bytes.fault.get(number) | odd & odd.wrapping_neg());
             }
-            forget(bytes, begin, known, (base, count));
+            clear_number_bits(bytes, begin, known, (base, count));
             odd &= from(known, place);
         }
     }
@@ -137,7 +137,7 @@ fn words(bytes: &mut Bytes, text: &[u8], (base, count): (usize, usize), mut know
 }
 
 /// Clears the bytes `begin..end` in the number planes.
-fn forget(bytes: &mut Bytes, begin: usize, end: usize, (base, count): (usize, usize)) {
+fn clear_number_bits(bytes: &mut ByteClasses, begin: usize, end: usize, (base, count): (usize, usize)) {
     if begin < base {
         for plane in [&mut bytes.digit, &mut bytes.minus, &mut bytes.point, &mut bytes.zero] {
             plane.begin(0);
@@ -155,7 +155,7 @@ fn forget(bytes: &mut Bytes, begin: usize, end: usize, (base, count): (usize, us
 
 /// Finds the first non-whitespace byte after each colon, comma and opening bracket.
 #[inline(never)]
-fn pass_white(bytes: &mut Bytes, count: usize) {
+fn skip_whitespace(bytes: &mut ByteClasses, count: usize) {
     let (mut colon, mut lead) = (bytes.colon.last(), bytes.lead.last());
     for number in 0..count {
         let white = bytes.white.get(number);
@@ -167,11 +167,11 @@ fn pass_white(bytes: &mut Bytes, count: usize) {
 }
 
 /// Checks that values start where expected, and prepares the validation of numbers.
-struct Places<const WHITE: bool>;
+struct CheckValuePositions<const WHITE: bool>;
 
-impl<const WHITE: bool> Step for Places<WHITE> {
+impl<const WHITE: bool> BlockStep for CheckValuePositions<WHITE> {
     #[inline(always)]
-    fn run(bytes: &mut Bytes, at: usize) {
+    fn run(bytes: &mut ByteClasses, at: usize) {
         let (behind_colon, behind_lead) = if WHITE {
             (bytes.behind_colon.four(at), bytes.behind_lead.four(at))
         } else {
@@ -191,11 +191,11 @@ impl<const WHITE: bool> Step for Places<WHITE> {
 }
 
 /// Validates numbers without exponents.
-struct Numbers;
+struct CheckNumbers;
 
-impl Step for Numbers {
+impl BlockStep for CheckNumbers {
     #[inline(always)]
-    fn run(bytes: &mut Bytes, at: usize) {
+    fn run(bytes: &mut ByteClasses, at: usize) {
         let (digit, point) = (bytes.digit.four(at), bytes.point.four(at));
         let wrong = ((bytes.minus.behind(at) | bytes.point.behind(at)) & !digit)
             | (point & !bytes.digit.behind(at))
@@ -223,7 +223,7 @@ fn escapes(text: &[u8], base: usize, mut escapes: u64) -> u64 {
 
 /// State carried from one block to the next.
 #[derive(Default)]
-struct Order {
+struct BlockCarry {
     /// 1 if the next byte is inside or directly after a string that may be a key.
     key: u64,
     /// 1 if the next byte follows a fraction digit.
@@ -232,12 +232,12 @@ struct Order {
     dotted: bool,
 }
 
-impl Order {
+impl BlockCarry {
     /// Runs the checks on strings and numbers that may span blocks. Returns whether any byte is invalid.
     #[inline(always)]
-    fn next(&mut self, bytes: &mut Bytes, count: usize, text: &[u8], base: usize) -> bool {
+    fn next(&mut self, bytes: &mut ByteClasses, count: usize, text: &[u8], base: usize) -> bool {
         if bytes.has.odd || bytes.has.backslash {
-            rare(bytes, count, text, base);
+            check_rare_cases(bytes, count, text, base);
         }
         let (mut dots, mut faults) = (0, 0);
         for number in 0..count {
@@ -262,7 +262,7 @@ impl Order {
 
 /// Checks escapes and unexpected or missing values. An empty object or array needs no value.
 #[inline(never)]
-fn rare(bytes: &mut Bytes, count: usize, text: &[u8], base: usize) {
+fn check_rare_cases(bytes: &mut ByteClasses, count: usize, text: &[u8], base: usize) {
     for number in 0..count {
         let place = base + number * BLOCK_BYTES;
         let mut fault = bytes.odd.get(number);
@@ -280,7 +280,7 @@ fn rare(bytes: &mut Bytes, count: usize, text: &[u8], base: usize) {
 fn empty(text: &[u8], base: usize, mut close: u64) -> u64 {
     let mut found = 0;
     while close != 0 {
-        let before = text[..base + close.trailing_zeros() as usize].iter().rfind(|byte| !is_white(**byte));
+        let before = text[..base + close.trailing_zeros() as usize].iter().rfind(|byte| !is_whitespace(**byte));
         if matches!(before, Some(b'{' | b'[')) {
             found |= close & close.wrapping_neg();
         }
@@ -321,7 +321,7 @@ impl Brackets {
 
     /// Appends the brackets in the mask `here`. The total must not exceed 64.
     #[inline(always)]
-    fn add(&mut self, kernel: impl Kernel, bytes: &Bytes, number: usize, here: u64) {
+    fn add(&mut self, kernel: impl Kernel, bytes: &ByteClasses, number: usize, here: u64) {
         let in_array = reach(bytes.element.get(number), here, &mut self.behind.0);
         let in_object = reach(bytes.colon.get(number), here, &mut self.behind.1);
         let place = |bits: u64| kernel.pick(bits, here).wrapping_shl(self.count);
@@ -345,7 +345,7 @@ fn reach(marks: u64, brackets: u64, carry: &mut u64) -> u64 {
 
 /// The open objects and arrays.
 #[derive(Default)]
-struct Levels {
+struct NestingStack {
     depth: usize,
     limit: usize,
     /// One bit for each of the innermost 64 levels, set for objects. The lowest bit is the innermost level.
@@ -356,9 +356,9 @@ struct Levels {
     is_closed: bool,
 }
 
-impl Levels {
+impl NestingStack {
     /// Checks bracket nesting until the top-level object closes.
-    fn follow(&mut self, found: &Brackets) -> Result<(), Broken> {
+    fn follow(&mut self, found: &Brackets) -> Result<(), MalformedJson> {
         let (mut depth, mut objects) = (self.depth, self.objects);
         for at in 0..found.count {
             if self.is_closed {
@@ -367,11 +367,11 @@ impl Levels {
             let is = |which: u64| which >> at & 1 == 1;
             // Check against the container that is open before this bracket.
             if is(if objects & 1 == 1 { found.in_array } else { found.in_object }) {
-                return Err(Broken);
+                return Err(MalformedJson);
             }
             if is(found.open) {
                 if depth >= self.limit {
-                    return Err(Broken);
+                    return Err(MalformedJson);
                 }
                 if depth.is_multiple_of(64) {
                     self.around[depth / 64] = objects;
@@ -380,7 +380,7 @@ impl Levels {
                 objects = objects << 1 | u64::from(is(found.curly));
             } else {
                 if depth == 0 || (objects & 1 == 1) != is(found.curly) {
-                    return Err(Broken);
+                    return Err(MalformedJson);
                 }
                 depth -= 1;
                 objects >>= 1;

@@ -53,13 +53,13 @@ fn half(bytes: &[u8]) -> u64 {
 }
 
 /// A fast map for small integer keys that attackers cannot choose, such as path nodes, kinds and lengths.
-pub type Few<K, V> = HashMap<K, V, BuildHasherDefault<Numbers>>;
+pub type IntMap<K, V> = HashMap<K, V, BuildHasherDefault<IntHasher>>;
 
 /// A hasher for a few small integers.
 #[derive(Default)]
-pub struct Numbers(u64);
+pub struct IntHasher(u64);
 
-impl Hasher for Numbers {
+impl Hasher for IntHasher {
     fn write(&mut self, bytes: &[u8]) {
         bytes.iter().for_each(|byte| self.write_u64(u64::from(*byte)));
     }

@@ -2,14 +2,14 @@
 
 use std::cell::Cell;
 
-use crate::matcher::Known;
+use crate::matcher::EnvelopeValue;
 use crate::matcher::decimal::{self, Exactness};
-use crate::matcher::paths::Node;
+use crate::matcher::paths::PathId;
 use crate::matcher::table::NONE;
 
 /// The JSON type of a leaf.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Kind {
+pub enum LeafKind {
     Null,
     False,
     True,
@@ -30,7 +30,7 @@ pub struct Span {
 #[derive(Debug, Clone)]
 pub struct Leaf {
     pub element: u32,
-    pub kind: Kind,
+    pub kind: LeafKind,
     /// The content of a string or the text of a number.
     pub span: Span,
     /// The previous leaf at the same path.
@@ -60,7 +60,7 @@ pub struct Leaves {
     /// element.
     pub repeated: bool,
     /// Paths with at least one leaf, in order of first appearance.
-    pub paths: Vec<Node>,
+    pub paths: Vec<PathId>,
     written: Vec<u8>,
     /// Per path: the event number of the last update, and the last leaf.
     last: Vec<(u32, u32)>,
@@ -96,18 +96,18 @@ impl Leaves {
     }
 
     /// Frees the buffers that grow with event size.
-    pub fn give_back(&mut self) {
+    pub fn release_buffers(&mut self) {
         (self.all, self.elements, self.written) = (Vec::new(), Vec::new(), Vec::new());
     }
 
     /// Records that `object` has the key of `node`. Returns whether this is its first occurrence there.
     #[inline]
-    pub fn enter(&mut self, node: Node, object: u32) -> bool {
+    pub fn enter(&mut self, node: PathId, object: u32) -> bool {
         std::mem::replace(&mut self.objects[node as usize], (self.event, object)) != (self.event, object)
     }
 
     #[inline]
-    fn push(&mut self, path: Node, element: u32, kind: Kind, span: Span) {
+    fn push(&mut self, path: PathId, element: u32, kind: LeafKind, span: Span) {
         let number = self.all.len() as u32;
         let last = &mut self.last[path as usize];
         let before = if last.0 == self.event { last.1 } else { NONE };
@@ -120,37 +120,37 @@ impl Leaves {
 
     /// Adds `null`, `true` or `false`.
     #[inline]
-    pub fn constant(&mut self, path: Node, element: u32, kind: Kind) {
+    pub fn constant(&mut self, path: PathId, element: u32, kind: LeafKind) {
         self.push(path, element, kind, Span::default());
     }
 
     /// Adds a number located in the event text.
     #[inline]
-    pub fn number(&mut self, path: Node, element: u32, start: usize, len: usize) {
+    pub fn number(&mut self, path: PathId, element: u32, start: usize, len: usize) {
         let span = Span { start: start as u32, len: len as u32, written: false };
-        self.push(path, element, Kind::Number, span);
+        self.push(path, element, LeafKind::Number, span);
     }
 
     /// Adds a string without escapes, located in the event text.
     #[inline]
-    pub fn string(&mut self, path: Node, element: u32, start: usize, len: usize) {
+    pub fn string(&mut self, path: PathId, element: u32, start: usize, len: usize) {
         let span = Span { start: start as u32, len: len as u32, written: false };
-        self.push(path, element, Kind::String, span);
+        self.push(path, element, LeafKind::String, span);
     }
 
     /// Adds a string that `write` appends to the side buffer.
-    pub fn write(&mut self, path: Node, element: u32, write: impl FnOnce(&mut Vec<u8>)) {
+    pub fn write(&mut self, path: PathId, element: u32, write: impl FnOnce(&mut Vec<u8>)) {
         let start = self.written.len();
         write(&mut self.written);
         let span = Span { start: start as u32, len: (self.written.len() - start) as u32, written: true };
-        self.push(path, element, Kind::String, span);
+        self.push(path, element, LeafKind::String, span);
     }
 
     /// Adds a field that is not part of the JSON text.
-    pub fn known(&mut self, path: Node, known: Known<'_>) {
+    pub fn envelope_field(&mut self, path: PathId, known: EnvelopeValue<'_>) {
         match known {
-            Known::Text(text) => self.write(path, 0, |out| out.extend_from_slice(text.as_bytes())),
-            Known::Texts(texts) => {
+            EnvelopeValue::Text(text) => self.write(path, 0, |out| out.extend_from_slice(text.as_bytes())),
+            EnvelopeValue::Texts(texts) => {
                 let array = self.container();
                 for (index, text) in texts.iter().enumerate() {
                     // The array is directly below the root.
@@ -180,12 +180,12 @@ impl Leaves {
 
 /// An event's text together with its leaves.
 #[derive(Clone, Copy)]
-pub struct Seen<'e> {
+pub struct ScannedEvent<'e> {
     pub text: &'e [u8],
     pub leaves: &'e Leaves,
 }
 
-impl<'e> Seen<'e> {
+impl<'e> ScannedEvent<'e> {
     /// A string's content or a number's text.
     #[inline]
     pub fn bytes(&self, leaf: &Leaf) -> &'e [u8] {
@@ -196,17 +196,17 @@ impl<'e> Seen<'e> {
     /// A string's content.
     #[inline]
     pub fn string(&self, leaf: &Leaf) -> Option<&'e [u8]> {
-        (leaf.kind == Kind::String).then(|| self.bytes(leaf))
+        (leaf.kind == LeafKind::String).then(|| self.bytes(leaf))
     }
 
     /// The leaves at a path, last first.
     #[inline]
-    pub fn at(&self, path: Node) -> At<'e> {
+    pub fn at(&self, path: PathId) -> LeafIter<'e> {
         let next = match self.leaves.last.get(path as usize) {
             Some((event, last)) if *event == self.leaves.event => *last,
             _ => NONE,
         };
-        At { all: &self.leaves.all, next }
+        LeafIter { all: &self.leaves.all, next }
     }
 
     /// The double nearest to a number.
@@ -222,7 +222,7 @@ impl<'e> Seen<'e> {
         match exactness {
             Exactness::Exact => true,
             Exactness::Inexact => false,
-            Exactness::Open => {
+            Exactness::Unknown => {
                 let exact = decimal::is_exact(self.bytes(leaf), value);
                 leaf.double.set(Some((value, if exact { Exactness::Exact } else { Exactness::Inexact })));
                 exact
@@ -243,12 +243,12 @@ impl<'e> Seen<'e> {
 }
 
 /// The leaves at a path.
-pub struct At<'e> {
+pub struct LeafIter<'e> {
     all: &'e [Leaf],
     next: u32,
 }
 
-impl<'e> Iterator for At<'e> {
+impl<'e> Iterator for LeafIter<'e> {
     type Item = &'e Leaf;
 
     #[inline]

@@ -1,19 +1,19 @@
 //! Limits the distinct prefix and suffix lengths per path, because each costs one lookup per value.
 
 use crate::limits::LENGTHS_MAX_COUNT;
-use crate::matcher::anchor::{Anchor, Family};
+use crate::matcher::anchor::{Anchor, AnchorKind};
 use crate::matcher::build::Field;
-use crate::matcher::hash::Few;
-use crate::matcher::paths::Node;
+use crate::matcher::hash::IntMap;
+use crate::matcher::paths::PathId;
 
 /// The lengths by path and kind of key, ascending.
 #[derive(Default)]
-pub struct Lengths(Few<(Node, Family), Vec<u8>>);
+pub struct Lengths(IntMap<(PathId, AnchorKind), Vec<u8>>);
 
 impl Lengths {
     /// Collects the key lengths of `fields`. If there are too many, keeps the shortest and an evenly spaced sample.
     pub fn of<'p>(fields: impl Iterator<Item = Field<'p>>) -> Self {
-        let mut all: Few<(Node, Family), Vec<u8>> = Few::default();
+        let mut all: IntMap<(PathId, AnchorKind), Vec<u8>> = IntMap::default();
         for field in fields {
             for anchor in field.matchers.iter().filter_map(Anchor::of).filter(|anchor| is_cut(anchor.family)) {
                 let lengths = all.entry((field.path, anchor.family)).or_default();
@@ -33,20 +33,25 @@ impl Lengths {
     }
 
     /// Shortens the key to the nearest allowed length.
-    pub fn cut<'p>(&self, path: Node, anchor: Anchor<'p>) -> Anchor<'p> {
+    pub fn cut<'p>(&self, path: PathId, anchor: Anchor<'p>) -> Anchor<'p> {
         let Some(lengths) = self.0.get(&(path, anchor.family)) else { return anchor };
         let of = |length: u8| {
             let longer = lengths.partition_point(|known| *known <= length);
             if length == 0 { 0 } else { lengths[longer.saturating_sub(1)] }
         };
         let (first, last) = (of(anchor.first), of(anchor.last));
-        anchor.cut(first, last)
+        anchor.shorten(first, last)
     }
 }
 
-fn is_cut(family: Family) -> bool {
+fn is_cut(family: AnchorKind) -> bool {
     matches!(
         family,
-        Family::Prefix | Family::Suffix | Family::FoldedPrefix | Family::FoldedSuffix | Family::Block4 | Family::Block6
+        AnchorKind::Prefix
+            | AnchorKind::Suffix
+            | AnchorKind::FoldedPrefix
+            | AnchorKind::FoldedSuffix
+            | AnchorKind::Block4
+            | AnchorKind::Block6
     )
 }

@@ -1,9 +1,9 @@
 //! Bitmaps of an event's brackets, colons and commas outside strings, per 64-byte block.
 
-use crate::matcher::block::{BLOCK_BYTES, Block, Kernel, Machine};
-use crate::matcher::bytes::{Bytes, Strings};
+use crate::matcher::block::{BLOCK_BYTES, Block, Kernel, SelectedKernel};
+use crate::matcher::bytes::{ByteClasses, StringState};
 use crate::matcher::grammar;
-use crate::matcher::text::Broken;
+use crate::matcher::text::MalformedJson;
 
 /// Blocks read at a time in early-exit mode.
 const EXTEND_BLOCKS: usize = 2;
@@ -32,12 +32,12 @@ impl Outline {
 }
 
 /// Supplies the structure of a text to a scan.
-pub trait Source {
+pub trait OutlineSource {
     /// If true, the whole text is scanned and all values of a repeated key count. If false, the scan stops once every
     /// needed key has been seen.
     const WHOLE: bool;
     /// Returns the structure of a block. Fails past the end of the text.
-    fn outline(&mut self, number: usize) -> Result<&Outline, Broken>;
+    fn outline(&mut self, number: usize) -> Result<&Outline, MalformedJson>;
     /// Whether the text read so far contains a backslash.
     fn slashed(&self) -> bool;
     /// Whether a key may contain a dot.
@@ -45,18 +45,18 @@ pub trait Source {
 }
 
 /// The structure of a text that has already been validated.
-pub struct Whole<'m> {
+pub struct ValidatedOutlines<'m> {
     outlines: &'m [Outline],
     slashed: bool,
     dotted: bool,
 }
 
-impl Source for Whole<'_> {
+impl OutlineSource for ValidatedOutlines<'_> {
     const WHOLE: bool = true;
 
     #[inline(always)]
-    fn outline(&mut self, number: usize) -> Result<&Outline, Broken> {
-        self.outlines.get(number).ok_or(Broken)
+    fn outline(&mut self, number: usize) -> Result<&Outline, MalformedJson> {
+        self.outlines.get(number).ok_or(MalformedJson)
     }
 
     #[inline(always)]
@@ -71,16 +71,16 @@ impl Source for Whole<'_> {
 }
 
 /// The structure of a text, computed on demand.
-pub struct Asked<'m, 't> {
+pub struct LazyOutlines<'m, 't> {
     pub marks: &'m mut Marks,
     pub text: &'t [u8],
 }
 
-impl Source for Asked<'_, '_> {
+impl OutlineSource for LazyOutlines<'_, '_> {
     const WHOLE: bool = false;
 
     #[inline(always)]
-    fn outline(&mut self, number: usize) -> Result<&Outline, Broken> {
+    fn outline(&mut self, number: usize) -> Result<&Outline, MalformedJson> {
         while number >= self.marks.count {
             self.marks.more(self.text)?;
         }
@@ -101,12 +101,12 @@ impl Source for Asked<'_, '_> {
 /// The structure of the text read so far. Its buffers are reused between events.
 #[derive(Debug, Clone, Default)]
 pub struct Marks {
-    pub machine: Machine,
+    pub machine: SelectedKernel,
     /// One outline per block. Entries from `count` on are stale.
     blocks: Vec<Outline>,
     count: usize,
-    bytes: Box<Bytes>,
-    strings: Strings,
+    bytes: Box<ByteClasses>,
+    strings: StringState,
     slashed: bool,
 }
 
@@ -114,7 +114,7 @@ impl Marks {
     /// Resets the state for a new text.
     pub fn clear(&mut self) {
         self.count = 0;
-        self.strings = Strings::default();
+        self.strings = StringState::default();
         self.slashed = false;
     }
 
@@ -124,7 +124,7 @@ impl Marks {
     }
 
     /// Reads and validates the whole object at the start of `text`. `around` is the number of enclosing objects.
-    pub fn read(&mut self, text: &[u8], around: usize) -> Result<Whole<'_>, Broken> {
+    pub fn read(&mut self, text: &[u8], around: usize) -> Result<ValidatedOutlines<'_>, MalformedJson> {
         let count = Blocks::count(text);
         if self.blocks.len() < count {
             self.blocks.resize(count, Outline::default());
@@ -132,22 +132,22 @@ impl Marks {
         let (bytes, outlines) = (&mut *self.bytes, &mut self.blocks[..count]);
         let read = match self.machine {
             #[cfg(target_arch = "x86_64")]
-            Machine::Avx2(kernel) => kernel.read(text, around, bytes, outlines),
-            Machine::Portable(kernel) => grammar::read(kernel, text, around, bytes, outlines),
+            SelectedKernel::Avx2(kernel) => kernel.read(text, around, bytes, outlines),
+            SelectedKernel::Portable(kernel) => grammar::read(kernel, text, around, bytes, outlines),
         }?;
-        Ok(Whole { outlines: &outlines[..read.blocks], slashed: read.slashed, dotted: read.dotted })
+        Ok(ValidatedOutlines { outlines: &outlines[..read.blocks], slashed: read.slashed, dotted: read.dotted })
     }
 
     /// Reads more blocks without validating them. Fails at the end of the text.
     #[cold]
-    pub fn more(&mut self, text: &[u8]) -> Result<(), Broken> {
+    pub fn more(&mut self, text: &[u8]) -> Result<(), MalformedJson> {
         let before = self.count;
         match self.machine {
             #[cfg(target_arch = "x86_64")]
-            Machine::Avx2(kernel) => kernel.extend(text, self),
-            Machine::Portable(kernel) => self.extend(kernel, text),
+            SelectedKernel::Avx2(kernel) => kernel.extend(text, self),
+            SelectedKernel::Portable(kernel) => self.extend(kernel, text),
         }
-        if self.count > before { Ok(()) } else { Err(Broken) }
+        if self.count > before { Ok(()) } else { Err(MalformedJson) }
     }
 
     /// Reads more blocks with the given kernel.

@@ -5,17 +5,17 @@ const WORDS: usize = 64;
 
 /// A scratch bitmap for sorting. All zeros between uses.
 #[derive(Debug, Clone)]
-pub struct Order([u64; WORDS]);
+pub struct BitmapSorter([u64; WORDS]);
 
-impl Default for Order {
+impl Default for BitmapSorter {
     fn default() -> Self {
         Self([0; WORDS])
     }
 }
 
-impl Order {
+impl BitmapSorter {
     /// Sorts and deduplicates `numbers`. Uses the bitmap if all are small, as rule numbers usually are.
-    pub fn ascend(&mut self, numbers: &mut Vec<u32>) {
+    pub fn sort_dedup(&mut self, numbers: &mut Vec<u32>) {
         if numbers.len() < 2 {
             return;
         }
@@ -53,12 +53,12 @@ mod tests {
     proptest! {
         #[test]
         fn as_sorting_does(lists in prop::collection::vec(prop::collection::vec(0..4_100_u32, 0..70), 4)) {
-            let mut order = Order::default();
+            let mut order = BitmapSorter::default();
             for mut list in lists {
                 let mut sorted = list.clone();
                 sorted.sort_unstable();
                 sorted.dedup();
-                order.ascend(&mut list);
+                order.sort_dedup(&mut list);
                 prop_assert_eq!(list, sorted);
             }
         }

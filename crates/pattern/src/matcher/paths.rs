@@ -3,10 +3,10 @@
 use crate::ast::Text;
 
 /// The index of a node in the trie.
-pub type Node = u32;
+pub type PathId = u32;
 
 /// Marks a path outside the trie: no rule uses it or anything below it.
-pub const OUTSIDE: Node = u32::MAX;
+pub const OUTSIDE: PathId = u32::MAX;
 
 #[derive(Debug, Clone)]
 struct Child {
@@ -16,12 +16,12 @@ struct Child {
     /// escape.
     mask: u64,
     key: Text,
-    node: Node,
+    node: PathId,
 }
 
 #[derive(Debug, Clone, Default)]
-struct Place {
-    parent: Node,
+struct TrieNode {
+    parent: PathId,
     depth: u32,
     asked: bool,
     /// Bit set of the first bytes of the children's keys, modulo 64.
@@ -33,23 +33,23 @@ struct Place {
 /// The path trie. Nodes are never removed, so node numbers are stable.
 #[derive(Debug, Clone)]
 pub struct Paths {
-    places: Vec<Place>,
+    places: Vec<TrieNode>,
 }
 
 impl Default for Paths {
     fn default() -> Self {
-        Self { places: vec![Place::default()] }
+        Self { places: vec![TrieNode::default()] }
     }
 }
 
 /// A key to be looked up.
 #[derive(Clone, Copy)]
-pub struct Key<'t> {
+pub struct PathKey<'t> {
     pub bytes: &'t [u8],
     head: u64,
 }
 
-impl<'t> Key<'t> {
+impl<'t> PathKey<'t> {
     #[inline]
     pub fn new(bytes: &'t [u8]) -> Self {
         Self { bytes, head: head(bytes) }
@@ -84,11 +84,11 @@ fn has_point(word: u64) -> bool {
 }
 
 /// Maximum number of children for a linear search.
-const FEW: usize = 8;
+const LINEAR_SEARCH_CHILDREN: usize = 8;
 
 impl Paths {
     /// The root.
-    pub const ROOT: Node = 0;
+    pub const ROOT: PathId = 0;
 
     /// Returns the number of nodes.
     pub fn len(&self) -> usize {
@@ -97,15 +97,15 @@ impl Paths {
 
     /// Returns the child of `node` for a key without dots.
     #[inline]
-    pub fn child(&self, node: Node, key: &[u8]) -> Option<Node> {
-        self.step(node, Key::new(key))
+    pub fn child(&self, node: PathId, key: &[u8]) -> Option<PathId> {
+        self.step(node, PathKey::new(key))
     }
 
     /// Like [`Paths::child`], for a prepared key.
     #[inline]
-    pub fn step(&self, node: Node, Key { bytes: key, head }: Key<'_>) -> Option<Node> {
+    pub fn step(&self, node: PathId, PathKey { bytes: key, head }: PathKey<'_>) -> Option<PathId> {
         let children = &self.places[node as usize].children;
-        if children.len() <= FEW {
+        if children.len() <= LINEAR_SEARCH_CHILDREN {
             let same = |child: &&Child| {
                 child.head == head && child.key.len() == key.len() && (key.len() <= 8 || *child.key == *key)
             };
@@ -114,15 +114,15 @@ impl Paths {
         self.search(node, head, key).ok().map(|at| children[at].node)
     }
 
-    /// Whether a node has few enough children for [`Paths::begun`].
+    /// Whether a node has few enough children for [`Paths::child_at`].
     #[inline(always)]
-    pub fn has_few(&self, node: Node) -> bool {
-        self.places[node as usize].children.len() <= FEW
+    pub fn has_few(&self, node: PathId) -> bool {
+        self.places[node as usize].children.len() <= LINEAR_SEARCH_CHILDREN
     }
 
     /// Returns the child for the quote-terminated key at `start` in `text`. The key must have no escapes.
     #[inline(always)]
-    pub fn begun(&self, node: Node, text: &[u8], start: usize) -> Option<Node> {
+    pub fn child_at(&self, node: PathId, text: &[u8], start: usize) -> Option<PathId> {
         let rest = text.get(start..)?;
         let place = &self.places[node as usize];
         // For an empty key, the first byte is its closing quote.
@@ -139,20 +139,20 @@ impl Paths {
         place.children.iter().find(is).map(|child| child.node)
     }
 
-    fn search(&self, node: Node, head: u64, key: &[u8]) -> Result<usize, usize> {
+    fn search(&self, node: PathId, head: u64, key: &[u8]) -> Result<usize, usize> {
         let of = |child: &Child| (child.head, child.key.len());
         let children = &self.places[node as usize].children;
         children.binary_search_by(|child| of(child).cmp(&(head, key.len())).then_with(|| (*child.key).cmp(key)))
     }
 
     /// Returns the node of `path`, if a rule uses that path.
-    pub fn asked(&self, path: &[Text]) -> Option<Node> {
+    pub fn find(&self, path: &[Text]) -> Option<PathId> {
         let node = path.iter().try_fold(Self::ROOT, |node, key| self.child(node, key))?;
-        self.is_asked(node).then_some(node)
+        self.is_used(node).then_some(node)
     }
 
     /// Adds a path that a rule uses.
-    pub fn ask(&mut self, path: &[Text]) -> Node {
+    pub fn insert(&mut self, path: &[Text]) -> PathId {
         let mut node = Self::ROOT;
         for key in path {
             let head = head(key);
@@ -164,7 +164,7 @@ impl Paths {
                     let depth = place.depth + 1;
                     place.begins |= 1 << (key.first().unwrap_or(&b'"') % 64);
                     place.children.insert(at, Child { head, mask: mask(key), key: key.clone(), node: new });
-                    self.places.push(Place { parent: node, depth, ..Place::default() });
+                    self.places.push(TrieNode { parent: node, depth, ..TrieNode::default() });
                     new
                 }
             };
@@ -175,30 +175,30 @@ impl Paths {
 
     /// Whether a rule has a condition on this node.
     #[inline]
-    pub fn is_asked(&self, node: Node) -> bool {
+    pub fn is_used(&self, node: PathId) -> bool {
         self.places[node as usize].asked
     }
 
     /// Whether a rule has a condition below this node.
     #[inline]
-    pub fn has_children(&self, node: Node) -> bool {
+    pub fn has_children(&self, node: PathId) -> bool {
         !self.places[node as usize].children.is_empty()
     }
 
     /// Returns the number of children of a node.
     #[inline]
-    pub fn children(&self, node: Node) -> u32 {
+    pub fn children(&self, node: PathId) -> u32 {
         self.places[node as usize].children.len() as u32
     }
 
     /// Returns the number of keys in a node's path.
     #[inline]
-    pub fn depth(&self, node: Node) -> u32 {
+    pub fn depth(&self, node: PathId) -> u32 {
         self.places[node as usize].depth
     }
 
     /// Returns the length of the common prefix of two nodes' paths.
-    pub fn shared(&self, one: Node, other: Node) -> u32 {
+    pub fn shared(&self, one: PathId, other: PathId) -> u32 {
         let (mut one, mut other) = (one, other);
         while one != other {
             if self.depth(one) >= self.depth(other) {
@@ -212,11 +212,11 @@ impl Paths {
 
     /// Returns the heap memory used.
     pub fn heap_bytes(&self) -> usize {
-        let of = |place: &Place| {
+        let of = |place: &TrieNode| {
             place.children.capacity() * size_of::<Child>()
                 + place.children.iter().map(|child| child.key.len()).sum::<usize>()
         };
-        self.places.capacity() * size_of::<Place>() + self.places.iter().map(of).sum::<usize>()
+        self.places.capacity() * size_of::<TrieNode>() + self.places.iter().map(of).sum::<usize>()
     }
 }
 
@@ -248,17 +248,17 @@ mod tests {
         let mut all = Vec::new();
         for number in 0..40 {
             let path = vec![text("detail"), text(&format!("longer-than-eight-{number}")), text("")];
-            all.push((paths.ask(&path), path));
+            all.push((paths.insert(&path), path));
         }
         for (node, path) in &all.clone() {
-            assert_eq!((paths.asked(path), paths.asked(&path[..2])), (Some(*node), None));
-            assert_eq!(paths.ask(path), *node);
+            assert_eq!((paths.find(path), paths.find(&path[..2])), (Some(*node), None));
+            assert_eq!(paths.insert(path), *node);
         }
         assert_eq!(paths.child(0, b"detai"), None);
         assert_eq!((paths.shared(all[0].0, all[1].0), paths.depth(all[0].0)), (1, 3));
         // Appending a zero byte to a short key does not change its head.
-        let short = paths.ask(&[text("a")]);
-        assert_ne!(paths.ask(&[text("a\0")]), short);
+        let short = paths.insert(&[text("a")]);
+        assert_ne!(paths.insert(&[text("a\0")]), short);
         assert_eq!(paths.child(0, b"a"), Some(short));
     }
 
@@ -267,13 +267,13 @@ mod tests {
         let text = b"abcdefghij/-mnopqrst";
         for start in 0..=text.len() {
             for len in 0..=text.len() - start {
-                let (within, alone) = (Key::within(text, start, len), Key::new(&text[start..start + len]));
+                let (within, alone) = (PathKey::within(text, start, len), PathKey::new(&text[start..start + len]));
                 assert_eq!((within.bytes, within.head), (alone.bytes, alone.head), "{start} {len}");
                 for place in 0..len {
                     let mut key = alone.bytes.to_vec();
-                    assert!(!Key::new(&key).has_point());
+                    assert!(!PathKey::new(&key).has_point());
                     key[place] = b'.';
-                    assert!(Key::new(&key).has_point(), "{start} {len} {place}");
+                    assert!(PathKey::new(&key).has_point(), "{start} {len} {place}");
                 }
             }
         }

@@ -29,19 +29,19 @@ impl Plane {
 
     /// Returns four blocks starting at `from`, a multiple of four.
     #[inline(always)]
-    pub fn four(&self, from: usize) -> Four {
-        Four(std::array::from_fn(|at| self.0[from + 1 + at]))
+    pub fn four(&self, from: usize) -> FourBlocks {
+        FourBlocks(std::array::from_fn(|at| self.0[from + 1 + at]))
     }
 
     #[inline(always)]
-    pub fn set_four(&mut self, from: usize, four: Four) {
+    pub fn set_four(&mut self, from: usize, four: FourBlocks) {
         self.0[from + 1..from + 5].copy_from_slice(&four.0);
     }
 
     /// Returns, for four blocks, the bytes that directly follow a byte of this class.
     #[inline(always)]
-    pub fn behind(&self, from: usize) -> Four {
-        Four(std::array::from_fn(|at| self.0[from + 1 + at] << 1 | self.0[from + at] >> 63))
+    pub fn behind(&self, from: usize) -> FourBlocks {
+        FourBlocks(std::array::from_fn(|at| self.0[from + 1 + at] << 1 | self.0[from + at] >> 63))
     }
 
     /// Like [`Plane::behind`], for one block.
@@ -64,16 +64,16 @@ impl Plane {
 
     /// Starts a batch that continues after the last block.
     #[inline(always)]
-    pub fn turn(&mut self) {
+    pub fn next_batch(&mut self) {
         self.0[0] = self.0[PLANE_BLOCKS];
     }
 }
 
 /// Four blocks.
 #[derive(Debug, Clone, Copy)]
-pub struct Four(pub [u64; 4]);
+pub struct FourBlocks(pub [u64; 4]);
 
-impl Four {
+impl FourBlocks {
     #[inline(always)]
     pub fn is_none(self) -> bool {
         let [a, b, c, d] = self.0;
@@ -81,7 +81,7 @@ impl Four {
     }
 }
 
-impl BitAnd for Four {
+impl BitAnd for FourBlocks {
     type Output = Self;
 
     #[inline(always)]
@@ -90,7 +90,7 @@ impl BitAnd for Four {
     }
 }
 
-impl BitOr for Four {
+impl BitOr for FourBlocks {
     type Output = Self;
 
     #[inline(always)]
@@ -99,7 +99,7 @@ impl BitOr for Four {
     }
 }
 
-impl BitXor for Four {
+impl BitXor for FourBlocks {
     type Output = Self;
 
     #[inline(always)]
@@ -108,7 +108,7 @@ impl BitXor for Four {
     }
 }
 
-impl Not for Four {
+impl Not for FourBlocks {
     type Output = Self;
 
     #[inline(always)]

@@ -8,9 +8,9 @@ const NUMBER: u32 = SETTLED - 1;
 
 /// A candidate conjunction, and whether the key lookup already proves that it matches.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Item(u32);
+pub struct PostingItem(u32);
 
-impl Item {
+impl PostingItem {
     pub fn new(sub: u32, settled: bool) -> Self {
         Self(sub | if settled { SETTLED } else { 0 })
     }
@@ -30,8 +30,8 @@ pub struct Posting(pub u32);
 
 /// A decoded posting.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum To {
-    Item(Item),
+pub enum DecodedPosting {
+    Item(PostingItem),
     List(u32),
     Group(u32),
 }
@@ -40,7 +40,7 @@ impl Posting {
     /// The empty posting.
     pub const NONE: Self = Self(NONE);
 
-    pub fn item(item: Item) -> Self {
+    pub fn item(item: PostingItem) -> Self {
         Self(item.0)
     }
 
@@ -58,12 +58,12 @@ impl Posting {
     }
 
     #[inline]
-    pub fn to(self) -> Option<To> {
+    pub fn decode(self) -> Option<DecodedPosting> {
         let number = self.0 & ((1 << MARK) - 1);
         match self.0 >> MARK {
-            0 => Some(To::Item(Item(self.0))),
-            1 => Some(To::List(number)),
-            2 => Some(To::Group(number)),
+            0 => Some(DecodedPosting::Item(PostingItem(self.0))),
+            1 => Some(DecodedPosting::List(number)),
+            2 => Some(DecodedPosting::Group(number)),
             _ => None,
         }
     }

@@ -5,14 +5,14 @@ use crate::ast::Range;
 
 /// The layout of the segment tree. The caller stores its values by node number.
 #[derive(Debug, Clone, Default)]
-pub struct Line {
+pub struct RangeTree {
     /// The range bounds, in ascending order.
     points: Vec<f64>,
 }
 
-impl Line {
+impl RangeTree {
     /// Builds the tree from the bounds of `ranges`.
-    pub fn cut<'r>(ranges: impl Iterator<Item = &'r Range>) -> Self {
+    pub fn from_ranges<'r>(ranges: impl Iterator<Item = &'r Range>) -> Self {
         let bounds = ranges.flat_map(|range| [range.bottom, range.top]).flatten().map(|(value, _)| value + 0.0);
         let mut points: Vec<f64> = bounds.collect();
         points.sort_unstable_by(f64::total_cmp);
@@ -110,7 +110,7 @@ mod tests {
             range.bottom.is_none_or(|(bound, included)| value > bound || (included && value == bound))
                 && range.top.is_none_or(|(bound, included)| value < bound || (included && value == bound))
         };
-        let line = Line::cut(ranges.iter());
+        let line = RangeTree::from_ranges(ranges.iter());
         for value in [-9.0, -5.0, -2.0, -0.0, 0.25, 0.5, 0.75, 1.5, 2.0, 2.25, 3.0, 8.0, 9.0, 10.0] {
             let up = |node: &usize| (*node > 1).then_some(node / 2);
             let stabbed: Vec<usize> = std::iter::successors(Some(line.node(value)), up).collect();

@@ -1,15 +1,15 @@
 //! Extracts the leaf values that rules use from an event, skipping other objects and arrays by their brackets.
 
 use crate::matcher::block::BLOCK_BYTES;
-use crate::matcher::leaves::{Kind, Leaves};
-use crate::matcher::marks::Source;
-use crate::matcher::paths::{Key, Node, OUTSIDE, Paths};
-use crate::matcher::text::{self, Broken};
+use crate::matcher::leaves::{LeafKind, Leaves};
+use crate::matcher::marks::OutlineSource;
+use crate::matcher::paths::{OUTSIDE, PathId, PathKey, Paths};
+use crate::matcher::text::{self, MalformedJson};
 
 /// An open object or array that contains paths used by rules.
 #[derive(Debug, Clone, Copy)]
-struct Open {
-    node: Node,
+struct ScanFrame {
+    node: PathId,
     element: u32,
     /// Its sequence number among the event's objects and arrays.
     number: u32,
@@ -20,7 +20,7 @@ struct Open {
     missing: u32,
 }
 
-impl Open {
+impl ScanFrame {
     /// Whether this is an object whose needed keys have all been seen.
     fn is_done(&self) -> bool {
         self.is_object && self.missing == 0
@@ -31,7 +31,7 @@ impl Open {
 #[derive(Debug, Clone, Default)]
 pub struct Stack {
     /// The open containers, except the innermost.
-    open: Vec<Open>,
+    open: Vec<ScanFrame>,
     key: Vec<u8>,
 }
 
@@ -43,30 +43,30 @@ pub struct Scan<'s, 't, S> {
     source: S,
     text: &'t [u8],
     /// The innermost object or array.
-    top: Open,
+    top: ScanFrame,
     /// The current block. `rest` masks its bytes after the last consumed mark.
     block: usize,
     rest: u64,
 }
 
 /// The position at which a scan continues.
-enum Next {
+enum ScanPosition {
     /// At a key or an element.
     At(usize),
     End,
 }
 
-impl<'s, 't, S: Source> Scan<'s, 't, S> {
+impl<'s, 't, S: OutlineSource> Scan<'s, 't, S> {
     /// Creates a scan. Positions are relative to the start of `text`.
     pub fn new(paths: &'s Paths, leaves: &'s mut Leaves, stack: &'s mut Stack, source: S, text: &'t [u8]) -> Self {
         stack.open.clear();
-        let top = Open { node: OUTSIDE, element: 0, number: 0, index: 0, is_object: true, missing: 0 };
+        let top = ScanFrame { node: OUTSIDE, element: 0, number: 0, index: 0, is_object: true, missing: 0 };
         Self { paths, leaves, stack, source, text, top, block: 0, rest: !0 }
     }
 
     /// Collects the leaves of the top-level object, treating it as the value at `node`. Ignores trailing text.
     #[inline(always)]
-    pub fn object(self, node: Node) -> Result<(), Broken> {
+    pub fn object(self, node: PathId) -> Result<(), MalformedJson> {
         if node == OUTSIDE || !self.paths.has_children(node) {
             return Ok(());
         }
@@ -74,10 +74,10 @@ impl<'s, 't, S: Source> Scan<'s, 't, S> {
         let mut scan = self;
         let begin = scan.mark()?;
         if scan.text[begin] != b'{' {
-            return Err(Broken);
+            return Err(MalformedJson);
         }
         let mut next = scan.open(begin, node, 0)?;
-        while let Next::At(at) = next {
+        while let ScanPosition::At(at) = next {
             next = if scan.top.is_object { scan.seek()? } else { scan.element(at)? };
         }
         Ok(())
@@ -85,7 +85,7 @@ impl<'s, 't, S: Source> Scan<'s, 't, S> {
 
     /// Consumes the next bracket, colon or comma and returns its position.
     #[inline(always)]
-    fn mark(&mut self) -> Result<usize, Broken> {
+    fn mark(&mut self) -> Result<usize, MalformedJson> {
         loop {
             let rest = self.rest;
             let block = self.source.outline(self.block)?;
@@ -93,12 +93,12 @@ impl<'s, 't, S: Source> Scan<'s, 't, S> {
             if left != 0 {
                 return Ok(self.take(left));
             }
-            self.turn();
+            self.next_block();
         }
     }
 
     #[inline(always)]
-    fn turn(&mut self) {
+    fn next_block(&mut self) {
         self.block += 1;
         self.rest = !0;
     }
@@ -112,7 +112,7 @@ impl<'s, 't, S: Source> Scan<'s, 't, S> {
 
     /// Skips to the closing bracket of the innermost container.
     #[inline(always)]
-    fn pass(&mut self) -> Result<(), Broken> {
+    fn skip_container(&mut self) -> Result<(), MalformedJson> {
         let mut depth = 1;
         loop {
             let rest = self.rest;
@@ -130,16 +130,16 @@ impl<'s, 't, S: Source> Scan<'s, 't, S> {
                 }
             }
             depth = depth + open.count_ones() - close.count_ones();
-            self.turn();
+            self.next_block();
         }
     }
 
     /// Returns the first non-whitespace byte at or after `at`, with its position.
     #[inline(always)]
-    fn solid(&self, mut at: usize) -> Result<(usize, u8), Broken> {
+    fn skip_whitespace(&self, mut at: usize) -> Result<(usize, u8), MalformedJson> {
         loop {
             match self.text.get(at) {
-                None => return Err(Broken),
+                None => return Err(MalformedJson),
                 Some(b' ' | b'\t' | b'\n' | b'\r') => at += 1,
                 Some(byte) => return Ok((at, *byte)),
             }
@@ -158,16 +158,16 @@ impl<'s, 't, S: Source> Scan<'s, 't, S> {
 
     /// Enters the object or array whose opening bracket was just consumed.
     #[inline(always)]
-    fn open(&mut self, at: usize, node: Node, element: u32) -> Result<Next, Broken> {
+    fn open(&mut self, at: usize, node: PathId, element: u32) -> Result<ScanPosition, MalformedJson> {
         let is_object = self.text[at] == b'{';
         let number = self.leaves.container();
         let missing = if is_object { self.paths.children(node) } else { 0 };
         // The bottom of the stack is a sentinel.
         self.stack.open.push(self.top);
-        self.top = Open { node, element, number, index: 0, is_object, missing };
-        let (at, byte) = self.solid(at + 1)?;
+        self.top = ScanFrame { node, element, number, index: 0, is_object, missing };
+        let (at, byte) = self.skip_whitespace(at + 1)?;
         if !matches!(byte, b'}' | b']') {
-            return Ok(Next::At(at));
+            return Ok(ScanPosition::At(at));
         }
         let mark = self.mark()?;
         self.after(mark)
@@ -175,20 +175,20 @@ impl<'s, 't, S: Source> Scan<'s, 't, S> {
 
     /// Continues after the value that ends at `mark`.
     #[inline(always)]
-    fn after(&mut self, mut mark: usize) -> Result<Next, Broken> {
+    fn after(&mut self, mut mark: usize) -> Result<ScanPosition, MalformedJson> {
         loop {
             if self.text[mark] == b',' {
                 if S::WHOLE || !self.top.is_done() {
-                    return Ok(Next::At(self.solid(mark + 1)?.0));
+                    return Ok(ScanPosition::At(self.skip_whitespace(mark + 1)?.0));
                 }
-                if self.stack.open.iter().all(Open::is_done) {
-                    return Ok(Next::End);
+                if self.stack.open.iter().all(ScanFrame::is_done) {
+                    return Ok(ScanPosition::End);
                 }
-                self.pass()?;
+                self.skip_container()?;
             }
             match self.stack.open.pop() {
                 Some(around) if !self.stack.open.is_empty() => self.top = around,
-                _ => return Ok(Next::End),
+                _ => return Ok(ScanPosition::End),
             }
             mark = self.mark()?;
         }
@@ -196,7 +196,7 @@ impl<'s, 't, S: Source> Scan<'s, 't, S> {
 
     /// Advances to the next needed member or the end of the object, examining only keys.
     #[inline(always)]
-    fn seek(&mut self) -> Result<Next, Broken> {
+    fn seek(&mut self) -> Result<ScanPosition, MalformedJson> {
         let (text, paths, node) = (self.text, self.paths, self.top.node);
         let has_few = paths.has_few(node);
         let (mut number, mut rest) = (self.block, self.rest);
@@ -212,7 +212,7 @@ impl<'s, 't, S: Source> Scan<'s, 't, S> {
             rest = !(left ^ (left - 1));
             if block.key & first != 0 {
                 let is_plain = has_few && !self.source.slashed();
-                let found = if is_plain { paths.begun(node, text, at + 1) } else { None };
+                let found = if is_plain { paths.child_at(node, text, at + 1) } else { None };
                 if found.is_none() && is_plain && !(self.source.dotted() && block.may_be_dotted(rest)) {
                     continue;
                 }
@@ -227,14 +227,14 @@ impl<'s, 't, S: Source> Scan<'s, 't, S> {
             if block.close & first != 0 {
                 return self.after(at);
             }
-            self.pass()?;
+            self.skip_container()?;
             (number, rest) = (self.block, self.rest);
         }
     }
 
     /// Reads the member's value if the string at `at` is a key that rules use.
     #[inline(always)]
-    fn member(&mut self, at: usize, found: Option<Node>) -> Result<Option<Next>, Broken> {
+    fn member(&mut self, at: usize, found: Option<PathId>) -> Result<Option<ScanPosition>, MalformedJson> {
         let (number, rest) = (self.block, self.rest);
         let colon = self.mark()?;
         if self.text[colon] != b':' {
@@ -243,34 +243,34 @@ impl<'s, 't, S: Source> Scan<'s, 't, S> {
             return Ok(None);
         }
         let node = match found {
-            Some(node) if self.meet(node) => node,
+            Some(node) if self.record_key(node) => node,
             Some(_) => OUTSIDE,
             None => self.look_up(at, colon)?,
         };
         if node == OUTSIDE {
             return Ok(None);
         }
-        let (at, byte) = self.solid(colon + 1)?;
+        let (at, byte) = self.skip_whitespace(colon + 1)?;
         self.value(at, byte, node, self.top.element).map(Some)
     }
 
     /// Returns the path node of the key before `colon`.
     #[inline(always)]
-    fn look_up(&mut self, at: usize, colon: usize) -> Result<Node, Broken> {
-        let [b'"', key @ .., b'"'] = self.upto(at, colon) else { return Err(Broken) };
+    fn look_up(&mut self, at: usize, colon: usize) -> Result<PathId, MalformedJson> {
+        let [b'"', key @ .., b'"'] = self.upto(at, colon) else { return Err(MalformedJson) };
         if !self.source.slashed() || !key.contains(&b'\\') {
-            return Ok(self.descend(Key::within(self.text, at + 1, key.len())));
+            return Ok(self.descend(PathKey::within(self.text, at + 1, key.len())));
         }
         let mut written = std::mem::take(&mut self.stack.key);
         written.clear();
         text::unescape(key, &mut written);
-        let node = self.descend(Key::new(&written));
+        let node = self.descend(PathKey::new(&written));
         self.stack.key = written;
         Ok(node)
     }
 
     #[inline(always)]
-    fn element(&mut self, at: usize) -> Result<Next, Broken> {
+    fn element(&mut self, at: usize) -> Result<ScanPosition, MalformedJson> {
         self.top.index += 1;
         let around = self.top;
         let byte = self.text[at];
@@ -278,7 +278,7 @@ impl<'s, 't, S: Source> Scan<'s, 't, S> {
         let asked = match byte {
             b'{' => self.paths.has_children(around.node),
             b'[' => true,
-            _ => self.paths.is_asked(around.node),
+            _ => self.paths.is_used(around.node),
         };
         if !asked {
             return self.value(at, byte, OUTSIDE, 0);
@@ -290,14 +290,14 @@ impl<'s, 't, S: Source> Scan<'s, 't, S> {
 
     /// Reads the value at `at`. Enters an object or array only if rules use its content.
     #[inline(always)]
-    fn value(&mut self, at: usize, byte: u8, node: Node, element: u32) -> Result<Next, Broken> {
+    fn value(&mut self, at: usize, byte: u8, node: PathId, element: u32) -> Result<ScanPosition, MalformedJson> {
         let mark = self.mark()?;
-        let asked = node != OUTSIDE && self.paths.is_asked(node);
+        let asked = node != OUTSIDE && self.paths.is_used(node);
         if matches!(byte, b'{' | b'[') {
             if node != OUTSIDE && (self.paths.has_children(node) || (asked && byte == b'[')) {
                 return self.open(mark, node, element);
             }
-            self.pass()?;
+            self.skip_container()?;
             let mark = self.mark()?;
             return self.after(mark);
         }
@@ -305,16 +305,16 @@ impl<'s, 't, S: Source> Scan<'s, 't, S> {
             let value = self.upto(at, mark);
             match byte {
                 b'"' => {
-                    let [b'"', string @ .., b'"'] = value else { return Err(Broken) };
+                    let [b'"', string @ .., b'"'] = value else { return Err(MalformedJson) };
                     if self.source.slashed() && string.contains(&b'\\') {
                         self.leaves.write(node, element, |out| text::unescape(string, out));
                     } else {
                         self.leaves.string(node, element, at + 1, string.len());
                     }
                 }
-                b't' => self.leaves.constant(node, element, Kind::True),
-                b'f' => self.leaves.constant(node, element, Kind::False),
-                b'n' => self.leaves.constant(node, element, Kind::Null),
+                b't' => self.leaves.constant(node, element, LeafKind::True),
+                b'f' => self.leaves.constant(node, element, LeafKind::False),
+                b'n' => self.leaves.constant(node, element, LeafKind::Null),
                 _ => self.leaves.number(node, element, at, value.len()),
             }
         }
@@ -324,9 +324,9 @@ impl<'s, 't, S: Source> Scan<'s, 't, S> {
     /// Returns the path node for an object key. Splits the key at dots, since `a.b` and `{"a":{"b":…}}` are the same
     /// path.
     #[inline(always)]
-    fn descend(&mut self, key: Key<'_>) -> Node {
+    fn descend(&mut self, key: PathKey<'_>) -> PathId {
         if let Some(node) = self.paths.step(self.top.node, key) {
-            return if self.meet(node) { node } else { OUTSIDE };
+            return if self.record_key(node) { node } else { OUTSIDE };
         }
         if !key.has_point() {
             return OUTSIDE;
@@ -337,7 +337,7 @@ impl<'s, 't, S: Source> Scan<'s, 't, S> {
                 Some(next) => node = next,
                 None => return OUTSIDE,
             }
-            if at == 0 && !self.meet(node) {
+            if at == 0 && !self.record_key(node) {
                 return OUTSIDE;
             }
         }
@@ -346,7 +346,7 @@ impl<'s, 't, S: Source> Scan<'s, 't, S> {
 
     /// Records that the current object has the key of `node`. Returns whether its value should be read.
     #[inline(always)]
-    fn meet(&mut self, node: Node) -> bool {
+    fn record_key(&mut self, node: PathId) -> bool {
         let is_first = self.leaves.enter(node, self.top.number);
         if S::WHOLE {
             self.leaves.repeated |= !is_first;

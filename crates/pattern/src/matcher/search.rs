@@ -4,20 +4,20 @@ use std::ops::Range;
 
 use crate::address::Address;
 use crate::error::TooManyCombinations;
-use crate::matcher::anchor::{Family, address_key, block_key, number_key};
-use crate::matcher::code;
-use crate::matcher::elements::{Fields, Ways};
-use crate::matcher::except::Except;
-use crate::matcher::gone::Gone;
-use crate::matcher::leaves::{Kind, Leaf, Seen, Span};
-use crate::matcher::paths::{Node, Paths};
-use crate::matcher::posting::{Item, Posting, To};
-use crate::matcher::segment::{Place, Probe, Ranges, Segment};
-use crate::matcher::table::{NONE, Scope};
+use crate::matcher::anchor::{AnchorKind, address_key, block_key, number_key};
+use crate::matcher::bytecode;
+use crate::matcher::elements::{ElementJoin, JoinFields};
+use crate::matcher::except::ExclusionSet;
+use crate::matcher::leaves::{Leaf, LeafKind, ScannedEvent, Span};
+use crate::matcher::paths::{PathId, Paths};
+use crate::matcher::posting::{DecodedPosting, Posting, PostingItem};
+use crate::matcher::removed::RemovedSet;
+use crate::matcher::segment::{KeyProbe, PathProbes, Ranges, Segment};
+use crate::matcher::table::{NONE, TableScope};
 
 /// Search buffers, reused between events.
 #[derive(Debug, Clone, Default)]
-pub struct Work {
+pub struct SearchScratch {
     generation: u32,
     /// Per clause: the generation and the cached result.
     verdicts: Vec<u32>,
@@ -30,7 +30,7 @@ pub struct Work {
     folded: Vec<u8>,
     /// The location of the string whose lower-case copy is in `folded`.
     folded_of: Option<Span>,
-    ways: Ways,
+    ways: ElementJoin,
 }
 
 const NO: u32 = 1;
@@ -39,10 +39,10 @@ const OUTSIDE: u32 = 2;
 /// The clause matches only leaves inside arrays.
 const INSIDE: u32 = 3;
 
-impl Work {
+impl SearchScratch {
     /// Frees the buffers that grow with event size.
-    pub fn give_back(&mut self) {
-        (self.folded, self.ways) = (Vec::new(), Ways::default());
+    pub fn release_buffers(&mut self) {
+        (self.folded, self.ways) = (Vec::new(), ElementJoin::default());
     }
 
     /// Resets the state for a new search.
@@ -78,34 +78,34 @@ impl Segment {
     /// Fails if repeated keys in the event need too many comparisons.
     pub fn find(
         &self,
-        gone: &Gone,
-        seen: Seen<'_>,
+        removed: &RemovedSet,
+        seen: ScannedEvent<'_>,
         paths: &Paths,
-        work: &mut Work,
+        work: &mut SearchScratch,
         out: &mut Vec<u32>,
     ) -> Result<(), TooManyCombinations> {
         work.begin(self);
-        Search { segment: self, gone, paths, seen, work, out, outside: true }.group(0)
+        Search { segment: self, removed, paths, seen, work, out, outside: true }.group(0)
     }
 }
 
 /// The search of one segment for one event.
 struct Search<'a> {
     segment: &'a Segment,
-    gone: &'a Gone,
+    removed: &'a RemovedSet,
     paths: &'a Paths,
-    seen: Seen<'a>,
-    work: &'a mut Work,
+    seen: ScannedEvent<'a>,
+    work: &'a mut SearchScratch,
     out: &'a mut Vec<u32>,
     /// Whether every leaf that led to the current candidate is outside all arrays.
     outside: bool,
 }
 
-type Found = Result<(), TooManyCombinations>;
+type SearchResult = Result<(), TooManyCombinations>;
 
 impl<'a> Search<'a> {
     // The builder's limit on group nesting bounds this recursion.
-    fn group(&mut self, number: u32) -> Found {
+    fn group(&mut self, number: u32) -> SearchResult {
         let segment = self.segment;
         let group = segment.groups[number as usize];
         self.take(group.always)?;
@@ -129,7 +129,7 @@ impl<'a> Search<'a> {
         Ok(())
     }
 
-    fn place(&mut self, place: &Place) -> Found {
+    fn place(&mut self, place: &PathProbes) -> SearchResult {
         let probes = &self.segment.probes[place.first as usize..][..place.count as usize];
         let around = self.outside;
         for leaf in self.seen.at(place.path) {
@@ -147,11 +147,11 @@ impl<'a> Search<'a> {
     }
 
     #[inline(always)]
-    fn probe(&mut self, probe: &Probe, leaf: &Leaf, string: Option<&'a [u8]>) -> Found {
+    fn probe(&mut self, probe: &KeyProbe, leaf: &Leaf, string: Option<&'a [u8]>) -> SearchResult {
         match (probe.family, leaf.kind) {
-            (Family::Range, Kind::Number) => self.stab(probe, leaf),
-            (Family::Window, Kind::String) => self.windows(probe, leaf),
-            (Family::Except, _) => self.except(probe.scope, leaf, string),
+            (AnchorKind::Range, LeafKind::Number) => self.stab(probe, leaf),
+            (AnchorKind::Window, LeafKind::String) => self.windows(probe, leaf),
+            (AnchorKind::Except, _) => self.except(probe.scope, leaf, string),
             _ => {
                 let posting = self.posting(probe, leaf, string);
                 if posting.is_none() { Ok(()) } else { self.take(posting) }
@@ -161,8 +161,8 @@ impl<'a> Search<'a> {
 
     /// Looks up the leaf's key for this probe.
     #[inline(always)]
-    fn posting(&mut self, probe: &Probe, leaf: &Leaf, string: Option<&'a [u8]>) -> Posting {
-        if !probe.is_of_pieces() {
+    fn posting(&mut self, probe: &KeyProbe, leaf: &Leaf, string: Option<&'a [u8]>) -> Posting {
+        if !probe.has_string_keys() {
             return self.other(probe, leaf);
         }
         match string.and_then(|value| Some((value, probe.piece(value)?))) {
@@ -172,10 +172,10 @@ impl<'a> Search<'a> {
     }
 
     /// Looks up a part of a string.
-    fn piece(&mut self, probe: &Probe, leaf: &Leaf, value: &[u8], piece: Range<usize>) -> Posting {
+    fn piece(&mut self, probe: &KeyProbe, leaf: &Leaf, value: &[u8], piece: Range<usize>) -> Posting {
         match probe.family {
-            Family::Exact | Family::Prefix | Family::Suffix => self.segment.posting(probe, &value[piece]),
-            Family::Ends => {
+            AnchorKind::Exact | AnchorKind::Prefix | AnchorKind::Suffix => self.segment.posting(probe, &value[piece]),
+            AnchorKind::Ends => {
                 let (first, last) = (usize::from(probe.first), usize::from(probe.last));
                 let mut key = [0; 16];
                 key[..first].copy_from_slice(&value[..first]);
@@ -195,27 +195,27 @@ impl<'a> Search<'a> {
     }
 
     /// Looks up a key that is not a part of a string.
-    fn other(&self, probe: &Probe, leaf: &Leaf) -> Posting {
+    fn other(&self, probe: &KeyProbe, leaf: &Leaf) -> Posting {
         let of = |key: &[u8]| if probe.filter.lacks(key) { Posting::NONE } else { self.segment.posting(probe, key) };
         match (probe.family, leaf.kind) {
-            (Family::Present, _)
-            | (Family::AnyString, Kind::String)
-            | (Family::Null, Kind::Null)
-            | (Family::False, Kind::False)
-            | (Family::True, Kind::True) => probe.posting,
-            (Family::Number, Kind::Number) => {
+            (AnchorKind::Present, _)
+            | (AnchorKind::AnyString, LeafKind::String)
+            | (AnchorKind::Null, LeafKind::Null)
+            | (AnchorKind::False, LeafKind::False)
+            | (AnchorKind::True, LeafKind::True) => probe.posting,
+            (AnchorKind::Number, LeafKind::Number) => {
                 let posting = of(&number_key(self.seen.double(leaf)));
                 if posting.is_none() || self.seen.is_double(leaf) { posting } else { Posting::NONE }
             }
-            (Family::NumberText, Kind::Number) => {
+            (AnchorKind::NumberText, LeafKind::Number) => {
                 let posting = of(self.seen.bytes(leaf));
                 if posting.is_none() || !self.seen.is_double(leaf) { posting } else { Posting::NONE }
             }
-            (Family::Address | Family::Block4 | Family::Block6, Kind::String) => {
-                match (probe.family, code::address(self.seen.bytes(leaf))) {
-                    (Family::Address, Some(address)) => of(&address_key(address)),
-                    (Family::Block4, Some(address @ Address::V4(_)))
-                    | (Family::Block6, Some(address @ Address::V6(_))) => of(&block_key(address, probe.first)),
+            (AnchorKind::Address | AnchorKind::Block4 | AnchorKind::Block6, LeafKind::String) => {
+                match (probe.family, bytecode::address(self.seen.bytes(leaf))) {
+                    (AnchorKind::Address, Some(address)) => of(&address_key(address)),
+                    (AnchorKind::Block4, Some(address @ Address::V4(_)))
+                    | (AnchorKind::Block6, Some(address @ Address::V6(_))) => of(&block_key(address, probe.first)),
                     _ => Posting::NONE,
                 }
             }
@@ -225,44 +225,46 @@ impl<'a> Search<'a> {
 
     /// Matches the `anything-but` conjunctions of a path. Those that do not exclude the first visited value match
     /// immediately. The others are evaluated if they could still match.
-    fn except(&mut self, number: Scope, leaf: &Leaf, string: Option<&'a [u8]>) -> Found {
+    fn except(&mut self, number: TableScope, leaf: &Leaf, string: Option<&'a [u8]>) -> SearchResult {
         let segment = self.segment;
         let at = segment.lists.len() + segment.groups.len() + number as usize;
         if !self.is_new(at as u32) {
             return Ok(());
         }
-        let Except { subs, place } = &segment.excepts[number as usize];
-        if string.is_some_and(|value| place.edges.lack(value)) && self.gone.is_empty() {
+        let ExclusionSet { subs, place } = &segment.excepts[number as usize];
+        if string.is_some_and(|value| place.edges.lack(value)) && self.removed.is_empty() {
             self.out.extend(subs.iter().map(|sub| segment.subs[*sub as usize].rule));
             return Ok(());
         }
         let mut is_final = leaf.before == NONE;
         for probe in &segment.probes[place.first as usize..][..place.count as usize] {
-            match self.posting(probe, leaf, string).to() {
-                Some(To::Item(item)) => is_final &= self.exclude(item),
-                Some(To::List(list)) => segment.list(list).iter().for_each(|item| is_final &= self.exclude(*item)),
-                Some(To::Group(_)) | None => {}
+            match self.posting(probe, leaf, string).decode() {
+                Some(DecodedPosting::Item(item)) => is_final &= self.exclude(item),
+                Some(DecodedPosting::List(list)) => {
+                    segment.list(list).iter().for_each(|item| is_final &= self.exclude(*item))
+                }
+                Some(DecodedPosting::Group(_)) | None => {}
             }
         }
         for sub in subs {
             if self.work.excluded[*sub as usize] != self.work.generation {
-                if !self.gone.has(*sub) {
+                if !self.removed.has(*sub) {
                     self.out.push(segment.subs[*sub as usize].rule);
                 }
             } else if !is_final {
-                self.candidate(Item::new(*sub, false))?;
+                self.candidate(PostingItem::new(*sub, false))?;
             }
         }
         Ok(())
     }
 
     /// Marks a conjunction as possibly excluding the value. Returns whether the exclusion is certain.
-    fn exclude(&mut self, item: Item) -> bool {
+    fn exclude(&mut self, item: PostingItem) -> bool {
         self.work.excluded[item.sub() as usize] = self.work.generation;
         item.is_settled()
     }
 
-    fn windows(&mut self, probe: &Probe, leaf: &Leaf) -> Found {
+    fn windows(&mut self, probe: &KeyProbe, leaf: &Leaf) -> SearchResult {
         for window in self.seen.bytes(leaf).windows(usize::from(probe.first)) {
             if !probe.filter.lacks(window) {
                 self.take(self.segment.posting(probe, window))?;
@@ -271,7 +273,7 @@ impl<'a> Search<'a> {
         Ok(())
     }
 
-    fn stab(&mut self, probe: &Probe, leaf: &Leaf) -> Found {
+    fn stab(&mut self, probe: &KeyProbe, leaf: &Leaf) -> SearchResult {
         let segment = self.segment;
         let Ranges { line, postings, next, before } = &segment.lines[probe.scope as usize];
         let first = segment.lists.len() + segment.groups.len() + segment.excepts.len() + *before as usize;
@@ -288,18 +290,20 @@ impl<'a> Search<'a> {
     }
 
     #[inline]
-    fn take(&mut self, posting: Posting) -> Found {
-        match posting.to() {
+    fn take(&mut self, posting: Posting) -> SearchResult {
+        match posting.decode() {
             None => Ok(()),
-            Some(To::Item(item)) => self.candidate(item),
-            Some(To::List(list)) if self.is_new(list) => {
+            Some(DecodedPosting::Item(item)) => self.candidate(item),
+            Some(DecodedPosting::List(list)) if self.is_new(list) => {
                 for item in self.segment.list(list) {
                     self.candidate(*item)?;
                 }
                 Ok(())
             }
-            Some(To::Group(group)) if self.is_new(self.segment.lists.len() as u32 + group) => self.group(group),
-            Some(To::List(_) | To::Group(_)) => Ok(()),
+            Some(DecodedPosting::Group(group)) if self.is_new(self.segment.lists.len() as u32 + group) => {
+                self.group(group)
+            }
+            Some(DecodedPosting::List(_) | DecodedPosting::Group(_)) => Ok(()),
         }
     }
 
@@ -308,8 +312,8 @@ impl<'a> Search<'a> {
         std::mem::replace(&mut self.work.visited[posting as usize], self.work.generation) != self.work.generation
     }
 
-    fn candidate(&mut self, item: Item) -> Found {
-        if self.gone.has(item.sub()) {
+    fn candidate(&mut self, item: PostingItem) -> SearchResult {
+        if self.removed.has(item.sub()) {
             return Ok(());
         }
         let sub = self.segment.subs[item.sub() as usize];
@@ -333,7 +337,7 @@ impl<'a> Search<'a> {
                 if std::mem::replace(joined, self.work.generation) == self.work.generation {
                     return Ok(());
                 }
-                let fields = Taken { segment: self.segment, program, seen: self.seen };
+                let fields = ClauseFields { segment: self.segment, program, seen: self.seen };
                 if !self.work.ways.agree(&fields, self.seen.leaves, self.paths)? {
                     return Ok(());
                 }
@@ -358,12 +362,12 @@ impl<'a> Search<'a> {
         let code = self.segment.code(clause);
         let mut leaves = self.seen.at(self.segment.clauses[clause as usize].path).peekable();
         if leaves.peek().is_none() {
-            return if code::takes_absence(code) { OUTSIDE } else { NO };
+            return if bytecode::accepts_absence(code) { OUTSIDE } else { NO };
         }
         let mut verdict = NO;
         for leaf in leaves {
             // After a match inside an array, only a leaf outside arrays can change the result.
-            if (verdict == NO || leaf.element == 0) && code::takes(code, leaf, self.seen, &self.segment.table) {
+            if (verdict == NO || leaf.element == 0) && bytecode::accepts(code, leaf, self.seen, &self.segment.table) {
                 if leaf.element == 0 {
                     return OUTSIDE;
                 }
@@ -375,27 +379,27 @@ impl<'a> Search<'a> {
 }
 
 /// A conjunction's clauses applied to an event.
-struct Taken<'a> {
+struct ClauseFields<'a> {
     segment: &'a Segment,
     program: &'a [u32],
-    seen: Seen<'a>,
+    seen: ScannedEvent<'a>,
 }
 
-impl Fields for Taken<'_> {
+impl JoinFields for ClauseFields<'_> {
     fn count(&self) -> usize {
         self.program.len()
     }
 
-    fn path(&self, at: usize) -> Node {
+    fn path(&self, at: usize) -> PathId {
         self.segment.clauses[self.program[at] as usize].path
     }
 
-    fn taken(&self, at: usize, mut element: impl FnMut(u32)) -> bool {
+    fn matching_elements(&self, at: usize, mut element: impl FnMut(u32)) -> bool {
         let code = self.segment.code(self.program[at]);
         let mut any = false;
         for leaf in self.seen.at(self.path(at)) {
             any = true;
-            if code::takes(code, leaf, self.seen, &self.segment.table) {
+            if bytecode::accepts(code, leaf, self.seen, &self.segment.table) {
                 element(leaf.element);
             }
         }

@@ -2,17 +2,17 @@
 
 use std::ops::Range;
 
-use crate::matcher::anchor::Family;
-use crate::matcher::except::Except;
-use crate::matcher::filter::{Edges, Filter};
-use crate::matcher::paths::Node;
-use crate::matcher::posting::{Item, Posting};
-use crate::matcher::ranges::Line;
-use crate::matcher::table::{NONE, Scope, Table};
+use crate::matcher::anchor::AnchorKind;
+use crate::matcher::except::ExclusionSet;
+use crate::matcher::filter::{EdgeFilter, KeyFilter};
+use crate::matcher::paths::PathId;
+use crate::matcher::posting::{Posting, PostingItem};
+use crate::matcher::ranges::RangeTree;
+use crate::matcher::table::{KeyTable, NONE, TableScope};
 
 /// One conjunction of a rule.
 #[derive(Debug, Clone, Copy)]
-pub struct Sub {
+pub struct RuleConjunction {
     pub rule: u32,
     /// Offset of its clauses in `programs`. Unset if they never need evaluating.
     pub program: u32,
@@ -21,14 +21,14 @@ pub struct Sub {
 /// A compiled condition on one field.
 #[derive(Debug, Clone, Copy)]
 pub struct Clause {
-    pub path: Node,
+    pub path: PathId,
     /// The table entry whose key is the clause's bytecode.
     pub entry: u32,
 }
 
 /// Conjunctions that share a key, indexed by their other keys.
 #[derive(Debug, Clone, Copy)]
-pub struct Group {
+pub struct IndexGroup {
     /// Conjunctions without another key, which are always candidates.
     pub always: Posting,
     /// Index of the group's first entry in `places`. Its entries are sorted by path.
@@ -38,18 +38,18 @@ pub struct Group {
 
 /// The keys that a group looks for at a path.
 #[derive(Debug, Clone, Copy)]
-pub struct Place {
-    pub path: Node,
+pub struct PathProbes {
+    pub path: PathId,
     pub first: u32,
     pub count: u32,
     /// A prefilter for these keys.
-    pub edges: Edges,
+    pub edges: EdgeFilter,
 }
 
 /// Ranges of numbers at a path.
 #[derive(Debug, Clone)]
 pub struct Ranges {
-    pub line: Line,
+    pub line: RangeTree,
     /// The posting of each tree node.
     pub postings: Vec<Posting>,
     /// Per node: the nearest node at or above it that has a posting, or 0.
@@ -60,37 +60,37 @@ pub struct Ranges {
 
 /// The lookup for one kind of key.
 #[derive(Debug, Clone, Copy)]
-pub struct Probe {
-    pub family: Family,
+pub struct KeyProbe {
+    pub family: AnchorKind,
     pub first: u8,
     pub last: u8,
     /// The table scope of the keys, or the tree's number for ranges.
-    pub scope: Scope,
+    pub scope: TableScope,
     /// A prefilter for the keys.
-    pub filter: Filter,
+    pub filter: KeyFilter,
     /// The table entry of the only key, or [`NONE`] if there are several.
     pub sole: u32,
     /// The posting of the only key, if there is just one.
     pub posting: Posting,
 }
 
-impl Probe {
+impl KeyProbe {
     /// Whether the keys are strings or parts of strings.
     #[inline(always)]
-    pub fn is_of_pieces(&self) -> bool {
+    pub fn has_string_keys(&self) -> bool {
         matches!(
             self.family,
-            Family::Exact
-                | Family::Prefix
-                | Family::Suffix
-                | Family::Folded
-                | Family::FoldedPrefix
-                | Family::FoldedSuffix
-                | Family::Ends
+            AnchorKind::Exact
+                | AnchorKind::Prefix
+                | AnchorKind::Suffix
+                | AnchorKind::Folded
+                | AnchorKind::FoldedPrefix
+                | AnchorKind::FoldedSuffix
+                | AnchorKind::Ends
         )
     }
 
-    /// Returns the range of `value` to look up, or `None` if no key can match. For [`Family::Ends`], the range spans
+    /// Returns the range of `value` to look up, or `None` if no key can match. For [`AnchorKind::Ends`], the range spans
     /// both ends.
     #[inline(always)]
     pub fn piece(&self, value: &[u8]) -> Option<Range<usize>> {
@@ -111,22 +111,22 @@ impl Probe {
 /// An immutable index of rules.
 #[derive(Debug, Clone)]
 pub struct Segment {
-    pub table: Table,
-    pub subs: Vec<Sub>,
+    pub table: KeyTable,
+    pub subs: Vec<RuleConjunction>,
     /// Concatenated programs. Each is a clause count, the position of the clause that the root key proves, and the
     /// clauses in path order.
     pub programs: Vec<u32>,
     pub clauses: Vec<Clause>,
-    pub items: Vec<Item>,
+    pub items: Vec<PostingItem>,
     /// Start offset of each list in `items`, followed by the end offset.
     pub lists: Vec<u32>,
-    pub groups: Vec<Group>,
-    pub places: Vec<Place>,
-    pub probes: Vec<Probe>,
+    pub groups: Vec<IndexGroup>,
+    pub places: Vec<PathProbes>,
+    pub probes: Vec<KeyProbe>,
     /// Per path: its index in the root group plus one. Built only if that group uses a large share of all paths.
     pub roots: Vec<u32>,
     pub lines: Vec<Ranges>,
-    pub excepts: Vec<Except>,
+    pub excepts: Vec<ExclusionSet>,
 }
 
 impl Segment {
@@ -139,7 +139,7 @@ impl Segment {
 
     /// The items of a list.
     #[inline]
-    pub fn list(&self, list: u32) -> &[Item] {
+    pub fn list(&self, list: u32) -> &[PostingItem] {
         let ends = &self.lists[list as usize..][..2];
         &self.items[ends[0] as usize..ends[1] as usize]
     }
@@ -153,7 +153,7 @@ impl Segment {
 
     /// Looks up `key` among the probe's keys.
     #[inline]
-    pub fn posting(&self, probe: &Probe, key: &[u8]) -> Posting {
+    pub fn posting(&self, probe: &KeyProbe, key: &[u8]) -> Posting {
         if probe.sole == NONE {
             return Posting(self.table.get(probe.scope, key));
         }
@@ -169,13 +169,13 @@ impl Segment {
     pub fn heap_bytes(&self) -> usize {
         let lines = self.lines.iter().map(|ranges| ranges.line.heap_bytes() + ranges.postings.len() * 8);
         self.table.heap_bytes()
-            + self.subs.capacity() * size_of::<Sub>()
+            + self.subs.capacity() * size_of::<RuleConjunction>()
             + self.clauses.capacity() * size_of::<Clause>()
             + (self.programs.capacity() + self.items.capacity() + self.lists.capacity() + self.roots.capacity()) * 4
-            + self.groups.capacity() * size_of::<Group>()
-            + self.places.capacity() * size_of::<Place>()
-            + self.probes.capacity() * size_of::<Probe>()
-            + self.excepts.iter().map(Except::heap_bytes).sum::<usize>()
+            + self.groups.capacity() * size_of::<IndexGroup>()
+            + self.places.capacity() * size_of::<PathProbes>()
+            + self.probes.capacity() * size_of::<KeyProbe>()
+            + self.excepts.iter().map(ExclusionSet::heap_bytes).sum::<usize>()
             + lines.sum::<usize>()
     }
 }

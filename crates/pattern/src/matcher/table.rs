@@ -7,11 +7,11 @@ use crate::matcher::hash;
 pub const NONE: u32 = u32::MAX;
 
 /// A namespace for keys. Keys in different scopes are never equal.
-pub type Scope = u32;
+pub type TableScope = u32;
 
 #[derive(Debug, Clone, Copy)]
 struct Entry {
-    scope: Scope,
+    scope: TableScope,
     start: u32,
     len: u32,
     value: u32,
@@ -19,7 +19,7 @@ struct Entry {
 
 /// Maps scoped byte strings to numbers.
 #[derive(Debug, Clone)]
-pub struct Table {
+pub struct KeyTable {
     seed: u64,
     /// Each slot holds the upper half of the hash and the entry number plus one, or 0 if empty.
     slots: Vec<u64>,
@@ -27,7 +27,7 @@ pub struct Table {
     bytes: Vec<u8>,
 }
 
-impl Table {
+impl KeyTable {
     /// Creates an empty table with capacity for `count` keys.
     pub fn with_capacity(count: usize) -> Self {
         let slots = vec![0; (count * 4 / 3 + 1).next_power_of_two().max(8)];
@@ -35,12 +35,12 @@ impl Table {
     }
 
     #[inline]
-    fn hash(&self, scope: Scope, key: &[u8]) -> u64 {
+    fn hash(&self, scope: TableScope, key: &[u8]) -> u64 {
         hash::of(self.seed ^ (u64::from(scope) << 17), key)
     }
 
     #[inline]
-    fn find(&self, scope: Scope, key: &[u8], hash: u64) -> Result<u32, usize> {
+    fn find(&self, scope: TableScope, key: &[u8], hash: u64) -> Result<u32, usize> {
         let mask = self.slots.len() - 1;
         let mut at = hash as usize & mask;
         loop {
@@ -65,18 +65,18 @@ impl Table {
 
     /// The number of the key's entry.
     #[inline]
-    pub fn entry(&self, scope: Scope, key: &[u8]) -> Option<u32> {
+    pub fn entry(&self, scope: TableScope, key: &[u8]) -> Option<u32> {
         self.find(scope, key, self.hash(scope, key)).ok()
     }
 
     /// The key's value, [`NONE`] if it is not there.
     #[inline]
-    pub fn get(&self, scope: Scope, key: &[u8]) -> u32 {
+    pub fn get(&self, scope: TableScope, key: &[u8]) -> u32 {
         self.entry(scope, key).map_or(NONE, |entry| self.entries[entry as usize].value)
     }
 
     /// Returns the key's entry number, first inserting the key with the value [`NONE`] if it is missing.
-    pub fn insert(&mut self, scope: Scope, key: &[u8]) -> u32 {
+    pub fn insert(&mut self, scope: TableScope, key: &[u8]) -> u32 {
         let hash = self.hash(scope, key);
         let free = match self.find(scope, key, hash) {
             Ok(entry) => return entry,
@@ -145,7 +145,7 @@ mod tests {
 
     #[test]
     fn keys_are_found_again_and_scopes_apart() {
-        let mut table = Table::with_capacity(0);
+        let mut table = KeyTable::with_capacity(0);
         for number in 0_u32..5_000 {
             let entry = table.insert(number % 3, &number.to_string().into_bytes());
             assert_eq!(table.insert(number % 3, &number.to_string().into_bytes()), entry);

@@ -1,17 +1,17 @@
 //! Compares the matcher with the reference evaluator on random rules and events, fixed cases and corrupted JSON.
 
-mod draw;
-mod meet;
-mod places;
+mod generate;
+mod offsets;
+mod related;
 
-use draw::Dice;
+use generate::PatternRng;
 
 use super::*;
 use crate::json;
 
 /// Statistics of a test run.
 #[derive(Debug, Default)]
-struct Tally {
+struct MatchStats {
     sets: usize,
     pairs: usize,
     matches: usize,
@@ -25,11 +25,11 @@ struct Tally {
 type Rule = (u32, String, Arc<Pattern>);
 
 /// Generates rules, most of them derived from the event `about`.
-fn rules(dice: &mut Dice, count: usize, about: &str) -> Vec<Rule> {
+fn rules(rng: &mut PatternRng, count: usize, about: &str) -> Vec<Rule> {
     let mut rules = Vec::new();
     while rules.len() < count {
-        let met = if dice.chance(70) { meet::pattern(dice, about) } else { None };
-        let text = met.unwrap_or_else(|| draw::pattern(dice));
+        let met = if rng.chance(70) { related::pattern(rng, about) } else { None };
+        let text = met.unwrap_or_else(|| generate::pattern(rng));
         if let Ok(pattern) = Pattern::parse(&text) {
             // Numbers are neither dense nor in order.
             rules.push(((rules.len() as u32 * 7919) % 100_003, text, Arc::new(pattern)));
@@ -49,15 +49,15 @@ fn expected(rules: &[Rule], event: &Event) -> Option<Vec<u32>> {
     Some(numbers)
 }
 
-fn one_set(seed: u64, scratch: &mut Scratch, tally: &mut Tally) {
-    let mut dice = Dice(seed);
-    let count = if dice.chance(4) { 400 } else { 1 + dice.roll(30) };
-    let base = draw::event(&mut dice);
-    let rules = rules(&mut dice, count, &base);
+fn one_set(seed: u64, scratch: &mut Scratch, tally: &mut MatchStats) {
+    let mut rng = PatternRng(seed);
+    let count = if rng.chance(4) { 400 } else { 1 + rng.roll(30) };
+    let base = generate::event(&mut rng);
+    let rules = rules(&mut rng, count, &base);
     let matcher = Matcher::build(rules.iter().map(|(number, _, pattern)| (*number, Arc::clone(pattern))));
     let mut found = Vec::new();
     tally.sets += 1;
-    for text in meet::events(&mut dice, &base, 8) {
+    for text in related::events(&mut rng, &base, 8) {
         json::tests::agree(&text);
         let event = Event::parse(&text).unwrap_or_else(|error| panic!("seed {seed}: {text}: {error}"));
         let ours = matcher.find(&text, scratch, &mut found);
@@ -95,7 +95,7 @@ fn the_reference_says_the_same() {
         Some(_) => 100_000,
         None => 400,
     };
-    let (mut scratch, mut tally) = (Scratch::default(), Tally::default());
+    let (mut scratch, mut tally) = (Scratch::default(), MatchStats::default());
     for seed in first..first + sets {
         one_set(seed, &mut scratch, &mut tally);
     }
@@ -123,17 +123,17 @@ fn the_probes() {
 /// The matcher rejects the same texts as the reference, with the same error.
 #[test]
 fn broken_texts() {
-    let mut dice = Dice(11);
-    let rules = rules(&mut dice, 20, "{}");
+    let mut rng = PatternRng(11);
+    let rules = rules(&mut rng, 20, "{}");
     let matcher = Matcher::build(rules.iter().map(|(number, _, pattern)| (*number, Arc::clone(pattern))));
     let (mut scratch, mut found, mut refused) = (Scratch::default(), Vec::new(), 0);
     for _ in 0..20_000 {
-        let mut text = draw::event(&mut dice).into_bytes();
-        for _ in 0..dice.roll(3) {
-            let at = dice.roll(text.len());
-            match dice.roll(3) {
+        let mut text = generate::event(&mut rng).into_bytes();
+        for _ in 0..rng.roll(3) {
+            let at = rng.roll(text.len());
+            match rng.roll(3) {
                 0 => drop(text.remove(at)),
-                1 => text.insert(at, b"{}[]\",:\\u0e-+.truefalsn \t\x01\x7f"[dice.roll(26)]),
+                1 => text.insert(at, b"{}[]\",:\\u0e-+.truefalsn \t\x01\x7f"[rng.roll(26)]),
                 _ => text.truncate(at),
             }
             if text.is_empty() {
@@ -174,41 +174,41 @@ fn deep_texts() {
 fn changes_are_as_a_fresh_build() {
     let (mut scratch, mut found, mut again) = (Scratch::default(), Vec::new(), Vec::new());
     for seed in 0..25 {
-        let mut dice = Dice(seed + 1_000_000);
-        let base = draw::event(&mut dice);
-        let drawn = rules(&mut dice, 60, &base);
+        let mut rng = PatternRng(seed + 1_000_000);
+        let base = generate::event(&mut rng);
+        let drawn = rules(&mut rng, 60, &base);
         let (mut matcher, mut now): (Matcher, BTreeMap<u32, Arc<Pattern>>) = (Matcher::default(), BTreeMap::new());
         let mut kept: Option<(Matcher, String, Vec<u32>)> = None;
         let mut merging: Option<Merge> = None;
         for step in 0..40 {
-            let crowd = if dice.chance(5) { 700 } else { 1 };
-            let (mut gone, mut new) = (Vec::new(), Vec::new());
+            let crowd = if rng.chance(5) { 700 } else { 1 };
+            let (mut removed, mut new) = (Vec::new(), Vec::new());
             for _ in 0..crowd {
-                let number = dice.roll(if crowd > 1 { 1_000 } else { 40 }) as u32;
-                if dice.chance(60) {
-                    new.push((number, Arc::clone(&drawn[dice.roll(drawn.len())].2)));
+                let number = rng.roll(if crowd > 1 { 1_000 } else { 40 }) as u32;
+                if rng.chance(60) {
+                    new.push((number, Arc::clone(&drawn[rng.roll(drawn.len())].2)));
                 } else {
-                    gone.push(number);
+                    removed.push(number);
                 }
             }
-            gone.iter().for_each(|number| drop(now.remove(number)));
+            removed.iter().for_each(|number| drop(now.remove(number)));
             now.extend(new.iter().cloned());
-            matcher.change(gone, new);
+            matcher.change(removed, new);
             match merging.take() {
                 // Install the merge result a few steps later.
-                Some(merge) if dice.chance(30) => {
+                Some(merge) if rng.chance(30) => {
                     assert!(matcher.merged(merge.run()), "seed {seed}, step {step}");
                 }
                 Some(merge) => merging = Some(merge),
-                None if dice.chance(30) => merging = matcher.merge(),
-                None if dice.chance(10) => {
+                None if rng.chance(30) => merging = matcher.merge(),
+                None if rng.chance(10) => {
                     matcher.settle();
-                    assert!(!matcher.is_unsettled() && matcher.parts.len() < 12, "seed {seed}, step {step}");
+                    assert!(!matcher.needs_merge() && matcher.parts.len() < 12, "seed {seed}, step {step}");
                 }
                 None => {}
             }
             assert_eq!(matcher.len(), now.len(), "seed {seed}, step {step}");
-            let text = meet::events(&mut dice, &base, 1).remove(0);
+            let text = related::events(&mut rng, &base, 1).remove(0);
             let fresh = Matcher::build(now.clone());
             let answers = (matcher.find(&text, &mut scratch, &mut found), fresh.find(&text, &mut scratch, &mut again));
             assert_eq!((&answers.0, &found), (&answers.1, &again), "seed {seed}, step {step}, event {text}");
@@ -225,14 +225,14 @@ fn changes_are_as_a_fresh_build() {
 
 /// A merge result is accepted once, and only by the matcher that started the merge.
 #[test]
-fn merged_pieces_have_their_place() {
+fn merge_result_is_accepted_once() {
     let pattern = |value: u32| Arc::new(Pattern::parse(&format!(r#"{{"a": [{value}]}}"#)).unwrap());
     let mut matcher = Matcher::build((0..600).map(|number| (number, pattern(number))));
     matcher.change([], (600..1_200).map(|number| (number, pattern(number))));
-    assert!(matcher.is_unsettled());
+    assert!(matcher.needs_merge());
     let mut other = Matcher::build([(1, pattern(1))]);
     let merge = matcher.merge().unwrap();
-    assert!(!matcher.is_unsettled() && matcher.merge().is_none());
+    assert!(!matcher.needs_merge() && matcher.merge().is_none());
     // Updates made during the merge must survive it.
     matcher.change([3, 700], [(4, pattern(5)), (5_000, pattern(5))]);
     let (mut scratch, mut found) = (Scratch::default(), Vec::new());
@@ -254,22 +254,22 @@ fn merged_pieces_have_their_place() {
 
 /// Directly passed fields match like the same fields in JSON text.
 #[test]
-fn known_fields_are_as_written() {
+fn direct_fields_match_like_json() {
     let (mut scratch, mut found, mut again) = (Scratch::default(), Vec::new(), Vec::new());
     let texts = ["x", "", "a\"b", "10.0.0.1"].map(str::to_owned);
     for seed in 0..300 {
-        let mut dice = Dice(seed + 2_000_000);
-        let detail = draw::event(&mut dice);
-        let some = &texts[..dice.roll(texts.len() + 1)];
-        let source = &texts[dice.roll(texts.len())];
+        let mut rng = PatternRng(seed + 2_000_000);
+        let detail = generate::event(&mut rng);
+        let some = &texts[..rng.roll(texts.len() + 1)];
+        let source = &texts[rng.roll(texts.len())];
         let whole = format!(
             "{{\"a\":{},\"b\":{},\"c\":{detail}}}",
             serde_json::Value::from(source.as_str()),
             serde_json::Value::from(some)
         );
-        let drawn = rules(&mut dice, 20, &whole);
+        let drawn = rules(&mut rng, 20, &whole);
         let matcher = Matcher::build(drawn.iter().map(|(number, _, pattern)| (*number, Arc::clone(pattern))));
-        let fields = [("a", Known::Text(source)), ("b", Known::Texts(some))];
+        let fields = [("a", EnvelopeValue::Text(source)), ("b", EnvelopeValue::Texts(some))];
         let ours = matcher.find_in(&fields, ("c", &detail), &mut scratch, &mut found);
         assert_eq!(ours, matcher.find(&whole, &mut scratch, &mut again), "seed {seed}, {whole}");
         assert_eq!(found, again, "seed {seed}, {whole}");

@@ -2,47 +2,47 @@
 
 /// The text is not valid JSON, or is nested too deeply.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Broken;
+pub struct MalformedJson;
 
 /// Whether `byte` is a delimiter that ends a number or literal.
-pub fn is_end(byte: u8) -> bool {
+pub fn is_delimiter(byte: u8) -> bool {
     matches!(byte, b' ' | b'\t' | b'\n' | b'\r' | b',' | b':' | b'"' | b'{' | b'}' | b'[' | b']')
 }
 
 /// Whether the text from `at` to the next delimiter is a valid number or literal.
 pub fn is_scalar(text: &[u8], at: usize) -> bool {
     let end = if matches!(text.get(at), Some(b'-' | b'0'..=b'9')) { number(text, at) } else { word(text, at) };
-    end.is_ok_and(|end| text.get(end).is_none_or(|byte| is_end(*byte)))
+    end.is_ok_and(|end| text.get(end).is_none_or(|byte| is_delimiter(*byte)))
 }
 
 /// Returns the position after the number that starts at `from`.
-fn number(text: &[u8], from: usize) -> Result<usize, Broken> {
+fn number(text: &[u8], from: usize) -> Result<usize, MalformedJson> {
     let whole = from + usize::from(text[from] == b'-');
     let mut at = digits(text, whole);
     if at == whole || (text[whole] == b'0' && at > whole + 1) {
-        return Err(Broken);
+        return Err(MalformedJson);
     }
     if text.get(at) == Some(&b'.') {
         let fraction = at + 1;
         at = digits(text, fraction);
         if at == fraction {
-            return Err(Broken);
+            return Err(MalformedJson);
         }
     }
     if matches!(text.get(at), Some(b'e' | b'E')) {
         let exponent = at + 1 + usize::from(matches!(text.get(at + 1), Some(b'+' | b'-')));
         at = digits(text, exponent);
         if at == exponent {
-            return Err(Broken);
+            return Err(MalformedJson);
         }
     }
     Ok(at)
 }
 
 /// Returns the position after the `true`, `false` or `null` that starts at `at`.
-fn word(text: &[u8], at: usize) -> Result<usize, Broken> {
+fn word(text: &[u8], at: usize) -> Result<usize, MalformedJson> {
     let found = [&b"true"[..], b"false", b"null"].into_iter().find(|word| text[at..].starts_with(word));
-    found.map(|word| at + word.len()).ok_or(Broken)
+    found.map(|word| at + word.len()).ok_or(MalformedJson)
 }
 
 /// Returns the position after the digits that start at `at`.

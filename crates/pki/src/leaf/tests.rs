@@ -8,19 +8,19 @@ use rustls::pki_types::pem::PemObject;
 use super::*;
 use crate::authority::Leaf;
 use crate::spiffe::SpiffeId;
-use crate::tests::{LONG, V12, V13, authority, hand, refusal, server, shaped, stranger};
+use crate::tests::{LONG, V12, V13, authority, custom_leaf, foreign_client, manual_clock, refusal, server};
 
 const WORKLOAD: &str = "spiffe://td.test/a";
 
 /// A test case: name, CA flag, key usages, extended key usages, expected rejection.
-type Row = (&'static str, IsCa, &'static [Key], &'static [Use], Option<Refusal>);
+type Row = (&'static str, IsCa, &'static [Key], &'static [Use], Option<HandshakeRejection>);
 
 #[tokio::test]
 async fn a_leaf_that_may_sign_is_refused_and_one_that_names_no_use_is_not() {
     let ca = authority("ours");
-    let server = server(&ca, &[], &hand());
+    let server = server(&ca, &[], &manual_clock());
     let leaf = || IsCa::ExplicitNoCa;
-    let signs = Some(Refusal::SigningCertificate);
+    let signs = Some(HandshakeRejection::SigningCertificate);
     let rows: [Row; 18] = [
         // The forms issued by earlier builds and by this one.
         (WORKLOAD, leaf(), &[DigitalSignature], &[ClientAuth], None),
@@ -30,10 +30,10 @@ async fn a_leaf_that_may_sign_is_refused_and_one_that_names_no_use_is_not() {
         (WORKLOAD, IsCa::NoCa, &[], &[], None),
         ("app.test", leaf(), &[DigitalSignature], &[ClientAuth], None),
         // Only SPIFFE certificates may omit the extended key usage.
-        ("app.test", leaf(), &[DigitalSignature], &[], Some(Refusal::WrongUse)),
-        ("https://ci.test/7", leaf(), &[DigitalSignature], &[], Some(Refusal::WrongUse)),
-        (WORKLOAD, leaf(), &[DigitalSignature], &[ServerAuth], Some(Refusal::WrongUse)),
-        (WORKLOAD, leaf(), &[KeyEncipherment], &[ClientAuth], Some(Refusal::WrongUse)),
+        ("app.test", leaf(), &[DigitalSignature], &[], Some(HandshakeRejection::WrongUse)),
+        ("https://ci.test/7", leaf(), &[DigitalSignature], &[], Some(HandshakeRejection::WrongUse)),
+        (WORKLOAD, leaf(), &[DigitalSignature], &[ServerAuth], Some(HandshakeRejection::WrongUse)),
+        (WORKLOAD, leaf(), &[KeyEncipherment], &[ClientAuth], Some(HandshakeRejection::WrongUse)),
         // A signing certificate could create any identity.
         (WORKLOAD, leaf(), &[DigitalSignature, KeyCertSign], &[ServerAuth, ClientAuth], signs),
         (WORKLOAD, leaf(), &[DigitalSignature, CrlSign], &[ServerAuth, ClientAuth], signs),
@@ -45,7 +45,7 @@ async fn a_leaf_that_may_sign_is_refused_and_one_that_names_no_use_is_not() {
         (WORKLOAD, IsCa::Ca(BasicConstraints::Constrained(0)), &[KeyCertSign, CrlSign], &[ClientAuth], signs),
     ];
     for (name, is_ca, keys, uses, expected) in rows {
-        let own = shaped(&ca, |params| {
+        let own = custom_leaf(&ca, |params| {
             params.subject_alt_names = vec![match name.contains(':') {
                 true => SanType::URI(name.try_into().unwrap()),
                 false => SanType::DnsName(name.try_into().unwrap()),
@@ -55,7 +55,7 @@ async fn a_leaf_that_may_sign_is_refused_and_one_that_names_no_use_is_not() {
             params.extended_key_usages = uses.to_vec();
         });
         for version in [V12, V13] {
-            let got = refusal(&server, &stranger(&ca, Some(&own), version)).await;
+            let got = refusal(&server, &foreign_client(&ca, Some(&own), version)).await;
             assert_eq!(got, expected, "{name} {is_ca:?} {keys:?} {uses:?} {version:?}");
         }
     }
@@ -64,9 +64,9 @@ async fn a_leaf_that_may_sign_is_refused_and_one_that_names_no_use_is_not() {
 #[tokio::test]
 async fn an_unknown_authority_is_named_before_the_shape_of_its_leaf() {
     let (ca, other) = (authority("ours"), authority("theirs"));
-    let own = shaped(&other, |params| params.key_usages = vec![KeyCertSign]);
-    let got = refusal(&server(&ca, &[], &hand()), &stranger(&ca, Some(&own), V13)).await;
-    assert_eq!(got, Some(Refusal::UnknownAuthority));
+    let own = custom_leaf(&other, |params| params.key_usages = vec![KeyCertSign]);
+    let got = refusal(&server(&ca, &[], &manual_clock()), &foreign_client(&ca, Some(&own), V13)).await;
+    assert_eq!(got, Some(HandshakeRejection::UnknownAuthority));
 }
 
 #[test]
@@ -87,6 +87,6 @@ fn issued_workload_certificates_name_both_uses_and_sign_nothing() {
         let key = certificate.key_usage().unwrap().unwrap();
         assert!(key.critical && key.value.digital_signature(), "{leaf:?}");
         assert!(!certificate.is_ca() && !key.value.key_cert_sign() && !key.value.crl_sign(), "{leaf:?}");
-        assert_eq!(of_caller(&der).is_ok(), client, "{leaf:?}");
+        assert_eq!(check_client_cert(&der).is_ok(), client, "{leaf:?}");
     }
 }

@@ -8,35 +8,36 @@ use bascule_model::uid::NodeId;
 use tokio::net::{TcpListener, TcpStream};
 
 use super::*;
-use crate::authority::{Authority, Issued, Validity};
+use crate::authority::{Authority, IssuedCert, Validity};
 use crate::peering::PeerTls;
 use crate::secret::write_private;
 use crate::server::ServerTls;
 use crate::tests::{
-    DAY, LIMIT, LONG, NOW, V12, V13, authority, client_leaf, hand, refusal, server_leaf, shake, source, stranger,
+    DAY, LIMIT, LONG, NOW, V12, V13, authority, client_leaf, foreign_client, manual_clock, refusal, run_handshake,
+    server_leaf, source,
 };
-use crate::{Refusal, Source, node};
+use crate::{HandshakeRejection, TlsSource, node};
 
-fn serial(one: &Issued) -> Vec<u8> {
-    inventory::of_pem(&one.certificate_pem).unwrap()[0].serial.clone()
+fn serial(one: &IssuedCert) -> Vec<u8> {
+    inventory::parse_pem(&one.certificate_pem).unwrap()[0].serial.clone()
 }
 
-fn by(ca: &Authority, revoked: &[&Issued]) -> Revoked {
-    Revoked::by(ca.certificate_pem(), revoked.iter().map(|one| serial(one))).unwrap()
+fn by(ca: &Authority, revoked: &[&IssuedCert]) -> RevokedSerials {
+    RevokedSerials::by(ca.certificate_pem(), revoked.iter().map(|one| serial(one))).unwrap()
 }
 
 #[test]
 fn serial_numbers_are_the_same_with_and_without_zeros() {
     let ca = authority("ours");
-    let revoked = Revoked::by(ca.certificate_pem(), [vec![0, 0x9a, 0, 1]]).unwrap();
+    let revoked = RevokedSerials::by(ca.certificate_pem(), [vec![0, 0x9a, 0, 1]]).unwrap();
     let issuer = inventory::subject_der(ca.certificate_pem()).unwrap();
     for (serial, expected) in
         [(&[0x9a, 0, 1][..], true), (&[0, 0x9a, 0, 1], true), (&[0x9a, 1], false), (&[0], false), (&[], false)]
     {
-        assert_eq!(revoked.names(&issuer, serial), expected, "{serial:?}");
+        assert_eq!(revoked.contains(&issuer, serial), expected, "{serial:?}");
     }
-    assert!(!revoked.names(b"another", &[0x9a, 0, 1]));
-    assert!(matches!(Revoked::by("no certificate", []), Err(Error::BadPem { .. })));
+    assert!(!revoked.contains(b"another", &[0x9a, 0, 1]));
+    assert!(matches!(RevokedSerials::by("no certificate", []), Err(Error::BadPem { .. })));
 }
 
 #[test]
@@ -67,23 +68,23 @@ fn serial_numbers_are_read_as_people_write_them() {
 
 #[tokio::test]
 async fn who_the_cluster_has_revoked_is_refused_at_once_and_stays_refused_after_a_reload() {
-    let (ca, clock) = (authority("ours"), hand());
+    let (ca, clock) = (authority("ours"), manual_clock());
     let server = ServerTls::load(source(&server_leaf(&ca, 1), &ca, &[]), clock.clone()).unwrap();
     let (gone, stays) = (client_leaf(&ca, LONG, 2), client_leaf(&ca, LONG, 3));
-    let (_live, of_gone) = shake(&server, &stranger(&ca, Some(&gone), V13)).await.unwrap();
-    let (_live, of_other) = shake(&server, &stranger(&ca, Some(&stays), V13)).await.unwrap();
+    let (_live, of_gone) = run_handshake(&server, &foreign_client(&ca, Some(&gone), V13)).await.unwrap();
+    let (_live, of_other) = run_handshake(&server, &foreign_client(&ca, Some(&stays), V13)).await.unwrap();
     // The same serial number under another CA identifies a different certificate.
-    server.refuse(by(&authority("theirs"), &[&gone]));
+    server.set_revoked(by(&authority("theirs"), &[&gone]));
     assert!(server.recheck(&of_gone).is_ok() && !server.trusts_revoking_authority());
-    server.refuse(by(&ca, &[&gone]));
+    server.set_revoked(by(&ca, &[&gone]));
     assert!(server.trusts_revoking_authority());
     for _ in 0..2 {
-        assert!(matches!(server.recheck(&of_gone), Err(Error::Refused(Refusal::Revoked))));
+        assert!(matches!(server.recheck(&of_gone), Err(Error::Refused(HandshakeRejection::Revoked))));
         assert!(server.recheck(&of_other).is_ok());
         for version in [V12, V13] {
-            let said = refusal(&server, &stranger(&ca, Some(&gone), version)).await;
-            assert_eq!(said, Some(Refusal::Revoked), "{version:?}");
-            assert_eq!(refusal(&server, &stranger(&ca, Some(&stays), version)).await, None, "{version:?}");
+            let said = refusal(&server, &foreign_client(&ca, Some(&gone), version)).await;
+            assert_eq!(said, Some(HandshakeRejection::Revoked), "{version:?}");
+            assert_eq!(refusal(&server, &foreign_client(&ca, Some(&stays), version)).await, None, "{version:?}");
         }
         server.reload().unwrap();
     }
@@ -91,7 +92,7 @@ async fn who_the_cluster_has_revoked_is_refused_at_once_and_stays_refused_after_
 
 #[tokio::test]
 async fn a_list_of_the_clusters_own_authority_that_is_over_locks_nobody_out() {
-    let (ca, clock) = (authority("ours"), hand());
+    let (ca, clock) = (authority("ours"), manual_clock());
     let folder = tempfile::tempdir().unwrap();
     let at = |name: &str| folder.path().join(name);
     let (own, gone, stays) = (server_leaf(&ca, 1), client_leaf(&ca, LONG, 2), client_leaf(&ca, LONG, 3));
@@ -102,7 +103,7 @@ async fn a_list_of_the_clusters_own_authority_that_is_over_locks_nobody_out() {
     write_private(&at("key"), &own.key).unwrap();
     fs::write(at("own.crl"), list(over)).unwrap();
     fs::write(at("others.crl"), authority("theirs").revocation_list(&[], 1, LONG).unwrap()).unwrap();
-    let files = |crls| Source::Files {
+    let files = |crls| TlsSource::Files {
         chain: at("chain"),
         key: at("key"),
         authorities: at("ca"),
@@ -114,28 +115,28 @@ async fn a_list_of_the_clusters_own_authority_that_is_over_locks_nobody_out() {
     let among_others = ServerTls::load(files(vec![at("others.crl")]), clock.clone()).unwrap();
     assert_eq!(among_others.crls_until_unix_s(), Some(NOW - 1));
     for version in [V12, V13] {
-        let says = async |server, own| refusal(server, &stranger(&ca, Some(own), version)).await;
-        assert_eq!(says(&alone, &gone).await, Some(Refusal::Revoked), "{version:?}");
+        let says = async |server, own| refusal(server, &foreign_client(&ca, Some(own), version)).await;
+        assert_eq!(says(&alone, &gone).await, Some(HandshakeRejection::Revoked), "{version:?}");
         assert_eq!(says(&alone, &stays).await, None, "{version:?}");
         // If the operator has configured lists, none may be expired.
-        assert_eq!(says(&among_others, &stays).await, Some(Refusal::UnknownStatus), "{version:?}");
+        assert_eq!(says(&among_others, &stays).await, Some(HandshakeRejection::UnknownStatus), "{version:?}");
     }
     fs::write(at("own.crl"), list(LONG)).unwrap();
     among_others.reload().unwrap();
-    assert_eq!(refusal(&among_others, &stranger(&ca, Some(&stays), V13)).await, None);
-    assert_eq!(refusal(&among_others, &stranger(&ca, Some(&gone), V13)).await, Some(Refusal::Revoked));
+    assert_eq!(refusal(&among_others, &foreign_client(&ca, Some(&stays), V13)).await, None);
+    assert_eq!(refusal(&among_others, &foreign_client(&ca, Some(&gone), V13)).await, Some(HandshakeRejection::Revoked));
 }
 
 #[tokio::test]
 async fn a_node_that_the_cluster_has_revoked_is_refused_whoever_calls() {
     const CLUSTER: ClusterId = ClusterId([7; 16]);
-    let (ca, clock) = (authority("ours"), hand());
+    let (ca, clock) = (authority("ours"), manual_clock());
     let leaf = |number: u64| {
         let leaf = node::leaf(CLUSTER, NodeId(number), &[]).unwrap();
         ca.issue(&leaf, LONG, [number as u8; 16]).unwrap()
     };
     let (of_one, of_two) = (leaf(1), leaf(2));
-    let tls = |own: &Issued| Arc::new(PeerTls::load(CLUSTER, source(own, &ca, &[]), clock.clone()).unwrap());
+    let tls = |own: &IssuedCert| Arc::new(PeerTls::load(CLUSTER, source(own, &ca, &[]), clock.clone()).unwrap());
     let (one, two) = (tls(&of_one), tls(&of_two));
     let meet = async |server: &PeerTls, caller: &PeerTls, number| {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -149,7 +150,7 @@ async fn a_node_that_the_cluster_has_revoked_is_refused_whoever_calls() {
     };
     const REVOKED: &str = "the handshake was refused: the certificate is revoked";
     assert_eq!(meet(&one, &two, 1).await, (None, None));
-    one.material().refuse(by(&ca, &[&of_two]));
+    one.material().set_revoked(by(&ca, &[&of_two]));
     assert_eq!(meet(&one, &two, 1).await.0.as_deref(), Some(REVOKED));
     assert_eq!(meet(&two, &one, 2).await.1.as_deref(), Some(REVOKED));
 }

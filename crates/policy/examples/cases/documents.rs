@@ -2,11 +2,11 @@
 
 use serde_json::{Map, Value as Json, json};
 
-use crate::asked::{Asked, HOME, OTHER_ROLE, OTHER_SESSION, OTHER_USER, ROLE, ROOT, SERVICE, SESSION, USER};
-use crate::chance::Chance;
+use crate::requests::{HOME, OTHER_ROLE, OTHER_SESSION, OTHER_USER, ROLE, ROOT, RandomRequest, SERVICE, SESSION, USER};
+use crate::rng::SplitMix;
 
 /// The operators for one value type, with matching keys and sample policy values.
-struct Family {
+struct OperatorSamples {
     operators: &'static [&'static str],
     keys: &'static [(&'static str, &'static [&'static str])],
 }
@@ -25,8 +25,8 @@ const TEXTS: &[&str] = &[
     "",
 ];
 
-const FAMILIES: [Family; 7] = [
-    Family {
+const FAMILIES: [OperatorSamples; 7] = [
+    OperatorSamples {
         operators: &[
             "StringEquals",
             "StringNotEquals",
@@ -49,7 +49,7 @@ const FAMILIES: [Family; 7] = [
             ("aws:RequestTag/team", &["prod", "Prod"]),
         ],
     },
-    Family {
+    OperatorSamples {
         operators: &[
             "NumericEquals",
             "NumericNotEquals",
@@ -60,7 +60,7 @@ const FAMILIES: [Family; 7] = [
         ],
         keys: &[("aws:MultiFactorAuthAge", &["0", "60", "60.0", "59.5", "-1", "3600", "3601"])],
     },
-    Family {
+    OperatorSamples {
         operators: &[
             "DateEquals",
             "DateNotEquals",
@@ -71,7 +71,7 @@ const FAMILIES: [Family; 7] = [
         ],
         keys: &[("aws:CurrentTime", MOMENTS), ("aws:EpochTime", MOMENTS), ("aws:TokenIssueTime", MOMENTS)],
     },
-    Family {
+    OperatorSamples {
         operators: &["Bool"],
         keys: &[
             ("aws:SecureTransport", &["true", "false"]),
@@ -79,15 +79,15 @@ const FAMILIES: [Family; 7] = [
             ("aws:PrincipalIsAWSService", &["true", "false"]),
         ],
     },
-    Family { operators: &["BinaryEquals"], keys: &[("aws:SourceVpc", &["AAEC", "QmFzY3VsZQ==", "AAED"])] },
-    Family {
+    OperatorSamples { operators: &["BinaryEquals"], keys: &[("aws:SourceVpc", &["AAEC", "QmFzY3VsZQ==", "AAED"])] },
+    OperatorSamples {
         operators: &["IpAddress", "NotIpAddress"],
         keys: &[(
             "aws:SourceIp",
             &["10.0.0.0/8", "10.1.0.0/16", "10.1.2.3", "192.0.2.1/32", "0.0.0.0/0", "::/0", "2001:db8::/33"],
         )],
     },
-    Family {
+    OperatorSamples {
         operators: &["ArnEquals", "ArnNotEquals", "ArnLike", "ArnNotLike"],
         keys: &[
             ("aws:SourceArn", ARNS),
@@ -156,7 +156,7 @@ const PRINCIPALS: &[&str] = &[
 
 /// The kind of policy to generate, and the odds of a `Deny` statement and of an extra allow-all statement.
 #[derive(Clone, Copy)]
-pub struct Shape {
+pub struct PolicyShape {
     pub control: bool,
     pub principals: bool,
     pub trust: bool,
@@ -165,18 +165,18 @@ pub struct Shape {
 }
 
 /// A policy of one to three statements.
-pub fn document(chance: &mut Chance, asked: &Asked, shape: Shape) -> Json {
-    let count = 1 + chance.below(3);
-    let mut statements: Vec<Json> = (0..count).map(|at| statement(chance, asked, shape, at)).collect();
-    if chance.one_in(shape.full_one_in) {
+pub fn document(rng: &mut SplitMix, sample: &RandomRequest, shape: PolicyShape) -> Json {
+    let count = 1 + rng.below(3);
+    let mut statements: Vec<Json> = (0..count).map(|at| statement(rng, sample, shape, at)).collect();
+    if rng.one_in(shape.full_one_in) {
         let mut full = json!({"Sid": "Full", "Effect": "Allow", "Action": "*"});
         match shape {
-            Shape { trust: true, .. } => {
+            PolicyShape { trust: true, .. } => {
                 full["Action"] = json!("sts:*");
-                full["Principal"] = principal(chance);
+                full["Principal"] = principal(rng);
             }
-            Shape { principals: true, .. } => {
-                full["Principal"] = principal(chance);
+            PolicyShape { principals: true, .. } => {
+                full["Principal"] = principal(rng);
                 full["Resource"] = json!("*");
             }
             _ => full["Resource"] = json!("*"),
@@ -184,7 +184,7 @@ pub fn document(chance: &mut Chance, asked: &Asked, shape: Shape) -> Json {
         statements.push(full);
     }
     let mut document = json!({"Statement": statements});
-    match chance.below(12) {
+    match rng.below(12) {
         0 if !shape.control => {}
         1 if !shape.control => document["Version"] = json!("2008-10-17"),
         _ => document["Version"] = json!("2012-10-17"),
@@ -193,58 +193,58 @@ pub fn document(chance: &mut Chance, asked: &Asked, shape: Shape) -> Json {
 }
 
 /// Generates a resource control policy with only `Deny` statements, as customers write them.
-pub fn resource_control(chance: &mut Chance, asked: &Asked) -> Json {
+pub fn resource_control(rng: &mut SplitMix, sample: &RandomRequest) -> Json {
     let mut statements = Vec::new();
-    for at in 0..1 + chance.below(2) {
+    for at in 0..1 + rng.below(2) {
         let mut statement = json!({"Sid": format!("S{at}"), "Effect": "Deny", "Principal": "*"});
-        let actions: Vec<&str> = asked.subject.actions.iter().copied().filter(|action| *action != "*").collect();
-        statement["Action"] = chance.some(&actions);
-        resources(chance, asked, &mut statement);
-        statement["Condition"] = conditions(chance, asked);
+        let actions: Vec<&str> = sample.subject.actions.iter().copied().filter(|action| *action != "*").collect();
+        statement["Action"] = rng.some(&actions);
+        resources(rng, sample, &mut statement);
+        statement["Condition"] = conditions(rng, sample);
         statements.push(statement);
     }
     json!({"Version": "2012-10-17", "Statement": statements})
 }
 
-fn statement(chance: &mut Chance, asked: &Asked, shape: Shape, at: usize) -> Json {
-    let denies = chance.one_in(shape.deny_one_in);
+fn statement(rng: &mut SplitMix, sample: &RandomRequest, shape: PolicyShape, at: usize) -> Json {
+    let denies = rng.one_in(shape.deny_one_in);
     let mut statement = json!({"Sid": format!("S{at}"), "Effect": if denies { "Deny" } else { "Allow" }});
-    let element = if chance.one_in(7) { "NotAction" } else { "Action" };
+    let element = if rng.one_in(7) { "NotAction" } else { "Action" };
     let actions: Vec<&str> =
-        asked.subject.actions.iter().copied().filter(|action| !shape.trust || *action != "*").collect();
-    statement[element] = chance.some(&actions);
+        sample.subject.actions.iter().copied().filter(|action| !shape.trust || *action != "*").collect();
+    statement[element] = rng.some(&actions);
     if shape.principals {
-        match chance.below(12) {
-            0 if denies && !shape.trust => statement["NotPrincipal"] = json!({"AWS": spared(chance)}),
-            _ => statement["Principal"] = principal(chance),
+        match rng.below(12) {
+            0 if denies && !shape.trust => statement["NotPrincipal"] = json!({"AWS": not_principals(rng)}),
+            _ => statement["Principal"] = principal(rng),
         }
     }
     if !shape.trust {
-        resources(chance, asked, &mut statement);
+        resources(rng, sample, &mut statement);
     }
-    if chance.one_in(2) {
-        statement["Condition"] = conditions(chance, asked);
+    if rng.one_in(2) {
+        statement["Condition"] = conditions(rng, sample);
     }
     statement
 }
 
-fn resources(chance: &mut Chance, asked: &Asked, statement: &mut Json) {
-    let element = if chance.one_in(8) { "NotResource" } else { "Resource" };
-    statement[element] = chance.some(asked.subject.arns);
+fn resources(rng: &mut SplitMix, sample: &RandomRequest, statement: &mut Json) {
+    let element = if rng.one_in(8) { "NotResource" } else { "Resource" };
+    statement[element] = rng.some(sample.subject.arns);
 }
 
-fn principal(chance: &mut Chance) -> Json {
-    match chance.below(6) {
+fn principal(rng: &mut SplitMix) -> Json {
+    match rng.below(6) {
         0 => json!({"Service": SERVICE}),
         1 => json!("*"),
-        2 => json!({"AWS": chance.some(PRINCIPALS), "Service": [SERVICE, "scheduler.amazonaws.com"]}),
-        _ => json!({"AWS": chance.some(PRINCIPALS)}),
+        2 => json!({"AWS": rng.some(PRINCIPALS), "Service": [SERVICE, "scheduler.amazonaws.com"]}),
+        _ => json!({"AWS": rng.some(PRINCIPALS)}),
     }
 }
 
 /// Picks a principal together with its role and account, as `NotPrincipal` requires.
-fn spared(chance: &mut Chance) -> Json {
-    match chance.below(6) {
+fn not_principals(rng: &mut SplitMix) -> Json {
+    match rng.below(6) {
         0 | 4 => json!([USER, ROOT]),
         5 => json!([ROLE, HOME]),
         1 => json!([SESSION, ROLE, HOME]),
@@ -254,39 +254,39 @@ fn spared(chance: &mut Chance) -> Json {
 }
 
 /// One or two operators, each with one key.
-fn conditions(chance: &mut Chance, asked: &Asked) -> Json {
+fn conditions(rng: &mut SplitMix, sample: &RandomRequest) -> Json {
     let mut all = Map::new();
-    for _ in 0..1 + usize::from(chance.one_in(4)) {
-        let (operator, key, values) = condition(chance, asked);
+    for _ in 0..1 + usize::from(rng.one_in(4)) {
+        let (operator, key, values) = condition(rng, sample);
         all.insert(operator, json!({key: values}));
     }
     Json::Object(all)
 }
 
-fn condition(chance: &mut Chance, asked: &Asked) -> (String, &'static str, Json) {
-    let if_exists = if chance.one_in(4) { "IfExists" } else { "" };
+fn condition(rng: &mut SplitMix, sample: &RandomRequest) -> (String, &'static str, Json) {
+    let if_exists = if rng.one_in(4) { "IfExists" } else { "" };
     // Set operators are for keys with several values: `reference_policies_condition-single-vs-multi-valued-context-keys`.
-    let target = asked.subject.several.iter().any(|(key, _)| *key == "events:TargetArn");
-    if chance.one_in(if target { 2 } else { 3 }) {
-        let set = chance.pick(&["ForAllValues:", "ForAnyValue:"]);
-        if target && !chance.one_in(6) {
-            let base = chance.pick(FAMILIES[6].operators);
-            return (format!("{set}{base}{if_exists}"), "events:TargetArn", chance.some(TARGETS));
+    let target = sample.subject.several.iter().any(|(key, _)| *key == "events:TargetArn");
+    if rng.one_in(if target { 2 } else { 3 }) {
+        let set = rng.pick(&["ForAllValues:", "ForAnyValue:"]);
+        if target && !rng.one_in(6) {
+            let base = rng.pick(FAMILIES[6].operators);
+            return (format!("{set}{base}{if_exists}"), "events:TargetArn", rng.some(TARGETS));
         }
         let fits =
-            |key: &str| key == "aws:PrincipalOrgPaths" || asked.subject.several.iter().any(|(own, _)| *own == key);
+            |key: &str| key == "aws:PrincipalOrgPaths" || sample.subject.several.iter().any(|(own, _)| *own == key);
         let keys: Vec<_> = SEVERAL.iter().filter(|(key, _)| fits(key)).collect();
-        let (key, values) = keys[chance.below(keys.len())];
-        return (format!("{set}{}{if_exists}", chance.pick(FAMILIES[0].operators)), key, chance.some(values));
+        let (key, values) = keys[rng.below(keys.len())];
+        return (format!("{set}{}{if_exists}", rng.pick(FAMILIES[0].operators)), key, rng.some(values));
     }
-    if chance.one_in(9) {
+    if rng.one_in(9) {
         let keys =
             ["aws:UserAgent", "aws:Referer", "aws:TokenIssueTime", "aws:PrincipalTag/team", "aws:MultiFactorAuthAge"];
-        let key = keys[chance.below(keys.len())];
-        return ("Null".to_owned(), key, chance.some(&["true", "false"]));
+        let key = keys[rng.below(keys.len())];
+        return ("Null".to_owned(), key, rng.some(&["true", "false"]));
     }
     // Weight each value type roughly by its number of operators.
-    let family = &FAMILIES[[0, 0, 0, 1, 1, 2, 2, 3, 4, 5, 6, 6][chance.below(12)]];
-    let (key, values) = family.keys[chance.below(family.keys.len())];
-    (format!("{}{if_exists}", chance.pick(family.operators)), key, chance.some(values))
+    let family = &FAMILIES[[0, 0, 0, 1, 1, 2, 2, 3, 4, 5, 6, 6][rng.below(12)]];
+    let (key, values) = family.keys[rng.below(family.keys.len())];
+    (format!("{}{if_exists}", rng.pick(family.operators)), key, rng.some(values))
 }

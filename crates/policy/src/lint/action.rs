@@ -1,30 +1,34 @@
 //! Finds unknown actions and suggests corrections.
 
 use crate::action;
-use crate::catalog::{ACTIONS, Group, Resource};
-use crate::lint::shape::Shape;
+use crate::catalog::{ACTIONS, ActionGroup, ResourceType};
+use crate::lint::shape::ArnFormat;
 use crate::lint::spelling::distance;
-use crate::lint::{Code, Linting, Sound};
-use crate::path::{Path, cut};
-use crate::template::Template;
+use crate::lint::{LintCode, Linter, MatchableEntry};
+use crate::path::{DocumentPath, excerpt};
+use crate::template::PolicyTemplate;
 
 /// The maximum edit distance for a suggestion, plus one per 16 characters. It is small so that `ListPolicies` is not
 /// suggested for `ListRolePolicies`.
 const MISSPELT_LETTERS: usize = 2;
 
-impl Linting<'_> {
+impl Linter<'_> {
     /// Checks an `Action` entry and returns its resource types if it matches a known action.
-    pub(super) fn action(&mut self, text: &str, path: &Path<'_>, in_vain: &str) -> Option<Sound> {
+    pub(super) fn action(&mut self, text: &str, path: &DocumentPath<'_>, consequence: &str) -> Option<MatchableEntry> {
         let pattern = action::read(text).ok()?;
-        let sound =
-            |is_on_everything, on| Sound { place: path.to_string(), text: text.to_owned(), is_on_everything, on };
+        let sound = |is_on_everything, on| MatchableEntry {
+            place: path.to_string(),
+            text: text.to_owned(),
+            is_on_everything,
+            on,
+        };
         if pattern.is_everything() {
             return Some(sound(true, Vec::new()));
         }
         let (service, name) = text.split_once(':')?;
         let mut groups = ACTIONS.iter().filter(|group| has(group, service, name, &pattern)).peekable();
         if groups.peek().is_some() {
-            let mut on: Vec<&'static Resource> = Vec::new();
+            let mut on: Vec<&'static ResourceType> = Vec::new();
             for one in groups.flat_map(|group| group.on) {
                 if !on.contains(one) {
                     on.push(*one);
@@ -32,20 +36,21 @@ impl Linting<'_> {
             }
             return Some(sound(false, on));
         }
-        let shown = cut(text);
+        let shown = excerpt(text);
         let is_service = ACTIONS.iter().any(|group| group.service.eq_ignore_ascii_case(service));
-        let (code, message) = match meant(service, name, is_service) {
-            Some(meant) => {
-                (Code::ActionUnknown, format!("there is no action `{shown}`, so {in_vain}; did you mean `{meant}`?"))
-            }
+        let (code, message) = match suggest_action(service, name, is_service) {
+            Some(meant) => (
+                LintCode::ActionUnknown,
+                format!("there is no action `{shown}`, so {consequence}; did you mean `{meant}`?"),
+            ),
             None if !is_service => {
-                let service = cut(service);
-                (Code::ServiceUnknown, format!("Bascule has no service `{service}`: `{shown}` has no effect here"))
+                let service = excerpt(service);
+                (LintCode::ServiceUnknown, format!("Bascule has no service `{service}`: `{shown}` has no effect here"))
             }
             None if pattern.literal().is_none() => {
-                (Code::ActionUnknown, format!("no action matches `{shown}`, so {in_vain}"))
+                (LintCode::ActionUnknown, format!("no action matches `{shown}`, so {consequence}"))
             }
-            None => (Code::ActionUnknown, format!("Bascule has no action `{shown}`, so {in_vain} here")),
+            None => (LintCode::ActionUnknown, format!("Bascule has no action `{shown}`, so {consequence} here")),
         };
         self.find(code, path, text, message);
         None
@@ -53,7 +58,7 @@ impl Linting<'_> {
 }
 
 /// Returns whether the pattern `service:name` matches an action in the group.
-fn has(group: &Group, service: &str, name: &str, pattern: &Template) -> bool {
+fn has(group: &ActionGroup, service: &str, name: &str, pattern: &PolicyTemplate) -> bool {
     if !group.service.eq_ignore_ascii_case(service) {
         return false;
     }
@@ -61,22 +66,22 @@ fn has(group: &Group, service: &str, name: &str, pattern: &Template) -> bool {
         Some(_) => group.names.iter().any(|own| own.eq_ignore_ascii_case(name)),
         None => {
             let whole = |own: &str| format!("{}:{own}", group.service).to_ascii_lowercase();
-            group.names.iter().any(|own| Shape::read(&whole(own)).meets(pattern.pieces()))
+            group.names.iter().any(|own| ArnFormat::read(&whole(own)).intersects(pattern.pieces()))
         }
     }
 }
 
 /// Suggests an action: a similar name in the same service, or the same name in another service.
-fn meant(service: &str, name: &str, is_service: bool) -> Option<String> {
+fn suggest_action(service: &str, name: &str, is_service: bool) -> Option<String> {
     let all = || ACTIONS.iter().flat_map(|group| group.names.iter().map(|own| (group.service, *own)));
     let written = |(service, name): (&str, &str)| format!("{service}:{name}");
     let is_named = |(_, own): &(&str, &str)| own.eq_ignore_ascii_case(name);
     if !is_service {
-        let service = service_meant(service)?;
+        let service = suggest_service(service)?;
         let whole = format!("{service}:{name}");
         let pattern = action::read(&whole).ok()?;
         let is_there = ACTIONS.iter().any(|group| has(group, service, name, &pattern));
-        return if is_there { Some(whole) } else { meant(service, name, true) };
+        return if is_there { Some(whole) } else { suggest_action(service, name, true) };
     }
     let limit = MISSPELT_LETTERS + name.len() / 16;
     let is_verb = all().any(|(_, own)| verb(own) == verb(name));
@@ -88,7 +93,7 @@ fn meant(service: &str, name: &str, is_service: bool) -> Option<String> {
 
 /// Suggests a service for an unknown name, such as `events` for `event` or `eventbridge`. Three-letter names are not
 /// corrected, because many AWS services differ by one letter.
-pub(super) fn service_meant(name: &str) -> Option<&'static str> {
+pub(super) fn suggest_service(name: &str) -> Option<&'static str> {
     let is_near = |own: &&str| name.len() > 3 && distance(own, name, 1).is_some();
     let is_events = name.get(..5).is_some_and(|start| start.eq_ignore_ascii_case("event"));
     ACTIONS.iter().map(|group| group.service).find(|own| is_near(own) || is_events && *own == "events")

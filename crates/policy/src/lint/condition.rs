@@ -1,37 +1,40 @@
 //! Finds unknown condition keys and values with leading or trailing whitespace.
 
 use crate::catalog::{KEYS, keys_of_every_request};
-use crate::json::Node;
+use crate::json::JsonNode;
 use crate::key;
 use crate::lint::spelling::distance;
-use crate::lint::{Code, Linting, trimmed};
-use crate::members::Members;
-use crate::path::{Path, cut};
+use crate::lint::{LintCode, Linter, trimmed};
+use crate::members::ObjectMembers;
+use crate::path::{DocumentPath, excerpt};
 
-impl Linting<'_> {
-    pub(super) fn conditions(&mut self, operators: &Members, path: &Path<'_>) {
+impl Linter<'_> {
+    pub(super) fn conditions(&mut self, operators: &ObjectMembers, path: &DocumentPath<'_>) {
         for (operator, keys) in operators {
-            let Node::Object(keys) = keys else { continue };
+            let JsonNode::Object(keys) = keys else { continue };
             let path = path.field(operator);
             for (key, values) in keys {
                 let path = path.field(key);
                 self.value(key, &path);
                 if trimmed(key).is_none()
-                    && !key::is_of_every_request(key)
+                    && !key::is_builtin(key)
                     && !KEYS.iter().any(|own| own.eq_ignore_ascii_case(key))
                 {
-                    let message = match meant(key) {
-                        Some(meant) => format!("unknown condition key `{}`; did you mean `{meant}`?", cut(key)),
+                    let message = match suggest_key(key) {
+                        Some(meant) => format!("unknown condition key `{}`; did you mean `{meant}`?", excerpt(key)),
                         None => {
-                            format!("unknown condition key `{}`: it is treated as missing from every request", cut(key))
+                            format!(
+                                "unknown condition key `{}`: it is treated as missing from every request",
+                                excerpt(key)
+                            )
                         }
                     };
-                    self.find(Code::KeyUnknown, path, key, message);
+                    self.find(LintCode::KeyUnknown, path, key, message);
                 }
                 match values {
-                    Node::Text(text) => self.value(text, &path),
-                    Node::List(items) => items.iter().enumerate().for_each(|(at, item)| {
-                        if let Node::Text(text) = item {
+                    JsonNode::Text(text) => self.value(text, &path),
+                    JsonNode::List(items) => items.iter().enumerate().for_each(|(at, item)| {
+                        if let JsonNode::Text(text) = item {
                             self.value(text, &path.item(at));
                         }
                     }),
@@ -41,20 +44,20 @@ impl Linting<'_> {
         }
     }
 
-    fn value(&mut self, text: &str, path: &Path<'_>) {
+    fn value(&mut self, text: &str, path: &DocumentPath<'_>) {
         if let Some(trimmed) = trimmed(text) {
             let message = format!(
                 "`{}` has leading or trailing whitespace, which is not ignored; did you mean `{}`?",
-                cut(text),
-                cut(trimmed)
+                excerpt(text),
+                excerpt(trimmed)
             );
-            self.find(Code::Blank, path, text, message);
+            self.find(LintCode::Blank, path, text, message);
         }
     }
 }
 
 /// Suggests a known key with a similar name.
-fn meant(key: &str) -> Option<&'static str> {
+fn suggest_key(key: &str) -> Option<&'static str> {
     let all = KEYS.iter().copied().chain(keys_of_every_request());
     let far = all.filter_map(|own| Some((distance(own, key, 1)?, own)));
     far.min_by_key(|(far, _)| *far).map(|(_, own)| own)

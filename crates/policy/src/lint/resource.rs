@@ -1,59 +1,68 @@
 //! Finds ARNs that cannot match any resource, and identifies the wrong part.
 
 use crate::arn;
-use crate::catalog::{RESOURCES, Resource};
-use crate::kind::Version;
-use crate::lint::action::service_meant;
-use crate::lint::shape::Shape;
-use crate::lint::{Code, Linting, Sound, trimmed};
-use crate::path::{Path, cut};
-use crate::piece::Piece;
-use crate::template::{Template, Wildcards};
+use crate::catalog::{RESOURCES, ResourceType};
+use crate::kind::LanguageVersion;
+use crate::lint::action::suggest_service;
+use crate::lint::shape::ArnFormat;
+use crate::lint::{LintCode, Linter, MatchableEntry, trimmed};
+use crate::path::{DocumentPath, excerpt};
+use crate::piece::TemplatePiece;
+use crate::template::{PolicyTemplate, Wildcards};
 
 /// ARNs of rules on the default bus omit the bus name, so this form never matches.
 const DEFAULT_BUS: &str = ":rule/default/";
 
-impl Linting<'_> {
-    /// Checks a `Resource` entry and returns the resource types that it can match, if any.
-    pub(super) fn resource(&mut self, text: &str, path: &Path<'_>, in_vain: &str) -> Option<Sound> {
+impl Linter<'_> {
+    /// Checks a `ResourceType` entry and returns the resource types that it can match, if any.
+    pub(super) fn resource(
+        &mut self,
+        text: &str,
+        path: &DocumentPath<'_>,
+        consequence: &str,
+    ) -> Option<MatchableEntry> {
         let pattern = arn::read_resource(text, self.version).ok()?;
-        let sound =
-            |is_on_everything, on| Sound { place: path.to_string(), text: text.to_owned(), is_on_everything, on };
+        let sound = |is_on_everything, on| MatchableEntry {
+            place: path.to_string(),
+            text: text.to_owned(),
+            is_on_everything,
+            on,
+        };
         if pattern.is_everything() {
             return Some(sound(true, Vec::new()));
         }
         let region = self.scope.map_or("REGION", |scope| scope.region());
         let is_default = text.contains(DEFAULT_BUS);
-        let on = met(pattern.pieces(), "REGION");
+        let on = matching_types(pattern.pieces(), "REGION");
         if !on.is_empty() && !is_default {
-            if region != "REGION" && met(pattern.pieces(), region).is_empty() {
-                let message = format!("resources of this cluster are in the region `{region}`, so {in_vain} here");
-                self.find(Code::ResourceElsewhere, path, text, message);
+            if region != "REGION" && matching_types(pattern.pieces(), region).is_empty() {
+                let message = format!("resources of this cluster are in the region `{region}`, so {consequence} here");
+                self.find(LintCode::ResourceElsewhere, path, text, message);
             }
             return Some(sound(false, on));
         }
         let (code, why) = self.fault(text, &pattern);
         let message = match code {
-            Code::ServiceUnknown => why,
-            _ => format!("no resource can have the ARN `{}`, so {in_vain}: {why}", cut(text)),
+            LintCode::ServiceUnknown => why,
+            _ => format!("no resource can have the ARN `{}`, so {consequence}: {why}", excerpt(text)),
         };
         self.find(code, path, text, message);
         None
     }
 
     /// Explains why the pattern matches nothing.
-    fn fault(&self, text: &str, pattern: &Template) -> (Code, String) {
+    fn fault(&self, text: &str, pattern: &PolicyTemplate) -> (LintCode, String) {
         if trimmed(text).is_some() {
-            return (Code::Blank, "it has trailing whitespace; remove it".to_owned());
+            return (LintCode::Blank, "it has trailing whitespace; remove it".to_owned());
         }
-        let at_fault = |why: String| (Code::ResourceImpossible, why);
+        let at_fault = |why: String| (LintCode::ResourceImpossible, why);
         if text.contains(DEFAULT_BUS) {
             return at_fault("rules on the default bus omit the bus name; use `rule/NAME`".to_owned());
         }
-        if self.version == Version::V2008 && text.contains("${") {
+        if self.version == LanguageVersion::V2008 && text.contains("${") {
             return at_fault("variables require `\"Version\": \"2012-10-17\"`".to_owned());
         }
-        if lowered(text, self.version).is_some_and(|lower| !met(lower.pieces(), "REGION").is_empty()) {
+        if lowered(text, self.version).is_some_and(|lower| !matching_types(lower.pieces(), "REGION").is_empty()) {
             return at_fault(
                 "ARNs are case-sensitive; use lower case for everything before the resource name".to_owned(),
             );
@@ -63,18 +72,19 @@ impl Linting<'_> {
         let Some(first) = of_service.first() else {
             let whole = |meant: &str| text.replacen(&format!(":{service}:"), &format!(":{meant}:"), 1);
             let is_there = |meant: &&str| {
-                let template = Template::read(&whole(meant), self.version, Wildcards::Count);
-                template.is_ok_and(|template| !met(template.pieces(), "REGION").is_empty())
+                let template = PolicyTemplate::read(&whole(meant), self.version, Wildcards::Active);
+                template.is_ok_and(|template| !matching_types(template.pieces(), "REGION").is_empty())
             };
-            if let Some(meant) = service_meant(service).filter(is_there) {
-                return at_fault(format!("there is no service `{}`; did you mean `{meant}`?", cut(service)));
+            if let Some(meant) = suggest_service(service).filter(is_there) {
+                return at_fault(format!("there is no service `{}`; did you mean `{meant}`?", excerpt(service)));
             }
-            let why = format!("Bascule has no resources of `{}`: `{}` has no effect here", cut(service), cut(text));
-            return (Code::ServiceUnknown, why);
+            let why =
+                format!("Bascule has no resources of `{}`: `{}` has no effect here", excerpt(service), excerpt(text));
+            return (LintCode::ServiceUnknown, why);
         };
-        let fits = |form: &dyn Fn(&Resource, &str) -> String| {
+        let fits = |form: &dyn Fn(&ResourceType, &str) -> String| {
             let forms = of_service.iter().flat_map(|one| one.forms.iter().map(move |rest| form(one, rest)));
-            forms.flat_map(|form| owners(&form)).any(|form| Shape::read(&form).meets(pattern.pieces()))
+            forms.flat_map(|form| owners(&form)).any(|form| ArnFormat::read(&form).intersects(pattern.pieces()))
         };
         let form = format!("arn:aws:{}:{}", first.head, first.forms.first().copied().unwrap_or_default());
         if fits(&|one, _| format!("arn:PARTITION:{}:ANY", one.head)) {
@@ -83,7 +93,7 @@ impl Linting<'_> {
         if fits(&|one, rest| format!("arn:ANY:{}:{rest}", one.head)) {
             return at_fault("its partition must begin with `aws`".to_owned());
         }
-        let region_at_fault = |one: &Resource, rest: &str| {
+        let region_at_fault = |one: &ResourceType, rest: &str| {
             let (service, others) = one.head.split_once(':').unwrap_or_default();
             let account = others.split(':').next_back().unwrap_or_default();
             format!("arn:PARTITION:{service}:ANY:{account}:{rest}")
@@ -99,12 +109,12 @@ impl Linting<'_> {
 }
 
 /// Lists the simplest format of each resource type.
-fn forms(resources: &[&'static Resource]) -> String {
+fn forms(resources: &[&'static ResourceType]) -> String {
     let forms = resources.iter().filter_map(|resource| Some(format!("`{}`", resource.forms.first()?)));
     forms.collect::<Vec<_>>().join(", ")
 }
 
-fn is_of(resource: &Resource, service: &str) -> bool {
+fn is_of(resource: &ResourceType, service: &str) -> bool {
     resource.head.split(':').next() == Some(service)
 }
 
@@ -116,21 +126,21 @@ fn owners(form: &str) -> impl Iterator<Item = String> + use<> {
 }
 
 /// The kinds of resources that a pattern can match in a region.
-fn met(pattern: &[Piece], region: &str) -> Vec<&'static Resource> {
-    let can_be = |resource: &&'static Resource| {
+fn matching_types(pattern: &[TemplatePiece], region: &str) -> Vec<&'static ResourceType> {
+    let can_be = |resource: &&'static ResourceType| {
         resource.forms.iter().any(|rest| {
             let form = format!("arn:PARTITION:{}:{rest}", resource.head.replacen("REGION", region, 1));
-            owners(&form).any(|form| Shape::read(&form).meets(pattern))
+            owners(&form).any(|form| ArnFormat::read(&form).intersects(pattern))
         })
     };
     RESOURCES.iter().copied().filter(can_be).collect()
 }
 
 /// Returns the ARN in lower case, or `None` if it has no upper-case letters.
-fn lowered(text: &str, version: Version) -> Option<Template> {
+fn lowered(text: &str, version: LanguageVersion) -> Option<PolicyTemplate> {
     let lower = text.to_ascii_lowercase();
     if lower == text {
         return None;
     }
-    Template::read(&lower, version, Wildcards::Count).ok()
+    PolicyTemplate::read(&lower, version, Wildcards::Active).ok()
 }

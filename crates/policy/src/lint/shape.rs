@@ -1,11 +1,11 @@
 //! ARN formats, and a test for whether a policy pattern can match any ARN of a given format.
 
-use crate::piece::Piece;
+use crate::piece::TemplatePiece;
 
 type Class = fn(char) -> bool;
 
 /// One element of a format.
-enum Step {
+enum FormatElement {
     Is(char),
     /// One character of a class.
     Of(Class),
@@ -14,9 +14,9 @@ enum Step {
 }
 
 /// A format such as `arn:PARTITION:sqs:REGION:ACCOUNT:QUEUE`, in which upper-case words are placeholders.
-pub struct Shape(Vec<Step>);
+pub struct ArnFormat(Vec<FormatElement>);
 
-impl Shape {
+impl ArnFormat {
     /// Parses a format. Unknown upper-case words are literal text.
     pub fn read(form: &str) -> Self {
         let mut steps = Vec::new();
@@ -26,7 +26,7 @@ impl Shape {
             if word(&rest[..end], &mut steps) {
                 rest = &rest[end..];
             } else {
-                steps.push(Step::Is(letter));
+                steps.push(FormatElement::Is(letter));
                 rest = &rest[letter.len_utf8()..];
             }
         }
@@ -34,7 +34,7 @@ impl Shape {
     }
 
     /// Returns whether the pattern matches some string of this format. A variable counts as `*`.
-    pub fn meets(&self, pattern: &[Piece]) -> bool {
+    pub fn intersects(&self, pattern: &[TemplatePiece]) -> bool {
         let pattern = symbols(pattern);
         // Track the format positions reachable after each pattern symbol. Both only advance, so each pair is visited
         // once.
@@ -50,21 +50,21 @@ impl Shape {
                     next[at] = true;
                 }
                 let Some(step) = self.0.get(at) else { continue };
-                if matches!(step, Step::Many(_)) {
+                if matches!(step, FormatElement::Many(_)) {
                     now[at + 1] = true;
                 }
                 if symbol.fits(step) {
                     match (symbol, step) {
-                        (Symbol::Many, Step::Many(_)) => {}
+                        (Symbol::Many, FormatElement::Many(_)) => {}
                         (Symbol::Many, _) => now[at + 1] = true,
-                        (_, Step::Many(_)) => next[at] = true,
+                        (_, FormatElement::Many(_)) => next[at] = true,
                         _ => next[at + 1] = true,
                     }
                 }
             }
         }
         // The rest of the format must be able to match an empty string.
-        (0..=self.0.len()).any(|at| next[at] && self.0[at..].iter().all(|step| matches!(step, Step::Many(_))))
+        (0..=self.0.len()).any(|at| next[at] && self.0[at..].iter().all(|step| matches!(step, FormatElement::Many(_))))
     }
 }
 
@@ -75,48 +75,53 @@ enum Symbol {
 }
 
 impl Symbol {
-    fn fits(&self, step: &Step) -> bool {
+    fn fits(&self, step: &FormatElement) -> bool {
         match (self, step) {
-            (Self::Is(own), Step::Is(letter)) => own == letter,
-            (Self::Is(own), Step::Of(class) | Step::Many(class)) => class(*own),
+            (Self::Is(own), FormatElement::Is(letter)) => own == letter,
+            (Self::Is(own), FormatElement::Of(class) | FormatElement::Many(class)) => class(*own),
             (Self::One | Self::Many, _) => true,
         }
     }
 }
 
-fn symbols(pattern: &[Piece]) -> Vec<Symbol> {
+fn symbols(pattern: &[TemplatePiece]) -> Vec<Symbol> {
     let mut symbols = Vec::new();
     for piece in pattern {
         match piece {
-            Piece::Text(text) => symbols.extend(text.chars().map(Symbol::Is)),
-            Piece::One => symbols.push(Symbol::One),
-            Piece::Many | Piece::Variable(_) => symbols.push(Symbol::Many),
+            TemplatePiece::Text(text) => symbols.extend(text.chars().map(Symbol::Is)),
+            TemplatePiece::One => symbols.push(Symbol::One),
+            TemplatePiece::Many | TemplatePiece::Variable(_) => symbols.push(Symbol::Many),
         }
     }
     symbols
 }
 
 /// Appends the elements for a placeholder. Returns `false` if `word` is not a placeholder.
-fn word(word: &str, steps: &mut Vec<Step>) -> bool {
-    let mut some = |class: Class| steps.extend([Step::Of(class), Step::Many(class)]);
+fn word(word: &str, steps: &mut Vec<FormatElement>) -> bool {
+    let mut some = |class: Class| steps.extend([FormatElement::Of(class), FormatElement::Many(class)]);
     match word {
-        "PARTITION" => steps.extend([Step::Is('a'), Step::Is('w'), Step::Is('s'), Step::Many(is_word)]),
+        "PARTITION" => steps.extend([
+            FormatElement::Is('a'),
+            FormatElement::Is('w'),
+            FormatElement::Is('s'),
+            FormatElement::Many(is_word),
+        ]),
         "REGION" => {
             some(|letter| letter.is_ascii_lowercase());
-            steps.push(Step::Is('-'));
+            steps.push(FormatElement::Is('-'));
             steps.extend([
-                Step::Of(|letter| letter.is_ascii_lowercase()),
-                Step::Many(|letter| letter.is_ascii_lowercase()),
+                FormatElement::Of(|letter| letter.is_ascii_lowercase()),
+                FormatElement::Many(|letter| letter.is_ascii_lowercase()),
             ]);
-            steps.extend([Step::Is('-'), Step::Of(is_word), Step::Many(is_word)]);
+            steps.extend([FormatElement::Is('-'), FormatElement::Of(is_word), FormatElement::Many(is_word)]);
         }
-        "ACCOUNT" => steps.extend((0..12).map(|_| Step::Of(|letter| letter.is_ascii_digit()))),
+        "ACCOUNT" => steps.extend((0..12).map(|_| FormatElement::Of(|letter| letter.is_ascii_digit()))),
         // Listing rules is authorized against `rule/BUS/*` with a literal `*`.
         "NAME" => some(|letter| is_word(letter) || matches!(letter, '.' | '*')),
         "QUEUE" | "ID" => some(is_word),
         "PATH" => some(|letter| letter.is_ascii_graphic() && !matches!(letter, '*' | '?' | '$' | ':')),
         "TEXT" => some(|letter| !letter.is_whitespace() && !letter.is_control()),
-        "ANY" => steps.push(Step::Many(|_| true)),
+        "ANY" => steps.push(FormatElement::Many(|_| true)),
         _ => return false,
     }
     true
@@ -129,8 +134,8 @@ fn is_word(letter: char) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::kind::Version;
-    use crate::template::{Template, Wildcards};
+    use crate::kind::LanguageVersion;
+    use crate::template::{PolicyTemplate, Wildcards};
 
     #[test]
     fn patterns_meet_what_they_can_match() {
@@ -165,8 +170,8 @@ mod tests {
             ("a*b*c", "aNAMEc", true),
             ("a*?c", "ac", false),
         ] {
-            let template = Template::read(pattern, Version::V2012, Wildcards::Count).unwrap();
-            assert_eq!(Shape::read(form).meets(template.pieces()), expected, "{pattern} {form}");
+            let template = PolicyTemplate::read(pattern, LanguageVersion::V2012, Wildcards::Active).unwrap();
+            assert_eq!(ArnFormat::read(form).intersects(template.pieces()), expected, "{pattern} {form}");
         }
     }
 }

@@ -3,12 +3,12 @@
 use bascule_model::name::AccountId;
 
 use super::*;
-use crate::kind::Kind;
+use crate::kind::DocumentKind;
 use crate::{Policy, catalog};
 
 const HERE: &str = "arn:aws:events:us-east-1:000000000000";
 
-fn found(kind: Kind, text: &str, scope: Option<&Scope>) -> Vec<Finding> {
+fn found(kind: DocumentKind, text: &str, scope: Option<&Scope>) -> Vec<Finding> {
     // Every test input must be a valid policy.
     Policy::parse(kind, "p", text).unwrap_or_else(|why| panic!("{text}: {why}"));
     findings(text, scope)
@@ -20,8 +20,8 @@ fn statement(rest: &str) -> String {
 
 /// Asserts the findings for a `Deny` statement: code, location and part of the message.
 #[track_caller]
-fn check(rest: &str, expected: &[(Code, &str, &str)]) {
-    let found = found(Kind::Identity, &statement(rest), None);
+fn check(rest: &str, expected: &[(LintCode, &str, &str)]) {
+    let found = found(DocumentKind::Identity, &statement(rest), None);
     let places: Vec<_> = found.iter().map(|one| (one.code, one.place.strip_prefix("Statement[0].").unwrap())).collect();
     let wanted: Vec<_> = expected.iter().map(|(code, place, _)| (*code, *place)).collect();
     assert_eq!(places, wanted, "{rest}: {found:#?}");
@@ -32,7 +32,7 @@ fn check(rest: &str, expected: &[(Code, &str, &str)]) {
 
 #[test]
 fn actions_that_there_are_not_are_found() {
-    use Code::{ActionUnknown as Unknown, ServiceUnknown as Elsewhere};
+    use LintCode::{ActionUnknown as Unknown, ServiceUnknown as Elsewhere};
     for (action, code, part) in [
         ("events:PutEvent", Unknown, "so it denies nothing; did you mean `events:PutEvents`?"),
         ("events:PutEvnets", Unknown, "did you mean `events:PutEvents`?"),
@@ -79,7 +79,7 @@ fn actions_that_there_are_pass_in_any_case_and_with_any_wildcard() {
 
 #[test]
 fn arns_that_no_resource_can_have_are_found() {
-    use Code::{Blank, ResourceImpossible as Impossible, ServiceUnknown as Elsewhere};
+    use LintCode::{Blank, ResourceImpossible as Impossible, ServiceUnknown as Elsewhere};
     for (arn, code, part) in [
         (&*format!("{HERE}:event-bus/shop "), Blank, "it has trailing whitespace; remove it"),
         (&*format!("{HERE}:event-bus/shop\\n"), Blank, "trailing whitespace"),
@@ -109,7 +109,7 @@ fn arns_that_no_resource_can_have_are_found() {
         check(&format!(r#""Action":"*","NotResource":["{arn}"]"#), &[(code, "NotResource[0]", part)]);
     }
     let old = r#"{"Statement":{"Effect":"Allow","Action":"*","Resource":"arn:aws:sqs:us-east-1:000000000000:${aws:username}"}}"#;
-    let found = found(Kind::Identity, old, None);
+    let found = found(DocumentKind::Identity, old, None);
     assert!(found.len() == 1 && found[0].place == "Statement.Resource", "{found:?}");
     assert!(found[0].message.contains("variables require"), "{found:?}");
 }
@@ -143,7 +143,7 @@ fn arns_that_some_resource_can_have_pass() {
 
 #[test]
 fn actions_are_held_against_what_they_are_on() {
-    use Code::ActionNotOnResource as Apart;
+    use LintCode::ActionNotOnResource as Apart;
     let (bus, rule, queue) = (format!("{HERE}:event-bus/a"), format!("{HERE}:rule/a"), "arn:aws:sqs:*:*:a");
     for (actions, resources, expected) in [
         (r#"["events:PutEvents"]"#, format!(r#"["{bus}"]"#), &[][..]),
@@ -171,7 +171,7 @@ fn actions_are_held_against_what_they_are_on() {
         ),
         (r#"["events:ListEventBuses"]"#, r#"["*"]"#.to_owned(), &[]),
         // An unknown action is not also reported as a resource mismatch.
-        (r#"["events:PutEvent"]"#, format!(r#"["{rule}"]"#), &[(Code::ActionUnknown, "Action[0]", "")]),
+        (r#"["events:PutEvent"]"#, format!(r#"["{rule}"]"#), &[(LintCode::ActionUnknown, "Action[0]", "")]),
     ] {
         check(&format!(r#""Action":{actions},"Resource":{resources}"#), expected);
     }
@@ -180,8 +180,8 @@ fn actions_are_held_against_what_they_are_on() {
 
 #[test]
 fn conditions_in_vain_are_found() {
-    use Code::{Blank, KeyUnknown};
-    let with = |condition: &str, expected: &[(Code, &str, &str)]| {
+    use LintCode::{Blank, KeyUnknown};
+    let with = |condition: &str, expected: &[(LintCode, &str, &str)]| {
         check(&format!(r#""Action":"*","Resource":"*","Condition":{condition}"#), expected);
     };
     with(r#"{"StringEquals":{"events:source":"shop","AWS:PrincipalTag/team":["a","b c"],"aws:UserName":"x"}}"#, &[]);
@@ -214,23 +214,23 @@ fn a_cluster_says_where_its_resources_are() {
     for (region, expected) in [("us-east-1", 1), ("eu-west-1", 0), ("*", 0), ("eu-*", 0), ("us-*", 1)] {
         let arn = format!("arn:aws:events:{region}:000000000000:event-bus/a");
         let text = statement(&format!(r#""Action":"*","Resource":"{arn}""#));
-        let found = found(Kind::Identity, &text, Some(&scope));
+        let found = found(DocumentKind::Identity, &text, Some(&scope));
         assert_eq!(found.len(), expected, "{region}: {found:?}");
-        assert!(found.iter().all(|one| one.code == Code::ResourceElsewhere && one.code.is_note()));
+        assert!(found.iter().all(|one| one.code == LintCode::ResourceElsewhere && one.code.is_note()));
     }
     let iam = statement(r#""Action":"iam:*","Resource":"arn:aws:iam::000000000000:role/a""#);
-    assert_eq!(found(Kind::Identity, &iam, Some(&scope)), []);
+    assert_eq!(found(DocumentKind::Identity, &iam, Some(&scope)), []);
 }
 
 #[test]
 fn findings_are_bounded_and_nothing_is_said_of_what_is_no_policy() {
     let actions: Vec<_> = (0..200).map(|nth| format!(r#""events:Nothing{nth}""#)).collect();
     let text = statement(&format!(r#""Action":[{}],"Resource":"*""#, actions.join(",")));
-    assert_eq!(found(Kind::Identity, &text, None).len(), FINDINGS_LIMIT_COUNT);
+    assert_eq!(found(DocumentKind::Identity, &text, None).len(), FINDINGS_LIMIT_COUNT);
     for text in ["", "{", "[]", "{}", r#"{"Statement":7}"#, r#"{"Statement":[{"Action":{},"Resource":7}]}"#] {
         assert_eq!(findings(text, None), [], "{text}");
     }
     let long = format!("events:{}", "x".repeat(2_000));
-    let found = found(Kind::Identity, &statement(&format!(r#""Action":"{long}","Resource":"*""#)), None);
+    let found = found(DocumentKind::Identity, &statement(&format!(r#""Action":"{long}","Resource":"*""#)), None);
     assert!(found[0].message.len() < 300 && found[0].value.len() == REPEATED_VALUE_MAX_CHARS);
 }

@@ -9,9 +9,9 @@ use serde_json::json;
 use super::fixture::{policy, with_request};
 use crate::decide::{Layers, decide};
 use crate::decision::{Decision, Denial, Layer};
-use crate::explain::{Outcome, Unmet, Why, explain};
-use crate::index::Asked;
-use crate::kind::Kind;
+use crate::explain::{StatementResult, UnmetCondition, UnmetReason, explain};
+use crate::index::RequestHashes;
+use crate::kind::DocumentKind;
 use crate::limits::document_limit_chars;
 use crate::policy::Policy;
 
@@ -26,8 +26,9 @@ fn asked(identity: &[Arc<Policy>], context: &serde_json::Value) -> bool {
 
 #[test]
 fn row_1_an_allow_before_a_deny() {
-    let deny = policy(Kind::Identity, "deny", r#"{"Statement":{"Effect":"Deny","Action":"events:*","Resource":"*"}}"#);
-    let allow = policy(Kind::Identity, "allow", ALL);
+    let deny =
+        policy(DocumentKind::Identity, "deny", r#"{"Statement":{"Effect":"Deny","Action":"events:*","Resource":"*"}}"#);
+    let allow = policy(DocumentKind::Identity, "allow", ALL);
     assert!(asked(std::slice::from_ref(&allow), &json!({})));
     assert!(!asked(&[allow.clone(), deny.clone()], &json!({})));
     assert!(!asked(&[deny, allow], &json!({})));
@@ -36,7 +37,7 @@ fn row_1_an_allow_before_a_deny() {
 #[test]
 fn row_2_a_star_in_a_variable_value() {
     let text = r#"{"Version":"2012-10-17","Statement":{"Effect":"Allow","Action":"*","Resource":"arn:aws:events:us-east-1:111122223333:event-bus/${x:name}"}}"#;
-    let own = [policy(Kind::Identity, "own", text)];
+    let own = [policy(DocumentKind::Identity, "own", text)];
     assert!(asked(&own, &json!({"x:name": "orders"})));
     assert!(!asked(&own, &json!({"x:name": "*"})));
     assert!(!asked(&own, &json!({"x:name": "order?"})));
@@ -47,7 +48,7 @@ fn row_2_a_star_in_a_variable_value() {
 fn row_3_a_missing_key_under_a_negated_operator() {
     let text =
         r#"{"Statement":{"Effect":"Deny","Action":"*","Resource":"*","Condition":{"StringNotEquals":{"x:team":"a"}}}}"#;
-    let both = [policy(Kind::Identity, "all", ALL), policy(Kind::Identity, "deny", text)];
+    let both = [policy(DocumentKind::Identity, "all", ALL), policy(DocumentKind::Identity, "deny", text)];
     assert!(asked(&both, &json!({"x:team": "a"})));
     assert!(!asked(&both, &json!({})));
 }
@@ -63,16 +64,16 @@ fn row_19_hostile_json_is_refused_at_once() {
         "\u{FEFF}{}".to_owned(),
         format!("\"{}", "\\ud800".repeat(10_000)),
     ] {
-        assert!(Policy::parse(Kind::Resource, "p", &text).is_err(), "{}", &text[..8]);
+        assert!(Policy::parse(DocumentKind::Resource, "p", &text).is_err(), "{}", &text[..8]);
     }
 }
 
 #[test]
 fn row_33_too_large_and_unknown_is_refused() {
     let many = vec![r#"{"Effect":"Allow","Principal":"*","Action":"*","Resource":"*"}"#; 10_000].join(",");
-    assert!(Policy::parse(Kind::Resource, "p", &format!("{{\"Statement\":[{many}]}}")).is_err());
+    assert!(Policy::parse(DocumentKind::Resource, "p", &format!("{{\"Statement\":[{many}]}}")).is_err());
     let text = r#"{"Statement":{"Effect":"Allow","Action":"*","Resource":"*","Condition":{"StringIsh":{"a:b":"c"}}}}"#;
-    assert!(Policy::parse(Kind::Identity, "p", text).is_err());
+    assert!(Policy::parse(DocumentKind::Identity, "p", text).is_err());
 }
 
 #[test]
@@ -84,7 +85,7 @@ fn row_20_long_values_are_not_copied_without_end() {
         let text = format!(
             r#"{{"Version":"2012-10-17","Statement":{{"Effect":"Deny","Action":"*","Resource":"*","Condition":{{"{operator}":{{"x:key":[{values}]}}}}}}}}"#
         );
-        let deny = policy(Kind::Identity, "deny", &text);
+        let deny = policy(DocumentKind::Identity, "deny", &text);
         let began = Instant::now();
         for value in [&long, &other] {
             assert!(!asked(&vec![deny.clone(); 20], &json!({"x:key": value, "x:long": long})));
@@ -95,8 +96,8 @@ fn row_20_long_values_are_not_copied_without_end() {
 
 #[test]
 fn a_policy_that_cannot_be_read_or_stands_wrongly_denies() {
-    let all = policy(Kind::Identity, "all", ALL);
-    let lost = Arc::new(Policy::unreadable(Kind::Identity, "lost"));
+    let all = policy(DocumentKind::Identity, "all", ALL);
+    let lost = Arc::new(Policy::unreadable(DocumentKind::Identity, "lost"));
     let resource = [all.clone()];
     let identity = [all.clone(), lost];
     let rows = [
@@ -118,7 +119,7 @@ fn a_policy_that_cannot_be_read_or_stands_wrongly_denies() {
 fn keys_that_contradict_themselves_are_unclear() {
     let text =
         r#"{"Statement":{"Effect":"Allow","Action":"*","Resource":"*","Condition":{"StringEquals":{"x:team":"a"}}}}"#;
-    let own = [policy(Kind::Identity, "own", text)];
+    let own = [policy(DocumentKind::Identity, "own", text)];
     assert!(asked(&own, &json!({"x:team": "a"})));
     assert!(!asked(&own, &json!({"x:team": "a", "X:Team": "b"})));
     assert!(!asked(&own, &json!({"x:team": "a", "X:Team": "a"})));
@@ -127,7 +128,7 @@ fn keys_that_contradict_themselves_are_unclear() {
 #[test]
 fn tags_whose_keys_differ_in_case_alone_are_unclear() {
     let text = r#"{"Statement":{"Effect":"Allow","Action":"*","Resource":"*","Condition":{"StringEquals":{"aws:PrincipalTag/Team":"a"}}}}"#;
-    let own = [policy(Kind::Identity, "own", text)];
+    let own = [policy(DocumentKind::Identity, "own", text)];
     for (tags, expected) in [(&[("team", "a")][..], true), (&[("team", "a"), ("Team", "b")][..], false)] {
         with_request("user", "events:PutEvents", BUS, &json!({}), |request| {
             let mut request = *request;
@@ -144,7 +145,7 @@ fn of_several_resource_policies_the_most_direct_counts() {
         let text = format!(
             r#"{{"Statement":{{"Effect":"Allow","Principal":{{"AWS":"{principal}"}},"Action":"*","Resource":"*"}}}}"#
         );
-        policy(Kind::Resource, principal, &text)
+        policy(DocumentKind::Resource, principal, &text)
     };
     let both = [of("111122223333"), of("arn:aws:iam::111122223333:user/team/Bob")];
     with_request("user", "events:PutEvents", BUS, &json!({}), |request| {
@@ -154,7 +155,7 @@ fn of_several_resource_policies_the_most_direct_counts() {
         assert_eq!(asked(&both), expected);
     });
     // Of two equally direct allows, the first is reported.
-    let two = ["first", "second"].map(|name| policy(Kind::Identity, name, ALL));
+    let two = ["first", "second"].map(|name| policy(DocumentKind::Identity, name, ALL));
     with_request("user", "events:PutEvents", BUS, &json!({}), |request| {
         let decision = decide(request, &Layers { identity: &two, ..Layers::default() });
         assert_eq!(decision.to_string(), "allowed by statement `All` of identity policy `first`");
@@ -168,7 +169,7 @@ fn decisions_and_explanations_name_the_statement() {
         {"Effect":"Allow","Action":"events:PutEvents","Resource":"arn:aws:events:us-east-1:111122223333:event-bus/other"},
         {"Effect":"Allow","Action":"events:PutRule","Resource":"*"},
         {"Effect":"Deny","Action":"events:*","Resource":"*","Condition":{"NumericLessThan":{"x:n":"1"}}}]}"#;
-    let identity = [policy(Kind::Identity, "shop", text)];
+    let identity = [policy(DocumentKind::Identity, "shop", text)];
     let layers = Layers { identity: &identity, ..Layers::default() };
     let rows = [
         (json!({"events:source": "shop", "x:team": "a"}), "allowed by statement `Publish` of identity policy `shop`"),
@@ -186,11 +187,14 @@ fn decisions_and_explanations_name_the_statement() {
     }
     with_request("user", "events:PutEvents", BUS, &json!({"events:source": "shop", "x:n": "no"}), |request| {
         let explanation = explain(request, &layers);
-        let unmet = |key, why| Outcome::Conditions(vec![Unmet { key, why }]);
-        let outcomes: Vec<(usize, Outcome<'_>)> =
+        let unmet = |key, why| StatementResult::Conditions(vec![UnmetCondition { key, why }]);
+        let outcomes: Vec<(usize, StatementResult<'_>)> =
             explanation.statements.iter().map(|one| (one.source.statement, one.outcome.clone())).collect();
-        let expected =
-            [(0, unmet("x:team", Why::Missing)), (1, Outcome::OtherResources), (3, unmet("x:n", Why::Unclear))];
+        let expected = [
+            (0, unmet("x:team", UnmetReason::Missing)),
+            (1, StatementResult::OtherResources),
+            (3, unmet("x:n", UnmetReason::Indeterminate)),
+        ];
         assert_eq!(outcomes, expected);
         assert_eq!(explanation.missing_keys(), ["x:team"]);
     });
@@ -206,7 +210,7 @@ fn explanations_say_whom_a_statement_is_about() {
         };
         let text =
             format!(r#"{{"Statement":{{"Effect":"Allow","Principal":{principal},"Action":"*","Resource":"*"}}}}"#);
-        policy(Kind::Resource, "p", &text)
+        policy(DocumentKind::Resource, "p", &text)
     };
     let rows = [
         ("user", "444455556666", false),
@@ -229,7 +233,7 @@ fn explanations_say_whom_a_statement_is_about() {
         let resource = [of(principal)];
         with_request(caller, "events:PutEvents", BUS, &json!({}), |request| {
             let found = explain(request, &Layers { resource: &resource, ..Layers::default() });
-            let expected = if about { Outcome::Applies } else { Outcome::OtherPrincipals };
+            let expected = if about { StatementResult::Applies } else { StatementResult::OtherPrincipals };
             assert_eq!(found.statements[0].outcome, expected, "{caller} {principal}");
         });
     }
@@ -242,13 +246,18 @@ fn explanations_say_what_cannot_be_compared() {
         {"Effect":"Allow","Action":"*","NotResource":"arn:aws:events:us-east-1:111122223333:event-bus/${x:none}","Condition":{"Bool":{"x:a":"true"}}},
         {"Effect":"Allow","Action":"*","NotResource":"arn:aws:events:us-east-1:111122223333:event-bus/${x:none}","Condition":{"Bool":{"x:b":"true"}}},
         {"Effect":"Allow","Action":"*","Resource":"*","Condition":{"Bool":{"x:a":"true"}}}]}"#;
-    let identity = [policy(Kind::Identity, "p", text)];
+    let identity = [policy(DocumentKind::Identity, "p", text)];
     let layers = Layers { identity: &identity, ..Layers::default() };
     with_request("user", "events:PutEvents", BUS, &json!({"x:a": "maybe", "x:b": "false"}), |request| {
         let explanation = explain(request, &layers);
-        let found: Vec<&Outcome<'_>> = explanation.statements.iter().map(|one| &one.outcome).collect();
-        let unmet = |key, why| Outcome::Conditions(vec![Unmet { key, why }]);
-        let expected = [Outcome::Unclear, Outcome::Unclear, unmet("x:b", Why::Other), unmet("x:a", Why::Unclear)];
+        let found: Vec<&StatementResult<'_>> = explanation.statements.iter().map(|one| &one.outcome).collect();
+        let unmet = |key, why| StatementResult::Conditions(vec![UnmetCondition { key, why }]);
+        let expected = [
+            StatementResult::Indeterminate,
+            StatementResult::Indeterminate,
+            unmet("x:b", UnmetReason::Mismatch),
+            unmet("x:a", UnmetReason::Indeterminate),
+        ];
         assert_eq!(found, expected.iter().collect::<Vec<_>>());
     });
 }
@@ -266,7 +275,7 @@ fn bus_policy(count: u64) -> Arc<Policy> {
     }
     statements.pop();
     let text = format!(r#"{{"Version":"2012-10-17","Statement":[{statements}]}}"#);
-    Arc::new(Policy::parse_within(Kind::Resource, "bus", &text, usize::MAX).unwrap())
+    Arc::new(Policy::parse_within(DocumentKind::Resource, "bus", &text, usize::MAX).unwrap())
 }
 
 #[test]
@@ -274,7 +283,7 @@ fn a_thousand_statements_are_not_looked_at() {
     for count in [10, 1_000] {
         let policy = bus_policy(count);
         with_request("user", "events:putevents", BUS, &json!({"events:source": "shop"}), |request| {
-            let candidates: Vec<usize> = policy.candidates(&Asked::of(request)).collect();
+            let candidates: Vec<usize> = policy.candidates(&RequestHashes::of(request)).collect();
             assert_eq!(candidates, [policy.statements().len() - 1]);
             let resource = [policy.clone()];
             let decision = decide(request, &Layers { resource: &resource, ..Layers::default() });
@@ -284,7 +293,7 @@ fn a_thousand_statements_are_not_looked_at() {
 }
 
 /// Builds a policy that repeats `pattern` as often as the size limit allows.
-fn listing(kind: Kind, effect: &str, pattern: &str) -> Arc<Policy> {
+fn listing(kind: DocumentKind, effect: &str, pattern: &str) -> Arc<Policy> {
     let count = document_limit_chars(kind) / (pattern.len() + 3) - 1;
     let all = vec![format!("\"{pattern}\""); count.max(1)].join(",");
     let text =
@@ -294,7 +303,7 @@ fn listing(kind: Kind, effect: &str, pattern: &str) -> Arc<Policy> {
 
 #[test]
 fn row_20_work_without_end_is_refused() {
-    let all = policy(Kind::Identity, "all", ALL);
+    let all = policy(DocumentKind::Identity, "all", ALL);
     let long = format!("{BUS}{}", "a".repeat(1_980));
     let hostile = [500, 250, 125, 0].map(|count| format!("arn:*:*:*:*:*{}?z*", "a?".repeat(count)));
     for (pattern, arn, unclear) in
@@ -303,7 +312,7 @@ fn row_20_work_without_end_is_refused() {
         let decided = |effects: &[&str]| {
             let mut identity = vec![all.clone()];
             for effect in effects {
-                identity.extend(vec![listing(Kind::Identity, effect, pattern); 10]);
+                identity.extend(vec![listing(DocumentKind::Identity, effect, pattern); 10]);
             }
             with_request("user", "events:PutEvents", arn, &json!({}), |request| {
                 let layers = Layers { identity: &identity, ..Layers::default() };

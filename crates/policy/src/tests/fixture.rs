@@ -6,17 +6,17 @@ use bascule_model::name::AccountId;
 use bascule_model::time::Millis;
 use serde_json::Value as Json;
 
-use crate::kind::Kind;
+use crate::kind::DocumentKind;
 use crate::policy::Policy;
-use crate::request::{Entry, Membership, Principal, PrincipalKind, Request, Resource, Tag, Value, Values};
+use crate::request::{ContextPair, OrgMembership, Principal, PrincipalKind, Request, Resource, Tag, Value, Values};
 
 /// The caller's default account.
 pub const HOME: &str = "111122223333";
 /// 2026-11-23T09:30:00Z.
 pub const NOW: Millis = Millis(1_795_426_200_000);
-const ORG: Membership<'_> =
-    Membership { id: "o-a1b2c3d4e5", path: "o-a1b2c3d4e5/r-ab12/ou-ab12-11111111/ou-ab12-22222222/" };
-const OTHER_ORG: Membership<'_> = Membership { id: "o-f6g7h8i9j0", path: "o-f6g7h8i9j0/r-cd34/" };
+const ORG: OrgMembership<'_> =
+    OrgMembership { id: "o-a1b2c3d4e5", path: "o-a1b2c3d4e5/r-ab12/ou-ab12-11111111/ou-ab12-22222222/" };
+const OTHER_ORG: OrgMembership<'_> = OrgMembership { id: "o-f6g7h8i9j0", path: "o-f6g7h8i9j0/r-cd34/" };
 const PRINCIPAL_TAGS: &[Tag<'_>] = &[("department", "payments"), ("bus", "orders"), ("stage", "prod")];
 const RESOURCE_TAGS: &[Tag<'_>] = &[("stage", "prod")];
 const REQUEST_TAGS: &[Tag<'_>] = &[("stage", "prod"), ("owner", "Bob")];
@@ -82,7 +82,7 @@ pub fn with_request<T>(
         Json::Array(_) => Values::Many(list),
         _ => Values::One(Value::Text("")),
     };
-    let entries: Vec<Entry<'_>> = context
+    let entries: Vec<ContextPair<'_>> = context
         .iter()
         .zip(&lists)
         .map(|((key, json), list)| match json {
@@ -103,7 +103,7 @@ pub fn with_request<T>(
 }
 
 /// Parses a policy that is expected to be valid.
-pub fn policy(kind: Kind, name: &str, text: &str) -> Arc<Policy> {
+pub fn policy(kind: DocumentKind, name: &str, text: &str) -> Arc<Policy> {
     match Policy::parse(kind, name, text) {
         Ok(policy) => Arc::new(policy),
         Err(refusal) => panic!("{text}: {refusal}"),

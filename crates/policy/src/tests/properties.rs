@@ -8,14 +8,14 @@ use serde_json::{Value as Json, json};
 
 use super::fixture::{policy, with_request};
 use super::naive::{self, Context, Names};
-use crate::decide::{Consent, Layers, Level, decide};
+use crate::decide::{Consent, ControlLevel, Layers, decide};
 use crate::decision::{Decision, Denial};
 use crate::explain::explain;
-use crate::kind::{Kind, Version};
-use crate::meter::Metered;
+use crate::kind::{DocumentKind, LanguageVersion};
+use crate::meter::MeteredRequest;
 use crate::piece::Case;
 use crate::policy::Policy;
-use crate::template::{Fit, Template, Wildcards};
+use crate::template::{PolicyTemplate, TemplateMatch, Wildcards};
 
 const SEED_ENV: &str = "BASCULE_SEED";
 const CASES_ENV: &str = "BASCULE_POLICY_CASES_PERCENT";
@@ -27,9 +27,9 @@ fn count(all: usize) -> usize {
 }
 
 /// SplitMix64.
-struct Chance(u64);
+struct SplitMix(u64);
 
-impl Chance {
+impl SplitMix {
     /// Seeds from `BASCULE_SEED` or a fixed default, and prints the seed so that failures can be reproduced.
     fn of(test: &str) -> Self {
         let seed = std::env::var(SEED_ENV).ok().and_then(|text| text.parse().ok()).unwrap_or(20_261_123);
@@ -74,18 +74,18 @@ impl Chance {
 
 #[test]
 fn globs_agree() {
-    let mut chance = Chance::of("policy::globs_agree");
+    let mut rng = SplitMix::of("policy::globs_agree");
     let (mut yes, mut no) = (0, 0);
     let cases = count(60_000);
     for _ in 0..cases {
-        let pattern = chance.word(&['a', 'b', 'ä', '*', '*', '?'], 9);
-        let value = chance.word(&['a', 'b', 'ä', '*'], 9);
+        let pattern = rng.word(&['a', 'b', 'ä', '*', '*', '?'], 9);
+        let value = rng.word(&['a', 'b', 'ä', '*'], 9);
         let expected = naive::glob(&pattern, &value);
-        let template = Template::read(&pattern, Version::V2012, Wildcards::Count).unwrap();
+        let template = PolicyTemplate::read(&pattern, LanguageVersion::V2012, Wildcards::Active).unwrap();
         let found = with_request("user", "a:b", "*", &json!({}), |request| {
-            template.fits(&value, Case::Sensitive, &Metered::of(request, false))
+            template.matches(&value, Case::Sensitive, &MeteredRequest::of(request, false))
         });
-        assert_eq!(found, if expected { Fit::Yes } else { Fit::No }, "`{pattern}` on `{value}`");
+        assert_eq!(found, if expected { TemplateMatch::Yes } else { TemplateMatch::No }, "`{pattern}` on `{value}`");
         *(if expected { &mut yes } else { &mut no }) += 1;
     }
     assert!(yes * 12 > cases && no * 12 > cases, "{yes} {no}");
@@ -154,20 +154,20 @@ const KINDS: [(&[&str], &[&str], &[&str]); 7] = [
     (&["Null"], &["true", "false"], &["", "x"]),
 ];
 
-fn operator(chance: &mut Chance, base: &str) -> String {
+fn operator(rng: &mut SplitMix, base: &str) -> String {
     if base == "Null" {
         return base.to_owned();
     }
-    let set = chance.pick(&["", "", "ForAllValues:", "ForAnyValue:"]);
-    let if_exists = chance.pick(&["", "", "IfExists"]);
+    let set = rng.pick(&["", "", "ForAllValues:", "ForAnyValue:"]);
+    let if_exists = rng.pick(&["", "", "IfExists"]);
     format!("{set}{base}{if_exists}")
 }
 
-fn found(chance: &mut Chance, values: &[&str]) -> Option<Json> {
-    match chance.below(6) {
+fn found(rng: &mut SplitMix, values: &[&str]) -> Option<Json> {
+    match rng.below(6) {
         0 => None,
-        1 => Some(Json::Array((0..chance.below(4)).map(|_| json!(chance.pick(values))).collect())),
-        _ => Some(json!(chance.pick(values))),
+        1 => Some(Json::Array((0..rng.below(4)).map(|_| json!(rng.pick(values))).collect())),
+        _ => Some(json!(rng.pick(values))),
     }
 }
 
@@ -181,25 +181,29 @@ fn naive_context(context: &Json) -> Context {
 
 #[test]
 fn conditions_agree() {
-    let mut chance = Chance::of("policy::conditions_agree");
+    let mut rng = SplitMix::of("policy::conditions_agree");
     let (mut yes, mut no, mut unclear) = (0, 0, 0);
     let cases = count(20_000);
     for _ in 0..cases {
-        let (names, operands, values) = chance.pick(&KINDS);
-        let base = chance.pick(names);
-        let operator = operator(&mut chance, base);
-        let wanted = chance.some(operands);
+        let (names, operands, values) = rng.pick(&KINDS);
+        let base = rng.pick(names);
+        let operator = operator(&mut rng, base);
+        let wanted = rng.some(operands);
         let mut context = json!({});
-        if let Some(value) = found(&mut chance, values) {
+        if let Some(value) = found(&mut rng, values) {
             context["x:key"] = value;
         }
-        if let Some(value) = found(&mut chance, &["Bob", "*", "q?"]) {
+        if let Some(value) = found(&mut rng, &["Bob", "*", "q?"]) {
             context["x:one"] = value;
         }
         let expected = naive::condition(&operator, "x:key", &wanted, &naive_context(&context));
         let statement = |effect| json!({"Effect": effect, "Action": "*", "Resource": "*", "Condition": {&operator: {"X:Key": wanted}}});
         let parsed = |effect| {
-            policy(Kind::Identity, "p", &json!({"Version": "2012-10-17", "Statement": [statement(effect)]}).to_string())
+            policy(
+                DocumentKind::Identity,
+                "p",
+                &json!({"Version": "2012-10-17", "Statement": [statement(effect)]}).to_string(),
+            )
         };
         let (allow, deny) = ([parsed("Allow")], [parsed("Deny")]);
         with_request("user", "a:b", "*", &context, |request| {
@@ -240,33 +244,33 @@ const PRINCIPALS: &[&str] = &[
     "arn:aws:iam::444455556666:role/Ship",
 ];
 
-fn statement(chance: &mut Chance, principals: Option<&[&str]>, deny_one_in: usize) -> Json {
-    let effect = if chance.one_in(deny_one_in) { "Deny" } else { "Allow" };
+fn statement(rng: &mut SplitMix, principals: Option<&[&str]>, deny_one_in: usize) -> Json {
+    let effect = if rng.one_in(deny_one_in) { "Deny" } else { "Allow" };
     let mut statement = json!({"Effect": effect});
-    let element = if chance.one_in(6) { "NotAction" } else { "Action" };
-    statement[element] = chance.some(ACTIONS);
-    let element = if chance.one_in(8) { "NotResource" } else { "Resource" };
-    statement[element] = chance.some(RESOURCES);
+    let element = if rng.one_in(6) { "NotAction" } else { "Action" };
+    statement[element] = rng.some(ACTIONS);
+    let element = if rng.one_in(8) { "NotResource" } else { "Resource" };
+    statement[element] = rng.some(RESOURCES);
     if let Some(principals) = principals {
-        statement["Principal"] = match chance.below(4) {
+        statement["Principal"] = match rng.below(4) {
             0 if principals.len() > 1 => json!({"Service": "events.amazonaws.com"}),
             _ if principals.len() == 1 => json!("*"),
-            _ => json!({"AWS": chance.some(principals)}),
+            _ => json!({"AWS": rng.some(principals)}),
         };
     }
-    if chance.one_in(3) {
-        let (names, operands, _) = chance.pick(&KINDS);
-        let base = chance.pick(names);
-        let operator = operator(chance, base);
-        statement["Condition"] = json!({operator: {"x:key": chance.some(operands)}});
+    if rng.one_in(3) {
+        let (names, operands, _) = rng.pick(&KINDS);
+        let base = rng.pick(names);
+        let operator = operator(rng, base);
+        statement["Condition"] = json!({operator: {"x:key": rng.some(operands)}});
     }
     statement
 }
 
-fn document(chance: &mut Chance, principals: Option<&[&str]>, full_one_in: usize, deny_one_in: usize) -> Json {
-    let count = 1 + chance.below(3);
-    let mut statements: Vec<Json> = (0..count).map(|_| statement(chance, principals, deny_one_in)).collect();
-    if chance.one_in(full_one_in) {
+fn document(rng: &mut SplitMix, principals: Option<&[&str]>, full_one_in: usize, deny_one_in: usize) -> Json {
+    let count = 1 + rng.below(3);
+    let mut statements: Vec<Json> = (0..count).map(|_| statement(rng, principals, deny_one_in)).collect();
+    if rng.one_in(full_one_in) {
         let mut full = json!({"Effect": "Allow", "Action": "*", "Resource": "*"});
         if principals.is_some() {
             full["Principal"] = json!("*");
@@ -288,9 +292,9 @@ struct Documents {
 }
 
 impl Documents {
-    fn random(chance: &mut Chance, caller: &str) -> Self {
+    fn random(rng: &mut SplitMix, caller: &str) -> Self {
         let deny = 11;
-        let mut rcps: Vec<Json> = (0..chance.below(2)).map(|_| document(chance, Some(&["*"]), 1, 1)).collect();
+        let mut rcps: Vec<Json> = (0..rng.below(2)).map(|_| document(rng, Some(&["*"]), 1, 1)).collect();
         for rcp in &mut rcps {
             // A customer's resource control policy has only `Deny` statements and no `NotAction`.
             for statement in rcp["Statement"].as_array_mut().unwrap() {
@@ -300,16 +304,15 @@ impl Documents {
             }
         }
         let foreign = caller.starts_with("other") || caller == "events";
-        let resource =
-            (foreign && !chance.one_in(5) || chance.one_in(2)).then(|| document(chance, Some(PRINCIPALS), 4, deny));
+        let resource = (foreign && !rng.one_in(5) || rng.one_in(2)).then(|| document(rng, Some(PRINCIPALS), 4, deny));
         Self {
-            scps: (0..chance.below(3)).map(|_| document(chance, None, 2, 14)).collect(),
-            rcps: if chance.one_in(3) { rcps } else { Vec::new() },
+            scps: (0..rng.below(3)).map(|_| document(rng, None, 2, 14)).collect(),
+            rcps: if rng.one_in(3) { rcps } else { Vec::new() },
             resource,
-            consent: if chance.one_in(4) { Consent::Explicit } else { Consent::Either },
-            identity: (!chance.one_in(5)).then(|| document(chance, None, 2, deny)),
-            boundary: chance.one_in(4).then(|| document(chance, None, 2, deny)),
-            session: (caller.ends_with("session") && chance.one_in(2)).then(|| document(chance, None, 2, deny)),
+            consent: if rng.one_in(4) { Consent::Explicit } else { Consent::Either },
+            identity: (!rng.one_in(5)).then(|| document(rng, None, 2, deny)),
+            boundary: rng.one_in(4).then(|| document(rng, None, 2, deny)),
+            session: (caller.ends_with("session") && rng.one_in(2)).then(|| document(rng, None, 2, deny)),
         }
     }
 
@@ -369,19 +372,19 @@ fn names(caller: &str) -> Names {
 
 #[test]
 fn decisions_agree() {
-    let mut chance = Chance::of("policy::decisions_agree");
+    let mut rng = SplitMix::of("policy::decisions_agree");
     let (mut allowed, mut denied) = (0, 0);
     let cases = count(12_000);
     for _ in 0..cases {
         let caller =
-            *chance.pick(&["user", "user", "session", "session", "root", "other-user", "other-session", "events"]);
-        let documents = Documents::random(&mut chance, caller);
-        let arn = format!("{BUSES}{}", chance.pick(&["orders", "orders", "other"]));
+            *rng.pick(&["user", "user", "session", "session", "root", "other-user", "other-session", "events"]);
+        let documents = Documents::random(&mut rng, caller);
+        let arn = format!("{BUSES}{}", rng.pick(&["orders", "orders", "other"]));
         let mut context = json!({});
-        if let Some(value) = found(&mut chance, chance_values()) {
+        if let Some(value) = found(&mut rng, chance_values()) {
             context["x:key"] = value;
         }
-        if let Some(value) = found(&mut chance, &["orders", "*"]) {
+        if let Some(value) = found(&mut rng, &["orders", "*"]) {
             context["x:one"] = value;
         }
         let mut seen: Context = naive_context(&context);
@@ -391,14 +394,15 @@ fn decisions_agree() {
         }
         let expected = documents.naive(caller, &names(caller), &arn, &seen);
         let one = |kind, document: &Option<Json>| document.as_ref().map(|json| policy(kind, "p", &json.to_string()));
-        let levels = |kind, all: &[Json]| -> Vec<Level> {
-            all.iter().map(|json| -> Level { Box::new([policy(kind, "p", &json.to_string())]) }).collect()
+        let levels = |kind, all: &[Json]| -> Vec<ControlLevel> {
+            all.iter().map(|json| -> ControlLevel { Box::new([policy(kind, "p", &json.to_string())]) }).collect()
         };
-        let (scps, rcps) = (levels(Kind::Scp, &documents.scps), levels(Kind::Rcp, &documents.rcps));
-        let resource: Vec<Arc<Policy>> = one(Kind::Resource, &documents.resource).into_iter().collect();
-        let identity: Vec<Arc<Policy>> = one(Kind::Identity, &documents.identity).into_iter().collect();
-        let boundary = one(Kind::Boundary, &documents.boundary);
-        let session: Option<Vec<Arc<Policy>>> = one(Kind::Session, &documents.session).map(|policy| vec![policy]);
+        let (scps, rcps) = (levels(DocumentKind::Scp, &documents.scps), levels(DocumentKind::Rcp, &documents.rcps));
+        let resource: Vec<Arc<Policy>> = one(DocumentKind::Resource, &documents.resource).into_iter().collect();
+        let identity: Vec<Arc<Policy>> = one(DocumentKind::Identity, &documents.identity).into_iter().collect();
+        let boundary = one(DocumentKind::Boundary, &documents.boundary);
+        let session: Option<Vec<Arc<Policy>>> =
+            one(DocumentKind::Session, &documents.session).map(|policy| vec![policy]);
         let layers = Layers {
             scps: &scps,
             rcps: &rcps,
@@ -410,7 +414,7 @@ fn decisions_agree() {
         };
         with_request(caller, "events:PutEvents", &arn, &context, |request| {
             let decision = decide(request, &layers);
-            let denies = matches!(decision, Decision::Denied(Denial::Explicit(_) | Denial::Unclear(_)));
+            let denies = matches!(decision, Decision::Denied(Denial::Explicit(_) | Denial::Indeterminate(_)));
             assert_eq!(
                 (decision.is_allowed(), denies),
                 expected,
@@ -443,25 +447,25 @@ fn chance_values() -> &'static [&'static str] {
 
 #[test]
 fn any_text_is_answered() {
-    let mut chance = Chance::of("policy::any_text_is_answered");
+    let mut rng = SplitMix::of("policy::any_text_is_answered");
     let start = r#"{"Version":"2012-10-17","Statement":[{"Sid":"a","Effect":"Allow","Principal":{"AWS":"*"},"Action":["events:*"],"Resource":"arn:aws:events::111122223333:${aws:username, 'x'}","Condition":{"StringLike":{"a:b":["\u00e4*",1.5,true]},"DateLessThan":{"a:c":"2026-01-01T00:00:00Z"}}}]}"#;
     let letters: Vec<char> = start.chars().chain("\u{0}\u{FEFF}ä\\eE+-".chars()).collect();
     for _ in 0..count(10_000) {
         let mut text: Vec<char> = start.chars().collect();
-        for _ in 0..=chance.below(4) {
-            let at = chance.below(text.len());
-            match chance.below(3) {
+        for _ in 0..=rng.below(4) {
+            let at = rng.below(text.len());
+            match rng.below(3) {
                 0 => drop(text.remove(at)),
-                1 => text.insert(at, *chance.pick(&letters)),
-                _ => text[at] = *chance.pick(&letters),
+                1 => text.insert(at, *rng.pick(&letters)),
+                _ => text[at] = *rng.pick(&letters),
             }
         }
         let text: String = text.into_iter().collect();
-        for kind in [Kind::Identity, Kind::Resource] {
+        for kind in [DocumentKind::Identity, DocumentKind::Resource] {
             let Ok(policy) = Policy::parse(kind, "p", &text) else { continue };
             let all = [Arc::new(policy)];
             let layers = match kind {
-                Kind::Identity => Layers { identity: &all, ..Layers::default() },
+                DocumentKind::Identity => Layers { identity: &all, ..Layers::default() },
                 _ => Layers { resource: &all, ..Layers::default() },
             };
             with_request(
@@ -488,22 +492,22 @@ fn the_worst_glob_ends_soon() {
         format!("*{}b*", "a?".repeat(1_022)),
         format!("*{}b*", "a?".repeat(511)),
     ] {
-        let template = Template::read(&pattern, Version::V2012, Wildcards::Count).unwrap();
+        let template = PolicyTemplate::read(&pattern, LanguageVersion::V2012, Wildcards::Active).unwrap();
         for case in [Case::Sensitive, Case::Ignored] {
             let began = Instant::now();
             let fit = with_request("user", "a:b", "*", &json!({}), |request| {
-                template.fits(&value, case, &Metered::of(request, false))
+                template.matches(&value, case, &MeteredRequest::of(request, false))
             });
             let took = began.elapsed();
-            assert!(matches!(fit, Fit::Yes | Fit::No));
+            assert!(matches!(fit, TemplateMatch::Yes | TemplateMatch::No));
             // The target is 10 ms in a release build; this bound allows for a debug build on a busy machine.
             assert!(took < Duration::from_millis(1_000), "{took:?}");
         }
     }
-    let template = Template::read("*b", Version::V2012, Wildcards::Count).unwrap();
+    let template = PolicyTemplate::read("*b", LanguageVersion::V2012, Wildcards::Active).unwrap();
     let long = "a".repeat(2_049);
     let fit = with_request("user", "a:b", "*", &json!({}), |request| {
-        template.fits(&long, Case::Sensitive, &Metered::of(request, false))
+        template.matches(&long, Case::Sensitive, &MeteredRequest::of(request, false))
     });
-    assert_eq!(fit, Fit::Unclear);
+    assert_eq!(fit, TemplateMatch::Indeterminate);
 }

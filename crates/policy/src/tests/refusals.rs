@@ -1,20 +1,20 @@
 //! Tests policy validation errors, their messages, and the valid boundary cases.
 
 use super::fixture::table;
-use crate::error::Invalid;
-use crate::kind::Kind;
+use crate::error::InvalidPolicy;
+use crate::kind::DocumentKind;
 use crate::limits::{STATEMENTS_LIMIT_COUNT, document_limit_chars};
 use crate::policy::Policy;
 
-fn kind(word: &str) -> Kind {
+fn kind(word: &str) -> DocumentKind {
     match word {
-        "identity" => Kind::Identity,
-        "resource" => Kind::Resource,
-        "trust" => Kind::Trust,
-        "scp" => Kind::Scp,
-        "rcp" => Kind::Rcp,
-        "boundary" => Kind::Boundary,
-        "session" => Kind::Session,
+        "identity" => DocumentKind::Identity,
+        "resource" => DocumentKind::Resource,
+        "trust" => DocumentKind::Trust,
+        "scp" => DocumentKind::Scp,
+        "rcp" => DocumentKind::Rcp,
+        "boundary" => DocumentKind::Boundary,
+        "session" => DocumentKind::Session,
         other => panic!("`{other}` is no kind"),
     }
 }
@@ -37,10 +37,10 @@ fn refusals_name_place_value_and_limit() {
 }
 
 /// A policy of the kind with `chars` characters, none of them white space.
-fn of_size(kind: Kind, chars: usize) -> String {
+fn of_size(kind: DocumentKind, chars: usize) -> String {
     let (principal, resource, action) = match kind {
-        Kind::Trust => (r#""Principal":"*","#, "", "sts:AssumeRole"),
-        Kind::Resource | Kind::Rcp => (r#""Principal":"*","#, r#","Resource":"*""#, "events:*"),
+        DocumentKind::Trust => (r#""Principal":"*","#, "", "sts:AssumeRole"),
+        DocumentKind::Resource | DocumentKind::Rcp => (r#""Principal":"*","#, r#","Resource":"*""#, "events:*"),
         _ => ("", r#","Resource":"*""#, "events:*"),
     };
     let of = |values: &str| {
@@ -58,36 +58,42 @@ fn of_size(kind: Kind, chars: usize) -> String {
 
 #[test]
 fn documents_have_their_size() {
-    for kind in Kind::ALL {
+    for kind in DocumentKind::ALL {
         let limit = document_limit_chars(kind);
         let (edge, above) = (of_size(kind, limit), of_size(kind, limit + 1));
         assert_eq!(edge.len(), limit);
         assert!(Policy::parse(kind, "p", &edge).is_ok(), "{kind}");
-        let refused = |found| Some(Invalid::Large { kind, found, unit: "characters", limit });
+        let refused = |found| Some(InvalidPolicy::TooLarge { kind, found, unit: "characters", limit });
         assert_eq!(Policy::parse(kind, "p", &above).err(), refused(limit + 1), "{kind}");
         assert!(Policy::parse_within(kind, "p", &above, limit + 1).is_ok(), "{kind}");
         // Whitespace outside strings counts only in control policies.
         let spaced = edge.replacen(',', " ,\n\t\r", 1);
-        let counts = matches!(kind, Kind::Scp | Kind::Rcp);
+        let counts = matches!(kind, DocumentKind::Scp | DocumentKind::Rcp);
         assert_eq!(Policy::parse(kind, "p", &spaced).err(), refused(limit + 4).filter(|_| counts), "{kind}");
         let inside = edge.replacen("vv", "v ", 1);
         assert!(Policy::parse(kind, "p", &inside).is_ok(), "{kind}");
         assert_eq!(Policy::parse(kind, "p", &inside.replacen("v ", "v  ", 1)).err(), refused(limit + 1), "{kind}");
     }
     let spaces = " ".repeat(1_048_577);
-    let refused = Invalid::Large { kind: Kind::Identity, found: 1_048_577, unit: "bytes", limit: 1_048_576 };
-    assert_eq!(Policy::parse(Kind::Identity, "p", &spaces).err(), Some(refused));
+    let refused =
+        InvalidPolicy::TooLarge { kind: DocumentKind::Identity, found: 1_048_577, unit: "bytes", limit: 1_048_576 };
+    assert_eq!(Policy::parse(DocumentKind::Identity, "p", &spaces).err(), Some(refused));
 }
 
 #[test]
 fn policies_have_their_count_of_statements() {
     let of = |count: usize| {
         let statements = vec![r#"{"Effect":"Allow","Action":"*","Resource":"*"}"#; count].join(",");
-        Policy::parse_within(Kind::Identity, "p", &format!("{{\"Statement\":[{statements}]}}"), usize::MAX)
+        Policy::parse_within(DocumentKind::Identity, "p", &format!("{{\"Statement\":[{statements}]}}"), usize::MAX)
     };
     assert!(of(STATEMENTS_LIMIT_COUNT).is_ok());
     let found = STATEMENTS_LIMIT_COUNT + 1;
-    let refused = Invalid::Large { kind: Kind::Identity, found, unit: "statements", limit: STATEMENTS_LIMIT_COUNT };
+    let refused = InvalidPolicy::TooLarge {
+        kind: DocumentKind::Identity,
+        found,
+        unit: "statements",
+        limit: STATEMENTS_LIMIT_COUNT,
+    };
     assert_eq!(of(found).err(), Some(refused));
 }
 

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use serde_json::{Value as Json, json};
 
 use super::fixture::{policy, table, with_request};
-use crate::decide::{Consent, Layers, Level, decide};
-use crate::decision::{Decision, Denial, Grant, Layer, Source};
-use crate::kind::Kind;
+use crate::decide::{Consent, ControlLevel, Layers, decide};
+use crate::decision::{Decision, Denial, Grant, Layer, StatementRef};
+use crate::kind::DocumentKind;
 use crate::operator;
 use crate::policy::Policy;
 
@@ -23,9 +23,9 @@ fn verdict(caller: &str, version: &str, statement: &Json, context: &Json, action
         if !version.is_empty() {
             document["Version"] = json!(version);
         }
-        policy(Kind::Identity, "p", &document.to_string())
+        policy(DocumentKind::Identity, "p", &document.to_string())
     };
-    let all = policy(Kind::Identity, "all", r#"{"Statement":{"Effect":"Allow","Action":"*","Resource":"*"}}"#);
+    let all = policy(DocumentKind::Identity, "all", r#"{"Statement":{"Effect":"Allow","Action":"*","Resource":"*"}}"#);
     with_request(if caller == "root" { "user" } else { caller }, action, arn, context, |request| {
         let mut request = *request;
         request.principal = super::fixture::principal(caller);
@@ -100,7 +100,7 @@ fn every_operator_has_rows_on_both_sides() {
 }
 
 /// Injected faults that replace each operator with a similar one.
-const PLANTED: [(&str, &str); 21] = [
+const OPERATOR_SWAPS: [(&str, &str); 21] = [
     ("StringEquals", "StringNotEquals"),
     ("StringNotEquals", "StringNotEqualsIgnoreCase"),
     ("StringEquals", "StringLike"),
@@ -127,7 +127,7 @@ const PLANTED: [(&str, &str); 21] = [
 #[test]
 fn a_planted_operator_is_noticed() {
     let rows = condition_rows();
-    for (right, planted) in PLANTED {
+    for (right, planted) in OPERATOR_SWAPS {
         let noticed = rows.iter().any(|row| {
             let Some(keys) = row.condition.get(right).filter(|_| row.condition.get(planted).is_none()) else {
                 return false;
@@ -167,9 +167,9 @@ fn statements_are_about_what_is_documented() {
 
 /// The policies of a row, by layer.
 #[derive(Default)]
-struct Owned {
-    scps: Vec<Level>,
-    rcps: Vec<Level>,
+struct OwnedLayers {
+    scps: Vec<ControlLevel>,
+    rcps: Vec<ControlLevel>,
     resource: Vec<Arc<Policy>>,
     consent: Consent,
     identity: Vec<Arc<Policy>>,
@@ -177,25 +177,25 @@ struct Owned {
     session: Option<Vec<Arc<Policy>>>,
 }
 
-impl Owned {
+impl OwnedLayers {
     fn of(layers: &Json) -> Self {
         let one = |kind, name: &str| layers.get(name).map(|short| policy(kind, name, &long(short)));
         let levels = |kind, name: &str| {
             let levels = layers.get(name).and_then(Json::as_array).into_iter().flatten();
             let level = |short: &Json| {
-                if short == &json!([]) { Level::default() } else { Box::new([policy(kind, name, &long(short))]) }
+                if short == &json!([]) { ControlLevel::default() } else { Box::new([policy(kind, name, &long(short))]) }
             };
             levels.map(level).collect()
         };
-        let trust = one(Kind::Trust, "trust");
+        let trust = one(DocumentKind::Trust, "trust");
         Self {
-            scps: levels(Kind::Scp, "scps"),
-            rcps: levels(Kind::Rcp, "rcps"),
+            scps: levels(DocumentKind::Scp, "scps"),
+            rcps: levels(DocumentKind::Rcp, "rcps"),
             consent: if trust.is_some() { Consent::Explicit } else { Consent::Either },
-            resource: one(Kind::Resource, "resource_policy").or(trust).into_iter().collect(),
-            identity: one(Kind::Identity, "identity").into_iter().collect(),
-            boundary: one(Kind::Boundary, "boundary"),
-            session: one(Kind::Session, "session").map(|policy| vec![policy]),
+            resource: one(DocumentKind::Resource, "resource_policy").or(trust).into_iter().collect(),
+            identity: one(DocumentKind::Identity, "identity").into_iter().collect(),
+            boundary: one(DocumentKind::Boundary, "boundary"),
+            session: one(DocumentKind::Session, "session").map(|policy| vec![policy]),
         }
     }
 
@@ -243,14 +243,14 @@ fn word(decision: &Decision<'_>) -> String {
         Layer::Boundary => "boundary",
         Layer::Session => "session",
     };
-    let source = |source: &Source<'_>| format!("{} {}", layer(&source.layer), source.statement);
+    let source = |source: &StatementRef<'_>| format!("{} {}", layer(&source.layer), source.statement);
     match decision {
         Decision::Allowed(Grant { identity: Some(_), resource: Some(_) }) => "allow both".to_owned(),
         Decision::Allowed(Grant { identity: Some(_), resource: None }) => "allow identity".to_owned(),
         Decision::Allowed(Grant { identity: None, resource: Some(_) }) => "allow resource".to_owned(),
         Decision::Allowed(Grant { identity: None, resource: None }) => "allow root".to_owned(),
         Decision::Denied(Denial::Explicit(from)) => format!("explicit {}", source(from)),
-        Decision::Denied(Denial::Unclear(from)) => format!("unclear {}", source(from)),
+        Decision::Denied(Denial::Indeterminate(from)) => format!("unclear {}", source(from)),
         Decision::Denied(Denial::Unusable { layer: at, .. }) => format!("unusable {}", layer(at)),
         Decision::Denied(Denial::Implicit { layer: at, level: Some(level) }) => {
             format!("implicit {} {level}", layer(at))
@@ -259,16 +259,16 @@ fn word(decision: &Decision<'_>) -> String {
     }
 }
 
-type Change = fn(&mut Owned);
+type Change = fn(&mut OwnedLayers);
 
 fn layer_rows() -> Vec<Json> {
     include_str!("layers.jsonl").lines().map(|line| serde_json::from_str(line).unwrap()).collect()
 }
 
 /// Returns a row's decision after `change` has modified its layers.
-fn decided(row: &Json, change: impl Fn(&mut Owned)) -> String {
+fn decided(row: &Json, change: impl Fn(&mut OwnedLayers)) -> String {
     let text = |name: &str| row[name].as_str().unwrap();
-    let mut owned = Owned::of(&row["layers"]);
+    let mut owned = OwnedLayers::of(&row["layers"]);
     change(&mut owned);
     let context = row.get("context").cloned().unwrap_or_else(|| json!({}));
     with_request(text("caller"), text("action"), text("resource"), &context, |request| {

@@ -8,27 +8,27 @@ use serde_json::{Value as Json, json};
 
 use super::fixture::{HOME, NOW, policy, with_request};
 use crate::binary;
-use crate::key::Key;
-use crate::kind::{Kind, Version};
+use crate::key::ConditionKey;
+use crate::kind::{DocumentKind, LanguageVersion};
 use crate::limits::DECISION_LIMIT_STEPS;
-use crate::meter::Metered;
+use crate::meter::MeteredRequest;
 use crate::piece::Case;
-use crate::request::{Entry, Request, Value, Values};
-use crate::template::{Fit, Template, Wildcards};
+use crate::request::{ContextPair, Request, Value, Values};
+use crate::template::{PolicyTemplate, TemplateMatch, Wildcards};
 use crate::truth::Truth;
 
 fn condition_policy(condition: &Json) -> std::sync::Arc<crate::policy::Policy> {
     let statement = json!({"Effect": "Allow", "Action": "*", "Resource": "*", "Condition": condition});
-    policy(Kind::Identity, "p", &json!({"Version": "2012-10-17", "Statement": [statement]}).to_string())
+    policy(DocumentKind::Identity, "p", &json!({"Version": "2012-10-17", "Statement": [statement]}).to_string())
 }
 
 /// Evaluates a condition on `x:key` for a request with the given values.
 fn holds(operator: &str, wanted: &Json, values: Values<'_>) -> Truth {
     let policy = condition_policy(&json!({operator: {"x:key": wanted}}));
-    let context: [Entry<'_>; 1] = [("x:key", values)];
+    let context: [ContextPair<'_>; 1] = [("x:key", values)];
     with_request("user", "a:b", "*", &json!({}), |request| {
         let request = Request { context: &context, ..*request };
-        policy.statements()[0].conditions[0].holds(&Metered::of(&request, false))
+        policy.statements()[0].conditions[0].evaluate(&MeteredRequest::of(&request, false))
     })
 }
 
@@ -43,14 +43,14 @@ fn values_with_types_compare_as_they_are_written() {
         ("IpAddress", "10.0.0.0/8", Value::Address(four), Truth::Yes),
         ("IpAddress", "11.0.0.0/8", Value::Address(four), Truth::No),
         ("IpAddress", "::1", Value::Address(six), Truth::Yes),
-        ("IpAddress", "10.0.0.0/8", Value::Number(10), Truth::Unclear),
+        ("IpAddress", "10.0.0.0/8", Value::Number(10), Truth::Indeterminate),
         ("StringEquals", "10.1.2.3", Value::Address(four), Truth::Yes),
         ("BinaryEquals", "AAEC", Value::Bytes(&[0, 1, 2]), Truth::Yes),
         ("BinaryEquals", "AAEC", Value::Bytes(&[0, 1, 3]), Truth::No),
-        ("BinaryEquals", "AAEC", Value::Bool(true), Truth::Unclear),
+        ("BinaryEquals", "AAEC", Value::Bool(true), Truth::Indeterminate),
         ("BinaryEquals", "AAEC", Value::Text("AAEC"), Truth::Yes),
         ("BinaryEquals", "AAEC", Value::Text("AAED"), Truth::No),
-        ("BinaryEquals", "AAEC", Value::Text("AAE"), Truth::Unclear),
+        ("BinaryEquals", "AAEC", Value::Text("AAE"), Truth::Indeterminate),
         ("DateEquals", "1795426200", Value::Number(1_795_426_200), Truth::Yes),
         ("DateEquals", "1795426201", Value::Number(1_795_426_200), Truth::No),
         ("DateEquals", "2026-11-23T09:30:00Z", Value::Time(NOW), Truth::Yes),
@@ -58,12 +58,12 @@ fn values_with_types_compare_as_they_are_written() {
         ("DateEquals", "2026-11-23T09:30:00.5Z", Value::Time(late), Truth::Yes),
         // Epoch values are truncated to whole seconds.
         ("DateEquals", "2026-11-23T09:30:00Z", Value::Epoch(late), Truth::Yes),
-        ("DateEquals", "2026-11-23T09:30:00Z", Value::Bool(true), Truth::Unclear),
+        ("DateEquals", "2026-11-23T09:30:00Z", Value::Bool(true), Truth::Indeterminate),
         ("StringEquals", "2026-11-23T09:30:00Z", Value::Time(NOW), Truth::Yes),
         ("StringEquals", "1795426200", Value::Epoch(late), Truth::Yes),
         ("NumericEquals", "1795426200", Value::Epoch(late), Truth::Yes),
         ("NumericEquals", "-5.0", Value::Number(-5), Truth::Yes),
-        ("NumericEquals", "1", Value::Bool(true), Truth::Unclear),
+        ("NumericEquals", "1", Value::Bool(true), Truth::Indeterminate),
         ("Bool", "true", Value::Bool(true), Truth::Yes),
         ("Bool", "true", Value::Bool(false), Truth::No),
         ("StringEquals", HOME, Value::Account(account), Truth::Yes),
@@ -93,31 +93,35 @@ fn keys_come_from_the_request_itself() {
         let policy = condition_policy(&condition);
         with_request(caller, "a:b", "*", &json!({}), |request| {
             let request = Request { tags: &[], ..*request };
-            let found = policy.statements()[0].conditions[0].holds(&Metered::of(&request, false));
+            let found = policy.statements()[0].conditions[0].evaluate(&MeteredRequest::of(&request, false));
             assert_eq!(found, expected, "{caller} {condition}");
         });
     }
     // With one tag the key is single-valued; with two it is multivalued.
-    for (tags, expected) in [(&[("a", "1")][..], Truth::Yes), (&[("a", "1"), ("b", "2")][..], Truth::Unclear)] {
+    for (tags, expected) in [(&[("a", "1")][..], Truth::Yes), (&[("a", "1"), ("b", "2")][..], Truth::Indeterminate)] {
         let policy = condition_policy(&json!({"StringEquals": {"aws:TagKeys": "a"}}));
         with_request("user", "a:b", "*", &json!({}), |request| {
             let request = Request { tags, ..*request };
-            assert_eq!(policy.statements()[0].conditions[0].holds(&Metered::of(&request, false)), expected, "{tags:?}");
+            assert_eq!(
+                policy.statements()[0].conditions[0].evaluate(&MeteredRequest::of(&request, false)),
+                expected,
+                "{tags:?}"
+            );
         });
     }
     for (chars, fine) in [(256, true), (257, false)] {
-        assert_eq!(Key::read(&format!("x:{}", "k".repeat(chars - 2))).is_ok(), fine);
+        assert_eq!(ConditionKey::read(&format!("x:{}", "k".repeat(chars - 2))).is_ok(), fine);
     }
 }
 
 #[test]
 fn long_values_that_have_types_fit() {
     let six: IpAddr = "2001:db8:aaaa:bbbb:cccc:dddd:eeee:ffff".parse().unwrap();
-    assert_eq!(Value::Address(six).shown().text(), "2001:db8:aaaa:bbbb:cccc:dddd:eeee:ffff");
-    assert_eq!(Value::Number(i64::MIN).shown().text(), "-9223372036854775808");
+    assert_eq!(Value::Address(six).formatted().text(), "2001:db8:aaaa:bbbb:cccc:dddd:eeee:ffff");
+    assert_eq!(Value::Number(i64::MIN).formatted().text(), "-9223372036854775808");
     // Oversized text becomes empty instead of being truncated to a different value.
-    assert_eq!(Value::Text(&"x".repeat(48)).shown().text(), "x".repeat(48));
-    assert_eq!(Value::Text(&"x".repeat(49)).shown().text(), "");
+    assert_eq!(Value::Text(&"x".repeat(48)).formatted().text(), "x".repeat(48));
+    assert_eq!(Value::Text(&"x".repeat(49)).formatted().text(), "");
 }
 
 #[test]
@@ -138,11 +142,11 @@ fn every_letter_of_base64_has_its_bits() {
 }
 
 /// Returns the result and step cost of matching one pattern against one value.
-fn steps(pattern: &str, value: &str, case: Case, context: &Json) -> (Fit, usize) {
-    let template = Template::read(pattern, Version::V2012, Wildcards::Count).unwrap();
+fn steps(pattern: &str, value: &str, case: Case, context: &Json) -> (TemplateMatch, usize) {
+    let template = PolicyTemplate::read(pattern, LanguageVersion::V2012, Wildcards::Active).unwrap();
     with_request("user", "a:b", "*", context, |request| {
-        let metered = Metered::of(request, false);
-        (template.fits(value, case, &metered), metered.paid())
+        let metered = MeteredRequest::of(request, false);
+        (template.matches(value, case, &metered), metered.used())
     })
 }
 
@@ -152,48 +156,48 @@ fn each_piece_and_stride_is_counted() {
     let (start, middle) = (format!("{long}*"), format!("*{long}c*"));
     let behind = format!("{}*c*", "a".repeat(20));
     let rows = [
-        ("abc", "abc", Fit::Yes, 1),
-        ("*", "abc", Fit::Yes, 1),
-        ("abc*", "abcdef", Fit::Yes, 3),
-        ("ab?", "abc", Fit::Yes, 4),
-        ("ab?", "abcd", Fit::No, 4),
+        ("abc", "abc", TemplateMatch::Yes, 1),
+        ("*", "abc", TemplateMatch::Yes, 1),
+        ("abc*", "abcdef", TemplateMatch::Yes, 3),
+        ("ab?", "abc", TemplateMatch::Yes, 4),
+        ("ab?", "abcd", TemplateMatch::No, 4),
         // Only the end of the value is compared.
-        ("*b", &far, Fit::Yes, 6),
+        ("*b", &far, TemplateMatch::Yes, 6),
         // Searching costs one step per two bytes.
-        ("*b*", &far, Fit::Yes, 85),
-        ("*c*", &far, Fit::No, 83),
+        ("*b*", &far, TemplateMatch::Yes, 85),
+        ("*c*", &far, TemplateMatch::No, 83),
         // Three steps at each of sixty positions.
-        ("*?b*", &far[100..], Fit::Yes, 184),
-        (&start, &long, Fit::Yes, 7),
-        (&middle, &far, Fit::No, 83),
+        ("*?b*", &far[100..], TemplateMatch::Yes, 184),
+        (&start, &long, TemplateMatch::Yes, 7),
+        (&middle, &far, TemplateMatch::No, 83),
         // 141 bytes remain after the first twenty.
-        (&behind, &far, Fit::No, 75),
-        ("a*b*c", "aXbXc", Fit::Yes, 10),
-        ("x${x:a}?", "xab", Fit::Yes, 22),
-        ("x${x:a}${x:b}*", "xabc", Fit::Yes, 39),
-        ("x${x:none}*", "xabc", Fit::Unresolved, 18),
+        (&behind, &far, TemplateMatch::No, 75),
+        ("a*b*c", "aXbXc", TemplateMatch::Yes, 10),
+        ("x${x:a}?", "xab", TemplateMatch::Yes, 22),
+        ("x${x:a}${x:b}*", "xabc", TemplateMatch::Yes, 39),
+        ("x${x:none}*", "xabc", TemplateMatch::Unresolved, 18),
     ];
     let context = json!({"x:a": "a", "x:b": "b"});
     for (pattern, value, fit, expected) in rows {
         assert_eq!(steps(pattern, value, Case::Sensitive, &context), (fit, expected), "{pattern} on {value}");
     }
-    assert_eq!(steps("A*B*C", "aXbXc", Case::Ignored, &context), (Fit::Yes, 12));
+    assert_eq!(steps("A*B*C", "aXbXc", Case::Ignored, &context), (TemplateMatch::Yes, 12));
 }
 
 #[test]
 fn what_is_tried_in_part_is_unclear() {
     let value = format!("{}b", "a".repeat(60));
     // The first pattern matches, and the second does not.
-    for (pattern, fit) in [("*?b*", Fit::Yes), ("*?c*", Fit::No)] {
+    for (pattern, fit) in [("*?b*", TemplateMatch::Yes), ("*?c*", TemplateMatch::No)] {
         let (whole, needed) = steps(pattern, &value, Case::Sensitive, &json!({}));
         assert_eq!(whole, fit, "{pattern}");
-        let template = Template::read(pattern, Version::V2012, Wildcards::Count).unwrap();
+        let template = PolicyTemplate::read(pattern, LanguageVersion::V2012, Wildcards::Active).unwrap();
         with_request("user", "a:b", "*", &json!({}), |request| {
             for left in 1..needed + 2 {
-                let metered = Metered::of(request, false);
-                assert!(metered.pay(DECISION_LIMIT_STEPS - left));
-                let expected = if left > needed { fit } else { Fit::Unclear };
-                assert_eq!(template.fits(&value, Case::Sensitive, &metered), expected, "{pattern}, {left} left");
+                let metered = MeteredRequest::of(request, false);
+                assert!(metered.charge(DECISION_LIMIT_STEPS - left));
+                let expected = if left > needed { fit } else { TemplateMatch::Indeterminate };
+                assert_eq!(template.matches(&value, Case::Sensitive, &metered), expected, "{pattern}, {left} left");
             }
         });
     }
@@ -223,12 +227,12 @@ fn each_comparison_is_counted() {
     ];
     for (operator, wanted, values, expected) in rows {
         let policy = condition_policy(&json!({operator: {"x:key": wanted}}));
-        let context: [Entry<'_>; 1] = [("x:key", values)];
+        let context: [ContextPair<'_>; 1] = [("x:key", values)];
         with_request("user", "a:b", "*", &json!({}), |request| {
             let request = Request { context: &context, ..*request };
-            let metered = Metered::of(&request, false);
-            let _ = policy.statements()[0].conditions[0].holds(&metered);
-            assert_eq!(metered.paid(), expected, "{operator} {wanted} {values:?}");
+            let metered = MeteredRequest::of(&request, false);
+            let _ = policy.statements()[0].conditions[0].evaluate(&metered);
+            assert_eq!(metered.used(), expected, "{operator} {wanted} {values:?}");
         });
     }
 }
@@ -243,23 +247,27 @@ fn what_is_not_tried_is_unclear() {
         json!({"Null": {"x:key": "true"}}),
         json!({"ArnLike": {"x:key": "arn:*:*:*:*:*"}}),
     ];
-    let context: [Entry<'_>; 1] = [("x:key", Values::One(Value::Text("arn:a:b:c:d:e")))];
+    let context: [ContextPair<'_>; 1] = [("x:key", Values::One(Value::Text("arn:a:b:c:d:e")))];
     with_request("user", "a:b", "*", &json!({}), |request| {
         let request = Request { context: &context, ..*request };
         for condition in &rows {
             let policy = condition_policy(condition);
             let (statement, paid) = (&policy.statements()[0], DECISION_LIMIT_STEPS);
-            let metered = Metered::of(&request, false);
-            assert_ne!(statement.conditions[0].holds(&metered), Truth::Unclear, "{condition}");
+            let metered = MeteredRequest::of(&request, false);
+            assert_ne!(statement.conditions[0].evaluate(&metered), Truth::Indeterminate, "{condition}");
             // The remaining budget is too small for any of these conditions.
             for left in [1, 2, 3] {
-                let metered = Metered::of(&request, false);
-                assert!(metered.pay(paid - left) && !metered.is_spent());
-                assert_eq!(statement.conditions[0].holds(&metered), Truth::Unclear, "{condition}, {left} left");
+                let metered = MeteredRequest::of(&request, false);
+                assert!(metered.charge(paid - left) && !metered.is_exhausted());
+                assert_eq!(
+                    statement.conditions[0].evaluate(&metered),
+                    Truth::Indeterminate,
+                    "{condition}, {left} left"
+                );
             }
-            let metered = Metered::of(&request, false);
-            assert!(!metered.pay(paid) && metered.is_spent() && !metered.pay(0));
-            assert_eq!(statement.applies(&metered), Truth::Unclear, "{condition}");
+            let metered = MeteredRequest::of(&request, false);
+            assert!(!metered.charge(paid) && metered.is_exhausted() && !metered.charge(0));
+            assert_eq!(statement.applies(&metered), Truth::Indeterminate, "{condition}");
         }
     });
 }

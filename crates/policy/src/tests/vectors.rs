@@ -7,7 +7,7 @@ use serde_json::{Value as Json, json};
 
 use super::fixture::{policy, with_request};
 use crate::decide::{Layers, decide};
-use crate::kind::Kind;
+use crate::kind::DocumentKind;
 
 /// Maps each pattern field's literals to the key `events:<field>`. The test patterns are flat and contain only strings.
 fn keys(pattern: &str) -> Json {
@@ -30,7 +30,7 @@ fn recorded_decisions_on_put_rule() {
     let mut rows = 0;
     for line in text.lines() {
         let row: Json = serde_json::from_str(line).unwrap();
-        let identity = [policy(Kind::Identity, "p", &row["policy"].to_string())];
+        let identity = [policy(DocumentKind::Identity, "p", &row["policy"].to_string())];
         let arn = "arn:aws:events:us-east-1:111122223333:rule/r";
         let context = keys(row["pattern"].as_str().unwrap());
         let layers = Layers { identity: &identity, ..Layers::default() };

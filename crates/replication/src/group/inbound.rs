@@ -8,32 +8,32 @@ use bascule_api::peer::v1::{
     AppendAnswer, AppendRequest, SnapshotAnswer, SnapshotHead, SnapshotMissing, SnapshotPart, TransferAnswer,
     TransferRequest, VoteAnswer, VoteRequest,
 };
-use bascule_model::ambient::Pending;
+use bascule_model::ambient::PortFuture;
 use bascule_model::uid::NodeId;
-use bascule_statemachine::ports::tables::{Applied, TableError};
+use bascule_statemachine::ports::tables::{AppliedState, TableError};
 
 use crate::encode::{self, EncodeError};
 use crate::group::Group;
 use crate::machine::Machine;
-use crate::peers::{Flow, PeerError};
-use crate::snapshot::{Origin, Reception, SnapshotRows};
-use crate::wire::{self, Campaign};
+use crate::peers::{PeerError, PeerStream};
+use crate::snapshot::{ReceiveProgress, SnapshotOrigin, SnapshotRows};
+use crate::wire::{self, VoteKind};
 
 /// The Raft RPCs of a group, independent of its state machine type.
 pub(crate) trait Inbound: Send + Sync {
     /// Appends the leader's entries in order.
-    fn append(&self, from: NodeId, requests: Flow<AppendRequest>) -> Flow<Result<AppendAnswer, PeerError>>;
+    fn append(&self, from: NodeId, requests: PeerStream<AppendRequest>) -> PeerStream<Result<AppendAnswer, PeerError>>;
     /// Handles a vote or pre-vote request.
-    fn vote(&self, from: NodeId, request: VoteRequest) -> Pending<'_, Result<VoteAnswer, PeerError>>;
+    fn vote(&self, from: NodeId, request: VoteRequest) -> PortFuture<'_, Result<VoteAnswer, PeerError>>;
     /// Installs a snapshot from the leader.
     fn install(
         &self,
         from: NodeId,
         head: SnapshotHead,
-        parts: Flow<Result<SnapshotPart, PeerError>>,
-    ) -> Pending<'_, Result<SnapshotAnswer, PeerError>>;
+        parts: PeerStream<Result<SnapshotPart, PeerError>>,
+    ) -> PortFuture<'_, Result<SnapshotAnswer, PeerError>>;
     /// Handles a leadership transfer by starting an election immediately.
-    fn transfer(&self, from: NodeId, request: TransferRequest) -> Pending<'_, Result<TransferAnswer, PeerError>>;
+    fn transfer(&self, from: NodeId, request: TransferRequest) -> PortFuture<'_, Result<TransferAnswer, PeerError>>;
 }
 
 fn refused(peer: NodeId) -> impl Fn(EncodeError) -> PeerError {
@@ -45,38 +45,38 @@ fn stopped<E: ToString>(peer: NodeId) -> impl Fn(E) -> PeerError {
 }
 
 impl<M: Machine> Inbound for Group<M> {
-    fn append(&self, from: NodeId, requests: Flow<AppendRequest>) -> Flow<Result<AppendAnswer, PeerError>> {
+    fn append(&self, from: NodeId, requests: PeerStream<AppendRequest>) -> PeerStream<Result<AppendAnswer, PeerError>> {
         let group = self.id;
-        let (strange, strangeness) = mpsc::channel(1);
+        let (invalid, error_rx) = mpsc::channel(1);
         // The first invalid request ends the stream, because later requests depend on it.
         let requests = requests.map(move |request| {
             if request.group != group.0 {
                 let why = format!("request for group {} in the append stream of {group}", request.group);
-                return Err(EncodeError::Impossible { what: "append", why });
+                return Err(EncodeError::Invalid { what: "append", why });
             }
             wire::read_append(request)
         });
         let requests = requests.scan((), move |(), read| {
-            let kept = read.map_err(|error| drop(strange.try_send(error))).ok();
+            let kept = read.map_err(|error| drop(invalid.try_send(error))).ok();
             future::ready(kept)
         });
         let answers = self.raft.stream_append(requests).map(move |answer| match answer {
             Ok(result) => Ok(wire::appended(&result)),
             Err(fatal) => Err(stopped(from)(fatal)),
         });
-        let refusal = stream::unfold(Some(strangeness), move |strangeness| async move {
-            let error = strangeness?.recv().await?;
+        let refusal = stream::unfold(Some(error_rx), move |error_rx| async move {
+            let error = error_rx?.recv().await?;
             Some((Err(refused(from)(error)), None))
         });
         Box::pin(answers.chain(refusal))
     }
 
-    fn vote(&self, from: NodeId, request: VoteRequest) -> Pending<'_, Result<VoteAnswer, PeerError>> {
+    fn vote(&self, from: NodeId, request: VoteRequest) -> PortFuture<'_, Result<VoteAnswer, PeerError>> {
         Box::pin(async move {
             let (request, campaign) = wire::read_campaign(request).map_err(refused(from))?;
             let answer = match campaign {
-                Campaign::Vote => self.raft.vote(request).await,
-                Campaign::Tentative => self.raft.pre_vote(request).await,
+                VoteKind::Vote => self.raft.vote(request).await,
+                VoteKind::PreVote => self.raft.pre_vote(request).await,
             };
             answer.map(|answer| wire::voted(&answer)).map_err(stopped(from))
         })
@@ -86,17 +86,17 @@ impl<M: Machine> Inbound for Group<M> {
         &self,
         from: NodeId,
         head: SnapshotHead,
-        parts: Flow<Result<SnapshotPart, PeerError>>,
-    ) -> Pending<'_, Result<SnapshotAnswer, PeerError>> {
+        parts: PeerStream<Result<SnapshotPart, PeerError>>,
+    ) -> PortFuture<'_, Result<SnapshotAnswer, PeerError>> {
         Box::pin(async move {
             let vote = wire::read_vote(head.vote).map_err(refused(from))?;
             let last_membership = encode::read_stored_membership(&head.membership).map_err(refused(from))?;
             let meta = SnapshotMeta { last_log_id: head.applied.map(wire::read_log_id), last_membership };
             let group = self.id;
-            let turn = self.snapshots.turn().await;
+            let turn = self.snapshots.lock_slot().await;
             // A former leader must not discard data sent by its successor. Leadership may have changed during the wait
             // above.
-            let held = self.held_vote();
+            let held = self.current_vote();
             if held > vote {
                 return Ok(SnapshotAnswer { vote: Some(wire::vote(&held)), missing: None });
             }
@@ -114,16 +114,16 @@ impl<M: Machine> Inbound for Group<M> {
                 Err(error) => Err(damaged(error.to_string())),
             });
             let log_id = meta.last_log_id.as_ref().map(encode::log_id).unwrap_or_default();
-            let applied = Applied { log_id, membership: head.membership };
-            let origin = Origin { node: from, number: head.number, applied };
+            let applied = AppliedState { log_id, membership: head.membership };
+            let origin = SnapshotOrigin { node: from, number: head.number, applied };
             // On failure the group is unchanged, and the leader retries.
             let reception = self.snapshots.receive(turn, origin, chunks).await.map_err(|error| {
                 tracing::warn!(%group, from = from.0, %error, "snapshot was not received completely; the leader will retry");
                 PeerError::Refused { peer: from, why: error.to_string() }
             })?;
             let received = match reception {
-                Reception::Whole(received) => received,
-                Reception::Missing(cursor) => {
+                ReceiveProgress::Complete(received) => received,
+                ReceiveProgress::Missing(cursor) => {
                     return Ok(SnapshotAnswer { vote: None, missing: Some(SnapshotMissing { cursor }) });
                 }
             };
@@ -133,7 +133,7 @@ impl<M: Machine> Inbound for Group<M> {
         })
     }
 
-    fn transfer(&self, from: NodeId, request: TransferRequest) -> Pending<'_, Result<TransferAnswer, PeerError>> {
+    fn transfer(&self, from: NodeId, request: TransferRequest) -> PortFuture<'_, Result<TransferAnswer, PeerError>> {
         Box::pin(async move {
             let request = wire::read_transfer(request).map_err(refused(from))?;
             let heard = self.raft.handle_transfer_leader(request).await.map_err(stopped(from))?;

@@ -33,7 +33,7 @@ impl Members {
 
     /// Whether the node is the only voter.
     #[must_use]
-    pub fn is_alone(&self, node: NodeId) -> bool {
+    pub fn is_only_voter(&self, node: NodeId) -> bool {
         !self.voters.is_empty() && self.voters.iter().all(|voters| voters.len() == 1 && voters.contains(&node))
     }
 
@@ -46,7 +46,7 @@ impl Members {
 
 /// A replica's progress, as known to the leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Replica {
+pub struct ReplicaProgress {
     /// The node.
     pub node: NodeId,
     /// Index of the last entry known to be on the replica's disk.
@@ -63,7 +63,7 @@ pub struct Replica {
 
 /// A group's term and log indexes on this node.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Standing {
+pub struct LogProgress {
     /// The term.
     pub term: u64,
     /// The last entry of the log.
@@ -80,7 +80,7 @@ pub struct Standing {
 
 /// A node's role in a group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Role {
+pub enum RaftRole {
     /// The node has no replica.
     Absent,
     /// Replicates the log without voting.
@@ -95,7 +95,7 @@ pub enum Role {
     Stopped,
 }
 
-impl Role {
+impl RaftRole {
     /// Returns the name used in metrics.
     #[must_use]
     pub const fn name(self) -> &'static str {
@@ -135,11 +135,11 @@ impl<M: Machine> Group<M> {
 
     /// Returns the term and log indexes on this node.
     #[must_use]
-    pub fn standing(&self) -> Standing {
+    pub fn log_progress(&self) -> LogProgress {
         let metrics = self.raft.metrics();
         let now = metrics.borrow_watched();
         let index = |id: &Option<LogId>| id.as_ref().map_or(0, LogId::index);
-        Standing {
+        LogProgress {
             term: now.current_term,
             last: now.last_log_index.unwrap_or_default(),
             committed: index(&now.cluster_committed),
@@ -151,7 +151,7 @@ impl<M: Machine> Group<M> {
     }
 
     /// Returns this node's current vote.
-    pub(crate) fn held_vote(&self) -> Vote {
+    pub(crate) fn current_vote(&self) -> Vote {
         self.raft.metrics().borrow_watched().vote
     }
 
@@ -162,24 +162,24 @@ impl<M: Machine> Group<M> {
 
     /// Returns this node's role in the group.
     #[must_use]
-    pub fn role(&self) -> Role {
+    pub fn role(&self) -> RaftRole {
         let metrics = self.raft.metrics();
         let now = metrics.borrow_watched();
         match now.state {
-            _ if now.running_state.is_err() => Role::Stopped,
-            ServerState::Learner if now.membership_config.membership().get_node(&now.id).is_none() => Role::Absent,
-            ServerState::Learner => Role::Learner,
-            ServerState::Follower => Role::Follower,
-            ServerState::Candidate => Role::Candidate,
-            ServerState::Leader => Role::Leader,
-            ServerState::Shutdown => Role::Stopped,
+            _ if now.running_state.is_err() => RaftRole::Stopped,
+            ServerState::Learner if now.membership_config.membership().get_node(&now.id).is_none() => RaftRole::Absent,
+            ServerState::Learner => RaftRole::Learner,
+            ServerState::Follower => RaftRole::Follower,
+            ServerState::Candidate => RaftRole::Candidate,
+            ServerState::Leader => RaftRole::Leader,
+            ServerState::Shutdown => RaftRole::Stopped,
         }
     }
 
     /// Returns the progress of all replicas, including this one, sorted by node id. Empty unless this node is the
     /// leader.
     #[must_use]
-    pub fn replicas(&self) -> Vec<Replica> {
+    pub fn replicas(&self) -> Vec<ReplicaProgress> {
         let metrics = self.raft.metrics();
         let now = metrics.borrow_watched();
         let last = now.last_log_index.unwrap_or_default();
@@ -192,7 +192,7 @@ impl<M: Machine> Group<M> {
         let replica = |(node, matched): (&u64, &Option<LogId>)| {
             let answers = answers(node);
             let lag_entries = matched.as_ref().map(|matched| last.saturating_sub(matched.index()));
-            Replica {
+            ReplicaProgress {
                 node: NodeId(*node),
                 matched: matched.as_ref().map_or(0, LogId::index),
                 votes: voters.contains(node),
@@ -209,7 +209,7 @@ impl<M: Machine> Group<M> {
     /// # Errors
     /// Fails if this node is not the leader or the change is not confirmed.
     pub async fn add_learner(&self, node: NodeId, peer: Peer) -> Result<(), ProposeError> {
-        self.reshape(ChangeMembers::AddNodes(BTreeMap::from([(node.0, peer)]))).await
+        self.change_membership(ChangeMembers::AddNodes(BTreeMap::from([(node.0, peer)]))).await
     }
 
     /// Replaces the set of voters. New voters must already be members; removed voters become learners.
@@ -217,7 +217,7 @@ impl<M: Machine> Group<M> {
     /// # Errors
     /// Fails if this node is not the leader or the change is not confirmed.
     pub async fn set_voters(&self, voters: &BTreeSet<NodeId>) -> Result<(), ProposeError> {
-        self.reshape(ChangeMembers::ReplaceAllVoters(voters.iter().map(|node| node.0).collect())).await
+        self.change_membership(ChangeMembers::ReplaceAllVoters(voters.iter().map(|node| node.0).collect())).await
     }
 
     /// Removes a learner.
@@ -225,7 +225,7 @@ impl<M: Machine> Group<M> {
     /// # Errors
     /// Fails if this node is not the leader or the change is not confirmed.
     pub async fn remove_learner(&self, node: NodeId) -> Result<(), ProposeError> {
-        self.reshape(ChangeMembers::RemoveNodes(BTreeSet::from([node.0]))).await
+        self.change_membership(ChangeMembers::RemoveNodes(BTreeSet::from([node.0]))).await
     }
 
     /// Transfers leadership to a voter, which takes over immediately if its log is complete. This node gives up its
@@ -243,7 +243,7 @@ impl<M: Machine> Group<M> {
         self.raft.trigger().transfer_leader(to.0).await.map_err(stopped)
     }
 
-    async fn reshape(&self, change: ChangeMembers<u64, Peer>) -> Result<(), ProposeError> {
+    async fn change_membership(&self, change: ChangeMembers<u64, Peer>) -> Result<(), ProposeError> {
         let group = self.id;
         match self.raft.change_membership(change, true).await {
             Ok(_) => Ok(()),

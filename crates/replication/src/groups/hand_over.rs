@@ -3,7 +3,7 @@
 use bascule_model::uid::{GroupId, NodeId};
 use bascule_statemachine::ports::propose::ProposeError;
 
-use crate::group::{Group, Replica};
+use crate::group::{Group, ReplicaProgress};
 use crate::groups::Groups;
 use crate::machine::Machine;
 
@@ -21,22 +21,22 @@ impl Groups {
     }
 
     /// Transfers leadership of every group to its most up-to-date other voter, where possible.
-    pub async fn give_up_leads(&self) {
-        give_up(&self.control.group, self.node).await;
+    pub async fn step_down_all(&self) {
+        step_down(&self.control.group, self.node).await;
         for shard in self.shards.values() {
-            give_up(&shard.group, self.node).await;
+            step_down(&shard.group, self.node).await;
         }
     }
 }
 
 /// If this node leads the group, transfers leadership to the most up-to-date other voter that is caught up.
-pub(super) async fn give_up<M: Machine>(group: &Group<M>, node: NodeId) {
+pub(super) async fn step_down<M: Machine>(group: &Group<M>, node: NodeId) {
     if group.term().is_none() {
         return;
     }
     let members = group.members();
     let votes = |node: NodeId| members.voters.iter().all(|voters| voters.contains(&node));
-    let fit = |replica: &Replica| replica.node != node && replica.caught_up && votes(replica.node);
+    let fit = |replica: &ReplicaProgress| replica.node != node && replica.caught_up && votes(replica.node);
     let next = group.replicas().into_iter().filter(fit).max_by_key(|replica| replica.matched);
     if let Some(next) = next {
         // If the transfer fails, the next round retries it.

@@ -9,59 +9,59 @@ use crate::limits::BEHIND_LIMIT_TIMES;
 
 /// A leader's report of what this node has acknowledged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Claim {
+pub(super) struct AckClaim {
     pub(super) group: GroupId,
     pub(super) leader: NodeId,
     /// The leader's term.
     pub(super) leads_in: u64,
-    pub(super) acknowledged: Reached,
+    pub(super) acknowledged: ReplicaPosition,
 }
 
 /// A local log or vote that is behind what this node acknowledged to the leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Behind {
-    pub(super) claim: Claim,
-    pub(super) there: Reached,
+pub(super) struct LogLoss {
+    pub(super) claim: AckClaim,
+    pub(super) there: ReplicaPosition,
 }
 
 /// A replica's term and last log index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Reached {
+pub(super) struct ReplicaPosition {
     /// The highest term in which the replica voted or followed a leader.
     pub(super) term: u64,
     /// The last entry of its log.
     pub(super) index: u64,
 }
 
-impl Claim {
+impl AckClaim {
     /// Compares the claim with the local state and returns the loss, if any.
-    pub(super) fn against(self, ours: &[GroupState]) -> Option<Behind> {
+    pub(super) fn check_against(self, ours: &[GroupState]) -> Option<LogLoss> {
         let ours = ours.iter().find(|state| state.group == self.group.0)?;
-        let there = Reached { term: ours.term, index: ours.last };
+        let there = ReplicaPosition { term: ours.term, index: ours.last };
         // Ignore a leader from an older term: a later leader may legitimately have truncated those entries.
         let leads = self.leads_in >= there.term;
         let less = there.index < self.acknowledged.index || there.term < self.acknowledged.term;
-        (less && leads).then_some(Behind { claim: self, there })
+        (less && leads).then_some(LogLoss { claim: self, there })
     }
 }
 
 /// Returns the acknowledgments in a leader's response that the local logs lack.
-pub(super) fn behind(peer: NodeId, answer: &GreetAnswer, ours: &[GroupState]) -> Vec<Claim> {
+pub(super) fn unmet_claims(peer: NodeId, answer: &GreetAnswer, ours: &[GroupState]) -> Vec<AckClaim> {
     let claim = |known: &Matching| {
         let leads = |state: &&GroupState| state.group == known.group && state.leader == peer.0;
-        let claim = Claim {
+        let claim = AckClaim {
             group: GroupId(known.group),
             leader: peer,
             leads_in: answer.groups.iter().find(leads)?.term,
-            acknowledged: Reached { term: known.term, index: known.index },
+            acknowledged: ReplicaPosition { term: known.term, index: known.index },
         };
-        claim.against(ours).map(|behind| behind.claim)
+        claim.check_against(ours).map(|behind| behind.claim)
     };
     answer.matching.iter().filter_map(claim).collect()
 }
 
 /// Formats the error message for a lost log entry or vote.
-pub(super) fn went_back(Behind { claim: Claim { group, leader, acknowledged, .. }, there }: Behind) -> String {
+pub(super) fn loss_message(LogLoss { claim: AckClaim { group, leader, acknowledged, .. }, there }: LogLoss) -> String {
     format!(
         "this node has lost log entries or a vote that it had acknowledged, so it must not vote under this id \
          again: {group} ends at entry {} in term {} here, but its leader, node {}, saw entry {} in term {}. \
@@ -74,46 +74,46 @@ pub(super) fn went_back(Behind { claim: Claim { group, leader, acknowledged, .. 
 /// Logs that appear to have lost entries. Only the local log can clear a suspicion, even if the reporting leader goes
 /// away. Raft RPCs are blocked while any suspicion remains.
 #[derive(Default)]
-pub(super) struct Doubts(BTreeMap<(GroupId, NodeId), Doubt>);
+pub(super) struct SuspectedLosses(BTreeMap<(GroupId, NodeId), SuspectedLoss>);
 
-pub(super) struct Doubt {
-    claim: Claim,
-    there: Option<Reached>,
+pub(super) struct SuspectedLoss {
+    claim: AckClaim,
+    there: Option<ReplicaPosition>,
     /// Number of consecutive checks that found the log unchanged.
     times: u32,
 }
 
-impl Doubts {
+impl SuspectedLosses {
     /// Records the leaders' current claims. Earlier claims are kept, because a restarted or re-elected leader forgets
     /// past acknowledgments.
-    pub(super) fn hear(&mut self, behind: &[Claim]) {
+    pub(super) fn record(&mut self, behind: &[AckClaim]) {
         for claim in behind {
-            let doubt = self.0.entry((claim.group, claim.leader));
-            doubt.or_insert(Doubt { claim: *claim, there: None, times: 0 }).claim = *claim;
+            let suspicion = self.0.entry((claim.group, claim.leader));
+            suspicion.or_insert(SuspectedLoss { claim: *claim, there: None, times: 0 }).claim = *claim;
         }
     }
 
     /// Clears suspicions where the log has the entries after all, or follows a later leader that truncated them.
-    pub(super) fn forget(&mut self, ours: &[GroupState]) {
-        self.0.retain(|_, doubt| doubt.claim.against(ours).is_some());
+    pub(super) fn clear_refuted(&mut self, ours: &[GroupState]) {
+        self.0.retain(|_, suspicion| suspicion.claim.check_against(ours).is_some());
     }
 
     /// Returns the first confirmed loss: entries are missing and the log has not grown over several checks. One check
     /// is not enough, because the local state can lag briefly.
-    pub(super) fn weigh(&mut self, ours: &[GroupState]) -> Option<Behind> {
-        self.forget(ours);
-        for doubt in self.0.values_mut() {
-            let behind = doubt.claim.against(ours)?;
-            doubt.times = if doubt.there == Some(behind.there) { doubt.times + 1 } else { 1 };
-            doubt.there = Some(behind.there);
-            if doubt.times >= BEHIND_LIMIT_TIMES {
+    pub(super) fn confirm(&mut self, ours: &[GroupState]) -> Option<LogLoss> {
+        self.clear_refuted(ours);
+        for suspicion in self.0.values_mut() {
+            let behind = suspicion.claim.check_against(ours)?;
+            suspicion.times = if suspicion.there == Some(behind.there) { suspicion.times + 1 } else { 1 };
+            suspicion.there = Some(behind.there);
+            if suspicion.times >= BEHIND_LIMIT_TIMES {
                 return Some(behind);
             }
         }
         None
     }
 
-    pub(super) fn none(&self) -> bool {
+    pub(super) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 }
@@ -123,9 +123,9 @@ mod tests {
     use super::*;
 
     /// A claim by leader node 2 in term 3 that entries up to 9 were acknowledged.
-    fn claim(group: u32) -> Claim {
-        let acknowledged = Reached { term: 3, index: 9 };
-        Claim { group: GroupId(group), leader: NodeId(2), leads_in: 3, acknowledged }
+    fn claim(group: u32) -> AckClaim {
+        let acknowledged = ReplicaPosition { term: 3, index: 9 };
+        AckClaim { group: GroupId(group), leader: NodeId(2), leads_in: 3, acknowledged }
     }
 
     #[test]
@@ -133,14 +133,14 @@ mod tests {
         let ours = |last| [1, 2].map(|group| GroupState { group, term: 3, last, ..GroupState::default() });
         // The leader's claims and the last local index in each round → whether a loss is suspected or confirmed.
         let check = |rounds: &[(&[u32], u64)], expected: &str| {
-            let mut doubts = Doubts::default();
+            let mut suspected = SuspectedLosses::default();
             let weighed = rounds.iter().map(|(says, last)| {
-                let claims: Vec<Claim> = says.iter().map(|group| claim(*group)).collect();
-                doubts.hear(&claims);
-                doubts.weigh(&ours(*last))
+                let claims: Vec<AckClaim> = says.iter().map(|group| claim(*group)).collect();
+                suspected.record(&claims);
+                suspected.confirm(&ours(*last))
             });
             let certain = weighed.fold(None, |found, now| found.or(now)).is_some();
-            let found = if certain { "certain" } else { ["in doubt", "well"][usize::from(doubts.none())] };
+            let found = if certain { "certain" } else { ["in doubt", "well"][usize::from(suspected.is_empty())] };
             assert_eq!(found, expected, "{rounds:?}");
         };
         check(&[(&[1], 5)], "in doubt");
@@ -170,7 +170,7 @@ mod tests {
                 matching: vec![Matching { group: 1, index, term: followed }],
                 ..GreetAnswer::default()
             };
-            let found = behind(NodeId(2), &answer, &[state(own_term, last, false)]);
+            let found = unmet_claims(NodeId(2), &answer, &[state(own_term, last, false)]);
             assert_eq!(!found.is_empty(), expected, "{term} {followed} {index} {own_term} {last}: {found:?}");
         };
         check((true, 5), (5, 9), (5, 9), false);

@@ -3,17 +3,17 @@
 use bascule_api::peer::v1::{self as peer, GroupState, Matching};
 use bascule_model::uid::{GroupId, NodeId};
 
-use crate::group::{Group, Replica};
+use crate::group::{Group, ReplicaProgress};
 use crate::groups::Groups;
 use crate::machine::Machine;
-use crate::row_digest::{Difference, Digest};
+use crate::row_digest::{DigestMismatch, RowDigest};
 
 fn state<M: Machine>(id: GroupId, group: &Group<M>, node: NodeId) -> GroupState {
-    let standing = group.standing();
+    let standing = group.log_progress();
     let leader = group.leader();
     // A partitioned node may still think that it leads, so report leadership only with a valid lease.
-    let leads = leader == Some(node) && group.holds().is_some();
-    let replica = |replica: Replica| peer::Replica {
+    let leads = leader == Some(node) && group.lease_term().is_some();
+    let replica = |replica: ReplicaProgress| peer::Replica {
         node: replica.node.0,
         votes: replica.votes,
         lag_entries: replica.lag_entries,
@@ -49,8 +49,8 @@ fn compare<M: Machine>(group: &Group<M>, node: NodeId, theirs: &GroupState) {
     if theirs.digest_index == 0 {
         return;
     }
-    let digest = Digest { index: theirs.digest_index, value: theirs.digest };
-    for (node, Difference { from, to }) in group.compare_digest(node, digest) {
+    let digest = RowDigest { index: theirs.digest_index, value: theirs.digest };
+    for (node, DigestMismatch { from, to }) in group.compare_digest(node, digest) {
         tracing::error!(
             group = %GroupId(theirs.group), peer = node.0, from, to,
             "this node and node {} store different rows for the same log entries: one of them has a faulty \

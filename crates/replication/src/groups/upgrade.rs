@@ -12,36 +12,36 @@ use bascule_statemachine::control::reply::Outcome;
 use bascule_statemachine::control::topology;
 use bascule_statemachine::level;
 use bascule_statemachine::ports::cluster::Upgrade;
-use bascule_statemachine::ports::propose::{Change, ProposeError};
+use bascule_statemachine::ports::propose::{ControlChange, ProposeError};
 
 use crate::groups::Groups;
-use crate::groups::conductor::Score;
-use crate::limits::HEARD_LIMIT_MS;
-use crate::upgrade::{self, Hold, HoldFile, Member, Notes};
+use crate::groups::rebalancer::Topology;
+use crate::limits::PEER_INFO_TTL_MS;
+use crate::upgrade::{self, HoldFile, MemberLevel, UpgradeHold, UpgradeState};
 
 /// This node's state of an upgrade.
-pub(super) struct Remembered {
+pub(super) struct UpgradeTracker {
     file: Arc<dyn HoldFile>,
-    notes: Mutex<Notes>,
+    notes: Mutex<UpgradeState>,
 }
 
-impl Remembered {
+impl UpgradeTracker {
     pub(super) fn new(file: Arc<dyn HoldFile>) -> Self {
-        let notes = Mutex::new(Notes { hold: file.read(), ready: None });
+        let notes = Mutex::new(UpgradeState { hold: file.read(), ready: None });
         Self { file, notes }
     }
 
-    pub(super) fn hold(&self) -> Hold {
+    pub(super) fn hold(&self) -> UpgradeHold {
         self.notes.lock().hold
     }
 
     /// Adopts `hold` if it is newer than the local value.
-    pub(super) fn heard(&self, hold: Hold) {
-        self.note(|notes| Notes { hold: notes.hold.or(hold), ..notes });
+    pub(super) fn merge_hold(&self, hold: UpgradeHold) {
+        self.update(|notes| UpgradeState { hold: notes.hold.latest(hold), ..notes });
     }
 
     /// Updates the state. If a changed hold cannot be saved, logs a warning and keeps it in memory only.
-    fn note(&self, change: impl FnOnce(Notes) -> Notes) {
+    fn update(&self, change: impl FnOnce(UpgradeState) -> UpgradeState) {
         let mut notes = self.notes.lock();
         let next = change(*notes);
         if next.hold != notes.hold
@@ -65,7 +65,7 @@ impl Groups {
 
     /// Rejects a command that needs a higher feature level than the cluster has. It would stop replicas that run an
     /// older build.
-    pub(super) fn unless_too_new(&self, command: &Command) -> Result<(), ProposeError> {
+    pub(super) fn check_feature_level(&self, command: &Command) -> Result<(), ProposeError> {
         let needed = command.kind.as_ref().map_or(0, Kind::needs_level);
         if needed == 0 {
             return Ok(());
@@ -74,30 +74,30 @@ impl Groups {
         if level >= needed {
             return Ok(());
         }
-        let older = self.score().map(|score| self.look_at_upgrade(&score).older).unwrap_or_default();
+        let older = self.topology().map(|topology| self.upgrade_status(&topology).older).unwrap_or_default();
         Err(ProposeError::FeatureNotReady { level, needed, older })
     }
 
-    fn members(&self, score: &Score) -> BTreeMap<NodeId, Member> {
-        let there = score.nodes.iter().filter(|node| node.state != NodeState::Gone).map(|node| node.id);
+    fn members(&self, topology: &Topology) -> BTreeMap<NodeId, MemberLevel> {
+        let there = topology.nodes.iter().filter(|node| node.state != NodeState::Gone).map(|node| node.id);
         let (known, now) = (self.known.all(), self.clock.boot());
         let member = |node: NodeId| {
             if node == self.node {
-                return (node, Member { highest: Some(level::HIGHEST), answers: true });
+                return (node, MemberLevel { highest: Some(level::HIGHEST), answers: true });
             }
             let heard = known.get(&node);
-            let answers = heard.is_some_and(|heard| now.since(heard.clock.boot) <= HEARD_LIMIT_MS);
-            (node, Member { highest: heard.map(|heard| heard.highest_level), answers })
+            let answers = heard.is_some_and(|heard| now.since(heard.clock.boot) <= PEER_INFO_TTL_MS);
+            (node, MemberLevel { highest: heard.map(|heard| heard.highest_level), answers })
         };
         there.chain(self.others()).chain([self.node]).map(member).collect()
     }
 
     /// Returns the upgrade status as seen by this node.
-    pub(super) fn look_at_upgrade(&self, score: &Score) -> Upgrade {
-        let (now, members) = (self.clock.wall(), self.members(score));
+    pub(super) fn upgrade_status(&self, topology: &Topology) -> Upgrade {
+        let (now, members) = (self.clock.wall(), self.members(topology));
         let mut upgrade = Upgrade::default();
-        self.upgrade.note(|notes| {
-            let (seen, notes) = upgrade::look(now, score.level, &members, notes);
+        self.upgrade.update(|notes| {
+            let (seen, notes) = upgrade::evaluate(now, topology.level, &members, notes);
             upgrade = seen;
             notes
         });
@@ -105,16 +105,17 @@ impl Groups {
     }
 
     /// Updates the upgrade state. On the control leader, also raises the feature level when that is due.
-    pub(super) async fn conduct_upgrade(&self, score: &Score) {
-        let upgrade = self.look_at_upgrade(score);
+    pub(super) async fn advance_upgrade(&self, topology: &Topology) {
+        let upgrade = self.upgrade_status(topology);
         let is_due = upgrade.raises_at.is_some_and(|at| at <= self.clock.wall());
-        if !is_due || !upgrade.silent.is_empty() || self.control.group.holds().is_none() {
+        if !is_due || !upgrade.silent.is_empty() || self.control.group.lease_term().is_none() {
             return;
         }
-        let raise = RaiseLevel { level: upgrade.next, build: self.face.build.to_owned(), placement_at: score.at };
-        let command = Command { account: score.account, kind: Some(Kind::RaiseLevel(raise)), ..Command::default() };
-        let change = Change { command, record: bytes::Bytes::new(), only_in_term: self.control.group.term() };
-        match self.change_here(change).await.map(|reply| reply.outcome) {
+        let raise =
+            RaiseLevel { level: upgrade.next, build: self.advertised.build.to_owned(), placement_at: topology.at };
+        let command = Command { account: topology.account, kind: Some(Kind::RaiseLevel(raise)), ..Command::default() };
+        let change = ControlChange { command, record: bytes::Bytes::new(), only_in_term: self.control.group.term() };
+        match self.change_locally(change).await.map(|reply| reply.outcome) {
             Ok(Outcome::Done(_)) => tracing::info!(
                 feature_level = upgrade.next,
                 "raised the cluster's feature level because every node has supported it for a day; \
@@ -133,7 +134,7 @@ impl Groups {
     pub(super) async fn set_hold(&self, held: bool) {
         // Must be later than the previous change, even with skewed clocks.
         let changed = Millis(self.clock.wall().0.max(self.upgrade.hold().changed.0 + 1));
-        self.upgrade.heard(Hold { held, changed });
-        self.greet_all().await;
+        self.upgrade.merge_hold(UpgradeHold { held, changed });
+        self.heartbeat_all().await;
     }
 }

@@ -6,23 +6,23 @@ use prost::Message;
 
 use bascule_model::uid::{ControlIndex, Uid};
 use bascule_statemachine::codec::{control, shard};
-use bascule_statemachine::ports::ask::AskError;
-use bascule_statemachine::ports::ask::question::Answer;
+use bascule_statemachine::ports::query::LeaderQueryError;
+use bascule_statemachine::ports::query::forwarded::QueryResponse;
 use bascule_statemachine::shard::reply::Reply as ShardReply;
 
 use super::*;
-use crate::alone::Alone;
+use crate::no_peers::NoPeers;
 
 const PEER: NodeId = NodeId(2);
 const SHARD: GroupId = GroupId(3);
-const QUESTION: Question = Question::Hinted { queue: Uid(5) };
+const QUESTION: ForwardedQuery = ForwardedQuery::Hinted { queue: Uid(5) };
 /// Field 1000 with the value 1.
 const UNKNOWN_FIELD: &[u8] = &[0xc0, 0x3e, 1];
 
-fn change() -> Change {
-    let kind = control::Kind::DeleteQueue(control::Named { name: "q".to_owned() });
+fn change() -> ControlChange {
+    let kind = control::Kind::DeleteQueue(control::ByName { name: "q".to_owned() });
     let command = control::Command { kind: Some(kind), ..control::Command::default() };
-    Change { command, record: Bytes::new(), only_in_term: None }
+    ControlChange { command, record: Bytes::new(), only_in_term: None }
 }
 
 fn proposal() -> ShardProposal {
@@ -53,14 +53,14 @@ async fn requests_keep_the_released_wire_format() {
 #[tokio::test]
 async fn requests_with_unknown_fields_do_not_reach_the_leader() {
     for (suffix, valid) in [(&[][..], true), (UNKNOWN_FIELD, false)] {
-        // `Alone` fails every call that reaches it with `Unreachable`.
+        // `NoPeers` fails every call that reaches it with `Unreachable`.
         let propose = |request: ProposeRequest| {
-            serve_proposal(&Alone, PEER, ProposeRequest { commands: append(&request.commands, suffix), ..request })
+            serve_proposal(&NoPeers, PEER, ProposeRequest { commands: append(&request.commands, suffix), ..request })
         };
         let control = send_change(change(), propose).await;
         let shard = send_commands(proposal(), propose).await;
         let ask = |request: AskRequest| {
-            serve_question(&Alone, PEER, AskRequest { question: append(&request.question, suffix) })
+            serve_question(&NoPeers, PEER, AskRequest { question: append(&request.question, suffix) })
         };
         let asked = send_question(QUESTION, ask).await;
         if valid {
@@ -85,16 +85,16 @@ async fn responses_with_unknown_fields_leave_the_outcome_unknown() {
         let control = send_change(change(), |_| respond(codec::encode(&reply))).await.unwrap();
         let shard =
             send_commands(proposal(), |_| respond(forward::write_replies(&[ShardReply::Deposed]))).await.unwrap();
-        let answer = append(&write_answer(&Ok(Answer::Groups(vec![SHARD]))), suffix);
+        let answer = append(&write_response(&Ok(QueryResponse::Groups(vec![SHARD]))), suffix);
         let asked = send_question(QUESTION, |_| ready(Ok(AskAnswer { answer }))).await.unwrap();
         if valid {
             assert_eq!(control.unwrap().index, ControlIndex(9));
             assert_eq!(shard, Ok(vec![ShardReply::Deposed]));
-            assert_eq!(asked, Ok(Answer::Groups(vec![SHARD])));
+            assert_eq!(asked, Ok(QueryResponse::Groups(vec![SHARD])));
         } else {
             assert!(matches!(control, Err(ProposeError::Unknown { .. })), "{control:?}");
             assert!(matches!(shard, Err(ProposeError::Unknown { .. })), "{shard:?}");
-            assert!(matches!(asked, Err(AskError::Propose(ProposeError::Unknown { .. }))), "{asked:?}");
+            assert!(matches!(asked, Err(LeaderQueryError::Propose(ProposeError::Unknown { .. }))), "{asked:?}");
         }
     }
 }

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use bascule_model::uid::NodeId;
 
 /// A load that can be moved in units of one.
-pub(super) trait Moves {
+pub(super) trait MovableLoad {
     /// A saved state for rollback.
     type Mark;
 
@@ -17,27 +17,30 @@ pub(super) trait Moves {
     fn load(&self) -> BTreeMap<NodeId, usize>;
 
     /// Whether one unit can currently move between two nodes.
-    fn reaches(&self, from: NodeId, to: NodeId) -> bool;
+    fn can_move(&self, from: NodeId, to: NodeId) -> bool;
 
     /// Moves one unit if allowed, and returns whether it moved.
-    fn carry(&mut self, from: NodeId, to: NodeId) -> bool;
+    fn move_unit(&mut self, from: NodeId, to: NodeId) -> bool;
 
     /// Saves the current state.
-    fn mark(&self) -> Self::Mark;
+    fn save(&self) -> Self::Mark;
 
     /// Restores a saved state.
-    fn back(&mut self, mark: Self::Mark);
+    fn restore(&mut self, mark: Self::Mark);
 }
 
 /// Moves units until no path leads from a node to one with at least two units fewer. Terminates because each round
 /// lowers the sum of squared loads.
-pub(super) fn even_out(moves: &mut impl Moves) {
+pub(super) fn even_out(moves: &mut impl MovableLoad) {
     move_while(moves, |load, from, to| count(load, from) >= count(load, to) + 2);
 }
 
 /// Moves units while a path connects two nodes for which `better` returns true. To terminate, `better` must accept
 /// fewer and fewer pairs.
-pub(super) fn move_while<M: Moves>(moves: &mut M, better: impl Fn(&BTreeMap<NodeId, usize>, NodeId, NodeId) -> bool) {
+pub(super) fn move_while<M: MovableLoad>(
+    moves: &mut M,
+    better: impl Fn(&BTreeMap<NodeId, usize>, NodeId, NodeId) -> bool,
+) {
     loop {
         let load = moves.load();
         let mut heaviest: Vec<NodeId> = moves.nodes();
@@ -57,14 +60,14 @@ fn count(load: &BTreeMap<NodeId, usize>, node: NodeId) -> usize {
 }
 
 /// Finds a shortest path from `from` to a node that satisfies `will_do`.
-fn path(moves: &impl Moves, from: NodeId, will_do: impl Fn(NodeId) -> bool) -> Option<Vec<NodeId>> {
+fn path(moves: &impl MovableLoad, from: NodeId, will_do: impl Fn(NodeId) -> bool) -> Option<Vec<NodeId>> {
     let nodes = moves.nodes();
     let mut before: BTreeMap<NodeId, NodeId> = BTreeMap::new();
     let mut seen = BTreeSet::from([from]);
     let mut waiting = VecDeque::from([from]);
     while let Some(node) = waiting.pop_front() {
         for next in nodes.iter().copied() {
-            if seen.contains(&next) || !moves.reaches(node, next) {
+            if seen.contains(&next) || !moves.can_move(node, next) {
                 continue;
             }
             seen.insert(next);
@@ -85,11 +88,11 @@ fn path(moves: &impl Moves, from: NodeId, will_do: impl Fn(NodeId) -> bool) -> O
 
 /// Moves one unit along a path, starting at its end so that no intermediate node gains load. Rolls back if one move
 /// makes a later one impossible.
-fn walk<M: Moves>(moves: &mut M, path: &[NodeId]) -> bool {
-    let mark = moves.mark();
-    let whole = path.windows(2).rev().all(|pair| moves.carry(pair[0], pair[1]));
+fn walk<M: MovableLoad>(moves: &mut M, path: &[NodeId]) -> bool {
+    let mark = moves.save();
+    let whole = path.windows(2).rev().all(|pair| moves.move_unit(pair[0], pair[1]));
     if !whole {
-        moves.back(mark);
+        moves.restore(mark);
     }
     whole
 }

@@ -5,21 +5,21 @@ use std::collections::{BTreeMap, BTreeSet};
 use bascule_model::uid::{GroupId, NodeId};
 use bascule_statemachine::ports::cluster::Assignment;
 
-use super::Ground;
-use super::balance::{self, Moves};
-use super::replicas::Placed;
+use super::UsableNodes;
+use super::balance::{self, MovableLoad};
+use super::replicas::VotersByGroup;
 
 /// Returns the preferred leader of each group.
 pub(super) fn choose(
-    ground: &Ground<'_>,
-    placed: &Placed,
+    usable_nodes: &UsableNodes<'_>,
+    placed: &VotersByGroup,
     old: &BTreeMap<GroupId, &Assignment>,
 ) -> BTreeMap<GroupId, NodeId> {
     let stays = |(group, voters): (&GroupId, &BTreeSet<NodeId>)| {
         let before = old.get(group).and_then(|assignment| assignment.voters.first()).copied()?;
-        (voters.contains(&before) && ground.is_active(before)).then_some((*group, before))
+        (voters.contains(&before) && usable_nodes.is_active(before)).then_some((*group, before))
     };
-    let mut lead = Lead { ground, placed, leaders: placed.iter().filter_map(stays).collect() };
+    let mut lead = LeaderLoad { usable_nodes, placed, leaders: placed.iter().filter_map(stays).collect() };
     for (group, voters) in placed {
         if lead.leaders.contains_key(group) {
             continue;
@@ -32,7 +32,7 @@ pub(super) fn choose(
         };
         // A draining node leads only groups that have no active voter.
         let least = |node: &NodeId| {
-            (!ground.is_active(*node), load.get(node).copied().unwrap_or_default(), shards(node), *node)
+            (!usable_nodes.is_active(*node), load.get(node).copied().unwrap_or_default(), shards(node), *node)
         };
         let chosen = voters.iter().copied().min_by_key(least);
         lead.leaders.extend(chosen.map(|node| (*group, node)));
@@ -40,8 +40,12 @@ pub(super) fn choose(
     balance::even_out(&mut lead);
     balance::move_while(&mut lead, |load, from, to| {
         let count = |node| load.get(&node).copied().unwrap_or_default();
-        let zone =
-            |node| load.iter().filter(|(of, _)| ground.zone(**of) == ground.zone(node)).map(|(_, count)| count).sum();
+        let zone = |node| {
+            load.iter()
+                .filter(|(of, _)| usable_nodes.zone(**of) == usable_nodes.zone(node))
+                .map(|(_, count)| count)
+                .sum()
+        };
         let (from_zone, to_zone): (usize, usize) = (zone(from), zone(to));
         count(from) == count(to) + 1 && from_zone >= to_zone + 2
     });
@@ -49,25 +53,25 @@ pub(super) fn choose(
 }
 
 /// Leaderships as a load that can move between active voters.
-struct Lead<'a, 'nodes> {
-    ground: &'a Ground<'nodes>,
-    placed: &'a Placed,
+struct LeaderLoad<'a, 'nodes> {
+    usable_nodes: &'a UsableNodes<'nodes>,
+    placed: &'a VotersByGroup,
     leaders: BTreeMap<GroupId, NodeId>,
 }
 
-impl Lead<'_, '_> {
+impl LeaderLoad<'_, '_> {
     fn movable(&self, from: NodeId, to: NodeId) -> Option<GroupId> {
         let may = |group: &GroupId| self.placed.get(group).is_some_and(|voters| voters.contains(&to));
         let led = self.leaders.iter().filter(|(_, leader)| **leader == from).map(|(group, _)| *group);
-        if self.ground.is_active(to) { led.into_iter().find(may) } else { None }
+        if self.usable_nodes.is_active(to) { led.into_iter().find(may) } else { None }
     }
 }
 
-impl Moves for Lead<'_, '_> {
+impl MovableLoad for LeaderLoad<'_, '_> {
     type Mark = BTreeMap<GroupId, NodeId>;
 
     fn nodes(&self) -> Vec<NodeId> {
-        self.ground.nodes.keys().copied().filter(|node| self.ground.is_active(*node)).collect()
+        self.usable_nodes.nodes.keys().copied().filter(|node| self.usable_nodes.is_active(*node)).collect()
     }
 
     fn load(&self) -> BTreeMap<NodeId, usize> {
@@ -78,22 +82,22 @@ impl Moves for Lead<'_, '_> {
         load
     }
 
-    fn reaches(&self, from: NodeId, to: NodeId) -> bool {
+    fn can_move(&self, from: NodeId, to: NodeId) -> bool {
         from != to && self.movable(from, to).is_some()
     }
 
-    fn carry(&mut self, from: NodeId, to: NodeId) -> bool {
+    fn move_unit(&mut self, from: NodeId, to: NodeId) -> bool {
         match self.movable(from, to) {
             Some(group) => self.leaders.insert(group, to).is_some(),
             None => false,
         }
     }
 
-    fn mark(&self) -> Self::Mark {
+    fn save(&self) -> Self::Mark {
         self.leaders.clone()
     }
 
-    fn back(&mut self, mark: Self::Mark) {
+    fn restore(&mut self, mark: Self::Mark) {
         self.leaders = mark;
     }
 }

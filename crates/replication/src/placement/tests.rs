@@ -6,9 +6,9 @@ mod steps;
 use super::*;
 
 /// A seeded random number generator (`SplitMix64`).
-struct Chance(u64);
+struct SplitMix(u64);
 
-impl Chance {
+impl SplitMix {
     fn next(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut z = self.0;
@@ -23,8 +23,8 @@ impl Chance {
     }
 }
 
-fn node(id: u64, zone: &str, state: NodeState) -> Node {
-    Node { id: NodeId(id), zone: zone.to_owned(), state }
+fn node(id: u64, zone: &str, state: NodeState) -> PlacementNode {
+    PlacementNode { id: NodeId(id), zone: zone.to_owned(), state }
 }
 
 fn shards(count: u32) -> Vec<GroupId> {
@@ -32,18 +32,18 @@ fn shards(count: u32) -> Vec<GroupId> {
 }
 
 /// Creates active nodes 1, 2, …, with one letter of `zones` as the zone of each.
-fn nodes(zones: &str) -> Vec<Node> {
+fn nodes(zones: &str) -> Vec<PlacementNode> {
     let of = |(place, zone): (usize, char)| node(place as u64 + 1, &zone.to_string(), NodeState::Active);
     zones.chars().enumerate().map(of).collect()
 }
 
 /// Every group on the first node.
-fn founded(groups: u32) -> Vec<Assignment> {
+fn initial_assignments(groups: u32) -> Vec<Assignment> {
     let of = |group| Assignment { group: GroupId(group), voters: vec![NodeId(1)], learners: BTreeSet::new() };
     (0..=groups).map(of).collect()
 }
 
-fn carried_out(current: &[Assignment], plan: &Plan) -> Vec<Assignment> {
+fn carried_out(current: &[Assignment], plan: &RebalancePlan) -> Vec<Assignment> {
     let mut all: BTreeMap<GroupId, Assignment> = current.iter().cloned().map(|a| (a.group, a)).collect();
     all.extend(plan.assignments.iter().cloned().map(|a| (a.group, a)));
     all.into_values().collect()
@@ -54,7 +54,7 @@ fn numbers<'a>(nodes: impl IntoIterator<Item = &'a NodeId>) -> Vec<u64> {
 }
 
 /// Returns each node's number of shard voters and of preferred leaderships.
-fn loads(nodes: &[Node], all: &[Assignment]) -> BTreeMap<NodeId, (usize, usize)> {
+fn loads(nodes: &[PlacementNode], all: &[Assignment]) -> BTreeMap<NodeId, (usize, usize)> {
     let usable = nodes.iter().filter(|node| node.is_usable());
     let of = |id: NodeId| {
         let shards = all.iter().filter(|assignment| assignment.group != GroupId::CONTROL);
@@ -71,7 +71,7 @@ fn spread(counts: impl Iterator<Item = usize> + Clone) -> usize {
 #[test]
 fn a_cluster_grows_and_shrinks() {
     let groups = shards(12);
-    let mut all = founded(12);
+    let mut all = initial_assignments(12);
     let control = |all: &[Assignment]| (numbers(&all[0].voters), numbers(&all[0].learners));
     // Zones, voters and learners of the control group, replicas of each node.
     for (zones, voters, learners, replicas) in [
@@ -89,14 +89,14 @@ fn a_cluster_grows_and_shrinks() {
         assert_eq!((found, followers), (voters, learners), "{zones}");
         let loads = loads(&nodes, &all);
         assert_eq!(loads.values().map(|load| load.0).collect::<Vec<usize>>(), replicas, "{zones}");
-        assert!(plan(&nodes, &groups, &all, 3) == Plan::default(), "{zones}: what is planned stays");
+        assert!(plan(&nodes, &groups, &all, 3) == RebalancePlan::default(), "{zones}: what is planned stays");
     }
     // Shrink again: node 6 leaves, then 5, then 4.
     let mut nodes = nodes("abcabc");
     for (out, zones) in [(6, 5), (5, 4), (4, 3)] {
         nodes[out - 1].state = NodeState::Leaving;
         all = carried_out(&all, &plan(&nodes, &groups, &all, 3));
-        assert!(all.iter().all(|assignment| !assignment.names(NodeId(out as u64))), "{out}");
+        assert!(all.iter().all(|assignment| !assignment.includes(NodeId(out as u64))), "{out}");
         assert_eq!(all[0].voters.len(), if zones >= 5 { 5 } else { 3 });
         assert!(spread(loads(&nodes, &all).values().map(|load| load.1)) <= 1, "{out}: {all:?}");
     }
@@ -106,14 +106,14 @@ fn a_cluster_grows_and_shrinks() {
 fn who_drains_leads_nothing_and_keeps_the_rest() {
     for zones in ["ab", "abc", "abcabc", "aab"] {
         let (mut nodes, groups) = (nodes(zones), shards(12));
-        let all = carried_out(&founded(12), &plan(&nodes, &groups, &founded(12), 3));
+        let all = carried_out(&initial_assignments(12), &plan(&nodes, &groups, &initial_assignments(12), 3));
         nodes[0].state = NodeState::Draining;
         let drained = carried_out(&all, &plan(&nodes, &groups, &all, 3));
         for (before, after) in all.iter().zip(&drained) {
             let set = |a: &Assignment| a.voters.iter().copied().collect::<BTreeSet<NodeId>>();
             assert_ne!(after.voters[0], NodeId(1), "{zones}");
             assert!(set(before) == set(after) || zones.len() < 3, "{zones}: {before:?} {after:?}");
-            assert_eq!(after.names(NodeId(1)), before.names(NodeId(1)), "{zones}");
+            assert_eq!(after.includes(NodeId(1)), before.includes(NodeId(1)), "{zones}");
         }
         let active = loads(&nodes, &drained).into_iter().filter(|(id, _)| *id != NodeId(1)).map(|(_, load)| load.1);
         assert!(spread(active.collect::<Vec<usize>>().into_iter()) <= 1, "{zones}");
@@ -125,7 +125,7 @@ fn two_nodes_that_lead_three_groups_both_take_events() {
     let groups = shards(2);
     for drained in 0..3 {
         let mut nodes = nodes("abc");
-        let all = carried_out(&founded(2), &plan(&nodes, &groups, &founded(2), 3));
+        let all = carried_out(&initial_assignments(2), &plan(&nodes, &groups, &initial_assignments(2), 3));
         nodes[drained].state = NodeState::Draining;
         let all = carried_out(&all, &plan(&nodes, &groups, &all, 3));
         assert_ne!(all[1].voters[0], all[2].voters[0], "node {} drains: {all:?}", drained + 1);
@@ -146,7 +146,7 @@ fn a_node_more_takes_its_share_and_no_more() {
         ("aabb", "aabbc", 12, 12),
     ] {
         let (groups, old) = (shards(12), nodes(before));
-        let all = carried_out(&founded(12), &plan(&old, &groups, &founded(12), 3));
+        let all = carried_out(&initial_assignments(12), &plan(&old, &groups, &initial_assignments(12), 3));
         let plan = plan(&nodes(after), &groups, &all, 3);
         let moved = moved(&all, &carried_out(&all, &plan));
         assert!((fewest..=most).contains(&moved), "{before} to {after} moves {moved}");
@@ -161,9 +161,9 @@ fn moved(before: &[Assignment], after: &[Assignment]) -> usize {
 
 #[test]
 fn nothing_is_planned_for_nobody() {
-    assert_eq!(plan(&[], &shards(3), &founded(3), 3), Plan::default());
+    assert_eq!(plan(&[], &shards(3), &initial_assignments(3), 3), RebalancePlan::default());
     let leaving = [node(1, "a", NodeState::Leaving)];
-    assert_eq!(plan(&leaving, &shards(3), &founded(3), 3), Plan::default());
+    assert_eq!(plan(&leaving, &shards(3), &initial_assignments(3), 3), RebalancePlan::default());
     // A group without an assignment gets one, but no steps.
     let planned = plan(&nodes("abc"), &shards(1), &[], 3);
     assert_eq!((planned.assignments.len(), planned.steps.len()), (2, 0));

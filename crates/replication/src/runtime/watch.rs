@@ -10,19 +10,19 @@ use tokio::sync::watch as tokio_watch;
 
 /// The watch channel implementation.
 #[derive(Debug)]
-pub struct InOrder;
+pub struct FifoWatch;
 
 /// The sending half. Dropping the last sender closes the channel.
 pub struct Sender<T> {
     /// Declared first, so that the channel closes before the next field's drop wakes the receivers.
     value: tokio_watch::Sender<T>,
-    moved: Told,
+    moved: NotifyOnDrop,
 }
 
 /// Wakes all waiters when dropped.
-struct Told(Arc<Notify>);
+struct NotifyOnDrop(Arc<Notify>);
 
-impl Drop for Told {
+impl Drop for NotifyOnDrop {
     fn drop(&mut self) {
         self.0.notify_waiters();
     }
@@ -36,7 +36,7 @@ pub struct Receiver<T> {
 
 impl<T> Clone for Sender<T> {
     fn clone(&self) -> Self {
-        Self { value: self.value.clone(), moved: Told(Arc::clone(&self.moved.0)) }
+        Self { value: self.value.clone(), moved: NotifyOnDrop(Arc::clone(&self.moved.0)) }
     }
 }
 
@@ -46,7 +46,7 @@ impl<T> Clone for Receiver<T> {
     }
 }
 
-impl Watch for InOrder {
+impl Watch for FifoWatch {
     type Sender<T: OptionalSend + OptionalSync> = Sender<T>;
     type Receiver<T: OptionalSend + OptionalSync> = Receiver<T>;
     type Ref<'a, T: OptionalSend + 'a> = tokio_watch::Ref<'a, T>;
@@ -54,11 +54,11 @@ impl Watch for InOrder {
     fn channel<T: OptionalSend + OptionalSync>(init: T) -> (Sender<T>, Receiver<T>) {
         let (send, receive) = tokio_watch::channel(init);
         let moved = Arc::new(Notify::new());
-        (Sender { value: send, moved: Told(Arc::clone(&moved)) }, Receiver { value: receive, moved })
+        (Sender { value: send, moved: NotifyOnDrop(Arc::clone(&moved)) }, Receiver { value: receive, moved })
     }
 }
 
-impl<T: OptionalSend + OptionalSync> watch::WatchSender<InOrder, T> for Sender<T> {
+impl<T: OptionalSend + OptionalSync> watch::WatchSender<FifoWatch, T> for Sender<T> {
     fn send(&self, value: T) -> Result<(), SendError<T>> {
         let sent = self.value.send(value).map_err(|error| SendError(error.0));
         self.moved.0.notify_waiters();
@@ -85,7 +85,7 @@ impl<T: OptionalSend + OptionalSync> watch::WatchSender<InOrder, T> for Sender<T
     }
 }
 
-impl<T: OptionalSend + OptionalSync> watch::WatchReceiver<InOrder, T> for Receiver<T> {
+impl<T: OptionalSend + OptionalSync> watch::WatchReceiver<FifoWatch, T> for Receiver<T> {
     async fn changed(&mut self) -> Result<(), RecvError> {
         loop {
             // Subscribe before checking, so that no change is missed.

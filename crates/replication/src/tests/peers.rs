@@ -11,21 +11,21 @@ use bascule_api::peer::v1::{
     ReadIndexRequest, SnapshotAnswer, SnapshotHead, SnapshotPart, TransferAnswer, TransferRequest, VoteAnswer,
     VoteRequest,
 };
-use bascule_model::ambient::Pending;
+use bascule_model::ambient::PortFuture;
 use bascule_model::uid::NodeId;
-use bascule_statemachine::ports::ask::question::Question;
 use bascule_statemachine::ports::log::Log;
-use bascule_statemachine::ports::propose::Change;
+use bascule_statemachine::ports::propose::ControlChange;
+use bascule_statemachine::ports::query::forwarded::ForwardedQuery;
 use bascule_statemachine::ports::snapshots::{Cursor, Snapshots};
 use bascule_statemachine::ports::tables::Tables;
 use futures_util::{StreamExt, stream};
 
 use super::{CHUNKS, GROUP, LIMIT, MemoryLog, MemoryTables, Recorder, Threads, echo, machine, proposal, row};
 use crate::encode;
-use crate::group::{Group, Inbound, Role, Timing};
-use crate::limits::UNFINISHED_LIMIT_LOOKS;
+use crate::group::{Group, Inbound, RaftRole, Timing};
+use crate::limits::PARTIAL_SNAPSHOT_LIMIT_TIMES;
 use crate::logstore::LogStore;
-use crate::peers::{AskResult, ControlResult, Flow, PeerError, Peers, ShardProposal, ShardResult};
+use crate::peers::{AskResult, ControlResult, PeerError, PeerStream, Peers, ShardProposal, ShardResult};
 use crate::raft::Peer;
 use crate::wire;
 
@@ -33,15 +33,15 @@ const TIMING: Timing = Timing { heartbeat_ms: 50, election_min_ms: 200, election
 
 /// The reachable nodes, and the number of snapshot transfers to interrupt after two chunks.
 #[derive(Default)]
-struct Wire(Mutex<BTreeMap<NodeId, Group<Recorder>>>, AtomicUsize);
+struct MemoryNetwork(Mutex<BTreeMap<NodeId, Group<Recorder>>>, AtomicUsize);
 
 /// One node's connection to the in-memory network.
-struct End {
+struct MemoryEndpoint {
     node: NodeId,
-    wire: Arc<Wire>,
+    wire: Arc<MemoryNetwork>,
 }
 
-impl End {
+impl MemoryEndpoint {
     fn to(&self, peer: NodeId) -> Result<Group<Recorder>, PeerError> {
         let nodes = self.wire.0.lock().unwrap();
         let cut = || PeerError::Unreachable { peer, why: "it is not on the wire".to_owned() };
@@ -52,16 +52,16 @@ impl End {
     }
 }
 
-fn none<T: Send + 'static>(peer: NodeId) -> Pending<'static, Result<T, PeerError>> {
+fn none<T: Send + 'static>(peer: NodeId) -> PortFuture<'static, Result<T, PeerError>> {
     Box::pin(async move { Err(PeerError::Refused { peer, why: "this wire carries Raft alone".to_owned() }) })
 }
 
-impl Peers for End {
+impl Peers for MemoryEndpoint {
     fn append(
         &self,
         peer: NodeId,
-        requests: Flow<AppendRequest>,
-    ) -> Pending<'_, Result<Flow<Result<AppendAnswer, PeerError>>, PeerError>> {
+        requests: PeerStream<AppendRequest>,
+    ) -> PortFuture<'_, Result<PeerStream<Result<AppendAnswer, PeerError>>, PeerError>> {
         Box::pin(async move {
             let (node, wire) = (self.node, Arc::clone(&self.wire));
             let group = self.to(peer)?;
@@ -71,20 +71,20 @@ impl Peers for End {
                 let joined = nodes.contains_key(&node) && nodes.contains_key(&peer);
                 if joined { answer } else { Err(PeerError::Broken { peer, why: "the wire was cut".to_owned() }) }
             });
-            let answers: Flow<Result<AppendAnswer, PeerError>> = Box::pin(answers);
+            let answers: PeerStream<Result<AppendAnswer, PeerError>> = Box::pin(answers);
             Ok(answers)
         })
     }
 
-    fn vote(&self, peer: NodeId, request: VoteRequest) -> Pending<'_, Result<VoteAnswer, PeerError>> {
+    fn vote(&self, peer: NodeId, request: VoteRequest) -> PortFuture<'_, Result<VoteAnswer, PeerError>> {
         Box::pin(async move { self.to(peer)?.vote(self.node, request).await })
     }
 
     fn snapshot(
         &self,
         peer: NodeId,
-        mut parts: Flow<Result<SnapshotPart, PeerError>>,
-    ) -> Pending<'_, Result<SnapshotAnswer, PeerError>> {
+        mut parts: PeerStream<Result<SnapshotPart, PeerError>>,
+    ) -> PortFuture<'_, Result<SnapshotAnswer, PeerError>> {
         Box::pin(async move {
             let head = parts.next().await.unwrap()?.head.unwrap();
             let mut parts = parts.peekable();
@@ -101,31 +101,31 @@ impl Peers for End {
         })
     }
 
-    fn transfer(&self, peer: NodeId, request: TransferRequest) -> Pending<'_, Result<TransferAnswer, PeerError>> {
+    fn transfer(&self, peer: NodeId, request: TransferRequest) -> PortFuture<'_, Result<TransferAnswer, PeerError>> {
         Box::pin(async move { self.to(peer)?.transfer(self.node, request).await })
     }
 
-    fn greet(&self, peer: NodeId, _: GreetRequest) -> Pending<'_, Result<GreetAnswer, PeerError>> {
+    fn heartbeat(&self, peer: NodeId, _: GreetRequest) -> PortFuture<'_, Result<GreetAnswer, PeerError>> {
         none(peer)
     }
 
-    fn propose_control(&self, peer: NodeId, _: Change) -> Pending<'_, Result<ControlResult, PeerError>> {
+    fn propose_control(&self, peer: NodeId, _: ControlChange) -> PortFuture<'_, Result<ControlResult, PeerError>> {
         none(peer)
     }
 
-    fn propose_shard(&self, peer: NodeId, _: ShardProposal) -> Pending<'_, Result<ShardResult, PeerError>> {
+    fn propose_shard(&self, peer: NodeId, _: ShardProposal) -> PortFuture<'_, Result<ShardResult, PeerError>> {
         none(peer)
     }
 
-    fn read_index(&self, peer: NodeId, _: ReadIndexRequest) -> Pending<'_, Result<ReadIndexAnswer, PeerError>> {
+    fn read_index(&self, peer: NodeId, _: ReadIndexRequest) -> PortFuture<'_, Result<ReadIndexAnswer, PeerError>> {
         none(peer)
     }
 
-    fn ask(&self, peer: NodeId, _: Question) -> Pending<'_, Result<AskResult, PeerError>> {
+    fn ask(&self, peer: NodeId, _: ForwardedQuery) -> PortFuture<'_, Result<AskResult, PeerError>> {
         none(peer)
     }
 
-    fn hand_over(&self, peer: NodeId, _: HandOverRequest) -> Pending<'_, Result<HandOverAnswer, PeerError>> {
+    fn hand_over(&self, peer: NodeId, _: HandOverRequest) -> PortFuture<'_, Result<HandOverAnswer, PeerError>> {
         none(peer)
     }
 }
@@ -136,9 +136,9 @@ struct Node {
     tables: MemoryTables,
 }
 
-async fn start(wire: &Arc<Wire>, id: NodeId, copies: &MemoryTables) -> Node {
+async fn start(wire: &Arc<MemoryNetwork>, id: NodeId, copies: &MemoryTables) -> Node {
     let tables = copies.beside();
-    let peers = Arc::new(End { node: id, wire: Arc::clone(wire) });
+    let peers = Arc::new(MemoryEndpoint { node: id, wire: Arc::clone(wire) });
     let store = LogStore::new(Arc::new(MemoryLog::default()) as Arc<dyn Log>, GROUP);
     let machine = machine(&tables, Recorder::default());
     let group = Group::start(GROUP, id, TIMING, store, machine, peers).await.unwrap();
@@ -147,15 +147,15 @@ async fn start(wire: &Arc<Wire>, id: NodeId, copies: &MemoryTables) -> Node {
 }
 
 /// Starts a group of three led by node 1.
-async fn three(wire: &Arc<Wire>) -> Vec<Node> {
+async fn three(wire: &Arc<MemoryNetwork>) -> Vec<Node> {
     let copies = MemoryTables::default();
     let mut nodes = Vec::new();
     for id in 1..=3 {
         nodes.push(start(wire, NodeId(id), &copies).await);
     }
     let first = &nodes[0].group;
-    first.form(NodeId(1), Peer::default()).await.unwrap();
-    first.led(NodeId(1), LIMIT).await.unwrap();
+    first.initialize(NodeId(1), Peer::default()).await.unwrap();
+    first.wait_for_leadership(NodeId(1), LIMIT).await.unwrap();
     for id in [2, 3] {
         first.add_learner(NodeId(id), Peer::default()).await.unwrap();
     }
@@ -173,15 +173,15 @@ async fn until(mut holds: impl FnMut() -> bool) {
     tokio::time::timeout(LIMIT, looking).await.expect("it never came to that");
 }
 
-fn cut(wire: &Wire, node: NodeId) {
+fn cut(wire: &MemoryNetwork, node: NodeId) {
     wire.0.lock().unwrap().remove(&node);
 }
 
 #[tokio::test]
 async fn a_group_of_three_goes_on_without_its_leader() {
-    let wire = Arc::new(Wire::default());
+    let wire = Arc::new(MemoryNetwork::default());
     let nodes = three(&wire).await;
-    let old = nodes[0].group.holds().expect("a leader that a quorum confirms");
+    let old = nodes[0].group.lease_term().expect("a leader that a quorum confirms");
     let (place, answer) = nodes[0].group.propose(proposal(1), None).await.unwrap();
     assert_eq!(answer, echo(&proposal(1).bytes));
     for node in &nodes[1..] {
@@ -195,11 +195,11 @@ async fn a_group_of_three_goes_on_without_its_leader() {
         );
     }
     cut(&wire, NodeId(1));
-    until(|| nodes[1..].iter().any(|node| node.group.holds().is_some())).await;
-    let next = nodes[1..].iter().find(|node| node.group.holds().is_some()).unwrap();
-    assert!(next.group.holds().unwrap() > old);
+    until(|| nodes[1..].iter().any(|node| node.group.lease_term().is_some())).await;
+    let next = nodes[1..].iter().find(|node| node.group.lease_term().is_some()).unwrap();
+    assert!(next.group.lease_term().unwrap() > old);
     // The old leader's lease expired before the new leader was elected.
-    assert_eq!(nodes[0].group.holds(), None);
+    assert_eq!(nodes[0].group.lease_term(), None);
     assert!(nodes[0].group.read_index().await.is_err(), "a read of the cut off leader");
     let (place, _) = next.group.propose(proposal(2), None).await.unwrap();
     assert!(next.group.read_index().await.unwrap() >= place.index);
@@ -210,7 +210,7 @@ async fn a_group_of_three_goes_on_without_its_leader() {
     // Transfer leadership back to it.
     until(|| next.group.replicas().iter().all(|replica| replica.caught_up)).await;
     next.group.hand_over(NodeId(1)).await.unwrap();
-    until(|| nodes[0].group.holds().is_some()).await;
+    until(|| nodes[0].group.lease_term().is_some()).await;
     for node in nodes {
         node.group.stop().await;
     }
@@ -218,7 +218,7 @@ async fn a_group_of_three_goes_on_without_its_leader() {
 
 #[tokio::test]
 async fn whoever_lost_everything_is_sent_the_rows_and_each_chunk_once() {
-    let wire = Arc::new(Wire::default());
+    let wire = Arc::new(MemoryNetwork::default());
     let nodes = three(&wire).await;
     let first = &nodes[0].group;
     let mut last = 0;
@@ -228,9 +228,9 @@ async fn whoever_lost_everything_is_sent_the_rows_and_each_chunk_once() {
     }
     // Flush and purge, so that a new replica needs a snapshot.
     first.snapshot().await.unwrap();
-    until(|| first.standing().snapshot >= last).await;
+    until(|| first.log_progress().snapshot >= last).await;
     first.purge(last).await.unwrap();
-    until(|| first.standing().purged >= last).await;
+    until(|| first.log_progress().purged >= last).await;
     let whole: BTreeSet<NodeId> = BTreeSet::from([1, 2].map(NodeId));
     first.set_voters(&whole).await.unwrap();
     first.remove_learner(NodeId(3)).await.unwrap();
@@ -260,7 +260,7 @@ async fn whoever_lost_everything_is_sent_the_rows_and_each_chunk_once() {
 fn pinned(node: &Node) -> (SnapshotHead, Vec<SnapshotPart>) {
     let rows = Arc::new(node.tables.clone()).pin(GROUP, &Threads).unwrap();
     let applied = rows.applied().clone();
-    let vote = crate::raft::Vote::new_committed(node.group.standing().term, node.id.0);
+    let vote = crate::raft::Vote::new_committed(node.group.log_progress().term, node.id.0);
     let head = SnapshotHead {
         group: GROUP.0,
         vote: Some(wire::vote(&vote)),
@@ -279,7 +279,7 @@ fn pinned(node: &Node) -> (SnapshotHead, Vec<SnapshotPart>) {
 
 #[tokio::test]
 async fn a_snapshot_that_breaks_off_leaves_the_group_as_it_was_and_goes_on_where_it_stopped() {
-    let wire = Arc::new(Wire::default());
+    let wire = Arc::new(MemoryNetwork::default());
     let nodes = three(&wire).await;
     let (first, third) = (&nodes[0].group, &nodes[2]);
     let (place, _) = first.propose(proposal(1), None).await.unwrap();
@@ -313,7 +313,7 @@ async fn a_snapshot_that_breaks_off_leaves_the_group_as_it_was_and_goes_on_where
             }
         }
         assert_eq!(*third.tables.rows.lock().unwrap(), before, "{what}");
-        assert_ne!(third.group.role(), Role::Stopped, "{what}");
+        assert_ne!(third.group.role(), RaftRole::Stopped, "{what}");
     }
     // A former leader gets the newer vote in response, and its successor's chunks are kept.
     let deposed = SnapshotHead { vote: Some(wire::vote(&crate::raft::Vote::new_committed(0, 2))), ..other.clone() };
@@ -332,7 +332,7 @@ async fn a_snapshot_that_breaks_off_leaves_the_group_as_it_was_and_goes_on_where
 
 #[tokio::test]
 async fn what_came_of_a_snapshot_whose_sender_stays_away_is_dropped() {
-    let wire = Arc::new(Wire::default());
+    let wire = Arc::new(MemoryNetwork::default());
     let nodes = three(&wire).await;
     let third = &nodes[2];
     cut(&wire, NodeId(3));
@@ -344,11 +344,11 @@ async fn what_came_of_a_snapshot_whose_sender_stays_away_is_dropped() {
         third.group.install(NodeId(1), head.clone(), parts).await.unwrap().missing.unwrap().cursor.len()
     };
     assert_eq!(came(vec![chunks[0].clone()]).await, 1);
-    for (looks, left) in [(UNFINISHED_LIMIT_LOOKS - 1, 1), (UNFINISHED_LIMIT_LOOKS, 0)] {
-        for _ in 0..looks {
-            third.group.snapshots().look().await;
+    for (checks, left) in [(PARTIAL_SNAPSHOT_LIMIT_TIMES - 1, 1), (PARTIAL_SNAPSHOT_LIMIT_TIMES, 0)] {
+        for _ in 0..checks {
+            third.group.snapshots().expire_partial().await;
         }
-        assert_eq!(came(Vec::new()).await, left, "after {looks} looks");
+        assert_eq!(came(Vec::new()).await, left, "after {checks} looks");
     }
     for node in nodes {
         node.group.stop().await;

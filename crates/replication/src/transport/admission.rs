@@ -1,11 +1,11 @@
 //! The port that decides whether a node may join the cluster.
 
 use bascule_api::peer::v1::{JoinAnswer, JoinRequest};
-use bascule_model::ambient::Pending;
+use bascule_model::ambient::PortFuture;
 
 /// Why a join request was rejected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Refusal {
+pub enum JoinRefusal {
     /// The token is not valid. Does not reveal whether it is unknown, expired, used or wrong.
     #[error("the join token is invalid, expired, already used or for another zone; create a new token")]
     Denied,
@@ -17,7 +17,7 @@ pub enum Refusal {
     },
     /// This member cannot admit nodes right now. Another member may be able to.
     #[error("cannot accept new nodes right now: {why}")]
-    NotNow {
+    Unavailable {
         /// The reason.
         why: String,
     },
@@ -26,5 +26,5 @@ pub enum Refusal {
 /// Handles join requests. Callers are not yet authenticated.
 pub trait Admission: Send + Sync + 'static {
     /// Admits the node if its token is valid. A repeated request gets the same node id.
-    fn admit(&self, request: JoinRequest) -> Pending<'_, Result<JoinAnswer, Refusal>>;
+    fn admit(&self, request: JoinRequest) -> PortFuture<'_, Result<JoinAnswer, JoinRefusal>>;
 }

@@ -16,34 +16,34 @@ use bascule_api::peer::v1::{
     AppendAnswer, AppendRequest, GreetAnswer, GreetRequest, HandOverAnswer, HandOverRequest, ReadIndexAnswer,
     ReadIndexRequest, SnapshotAnswer, SnapshotPart, TransferAnswer, TransferRequest, VoteAnswer, VoteRequest,
 };
-use bascule_model::ambient::{Clock, Entropy, Pending, Spawn};
+use bascule_model::ambient::{Clock, Entropy, PortFuture, Spawn};
 use bascule_model::uid::NodeId;
 use bascule_pki::peering::PeerTls;
-use bascule_statemachine::ports::ask::question::Question;
-use bascule_statemachine::ports::propose::Change;
+use bascule_statemachine::ports::propose::ControlChange;
+use bascule_statemachine::ports::query::forwarded::ForwardedQuery;
 
 use crate::peer_codec;
-use crate::peers::{AskResult, ControlResult, Flow, PeerError, Peers, ShardProposal, ShardResult};
-use crate::transport::doors::{END, is_end};
-use crate::transport::lent;
+use crate::peers::{AskResult, ControlResult, PeerError, PeerStream, Peers, ShardProposal, ShardResult};
+use crate::transport::cancellable_requests;
 use crate::transport::limits::{MESSAGE_LIMIT_BYTES, NODE_LIMIT_SNAPSHOTS};
-use crate::transport::link::{Link, Means};
+use crate::transport::link::{LinkContext, PeerLink};
 use crate::transport::outcome;
-use crate::transport::wire::Wire;
+use crate::transport::server::{END, is_end};
+use crate::transport::wire::PeerChannel;
 
 /// Looks up peer addresses.
-pub trait Directory: Send + Sync + 'static {
+pub trait PeerDirectory: Send + Sync + 'static {
     /// Returns a member's candidate `host:port` addresses, most likely first, or none for a non-member. Called for
     /// every attempt.
     fn addresses(&self, peer: NodeId) -> Vec<String>;
 }
 
 /// The dependencies of outgoing connections.
-pub struct Ports {
+pub struct ConnectionPorts {
     /// The node's certificates.
     pub tls: Arc<PeerTls>,
     /// Looks up peer addresses.
-    pub directory: Arc<dyn Directory>,
+    pub directory: Arc<dyn PeerDirectory>,
     /// Spawns tasks.
     pub spawn: Arc<dyn Spawn>,
     /// The clock.
@@ -53,45 +53,45 @@ pub struct Ports {
 }
 
 /// The connections to all peers.
-pub struct Connections {
-    means: Arc<Means>,
-    links: Mutex<BTreeMap<(NodeId, Purpose), Arc<Link>>>,
+pub struct PeerConnections {
+    context: Arc<LinkContext>,
+    links: Mutex<BTreeMap<(NodeId, LinkPurpose), Arc<PeerLink>>>,
     snapshots: Arc<Semaphore>,
 }
 
 /// The purpose of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Purpose {
+enum LinkPurpose {
     Calls,
     Snapshots,
 }
 
-impl Connections {
+impl PeerConnections {
     /// Creates an empty pool. Connections are opened on demand.
     #[must_use]
-    pub fn new(ports: Ports) -> Arc<Self> {
-        let Ports { tls, directory, spawn, clock, entropy } = ports;
-        let means = Arc::new(Means { tls, directory, spawn, clock, entropy });
+    pub fn new(ports: ConnectionPorts) -> Arc<Self> {
+        let ConnectionPorts { tls, directory, spawn, clock, entropy } = ports;
+        let context = Arc::new(LinkContext { tls, directory, spawn, clock, entropy });
         let snapshots = Arc::new(Semaphore::new(NODE_LIMIT_SNAPSHOTS));
-        Arc::new(Self { means, links: Mutex::default(), snapshots })
+        Arc::new(Self { context, links: Mutex::default(), snapshots })
     }
 
-    fn link(&self, peer: NodeId, purpose: Purpose) -> Result<Arc<Link>, PeerError> {
+    fn link(&self, peer: NodeId, purpose: LinkPurpose) -> Result<Arc<PeerLink>, PeerError> {
         let mut links = self.links.lock();
-        if self.means.directory.addresses(peer).is_empty() {
+        if self.context.directory.addresses(peer).is_empty() {
             links.remove(&(peer, purpose));
             return Err(PeerError::Unreachable { peer, why: "its address is not known".to_owned() });
         }
-        let link = links.entry((peer, purpose)).or_insert_with(|| Link::new(peer, Arc::clone(&self.means)));
+        let link = links.entry((peer, purpose)).or_insert_with(|| PeerLink::new(peer, Arc::clone(&self.context)));
         Ok(Arc::clone(link))
     }
 
     /// Makes a unary call.
-    async fn ask_once<Q: Message, A, F>(
+    async fn unary_call<Q: Message, A, F>(
         &self,
         peer: NodeId,
         request: Q,
-        call: impl FnOnce(Wire, Q) -> F,
+        call: impl FnOnce(PeerChannel, Q) -> F,
     ) -> Result<A, PeerError>
     where
         F: Future<Output = Result<Response<A>, Status>>,
@@ -101,7 +101,7 @@ impl Connections {
             let why = format!("the request is {size} bytes; the limit is {MESSAGE_LIMIT_BYTES}");
             return Err(PeerError::Refused { peer, why });
         }
-        let link = self.link(peer, Purpose::Calls)?;
+        let link = self.link(peer, LinkPurpose::Calls)?;
         let Ok(_open) = link.calls.try_acquire() else {
             return Err(PeerError::Unreachable { peer, why: "too many concurrent requests to this peer".to_owned() });
         };
@@ -112,14 +112,14 @@ impl Connections {
     async fn stream(
         &self,
         peer: NodeId,
-        requests: Flow<AppendRequest>,
-    ) -> Result<Flow<Result<AppendAnswer, PeerError>>, PeerError> {
-        let wire = self.link(peer, Purpose::Calls)?.wire().await?;
+        requests: PeerStream<AppendRequest>,
+    ) -> Result<PeerStream<Result<AppendAnswer, PeerError>>, PeerError> {
+        let wire = self.link(peer, LinkPurpose::Calls)?.wire().await?;
         // The HTTP library would keep sending requests after the response stream is dropped, so end both together.
         let (wanted, unwanted) = oneshot::channel::<()>();
-        let (lender, lent) = lent::lend(requests);
-        let wanted = (lender, wanted);
-        let requests = Box::pin(lent.take_until(unwanted));
+        let (guard, cancellable) = cancellable_requests::cancellable(requests);
+        let wanted = (guard, wanted);
+        let requests = Box::pin(cancellable.take_until(unwanted));
         let answers = wire.append(requests).await.map_err(|status| outcome::error(peer, &status))?;
         let answers = answers.into_inner().map(move |answer| {
             let _ = &wanted;
@@ -136,10 +136,10 @@ impl Connections {
     async fn send(
         &self,
         peer: NodeId,
-        parts: Flow<Result<SnapshotPart, PeerError>>,
+        parts: PeerStream<Result<SnapshotPart, PeerError>>,
     ) -> Result<SnapshotAnswer, PeerError> {
         let gone = |_| PeerError::Unreachable { peer, why: "snapshot transfers have been shut down".to_owned() };
-        let link = self.link(peer, Purpose::Snapshots)?;
+        let link = self.link(peer, LinkPurpose::Snapshots)?;
         // Take the per-peer permit first, so that waiting for it does not block snapshots to other peers.
         let _own = link.snapshots.acquire().await.map_err(gone)?;
         let _any = self.snapshots.acquire().await.map_err(gone)?;
@@ -170,58 +170,70 @@ impl Connections {
     }
 }
 
-impl Peers for Connections {
+impl Peers for PeerConnections {
     fn append(
         &self,
         peer: NodeId,
-        requests: Flow<AppendRequest>,
-    ) -> Pending<'_, Result<Flow<Result<AppendAnswer, PeerError>>, PeerError>> {
+        requests: PeerStream<AppendRequest>,
+    ) -> PortFuture<'_, Result<PeerStream<Result<AppendAnswer, PeerError>>, PeerError>> {
         Box::pin(self.stream(peer, requests))
     }
 
-    fn vote(&self, peer: NodeId, request: VoteRequest) -> Pending<'_, Result<VoteAnswer, PeerError>> {
-        Box::pin(self.ask_once(peer, request, |wire, request| async move { wire.raft().vote(request).await }))
+    fn vote(&self, peer: NodeId, request: VoteRequest) -> PortFuture<'_, Result<VoteAnswer, PeerError>> {
+        Box::pin(self.unary_call(peer, request, |wire, request| async move { wire.raft().vote(request).await }))
     }
 
     fn snapshot(
         &self,
         peer: NodeId,
-        parts: Flow<Result<SnapshotPart, PeerError>>,
-    ) -> Pending<'_, Result<SnapshotAnswer, PeerError>> {
+        parts: PeerStream<Result<SnapshotPart, PeerError>>,
+    ) -> PortFuture<'_, Result<SnapshotAnswer, PeerError>> {
         Box::pin(self.send(peer, parts))
     }
 
-    fn transfer(&self, peer: NodeId, request: TransferRequest) -> Pending<'_, Result<TransferAnswer, PeerError>> {
-        Box::pin(self.ask_once(peer, request, |wire, request| async move { wire.raft().transfer(request).await }))
+    fn transfer(&self, peer: NodeId, request: TransferRequest) -> PortFuture<'_, Result<TransferAnswer, PeerError>> {
+        Box::pin(self.unary_call(peer, request, |wire, request| async move { wire.raft().transfer(request).await }))
     }
 
-    fn greet(&self, peer: NodeId, request: GreetRequest) -> Pending<'_, Result<GreetAnswer, PeerError>> {
-        Box::pin(self.ask_once(peer, request, |wire, request| async move { wire.backbone().greet(request).await }))
+    fn heartbeat(&self, peer: NodeId, request: GreetRequest) -> PortFuture<'_, Result<GreetAnswer, PeerError>> {
+        Box::pin(self.unary_call(peer, request, |wire, request| async move { wire.backbone().greet(request).await }))
     }
 
-    fn propose_control(&self, peer: NodeId, change: Change) -> Pending<'_, Result<ControlResult, PeerError>> {
+    fn propose_control(&self, peer: NodeId, change: ControlChange) -> PortFuture<'_, Result<ControlResult, PeerError>> {
         Box::pin(peer_codec::send_change(change, move |request| {
-            self.ask_once(peer, request, |wire, request| async move { wire.backbone().propose(request).await })
+            self.unary_call(peer, request, |wire, request| async move { wire.backbone().propose(request).await })
         }))
     }
 
-    fn propose_shard(&self, peer: NodeId, proposal: ShardProposal) -> Pending<'_, Result<ShardResult, PeerError>> {
+    fn propose_shard(&self, peer: NodeId, proposal: ShardProposal) -> PortFuture<'_, Result<ShardResult, PeerError>> {
         Box::pin(peer_codec::send_commands(proposal, move |request| {
-            self.ask_once(peer, request, |wire, request| async move { wire.backbone().propose(request).await })
+            self.unary_call(peer, request, |wire, request| async move { wire.backbone().propose(request).await })
         }))
     }
 
-    fn read_index(&self, peer: NodeId, request: ReadIndexRequest) -> Pending<'_, Result<ReadIndexAnswer, PeerError>> {
-        Box::pin(self.ask_once(peer, request, |wire, request| async move { wire.backbone().read_index(request).await }))
+    fn read_index(
+        &self,
+        peer: NodeId,
+        request: ReadIndexRequest,
+    ) -> PortFuture<'_, Result<ReadIndexAnswer, PeerError>> {
+        Box::pin(self.unary_call(
+            peer,
+            request,
+            |wire, request| async move { wire.backbone().read_index(request).await },
+        ))
     }
 
-    fn ask(&self, peer: NodeId, question: Question) -> Pending<'_, Result<AskResult, PeerError>> {
-        Box::pin(peer_codec::send_question(question, move |request| {
-            self.ask_once(peer, request, |wire, request| async move { wire.backbone().ask(request).await })
+    fn ask(&self, peer: NodeId, query: ForwardedQuery) -> PortFuture<'_, Result<AskResult, PeerError>> {
+        Box::pin(peer_codec::send_question(query, move |request| {
+            self.unary_call(peer, request, |wire, request| async move { wire.backbone().ask(request).await })
         }))
     }
 
-    fn hand_over(&self, peer: NodeId, request: HandOverRequest) -> Pending<'_, Result<HandOverAnswer, PeerError>> {
-        Box::pin(self.ask_once(peer, request, |wire, request| async move { wire.backbone().hand_over(request).await }))
+    fn hand_over(&self, peer: NodeId, request: HandOverRequest) -> PortFuture<'_, Result<HandOverAnswer, PeerError>> {
+        Box::pin(self.unary_call(
+            peer,
+            request,
+            |wire, request| async move { wire.backbone().hand_over(request).await },
+        ))
     }
 }

@@ -12,14 +12,14 @@ use bascule_pki::joining::JoinTls;
 
 use crate::transport::limits::{CONNECT_LIMIT_MS, HANDSHAKE_LIMIT_MS, JOIN_CALL_LIMIT_MS};
 use crate::transport::outcome::chain;
-use crate::transport::wire::Wire;
+use crate::transport::wire::PeerChannel;
 
 /// Why a join attempt failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     /// This member is unreachable, belongs to another cluster, or cannot admit nodes right now. Try another.
     #[error("`{address}`: {why}")]
-    Elsewhere {
+    TryAnother {
         /// The member.
         address: String,
         /// The reason.
@@ -53,22 +53,22 @@ pub async fn join(
     request: JoinRequest,
     spawn: Arc<dyn Spawn>,
 ) -> Result<JoinAnswer, Error> {
-    let elsewhere = |why: String| Error::Elsewhere { address: address.to_owned(), why };
+    let elsewhere = |why: String| Error::TryAnother { address: address.to_owned(), why };
     let limit = Duration::from_millis(CONNECT_LIMIT_MS);
     let tcp = match tokio::time::timeout(limit, TcpStream::connect(address)).await {
         Ok(Ok(tcp)) => tcp,
         Ok(Err(error)) => return Err(elsewhere(error.to_string())),
         Err(_) => return Err(elsewhere(format!("the connection attempt timed out after {CONNECT_LIMIT_MS} ms"))),
     };
-    let shaken = tls.connect(tcp, Duration::from_millis(HANDSHAKE_LIMIT_MS)).await;
-    let stream = shaken.map_err(|error| elsewhere(chain(&error)))?;
-    let made = Wire::over(stream, Arc::clone(&spawn)).await;
+    let handshake = tls.connect(tcp, Duration::from_millis(HANDSHAKE_LIMIT_MS)).await;
+    let stream = handshake.map_err(|error| elsewhere(chain(&error)))?;
+    let made = PeerChannel::over(stream, Arc::clone(&spawn)).await;
     let (wire, drive, cut) = made.map_err(|error| elsewhere(chain(&error)))?;
     spawn.spawn(TaskKind::Call, Box::pin(async move { drop(drive.await) }));
     let mut client = wire.join();
     let limit = Duration::from_millis(JOIN_CALL_LIMIT_MS);
     let answered = tokio::time::timeout(limit, client.join(request)).await;
-    cut.now();
+    cut.abort();
     let unknown = |why: String| Error::Unknown { address: address.to_owned(), why };
     match answered {
         Ok(Ok(answer)) => Ok(answer.into_inner()),

@@ -7,48 +7,48 @@ use parking_lot::Mutex;
 use tokio::net::TcpStream;
 use tokio::sync::{Semaphore, watch};
 
-use bascule_model::ambient::{Clock, Entropy, Pending, Spawn, TaskKind};
+use bascule_model::ambient::{Clock, Entropy, PortFuture, Spawn, TaskKind};
 use bascule_model::time::BootMillis;
 use bascule_model::uid::NodeId;
-use bascule_pki::peer::Peer;
+use bascule_pki::peer::TlsPeer;
 use bascule_pki::peering::PeerTls;
 
 use crate::peers::PeerError;
-use crate::transport::connections::Directory;
+use crate::transport::abortable_stream::StreamAbortHandle;
+use crate::transport::connections::PeerDirectory;
 use crate::transport::limits::{
     BACKOFF_FIRST_MS, BACKOFF_LIMIT_MS, CONNECT_LIMIT_MS, FIRST_WAIT_LIMIT_MS, HANDSHAKE_LIMIT_MS, LINK_LIMIT_CALLS,
-    LOOK_INTERVAL_MS, PEER_LIMIT_SNAPSHOTS, STEADY_MS,
+    PEER_LIMIT_SNAPSHOTS, RECHECK_INTERVAL_MS, STEADY_MS,
 };
 use crate::transport::outcome::chain;
-use crate::transport::severed::Cut;
-use crate::transport::wire::{Drive, Wire};
+use crate::transport::wire::{ConnectionDriver, PeerChannel};
 
 /// The dependencies shared by all links.
-pub(super) struct Means {
+pub(super) struct LinkContext {
     pub(super) tls: Arc<PeerTls>,
-    pub(super) directory: Arc<dyn Directory>,
+    pub(super) directory: Arc<dyn PeerDirectory>,
     pub(super) spawn: Arc<dyn Spawn>,
     pub(super) clock: Arc<dyn Clock>,
     pub(super) entropy: Arc<dyn Entropy>,
 }
 
 /// The connection state for one peer and purpose.
-pub(super) struct Link {
+pub(super) struct PeerLink {
     peer: NodeId,
-    means: Arc<Means>,
-    state: Mutex<State>,
+    context: Arc<LinkContext>,
+    state: Mutex<LinkState>,
     /// Permits for concurrent unary calls.
     pub(super) calls: Arc<Semaphore>,
     /// Permits for concurrent snapshots.
     pub(super) snapshots: Arc<Semaphore>,
 }
 
-type Outcome = Option<Result<Wire, String>>;
+type DialOutcome = Option<Result<PeerChannel, String>>;
 
 #[derive(Default)]
-struct State {
-    wire: Option<Wire>,
-    attempt: Option<watch::Receiver<Outcome>>,
+struct LinkState {
+    wire: Option<PeerChannel>,
+    attempt: Option<watch::Receiver<DialOutcome>>,
     /// Consecutive failures. Reset after a connection that was stable.
     failures: u32,
     /// The reason for the last failure.
@@ -57,38 +57,38 @@ struct State {
 }
 
 /// An established connection.
-struct Dialed {
-    wire: Wire,
-    drive: Drive,
-    cut: Arc<Cut>,
-    server: Peer,
+struct DialedConnection {
+    wire: PeerChannel,
+    drive: ConnectionDriver,
+    cut: Arc<StreamAbortHandle>,
+    server: TlsPeer,
 }
 
 /// A failed attempt to connect to one address.
-struct Missed {
+struct DialFailure {
     why: String,
-    next: Next,
+    next: AfterDialFailure,
 }
 
 /// Whether to try the next address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Next {
+enum AfterDialFailure {
     Address,
     Nothing,
 }
 
 /// The connection state as seen by a new call.
-enum Found {
-    Wire(Wire),
-    Attempt(watch::Receiver<Outcome>),
+enum LinkLookup {
+    Wire(PeerChannel),
+    Attempt(watch::Receiver<DialOutcome>),
     Nothing(String),
 }
 
-impl Link {
-    pub(super) fn new(peer: NodeId, means: Arc<Means>) -> Arc<Self> {
+impl PeerLink {
+    pub(super) fn new(peer: NodeId, context: Arc<LinkContext>) -> Arc<Self> {
         Arc::new(Self {
             peer,
-            means,
+            context,
             state: Mutex::default(),
             calls: Arc::new(Semaphore::new(LINK_LIMIT_CALLS)),
             snapshots: Arc::new(Semaphore::new(PEER_LIMIT_SNAPSHOTS)),
@@ -100,16 +100,16 @@ impl Link {
     ///
     /// # Errors
     /// Fails if no connection is available.
-    pub(super) fn wire(self: &Arc<Self>) -> Pending<'_, Result<Wire, PeerError>> {
-        Box::pin(self.waited())
+    pub(super) fn wire(self: &Arc<Self>) -> PortFuture<'_, Result<PeerChannel, PeerError>> {
+        Box::pin(self.wait_for_connection())
     }
 
-    async fn waited(self: &Arc<Self>) -> Result<Wire, PeerError> {
+    async fn wait_for_connection(self: &Arc<Self>) -> Result<PeerChannel, PeerError> {
         let unreachable = |why| PeerError::Unreachable { peer: self.peer, why };
         let mut attempt = match self.find() {
-            Found::Wire(wire) => return Ok(wire),
-            Found::Nothing(why) => return Err(unreachable(why)),
-            Found::Attempt(attempt) => attempt,
+            LinkLookup::Wire(wire) => return Ok(wire),
+            LinkLookup::Nothing(why) => return Err(unreachable(why)),
+            LinkLookup::Attempt(attempt) => attempt,
         };
         let told = async {
             loop {
@@ -127,21 +127,21 @@ impl Link {
         }
     }
 
-    fn find(self: &Arc<Self>) -> Found {
-        let now = self.means.clock.boot();
+    fn find(self: &Arc<Self>) -> LinkLookup {
+        let now = self.context.clock.boot();
         let mut state = self.state.lock();
         if let Some(wire) = &state.wire {
             // The connection's task records the close and starts the backoff.
             return if wire.is_closed() {
-                Found::Nothing("the connection is closing".to_owned())
+                LinkLookup::Nothing("the connection is closing".to_owned())
             } else {
-                Found::Wire(wire.clone())
+                LinkLookup::Wire(wire.clone())
             };
         }
         // Discard an attempt whose task exited without a result.
         state.attempt = state.attempt.take().filter(|attempt| attempt.has_changed().is_ok());
         if state.attempt.is_none() && now < state.not_before {
-            return Found::Nothing(state.why.clone());
+            return LinkLookup::Nothing(state.why.clone());
         }
         let attempt = match &state.attempt {
             Some(attempt) => attempt.clone(),
@@ -153,24 +153,24 @@ impl Link {
                     let outcome = link.attempt().await;
                     told.send_replace(Some(outcome));
                 };
-                self.means.spawn.spawn(TaskKind::Call, Box::pin(work));
+                self.context.spawn.spawn(TaskKind::Call, Box::pin(work));
                 attempt
             }
         };
-        if state.failures > 0 { Found::Nothing(state.why.clone()) } else { Found::Attempt(attempt) }
+        if state.failures > 0 { LinkLookup::Nothing(state.why.clone()) } else { LinkLookup::Attempt(attempt) }
     }
 
-    async fn attempt(self: &Arc<Self>) -> Result<Wire, String> {
+    async fn attempt(self: &Arc<Self>) -> Result<PeerChannel, String> {
         let made = self.dial().await;
-        let now = self.means.clock.boot();
+        let now = self.context.clock.boot();
         let mut state = self.state.lock();
         state.attempt = None;
         match made {
-            Ok(Dialed { wire, drive, cut, server }) => {
+            Ok(DialedConnection { wire, drive, cut, server }) => {
                 state.wire = Some(wire.clone());
                 let link = Arc::clone(self);
-                let work = async move { link.live(drive, &cut, &server, now).await };
-                self.means.spawn.spawn(TaskKind::Call, Box::pin(work));
+                let work = async move { link.drive_connection(drive, &cut, &server, now).await };
+                self.context.spawn.spawn(TaskKind::Call, Box::pin(work));
                 Ok(wire)
             }
             Err(why) => {
@@ -184,61 +184,68 @@ impl Link {
     }
 
     /// Tries each known address in turn, so that a node is still found after it has moved.
-    async fn dial(&self) -> Result<Dialed, String> {
-        let mut whys = Vec::new();
-        for address in self.means.directory.addresses(self.peer) {
+    async fn dial(&self) -> Result<DialedConnection, String> {
+        let mut reasons = Vec::new();
+        for address in self.context.directory.addresses(self.peer) {
             match self.dial_at(&address).await {
                 Ok(dialed) => return Ok(dialed),
-                Err(Missed { why, next }) => {
-                    whys.push(format!("`{address}`: {why}"));
-                    if next == Next::Nothing {
+                Err(DialFailure { why, next }) => {
+                    reasons.push(format!("`{address}`: {why}"));
+                    if next == AfterDialFailure::Nothing {
                         break;
                     }
                 }
             }
         }
-        Err(if whys.is_empty() { "its address is not known".to_owned() } else { whys.join("; ") })
+        Err(if reasons.is_empty() { "its address is not known".to_owned() } else { reasons.join("; ") })
     }
 
-    async fn dial_at(&self, address: &str) -> Result<Dialed, Missed> {
-        let Means { tls, spawn, .. } = &*self.means;
+    async fn dial_at(&self, address: &str) -> Result<DialedConnection, DialFailure> {
+        let LinkContext { tls, spawn, .. } = &*self.context;
         let limit = Duration::from_millis(CONNECT_LIMIT_MS);
-        let elsewhere = |why| Missed { why, next: Next::Address };
+        let elsewhere = |why| DialFailure { why, next: AfterDialFailure::Address };
         let tcp = match tokio::time::timeout(limit, TcpStream::connect(address)).await {
             Ok(Ok(tcp)) => tcp,
             Ok(Err(error)) => return Err(elsewhere(error.to_string())),
             Err(_) => return Err(elsewhere(format!("the connection attempt timed out after {CONNECT_LIMIT_MS} ms"))),
         };
         let _ = tcp.set_nodelay(true);
-        let shaken = tls.connect(tcp, self.peer, Duration::from_millis(HANDSHAKE_LIMIT_MS)).await;
-        let (stream, server) = shaken.map_err(|error| Missed {
+        let handshake = tls.connect(tcp, self.peer, Duration::from_millis(HANDSHAKE_LIMIT_MS)).await;
+        let (stream, server) = handshake.map_err(|error| DialFailure {
             why: chain(&error),
             // The address accepts connections but stays silent. It is probably the right node, and hung.
             next: if matches!(error, bascule_pki::Error::HandshakeTimeout { .. }) {
-                Next::Nothing
+                AfterDialFailure::Nothing
             } else {
-                Next::Address
+                AfterDialFailure::Address
             },
         })?;
-        let wired = Wire::over(stream, Arc::clone(spawn)).await;
-        let (wire, drive, cut) = wired.map_err(|error| Missed { why: chain(&error), next: Next::Nothing })?;
-        Ok(Dialed { wire, drive, cut, server })
+        let wired = PeerChannel::over(stream, Arc::clone(spawn)).await;
+        let (wire, drive, cut) =
+            wired.map_err(|error| DialFailure { why: chain(&error), next: AfterDialFailure::Nothing })?;
+        Ok(DialedConnection { wire, drive, cut, server })
     }
 
     /// Drives a connection until it closes, its certificate becomes invalid, or the peer is removed.
-    async fn live(&self, drive: Drive, cut: &Cut, server: &Peer, since: BootMillis) {
+    async fn drive_connection(
+        &self,
+        drive: ConnectionDriver,
+        cut: &StreamAbortHandle,
+        server: &TlsPeer,
+        since: BootMillis,
+    ) {
         let why = tokio::select! {
             ended = drive => match ended {
                 Ok(()) => "the connection was closed".to_owned(),
                 Err(error) => format!("the connection failed: {}", chain(&error)),
             },
-            why = self.judged(server) => {
+            why = self.wait_until_invalid(server) => {
                 tracing::warn!(peer = self.peer.0, why, "closing connection to peer");
-                cut.now();
+                cut.abort();
                 why
             }
         };
-        let now = self.means.clock.boot();
+        let now = self.context.clock.boot();
         let mut state = self.state.lock();
         state.wire = None;
         if now.since(since) < STEADY_MS {
@@ -249,23 +256,23 @@ impl Link {
         }
     }
 
-    async fn judged(&self, server: &Peer) -> String {
+    async fn wait_until_invalid(&self, server: &TlsPeer) -> String {
         loop {
-            tokio::time::sleep(Duration::from_millis(LOOK_INTERVAL_MS)).await;
-            if let Err(error) = self.means.tls.recheck(server) {
+            tokio::time::sleep(Duration::from_millis(RECHECK_INTERVAL_MS)).await;
+            if let Err(error) = self.context.tls.recheck(server) {
                 return chain(&error);
             }
-            if self.means.directory.addresses(self.peer).is_empty() {
+            if self.context.directory.addresses(self.peer).is_empty() {
                 return "it is no longer a cluster member".to_owned();
             }
         }
     }
 
-    fn failed(&self, state: &mut State, now: BootMillis, why: String) {
-        let mut chance = [0; 2];
+    fn failed(&self, state: &mut LinkState, now: BootMillis, why: String) {
+        let mut rng = [0; 2];
         // If randomness is unavailable, back off without jitter.
-        let _ = self.means.entropy.fill(&mut chance);
-        let pause_ms = pause_ms(state.failures, u16::from_be_bytes(chance));
+        let _ = self.context.entropy.fill(&mut rng);
+        let pause_ms = pause_ms(state.failures, u16::from_be_bytes(rng));
         state.failures = state.failures.saturating_add(1);
         state.not_before = BootMillis(now.0.saturating_add(pause_ms));
         state.why = why;
@@ -273,9 +280,9 @@ impl Link {
 }
 
 /// Returns the exponential backoff after `failures` failures, with jitter between half and all of it.
-fn pause_ms(failures: u32, chance: u16) -> u64 {
+fn pause_ms(failures: u32, rng: u16) -> u64 {
     let whole = BACKOFF_FIRST_MS.saturating_mul(1 << failures.min(16)).min(BACKOFF_LIMIT_MS);
-    whole / 2 + (whole - whole / 2) * u64::from(chance) / u64::from(u16::MAX)
+    whole / 2 + (whole - whole / 2) * u64::from(rng) / u64::from(u16::MAX)
 }
 
 #[cfg(test)]
@@ -284,7 +291,7 @@ mod tests {
 
     #[test]
     fn pauses_double_up_to_their_limit_with_jitter() {
-        for (failures, chance, expected) in [
+        for (failures, rng, expected) in [
             (0, 0, 25),
             (0, u16::MAX, 50),
             (1, u16::MAX, 100),
@@ -294,7 +301,7 @@ mod tests {
             (5, 0, 500),
             (u32::MAX, u16::MAX, 1_000),
         ] {
-            assert_eq!(pause_ms(failures, chance), expected, "{failures} {chance}");
+            assert_eq!(pause_ms(failures, rng), expected, "{failures} {rng}");
         }
     }
 }

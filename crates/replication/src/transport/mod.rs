@@ -2,23 +2,23 @@
 //!
 //! In: a bound socket, the node's certificates, the local `Peers` and `Admission` handlers, peer addresses and
 //! membership.
-//! Out: incoming calls, attributed to the node in the certificate; `Connections` for outgoing calls.
+//! Out: incoming calls, attributed to the node in the certificate; `PeerConnections` for outgoing calls.
 //! Never: trusts a caller id from a message, mixes member and join calls on a connection, waits for a failed peer, or
 //! keeps a connection beyond its certificate or membership.
 
+mod abortable_stream;
 pub mod admission;
+mod cancellable_requests;
+mod connection_slots;
 pub mod connections;
-mod doors;
+mod executor;
 pub mod joining;
-mod lent;
 pub mod limits;
 mod link;
 mod outcome;
-mod places;
+mod server;
 pub mod service;
-mod severed;
 mod wire;
-mod work;
 
 /// The format version of logs, tables and commands in this build. Nodes with different versions reject each other.
 pub const FORMAT: u32 = 1;

@@ -25,7 +25,7 @@ pub(super) fn status(error: &PeerError) -> Status {
         return removed();
     }
     let reason = shortened(&error.to_string());
-    if error.nothing_done() { Status::failed_precondition(reason) } else { Status::unavailable(reason) }
+    if error.had_no_effect() { Status::failed_precondition(reason) } else { Status::unavailable(reason) }
 }
 
 /// Converts the status of a failed call to `peer` into an error.
@@ -83,7 +83,7 @@ mod tests {
             (PeerError::Broken { peer: PEER, why: why() }, false),
         ] {
             let heard = error(PEER, &status(&told));
-            assert_eq!(heard.nothing_done(), nothing_done, "{told}: {heard}");
+            assert_eq!(heard.had_no_effect(), nothing_done, "{told}: {heard}");
             assert!(heard.to_string().contains("why"), "{heard}");
         }
         let removed = PeerError::Removed { peer: PEER };

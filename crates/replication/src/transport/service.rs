@@ -13,25 +13,25 @@ use tokio::sync::{mpsc, watch};
 
 use bascule_model::ambient::{Clock, Spawn, TaskKind};
 use bascule_model::uid::NodeId;
-use bascule_pki::peer::Peer;
-use bascule_pki::peering::{Arrival, PeerTls};
+use bascule_pki::peer::TlsPeer;
+use bascule_pki::peering::{AcceptedConnection, PeerTls};
 use bascule_pki::stream::TlsStream;
 
 use crate::peers::Peers;
 use crate::transport::admission::Admission;
-use crate::transport::doors::{Arriving, Doors};
+use crate::transport::connection_slots::{JoinSlot, PeerSlot, PeerSlots};
+use crate::transport::executor::PeerExecutor;
 use crate::transport::limits::{
     ACCEPT_PAUSE_MS, CONNECTION_LIMIT_RESETS_LOCAL, CONNECTION_LIMIT_RESETS_PENDING, CONNECTION_LIMIT_STREAMS,
     CONNECTION_WINDOW_BYTES, HANDSHAKE_LIMIT_MS, HEADERS_LIMIT_BYTES, JOIN_AGE_LIMIT_MS, JOIN_WINDOW_BYTES,
-    KEEPALIVE_INTERVAL_MS, KEEPALIVE_LIMIT_MS, LOOK_INTERVAL_MS, REMOVED_AGE_LIMIT_MS, REMOVED_GRACE_MS,
+    KEEPALIVE_INTERVAL_MS, KEEPALIVE_LIMIT_MS, RECHECK_INTERVAL_MS, REMOVED_AGE_LIMIT_MS, REMOVED_GRACE_MS,
     REMOVED_LIMIT_STREAMS, SEND_BUFFER_BYTES, STOP_LIMIT_MS, STREAM_WINDOW_BYTES,
 };
 use crate::transport::outcome::chain;
-use crate::transport::places::{JoinPlace, Place, Places};
-use crate::transport::work::Work;
+use crate::transport::server::{IncomingSnapshots, PeerRoutes};
 
 /// Whether a node is a member.
-pub type Membership = Arc<dyn Fn(NodeId) -> bool + Send + Sync>;
+pub type MembershipCheck = Arc<dyn Fn(NodeId) -> bool + Send + Sync>;
 
 /// The listener's configuration and handlers.
 pub struct Options {
@@ -44,7 +44,7 @@ pub struct Options {
     /// Handles join requests.
     pub admission: Arc<dyn Admission>,
     /// Checks membership. A non-member gets a "removed" error, and its connections are closed.
-    pub is_member: Membership,
+    pub is_member: MembershipCheck,
     /// Spawns tasks.
     pub spawn: Arc<dyn Spawn>,
     /// The clock.
@@ -54,19 +54,19 @@ pub struct Options {
 /// The peers' listener.
 pub struct Service {
     socket: TcpListener,
-    door: Arc<Door>,
+    acceptor: Arc<PeerAcceptor>,
 }
 
 /// State shared by all connections.
-struct Door {
+struct PeerAcceptor {
     tls: Arc<PeerTls>,
     peers: Arc<dyn Peers>,
     admission: Arc<dyn Admission>,
-    is_member: Membership,
+    is_member: MembershipCheck,
     spawn: Arc<dyn Spawn>,
     clock: Arc<dyn Clock>,
-    places: Arc<Places>,
-    arriving: Arc<Arriving>,
+    slots: Arc<PeerSlots>,
+    arriving: Arc<IncomingSnapshots>,
 }
 
 type Stop = watch::Receiver<bool>;
@@ -76,13 +76,16 @@ impl Service {
     #[must_use]
     pub fn new(options: Options) -> Self {
         let Options { socket, tls, peers, admission, is_member, spawn, clock } = options;
-        let (places, arriving) = (Arc::default(), Arc::default());
-        Self { socket, door: Arc::new(Door { tls, peers, admission, is_member, spawn, clock, places, arriving }) }
+        let (slots, arriving) = (Arc::default(), Arc::default());
+        Self {
+            socket,
+            acceptor: Arc::new(PeerAcceptor { tls, peers, admission, is_member, spawn, clock, slots, arriving }),
+        }
     }
 
     /// Serves until `stop` is set, then waits up to one second for connections to close.
     pub async fn run(self, mut stop: Stop) {
-        let Self { socket, door } = self;
+        let Self { socket, acceptor } = self;
         let (alive, mut ended) = mpsc::channel::<()>(1);
         loop {
             let accepted = tokio::select! {
@@ -92,14 +95,14 @@ impl Service {
             match accepted {
                 Ok((tcp, from)) => {
                     let from = from.ip();
-                    let Some(place) = door.places.shake(from) else {
+                    let Some(slot) = acceptor.slots.reserve_handshake(from) else {
                         tracing::debug!(%from, "rejected a peer connection: the connection limit is reached");
                         continue;
                     };
-                    let (door, stop, alive) = (Arc::clone(&door), stop.clone(), alive.clone());
-                    let spawn = Arc::clone(&door.spawn);
+                    let (acceptor, stop, alive) = (Arc::clone(&acceptor), stop.clone(), alive.clone());
+                    let spawn = Arc::clone(&acceptor.spawn);
                     let talk = async move {
-                        door.talk(tcp, from, place, stop).await;
+                        acceptor.handle_connection(tcp, from, slot, stop).await;
                         drop(alive);
                     };
                     spawn.spawn(TaskKind::Call, Box::pin(talk));
@@ -115,18 +118,18 @@ impl Service {
     }
 }
 
-impl Door {
-    async fn talk(&self, tcp: TcpStream, from: IpAddr, mut place: Place, mut stop: Stop) {
+impl PeerAcceptor {
+    async fn handle_connection(&self, tcp: TcpStream, from: IpAddr, mut slot: PeerSlot, mut stop: Stop) {
         // Disable Nagle's algorithm, which would delay heartbeats.
         let _ = tcp.set_nodelay(true);
         let limit = Duration::from_millis(HANDSHAKE_LIMIT_MS);
         let arrival = tokio::select! {
-            arrival = self.tls.accept(tcp, limit, || self.places.join(self.clock.boot())) => arrival,
+            arrival = self.tls.accept(tcp, limit, || self.slots.join(self.clock.boot())) => arrival,
             _ = stop.wait_for(|stop| *stop) => return,
         };
         match arrival {
-            Ok(Arrival::Node { node, stream, peer }) => {
-                if !place.settle(node) {
+            Ok(AcceptedConnection::Node { node, stream, peer }) => {
+                if !slot.assign(node) {
                     tracing::warn!(peer = node.0, %from, "rejected a peer connection: that node has too many open connections");
                 } else if (self.is_member)(node) {
                     self.serve_node(node, stream, &peer, stop).await;
@@ -135,8 +138,8 @@ impl Door {
                     self.serve_removed(stream, stop).await;
                 }
             }
-            Ok(Arrival::Joining { stream, guard }) => {
-                place.settle_joining();
+            Ok(AcceptedConnection::Joining { stream, guard }) => {
+                slot.assign_joining();
                 tracing::info!(%from, "received a connection from a joining node");
                 self.serve_joining(stream, guard, stop).await;
             }
@@ -146,8 +149,8 @@ impl Door {
         }
     }
 
-    async fn serve_node(&self, node: NodeId, stream: TlsStream, peer: &Peer, stop: Stop) {
-        let doors = Doors::of_node(node, Arc::clone(&self.peers), Arc::clone(&self.arriving));
+    async fn serve_node(&self, node: NodeId, stream: TlsStream, peer: &TlsPeer, stop: Stop) {
+        let routes = PeerRoutes::of_node(node, Arc::clone(&self.peers), Arc::clone(&self.arriving));
         let mut builder = self.builder();
         builder
             .max_concurrent_streams(CONNECTION_LIMIT_STREAMS)
@@ -156,7 +159,7 @@ impl Door {
             .max_send_buf_size(SEND_BUFFER_BYTES);
         let cut = async {
             loop {
-                tokio::time::sleep(Duration::from_millis(LOOK_INTERVAL_MS)).await;
+                tokio::time::sleep(Duration::from_millis(RECHECK_INTERVAL_MS)).await;
                 if let Err(error) = self.tls.recheck(peer) {
                     tracing::warn!(
                         peer = node.0,
@@ -174,7 +177,7 @@ impl Door {
                 }
             }
         };
-        serve(&builder, stream, doors, cut, stop).await;
+        serve(&builder, stream, routes, cut, stop).await;
     }
 
     /// Serves a removed node whose certificate is still valid, only to tell it that it was removed.
@@ -185,22 +188,22 @@ impl Door {
             .initial_connection_window_size(JOIN_WINDOW_BYTES)
             .initial_stream_window_size(JOIN_WINDOW_BYTES);
         let cut = tokio::time::sleep(Duration::from_millis(REMOVED_AGE_LIMIT_MS));
-        serve(&builder, stream, Doors::Removed, cut, stop).await;
+        serve(&builder, stream, PeerRoutes::Removed, cut, stop).await;
     }
 
-    async fn serve_joining(&self, stream: TlsStream, place: JoinPlace, stop: Stop) {
+    async fn serve_joining(&self, stream: TlsStream, slot: JoinSlot, stop: Stop) {
         let mut builder = self.builder();
         builder
             .max_concurrent_streams(1)
             .initial_connection_window_size(JOIN_WINDOW_BYTES)
             .initial_stream_window_size(JOIN_WINDOW_BYTES);
         let cut = tokio::time::sleep(Duration::from_millis(JOIN_AGE_LIMIT_MS));
-        serve(&builder, stream, Doors::of_joining(Arc::clone(&self.admission)), cut, stop).await;
-        drop(place);
+        serve(&builder, stream, PeerRoutes::of_joining(Arc::clone(&self.admission)), cut, stop).await;
+        drop(slot);
     }
 
-    fn builder(&self) -> http2::Builder<Work> {
-        let mut builder = http2::Builder::new(Work(Arc::clone(&self.spawn)));
+    fn builder(&self) -> http2::Builder<PeerExecutor> {
+        let mut builder = http2::Builder::new(PeerExecutor(Arc::clone(&self.spawn)));
         builder
             .timer(TokioTimer::new())
             .max_header_list_size(HEADERS_LIMIT_BYTES)
@@ -214,13 +217,13 @@ impl Door {
 
 /// Serves one connection until it closes, the abort future completes, or the node stops.
 async fn serve(
-    builder: &http2::Builder<Work>,
+    builder: &http2::Builder<PeerExecutor>,
     stream: TlsStream,
-    doors: Doors,
+    routes: PeerRoutes,
     cut: impl Future<Output = ()>,
     mut stop: Stop,
 ) {
-    let mut connection = pin!(builder.serve_connection(TokioIo::new(stream), doors));
+    let mut connection = pin!(builder.serve_connection(TokioIo::new(stream), routes));
     let stopped = async {
         let _ = stop.wait_for(|stop| *stop).await;
     };

@@ -17,38 +17,38 @@ use bascule_api::peer::v1::backbone_client::BackboneClient;
 use bascule_api::peer::v1::join_client::JoinClient;
 use bascule_api::peer::v1::raft_client::RaftClient;
 use bascule_api::peer::v1::{AppendAnswer, AppendRequest, SnapshotAnswer, SnapshotPart};
-use bascule_model::ambient::{Pending, Spawn};
+use bascule_model::ambient::{PortFuture, Spawn};
 use bascule_pki::stream::TlsStream;
 
-use crate::peers::Flow;
+use crate::peers::PeerStream;
+use crate::transport::abortable_stream::{AbortableStream, StreamAbortHandle};
+use crate::transport::executor::PeerExecutor;
 use crate::transport::limits::{
     CONNECTION_WINDOW_BYTES, HEADERS_LIMIT_BYTES, KEEPALIVE_INTERVAL_MS, KEEPALIVE_LIMIT_MS, MESSAGE_LIMIT_BYTES,
     SEND_BUFFER_BYTES, STREAM_WINDOW_BYTES,
 };
 use crate::transport::outcome::Unsent;
-use crate::transport::severed::{Cut, Severed};
-use crate::transport::work::Work;
 
 /// A placeholder origin for request URIs. The connection determines the destination.
 const ORIGIN: &str = "https://peer.bascule.internal";
 
 /// The client side of a connection.
 #[derive(Clone)]
-pub(super) struct Wire(SendRequest<Body>);
+pub(super) struct PeerChannel(SendRequest<Body>);
 
 /// A call in progress.
-pub(super) type Calling<T> = Pending<'static, Result<Response<T>, Status>>;
+pub(super) type PendingCall<T> = PortFuture<'static, Result<Response<T>, Status>>;
 
 /// The future that drives the connection until it closes.
-pub(super) type Drive = Connection<TokioIo<Severed>, Body, Work>;
+pub(super) type ConnectionDriver = Connection<TokioIo<AbortableStream>, Body, PeerExecutor>;
 
-impl Wire {
+impl PeerChannel {
     /// Starts HTTP/2 on a stream. The returned handle aborts it even while calls are active.
     pub(super) async fn over(
         stream: TlsStream,
         spawn: Arc<dyn Spawn>,
-    ) -> Result<(Self, Drive, Arc<Cut>), hyper::Error> {
-        let mut builder = http2::Builder::new(Work(spawn));
+    ) -> Result<(Self, ConnectionDriver, Arc<StreamAbortHandle>), hyper::Error> {
+        let mut builder = http2::Builder::new(PeerExecutor(spawn));
         builder
             .timer(TokioTimer::new())
             .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
@@ -59,7 +59,7 @@ impl Wire {
             .keep_alive_interval(Duration::from_millis(KEEPALIVE_INTERVAL_MS))
             .keep_alive_timeout(Duration::from_millis(KEEPALIVE_LIMIT_MS))
             .keep_alive_while_idle(true);
-        let (stream, cut) = Severed::new(stream);
+        let (stream, cut) = AbortableStream::new(stream);
         let (sender, drive) = builder.handshake(TokioIo::new(stream)).await?;
         Ok((Self(sender), drive, cut))
     }
@@ -77,15 +77,15 @@ impl Wire {
     }
 
     /// Opens a bidirectional append stream.
-    pub(super) fn append(self, requests: Flow<AppendRequest>) -> Calling<Streaming<AppendAnswer>> {
+    pub(super) fn append(self, requests: PeerStream<AppendRequest>) -> PendingCall<Streaming<AppendAnswer>> {
         let mut raft = self.raft();
-        Box::pin(async move { raft.append(Named(requests)).await })
+        Box::pin(async move { raft.append(NamedStream(requests)).await })
     }
 
     /// Streams the parts of a snapshot.
-    pub(super) fn snapshot(self, parts: Flow<SnapshotPart>) -> Calling<SnapshotAnswer> {
+    pub(super) fn snapshot(self, parts: PeerStream<SnapshotPart>) -> PendingCall<SnapshotAnswer> {
         let mut raft = self.raft();
-        Box::pin(async move { raft.snapshot(Named(parts)).await })
+        Box::pin(async move { raft.snapshot(NamedStream(parts)).await })
     }
 
     /// Returns a client for the peer RPCs other than Raft's.
@@ -104,9 +104,9 @@ impl Wire {
 }
 
 /// Wraps a boxed stream in a named type. Otherwise the compiler cannot prove that a future holding it is `Send`.
-struct Named<T>(Flow<T>);
+struct NamedStream<T>(PeerStream<T>);
 
-impl<T> Stream for Named<T> {
+impl<T> Stream for NamedStream<T> {
     type Item = T;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<T>> {
@@ -114,7 +114,7 @@ impl<T> Stream for Named<T> {
     }
 }
 
-impl Service<http::Request<Body>> for Wire {
+impl Service<http::Request<Body>> for PeerChannel {
     type Response = http::Response<Incoming>;
     type Error = StdError;
     type Future = Pin<Box<dyn Future<Output = Result<Self::Response, StdError>> + Send>>;

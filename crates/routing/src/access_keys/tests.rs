@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use bascule_keyring::context::RecordKind;
-use bascule_keyring::error::OpenError;
-use bascule_keyring::provider::local::Local;
-use bascule_keyring::sealer::Sealer;
+use bascule_keyring::encryptor::FrameEncryptor;
+use bascule_keyring::error::DecryptError;
+use bascule_keyring::provider::local::LocalProvider;
 use bascule_keyring::secret::Secret as Root;
-use bascule_model::ambient::{Clock, Entropy, NoEntropy, Pending, Spawn, TaskKind};
+use bascule_model::ambient::{Clock, Entropy, NoEntropy, PortFuture, Spawn, TaskKind};
 use bascule_model::id::{self, ClusterId};
 use bascule_model::time::{BootMillis, Millis};
 use bascule_model::uid::ControlIndex;
@@ -22,12 +22,12 @@ const ACCOUNT: u64 = 111_122_223_333;
 
 /// A counter-based entropy source that can be made to fail.
 #[derive(Default)]
-struct Counted {
+struct CountingEntropy {
     next: AtomicU64,
     dry: AtomicBool,
 }
 
-impl Entropy for Counted {
+impl Entropy for CountingEntropy {
     fn fill(&self, buffer: &mut [u8]) -> Result<(), NoEntropy> {
         if self.dry.load(Ordering::Relaxed) {
             return Err(NoEntropy);
@@ -40,9 +40,9 @@ impl Entropy for Counted {
     }
 }
 
-struct Still;
+struct FixedClock;
 
-impl Clock for Still {
+impl Clock for FixedClock {
     fn wall(&self) -> Millis {
         Millis(0)
     }
@@ -53,10 +53,10 @@ impl Clock for Still {
 }
 
 /// Runs work on the calling thread.
-struct Here;
+struct InlineSpawn;
 
-impl Spawn for Here {
-    fn spawn(&self, kind: TaskKind, _: Pending<'static, ()>) {
+impl Spawn for InlineSpawn {
+    fn spawn(&self, kind: TaskKind, _: PortFuture<'static, ()>) {
         panic!("nothing is spawned here: {kind:?}");
     }
 
@@ -65,21 +65,21 @@ impl Spawn for Here {
     }
 }
 
-/// A fixture with a `Vault`, its entropy source, and a cluster with a default bus and no users.
-struct World {
-    vault: Arc<Vault>,
-    chance: Arc<Counted>,
+/// A fixture with a `PayloadCrypto`, its entropy source, and a cluster with a default bus and no users.
+struct KeyFixture {
+    crypto: Arc<PayloadCrypto>,
+    entropy: Arc<CountingEntropy>,
     state: State,
 }
 
-impl World {
+impl KeyFixture {
     async fn begun() -> Self {
-        let chance = Arc::new(Counted::default());
+        let chance = Arc::new(CountingEntropy::default());
         let entropy = || -> Arc<dyn Entropy> { Arc::clone(&chance) as _ };
-        let root = Arc::new(Local::new(Root::new([7; 32]), entropy()));
-        let sealer = Sealer::start(entropy()).unwrap();
-        let vault = Vault::new(sealer, root, Arc::new(Still), entropy(), Arc::new(Here));
-        let key = vault.draw(ClusterId([1; 16])).await.unwrap();
+        let root = Arc::new(LocalProvider::new(Root::new([7; 32]), entropy()));
+        let sealer = FrameEncryptor::start(entropy()).unwrap();
+        let crypto = PayloadCrypto::new(sealer, root, Arc::new(FixedClock), entropy(), Arc::new(InlineSpawn));
+        let key = crypto.generate_data_key(ClusterId([1; 16])).await.unwrap();
         let mut state = State {
             cluster: Some(MetaRow {
                 cluster_id: Bytes::from_static(&[1; 16]),
@@ -95,7 +95,7 @@ impl World {
         state.buses.insert(Uid(1), bus);
         let row = DataKeyRow { key_id: key.key_id.clone(), wrapped: key.wrapped, ..DataKeyRow::default() };
         state.data_keys.insert(key.key_id, row);
-        Self { vault, chance, state }
+        Self { crypto, entropy: chance, state }
     }
 
     /// Returns a view with these users.
@@ -119,22 +119,22 @@ fn account() -> AccountId {
     AccountId::from_number(ACCOUNT).unwrap()
 }
 
-async fn drawn(world: &World, uid: u64) -> Drawn {
+async fn drawn(world: &KeyFixture, uid: u64) -> GeneratedAccessKey {
     let view = world.with(&[user(uid, ACCOUNT, Vec::new())]);
-    let user = view.realm.user(account(), &format!("u{uid}")).unwrap();
-    draw(&world.vault, &view, user).await.unwrap()
+    let user = view.iam.user(account(), &format!("u{uid}")).unwrap();
+    generate(&world.crypto, &view, user).await.unwrap()
 }
 
 #[tokio::test]
 async fn a_key_is_drawn_as_iam_draws_them_and_shows_its_secret_to_nobody() {
-    let world = World::begun().await;
+    let world = KeyFixture::begun().await;
     let mut seen = BTreeSet::new();
     for _ in 0..50 {
         let key = drawn(&world, 5).await;
         let letters = key.id.as_str().strip_prefix("AKIA").unwrap();
-        assert!(letters.len() == 16 && letters.bytes().all(|byte| LETTERS_OF_IDS.contains(&byte)), "{}", key.id);
+        assert!(letters.len() == 16 && letters.bytes().all(|byte| ID_ALPHABET.contains(&byte)), "{}", key.id);
         let secret = key.secret.reveal();
-        assert!(secret.len() == 40 && secret.bytes().all(|byte| LETTERS_OF_SECRETS.contains(&byte)), "{secret}");
+        assert!(secret.len() == 40 && secret.bytes().all(|byte| SECRET_ALPHABET.contains(&byte)), "{secret}");
         assert!(!key.sealed.windows(8).any(|window| window == &secret.as_bytes()[..8]), "it is not sealed");
         assert!(!format!("{key:?}").contains(secret));
         assert!(seen.insert(key.id.to_string()) && seen.insert(secret.to_owned()), "drawn twice");
@@ -144,34 +144,34 @@ async fn a_key_is_drawn_as_iam_draws_them_and_shows_its_secret_to_nobody() {
 #[test]
 fn letters_are_those_of_base32_and_base64() {
     // The unpadded test vectors from RFC 4648, section 10.
-    assert_eq!(spelt(b"fooba", LETTERS_OF_IDS), "MZXW6YTB");
-    assert_eq!(spelt(b"foobar", LETTERS_OF_SECRETS), "Zm9vYmFy");
-    assert_eq!(spelt(&[0xff; 10], LETTERS_OF_IDS), "7".repeat(16));
-    assert_eq!(spelt(&[0xff; 30], LETTERS_OF_SECRETS), "/".repeat(40));
+    assert_eq!(encode(b"fooba", ID_ALPHABET), "MZXW6YTB");
+    assert_eq!(encode(b"foobar", SECRET_ALPHABET), "Zm9vYmFy");
+    assert_eq!(encode(&[0xff; 10], ID_ALPHABET), "7".repeat(16));
+    assert_eq!(encode(&[0xff; 30], SECRET_ALPHABET), "/".repeat(40));
 }
 
 #[tokio::test]
 async fn a_key_is_found_by_its_id_with_user_secret_and_whether_it_is_in_force() {
-    let world = World::begun().await;
+    let world = KeyFixture::begun().await;
     let key = drawn(&world, 5).await;
     let id = key.id.as_str();
     for active in [true, false] {
         let view = world.with(&[user(5, ACCOUNT, vec![held(id, &key.sealed, active)]), user(6, ACCOUNT, Vec::new())]);
-        let opened = open(&world.vault, &view, id).await.unwrap().unwrap();
+        let opened = decrypt(&world.crypto, &view, id).await.unwrap().unwrap();
         assert_eq!((opened.account, opened.user.uid.0, opened.active), (account(), 5, active));
         assert_eq!(opened.secret, key.secret);
         assert!(!format!("{opened:?}").contains(key.secret.reveal()));
         for other in ["", "AKIA", &id[1..], &id.to_ascii_lowercase()] {
-            assert!(open(&world.vault, &view, other).await.unwrap().is_none(), "{other}");
+            assert!(decrypt(&world.crypto, &view, other).await.unwrap().is_none(), "{other}");
         }
     }
     let gone = world.with(&[user(5, ACCOUNT, Vec::new())]);
-    assert!(open(&world.vault, &gone, id).await.unwrap().is_none());
+    assert!(decrypt(&world.crypto, &gone, id).await.unwrap().is_none());
 }
 
 #[tokio::test]
 async fn a_sealed_secret_opens_in_its_own_row_alone() {
-    let world = World::begun().await;
+    let world = KeyFixture::begun().await;
     let (key, other) = (drawn(&world, 5).await, drawn(&world, 5).await);
     let id = key.id.as_str();
     let mut altered = key.sealed.to_vec();
@@ -183,27 +183,27 @@ async fn a_sealed_secret_opens_in_its_own_row_alone() {
         ("other bytes", user(5, ACCOUNT, vec![held(id, &altered.into(), true)]), id),
     ] {
         let view = world.with(&[moved]);
-        let why = open(&world.vault, &view, of).await.unwrap_err();
-        assert_eq!(why, SealError::Open(OpenError::Unauthentic), "{what}");
+        let why = decrypt(&world.crypto, &view, of).await.unwrap_err();
+        assert_eq!(why, PayloadCryptoError::Decrypt(DecryptError::Unauthentic), "{what}");
     }
     // The frame cannot be decrypted as another record kind.
     let view = world.with(&[user(5, ACCOUNT, vec![held(id, &key.sealed, true)])]);
-    let place = Place::of_access_key(account(), Uid(5), id);
-    let event = Place { kind: RecordKind::Event, ..place };
-    assert!(world.vault.open_bytes(&view, event, &key.sealed).await.is_err());
-    assert!(world.vault.open_bytes(&view, place, &key.sealed).await.is_ok());
+    let binding = FrameBinding::of_access_key(account(), Uid(5), id);
+    let event = FrameBinding { kind: RecordKind::Event, ..binding };
+    assert!(world.crypto.decrypt_bytes(&view, event, &key.sealed).await.is_err());
+    assert!(world.crypto.decrypt_bytes(&view, binding, &key.sealed).await.is_ok());
 }
 
 #[tokio::test]
 async fn without_a_key_or_chance_nothing_is_drawn() {
-    let world = World::begun().await;
+    let world = KeyFixture::begun().await;
     let view = world.with(&[user(5, ACCOUNT, Vec::new()), user(6, ACCOUNT + 1, Vec::new())]);
-    let other = view.realm.user(AccountId::from_number(ACCOUNT + 1).unwrap(), "u6").unwrap();
+    let other = view.iam.user(AccountId::from_number(ACCOUNT + 1).unwrap(), "u6").unwrap();
     // An account without a default bus has no data key, and another account's key must not be used.
-    assert_eq!(draw(&world.vault, &view, other).await.unwrap_err(), SealError::NoKey);
-    let own = view.realm.user(account(), "u5").unwrap();
-    world.chance.dry.store(true, Ordering::Relaxed);
-    assert!(matches!(draw(&world.vault, &view, own).await, Err(SealError::Seal(_))));
-    world.chance.dry.store(false, Ordering::Relaxed);
-    assert!(draw(&world.vault, &view, own).await.is_ok());
+    assert_eq!(generate(&world.crypto, &view, other).await.unwrap_err(), PayloadCryptoError::NoKey);
+    let own = view.iam.user(account(), "u5").unwrap();
+    world.entropy.dry.store(true, Ordering::Relaxed);
+    assert!(matches!(generate(&world.crypto, &view, own).await, Err(PayloadCryptoError::Encrypt(_))));
+    world.entropy.dry.store(false, Ordering::Relaxed);
+    assert!(generate(&world.crypto, &view, own).await.is_ok());
 }

@@ -7,9 +7,9 @@ use serde::Deserializer as _;
 use serde::de::{MapAccess, Visitor};
 use serde_json::value::RawValue;
 
-struct Fields;
+struct FieldsVisitor;
 
-impl<'json> Visitor<'json> for Fields {
+impl<'json> Visitor<'json> for FieldsVisitor {
     type Value = Vec<(Cow<'json, str>, &'json str)>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -30,14 +30,14 @@ struct Key<'json>(#[serde(borrow)] Cow<'json, str>);
 
 /// Returns an object's keys and raw values in order, or `None` if the text is not an object.
 pub(super) fn fields(text: &str) -> Option<Vec<(Cow<'_, str>, &str)>> {
-    serde_json::Deserializer::from_str(text).deserialize_map(Fields).ok()
+    serde_json::Deserializer::from_str(text).deserialize_map(FieldsVisitor).ok()
 }
 
 /// Checks that the text is one JSON value or a sequence of JSON strings.
 ///
 /// # Errors
 /// Fails with a description of the first problem.
-pub(super) fn whole(text: &str) -> Result<(), String> {
+pub(super) fn validate(text: &str) -> Result<(), String> {
     let values = serde_json::Deserializer::from_str(text).into_iter::<&RawValue>();
     let (mut count, mut strings) = (0_usize, true);
     for value in values {

@@ -4,18 +4,18 @@
 
 use serde_json::value::RawValue;
 
-use super::fuel::Fuel;
 use super::json;
+use super::read_budget::ReadBudget;
 
 /// A path from the root of an event.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Path(Vec<Step>);
+pub struct Path(Vec<PathSegment>);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Step {
+enum PathSegment {
     Field(String),
     Index(usize),
-    Every,
+    Wildcard,
 }
 
 impl Path {
@@ -41,21 +41,21 @@ impl Path {
     /// Returns the JSON text at the path, or an array of all matches if it has a wildcard. Returns `None` if there is
     /// no value or the read budget runs out.
     #[must_use]
-    pub fn find(&self, event: &str, fuel: &Fuel) -> Option<String> {
+    pub fn find(&self, event: &str, budget: &ReadBudget) -> Option<String> {
         let mut found: Vec<&str> = vec![event.trim()];
         for step in &self.0 {
             // Each step rereads the previous step's results in full.
-            fuel.burn(found.iter().map(|value| value.len()).sum())?;
+            budget.consume(found.iter().map(|value| value.len()).sum())?;
             found = found.into_iter().flat_map(|value| step.of(value)).collect();
         }
-        if self.0.contains(&Step::Every) {
+        if self.0.contains(&PathSegment::Wildcard) {
             return Some(format!("[{}]", found.join(",")));
         }
         found.first().map(|value| (*value).to_owned())
     }
 }
 
-impl Step {
+impl PathSegment {
     fn of<'json>(&self, value: &'json str) -> Vec<&'json str> {
         let object = || json::fields(value).unwrap_or_default();
         let array = || serde_json::from_str::<Vec<&RawValue>>(value).unwrap_or_default();
@@ -65,15 +65,15 @@ impl Step {
                 object().into_iter().rev().find(|(key, _)| key == name).map(|(_, raw)| raw).into_iter().collect()
             }
             Self::Index(at) => array().get(*at).map(|raw| raw.get()).into_iter().collect(),
-            Self::Every if value.starts_with('{') => object().into_iter().map(|(_, raw)| raw).collect(),
-            Self::Every => array().into_iter().map(RawValue::get).collect(),
+            Self::Wildcard if value.starts_with('{') => object().into_iter().map(|(_, raw)| raw).collect(),
+            Self::Wildcard => array().into_iter().map(RawValue::get).collect(),
         }
     }
 }
 
-fn field(text: &str) -> Result<(Step, &str), String> {
+fn field(text: &str) -> Result<(PathSegment, &str), String> {
     if let Some(rest) = text.strip_prefix('*') {
-        return Ok((Step::Every, rest));
+        return Ok((PathSegment::Wildcard, rest));
     }
     let end = text.find(['.', '[']).unwrap_or(text.len());
     let (name, rest) = text.split_at(end);
@@ -81,19 +81,19 @@ fn field(text: &str) -> Result<(Step, &str), String> {
     match name.chars().find(|letter| !plain(*letter)) {
         Some(other) => Err(format!("`{other}` is not allowed in a field name")),
         None if name.is_empty() => Err("a field has no name".to_owned()),
-        None => Ok((Step::Field(name.to_owned()), rest)),
+        None => Ok((PathSegment::Field(name.to_owned()), rest)),
     }
 }
 
-fn index(text: &str) -> Result<(Step, &str), String> {
+fn index(text: &str) -> Result<(PathSegment, &str), String> {
     let (inner, rest) = text.split_once(']').ok_or("`]` is missing")?;
     if inner == "*" {
-        return Ok((Step::Every, rest));
+        return Ok((PathSegment::Wildcard, rest));
     }
     let digits = !inner.is_empty() && inner.bytes().all(|byte| byte.is_ascii_digit());
     let at = inner.parse().ok().filter(|_| digits);
     let at = at.ok_or_else(|| format!("`[{inner}]` is not an array index; write field names as `.name`"))?;
-    Ok((Step::Index(at), rest))
+    Ok((PathSegment::Index(at), rest))
 }
 
 #[cfg(test)]
@@ -120,12 +120,12 @@ mod tests {
             ("$.a[0]", None),
             ("$.r[0].x", None),
         ] {
-            assert_eq!(Path::parse(path).unwrap().find(event, &Fuel::new(10_000)).as_deref(), found, "{path}");
+            assert_eq!(Path::parse(path).unwrap().find(event, &ReadBudget::new(10_000)).as_deref(), found, "{path}");
         }
-        assert_eq!(Path::parse("$.a").unwrap().find("no json", &Fuel::new(100)), None);
-        let fuel = Fuel::new(event.len());
-        assert_eq!(Path::parse("$.a.b-c[1].d").unwrap().find(event, &fuel), None);
-        assert!(fuel.is_spent());
+        assert_eq!(Path::parse("$.a").unwrap().find("no json", &ReadBudget::new(100)), None);
+        let budget = ReadBudget::new(event.len());
+        assert_eq!(Path::parse("$.a.b-c[1].d").unwrap().find(event, &budget), None);
+        assert!(budget.is_spent());
     }
 
     #[test]

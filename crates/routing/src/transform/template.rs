@@ -10,17 +10,17 @@ use crate::limits::TRANSFORMED_LIMIT_BYTES;
 
 /// A parsed template.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Template(Vec<Part>);
+pub struct Template(Vec<TemplatePart>);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Part {
+enum TemplatePart {
     Text(String),
     Variable { name: String, quoted: bool },
 }
 
 /// Why a template is invalid.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Wrong {
+pub enum TemplateError {
     /// The template uses an undefined variable.
     Placeholder(String),
     /// An object's key would come from the event.
@@ -31,7 +31,7 @@ pub enum Wrong {
 
 /// Why a template could not be rendered.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Unfit {
+pub enum RenderError {
     /// The result is not valid JSON.
     NotJson(String),
     /// The result exceeds the size limit.
@@ -43,18 +43,20 @@ impl Template {
     ///
     /// # Errors
     /// Fails if a variable is undefined or used as a key, or the template is not valid JSON.
-    pub fn parse(text: &str, known: impl Fn(&str) -> bool) -> Result<Self, Wrong> {
-        let mut scan = Scan::default();
+    pub fn parse(text: &str, known: impl Fn(&str) -> bool) -> Result<Self, TemplateError> {
+        let mut scan = TemplateParser::default();
         let mut rest = text;
         while let Some(first) = rest.chars().next() {
             match variable(rest) {
                 // The variable's value would become part of the escape sequence.
-                Some(name) if scan.escaped => return Err(Wrong::Json(format!("`\\` is not allowed before <{name}>"))),
+                Some(name) if scan.escaped => {
+                    return Err(TemplateError::Json(format!("`\\` is not allowed before <{name}>")));
+                }
                 Some(name) if known(name) => {
                     scan.variable(name);
                     rest = &rest[name.len() + 2..];
                 }
-                Some(name) => return Err(Wrong::Placeholder(name.to_owned())),
+                Some(name) => return Err(TemplateError::Placeholder(name.to_owned())),
                 None => {
                     scan.letter(first);
                     rest = &rest[first.len_utf8()..];
@@ -62,14 +64,14 @@ impl Template {
             }
         }
         if let (Some(key), true) = (scan.key.take(), text.trim_start().starts_with('{')) {
-            return Err(Wrong::Key(key));
+            return Err(TemplateError::Key(key));
         }
         let template = Self(scan.parts);
         // Reject a template that can never be valid now, instead of producing dead letters later.
         template
             .filled(&|_| Some("null".to_owned()))
-            .map_or_else(|_| Ok(()), |text| json::whole(&text))
-            .map_err(Wrong::Json)?;
+            .map_or_else(|_| Ok(()), |text| json::validate(&text))
+            .map_err(TemplateError::Json)?;
         Ok(template)
     }
 
@@ -77,19 +79,19 @@ impl Template {
     ///
     /// # Errors
     /// Fails if the result is not valid JSON or is too large.
-    pub fn render(&self, value: &dyn Fn(&str) -> Option<String>) -> Result<String, Unfit> {
+    pub fn render(&self, value: &dyn Fn(&str) -> Option<String>) -> Result<String, RenderError> {
         let text = self.filled(value)?;
-        json::whole(&text).map_err(Unfit::NotJson)?;
+        json::validate(&text).map_err(RenderError::NotJson)?;
         Ok(text)
     }
 
-    fn filled(&self, value: &dyn Fn(&str) -> Option<String>) -> Result<String, Unfit> {
+    fn filled(&self, value: &dyn Fn(&str) -> Option<String>) -> Result<String, RenderError> {
         let mut values: BTreeMap<&str, Option<String>> = BTreeMap::new();
         let mut text = String::new();
         for part in &self.0 {
             match part {
-                Part::Text(part) => text.push_str(part),
-                Part::Variable { name, quoted } => {
+                TemplatePart::Text(part) => text.push_str(part),
+                TemplatePart::Variable { name, quoted } => {
                     let raw = values.entry(name).or_insert_with(|| value(name));
                     match raw {
                         Some(raw) if *quoted => text.push_str(&in_string(raw)),
@@ -99,7 +101,7 @@ impl Template {
                 }
             }
             if text.len() > TRANSFORMED_LIMIT_BYTES {
-                return Err(Unfit::TooLong);
+                return Err(RenderError::TooLong);
             }
         }
         Ok(text)
@@ -123,8 +125,8 @@ fn variable(text: &str) -> Option<&str> {
 
 /// The template parser's state.
 #[derive(Default)]
-struct Scan {
-    parts: Vec<Part>,
+struct TemplateParser {
+    parts: Vec<TemplatePart>,
     quoted: bool,
     escaped: bool,
     /// The latest variable in the current value. If a colon follows, it was used as a key.
@@ -132,9 +134,9 @@ struct Scan {
     key: Option<String>,
 }
 
-impl Scan {
+impl TemplateParser {
     fn variable(&mut self, name: &str) {
-        self.parts.push(Part::Variable { name: name.to_owned(), quoted: self.quoted });
+        self.parts.push(TemplatePart::Variable { name: name.to_owned(), quoted: self.quoted });
         self.last = Some(name.to_owned());
     }
 
@@ -153,8 +155,8 @@ impl Scan {
             _ => self.last = None,
         }
         match self.parts.last_mut() {
-            Some(Part::Text(text)) => text.push(letter),
-            _ => self.parts.push(Part::Text(letter.to_string())),
+            Some(TemplatePart::Text(text)) => text.push(letter),
+            _ => self.parts.push(TemplatePart::Text(letter.to_string())),
         }
     }
 }

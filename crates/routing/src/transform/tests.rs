@@ -4,7 +4,7 @@ use super::*;
 
 const EVENT_TEXT: &str = r#"{"version":"0","id":"7bf73129","detail-type":"State change","source":"my.ec2","account":"123456789012","time":"2015-11-11T21:29:54Z","region":"us-east-1","resources":["arn:one","arn:two"],"detail":{"instance-id":"i-0123456789","state":"RUNNING","count":1.10,"tags":{"a":"b"},"list":["x",2],"said":"a \"quote\"","none":null}}"#;
 
-const ABOUT: About<'_> = About {
+const ABOUT: TransformContext<'_> = TransformContext {
     rule_arn: "arn:aws:events:us-east-1:123456789012:rule/r",
     rule_name: "r",
     accepted: Millis(1_447_277_394_567),
@@ -106,14 +106,14 @@ fn what_no_event_can_make_right_is_refused_at_once() {
 fn what_an_event_breaks_is_a_failed_delivery() {
     let compiled = |template: &str| Transform::compile("t", &input(template)).unwrap().apply(EVENT_TEXT, ABOUT);
     for template in [r#"{"a": <missing>}"#, r#"{"a": "<said>"}"#, "<missing>"] {
-        assert!(matches!(compiled(template), Err(Refused::NotJson(_))), "{template}");
+        assert!(matches!(compiled(template), Err(TransformError::NotJson(_))), "{template}");
     }
     let missing = Transform::compile("t", &Input::Path("$.detail.missing".to_owned())).unwrap();
-    assert_eq!(missing.apply(EVENT_TEXT, ABOUT), Err(Refused::Missing));
+    assert_eq!(missing.apply(EVENT_TEXT, ABOUT), Err(TransformError::Missing));
     let long = format!("[{}]", vec!["<aws.events.event.json>"; 300].join(","));
     let long = Transform::compile("t", &input(&long)).unwrap();
     let event = EVENT_TEXT.replace("quote", &"q".repeat(10_000));
-    assert_eq!(long.apply(&event, ABOUT), Err(Refused::TooLong));
+    assert_eq!(long.apply(&event, ABOUT), Err(TransformError::TooLong));
 }
 
 #[test]
@@ -136,7 +136,7 @@ fn deep_paths_over_long_events_end() {
     let template = (0..100).map(|nth| format!("<v{nth}>")).collect::<Vec<_>>().join(",");
     let transform = Transform::compile("t", &Input::Template { paths, template: format!("[{template}]") }).unwrap();
     let event = format!("{}\"{}\"{}", r#"{"a":"#.repeat(200), "x".repeat(500_000), "}".repeat(200));
-    assert_eq!(transform.apply(&event, ABOUT), Err(Refused::TooMuch));
+    assert_eq!(transform.apply(&event, ABOUT), Err(TransformError::ReadBudgetExceeded));
 }
 
 #[test]
@@ -152,7 +152,7 @@ fn http_parameters_are_taken_from_the_event() {
     assert_eq!(filled.path_values, ["i-0123456789", "$x"]);
     assert_eq!((filled.headers, filled.query), (pair("1.10"), pair("a \"quote\"")));
     let missing = HttpParameters { headers: pair("$.detail.missing"), ..HttpParameters::default() };
-    assert_eq!(parameters(&missing, EVENT_TEXT), Err(Refused::Parameter("$.detail.missing".to_owned())));
+    assert_eq!(parameters(&missing, EVENT_TEXT), Err(TransformError::Parameter("$.detail.missing".to_owned())));
     let bad = HttpParameters { query: pair("$.a b"), ..HttpParameters::default() };
     assert!(check_parameters(&bad).unwrap_err().to_string().contains("HttpParameters.n"));
 }

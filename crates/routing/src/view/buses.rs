@@ -19,9 +19,9 @@ use bascule_statemachine::codec::control as wire;
 use bascule_statemachine::codec::control::rows::{BusRow, RuleRow};
 
 use crate::persistent::Map;
+use crate::rule_matcher::RuleMatcher;
 use crate::stored_fields::{non_empty, optional_arn, resource_policy, tags};
 use crate::transform::Transform;
-use crate::wanted::Wanted;
 
 /// An event bus with its rules.
 #[derive(Debug, Clone)]
@@ -45,7 +45,7 @@ pub struct Bus {
     /// Its rules, by name.
     pub rules: Map<Arc<str>, Arc<Rule>>,
     /// Finds the rules that match an event.
-    pub wanted: Arc<Wanted>,
+    pub wanted: Arc<RuleMatcher>,
     /// When it was created.
     pub created: Millis,
     /// When it last changed.
@@ -139,7 +139,7 @@ impl Rule {
         };
         let schedule = match old.filter(|old| old.settings.schedule == settings.schedule) {
             Some(old) => old.schedule.clone(),
-            None => settings.schedule.as_deref().and_then(|text| calendar(uid, text)),
+            None => settings.schedule.as_deref().and_then(|text| parse_schedule(uid, text)),
         };
         Some(Self {
             uid,
@@ -187,7 +187,7 @@ fn compile(uid: Uid, pattern: &str) -> Option<Arc<Pattern>> {
 }
 
 /// Parses a schedule. An invalid schedule is logged once and never fires.
-fn calendar(uid: Uid, schedule: &str) -> Option<Arc<Schedule>> {
+fn parse_schedule(uid: Uid, schedule: &str) -> Option<Arc<Schedule>> {
     match Schedule::parse(schedule) {
         Ok(schedule) => Some(Arc::new(schedule)),
         Err(why) => {

@@ -7,9 +7,9 @@
 mod certificates;
 mod command;
 pub mod credentials;
+mod destinations;
 mod membership;
 mod organization;
-mod outlets;
 mod policies;
 mod principals;
 mod resources;
@@ -22,11 +22,11 @@ use prost::{Enumeration, Message};
 
 pub use certificates::{RevokeCertificates, RevokedCertificate};
 pub use command::{AccountEpoch, Command, Entry, Epochs, Kind};
+pub use destinations::{Destination, Queue, UpdateDestination, UpdateQueue};
 pub use membership::{
     AdmitFirst, AdmitNode, AnnounceNode, Assign, Assignment, ChangeNode, CreateJoinToken, NodeFacts, NodeState,
 };
 pub use organization::{AccountNumber, CreateAccount, CreateUnit, MoveAccount, Organize, RenameUnit, UnitId};
-pub use outlets::{Destination, Queue, UpdateDestination, UpdateQueue};
 pub use policies::{
     AttachControlPolicy, CreatePolicy, CreatePolicyVersion, PolicyKind, PolicyName, PolicyVersion, PutResourcePolicy,
     ResourceKind, ResourceName,
@@ -153,7 +153,7 @@ pub struct RaiseLevel {
 
 /// A resource of the command's account, by name.
 #[derive(Clone, PartialEq, Eq, Message)]
-pub struct Named {
+pub struct ByName {
     /// The name.
     #[prost(string, tag = "1")]
     pub name: String,
@@ -463,7 +463,7 @@ pub struct Fault {
 
 /// A rejected target in a call whose other targets may have succeeded.
 #[derive(Clone, PartialEq, Eq, Message)]
-pub struct Failed {
+pub struct RejectedTarget {
     /// Its id.
     #[prost(string, tag = "1")]
     pub id: String,
@@ -483,7 +483,7 @@ pub struct Reply {
     pub uid: u64,
     /// Refused targets.
     #[prost(message, repeated, tag = "3")]
-    pub failed: Vec<Failed>,
+    pub failed: Vec<RejectedTarget>,
     /// Set if the whole command was rejected.
     #[prost(message, optional, tag = "4")]
     pub fault: Option<Fault>,

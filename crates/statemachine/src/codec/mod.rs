@@ -5,14 +5,14 @@
 //! Out: bytes that are identical on every replica, and decoded messages.
 //! Never: openraft's types, or reused field numbers.
 
-pub mod ask;
 pub mod control;
-pub mod form;
+#[cfg(test)]
+mod foreign_input_tests;
 pub mod payload;
 pub mod propose;
+pub mod query;
 pub mod shard;
-#[cfg(test)]
-mod strangers;
+pub mod validate;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use prost::Message;

@@ -7,7 +7,7 @@ use crate::codec::control::Command;
 
 /// A change of the control group.
 #[derive(Clone, PartialEq, Message)]
-pub struct Change {
+pub struct ControlChangeMessage {
     /// The command.
     #[prost(message, optional, tag = "1")]
     pub command: Option<Command>,
@@ -23,22 +23,22 @@ pub struct Change {
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct ProposeError {
     /// The reason. Missing if a newer build sent an unknown one; the proposal may then have been written.
-    #[prost(oneof = "Reason", tags = "1, 2, 3, 4, 5")]
-    pub reason: Option<Reason>,
+    #[prost(oneof = "ProposeErrorReason", tags = "1, 2, 3, 4, 5")]
+    pub reason: Option<ProposeErrorReason>,
 }
 
 /// The failure reasons.
 #[derive(Clone, PartialEq, Eq, Oneof)]
-pub enum Reason {
+pub enum ProposeErrorReason {
     /// Not written: the receiver is not the leader.
     #[prost(message, tag = "1")]
     NotLeading(NotLeading),
     /// Not written: too many proposals are pending.
     #[prost(message, tag = "2")]
-    Busy(Exceeded),
+    Busy(ExceededBytes),
     /// Not written: a command exceeds the entry size limit.
     #[prost(message, tag = "3")]
-    TooLarge(Exceeded),
+    TooLarge(ExceededBytes),
     /// The outcome is unknown. The text has at most 256 characters.
     #[prost(string, tag = "4")]
     Unknown(String),
@@ -71,7 +71,7 @@ pub struct NotLeading {
 
 /// A byte count and the limit that it exceeds.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
-pub struct Exceeded {
+pub struct ExceededBytes {
     /// The pending bytes, or the command's size.
     #[prost(uint64, tag = "1")]
     pub bytes: u64,

@@ -110,7 +110,7 @@ pub struct Stamp {
     pub rules: Vec<u64>,
     /// Queue targets without a transformation, sorted by uid. Their messages are created together with the event.
     #[prost(message, repeated, tag = "3")]
-    pub direct: Vec<Direct>,
+    pub direct: Vec<DirectTarget>,
     /// The number of bus-to-bus hops so far.
     #[prost(uint32, tag = "4")]
     pub hops: u32,
@@ -118,7 +118,7 @@ pub struct Stamp {
 
 /// A queue target whose message is created when the event is applied.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
-pub struct Direct {
+pub struct DirectTarget {
     /// The target's uid, from which the message's delivery id is derived. The dispatcher skips this target.
     #[prost(uint64, tag = "1")]
     pub target: u64,
@@ -178,7 +178,7 @@ pub struct EventRow {
 /// The final status of a delivery.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Enumeration)]
 #[repr(i32)]
-pub enum Terminal {
+pub enum FinalStatus {
     /// Never written.
     Unspecified = 0,
     /// The target accepted the event.
@@ -203,7 +203,7 @@ pub struct Outcome {
     #[prost(uint64, tag = "2")]
     pub target: u64,
     /// How it ended.
-    #[prost(enumeration = "Terminal", tag = "3")]
+    #[prost(enumeration = "FinalStatus", tag = "3")]
     pub terminal: i32,
     /// A short reason code such as `rule-gone`. Empty if delivered.
     #[prost(string, tag = "4")]
@@ -224,7 +224,7 @@ pub struct Checkpoint {
 /// Why a lane is detached or a delivery is parked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Enumeration)]
 #[repr(i32)]
-pub enum Why {
+pub enum DetachReason {
     /// Never written.
     Unspecified = 0,
     /// The lane lags by too many events or too much time.
@@ -239,7 +239,7 @@ pub enum Why {
 
 /// A pending delivery to store as a reference.
 #[derive(Clone, PartialEq, Message)]
-pub struct Owed {
+pub struct ParkedDelivery {
     /// The event's sequence.
     #[prost(uint64, tag = "1")]
     pub sequence: u64,
@@ -265,7 +265,7 @@ pub struct Detach {
     pub rule: u64,
     /// The pending deliveries among the events that the leader has read. At most 4,096.
     #[prost(message, repeated, tag = "3")]
-    pub owed: Vec<Owed>,
+    pub pending: Vec<ParkedDelivery>,
     /// The highest sequence number that the leader has read.
     #[prost(uint64, tag = "4")]
     pub followed: u64,
@@ -273,7 +273,7 @@ pub struct Detach {
     #[prost(bool, tag = "5")]
     pub lane: bool,
     /// The reason.
-    #[prost(enumeration = "Why", tag = "6")]
+    #[prost(enumeration = "DetachReason", tag = "6")]
     pub why: i32,
     /// Control index at which the target was created. Events stamped earlier are not delivered to it.
     #[prost(uint64, tag = "7")]
@@ -295,7 +295,7 @@ pub struct LaneRow {
     #[prost(uint64, tag = "1")]
     pub rule: u64,
     /// Why it is detached.
-    #[prost(enumeration = "Why", tag = "2")]
+    #[prost(enumeration = "DetachReason", tag = "2")]
     pub why: i32,
     /// When the lane was detached, in group time.
     #[prost(uint64, tag = "3")]
@@ -530,7 +530,7 @@ pub struct Settle {
 #[derive(Clone, PartialEq, Message)]
 pub struct OutcomeRow {
     /// How the delivery ended.
-    #[prost(enumeration = "Terminal", tag = "1")]
+    #[prost(enumeration = "FinalStatus", tag = "1")]
     pub terminal: i32,
     /// A short reason code.
     #[prost(string, tag = "2")]

@@ -8,57 +8,57 @@ use bascule_model::uid::GroupId;
 use crate::codec::control as wire;
 use crate::codec::control::NodeState;
 use crate::codec::control::rows::{AssignmentRow, NodeRow};
-use crate::control::desk::{Desk, Stop};
+use crate::control::command_context::{CommandAbort, CommandContext};
 use crate::control::limits::VOTERS_LEAST_COUNT;
-use crate::control::reply::Done;
+use crate::control::reply::CommandSuccess;
 use crate::control::state::assignment_key;
 use crate::control::{cluster, membership};
-use crate::register::Table;
+use crate::table_ids::Table;
 
 /// Stores all assignments or none. Rejects a plan that is based on outdated nodes or assignments.
-pub(super) fn assign(desk: &mut Desk<'_, '_>, assign: &wire::Assign) -> Result<Done, Stop> {
-    membership::of_cluster(desk)?;
-    if desk.if_changed_at != desk.meta.placement_at {
-        return Err(Fault::ConcurrentModification { kind: Kind::Cluster, name: cluster::id(desk) }.into());
+pub(super) fn assign(ctx: &mut CommandContext<'_, '_>, assign: &wire::Assign) -> Result<CommandSuccess, CommandAbort> {
+    membership::require_cluster_account(ctx)?;
+    if ctx.if_changed_at != ctx.meta.placement_at {
+        return Err(Fault::ConcurrentModification { kind: Kind::Cluster, name: cluster::id(ctx) }.into());
     }
     if !assign.assignments.is_sorted_by(|a, b| a.group < b.group) {
         let count = assign.assignments.len().to_string();
         return Err(Fault::invalid("Assignments", "they must ascend by group", &count).into());
     }
-    let nodes = desk.list::<NodeRow>(Table::Nodes)?.into_iter().map(|row| (row.id, row.state())).collect();
-    let least = if membership::usable(desk)? >= VOTERS_LEAST_COUNT { VOTERS_LEAST_COUNT } else { 1 };
+    let nodes = ctx.list::<NodeRow>(Table::Nodes)?.into_iter().map(|row| (row.id, row.state())).collect();
+    let least = if membership::usable(ctx)? >= VOTERS_LEAST_COUNT { VOTERS_LEAST_COUNT } else { 1 };
     for assignment in &assign.assignments {
-        let old = old(desk, assignment.group)?;
+        let old = old(ctx, assignment.group)?;
         check(assignment, &old, &nodes, least)?;
         if *assignment != old {
-            desk.meta.placement_at = desk.index.0;
-            desk.put(AssignmentRow { assignment: Some(assignment.clone()), changed_at: desk.index.0 });
+            ctx.meta.placement_at = ctx.index.0;
+            ctx.put(AssignmentRow { assignment: Some(assignment.clone()), changed_at: ctx.index.0 });
         }
     }
-    Ok(Done::default())
+    Ok(CommandSuccess::default())
 }
 
 /// Returns all group ids in order, starting with the control group.
-pub(super) fn groups(desk: &Desk<'_, '_>) -> Vec<u32> {
-    [GroupId::CONTROL.0].into_iter().chain(desk.meta.groups.iter().copied()).collect()
+pub(super) fn groups(ctx: &CommandContext<'_, '_>) -> Vec<u32> {
+    [GroupId::CONTROL.0].into_iter().chain(ctx.meta.groups.iter().copied()).collect()
 }
 
 /// Rejects the removal of a node that is still assigned to a group.
-pub(super) fn unless_assigned(desk: &Desk<'_, '_>, row: &NodeRow) -> Result<(), Stop> {
-    let rows = desk.list::<AssignmentRow>(Table::Assignments)?;
+pub(super) fn check_unassigned(ctx: &CommandContext<'_, '_>, row: &NodeRow) -> Result<(), CommandAbort> {
+    let rows = ctx.list::<AssignmentRow>(Table::Assignments)?;
     let has =
         |assignment: &&wire::Assignment| assignment.voters.contains(&row.id) || assignment.learners.contains(&row.id);
     match rows.iter().filter_map(|row| row.assignment.as_ref()).find(has) {
         None => Ok(()),
         Some(assignment) => {
             let reason = format!("can't go since it is to have {}.", GroupId(assignment.group));
-            Err(membership::stands(row, reason))
+            Err(membership::invalid_state(row, reason))
         }
     }
 }
 
-fn old(desk: &Desk<'_, '_>, group: u32) -> Result<wire::Assignment, Stop> {
-    let row = desk.get::<AssignmentRow>(&assignment_key(group))?;
+fn old(ctx: &CommandContext<'_, '_>, group: u32) -> Result<wire::Assignment, CommandAbort> {
+    let row = ctx.get::<AssignmentRow>(&assignment_key(group))?;
     let missing = || Fault::invalid("Assignments", "the cluster has no such group", &group.to_string());
     Ok(row.and_then(|row| row.assignment).ok_or_else(missing)?)
 }
@@ -68,7 +68,7 @@ fn check(
     old: &wire::Assignment,
     nodes: &BTreeMap<u64, NodeState>,
     least: usize,
-) -> Result<(), Stop> {
+) -> Result<(), CommandAbort> {
     let group = GroupId(assignment.group);
     let refused =
         |field: &str, reason: String, value: u64| Err(Fault::invalid(field, reason, &value.to_string()).into());

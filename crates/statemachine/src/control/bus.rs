@@ -5,40 +5,43 @@ use bascule_model::name::BusName;
 
 use crate::codec::control as wire;
 use crate::codec::control::rows::{BusRow, DeletedKind};
-use crate::control::desk::{Desk, Stop, named, room};
-use crate::control::reply::Done;
-use crate::register::Table;
+use crate::control::command_context::{CommandAbort, CommandContext, check_quota, named_key};
+use crate::control::reply::CommandSuccess;
+use crate::table_ids::Table;
 
-pub(super) fn create(desk: &mut Desk<'_, '_>, bus: &wire::Bus) -> Result<Done, Stop> {
-    if desk.get::<BusRow>(&named(Table::Buses, desk.account, &bus.name))?.is_some() {
+pub(super) fn create(ctx: &mut CommandContext<'_, '_>, bus: &wire::Bus) -> Result<CommandSuccess, CommandAbort> {
+    if ctx.get::<BusRow>(&named_key(Table::Buses, ctx.account, &bus.name))?.is_some() {
         return Err(Fault::already_exists(Kind::Bus, &bus.name).into());
     }
-    let max = desk.quotas().account_buses;
-    room("event buses per account", desk.counts().buses, max)?;
-    let uid = desk.mint()?;
-    let key_id = desk.put_data_key(bus.data_key.as_ref(), uid, &bus.key_identifier)?;
-    desk.counts().buses += 1;
-    desk.put(BusRow {
+    let max = ctx.quotas().account_buses;
+    check_quota("event buses per account", ctx.counts().buses, max)?;
+    let uid = ctx.new_uid()?;
+    let key_id = ctx.put_data_key(bus.data_key.as_ref(), uid, &bus.key_identifier)?;
+    ctx.counts().buses += 1;
+    ctx.put(BusRow {
         uid,
-        account: desk.account,
+        account: ctx.account,
         name: bus.name.clone(),
         description: bus.description.clone(),
         key_identifier: bus.key_identifier.clone(),
         dead_letter: bus.dead_letter.clone(),
         key_id,
         rules: 0,
-        created_ms: desk.now_ms,
-        changed_ms: desk.now_ms,
-        changed_at: desk.index.0,
+        created_ms: ctx.now_ms,
+        changed_ms: ctx.now_ms,
+        changed_at: ctx.index.0,
         tags: bus.tags.clone(),
         policy: String::new(),
     });
-    Ok(Done::about(uid))
+    Ok(CommandSuccess::for_uid(uid))
 }
 
-pub(super) fn update(desk: &mut Desk<'_, '_>, update: &wire::UpdateBus) -> Result<Done, Stop> {
-    let mut row: BusRow = desk.need(Table::Buses, Kind::Bus, &update.name)?;
-    desk.unless_changed(Kind::Bus, &row.name, row.changed_at)?;
+pub(super) fn update(
+    ctx: &mut CommandContext<'_, '_>,
+    update: &wire::UpdateBus,
+) -> Result<CommandSuccess, CommandAbort> {
+    let mut row: BusRow = ctx.get_or_not_found(Table::Buses, Kind::Bus, &update.name)?;
+    ctx.check_unchanged(Kind::Bus, &row.name, row.changed_at)?;
     if let Some(description) = &update.description {
         row.description.clone_from(description);
     }
@@ -54,31 +57,31 @@ pub(super) fn update(desk: &mut Desk<'_, '_>, update: &wire::UpdateBus) -> Resul
         row.key_identifier.clone_from(key_identifier);
     }
     if update.data_key.is_some() {
-        row.key_id = desk.put_data_key(update.data_key.as_ref(), row.uid, &row.key_identifier)?;
+        row.key_id = ctx.put_data_key(update.data_key.as_ref(), row.uid, &row.key_identifier)?;
     }
-    row.changed_ms = desk.now_ms;
-    row.changed_at = desk.index.0;
+    row.changed_ms = ctx.now_ms;
+    row.changed_at = ctx.index.0;
     let uid = row.uid;
-    desk.put(row);
-    Ok(Done::about(uid))
+    ctx.put(row);
+    Ok(CommandSuccess::for_uid(uid))
 }
 
 /// Deleting a bus that does not exist succeeds, as in EventBridge.
-pub(super) fn delete(desk: &mut Desk<'_, '_>, name: &str) -> Result<Done, Stop> {
+pub(super) fn delete(ctx: &mut CommandContext<'_, '_>, name: &str) -> Result<CommandSuccess, CommandAbort> {
     if name == BusName::DEFAULT {
         return Err(Fault::invalid("Name", "Cannot delete event bus default.", name).into());
     }
-    let Some(row) = desk.get::<BusRow>(&named(Table::Buses, desk.account, name))? else {
-        desk.unless_expected(Kind::Bus, name)?;
-        return Ok(Done::default());
+    let Some(row) = ctx.get::<BusRow>(&named_key(Table::Buses, ctx.account, name))? else {
+        ctx.check_not_expected(Kind::Bus, name)?;
+        return Ok(CommandSuccess::default());
     };
-    desk.unless_changed(Kind::Bus, name, row.changed_at)?;
+    ctx.check_unchanged(Kind::Bus, name, row.changed_at)?;
     if row.rules > 0 {
         let reason = "can't be deleted since it has rules.".to_owned();
         return Err(Fault::InvalidState { kind: Kind::Bus, name: name.to_owned(), reason }.into());
     }
-    desk.delete(&row, Kind::Bus, row.uid);
-    desk.counts().buses -= 1;
-    desk.bury(DeletedKind::Bus, row.uid, name);
-    Ok(Done::about(row.uid))
+    ctx.delete(&row, Kind::Bus, row.uid);
+    ctx.counts().buses -= 1;
+    ctx.add_tombstone(DeletedKind::Bus, row.uid, name);
+    Ok(CommandSuccess::for_uid(row.uid))
 }

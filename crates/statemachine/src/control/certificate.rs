@@ -4,15 +4,18 @@ use bascule_model::fault::Fault;
 
 use crate::codec::control as wire;
 use crate::codec::control::rows::RevokedCertificateRow;
-use crate::control::desk::{Desk, Stop};
+use crate::control::command_context::{CommandAbort, CommandContext};
 use crate::control::limits::{REVOKE_LIMIT_COUNT, REVOKED_LIMIT_COUNT, REVOKED_TEXT_LIMIT_CHARS, SERIAL_LIMIT_BYTES};
 use crate::control::membership;
-use crate::control::reply::Done;
+use crate::control::reply::CommandSuccess;
 use crate::control::state::revoked_key;
 
 /// Revokes all listed certificates or none. Skips those already revoked, so the command is idempotent.
-pub(super) fn revoke(desk: &mut Desk<'_, '_>, revoke: &wire::RevokeCertificates) -> Result<Done, Stop> {
-    membership::of_cluster(desk)?;
+pub(super) fn revoke(
+    ctx: &mut CommandContext<'_, '_>,
+    revoke: &wire::RevokeCertificates,
+) -> Result<CommandSuccess, CommandAbort> {
+    membership::require_cluster_account(ctx)?;
     if revoke.certificates.is_empty() {
         return Err(Fault::invalid("Certificates", "at least one must be named", "").into());
     }
@@ -22,17 +25,17 @@ pub(super) fn revoke(desk: &mut Desk<'_, '_>, revoke: &wire::RevokeCertificates)
     }
     for certificate in &revoke.certificates {
         check(certificate)?;
-        if desk.get::<RevokedCertificateRow>(&revoked_key(&certificate.serial))?.is_some() {
+        if ctx.get::<RevokedCertificateRow>(&revoked_key(&certificate.serial))?.is_some() {
             continue;
         }
-        let count = desk.meta.revoked_count.saturating_add(1);
+        let count = ctx.meta.revoked_count.saturating_add(1);
         if count > REVOKED_LIMIT_COUNT {
             return Err(Fault::limit("revoked certificates", u64::from(count), REVOKED_LIMIT_COUNT).into());
         }
-        desk.meta.revoked_count = count;
-        desk.put(RevokedCertificateRow { certificate: Some(certificate.clone()), revoked_ms: desk.now_ms });
+        ctx.meta.revoked_count = count;
+        ctx.put(RevokedCertificateRow { certificate: Some(certificate.clone()), revoked_ms: ctx.now_ms });
     }
-    Ok(Done::default())
+    Ok(CommandSuccess::default())
 }
 
 fn check(certificate: &wire::RevokedCertificate) -> Result<(), Fault> {
@@ -42,6 +45,6 @@ fn check(certificate: &wire::RevokedCertificate) -> Result<(), Fault> {
         let must = format!("it must have 1 to {SERIAL_LIMIT_BYTES} bytes, the first of which is not zero");
         return Err(Fault::invalid("SerialNumber", must, &text));
     }
-    Fault::unless_at_most("Identity", identity, REVOKED_TEXT_LIMIT_CHARS)?;
-    Fault::unless_at_most("Reason", reason, REVOKED_TEXT_LIMIT_CHARS)
+    Fault::check_max_chars("Identity", identity, REVOKED_TEXT_LIMIT_CHARS)?;
+    Fault::check_max_chars("Reason", reason, REVOKED_TEXT_LIMIT_CHARS)
 }

@@ -8,16 +8,20 @@ use bascule_model::uid::Uid;
 
 use crate::codec::control as wire;
 use crate::codec::control::rows::{DeletedRow, MetaRow};
-use crate::control::desk::{Desk, Stop};
-use crate::control::reply::Done;
+use crate::control::command_context::{CommandAbort, CommandContext};
+use crate::control::reply::CommandSuccess;
 use crate::control::{Error, bus, destination, membership, organization, state};
 use crate::key::{Key, Part};
 use crate::level;
-use crate::register::Table;
+use crate::table_ids::Table;
 
-pub(super) fn init(desk: &mut Desk<'_, '_>, init: &wire::Init, initialised: bool) -> Result<Done, Stop> {
+pub(super) fn init(
+    ctx: &mut CommandContext<'_, '_>,
+    init: &wire::Init,
+    initialised: bool,
+) -> Result<CommandSuccess, CommandAbort> {
     if initialised {
-        return Err(Fault::already_exists(Kind::Cluster, id(desk)).into());
+        return Err(Fault::already_exists(Kind::Cluster, id(ctx)).into());
     }
     let refused = |field: &str, reason: &str, value: &str| Err(Fault::invalid(field, reason, value).into());
     if init.cluster_id.len() != 16 {
@@ -29,16 +33,16 @@ pub(super) fn init(desk: &mut Desk<'_, '_>, init: &wire::Init, initialised: bool
     if init.groups.is_empty() || !init.groups.is_sorted_by(|a, b| a < b) || init.groups.contains(&0) {
         return refused("groups", "they must be ascending shard groups", &init.groups.len().to_string());
     }
-    let account = AccountId::from_number(desk.account).unwrap_or_default();
+    let account = AccountId::from_number(ctx.account).unwrap_or_default();
     Scope::new(&init.partition, &init.region, account)?;
-    desk.meta = MetaRow {
+    ctx.meta = MetaRow {
         cluster_id: init.cluster_id.clone(),
         incarnation: init.incarnation,
         next_uid: 1,
-        time_ms: desk.now_ms,
+        time_ms: ctx.now_ms,
         partition: init.partition.clone(),
         region: init.region.clone(),
-        account: desk.account,
+        account: ctx.account,
         groups: init.groups.clone(),
         quotas: Some(init.quotas.unwrap_or_else(|| state::quotas_message(&Quotas::default()))),
         accounts: Vec::new(),
@@ -49,60 +53,69 @@ pub(super) fn init(desk: &mut Desk<'_, '_>, init: &wire::Init, initialised: bool
     };
     let default =
         wire::Bus { name: BusName::DEFAULT.to_owned(), data_key: init.data_key.clone(), ..wire::Bus::default() };
-    let done = bus::create(desk, &default)?;
+    let done = bus::create(ctx, &default)?;
     if let Some(organize) = &init.organization {
-        organization::organize(desk, organize)?;
+        organization::organize(ctx, organize)?;
     }
     if let Some(first) = &init.first {
-        membership::first(desk, first)?;
+        membership::first(ctx, first)?;
     }
     Ok(done)
 }
 
 /// The cluster's id, in hexadecimal.
-pub(super) fn id(desk: &Desk<'_, '_>) -> String {
-    desk.meta.cluster_id.iter().map(|byte| format!("{byte:02x}")).collect()
+pub(super) fn id(ctx: &CommandContext<'_, '_>) -> String {
+    ctx.meta.cluster_id.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-pub(super) fn confirm(desk: &mut Desk<'_, '_>, confirm: &wire::ConfirmTombstone) -> Result<Done, Stop> {
-    let found = desk.get::<DeletedRow>(&Key::new(Table::Deleted, [Part::Number(confirm.uid)]))?;
+pub(super) fn confirm(
+    ctx: &mut CommandContext<'_, '_>,
+    confirm: &wire::ConfirmTombstone,
+) -> Result<CommandSuccess, CommandAbort> {
+    let found = ctx.get::<DeletedRow>(&Key::new(Table::Deleted, [Part::Number(confirm.uid)]))?;
     let mut row = found.ok_or_else(|| Fault::not_found(Kind::Tombstone, Uid(confirm.uid).to_string()))?;
     // Ignore a duplicate confirmation: the leader retries when the outcome is unknown.
-    if let Ok(place) = row.waiting.binary_search(&confirm.group) {
-        row.waiting.remove(place);
-        desk.put(row);
+    if let Ok(position) = row.waiting.binary_search(&confirm.group) {
+        row.waiting.remove(position);
+        ctx.put(row);
     }
-    Ok(Done::about(confirm.uid))
+    Ok(CommandSuccess::for_uid(confirm.uid))
 }
 
 /// Raises the feature level. It cannot be lowered, because rows that need it may already exist.
-pub(super) fn raise_level(desk: &mut Desk<'_, '_>, raise: &wire::RaiseLevel) -> Result<Done, Stop> {
+pub(super) fn raise_level(
+    ctx: &mut CommandContext<'_, '_>,
+    raise: &wire::RaiseLevel,
+) -> Result<CommandSuccess, CommandAbort> {
     if raise.level > level::HIGHEST {
         return Err(Error::NewerLevel { level: raise.level, build: raise.build.clone() }.into());
     }
-    membership::of_cluster(desk)?;
+    membership::require_cluster_account(ctx)?;
     // INVARIANT CO-14: the level never falls.
-    if raise.level <= desk.level() {
-        return Ok(Done::default());
+    if raise.level <= ctx.level() {
+        return Ok(CommandSuccess::default());
     }
-    if raise.placement_at != desk.meta.placement_at {
+    if raise.placement_at != ctx.meta.placement_at {
         let reason = "got another node meanwhile, or one changed its state: try again.".to_owned();
-        return Err(Fault::InvalidState { kind: Kind::Cluster, name: id(desk), reason }.into());
+        return Err(Fault::InvalidState { kind: Kind::Cluster, name: id(ctx), reason }.into());
     }
-    if desk.level() < 1 {
-        destination::move_all(desk)?;
+    if ctx.level() < 1 {
+        destination::move_all(ctx)?;
     }
-    desk.meta.level = raise.level;
-    desk.meta.level_build.clone_from(&raise.build);
-    Ok(Done::default())
+    ctx.meta.level = raise.level;
+    ctx.meta.level_build.clone_from(&raise.build);
+    Ok(CommandSuccess::default())
 }
 
 /// Updates the quotas. A quota below current usage blocks new resources but deletes nothing.
-pub(super) fn update_quotas(desk: &mut Desk<'_, '_>, update: &wire::UpdateQuotas) -> Result<Done, Stop> {
-    let quotas = updated(desk.quotas(), update);
+pub(super) fn update_quotas(
+    ctx: &mut CommandContext<'_, '_>,
+    update: &wire::UpdateQuotas,
+) -> Result<CommandSuccess, CommandAbort> {
+    let quotas = updated(ctx.quotas(), update);
     quotas.check()?;
-    desk.meta.quotas = Some(state::quotas_message(&quotas));
-    Ok(Done::default())
+    ctx.meta.quotas = Some(state::quotas_message(&quotas));
+    Ok(CommandSuccess::default())
 }
 
 /// The quotas after an update.

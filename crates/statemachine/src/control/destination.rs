@@ -9,10 +9,10 @@ use bascule_model::fault::{Fault, Kind};
 use crate::codec::control as wire;
 use crate::codec::control::ResourceKey;
 use crate::codec::control::rows::{ConnectionRow, DestinationRow, Reference, ResourceRow};
-use crate::control::desk::{Desk, Stop, named, room};
-use crate::control::reply::Done;
+use crate::control::command_context::{CommandAbort, CommandContext, check_quota, named_key};
+use crate::control::reply::CommandSuccess;
 use crate::control::resource;
-use crate::register::Table;
+use crate::table_ids::Table;
 
 /// The generic resource kind of API destinations.
 pub const KIND: &str = "api-destination";
@@ -90,7 +90,7 @@ pub fn before_level_1(kind: &wire::Kind) -> Option<wire::Kind> {
             })
         }
         wire::Kind::DeleteResource(key) if key.kind == KIND => {
-            Some(wire::Kind::DeleteDestination(wire::Named { name: key.name.clone() }))
+            Some(wire::Kind::DeleteDestination(wire::ByName { name: key.name.clone() }))
         }
         _ => None,
     }
@@ -108,56 +108,63 @@ fn all(destination: wire::Destination) -> wire::UpdateDestination {
 }
 
 /// Moves every API destination to the table of resources.
-pub(super) fn move_all(desk: &mut Desk<'_, '_>) -> Result<(), Stop> {
-    let account = desk.account;
-    for row in desk.list::<DestinationRow>(Table::Destinations)? {
-        let moved = as_resource(&row, &desk.meta.partition, &desk.meta.region);
-        desk.delete(&row, Kind::Destination, row.uid);
-        desk.put(moved);
+pub(super) fn move_all(ctx: &mut CommandContext<'_, '_>) -> Result<(), CommandAbort> {
+    let account = ctx.account;
+    for row in ctx.list::<DestinationRow>(Table::Destinations)? {
+        let moved = as_resource(&row, &ctx.meta.partition, &ctx.meta.region);
+        ctx.delete(&row, Kind::Destination, row.uid);
+        ctx.put(moved);
         // The counters are selected by the context's account.
-        desk.account = row.account;
-        desk.counts().destinations -= 1;
-        *resource::count(desk, KIND) += 1;
+        ctx.account = row.account;
+        ctx.counts().destinations -= 1;
+        *resource::count(ctx, KIND) += 1;
     }
-    desk.account = account;
+    ctx.account = account;
     Ok(())
 }
 
 /// Rejects a level 0 command that was committed after the level was raised. The caller retries it.
-fn unless_moved(desk: &Desk<'_, '_>, name: &str) -> Result<(), Stop> {
-    if desk.level() == 0 {
+fn check_not_migrated(ctx: &CommandContext<'_, '_>, name: &str) -> Result<(), CommandAbort> {
+    if ctx.level() == 0 {
         return Ok(());
     }
     Err(Fault::ConcurrentModification { kind: Kind::Destination, name: name.to_owned() }.into())
 }
 
-pub(super) fn create(desk: &mut Desk<'_, '_>, destination: &wire::Destination) -> Result<Done, Stop> {
-    unless_moved(desk, &destination.name)?;
-    if desk.get::<DestinationRow>(&named(Table::Destinations, desk.account, &destination.name))?.is_some() {
+pub(super) fn create(
+    ctx: &mut CommandContext<'_, '_>,
+    destination: &wire::Destination,
+) -> Result<CommandSuccess, CommandAbort> {
+    check_not_migrated(ctx, &destination.name)?;
+    if ctx.get::<DestinationRow>(&named_key(Table::Destinations, ctx.account, &destination.name))?.is_some() {
         return Err(Fault::already_exists(Kind::Destination, &destination.name).into());
     }
-    let connection: ConnectionRow = desk.need(Table::Connections, Kind::Connection, &destination.connection)?;
-    let max = desk.quotas().account_destinations;
-    room("api destinations per account", desk.counts().destinations, max)?;
-    let uid = desk.mint()?;
-    desk.counts().destinations += 1;
-    desk.put(DestinationRow {
+    let connection: ConnectionRow =
+        ctx.get_or_not_found(Table::Connections, Kind::Connection, &destination.connection)?;
+    let max = ctx.quotas().account_destinations;
+    check_quota("api destinations per account", ctx.counts().destinations, max)?;
+    let uid = ctx.new_uid()?;
+    ctx.counts().destinations += 1;
+    ctx.put(DestinationRow {
         uid,
-        account: desk.account,
+        account: ctx.account,
         destination: Some(destination.clone()),
         connection_uid: connection.uid,
-        created_ms: desk.now_ms,
-        changed_ms: desk.now_ms,
-        changed_at: desk.index.0,
+        created_ms: ctx.now_ms,
+        changed_ms: ctx.now_ms,
+        changed_at: ctx.index.0,
     });
-    Ok(Done::about(uid))
+    Ok(CommandSuccess::for_uid(uid))
 }
 
-pub(super) fn update(desk: &mut Desk<'_, '_>, update: &wire::UpdateDestination) -> Result<Done, Stop> {
-    let mut row = need(desk, &update.name)?;
+pub(super) fn update(
+    ctx: &mut CommandContext<'_, '_>,
+    update: &wire::UpdateDestination,
+) -> Result<CommandSuccess, CommandAbort> {
+    let mut row = get_or_not_found(ctx, &update.name)?;
     let mut destination = row.destination.take().unwrap_or_default();
     if let Some(name) = &update.connection {
-        let connection: ConnectionRow = desk.need(Table::Connections, Kind::Connection, name)?;
+        let connection: ConnectionRow = ctx.get_or_not_found(Table::Connections, Kind::Connection, name)?;
         row.connection_uid = connection.uid;
         destination.connection.clone_from(name);
     }
@@ -174,23 +181,23 @@ pub(super) fn update(desk: &mut Desk<'_, '_>, update: &wire::UpdateDestination) 
         destination.rate_per_second = rate_per_second;
     }
     row.destination = Some(destination);
-    row.changed_ms = desk.now_ms;
-    row.changed_at = desk.index.0;
+    row.changed_ms = ctx.now_ms;
+    row.changed_at = ctx.index.0;
     let uid = row.uid;
-    desk.put(row);
-    Ok(Done::about(uid))
+    ctx.put(row);
+    Ok(CommandSuccess::for_uid(uid))
 }
 
-pub(super) fn delete(desk: &mut Desk<'_, '_>, name: &str) -> Result<Done, Stop> {
-    let row = need(desk, name)?;
-    desk.delete(&row, Kind::Destination, row.uid);
-    desk.counts().destinations -= 1;
-    Ok(Done::about(row.uid))
+pub(super) fn delete(ctx: &mut CommandContext<'_, '_>, name: &str) -> Result<CommandSuccess, CommandAbort> {
+    let row = get_or_not_found(ctx, name)?;
+    ctx.delete(&row, Kind::Destination, row.uid);
+    ctx.counts().destinations -= 1;
+    Ok(CommandSuccess::for_uid(row.uid))
 }
 
-fn need(desk: &Desk<'_, '_>, name: &str) -> Result<DestinationRow, Stop> {
-    unless_moved(desk, name)?;
-    let row: DestinationRow = desk.need(Table::Destinations, Kind::Destination, name)?;
-    desk.unless_changed(Kind::Destination, name, row.changed_at)?;
+fn get_or_not_found(ctx: &CommandContext<'_, '_>, name: &str) -> Result<DestinationRow, CommandAbort> {
+    check_not_migrated(ctx, name)?;
+    let row: DestinationRow = ctx.get_or_not_found(Table::Destinations, Kind::Destination, name)?;
+    ctx.check_unchanged(Kind::Destination, name, row.changed_at)?;
     Ok(row)
 }

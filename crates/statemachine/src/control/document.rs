@@ -3,7 +3,7 @@
 use bascule_model::fault::Fault;
 use bascule_model::limits::DOCUMENT_LIMIT_BYTES;
 
-use crate::control::desk::Stop;
+use crate::control::command_context::CommandAbort;
 
 /// Counts characters as IAM does, ignoring whitespace. Uses JSON's four whitespace characters, so the count does not
 /// depend on the Unicode version.
@@ -12,22 +12,26 @@ pub(super) fn counted(text: &str) -> usize {
 }
 
 /// Rejects a document that is empty or has more than `max` non-whitespace characters.
-pub(super) fn check(field: &str, text: &str, limit: &str, max: usize) -> Result<(), Stop> {
+pub(super) fn check(field: &str, text: &str, limit: &str, max: usize) -> Result<(), CommandAbort> {
     measured(field, text, limit, counted(text), max)
 }
 
 /// Like `check`, but also counts whitespace.
-pub(super) fn check_whole(field: &str, text: &str, limit: &str, max: usize) -> Result<(), Stop> {
+pub(super) fn check_whole(field: &str, text: &str, limit: &str, max: usize) -> Result<(), CommandAbort> {
     measured(field, text, limit, text.chars().count(), max)
 }
 
 /// Checks the combined size of several documents.
-pub(super) fn check_all<'a>(texts: impl Iterator<Item = &'a str> + Clone, limit: &str, max: usize) -> Result<(), Stop> {
+pub(super) fn check_all<'a>(
+    texts: impl Iterator<Item = &'a str> + Clone,
+    limit: &str,
+    max: usize,
+) -> Result<(), CommandAbort> {
     within(limit, texts.clone().map(counted).sum(), max)?;
     within("bytes of all inline policies", texts.map(str::len).sum(), DOCUMENT_LIMIT_BYTES)
 }
 
-fn measured(field: &str, text: &str, limit: &str, chars: usize, max: usize) -> Result<(), Stop> {
+fn measured(field: &str, text: &str, limit: &str, chars: usize, max: usize) -> Result<(), CommandAbort> {
     if text.is_empty() {
         return Err(Fault::invalid(field, "it must be there", "").into());
     }
@@ -35,7 +39,7 @@ fn measured(field: &str, text: &str, limit: &str, chars: usize, max: usize) -> R
     within("bytes of a policy document", text.len(), DOCUMENT_LIMIT_BYTES)
 }
 
-fn within(limit: &str, value: usize, max: usize) -> Result<(), Stop> {
+fn within(limit: &str, value: usize, max: usize) -> Result<(), CommandAbort> {
     if value > max {
         return Err(Fault::limit(limit, value as u64, max as u64).into());
     }

@@ -12,16 +12,15 @@ mod attachment;
 mod bus;
 mod certificate;
 mod cluster;
+mod command_context;
 mod connection;
-mod desk;
+mod control_policy;
 pub mod destination;
 mod document;
 mod epoch;
-pub(crate) mod form;
 mod join;
 pub mod limits;
 mod membership;
-mod node;
 mod organization;
 mod policy;
 mod principal;
@@ -40,6 +39,7 @@ mod tests;
 pub mod topology;
 mod unit;
 mod user;
+pub(crate) mod validate;
 
 pub use cluster::updated;
 pub use join::secret_hash;
@@ -50,15 +50,15 @@ use bascule_model::uid::ControlIndex;
 
 use crate::codec::CodecError;
 use crate::codec::control::{Entry, Kind};
-use crate::control::desk::{Desk, Stop};
-use crate::control::reply::{Done, Outcome, Reply};
+use crate::control::command_context::{CommandAbort, CommandContext};
+use crate::control::reply::{CommandSuccess, Outcome, Reply};
 use crate::control::state::Effect;
 use crate::overlay::Overlay;
 use crate::ports::tables::{Read, TableError};
 
 /// An entry's position in the control group's log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Place {
+pub struct ControlPosition {
     /// Its index.
     pub index: u64,
     /// The term whose leader wrote it.
@@ -98,7 +98,11 @@ pub enum Error {
 ///
 /// # Errors
 /// Fails with [`Error`], leaving `overlay` unchanged.
-pub fn apply(overlay: &mut Overlay<'_>, place: Place, entry: &Entry) -> Result<(Reply, Vec<Effect>), Error> {
+pub fn apply(
+    overlay: &mut Overlay<'_>,
+    position: ControlPosition,
+    entry: &Entry,
+) -> Result<(Reply, Vec<Effect>), Error> {
     let meta = state::meta(overlay)?;
     let command = entry.command.as_ref().ok_or(Error::NewerCommand)?;
     let kind = command.kind.as_ref().ok_or(Error::NewerCommand)?;
@@ -108,8 +112,8 @@ pub fn apply(overlay: &mut Overlay<'_>, place: Place, entry: &Entry) -> Result<(
         (None, _) => 0,
     };
     let incarnation = u16::try_from(incarnation).unwrap_or_default();
-    let index = ControlIndex::new(incarnation, place.index).ok_or(Error::Exhausted)?;
-    if entry.only_in_term != 0 && entry.only_in_term != place.term {
+    let index = ControlIndex::new(incarnation, position.index).ok_or(Error::Exhausted)?;
+    if entry.only_in_term != 0 && entry.only_in_term != position.term {
         return Ok((Reply { index, outcome: Outcome::Dropped }, Vec::new()));
     }
     let refused = |fault| Ok((Reply { index, outcome: Outcome::Refused(fault) }, Vec::new()));
@@ -133,12 +137,12 @@ pub fn apply(overlay: &mut Overlay<'_>, place: Place, entry: &Entry) -> Result<(
     }
     // Use a separate layer, so that a rejected command leaves no partial writes.
     let mut layer = Overlay::over(&*overlay);
-    let mut desk = Desk::new(&*overlay, &mut layer, meta.clone(), index, command);
-    let performed = epoch::unless_moved(&desk, command).and_then(|()| perform(&mut desk, kind, initialised));
+    let mut ctx = CommandContext::new(&*overlay, &mut layer, meta.clone(), index, command);
+    let performed = epoch::check_unchanged(&ctx, command).and_then(|()| perform(&mut ctx, kind, initialised));
     let (outcome, effects) = match performed {
-        Ok(done) => (Outcome::Done(done), desk.finish()?),
-        Err(Stop::Broken(error)) => return Err(error),
-        Err(Stop::Fault(fault)) => {
+        Ok(done) => (Outcome::Done(done), ctx.finish()?),
+        Err(CommandAbort::Fatal(error)) => return Err(error),
+        Err(CommandAbort::Fault(fault)) => {
             layer = Overlay::over(&*overlay);
             if initialised {
                 state::put_meta(&mut layer, &meta);
@@ -166,74 +170,74 @@ pub fn index_of(read: &dyn Read, index: u64) -> Result<ControlIndex, Error> {
     ControlIndex::new(u16::try_from(incarnation).unwrap_or_default(), index).ok_or(Error::Exhausted)
 }
 
-fn perform(desk: &mut Desk<'_, '_>, kind: &Kind, initialised: bool) -> Result<Done, Stop> {
+fn perform(ctx: &mut CommandContext<'_, '_>, kind: &Kind, initialised: bool) -> Result<CommandSuccess, CommandAbort> {
     match kind {
-        Kind::Init(init) => cluster::init(desk, init, initialised),
-        Kind::CreateBus(bus) => bus::create(desk, bus),
-        Kind::UpdateBus(update) => bus::update(desk, update),
-        Kind::DeleteBus(named) => bus::delete(desk, &named.name),
-        Kind::PutRule(rule) => rule::put(desk, rule),
-        Kind::EnableRule(name) => rule::enable(desk, name),
-        Kind::DisableRule(name) => rule::disable(desk, name),
-        Kind::DeleteRule(name) => rule::delete(desk, name),
-        Kind::PutTargets(put) => target::put(desk, put),
-        Kind::RemoveTargets(remove) => target::remove(desk, remove),
-        Kind::CreateConnection(connection) => connection::create(desk, connection),
-        Kind::UpdateConnection(update) => connection::update(desk, update),
-        Kind::DeleteConnection(named) => connection::delete(desk, &named.name),
-        Kind::DeauthorizeConnection(named) => connection::deauthorize(desk, &named.name),
-        Kind::CreateDestination(destination) => destination::create(desk, destination),
-        Kind::UpdateDestination(update) => destination::update(desk, update),
-        Kind::DeleteDestination(named) => destination::delete(desk, &named.name),
-        Kind::CreateQueue(queue) => queue::create(desk, queue),
-        Kind::DeleteQueue(named) => queue::delete(desk, &named.name),
-        Kind::UpdateQueue(queue) => queue::update(desk, queue),
-        Kind::ConfirmTombstone(confirm) => cluster::confirm(desk, confirm),
-        Kind::Fired(fired) => rule::fired(desk, fired),
-        Kind::Tag(change) => tag::tag(desk, change),
-        Kind::UpdateQuotas(quotas) => cluster::update_quotas(desk, quotas),
-        Kind::Organize(message) => organization::organize(desk, message),
-        Kind::CreateUnit(create) => unit::create(desk, create),
-        Kind::RenameUnit(rename) => unit::rename(desk, rename),
-        Kind::DeleteUnit(unit) => unit::delete(desk, &unit.id),
-        Kind::CreateAccount(create) => account::create(desk, create),
-        Kind::MoveAccount(to) => account::relocate(desk, to),
-        Kind::CloseAccount(account) => account::close(desk, account.number),
-        Kind::ReopenAccount(account) => account::reopen(desk, account.number),
-        Kind::CreateRole(create) => role::create(desk, create),
-        Kind::UpdateRole(update) => role::update(desk, update),
-        Kind::DeleteRole(named) => role::delete(desk, &named.name),
-        Kind::CreateUser(create) => user::create(desk, create),
-        Kind::UpdateUser(update) => user::update(desk, update),
-        Kind::DeleteUser(named) => user::delete(desk, &named.name),
-        Kind::SetIdentities(set) => user::set_identities(desk, set),
-        Kind::PutInlinePolicy(put) => principal::put_inline(desk, put),
-        Kind::DeleteInlinePolicy(delete) => principal::delete_inline(desk, delete),
-        Kind::AttachPolicy(attach) => principal::attach(desk, attach),
-        Kind::DetachPolicy(detach) => principal::detach(desk, detach),
-        Kind::TagPrincipal(change) => principal::tag(desk, change),
-        Kind::CreatePolicy(create) => policy::create(desk, create),
-        Kind::DeletePolicy(name) => policy::delete(desk, name),
-        Kind::CreatePolicyVersion(create) => policy::create_version(desk, create),
-        Kind::DeletePolicyVersion(delete) => policy::delete_version(desk, delete),
-        Kind::SetDefaultPolicyVersion(set) => policy::set_in_force(desk, set),
-        Kind::AttachControlPolicy(attach) => node::attach(desk, attach),
-        Kind::DetachControlPolicy(detach) => node::detach(desk, detach),
-        Kind::PutResourcePolicy(put) => resource_policy::put(desk, put),
-        Kind::DeleteResourcePolicy(resource) => resource_policy::delete(desk, resource),
-        Kind::CreateAccessKey(create) => access_key::create(desk, create),
-        Kind::UpdateAccessKey(update) => access_key::update(desk, update),
-        Kind::DeleteAccessKey(key) => access_key::delete(desk, key),
-        Kind::CreateJoinToken(create) => join::create(desk, create),
-        Kind::DeleteJoinToken(named) => join::delete(desk, &named.name),
-        Kind::RevokeCertificates(revoke) => certificate::revoke(desk, revoke),
-        Kind::AdmitNode(admit) => join::admit(desk, admit),
-        Kind::AdmitFirst(first) => membership::first(desk, first),
-        Kind::AnnounceNode(announce) => membership::announce(desk, announce),
-        Kind::ChangeNode(change) => membership::change(desk, change),
-        Kind::Assign(assign) => assignment::assign(desk, assign),
-        Kind::PutResource(put) => resource::put(desk, put),
-        Kind::DeleteResource(key) => resource::delete(desk, key),
-        Kind::RaiseLevel(raise) => cluster::raise_level(desk, raise),
+        Kind::Init(init) => cluster::init(ctx, init, initialised),
+        Kind::CreateBus(bus) => bus::create(ctx, bus),
+        Kind::UpdateBus(update) => bus::update(ctx, update),
+        Kind::DeleteBus(named) => bus::delete(ctx, &named.name),
+        Kind::PutRule(rule) => rule::put(ctx, rule),
+        Kind::EnableRule(name) => rule::enable(ctx, name),
+        Kind::DisableRule(name) => rule::disable(ctx, name),
+        Kind::DeleteRule(name) => rule::delete(ctx, name),
+        Kind::PutTargets(put) => target::put(ctx, put),
+        Kind::RemoveTargets(remove) => target::remove(ctx, remove),
+        Kind::CreateConnection(connection) => connection::create(ctx, connection),
+        Kind::UpdateConnection(update) => connection::update(ctx, update),
+        Kind::DeleteConnection(named) => connection::delete(ctx, &named.name),
+        Kind::DeauthorizeConnection(named) => connection::deauthorize(ctx, &named.name),
+        Kind::CreateDestination(destination) => destination::create(ctx, destination),
+        Kind::UpdateDestination(update) => destination::update(ctx, update),
+        Kind::DeleteDestination(named) => destination::delete(ctx, &named.name),
+        Kind::CreateQueue(queue) => queue::create(ctx, queue),
+        Kind::DeleteQueue(named) => queue::delete(ctx, &named.name),
+        Kind::UpdateQueue(queue) => queue::update(ctx, queue),
+        Kind::ConfirmTombstone(confirm) => cluster::confirm(ctx, confirm),
+        Kind::Fired(fired) => rule::fired(ctx, fired),
+        Kind::Tag(change) => tag::tag(ctx, change),
+        Kind::UpdateQuotas(quotas) => cluster::update_quotas(ctx, quotas),
+        Kind::Organize(message) => organization::organize(ctx, message),
+        Kind::CreateUnit(create) => unit::create(ctx, create),
+        Kind::RenameUnit(rename) => unit::rename(ctx, rename),
+        Kind::DeleteUnit(unit) => unit::delete(ctx, &unit.id),
+        Kind::CreateAccount(create) => account::create(ctx, create),
+        Kind::MoveAccount(to) => account::relocate(ctx, to),
+        Kind::CloseAccount(account) => account::close(ctx, account.number),
+        Kind::ReopenAccount(account) => account::reopen(ctx, account.number),
+        Kind::CreateRole(create) => role::create(ctx, create),
+        Kind::UpdateRole(update) => role::update(ctx, update),
+        Kind::DeleteRole(named) => role::delete(ctx, &named.name),
+        Kind::CreateUser(create) => user::create(ctx, create),
+        Kind::UpdateUser(update) => user::update(ctx, update),
+        Kind::DeleteUser(named) => user::delete(ctx, &named.name),
+        Kind::SetIdentities(set) => user::set_identities(ctx, set),
+        Kind::PutInlinePolicy(put) => principal::put_inline(ctx, put),
+        Kind::DeleteInlinePolicy(delete) => principal::delete_inline(ctx, delete),
+        Kind::AttachPolicy(attach) => principal::attach(ctx, attach),
+        Kind::DetachPolicy(detach) => principal::detach(ctx, detach),
+        Kind::TagPrincipal(change) => principal::tag(ctx, change),
+        Kind::CreatePolicy(create) => policy::create(ctx, create),
+        Kind::DeletePolicy(name) => policy::delete(ctx, name),
+        Kind::CreatePolicyVersion(create) => policy::create_version(ctx, create),
+        Kind::DeletePolicyVersion(delete) => policy::delete_version(ctx, delete),
+        Kind::SetDefaultPolicyVersion(set) => policy::set_default_version(ctx, set),
+        Kind::AttachControlPolicy(attach) => control_policy::attach(ctx, attach),
+        Kind::DetachControlPolicy(detach) => control_policy::detach(ctx, detach),
+        Kind::PutResourcePolicy(put) => resource_policy::put(ctx, put),
+        Kind::DeleteResourcePolicy(resource) => resource_policy::delete(ctx, resource),
+        Kind::CreateAccessKey(create) => access_key::create(ctx, create),
+        Kind::UpdateAccessKey(update) => access_key::update(ctx, update),
+        Kind::DeleteAccessKey(key) => access_key::delete(ctx, key),
+        Kind::CreateJoinToken(create) => join::create(ctx, create),
+        Kind::DeleteJoinToken(named) => join::delete(ctx, &named.name),
+        Kind::RevokeCertificates(revoke) => certificate::revoke(ctx, revoke),
+        Kind::AdmitNode(admit) => join::admit(ctx, admit),
+        Kind::AdmitFirst(first) => membership::first(ctx, first),
+        Kind::AnnounceNode(announce) => membership::announce(ctx, announce),
+        Kind::ChangeNode(change) => membership::change(ctx, change),
+        Kind::Assign(assign) => assignment::assign(ctx, assign),
+        Kind::PutResource(put) => resource::put(ctx, put),
+        Kind::DeleteResource(key) => resource::delete(ctx, key),
+        Kind::RaiseLevel(raise) => cluster::raise_level(ctx, raise),
     }
 }

@@ -18,7 +18,7 @@ pub struct Reply {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Outcome {
     /// Applied.
-    Done(Done),
+    Done(CommandSuccess),
     /// Rejected without effect.
     Refused(Fault),
     /// Dropped without effect, because it was proposed for another term.
@@ -27,17 +27,17 @@ pub enum Outcome {
 
 /// The result of a successful command.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Done {
+pub struct CommandSuccess {
     /// The affected resource's uid, a node's id, or zero.
     pub uid: Uid,
     /// Ids of refused targets, each with its fault, in the order of the call.
     pub failed: Vec<(String, Fault)>,
 }
 
-impl Done {
+impl CommandSuccess {
     /// Creates a result for the resource with this uid.
     #[must_use]
-    pub const fn about(uid: u64) -> Self {
+    pub const fn for_uid(uid: u64) -> Self {
         Self { uid: Uid(uid), failed: Vec::new() }
     }
 }
@@ -50,8 +50,8 @@ impl Reply {
         match &self.outcome {
             Outcome::Done(done) => {
                 let failed = done.failed.iter();
-                let failed =
-                    failed.map(|(id, fault)| wire::Failed { id: id.clone(), fault: Some(fault_to_wire(fault)) });
+                let failed = failed
+                    .map(|(id, fault)| wire::RejectedTarget { id: id.clone(), fault: Some(fault_to_wire(fault)) });
                 wire::Reply { uid: done.uid.0, failed: failed.collect(), ..empty }
             }
             Outcome::Refused(fault) => wire::Reply { fault: Some(fault_to_wire(fault)), ..empty },
@@ -70,7 +70,7 @@ impl Reply {
             let failed = message.failed.iter();
             let failed =
                 failed.map(|failed| (failed.id.clone(), fault_from_wire(&failed.fault.clone().unwrap_or_default())));
-            Outcome::Done(Done { uid: Uid(message.uid), failed: failed.collect() })
+            Outcome::Done(CommandSuccess { uid: Uid(message.uid), failed: failed.collect() })
         };
         Self { index: ControlIndex(message.index), outcome }
     }
@@ -128,8 +128,8 @@ fn fault_to_wire(fault: &Fault) -> wire::Fault {
 }
 
 fn fault_from_wire(message: &wire::Fault) -> Fault {
-    let text = |place: usize| message.texts.get(place).cloned().unwrap_or_default();
-    let number = |place: usize| message.numbers.get(place).copied().unwrap_or_default();
+    let text = |position: usize| message.texts.get(position).cloned().unwrap_or_default();
+    let number = |position: usize| message.numbers.get(position).copied().unwrap_or_default();
     let kind = Kind::ALL.into_iter().find(|kind| kind_number(*kind) == message.kind);
     match (message.number, kind) {
         (1, Some(kind)) => Fault::NotFound { kind, name: text(0) },
@@ -175,7 +175,7 @@ mod tests {
         ];
         let failed = faults.iter().map(|fault| ("id".to_owned(), fault.clone())).collect();
         let mut outcomes: Vec<Outcome> = faults.into_iter().map(Outcome::Refused).collect();
-        outcomes.extend([Outcome::Dropped, Outcome::Done(Done { uid: Uid(4), failed })]);
+        outcomes.extend([Outcome::Dropped, Outcome::Done(CommandSuccess { uid: Uid(4), failed })]);
         for outcome in outcomes {
             let reply = Reply { index: ControlIndex(7), outcome };
             let bytes = codec::encode(&reply.to_wire());

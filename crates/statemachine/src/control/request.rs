@@ -13,7 +13,7 @@ use crate::control::reply::{Outcome, Reply};
 use crate::key::{Key, Part, Range};
 use crate::overlay::Overlay;
 use crate::ports::tables::Read;
-use crate::register::Table;
+use crate::table_ids::Table;
 
 /// A reserved account number. Its rows index all replies by time, so that expired ones are found without a full scan.
 const BY_AGE: u64 = u64::MAX;
@@ -31,7 +31,7 @@ pub(super) fn find(
     let Some(row) = get(rows, &key(command.account, kind.number(), request(command, kind)))? else {
         return Ok(None);
     };
-    if is_over(&row, now_ms) {
+    if is_expired(&row, now_ms) {
         return Ok(None);
     }
     if row.content != content(command) {
@@ -56,7 +56,7 @@ pub(super) fn remember(
     let request = request(command, kind);
     let key = key(command.account, kind.number(), request);
     if let Some(old) = get(rows, &key)? {
-        rows.delete(place(&old, request));
+        rows.delete(age_key(&old, request));
     }
     let row = RequestRow {
         account: command.account,
@@ -66,7 +66,7 @@ pub(super) fn remember(
         answered_ms: now_ms,
         reply: Some(reply.to_wire()),
     };
-    rows.put(place(&row, request), codec::encode(&RequestRow { reply: None, content: Bytes::new(), ..row.clone() }));
+    rows.put(age_key(&row, request), codec::encode(&RequestRow { reply: None, content: Bytes::new(), ..row.clone() }));
     rows.put(key, codec::encode(&row));
     Ok(())
 }
@@ -76,10 +76,10 @@ fn sweep(rows: &mut Overlay<'_>, now_ms: u64) -> Result<(), Error> {
         return Ok(());
     };
     let range = Range { table: Table::Requests, prefix: vec![BY_AGE], from: None, to: Some(over + 1) };
-    for (place, bytes) in rows.scan(&range, REQUESTS_SWEPT_LIMIT_ROWS)? {
+    for (position, bytes) in rows.scan(&range, REQUESTS_SWEPT_LIMIT_ROWS)? {
         let row: RequestRow = codec::decode(&bytes)?;
         rows.delete(key(row.account, row.operation, row.request.as_ref().try_into().unwrap_or_default()));
-        rows.delete(place);
+        rows.delete(position);
     }
     Ok(())
 }
@@ -91,7 +91,7 @@ fn get(rows: &Overlay<'_>, key: &Key) -> Result<Option<RequestRow>, Error> {
     }
 }
 
-const fn is_over(row: &RequestRow, now_ms: u64) -> bool {
+const fn is_expired(row: &RequestRow, now_ms: u64) -> bool {
     row.answered_ms.saturating_add(REQUEST_KEPT_MS) <= now_ms
 }
 
@@ -113,6 +113,6 @@ fn key(account: u64, operation: u64, request: [u8; 16]) -> Key {
     Key::new(Table::Requests, [Part::Number(account), Part::Number(operation), Part::Bytes(request)])
 }
 
-fn place(row: &RequestRow, request: [u8; 16]) -> Key {
+fn age_key(row: &RequestRow, request: [u8; 16]) -> Key {
     key(BY_AGE, row.answered_ms, request)
 }

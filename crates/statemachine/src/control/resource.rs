@@ -6,29 +6,29 @@ use bascule_model::limits::{RESOURCE_POLICY_LIMIT_CHARS, RESOURCE_SPEC_LIMIT_BYT
 
 use crate::codec::control::rows::{ConnectionRow, KindCount, Reference, ResourceRow};
 use crate::codec::control::{PutResource, ResourceKey};
-use crate::control::desk::{Desk, Stop, room};
+use crate::control::command_context::{CommandAbort, CommandContext, check_quota};
 use crate::control::document;
-use crate::control::reply::Done;
+use crate::control::reply::CommandSuccess;
 use crate::control::state::resource_key;
-use crate::register::Table;
+use crate::table_ids::Table;
 
 /// The kind name of connections, which are stored in their own table.
 pub(super) const CONNECTION: &str = "connection";
 
-pub(super) fn put(desk: &mut Desk<'_, '_>, put: &PutResource) -> Result<Done, Stop> {
+pub(super) fn put(ctx: &mut CommandContext<'_, '_>, put: &PutResource) -> Result<CommandSuccess, CommandAbort> {
     let PutResource { kind, name, spec, tags, policy, .. } = put;
-    let old: Option<ResourceRow> = desk.get(&resource_key(desk.account, kind, name))?;
+    let old: Option<ResourceRow> = ctx.get(&resource_key(ctx.account, kind, name))?;
     let (uid, created_ms) = match &old {
         Some(_) if put.create => return Err(Fault::already_exists(Kind::Resource, text(kind, name)).into()),
         Some(old) => {
-            desk.unless_changed(Kind::Resource, &text(kind, name), old.changed_at)?;
+            ctx.check_unchanged(Kind::Resource, &text(kind, name), old.changed_at)?;
             (old.uid, old.created_ms)
         }
         None if !put.create => return Err(Fault::not_found(Kind::Resource, text(kind, name)).into()),
         None => {
-            room(&format!("{}s per account", kind.replace('-', " ")), *count(desk, kind), put.limit)?;
-            *count(desk, kind) += 1;
-            (desk.mint()?, desk.now_ms)
+            check_quota(&format!("{}s per account", kind.replace('-', " ")), *count(ctx, kind), put.limit)?;
+            *count(ctx, kind) += 1;
+            (ctx.new_uid()?, ctx.now_ms)
         }
     };
     let most = |limit: &str, value: usize, max: usize| match value > max {
@@ -41,10 +41,10 @@ pub(super) fn put(desk: &mut Desk<'_, '_>, put: &PutResource) -> Result<Done, St
         let limit = "characters of a resource policy";
         document::check_whole("Policy", policy, limit, RESOURCE_POLICY_LIMIT_CHARS)?;
     }
-    let references = put.references.iter().map(|key| referred(desk, key)).collect::<Result<_, _>>()?;
-    desk.put(ResourceRow {
+    let references = put.references.iter().map(|key| resolve_reference(ctx, key)).collect::<Result<_, _>>()?;
+    ctx.put(ResourceRow {
         uid,
-        account: desk.account,
+        account: ctx.account,
         kind: kind.clone(),
         name: name.clone(),
         spec: spec.clone(),
@@ -52,30 +52,30 @@ pub(super) fn put(desk: &mut Desk<'_, '_>, put: &PutResource) -> Result<Done, St
         tags: tags.clone(),
         policy: policy.clone(),
         created_ms,
-        changed_ms: desk.now_ms,
-        changed_at: desk.index.0,
+        changed_ms: ctx.now_ms,
+        changed_at: ctx.index.0,
     });
-    Ok(Done::about(uid))
+    Ok(CommandSuccess::for_uid(uid))
 }
 
 /// Deletes a resource, unless another one refers to it.
-pub(super) fn delete(desk: &mut Desk<'_, '_>, key: &ResourceKey) -> Result<Done, Stop> {
+pub(super) fn delete(ctx: &mut CommandContext<'_, '_>, key: &ResourceKey) -> Result<CommandSuccess, CommandAbort> {
     let ResourceKey { kind, name } = key;
-    let row: Option<ResourceRow> = desk.get(&resource_key(desk.account, kind, name))?;
+    let row: Option<ResourceRow> = ctx.get(&resource_key(ctx.account, kind, name))?;
     let row = row.ok_or_else(|| Fault::not_found(Kind::Resource, text(kind, name)))?;
-    desk.unless_changed(Kind::Resource, &text(kind, name), row.changed_at)?;
-    if let Some(user) = user_of(desk, row.uid)? {
+    ctx.check_unchanged(Kind::Resource, &text(kind, name), row.changed_at)?;
+    if let Some(user) = user_of(ctx, row.uid)? {
         let reason = format!("is used by {} `{}`: delete that or change it first", user.kind, user.name);
         return Err(Fault::InvalidState { kind: Kind::Resource, name: text(kind, name), reason }.into());
     }
-    desk.delete(&row, Kind::Resource, row.uid);
-    *count(desk, kind) -= 1;
-    Ok(Done::about(row.uid))
+    ctx.delete(&row, Kind::Resource, row.uid);
+    *count(ctx, kind) -= 1;
+    Ok(CommandSuccess::for_uid(row.uid))
 }
 
 /// Finds a resource in this account that refers to `uid`.
-pub(super) fn user_of(desk: &Desk<'_, '_>, uid: u64) -> Result<Option<ResourceRow>, Stop> {
-    let rows: Vec<ResourceRow> = desk.list_of(Table::Resources, desk.account)?;
+pub(super) fn user_of(ctx: &CommandContext<'_, '_>, uid: u64) -> Result<Option<ResourceRow>, CommandAbort> {
+    let rows: Vec<ResourceRow> = ctx.list_of(Table::Resources, ctx.account)?;
     Ok(rows.into_iter().find(|row| row.references.iter().any(|reference| reference.uid == uid)))
 }
 
@@ -84,26 +84,26 @@ fn text(kind: &str, name: &str) -> String {
     format!("{kind}/{name}")
 }
 
-fn referred(desk: &Desk<'_, '_>, key: &ResourceKey) -> Result<Reference, Stop> {
+fn resolve_reference(ctx: &CommandContext<'_, '_>, key: &ResourceKey) -> Result<Reference, CommandAbort> {
     let ResourceKey { kind, name } = key;
     let uid = if kind == CONNECTION {
-        desk.need::<ConnectionRow>(Table::Connections, Kind::Connection, name)?.uid
+        ctx.get_or_not_found::<ConnectionRow>(Table::Connections, Kind::Connection, name)?.uid
     } else {
-        let row: Option<ResourceRow> = desk.get(&resource_key(desk.account, kind, name))?;
+        let row: Option<ResourceRow> = ctx.get(&resource_key(ctx.account, kind, name))?;
         row.ok_or_else(|| Fault::not_found(Kind::Resource, text(kind, name)))?.uid
     };
     Ok(Reference { key: Some(key.clone()), uid })
 }
 
 /// Returns this account's counter for a resource kind.
-pub(super) fn count<'desk>(desk: &'desk mut Desk<'_, '_>, kind: &str) -> &'desk mut u32 {
-    let counts = &mut desk.counts().resources;
-    let place = match counts.binary_search_by(|count| count.kind.as_str().cmp(kind)) {
-        Ok(place) => place,
-        Err(place) => {
-            counts.insert(place, KindCount { kind: kind.to_owned(), count: 0 });
-            place
+pub(super) fn count<'desk>(ctx: &'desk mut CommandContext<'_, '_>, kind: &str) -> &'desk mut u32 {
+    let counts = &mut ctx.counts().resources;
+    let position = match counts.binary_search_by(|count| count.kind.as_str().cmp(kind)) {
+        Ok(position) => position,
+        Err(position) => {
+            counts.insert(position, KindCount { kind: kind.to_owned(), count: 0 });
+            position
         }
     };
-    &mut counts[place].count
+    &mut counts[position].count
 }

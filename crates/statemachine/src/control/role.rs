@@ -5,28 +5,31 @@ use bascule_model::limits::{ACCOUNT_ROLES_LIMIT_COUNT, TRUST_LIMIT_CHARS};
 
 use crate::codec::control as wire;
 use crate::codec::control::rows::{Grants, RoleRow};
-use crate::control::attachment::{rebound, release_all};
-use crate::control::desk::{Desk, Stop, folded, room};
+use crate::control::attachment::{release_all, replace_boundary};
+use crate::control::command_context::{CommandAbort, CommandContext, case_folded_key, check_quota};
 use crate::control::limits::REVOKED_AHEAD_LIMIT_MS;
-use crate::control::reply::Done;
+use crate::control::reply::CommandSuccess;
 use crate::control::{account, document};
-use crate::register::Table;
+use crate::table_ids::Table;
 
-pub(super) fn create(desk: &mut Desk<'_, '_>, create: &wire::CreateRole) -> Result<Done, Stop> {
-    let mut account = account::open(desk)?;
-    if desk.get::<RoleRow>(&folded(Table::Roles, desk.account, &create.name))?.is_some() {
+pub(super) fn create(
+    ctx: &mut CommandContext<'_, '_>,
+    create: &wire::CreateRole,
+) -> Result<CommandSuccess, CommandAbort> {
+    let mut account = account::require_open(ctx)?;
+    if ctx.get::<RoleRow>(&case_folded_key(Table::Roles, ctx.account, &create.name))?.is_some() {
         return Err(Fault::already_exists(Kind::Role, &create.name).into());
     }
-    room("roles per account", account.roles, ACCOUNT_ROLES_LIMIT_COUNT)?;
-    trusts(&create.trust)?;
-    rebound(desk, "", &create.boundary)?;
+    check_quota("roles per account", account.roles, ACCOUNT_ROLES_LIMIT_COUNT)?;
+    check_trust_policy(&create.trust)?;
+    replace_boundary(ctx, "", &create.boundary)?;
     account.roles += 1;
-    desk.put(account);
+    ctx.put(account);
     let grants = Grants { boundary: create.boundary.clone(), tags: create.tags.clone(), ..Grants::default() };
-    let uid = desk.mint()?;
-    desk.put(RoleRow {
+    let uid = ctx.new_uid()?;
+    ctx.put(RoleRow {
         uid,
-        account: desk.account,
+        account: ctx.account,
         name: create.name.clone(),
         path: create.path.clone(),
         description: create.description.clone(),
@@ -34,21 +37,24 @@ pub(super) fn create(desk: &mut Desk<'_, '_>, create: &wire::CreateRole) -> Resu
         max_session_s: create.max_session_s,
         sessions_revoked_before_ms: 0,
         grants: Some(grants),
-        created_ms: desk.now_ms,
-        changed_ms: desk.now_ms,
-        changed_at: desk.index.0,
+        created_ms: ctx.now_ms,
+        changed_ms: ctx.now_ms,
+        changed_at: ctx.index.0,
     });
-    Ok(Done::about(uid))
+    Ok(CommandSuccess::for_uid(uid))
 }
 
-pub(super) fn update(desk: &mut Desk<'_, '_>, update: &wire::UpdateRole) -> Result<Done, Stop> {
-    account::open(desk)?;
-    let mut row = need(desk, &update.name)?;
+pub(super) fn update(
+    ctx: &mut CommandContext<'_, '_>,
+    update: &wire::UpdateRole,
+) -> Result<CommandSuccess, CommandAbort> {
+    account::require_open(ctx)?;
+    let mut row = get_or_not_found(ctx, &update.name)?;
     if let Some(description) = &update.description {
         row.description.clone_from(description);
     }
     if let Some(trust) = &update.trust {
-        trusts(trust)?;
+        check_trust_policy(trust)?;
         row.trust.clone_from(trust);
     }
     if let Some(max_session_s) = update.max_session_s {
@@ -56,47 +62,47 @@ pub(super) fn update(desk: &mut Desk<'_, '_>, update: &wire::UpdateRole) -> Resu
     }
     if let Some(boundary) = &update.boundary {
         let grants = row.grants.get_or_insert_default();
-        rebound(desk, &grants.boundary, boundary)?;
+        replace_boundary(ctx, &grants.boundary, boundary)?;
         grants.boundary.clone_from(boundary);
     }
     if let Some(before_ms) = update.sessions_revoked_before_ms {
-        if before_ms > desk.now_ms.saturating_add(REVOKED_AHEAD_LIMIT_MS) {
-            let reason = format!("group time is `{}`", desk.now_ms);
+        if before_ms > ctx.now_ms.saturating_add(REVOKED_AHEAD_LIMIT_MS) {
+            let reason = format!("group time is `{}`", ctx.now_ms);
             return Err(Fault::invalid("SessionsRevokedBefore", reason, &before_ms.to_string()).into());
         }
         // INVARIANT CO-6: a revoked session never becomes valid again.
         row.sessions_revoked_before_ms = row.sessions_revoked_before_ms.max(before_ms);
     }
-    Ok(changed(desk, row))
+    Ok(save(ctx, row))
 }
 
 /// Deletes a role and releases its attached policies and boundary.
-pub(super) fn delete(desk: &mut Desk<'_, '_>, name: &str) -> Result<Done, Stop> {
-    let row = need(desk, name)?;
-    let mut account = account::need(desk, desk.account)?;
-    release_all(desk, &row.grants.clone().unwrap_or_default())?;
+pub(super) fn delete(ctx: &mut CommandContext<'_, '_>, name: &str) -> Result<CommandSuccess, CommandAbort> {
+    let row = get_or_not_found(ctx, name)?;
+    let mut account = account::get_or_not_found(ctx, ctx.account)?;
+    release_all(ctx, &row.grants.clone().unwrap_or_default())?;
     account.roles = account.roles.saturating_sub(1);
-    desk.put(account);
-    desk.delete(&row, Kind::Role, row.uid);
-    Ok(Done::about(row.uid))
+    ctx.put(account);
+    ctx.delete(&row, Kind::Role, row.uid);
+    Ok(CommandSuccess::for_uid(row.uid))
 }
 
 /// Returns the role with exactly this name, failing if it changed since the caller read it.
-pub(super) fn need(desk: &Desk<'_, '_>, name: &str) -> Result<RoleRow, Stop> {
-    let row = desk.get::<RoleRow>(&folded(Table::Roles, desk.account, name))?.filter(|row| row.name == name);
+pub(super) fn get_or_not_found(ctx: &CommandContext<'_, '_>, name: &str) -> Result<RoleRow, CommandAbort> {
+    let row = ctx.get::<RoleRow>(&case_folded_key(Table::Roles, ctx.account, name))?.filter(|row| row.name == name);
     let row = row.ok_or_else(|| Fault::not_found(Kind::Role, name))?;
-    desk.unless_changed(Kind::Role, name, row.changed_at)?;
+    ctx.check_unchanged(Kind::Role, name, row.changed_at)?;
     Ok(row)
 }
 
-pub(super) fn changed(desk: &mut Desk<'_, '_>, mut row: RoleRow) -> Done {
-    row.changed_ms = desk.now_ms;
-    row.changed_at = desk.index.0;
+pub(super) fn save(ctx: &mut CommandContext<'_, '_>, mut row: RoleRow) -> CommandSuccess {
+    row.changed_ms = ctx.now_ms;
+    row.changed_at = ctx.index.0;
     let uid = row.uid;
-    desk.put(row);
-    Done::about(uid)
+    ctx.put(row);
+    CommandSuccess::for_uid(uid)
 }
 
-fn trusts(document: &str) -> Result<(), Stop> {
+fn check_trust_policy(document: &str) -> Result<(), CommandAbort> {
     document::check("AssumeRolePolicyDocument", document, "characters of a trust policy", TRUST_LIMIT_CHARS)
 }

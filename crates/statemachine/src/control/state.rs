@@ -19,13 +19,13 @@ use crate::codec::control::rows::{
     UnitRow, UserRow,
 };
 use crate::control::Error;
-use crate::control::desk::{folded, named};
-use crate::control::epoch::{self, Weights};
+use crate::control::command_context::{case_folded_key, named_key};
+use crate::control::epoch::{self, AuthFingerprint};
 use crate::key::{Key, Part, Range};
 use crate::level;
 use crate::overlay::Overlay;
 use crate::ports::tables::Read;
-use crate::register::Table;
+use crate::table_ids::Table;
 
 pub(super) type Meta = MetaRow;
 
@@ -135,7 +135,7 @@ pub struct State {
 
 impl State {
     /// Applies one effect.
-    pub fn absorb(&mut self, effect: Effect) {
+    pub fn apply_effect(&mut self, effect: Effect) {
         match effect {
             Effect::Upsert(row) => self.upsert(*row),
             Effect::Delete { kind, uid } => match kind {
@@ -224,7 +224,7 @@ pub fn all(read: &dyn Read) -> Result<State, Error> {
     Ok(state)
 }
 
-fn each<R: Stored>(read: &dyn Read, table: Table, state: &mut State) -> Result<(), Error> {
+fn each<R: StoredRow>(read: &dyn Read, table: Table, state: &mut State) -> Result<(), Error> {
     // Names in keys are MACs, so these tables cannot be paginated. Quotas bound their size.
     for (_, bytes) in read.scan(&Range::all(table, []), usize::MAX)? {
         state.upsert(codec::decode::<R>(&bytes)?.wrap());
@@ -254,25 +254,25 @@ fn rows<M: Message + Default>(read: &dyn Read, table: Table) -> Result<Vec<M>, E
 }
 
 /// A control row with a key and an authorization fingerprint.
-pub(super) trait Stored: Message + Default {
+pub(super) trait StoredRow: Message + Default {
     /// Whether rows of this type can affect authorization.
-    const WEIGHED: bool = false;
+    const AFFECTS_AUTH: bool = false;
 
     fn key(&self) -> Key;
     fn wrap(self) -> Row;
 
-    fn weights(&self) -> Weights {
-        Weights::new()
+    fn auth_fingerprint(&self) -> AuthFingerprint {
+        AuthFingerprint::new()
     }
 }
 
 macro_rules! stored {
     ($row:ty, $kind:ident, $self:ident => $key:expr $(, $weights:path)?) => {
-        impl Stored for $row {
+        impl StoredRow for $row {
             $(
-                const WEIGHED: bool = true;
+                const AFFECTS_AUTH: bool = true;
 
-                fn weights(&self) -> Weights {
+                fn auth_fingerprint(&self) -> AuthFingerprint {
                     $weights(self)
                 }
             )?
@@ -288,22 +288,22 @@ macro_rules! stored {
     };
 }
 
-stored!(BusRow, Bus, self => named(Table::Buses, self.account, &self.name), epoch::bus);
+stored!(BusRow, Bus, self => named_key(Table::Buses, self.account, &self.name), epoch::bus);
 stored!(
     RuleRow,
     Rule,
-    self => named(Table::Rules, self.bus_uid, self.rule.as_ref().map_or("", |rule| &rule.name)),
+    self => named_key(Table::Rules, self.bus_uid, self.rule.as_ref().map_or("", |rule| &rule.name)),
     epoch::rule
 );
-stored!(TargetRow, Target, self => named(Table::Targets, self.rule_uid, self.target.as_ref().map_or("", |target| &target.id)));
-stored!(ConnectionRow, Connection, self => named(Table::Connections, self.account, &self.name));
+stored!(TargetRow, Target, self => named_key(Table::Targets, self.rule_uid, self.target.as_ref().map_or("", |target| &target.id)));
+stored!(ConnectionRow, Connection, self => named_key(Table::Connections, self.account, &self.name));
 stored!(DestinationRow, Destination, self => {
-    named(Table::Destinations, self.account, self.destination.as_ref().map_or("", |destination| &destination.name))
+    named_key(Table::Destinations, self.account, self.destination.as_ref().map_or("", |destination| &destination.name))
 });
 stored!(
     QueueRow,
     Queue,
-    self => named(Table::Queues, self.account, self.queue.as_ref().map_or("", |queue| &queue.name)),
+    self => named_key(Table::Queues, self.account, self.queue.as_ref().map_or("", |queue| &queue.name)),
     epoch::queue
 );
 stored!(ResourceRow, Resource, self => resource_key(self.account, &self.kind, &self.name), epoch::resource);
@@ -314,8 +314,8 @@ stored!(DataKeyRow, DataKey, self => {
 stored!(OrganizationRow, Organization, self => organization_key(), epoch::organization);
 stored!(UnitRow, Unit, self => unit_key(&self.id), epoch::unit);
 stored!(AccountRow, Account, self => account_key(self.number), epoch::account);
-stored!(RoleRow, Role, self => folded(Table::Roles, self.account, &self.name), epoch::role);
-stored!(UserRow, User, self => folded(Table::Users, self.account, &self.name), epoch::user);
+stored!(RoleRow, Role, self => case_folded_key(Table::Roles, self.account, &self.name), epoch::role);
+stored!(UserRow, User, self => case_folded_key(Table::Users, self.account, &self.name), epoch::user);
 stored!(PolicyRow, Policy, self => policy_key(self.account, self.kind, &self.name), epoch::policy);
 stored!(NodeRow, Node, self => node_key(self.id));
 stored!(JoinTokenRow, JoinToken, self => join_token_key(&self.id));
@@ -386,7 +386,7 @@ pub(crate) fn meta(rows: &dyn Read) -> Result<Option<MetaRow>, Error> {
 ///
 /// # Errors
 /// Fails with [`Error::NewerLevel`] if the level is too high, or with another error if the row is unreadable.
-pub fn unless_newer(rows: &dyn Read) -> Result<(), Error> {
+pub fn check_level_supported(rows: &dyn Read) -> Result<(), Error> {
     let Some(bytes) = rows.get(&meta_key())? else { return Ok(()) };
     let malformed = |error: prost::DecodeError| CodecError::Malformed(error.to_string());
     let meta = MetaRow::decode(bytes.get(1..).unwrap_or_default()).map_err(malformed)?;

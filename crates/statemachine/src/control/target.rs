@@ -9,77 +9,85 @@ use bascule_model::name::TargetId;
 
 use crate::codec::control as wire;
 use crate::codec::control::rows::{DestinationRow, ResourceRow, TargetRow};
-use crate::control::desk::{Desk, Stop, named};
+use crate::control::command_context::{CommandAbort, CommandContext, named_key};
 use crate::control::destination;
-use crate::control::reply::Done;
+use crate::control::reply::CommandSuccess;
 use crate::control::rule;
 use crate::control::state::resource_key;
-use crate::register::Table;
+use crate::table_ids::Table;
 
 /// Adds or replaces targets. An invalid target fails individually; exceeding the quota fails the whole call.
-pub(super) fn put(desk: &mut Desk<'_, '_>, put: &wire::PutTargets) -> Result<Done, Stop> {
+pub(super) fn put(ctx: &mut CommandContext<'_, '_>, put: &wire::PutTargets) -> Result<CommandSuccess, CommandAbort> {
     distinct("Targets", put.targets.iter().map(|target| target.id.as_str()))?;
-    let mut row = rule::need(desk, &put.rule.clone().unwrap_or_default())?;
-    let mut done = Done::about(row.uid);
+    let mut row = rule::get_or_not_found(ctx, &put.rule.clone().unwrap_or_default())?;
+    let mut done = CommandSuccess::for_uid(row.uid);
     let mut rows = Vec::new();
     let mut new = 0;
     for target in &put.targets {
-        if let Err(fault) = check(desk, target)? {
+        if let Err(fault) = check(ctx, target)? {
             done.failed.push((target.id.clone(), fault));
             continue;
         }
-        let old = desk.get::<TargetRow>(&named(Table::Targets, row.uid, &target.id))?;
+        let old = ctx.get::<TargetRow>(&named_key(Table::Targets, row.uid, &target.id))?;
         new += u32::from(old.is_none());
         rows.push((old, target.clone()));
     }
-    let (count, max) = (row.targets.saturating_add(new), desk.quotas().rule_targets);
+    let (count, max) = (row.targets.saturating_add(new), ctx.quotas().rule_targets);
     // Allow replacements even if the rule exceeds a quota that was lowered.
     if new > 0 && count > max {
         return Err(Fault::limit("targets per rule", count, max).into());
     }
     for (old, target) in rows {
-        place(desk, row.uid, old, target)?;
+        store(ctx, row.uid, old, target)?;
     }
     row.targets = count;
-    desk.put(row);
+    ctx.put(row);
     Ok(done)
 }
 
-pub(super) fn remove(desk: &mut Desk<'_, '_>, remove: &wire::RemoveTargets) -> Result<Done, Stop> {
+pub(super) fn remove(
+    ctx: &mut CommandContext<'_, '_>,
+    remove: &wire::RemoveTargets,
+) -> Result<CommandSuccess, CommandAbort> {
     distinct("Ids", remove.ids.iter().map(String::as_str))?;
-    let mut row = rule::need(desk, &remove.rule.clone().unwrap_or_default())?;
-    let mut done = Done::about(row.uid);
+    let mut row = rule::get_or_not_found(ctx, &remove.rule.clone().unwrap_or_default())?;
+    let mut done = CommandSuccess::for_uid(row.uid);
     for id in &remove.ids {
-        match desk.get::<TargetRow>(&named(Table::Targets, row.uid, id))? {
+        match ctx.get::<TargetRow>(&named_key(Table::Targets, row.uid, id))? {
             Some(target) => {
-                desk.delete(&target, Kind::Target, target.uid);
+                ctx.delete(&target, Kind::Target, target.uid);
                 row.targets -= 1;
             }
             None => done.failed.push((id.clone(), Fault::not_found(Kind::Target, id))),
         }
     }
-    desk.put(row);
+    ctx.put(row);
     Ok(done)
 }
 
 /// Stores a target. With the same id and ARN it keeps its uid and pending deliveries; otherwise it gets a new lane.
-fn place(desk: &mut Desk<'_, '_>, rule_uid: u64, old: Option<TargetRow>, target: wire::Target) -> Result<(), Stop> {
+fn store(
+    ctx: &mut CommandContext<'_, '_>,
+    rule_uid: u64,
+    old: Option<TargetRow>,
+    target: wire::Target,
+) -> Result<(), CommandAbort> {
     let same = |old: &TargetRow| old.target.as_ref().is_some_and(|before| before.arn == target.arn);
     let (uid, minted_at) = match old {
         Some(old) if same(&old) => (old.uid, old.minted_at),
         Some(old) => {
-            desk.delete(&old, Kind::Target, old.uid);
-            (desk.mint()?, desk.index.0)
+            ctx.delete(&old, Kind::Target, old.uid);
+            (ctx.new_uid()?, ctx.index.0)
         }
-        None => (desk.mint()?, desk.index.0),
+        None => (ctx.new_uid()?, ctx.index.0),
     };
-    desk.put(TargetRow { uid, rule_uid, minted_at, target: Some(target) });
+    ctx.put(TargetRow { uid, rule_uid, minted_at, target: Some(target) });
     Ok(())
 }
 
 /// Validates one target's id and ARN, and checks that its API destination exists.
-fn check(desk: &Desk<'_, '_>, target: &wire::Target) -> Result<Result<(), Fault>, Stop> {
-    let level = desk.level();
+fn check(ctx: &CommandContext<'_, '_>, target: &wire::Target) -> Result<Result<(), Fault>, CommandAbort> {
+    let level = ctx.level();
     let arn = TargetId::parse(&target.id).and_then(|_| Arn::parse("Arn", &target.arn)).and_then(|arn| {
         check_arn(&arn, level)?;
         Ok(arn)
@@ -92,11 +100,11 @@ fn check(desk: &Desk<'_, '_>, target: &wire::Target) -> Result<Result<(), Fault>
         return Ok(Ok(()));
     };
     let account = arn.account().map_or(u64::MAX, |account| account.number());
-    let found = match desk.level() {
-        0 => desk.get::<DestinationRow>(&named(Table::Destinations, account, name.as_str()))?.is_some(),
-        _ => desk.get::<ResourceRow>(&resource_key(account, destination::KIND, name.as_str()))?.is_some(),
+    let found = match ctx.level() {
+        0 => ctx.get::<DestinationRow>(&named_key(Table::Destinations, account, name.as_str()))?.is_some(),
+        _ => ctx.get::<ResourceRow>(&resource_key(account, destination::KIND, name.as_str()))?.is_some(),
     };
-    let here = arn.region() == desk.meta.region && arn.partition() == desk.meta.partition;
+    let here = arn.region() == ctx.meta.region && arn.partition() == ctx.meta.partition;
     Ok(if here && found { Ok(()) } else { Err(Fault::not_found(Kind::Destination, target.arn.clone())) })
 }
 
@@ -120,7 +128,7 @@ fn check_arn(arn: &Arn, level: u32) -> Result<(), Fault> {
     }
 }
 
-fn distinct<'id>(field: &str, ids: impl ExactSizeIterator<Item = &'id str>) -> Result<(), Stop> {
+fn distinct<'id>(field: &str, ids: impl ExactSizeIterator<Item = &'id str>) -> Result<(), CommandAbort> {
     let count = ids.len();
     if count == 0 || count > TARGETS_CALL_LIMIT_ENTRIES {
         let reason = format!("there must be 1 to {TARGETS_CALL_LIMIT_ENTRIES}");

@@ -2,21 +2,21 @@
 
 mod certificates;
 mod codec_refusals;
+mod commands;
 mod epochs;
+mod iam;
 mod levels;
 mod membership;
 mod naive;
-mod orders;
 mod organization;
 mod principals;
-mod realm;
 mod resources;
 
 use bascule_model::fault::{Fault, Kind as About};
 use bascule_model::uid::Uid;
 use bytes::Bytes;
 
-use super::reply::{Done, Outcome, Reply};
+use super::reply::{CommandSuccess, Outcome, Reply};
 use super::state::State;
 use super::*;
 use crate::codec;
@@ -38,7 +38,7 @@ struct World {
 
 impl World {
     /// Creates a cluster with a default bus (uid 1) and quotas of three buses and two of everything else.
-    fn begun() -> Self {
+    fn initialized() -> Self {
         let mut world = Self { now_ms: 1_000, ..Self::default() };
         assert_eq!(world.run(init()), done(1));
         world
@@ -58,14 +58,14 @@ impl World {
         let entry: wire::Entry = codec::decode(&bytes).unwrap();
         let twice = [(); 2].map(|()| {
             let mut overlay = Overlay::over(&self.rows);
-            let answer = apply(&mut overlay, Place { index: self.index, term: 3 }, &entry).unwrap();
+            let answer = apply(&mut overlay, ControlPosition { index: self.index, term: 3 }, &entry).unwrap();
             (answer, overlay.into_batch())
         });
         assert_eq!(twice[0], twice[1]);
-        assert!(entry.command.as_ref().is_some_and(form::is_known), "what is applied may be forwarded");
+        assert!(entry.command.as_ref().is_some_and(validate::is_known), "what is applied may be forwarded");
         let [((reply, effects), batch), _] = twice;
         self.rows.write(batch);
-        effects.into_iter().for_each(|effect| self.state.absorb(effect));
+        effects.into_iter().for_each(|effect| self.state.apply_effect(effect));
         assert_eq!(self.state, state::all(&self.rows).unwrap());
         reply
     }
@@ -86,17 +86,17 @@ impl World {
     }
 
     /// Runs commands as an account. Each must fail with the given message prefix, or succeed if the prefix is empty.
-    fn check_said(&mut self, account: u64, steps: Vec<(Kind, &str)>) {
-        for (kind, said) in steps {
+    fn check_errors(&mut self, account: u64, steps: Vec<(Kind, &str)>) {
+        for (kind, expected_text) in steps {
             let what = format!("{kind:?}");
             let (before, index) = (self.rows.clone(), self.index + 1);
-            match (self.run_as(account, kind), said) {
+            match (self.run_as(account, kind), expected_text) {
                 (Outcome::Done(_), "") => {}
-                (Outcome::Refused(fault), said) if !said.is_empty() => {
-                    assert_eq!(fault.to_string(), said, "{what}");
+                (Outcome::Refused(fault), expected_text) if !expected_text.is_empty() => {
+                    assert_eq!(fault.to_string(), expected_text, "{what}");
                     assert_eq!(before, self.rows, "a refusal left something: {what}");
                 }
-                (outcome, said) => panic!("{what} at {index}: {outcome:?} in place of `{said}`"),
+                (outcome, expected_text) => panic!("{what} at {index}: {outcome:?} in place of `{expected_text}`"),
             }
         }
     }
@@ -116,8 +116,8 @@ impl World {
 
     fn check(&mut self, steps: Vec<(Kind, Outcome)>) {
         for (kind, outcome) in steps {
-            let said = format!("{kind:?}");
-            assert_eq!(self.run(kind), outcome, "{said}");
+            let expected_text = format!("{kind:?}");
+            assert_eq!(self.run(kind), outcome, "{expected_text}");
         }
     }
 }
@@ -128,7 +128,7 @@ fn uid(counter: u64) -> u64 {
 
 /// Returns a success for the uid with this counter. Zero means no uid.
 fn done(counter: u64) -> Outcome {
-    Outcome::Done(Done::about(if counter == 0 { 0 } else { uid(counter) }))
+    Outcome::Done(CommandSuccess::for_uid(if counter == 0 { 0 } else { uid(counter) }))
 }
 
 fn missing(kind: About, name: &str) -> Outcome {
@@ -182,8 +182,8 @@ fn bus(name: &str, key: u8) -> Kind {
     Kind::CreateBus(wire::Bus { name: name.to_owned(), data_key: data_key(key), ..wire::Bus::default() })
 }
 
-fn named(name: &str) -> wire::Named {
-    wire::Named { name: name.to_owned() }
+fn named(name: &str) -> wire::ByName {
+    wire::ByName { name: name.to_owned() }
 }
 
 fn rule_name(bus: &str, name: &str) -> wire::RuleName {
@@ -272,7 +272,7 @@ fn a_cluster_begins_once() {
 
 #[test]
 fn buses() {
-    let mut world = World::begun();
+    let mut world = World::initialized();
     let update = |name: &str, key: &str, data_key| {
         let key_identifier = Some(key.to_owned());
         Kind::UpdateBus(wire::UpdateBus {
@@ -314,7 +314,7 @@ fn buses() {
 
 #[test]
 fn tombstones_wait_for_every_group() {
-    let mut world = World::begun();
+    let mut world = World::initialized();
     let confirm = |counter, group| Kind::ConfirmTombstone(wire::ConfirmTombstone { uid: uid(counter), group });
     world.check(vec![
         (queue("q", 1), done(2)),
@@ -330,7 +330,7 @@ fn tombstones_wait_for_every_group() {
 
 #[test]
 fn rules() {
-    let mut world = World::begun();
+    let mut world = World::initialized();
     let on = wire::RuleState::Enabled;
     let all = wire::RuleState::EnabledWithAllManagementEvents;
     world.check(vec![
@@ -367,10 +367,11 @@ fn rules() {
 
 #[test]
 fn targets_keep_their_uid_with_their_arn() {
-    let mut world = World::begun();
+    let mut world = World::initialized();
     let put = |list: &[(&str, String)]| targets("default", "r", list);
-    let failed =
-        |id: &str, fault: Fault| Outcome::Done(Done { uid: Uid(uid(2)), failed: vec![(id.to_owned(), fault)] });
+    let failed = |id: &str, fault: Fault| {
+        Outcome::Done(CommandSuccess { uid: Uid(uid(2)), failed: vec![(id.to_owned(), fault)] })
+    };
     let gone = arn("events:us-east-1:000000000000:api-destination/d");
     let lambda = arn("lambda:us-east-1:000000000000:function:f");
     let reason = "it is no kind of target that can be invoked here";
@@ -410,7 +411,7 @@ fn targets_keep_their_uid_with_their_arn() {
 
 #[test]
 fn connections_and_destinations() {
-    let mut world = World::begun();
+    let mut world = World::initialized();
     let update = |name: &str, auth| {
         Kind::UpdateConnection(wire::UpdateConnection { name: name.to_owned(), auth, description: None })
     };
@@ -454,7 +455,7 @@ fn connections_and_destinations() {
 
 #[test]
 fn what_is_not_said_of_a_queue_stays() {
-    let mut world = World::begun();
+    let mut world = World::initialized();
     let update = |name: &str, visibility_ms, max_messages| {
         Kind::UpdateQueue(wire::UpdateQueue {
             name: name.to_owned(),
@@ -476,7 +477,7 @@ fn what_is_not_said_of_a_queue_stays() {
 
 #[test]
 fn queues() {
-    World::begun().check(vec![
+    World::initialized().check(vec![
         (queue("q", 1), done(2)),
         (queue("q", 1), done(2)),
         (queue("q", 2), exists(About::Queue, "q")),
@@ -490,7 +491,7 @@ fn queues() {
 
 #[test]
 fn a_request_is_answered_once_a_day() {
-    let mut world = World::begun();
+    let mut world = World::initialized();
     let create = world.bus("a");
     assert_eq!(world.request(create, "id", b"a"), done(2));
     let again = world.bus("a");
@@ -509,13 +510,13 @@ fn a_request_is_answered_once_a_day() {
     assert_eq!(world.request(again.clone(), "other", b"a"), kept());
     world.now_ms += 1;
     assert_eq!(world.request(again, "other", b"a"), done(4));
-    let left = world.rows.rows().filter(|(key, _)| key.table == crate::register::Table::Requests).count();
+    let left = world.rows.rows().filter(|(key, _)| key.table == crate::table_ids::Table::Requests).count();
     assert_eq!(left, 2, "the old answers are swept, each with its place");
 }
 
 #[test]
 fn entries_of_another_term_and_stale_writers_change_nothing() {
-    let mut world = World::begun();
+    let mut world = World::initialized();
     assert_eq!(world.run_with(queue("q", 1), |entry| entry.only_in_term = 2), Outcome::Dropped);
     assert_eq!(world.run_with(queue("q", 1), |entry| entry.only_in_term = 3), done(2));
     let seen = world.state.queues[&Uid(uid(2))].changed_at;
@@ -539,17 +540,17 @@ fn entries_of_another_term_and_stale_writers_change_nothing() {
 
 #[test]
 fn what_a_later_build_says_stops_the_group() {
-    let world = World::begun();
+    let world = World::initialized();
     let unknown_state = Kind::PutRule(wire::Rule { bus: "default".to_owned(), state: 99, ..wire::Rule::default() });
     for command in [None, Some(Command::default()), Some(Command { kind: Some(unknown_state), ..Command::default() })] {
         let mut overlay = Overlay::over(&world.rows);
         let entry = wire::Entry { command, ..wire::Entry::default() };
-        let answer = apply(&mut overlay, Place { index: 9, term: 1 }, &entry);
+        let answer = apply(&mut overlay, ControlPosition { index: 9, term: 1 }, &entry);
         assert_eq!(answer, Err(Error::NewerCommand));
         assert_eq!(overlay.into_batch().changes, []);
     }
     let mut overlay = Overlay::over(&world.rows);
     let entry =
         wire::Entry { command: Some(Command { kind: Some(init()), ..Command::default() }), ..wire::Entry::default() };
-    assert_eq!(apply(&mut overlay, Place { index: 1 << 48, term: 1 }, &entry), Err(Error::Exhausted));
+    assert_eq!(apply(&mut overlay, ControlPosition { index: 1 << 48, term: 1 }, &entry), Err(Error::Exhausted));
 }

@@ -6,72 +6,78 @@ use bascule_model::organization::{RootId, UnitId};
 
 use crate::codec::control as wire;
 use crate::codec::control::rows::{UnitNameRow, UnitRow};
-use crate::control::desk::{Desk, Stop, room};
-use crate::control::reply::Done;
+use crate::control::command_context::{CommandAbort, CommandContext, check_quota};
+use crate::control::reply::CommandSuccess;
 use crate::control::state::unit_key;
-use crate::control::{node, organization};
+use crate::control::{control_policy, organization};
 use crate::key::{Key, Part};
-use crate::register::Table;
+use crate::table_ids::Table;
 
 /// Creates a unit. The tree cannot have cycles, because the parent must exist and units never move.
-pub(super) fn create(desk: &mut Desk<'_, '_>, create: &wire::CreateUnit) -> Result<Done, Stop> {
-    let mut organization = organization::managed(desk)?;
+pub(super) fn create(
+    ctx: &mut CommandContext<'_, '_>,
+    create: &wire::CreateUnit,
+) -> Result<CommandSuccess, CommandAbort> {
+    let mut organization = organization::require_management(ctx)?;
     let id = UnitId::parse(&create.id)?;
     if !id.is_below(&RootId::parse(&organization.root)?) {
         let reason = format!("it must have the letters of root `{}`", organization.root);
         return Err(Fault::invalid("OrganizationalUnitId", reason, &create.id).into());
     }
-    if desk.get::<UnitRow>(&unit_key(&create.id))?.is_some() {
+    if ctx.get::<UnitRow>(&unit_key(&create.id))?.is_some() {
         return Err(Fault::already_exists(Kind::Unit, &create.id).into());
     }
-    let depth = organization::depth(desk, &organization, &create.parent)? + 1;
+    let depth = organization::depth(ctx, &organization, &create.parent)? + 1;
     if depth > UNIT_LIMIT_DEPTH {
         return Err(Fault::limit("depth of organizational units", depth, UNIT_LIMIT_DEPTH).into());
     }
-    room("organizational units", organization.units, ORGANIZATION_UNITS_LIMIT_COUNT)?;
-    name(desk, &create.parent, &create.name, &create.id)?;
-    let uid = desk.mint()?;
-    organization::count_below(desk, &mut organization, &create.parent, 1, 0)?;
+    check_quota("organizational units", organization.units, ORGANIZATION_UNITS_LIMIT_COUNT)?;
+    name(ctx, &create.parent, &create.name, &create.id)?;
+    let uid = ctx.new_uid()?;
+    organization::count_below(ctx, &mut organization, &create.parent, 1, 0)?;
     organization.units += 1;
-    desk.put(organization);
-    desk.put(UnitRow {
+    ctx.put(organization);
+    ctx.put(UnitRow {
         uid,
         id: create.id.clone(),
         parent: create.parent.clone(),
         name: create.name.clone(),
         depth,
-        attached: organization::born_with(desk),
+        attached: organization::default_policies(ctx),
         child_units: 0,
         child_accounts: 0,
-        created_ms: desk.now_ms,
-        changed_ms: desk.now_ms,
-        changed_at: desk.index.0,
+        created_ms: ctx.now_ms,
+        changed_ms: ctx.now_ms,
+        changed_at: ctx.index.0,
     });
-    Ok(Done::about(uid))
+    Ok(CommandSuccess::for_uid(uid))
 }
 
-pub(super) fn rename(desk: &mut Desk<'_, '_>, rename: &wire::RenameUnit) -> Result<Done, Stop> {
-    organization::managed(desk)?;
-    let mut row = organization::unit(desk, &rename.id)?;
-    desk.unless_changed(Kind::Unit, &row.id, row.changed_at)?;
+pub(super) fn rename(
+    ctx: &mut CommandContext<'_, '_>,
+    rename: &wire::RenameUnit,
+) -> Result<CommandSuccess, CommandAbort> {
+    organization::require_management(ctx)?;
+    let mut row = organization::unit(ctx, &rename.id)?;
+    ctx.check_unchanged(Kind::Unit, &row.id, row.changed_at)?;
     let uid = row.uid;
     if row.name == rename.name {
-        return Ok(Done::about(uid));
+        return Ok(CommandSuccess::for_uid(uid));
     }
-    name(desk, &row.parent, &rename.name, &row.id)?;
-    desk.delete_index(name_key(&row.parent, &row.name));
+    name(ctx, &row.parent, &rename.name, &row.id)?;
+    ctx.delete_index(name_key(&row.parent, &row.name));
     row.name.clone_from(&rename.name);
-    row.changed_ms = desk.now_ms;
-    row.changed_at = desk.index.0;
-    desk.put(row);
-    Ok(Done::about(uid))
+    row.changed_ms = ctx.now_ms;
+    row.changed_at = ctx.index.0;
+    ctx.put(row);
+    Ok(CommandSuccess::for_uid(uid))
 }
 
 /// Deletes an empty unit and releases its control policies.
-pub(super) fn delete(desk: &mut Desk<'_, '_>, id: &str) -> Result<Done, Stop> {
-    let mut organization = organization::managed(desk)?;
-    let row = organization::unit(desk, id)?;
-    desk.unless_changed(Kind::Unit, id, row.changed_at)?;
+pub(super) fn delete(ctx: &mut CommandContext<'_, '_>, id: &str) -> Result<CommandSuccess, CommandAbort> {
+    let mut organization = organization::require_management(ctx)?;
+    let row = organization::unit(ctx, id)?;
+    ctx.check_unchanged(Kind::Unit, id, row.changed_at)?;
     for (count, what) in [(row.child_units, "organizational units"), (row.child_accounts, "accounts")] {
         if count > 0 {
             let reason = format!("can't be deleted since it has {what}.");
@@ -79,23 +85,23 @@ pub(super) fn delete(desk: &mut Desk<'_, '_>, id: &str) -> Result<Done, Stop> {
         }
     }
     for policy in &row.attached {
-        node::release(desk, policy)?;
+        control_policy::release(ctx, policy)?;
     }
-    organization::count_below(desk, &mut organization, &row.parent, -1, 0)?;
+    organization::count_below(ctx, &mut organization, &row.parent, -1, 0)?;
     organization.units = organization.units.saturating_sub(1);
-    desk.put(organization);
-    desk.delete_index(name_key(&row.parent, &row.name));
-    desk.delete(&row, Kind::Unit, row.uid);
-    Ok(Done::about(row.uid))
+    ctx.put(organization);
+    ctx.delete_index(name_key(&row.parent, &row.name));
+    ctx.delete(&row, Kind::Unit, row.uid);
+    Ok(CommandSuccess::for_uid(row.uid))
 }
 
 /// INVARIANT CO-3: unit names are unique within a parent, enforced by the `UnitNames` table.
-fn name(desk: &mut Desk<'_, '_>, parent: &str, name: &str, id: &str) -> Result<(), Stop> {
+fn name(ctx: &mut CommandContext<'_, '_>, parent: &str, name: &str, id: &str) -> Result<(), CommandAbort> {
     let key = name_key(parent, name);
-    if desk.get::<UnitNameRow>(&key)?.is_some() {
+    if ctx.get::<UnitNameRow>(&key)?.is_some() {
         return Err(Fault::already_exists(Kind::Unit, name).into());
     }
-    desk.put_index(key, &UnitNameRow { id: id.to_owned() });
+    ctx.put_index(key, &UnitNameRow { id: id.to_owned() });
     Ok(())
 }
 

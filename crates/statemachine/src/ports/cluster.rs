@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use bascule_model::ambient::Pending;
+use bascule_model::ambient::PortFuture;
 use bascule_model::time::Millis;
 use bascule_model::uid::{GroupId, NodeId};
 
 use crate::codec::control as wire;
 use crate::codec::control::NodeState;
-use crate::ports::ask::AskError;
-use crate::ports::space::Space;
+use crate::ports::disk_space::DataDisk;
+use crate::ports::query::LeaderQueryError;
 
 /// The nodes that should host a group.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -46,14 +46,14 @@ impl Assignment {
 
     /// Whether the node is assigned a replica.
     #[must_use]
-    pub fn names(&self, node: NodeId) -> bool {
+    pub fn includes(&self, node: NodeId) -> bool {
         self.voters.contains(&node) || self.learners.contains(&node)
     }
 }
 
 /// One change to a group's membership or leader.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Action {
+pub enum MembershipAction {
     /// Adds the node as a learner.
     AddLearner(NodeId),
     /// Replaces the voters by joint consensus. Removed voters become learners.
@@ -66,25 +66,25 @@ pub enum Action {
 
 /// An action and its group.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Step {
+pub struct RebalanceStep {
     /// The group.
     pub group: GroupId,
     /// The action.
-    pub action: Action,
+    pub action: MembershipAction,
 }
 
 /// A rebalancing plan. Empty if no change is needed.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Plan {
+pub struct RebalancePlan {
     /// The changed assignments, sorted by group.
     pub assignments: Vec<Assignment>,
     /// The steps, in execution order within each group.
-    pub steps: Vec<Step>,
+    pub steps: Vec<RebalanceStep>,
 }
 
 /// The scenario to plan for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Change {
+pub enum PlanScenario {
     /// The current node states.
     Nothing,
     /// One node changes its state.
@@ -138,7 +138,7 @@ pub struct NodeStatus {
     /// The last reported process start time, by that node's clock.
     pub began: Option<Millis>,
     /// The last reported space on the data disk.
-    pub space: Option<Space>,
+    pub space: Option<DataDisk>,
 }
 
 /// The status of the upgrade to a higher feature level ([`crate::level`]).
@@ -175,7 +175,7 @@ pub struct Status {
 
 /// Why a node should not be stopped now.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Obstacle {
+pub enum StopBlocker {
     /// A group currently has no leader.
     NoLeader(GroupId),
     /// The node leads a group: it should be drained first.
@@ -191,7 +191,7 @@ pub enum Obstacle {
     },
 }
 
-impl fmt::Display for Obstacle {
+impl fmt::Display for StopBlocker {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::NoLeader(group) => write!(out, "{group} has no leader"),
@@ -231,19 +231,19 @@ impl Status {
 
     /// Why the node should not be stopped now; empty if it may be.
     #[must_use]
-    pub fn obstacles(&self, node: NodeId) -> Vec<Obstacle> {
+    pub fn stop_blockers(&self, node: NodeId) -> Vec<StopBlocker> {
         let mut obstacles = Vec::new();
         for (group, status) in &self.groups {
             let group = *group;
             match status.leader {
-                None => obstacles.push(Obstacle::NoLeader(group)),
-                Some(leader) if leader == node => obstacles.push(Obstacle::Leads(group)),
+                None => obstacles.push(StopBlocker::NoLeader(group)),
+                Some(leader) if leader == node => obstacles.push(StopBlocker::Leads(group)),
                 Some(_) => {}
             }
             let left = status.voters().filter(|replica| replica.caught_up && replica.node != node).count();
             let (votes, needed) = (status.voters().any(|replica| replica.node == node), status.quorum());
             if votes && left < needed {
-                obstacles.push(Obstacle::NoQuorum { group, left, needed });
+                obstacles.push(StopBlocker::NoQuorum { group, left, needed });
             }
         }
         obstacles
@@ -253,17 +253,17 @@ impl Status {
 /// Inspects and moves groups across the cluster.
 pub trait Cluster: Send + Sync {
     /// Returns the cluster's status. Unresponsive nodes are reported in it and do not cause an error.
-    fn status(&self) -> Pending<'_, Result<Status, AskError>>;
+    fn status(&self) -> PortFuture<'_, Result<Status, LeaderQueryError>>;
 
     /// Computes the plan for a scenario from the current control state, without writing anything.
-    fn plan(&self, change: Change) -> Pending<'_, Result<Plan, AskError>>;
+    fn plan(&self, change: PlanScenario) -> PortFuture<'_, Result<RebalancePlan, LeaderQueryError>>;
 
     /// Starts transferring a group's leadership to `to`. The rebalancer may later return it to the preferred leader.
-    fn hand_over(&self, group: GroupId, to: NodeId) -> Pending<'_, Result<(), AskError>>;
+    fn hand_over(&self, group: GroupId, to: NodeId) -> PortFuture<'_, Result<(), LeaderQueryError>>;
 
     /// Holds or resumes the automatic raise of the feature level. All reachable nodes know the setting when this
     /// returns.
-    fn hold_upgrade(&self, held: bool) -> Pending<'_, ()>;
+    fn hold_upgrade(&self, held: bool) -> PortFuture<'_, ()>;
 }
 
 #[cfg(test)]
@@ -284,18 +284,18 @@ mod tests {
     #[test]
     fn a_node_may_stop_where_the_others_are_enough() {
         let (yes, no) = (true, false);
-        let no_quorum = |left, needed| Obstacle::NoQuorum { group: GroupId(7), left, needed };
+        let no_quorum = |left, needed| StopBlocker::NoQuorum { group: GroupId(7), left, needed };
         for (leader, replicas, margin, obstacles) in [
             (Some(2), &[(1, yes, yes), (2, yes, yes), (3, yes, yes)][..], 1, vec![]),
-            (Some(1), &[(1, yes, yes), (2, yes, yes), (3, yes, yes)], 1, vec![Obstacle::Leads(GroupId(7))]),
+            (Some(1), &[(1, yes, yes), (2, yes, yes), (3, yes, yes)], 1, vec![StopBlocker::Leads(GroupId(7))]),
             (Some(2), &[(1, yes, yes), (2, yes, yes), (3, yes, no)], 0, vec![no_quorum(1, 2)]),
             (Some(2), &[(1, yes, no), (2, yes, yes), (3, yes, yes)], 0, vec![]),
             (Some(2), &[(1, yes, no), (2, yes, yes), (3, yes, no)], -1, vec![no_quorum(1, 2)]),
             (Some(2), &[(1, no, no), (2, yes, yes)], 0, vec![]),
             (Some(2), &[(2, yes, yes), (3, yes, yes), (4, yes, no)], 0, vec![]),
-            (Some(1), &[(1, yes, yes)], 0, vec![Obstacle::Leads(GroupId(7)), no_quorum(0, 1)]),
-            (None, &[(1, yes, yes), (2, yes, yes), (3, yes, yes)], 1, vec![Obstacle::NoLeader(GroupId(7))]),
-            (None, &[], -1, vec![Obstacle::NoLeader(GroupId(7))]),
+            (Some(1), &[(1, yes, yes)], 0, vec![StopBlocker::Leads(GroupId(7)), no_quorum(0, 1)]),
+            (None, &[(1, yes, yes), (2, yes, yes), (3, yes, yes)], 1, vec![StopBlocker::NoLeader(GroupId(7))]),
+            (None, &[], -1, vec![StopBlocker::NoLeader(GroupId(7))]),
             (Some(2), &[(1, yes, yes), (2, yes, yes), (3, yes, yes), (4, yes, yes), (5, yes, no)], 1, vec![]),
         ] {
             let group = group(leader, replicas);
@@ -306,7 +306,7 @@ mod tests {
                 nodes: Vec::new(),
                 upgrade: Upgrade::default(),
             };
-            assert_eq!(status.obstacles(NodeId(1)), obstacles, "{leader:?} {replicas:?}");
+            assert_eq!(status.stop_blockers(NodeId(1)), obstacles, "{leader:?} {replicas:?}");
         }
     }
 
@@ -315,6 +315,6 @@ mod tests {
         let message = wire::Assignment { group: 3, voters: vec![4, 2, 9], learners: vec![1, 5] };
         let assignment = Assignment::of(&message);
         assert_eq!(assignment.to_wire(), message);
-        assert_eq!([9, 5, 3].map(|node| assignment.names(NodeId(node))), [true, true, false]);
+        assert_eq!([9, 5, 3].map(|node| assignment.includes(NodeId(node))), [true, true, false]);
     }
 }

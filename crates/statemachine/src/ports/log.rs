@@ -60,7 +60,7 @@ pub struct State {
 }
 
 /// Called once when a write is on disk or has failed. Callbacks run in submission order.
-pub type Synced = Box<dyn FnOnce(Result<(), LogError>) + Send>;
+pub type SyncCallback = Box<dyn FnOnce(Result<(), LogError>) + Send>;
 
 /// The logs of all groups of this node.
 pub trait Log: Send + Sync {
@@ -81,13 +81,13 @@ pub trait Log: Send + Sync {
     ///
     /// # Errors
     /// Fails if the log cannot be written. The callback is then not called.
-    fn append(&self, group: GroupId, records: Vec<Record>, synced: Synced) -> Result<(), LogError>;
+    fn append(&self, group: GroupId, records: Vec<Record>, synced: SyncCallback) -> Result<(), LogError>;
 
     /// Saves the vote, ordered with appends. `synced` is called once it is on disk.
     ///
     /// # Errors
     /// Fails if the log cannot be written. The callback is then not called.
-    fn save_vote(&self, group: GroupId, vote: Bytes, synced: Synced) -> Result<(), LogError>;
+    fn save_vote(&self, group: GroupId, vote: Bytes, synced: SyncCallback) -> Result<(), LogError>;
 
     /// Saves the committed id without waiting for the disk.
     ///

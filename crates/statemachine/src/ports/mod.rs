@@ -4,12 +4,12 @@
 //! Out: traits and the plain values that cross them.
 //! Never: types from RocksDB, openraft or tonic.
 
-pub mod ask;
 pub mod cluster;
-pub mod follow;
+pub mod disk_space;
 pub mod log;
 pub mod propose;
+pub mod query;
+pub mod shard_observer;
 pub mod snapshots;
-pub mod space;
 pub mod tables;
 pub mod views;

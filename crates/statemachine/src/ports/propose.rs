@@ -6,14 +6,14 @@
 
 pub(crate) mod wire;
 
-use bascule_model::ambient::Pending;
+use bascule_model::ambient::PortFuture;
 use bascule_model::time::Millis;
 use bascule_model::uid::{GroupId, NodeId};
 
 use crate::codec::control;
 use crate::codec::shard;
 use crate::control::reply::Reply as ControlReply;
-use crate::ports::space::Shortage;
+use crate::ports::disk_space::DiskShortage;
 use crate::shard::reply::Reply as ShardReply;
 
 /// Why a proposal failed.
@@ -43,7 +43,7 @@ pub enum ProposeError {
         /// The group.
         group: GroupId,
         /// The affected node and its disk space.
-        shortage: Shortage,
+        shortage: DiskShortage,
     },
     /// Not written: a command exceeds the entry size limit.
     #[error("a command for {group} is {bytes} bytes; the limit is {limit_bytes}")]
@@ -96,7 +96,7 @@ impl ProposeError {
 
 /// A shard group that this node leads.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Led {
+pub struct LedGroup {
     /// The group.
     pub group: GroupId,
     /// The leadership term.
@@ -113,10 +113,10 @@ pub struct Led {
 /// One caller's commands to a group are applied in call order. Commands from several callers may share an entry.
 pub trait Propose: Send + Sync {
     /// Proposes a change to the control group, waiting for an election if necessary.
-    fn control(&self, change: Change) -> Pending<'_, Result<ControlReply, ProposeError>>;
+    fn control(&self, change: ControlChange) -> PortFuture<'_, Result<ControlReply, ProposeError>>;
 
     /// Returns the reply that a control change would get after all earlier commits, without writing anything.
-    fn rehearse(&self, change: Change) -> Pending<'_, Result<ControlReply, ProposeError>>;
+    fn dry_run(&self, change: ControlChange) -> PortFuture<'_, Result<ControlReply, ProposeError>>;
 
     /// Proposes commands to a shard group in one entry and returns one reply each. Does not wait for an election, so
     /// the caller can try another group.
@@ -125,20 +125,20 @@ pub trait Propose: Send + Sync {
         group: GroupId,
         only_in_term: Option<u64>,
         commands: Vec<shard::Command>,
-    ) -> Pending<'_, Result<Vec<ShardReply>, ProposeError>>;
+    ) -> PortFuture<'_, Result<Vec<ShardReply>, ProposeError>>;
 
     /// The shard groups that this node leads now, ascending.
-    fn led(&self) -> Vec<Led>;
+    fn led_groups(&self) -> Vec<LedGroup>;
 
     /// Returns the shard groups led by other nodes, sorted by id, but with those of unresponsive leaders last.
-    fn elsewhere(&self) -> Vec<GroupId>;
+    fn remote_groups(&self) -> Vec<GroupId>;
 
     /// Whether this node holds the group's leader lease for `term`, so that no other node can be its leader.
-    fn holds(&self, group: GroupId, term: u64) -> bool;
+    fn holds_lease(&self, group: GroupId, term: u64) -> bool;
 
     /// Returns the disk shortage, on the leader or too many replicas, that prevents a group from accepting events.
     /// Other commands may still be proposed.
-    fn short(&self, _: GroupId) -> Option<Shortage> {
+    fn disk_shortage(&self, _: GroupId) -> Option<DiskShortage> {
         None
     }
 
@@ -155,12 +155,12 @@ pub trait Propose: Send + Sync {
     fn control_term(&self) -> Option<u64>;
 
     /// Waits until all control entries committed before this call are applied locally. Returns the log index.
-    fn control_barrier(&self) -> Pending<'_, Result<u64, ProposeError>>;
+    fn control_barrier(&self) -> PortFuture<'_, Result<u64, ProposeError>>;
 }
 
 /// A change of the control group.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Change {
+pub struct ControlChange {
     /// The command.
     pub command: control::Command,
     /// The encrypted audit record. Currently always empty.

@@ -6,7 +6,7 @@ use bascule_model::ambient::Spawn;
 use bascule_model::uid::GroupId;
 use bytes::Bytes;
 
-use crate::ports::tables::{Applied, TableError};
+use crate::ports::tables::{AppliedState, TableError};
 
 /// A piece of a snapshot: rows in storage's own format, with a checksum.
 pub type Chunk = Bytes;
@@ -14,10 +14,10 @@ pub type Chunk = Bytes;
 /// An opaque position in a snapshot from which to continue. Empty before the first chunk.
 pub type Cursor = Bytes;
 
-/// Rows of one group pinned at [`Pinned::applied`], until this is dropped.
-pub trait Pinned: Send + Sync {
+/// Rows of one group pinned at [`PinnedSnapshot::applied`], until this is dropped.
+pub trait PinnedSnapshot: Send + Sync {
     /// Returns the exact applied state of these rows.
-    fn applied(&self) -> &Applied;
+    fn applied(&self) -> &AppliedState;
 
     /// Returns the chunk after `cursor` (at most 1 MiB) and the next cursor, or `None` at the end. The same cursor
     /// always gives the same chunk.
@@ -28,7 +28,7 @@ pub trait Pinned: Send + Sync {
 }
 
 /// Receives a snapshot into a generation that is not yet in use. Dropping it early discards the data.
-pub trait Install: Send {
+pub trait SnapshotSink: Send {
     /// Writes the next chunk.
     ///
     /// # Errors
@@ -40,13 +40,13 @@ pub trait Install: Send {
     fn cursor(&self) -> Cursor;
 
     /// Whether the last chunk has arrived.
-    fn is_whole(&self) -> bool;
+    fn is_complete(&self) -> bool;
 
     /// Flushes the new generation, switches to it with one synced write, and deletes the old one.
     ///
     /// # Errors
     /// Fails with [`TableError`], leaving the old generation in use.
-    fn finish(self: Box<Self>, applied: Applied) -> Result<(), TableError>;
+    fn finish(self: Box<Self>, applied: AppliedState) -> Result<(), TableError>;
 }
 
 /// The snapshots of every group on this node.
@@ -55,17 +55,17 @@ pub trait Snapshots: Send + Sync {
     ///
     /// # Errors
     /// Fails on a storage error.
-    fn flush(&self, group: GroupId) -> Result<Applied, TableError>;
+    fn flush(&self, group: GroupId) -> Result<AppliedState, TableError>;
 
     /// Pins the group's rows for sending. The store may use a thread from `spawn` to hold them.
     ///
     /// # Errors
     /// Fails on a storage error.
-    fn pin(self: Arc<Self>, group: GroupId, spawn: &dyn Spawn) -> Result<Box<dyn Pinned>, TableError>;
+    fn pin(self: Arc<Self>, group: GroupId, spawn: &dyn Spawn) -> Result<Box<dyn PinnedSnapshot>, TableError>;
 
     /// Starts installing a snapshot. Only one per group is allowed at a time, because it becomes the next generation.
     ///
     /// # Errors
     /// Fails on a storage error.
-    fn install(self: Arc<Self>, group: GroupId) -> Result<Box<dyn Install>, TableError>;
+    fn install(self: Arc<Self>, group: GroupId) -> Result<Box<dyn SnapshotSink>, TableError>;
 }

@@ -65,7 +65,7 @@ pub struct Batch {
 
 /// A group's last applied log id and membership, encoded by `replication` and opaque here.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Applied {
+pub struct AppliedState {
     /// The last applied log id.
     pub log_id: Bytes,
     /// The last applied membership.
@@ -84,12 +84,12 @@ pub trait Tables: Send + Sync {
     ///
     /// # Errors
     /// Fails on a storage error.
-    fn applied(&self, group: GroupId) -> Result<Applied, TableError>;
+    fn applied(&self, group: GroupId) -> Result<AppliedState, TableError>;
 
     /// Writes `batch` and `applied` atomically. They are readable on return, but durable only after the group's next
     /// flush.
     ///
     /// # Errors
     /// Fails with [`TableError::Disk`], leaving the rows unchanged.
-    fn commit(&self, group: GroupId, batch: Batch, applied: Applied) -> Result<(), TableError>;
+    fn commit(&self, group: GroupId, batch: Batch, applied: AppliedState) -> Result<(), TableError>;
 }

@@ -1,47 +1,47 @@
 //! Deletes the messages and dead letters that the leader lists as expired, after checking them against group time.
 
 use crate::codec::shard::{DeadLetterRow, Expire, Item, MessageRow};
-use crate::register::Table;
-use crate::shard::ledger::Ledger;
+use crate::shard::apply_context::ShardApplyContext;
 use crate::shard::reply::Reply;
 use crate::shard::{Error, rows, size};
+use crate::table_ids::Table;
 
 /// Deletes the listed rows that are expired in group time. The leader's claim is not sufficient.
-pub(super) fn expire(ledger: &mut Ledger<'_, '_>, expire: &Expire) -> Result<Reply, Error> {
+pub(super) fn expire(ctx: &mut ShardApplyContext<'_, '_>, expire: &Expire) -> Result<Reply, Error> {
     let mut deleted = 0;
     for item in &expire.items {
         // The uid can be a queue's or a bus's, so try both tables.
-        deleted += u32::from(message(ledger, expire, *item)? || dead_letter(ledger, expire, *item)?);
+        deleted += u32::from(message(ctx, expire, *item)? || dead_letter(ctx, expire, *item)?);
     }
     Ok(Reply::Expired(deleted))
 }
 
-fn is_old(ledger: &Ledger<'_, '_>, expire: &Expire, enqueued_ms: u64) -> bool {
-    enqueued_ms.saturating_add(expire.kept_ms) <= ledger.meta.time_ms
+fn is_old(ctx: &ShardApplyContext<'_, '_>, expire: &Expire, enqueued_ms: u64) -> bool {
+    enqueued_ms.saturating_add(expire.kept_ms) <= ctx.meta.time_ms
 }
 
-fn message(ledger: &mut Ledger<'_, '_>, expire: &Expire, item: Item) -> Result<bool, Error> {
+fn message(ctx: &mut ShardApplyContext<'_, '_>, expire: &Expire, item: Item) -> Result<bool, Error> {
     let key = rows::message(expire.uid, item.sequence, item.target);
-    let Some(row) = ledger.fetch::<MessageRow>(&key)?.filter(|row| is_old(ledger, expire, row.enqueued_ms)) else {
+    let Some(row) = ctx.fetch::<MessageRow>(&key)?.filter(|row| is_old(ctx, expire, row.enqueued_ms)) else {
         return Ok(false);
     };
     // INVARIANT SH-4: the `Visible` row is deleted with its message.
-    ledger.delete(rows::visible(expire.uid, row.due_ms, item.sequence, item.target));
-    size::gone(ledger, (expire.uid, item.sequence, item.target), &row)?;
-    ledger.delete(key);
+    ctx.delete(rows::visible(expire.uid, row.due_ms, item.sequence, item.target));
+    size::message_removed(ctx, (expire.uid, item.sequence, item.target), &row)?;
+    ctx.delete(key);
     Ok(true)
 }
 
-fn dead_letter(ledger: &mut Ledger<'_, '_>, expire: &Expire, item: Item) -> Result<bool, Error> {
+fn dead_letter(ctx: &mut ShardApplyContext<'_, '_>, expire: &Expire, item: Item) -> Result<bool, Error> {
     let key = rows::dead_letter(expire.uid, item.sequence, item.target);
-    let row: Option<DeadLetterRow> = ledger.fetch(&key)?;
+    let row: Option<DeadLetterRow> = ctx.fetch(&key)?;
     let enqueued_ms = row.and_then(|row| row.message).map(|message| message.enqueued_ms);
-    if !enqueued_ms.is_some_and(|enqueued_ms| is_old(ledger, expire, enqueued_ms)) {
+    if !enqueued_ms.is_some_and(|enqueued_ms| is_old(ctx, expire, enqueued_ms)) {
         return Ok(false);
     }
-    ledger.delete(key);
+    ctx.delete(key);
     // INVARIANT SH-6: the bus's count row matches the number of its dead letters.
-    let held = &mut ledger.count(expire.uid)?.held;
-    *held = held.checked_sub(1).ok_or(Error::Torn { table: Table::Counts, invariant: "SH-6" })?;
+    let held = &mut ctx.count(expire.uid)?.held;
+    *held = held.checked_sub(1).ok_or(Error::Inconsistent { table: Table::Counts, invariant: "SH-6" })?;
     Ok(true)
 }

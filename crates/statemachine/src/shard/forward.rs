@@ -3,10 +3,10 @@
 use bytes::Bytes;
 
 use crate::codec;
-use crate::codec::form::{self, FormError};
 use crate::codec::shard::reply::Replies;
 use crate::codec::shard::{Command, Commands};
-use crate::limits::{ANSWER_LIMIT_BYTES, COMMANDS_LIMIT_BYTES, COMMANDS_LIMIT_COUNT};
+use crate::codec::validate::{self, InvalidMessage};
+use crate::limits::{COMMANDS_LIMIT_BYTES, COMMANDS_LIMIT_COUNT, RESPONSE_LIMIT_BYTES};
 use crate::shard;
 use crate::shard::reply::Reply;
 
@@ -21,11 +21,11 @@ pub fn write_commands(commands: Vec<Command>) -> Bytes {
 ///
 /// # Errors
 /// Fails if the message is invalid. None of its commands may then be proposed.
-pub fn read_commands(bytes: &Bytes) -> Result<Vec<Command>, FormError> {
+pub fn read_commands(bytes: &Bytes) -> Result<Vec<Command>, InvalidMessage> {
     let Commands { commands } =
-        form::read_list("forwarded commands", bytes, COMMANDS_LIMIT_BYTES, COMMANDS_LIMIT_COUNT)?;
-    if commands.iter().any(|command| shard::form::kind(command).is_none()) {
-        return Err(FormError::Later);
+        validate::read_list("forwarded commands", bytes, COMMANDS_LIMIT_BYTES, COMMANDS_LIMIT_COUNT)?;
+    if commands.iter().any(|command| shard::validate::kind(command).is_none()) {
+        return Err(InvalidMessage::NewerBuild);
     }
     Ok(commands)
 }
@@ -40,10 +40,10 @@ pub fn write_replies(replies: &[Reply]) -> Bytes {
 ///
 /// # Errors
 /// Fails if the message is invalid. The commands may still have been applied.
-pub fn read_replies(bytes: &Bytes, commands: usize) -> Result<Vec<Reply>, FormError> {
-    let Replies { replies } = form::read_list("replies", bytes, ANSWER_LIMIT_BYTES, commands)?;
+pub fn read_replies(bytes: &Bytes, commands: usize) -> Result<Vec<Reply>, InvalidMessage> {
+    let Replies { replies } = validate::read_list("replies", bytes, RESPONSE_LIMIT_BYTES, commands)?;
     if replies.len() < commands {
-        return Err(FormError::Missing { what: "replies to some commands" });
+        return Err(InvalidMessage::Missing { what: "replies to some commands" });
     }
     replies.into_iter().map(Reply::from_wire).collect()
 }
@@ -53,8 +53,8 @@ pub(crate) mod tests {
     use super::*;
     use crate::codec::CodecError;
     use crate::codec::shard::{
-        Append, Attach, Checkpoint, DeadLetter, Detach, Enqueue, Event, Expire, Item, Kind, Measure, Outcome, Owed,
-        Receipt, Receive, Redrive, Settle, Settlement, Stamp, Terminal, Token, Tombstone, Why,
+        Append, Attach, Checkpoint, DeadLetter, Detach, DetachReason, Enqueue, Event, Expire, FinalStatus, Item, Kind,
+        Measure, Outcome, ParkedDelivery, Receipt, Receive, Redrive, Settle, Settlement, Stamp, Token, Tombstone,
     };
     use crate::shard::reply::wire::tests::every;
 
@@ -69,17 +69,17 @@ pub(crate) mod tests {
         let event = Event { event_id: id(), arrival_id: id(), bus: 2, stamp, frame: Bytes::from_static(&[9; 40]) };
         let token =
             Some(Token { bus: 2, mac: id(), content: id(), event_id: id(), kept_ms: 9, replaces: Bytes::new() });
-        let (terminal, reason) = (Terminal::Cancelled as i32, "rule-gone".to_owned());
+        let (terminal, reason) = (FinalStatus::Cancelled as i32, "rule-gone".to_owned());
         let outcomes = vec![Outcome { sequence: 8, target: 12, terminal, reason }];
-        let owed = vec![Owed { sequence: 1, attempts: 2, due_ms: u64::MAX, fault: "TIMEOUT".to_owned() }];
-        let why = Why::Slow as i32;
+        let owed = vec![ParkedDelivery { sequence: 1, attempts: 2, due_ms: u64::MAX, fault: "TIMEOUT".to_owned() }];
+        let why = DetachReason::Slow as i32;
         let receipt = Some(Receipt { queue: 5, sequence: 1, target: 12, received: 1 });
         let settlements = vec![Settlement { receipt, visible_in_ms: Some(0), unseen: true }];
         let redrive = Some(Redrive { queue: 6, after: 3, source: "arn".to_owned() });
         let kinds = [
             Kind::Append(Append { events: vec![event], token }),
             Kind::Checkpoint(Checkpoint { watermark: 1, outcomes }),
-            Kind::Detach(Detach { target: 12, rule: 4, owed, followed: 1, lane: true, why, minted: 5 }),
+            Kind::Detach(Detach { target: 12, rule: 4, pending: owed, followed: 1, lane: true, why, minted: 5 }),
             Kind::Attach(Attach { target: 12 }),
             Kind::DeadLetter(DeadLetter { sequence: 1, target: 12, ..DeadLetter::default() }),
             Kind::Enqueue(Enqueue { sequence: 1, target: 12, queue: 5, frame: Bytes::from_static(&[1; 9]) }),
@@ -103,8 +103,8 @@ pub(crate) mod tests {
 
     #[test]
     fn commands_that_no_leader_may_propose_are_told() {
-        let check = |commands: Vec<Command>, said: &str| {
-            assert_eq!(read_commands(&write_commands(commands)).unwrap_err().to_string(), said);
+        let check = |commands: Vec<Command>, expected_text: &str| {
+            assert_eq!(read_commands(&write_commands(commands)).unwrap_err().to_string(), expected_text);
         };
         let later = "the command requires a newer build";
         let outcome = |terminal| {
@@ -132,9 +132,9 @@ pub(crate) mod tests {
         let bytes = write_replies(&replies);
         assert_eq!(read_replies(&bytes, count), Ok(replies));
         assert_eq!(read_replies(&write_replies(&[]), 0), Ok(Vec::new()));
-        let many = FormError::TooMany { what: "replies", count: count as u64, limit: count as u64 - 1 };
+        let many = InvalidMessage::TooMany { what: "replies", count: count as u64, limit: count as u64 - 1 };
         assert_eq!(read_replies(&bytes, count - 1), Err(many));
-        let few = FormError::Missing { what: "replies to some commands" };
+        let few = InvalidMessage::Missing { what: "replies to some commands" };
         assert_eq!(read_replies(&bytes, count + 1), Err(few.clone()));
         assert_eq!(read_replies(&write_replies(&[]), 1), Err(few));
         assert_eq!(read_replies(&Bytes::new(), 0), Err(CodecError::Empty.into()));

@@ -5,14 +5,13 @@
 //! Never: clocks, randomness, resource names or decrypted payloads.
 
 mod append;
+mod apply_context;
 mod checkpoint;
+mod delivery_outcome;
+mod event_rows;
 mod expire;
-mod form;
 pub mod forward;
-mod kept;
 mod lanes;
-mod ledger;
-mod place;
 mod queue;
 pub mod read;
 pub mod reply;
@@ -23,14 +22,15 @@ pub mod stored;
 mod tests;
 mod token;
 mod tombstone;
+mod validate;
 
 use crate::codec::CodecError;
 use crate::codec::shard::{Entry, Kind};
 use crate::overlay::Overlay;
 use crate::ports::tables::TableError;
-use crate::register::Table;
-use crate::shard::ledger::Ledger;
+use crate::shard::apply_context::ShardApplyContext;
 use crate::shard::reply::{Effect, Reply};
+use crate::table_ids::Table;
 
 /// A fatal error in applying an entry. The partly changed overlay must be discarded, and the replica stops.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -43,10 +43,10 @@ pub enum Error {
     Codec(#[from] CodecError),
     /// The entry has a command or enum value from a newer build.
     #[error("the entry contains a command or value that this build does not support; upgrade this node")]
-    Later,
+    NewerBuild,
     /// Related rows are inconsistent.
     #[error("a row of table `{}` violates invariant {invariant}", *table as u8)]
-    Torn {
+    Inconsistent {
         /// The table where a row is missing or wrong.
         table: Table,
         /// The id of the violated invariant.
@@ -56,7 +56,7 @@ pub enum Error {
 
 /// The replies and effects of one entry.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct Applied {
+pub struct ApplyOutput {
     /// One for each command, in order.
     pub replies: Vec<Reply>,
     /// The effects, sorted and without duplicates.
@@ -68,37 +68,37 @@ pub struct Applied {
 ///
 /// # Errors
 /// Fails if rows are corrupt or the entry is from a newer build. A client or former leader cannot cause an error.
-pub fn apply(overlay: &mut Overlay<'_>, term: u64, entry: &Entry) -> Result<Applied, Error> {
+pub fn apply(overlay: &mut Overlay<'_>, term: u64, entry: &Entry) -> Result<ApplyOutput, Error> {
     if entry.only_in_term != 0 && entry.only_in_term != term {
-        return Ok(Applied { replies: vec![Reply::Deposed; entry.commands.len()], effects: Vec::new() });
+        return Ok(ApplyOutput { replies: vec![Reply::Deposed; entry.commands.len()], effects: Vec::new() });
     }
-    let kinds = form::known(entry)?;
-    let mut ledger = Ledger::open(overlay, entry.time_ms)?;
+    let kinds = validate::known(entry)?;
+    let mut ctx = ShardApplyContext::open(overlay, entry.time_ms)?;
     let mut replies = Vec::with_capacity(kinds.len());
     for kind in kinds {
-        replies.push(match form::refusal(kind) {
+        replies.push(match validate::refusal(kind) {
             Some(refusal) => Reply::Refused(refusal),
-            None => command(&mut ledger, kind)?,
+            None => command(&mut ctx, kind)?,
         });
     }
-    Ok(Applied { replies, effects: ledger.close()? })
+    Ok(ApplyOutput { replies, effects: ctx.close()? })
 }
 
-fn command(ledger: &mut Ledger<'_, '_>, kind: &Kind) -> Result<Reply, Error> {
+fn command(ctx: &mut ShardApplyContext<'_, '_>, kind: &Kind) -> Result<Reply, Error> {
     match kind {
         Kind::Append(append) => match &append.token {
-            Some(token) => token::append(ledger, append, token),
-            None => append::append(ledger, append),
+            Some(token) => token::append(ctx, append, token),
+            None => append::append(ctx, append),
         },
-        Kind::Checkpoint(checkpoint) => checkpoint::checkpoint(ledger, checkpoint),
-        Kind::Detach(detach) => lanes::detach(ledger, detach),
-        Kind::Attach(attach) => lanes::attach(ledger, attach.target),
-        Kind::DeadLetter(letter) => place::dead_letter(ledger, letter),
-        Kind::Enqueue(enqueue) => place::enqueue(ledger, enqueue),
-        Kind::Receive(receive) => queue::receive(ledger, receive),
-        Kind::Settle(settle) => queue::settle(ledger, settle),
-        Kind::Tombstone(tombstone) => tombstone::bury(ledger, *tombstone),
-        Kind::Expire(expire) => expire::expire(ledger, expire),
-        Kind::Measure(measure) => size::measure(ledger, *measure),
+        Kind::Checkpoint(checkpoint) => checkpoint::checkpoint(ctx, checkpoint),
+        Kind::Detach(detach) => lanes::detach(ctx, detach),
+        Kind::Attach(attach) => lanes::attach(ctx, attach.target),
+        Kind::DeadLetter(letter) => delivery_outcome::dead_letter(ctx, letter),
+        Kind::Enqueue(enqueue) => delivery_outcome::enqueue(ctx, enqueue),
+        Kind::Receive(receive) => queue::receive(ctx, receive),
+        Kind::Settle(settle) => queue::settle(ctx, settle),
+        Kind::Tombstone(tombstone) => tombstone::add_tombstone(ctx, *tombstone),
+        Kind::Expire(expire) => expire::expire(ctx, expire),
+        Kind::Measure(measure) => size::measure(ctx, *measure),
     }
 }

@@ -3,107 +3,107 @@
 use crate::codec::shard::{Attribute, MessageRow, Receipt, Receive, Redrive, Settle};
 use crate::key::Range;
 use crate::limits::{RECEIVE_LIMIT_BYTES, VISIBILITY_LIMIT_MS};
-use crate::register::Table;
-use crate::shard::ledger::Ledger;
-use crate::shard::reply::{Received, Reply, Settled};
+use crate::shard::apply_context::ShardApplyContext;
+use crate::shard::reply::{LeasedMessage, Reply, SettleResult};
 use crate::shard::stored::StoredMessage;
 use crate::shard::{Error, rows, size};
+use crate::table_ids::Table;
 
 /// The SQS attribute that names a redriven message's source queue
 /// (<https://docs.aws.amazon.com/AWSSimpleQueueService/latest/APIReference/API_ReceiveMessage.html>).
 const REDRIVE_SOURCE: &str = "DeadLetterQueueSourceArn";
 
 /// Receives the messages that are visible at the current group time.
-pub(super) fn receive(ledger: &mut Ledger<'_, '_>, receive: &Receive) -> Result<Reply, Error> {
-    if ledger.is_buried(receive.queue)? {
+pub(super) fn receive(ctx: &mut ShardApplyContext<'_, '_>, receive: &Receive) -> Result<Reply, Error> {
+    if ctx.has_tombstone(receive.queue)? {
         return Ok(Reply::NoQueue);
     }
-    let (from, to) = (ledger.count(receive.queue)?.due_from_ms, ledger.meta.time_ms.saturating_add(1));
+    let (from, to) = (ctx.count(receive.queue)?.due_from_ms, ctx.meta.time_ms.saturating_add(1));
     let visible = Range { from: Some(from), to: Some(to), ..Range::all(Table::Visible, [receive.queue]) };
     let limit_rows = usize::try_from(receive.limit).unwrap_or(usize::MAX);
-    let due_ms = later(ledger, receive.visibility_ms);
+    let due_ms = later(ctx, receive.visibility_ms);
     // INVARIANT SH-5: a deleted dead-letter queue accepts nothing, so the message stays in its source queue.
     let redrive = match &receive.redrive {
-        Some(redrive) if redrive.queue != receive.queue && !ledger.is_buried(redrive.queue)? => Some(redrive),
+        Some(redrive) if redrive.queue != receive.queue && !ctx.has_tombstone(redrive.queue)? => Some(redrive),
         _ => None,
     };
     let mut received = Vec::new();
     let mut bytes = 0;
-    let found = ledger.scan(&visible, limit_rows)?;
+    let found = ctx.scan(&visible, limit_rows)?;
     // INVARIANT SH-12: the messages found get a new due time, and no later message can be due before now.
     let mut due_from_ms = match found.last() {
         Some((last, _)) if found.len() >= limit_rows => rows::number(last, 1)?,
         None if limit_rows == 0 => from,
-        _ => ledger.meta.time_ms,
+        _ => ctx.meta.time_ms,
     };
     for (key, _) in found {
         let (sequence, target) = (rows::number(&key, 2)?, rows::number(&key, 3)?);
-        let row: Option<MessageRow> = ledger.fetch(&rows::message(receive.queue, sequence, target))?;
+        let row: Option<MessageRow> = ctx.fetch(&rows::message(receive.queue, sequence, target))?;
         // INVARIANT SH-4: every row of `Visible` has its message.
-        let mut row = row.ok_or(Error::Torn { table: Table::Messages, invariant: "SH-4" })?;
+        let mut row = row.ok_or(Error::Inconsistent { table: Table::Messages, invariant: "SH-4" })?;
         bytes += row.frame.len();
         if bytes > RECEIVE_LIMIT_BYTES && !received.is_empty() {
             due_from_ms = row.due_ms;
             break;
         }
         if let Some(redrive) = redrive.filter(|redrive| row.received >= redrive.after) {
-            send_on(ledger, (receive.queue, sequence, target), row, redrive)?;
+            redrive_message(ctx, (receive.queue, sequence, target), row, redrive)?;
             continue;
         }
         if row.received == 0 {
-            row.first_received_ms = ledger.meta.time_ms;
+            row.first_received_ms = ctx.meta.time_ms;
         }
         row.received = row.received.saturating_add(1);
         let receipt = Receipt { queue: receive.queue, sequence, target, received: row.received };
-        shift(ledger, receipt, &mut row, due_ms);
-        received.push(Received { receipt, message: StoredMessage(row) });
+        set_due(ctx, receipt, &mut row, due_ms);
+        received.push(LeasedMessage { receipt, message: StoredMessage(row) });
     }
-    ledger.count(receive.queue)?.due_from_ms = due_from_ms;
+    ctx.count(receive.queue)?.due_from_ms = due_from_ms;
     Ok(Reply::Received(received))
 }
 
 /// Moves a message to the dead-letter queue, resetting its receive count but keeping its age.
-fn send_on(
-    ledger: &mut Ledger<'_, '_>,
+fn redrive_message(
+    ctx: &mut ShardApplyContext<'_, '_>,
     (queue, sequence, target): (u64, u64, u64),
     row: MessageRow,
     to: &Redrive,
 ) -> Result<(), Error> {
-    size::gone(ledger, (queue, sequence, target), &row)?;
+    size::message_removed(ctx, (queue, sequence, target), &row)?;
     // INVARIANT SH-4: the `Visible` row is deleted with its message.
-    ledger.delete(rows::visible(queue, row.due_ms, sequence, target));
-    ledger.delete(rows::message(queue, sequence, target));
-    let mut row = MessageRow { received: 0, first_received_ms: 0, due_ms: ledger.meta.time_ms, ..row };
+    ctx.delete(rows::visible(queue, row.due_ms, sequence, target));
+    ctx.delete(rows::message(queue, sequence, target));
+    let mut row = MessageRow { received: 0, first_received_ms: 0, due_ms: ctx.meta.time_ms, ..row };
     row.attributes.retain(|attribute| attribute.name != REDRIVE_SOURCE);
     row.attributes.push(Attribute { name: REDRIVE_SOURCE.to_owned(), value: to.source.clone() });
-    ledger.lay(to.queue, sequence, target, &row);
-    size::laid(ledger, (to.queue, sequence, target), &row)
+    ctx.put_message(to.queue, sequence, target, &row);
+    size::message_added(ctx, (to.queue, sequence, target), &row)
 }
 
 /// Applies each settlement independently.
-pub(super) fn settle(ledger: &mut Ledger<'_, '_>, settle: &Settle) -> Result<Reply, Error> {
+pub(super) fn settle(ctx: &mut ShardApplyContext<'_, '_>, settle: &Settle) -> Result<Reply, Error> {
     let mut settled = Vec::with_capacity(settle.settlements.len());
     for settlement in &settle.settlements {
         let Some(receipt) = settlement.receipt else { continue };
         let key = rows::message(receipt.queue, receipt.sequence, receipt.target);
-        settled.push(match ledger.fetch::<MessageRow>(&key)? {
-            None => Settled::Gone,
+        settled.push(match ctx.fetch::<MessageRow>(&key)? {
+            None => SettleResult::Gone,
             // A message that was never received has no valid receipt.
-            Some(row) if row.received != receipt.received || row.received == 0 => Settled::Stale,
+            Some(row) if row.received != receipt.received || row.received == 0 => SettleResult::Stale,
             Some(mut row) => match settlement.visible_in_ms {
                 None => {
-                    size::gone(ledger, (receipt.queue, receipt.sequence, receipt.target), &row)?;
-                    ledger.delete(key);
-                    ledger.delete(rows::visible(receipt.queue, row.due_ms, receipt.sequence, receipt.target));
-                    Settled::Deleted
+                    size::message_removed(ctx, (receipt.queue, receipt.sequence, receipt.target), &row)?;
+                    ctx.delete(key);
+                    ctx.delete(rows::visible(receipt.queue, row.due_ms, receipt.sequence, receipt.target));
+                    SettleResult::Deleted
                 }
                 Some(visible_in_ms) => {
-                    let due_ms = later(ledger, visible_in_ms);
+                    let due_ms = later(ctx, visible_in_ms);
                     if settlement.unseen {
                         row.received -= 1;
                     }
-                    shift(ledger, receipt, &mut row, due_ms);
-                    Settled::Moved
+                    set_due(ctx, receipt, &mut row, due_ms);
+                    SettleResult::Moved
                 }
             },
         });
@@ -111,14 +111,14 @@ pub(super) fn settle(ledger: &mut Ledger<'_, '_>, settle: &Settle) -> Result<Rep
     Ok(Reply::Settled(settled))
 }
 
-fn later(ledger: &Ledger<'_, '_>, more_ms: u64) -> u64 {
-    ledger.meta.time_ms.saturating_add(more_ms.min(VISIBILITY_LIMIT_MS))
+fn later(ctx: &ShardApplyContext<'_, '_>, more_ms: u64) -> u64 {
+    ctx.meta.time_ms.saturating_add(more_ms.min(VISIBILITY_LIMIT_MS))
 }
 
-fn shift(ledger: &mut Ledger<'_, '_>, receipt: Receipt, row: &mut MessageRow, due_ms: u64) {
+fn set_due(ctx: &mut ShardApplyContext<'_, '_>, receipt: Receipt, row: &mut MessageRow, due_ms: u64) {
     let Receipt { queue, sequence, target, .. } = receipt;
     // INVARIANT SH-4: the `Visible` row moves with the message's due time.
-    ledger.delete(rows::visible(queue, row.due_ms, sequence, target));
+    ctx.delete(rows::visible(queue, row.due_ms, sequence, target));
     row.due_ms = due_ms;
-    ledger.lay(queue, sequence, target, row);
+    ctx.put_message(queue, sequence, target, row);
 }

@@ -10,15 +10,15 @@ use crate::codec::shard::{
     CountRow, DeadLetterRow, EventRow, ExceptionRow, Item, LaneRow, MessageRow, MetaRow, RefRow,
 };
 use crate::key::Range;
-use crate::limits::LAID_CHUNK_ROWS;
+use crate::limits::EXPIRY_SCAN_CHUNK_ROWS;
 use crate::ports::tables::Read;
-use crate::register::Table;
 use crate::shard::stored::{StoredEvent, StoredMessage};
 use crate::shard::{Error, rows};
+use crate::table_ids::Table;
 
 /// An event at or above the watermark.
 #[derive(Debug, Clone, PartialEq)]
-pub struct OwedEvent {
+pub struct PendingEvent {
     /// Its sequence.
     pub sequence: Sequence,
     /// The event.
@@ -41,7 +41,7 @@ pub fn meta(read: &dyn Read) -> Result<MetaRow, Error> {
 ///
 /// # Errors
 /// Fails if a row is unreadable or corrupt.
-pub fn owed_above(read: &dyn Read, from: Sequence, limit_rows: usize) -> Result<Vec<OwedEvent>, Error> {
+pub fn pending_events(read: &dyn Read, from: Sequence, limit_rows: usize) -> Result<Vec<PendingEvent>, Error> {
     let from = from.0.max(meta(read)?.watermark);
     let range = Range { from: Some(from), ..Range::all(Table::Events, []) };
     let mut events = Vec::new();
@@ -49,14 +49,14 @@ pub fn owed_above(read: &dyn Read, from: Sequence, limit_rows: usize) -> Result<
         let sequence = rows::number(&key, 0)?;
         let stored = stored_event(codec::decode(&bytes)?)?;
         let done = done(read, sequence, &stored)?;
-        events.push(OwedEvent { sequence: Sequence(sequence), stored, done });
+        events.push(PendingEvent { sequence: Sequence(sequence), stored, done });
     }
     Ok(events)
 }
 
 fn stored_event(row: EventRow) -> Result<StoredEvent, Error> {
     // INVARIANT SH-7: append rejects an event without its ids or stamp.
-    StoredEvent::from_row(row).ok_or(Error::Torn { table: Table::Events, invariant: "SH-7" })
+    StoredEvent::from_row(row).ok_or(Error::Inconsistent { table: Table::Events, invariant: "SH-7" })
 }
 
 /// Returns the sorted finished targets of an event at or above the watermark.
@@ -82,7 +82,7 @@ pub fn sequences_of(read: &dyn Read, bus: Uid, id: EventId, limit_rows: usize) -
 ///
 /// # Errors
 /// Fails if a row is unreadable or corrupt.
-pub fn open(
+pub fn pending_targets(
     read: &dyn Read,
     sequence: Sequence,
     event: &StoredEvent,
@@ -191,7 +191,7 @@ pub fn message(read: &dyn Read, queue: Uid, sequence: Sequence, target: Uid) -> 
 ///
 /// # Errors
 /// Fails if a row is unreadable or corrupt.
-pub fn letters(
+pub fn dead_letters(
     read: &dyn Read,
     bus: Uid,
     after: (Sequence, Uid),
@@ -206,10 +206,10 @@ pub fn letters(
         let all = rows.len() < limit;
         found.clear();
         for (key, bytes) in rows {
-            let place = (Sequence(rows::number(&key, 1)?), Uid(rows::number(&key, 2)?));
-            if place > after && found.len() < limit_rows {
+            let position = (Sequence(rows::number(&key, 1)?), Uid(rows::number(&key, 2)?));
+            if position > after && found.len() < limit_rows {
                 let row: DeadLetterRow = codec::decode(&bytes)?;
-                found.push((place.0, Uid(row.target), StoredMessage(row.message.unwrap_or_default())));
+                found.push((position.0, Uid(row.target), StoredMessage(row.message.unwrap_or_default())));
             }
         }
         if all || found.len() == limit_rows {
@@ -224,14 +224,14 @@ pub fn letters(
 ///
 /// # Errors
 /// Fails if a row is unreadable or corrupt.
-pub fn laid_before(read: &dyn Read, uid: Uid, before_ms: u64, limit_rows: usize) -> Result<Vec<Item>, Error> {
+pub fn stored_before(read: &dyn Read, uid: Uid, before_ms: u64, limit_rows: usize) -> Result<Vec<Item>, Error> {
     let mut old = Vec::new();
     for table in [Table::Messages, Table::DeadLetters] {
         let mut from = 0;
         loop {
             let chunk = Range { from: Some(from), ..Range::all(table, [uid.0]) };
-            let rows = read.scan(&chunk, LAID_CHUNK_ROWS)?;
-            let full = rows.len() == LAID_CHUNK_ROWS;
+            let rows = read.scan(&chunk, EXPIRY_SCAN_CHUNK_ROWS)?;
+            let full = rows.len() == EXPIRY_SCAN_CHUNK_ROWS;
             let mut all_old = true;
             for (key, bytes) in rows {
                 let enqueued_ms = if table == Table::Messages {
@@ -243,7 +243,7 @@ pub fn laid_before(read: &dyn Read, uid: Uid, before_ms: u64, limit_rows: usize)
                 from = item.sequence + 1;
                 if enqueued_ms < before_ms { old.push(item) } else { all_old = false }
             }
-            if !full || !all_old || old.len() + LAID_CHUNK_ROWS > limit_rows {
+            if !full || !all_old || old.len() + EXPIRY_SCAN_CHUNK_ROWS > limit_rows {
                 break;
             }
         }

@@ -8,7 +8,7 @@ pub mod wire;
 
 use bascule_model::uid::{Sequence, Uid};
 
-use crate::codec::shard::{Receipt, Why};
+use crate::codec::shard::{DetachReason, Receipt};
 use crate::shard::stored::StoredMessage;
 
 /// The reply to one command.
@@ -17,7 +17,7 @@ pub enum Reply {
     /// The entry was proposed for another term: nothing was changed.
     Deposed,
     /// The command is invalid, and nothing was changed.
-    Refused(Refusal),
+    Refused(ShardRejection),
     /// The sequence number of each appended event, or zero for one that matched nothing.
     Appended(Vec<Sequence>),
     /// The client token is known, so nothing was appended. Holds the original event's id.
@@ -47,15 +47,15 @@ pub enum Reply {
     /// The reply to an attach: whether the lane had been detached.
     Attached(bool),
     /// Where a dead letter or transformed message was stored.
-    Placed(Place),
+    Stored(StoredIn),
     /// The received messages, in (due, sequence) order.
-    Received(Vec<Received>),
+    Received(Vec<LeasedMessage>),
     /// The receive failed because the queue was deleted.
     NoQueue,
     /// The result of each settlement, in order.
-    Settled(Vec<Settled>),
+    Settled(Vec<SettleResult>),
     /// The reply to a tombstone command.
-    Buried {
+    TombstoneAdded {
         /// The number of rows deleted by this command.
         rows: u32,
         /// Whether rows remain. If so, propose the command again.
@@ -72,7 +72,7 @@ pub enum Reply {
 
 /// Why a command is invalid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Refusal {
+pub enum ShardRejection {
     /// A field is missing or has the wrong length.
     Incomplete,
     /// A match stamp's rules or direct targets are not sorted.
@@ -85,7 +85,7 @@ pub enum Refusal {
 
 /// Where a dead letter or transformed message was stored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Place {
+pub enum StoredIn {
     /// Stored in this queue.
     Queue(Uid),
     /// Stored in this bus's dead-letter table.
@@ -100,7 +100,7 @@ pub enum Place {
 
 /// A received message.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Received {
+pub struct LeasedMessage {
     /// Identifies this receive.
     pub receipt: Receipt,
     /// The message's updated row.
@@ -109,7 +109,7 @@ pub struct Received {
 
 /// The result of one settlement.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Settled {
+pub enum SettleResult {
     /// The message is deleted.
     Deleted,
     /// The visibility timeout was changed.
@@ -142,7 +142,7 @@ pub enum Effect {
         /// The target.
         target: Uid,
         /// Why it is detached; `None` if it is attached.
-        detached: Option<Why>,
+        detached: Option<DetachReason>,
     },
     /// A lane has new references.
     RefsAdded {

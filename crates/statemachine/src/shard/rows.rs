@@ -7,8 +7,8 @@ use prost::Message;
 use crate::codec;
 use crate::key::{Key, Part, Range};
 use crate::ports::tables::Read;
-use crate::register::Table;
 use crate::shard::Error;
+use crate::table_ids::Table;
 
 fn key<const N: usize>(table: Table, numbers: [u64; N]) -> Key {
     Key::new(table, numbers.map(Part::Number))
@@ -92,9 +92,9 @@ pub(super) fn fetch<M: Message + Default>(read: &dyn Read, key: &Key) -> Result<
 }
 
 /// Returns a scanned key's numeric part at the given position.
-pub(super) fn number(key: &Key, place: usize) -> Result<u64, Error> {
-    match key.parts.get(place) {
+pub(super) fn number(key: &Key, position: usize) -> Result<u64, Error> {
+    match key.parts.get(position) {
         Some(Part::Number(number)) => Ok(*number),
-        _ => Err(Error::Torn { table: key.table, invariant: "SH-7" }),
+        _ => Err(Error::Inconsistent { table: key.table, invariant: "SH-7" }),
     }
 }

@@ -6,18 +6,18 @@ use crate::codec;
 use crate::codec::shard::{Measure, MessageRow, SizeRow};
 use crate::key::Range;
 use crate::limits::MEASURE_LIMIT_ROWS;
-use crate::register::Table;
-use crate::shard::ledger::Ledger;
+use crate::shard::apply_context::ShardApplyContext;
 use crate::shard::reply::Reply;
 use crate::shard::{Error, rows};
+use crate::table_ids::Table;
 
 /// Counts the next messages of the queue.
-pub(super) fn measure(ledger: &mut Ledger<'_, '_>, measure: Measure) -> Result<Reply, Error> {
+pub(super) fn measure(ctx: &mut ShardApplyContext<'_, '_>, measure: Measure) -> Result<Reply, Error> {
     let queue = measure.queue;
-    if ledger.is_buried(queue)? {
+    if ctx.has_tombstone(queue)? {
         return Ok(Reply::Measured { more: false });
     }
-    let mut size = ledger.count(queue)?.size.unwrap_or_default();
+    let mut size = ctx.count(queue)?.size.unwrap_or_default();
     if size.whole {
         return Ok(Reply::Measured { more: false });
     }
@@ -25,16 +25,16 @@ pub(super) fn measure(ledger: &mut Ledger<'_, '_>, measure: Measure) -> Result<R
     loop {
         // An event can have several messages, and some of those at the first sequence number may already be counted.
         let range = Range { from: Some(size.sequence), ..Range::all(Table::Messages, [queue]) };
-        let found = ledger.scan(&range, limit_rows)?;
+        let found = ctx.scan(&range, limit_rows)?;
         let all = found.len() < limit_rows;
         let before = size;
         for (key, bytes) in found {
-            let place = (rows::number(&key, 1)?, rows::number(&key, 2)?);
-            if place > (before.sequence, before.target) {
+            let position = (rows::number(&key, 1)?, rows::number(&key, 2)?);
+            if position > (before.sequence, before.target) {
                 let row: MessageRow = codec::decode(&bytes)?;
                 size.messages += 1;
                 size.bytes += row.frame.len() as u64;
-                (size.sequence, size.target) = place;
+                (size.sequence, size.target) = position;
             }
         }
         size.whole = all;
@@ -43,7 +43,7 @@ pub(super) fn measure(ledger: &mut Ledger<'_, '_>, measure: Measure) -> Result<R
         }
         limit_rows = limit_rows.saturating_mul(2);
     }
-    ledger.set_size(queue, size)?;
+    ctx.set_size(queue, size)?;
     Ok(Reply::Measured { more: !size.whole })
 }
 
@@ -53,12 +53,12 @@ const fn is_counted(size: &SizeRow, sequence: u64, target: u64) -> bool {
 }
 
 /// Updates the size for an added message.
-pub(super) fn laid(
-    ledger: &mut Ledger<'_, '_>,
+pub(super) fn message_added(
+    ctx: &mut ShardApplyContext<'_, '_>,
     (queue, sequence, target): (u64, u64, u64),
     row: &MessageRow,
 ) -> Result<(), Error> {
-    if let Some(size) = ledger.size(queue)?.filter(|size| is_counted(size, sequence, target)) {
+    if let Some(size) = ctx.size(queue)?.filter(|size| is_counted(size, sequence, target)) {
         size.messages += 1;
         size.bytes += row.frame.len() as u64;
     }
@@ -66,16 +66,16 @@ pub(super) fn laid(
 }
 
 /// Updates the size for a removed message.
-pub(super) fn gone(
-    ledger: &mut Ledger<'_, '_>,
+pub(super) fn message_removed(
+    ctx: &mut ShardApplyContext<'_, '_>,
     (queue, sequence, target): (u64, u64, u64),
     row: &MessageRow,
 ) -> Result<(), Error> {
-    if let Some(size) = ledger.size(queue)?.filter(|size| is_counted(size, sequence, target)) {
+    if let Some(size) = ctx.size(queue)?.filter(|size| is_counted(size, sequence, target)) {
         // INVARIANT SH-13: a queue's tracked size matches its stored messages.
         let less = (size.messages.checked_sub(1), size.bytes.checked_sub(row.frame.len() as u64));
         let (Some(messages), Some(bytes)) = less else {
-            return Err(Error::Torn { table: Table::Counts, invariant: "SH-13" });
+            return Err(Error::Inconsistent { table: Table::Counts, invariant: "SH-13" });
         };
         (size.messages, size.bytes) = (messages, bytes);
     }

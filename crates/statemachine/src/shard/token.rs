@@ -3,62 +3,65 @@
 use crate::codec::shard::{Append, Token, TokenRow};
 use crate::key::{Part, Range};
 use crate::limits::{TOKEN_SWEEP_LIMIT_ROWS, TOKENS_LIMIT_ROWS};
-use crate::register::Table;
-use crate::shard::ledger::Ledger;
-use crate::shard::reply::{Refusal, Reply};
+use crate::shard::apply_context::ShardApplyContext;
+use crate::shard::reply::{Reply, ShardRejection};
 use crate::shard::{Error, append, rows};
+use crate::table_ids::Table;
 
 /// Appends at most once per token. The token is stored even for an unmatched event, so that a repeat gets the same id.
-pub(super) fn append(ledger: &mut Ledger<'_, '_>, append: &Append, token: &Token) -> Result<Reply, Error> {
-    forget(ledger)?;
+pub(super) fn append(ctx: &mut ShardApplyContext<'_, '_>, append: &Append, token: &Token) -> Result<Reply, Error> {
+    sweep_expired(ctx)?;
     let Ok(mac) = token.mac.as_ref().try_into() else {
-        return Ok(Reply::Refused(Refusal::Incomplete));
+        return Ok(Reply::Refused(ShardRejection::Incomplete));
     };
     if let Ok(replaced) = token.replaces.as_ref().try_into() {
-        let row = ledger.fetch::<TokenRow>(&rows::token(token.bus, replaced))?.filter(|_| replaced != mac);
+        let row = ctx.fetch::<TokenRow>(&rows::token(token.bus, replaced))?.filter(|_| replaced != mac);
         if let Some(row) = row {
-            remove(ledger, token.bus, replaced, row.until_ms);
+            remove(ctx, token.bus, replaced, row.until_ms);
         }
     }
     let key = rows::token(token.bus, mac);
-    let row = ledger.fetch::<TokenRow>(&key)?;
+    let row = ctx.fetch::<TokenRow>(&key)?;
     if let Some(row) = &row
-        && row.until_ms > ledger.meta.time_ms
+        && row.until_ms > ctx.meta.time_ms
     {
-        let first =
-            row.event_id.as_ref().try_into().map_err(|_| Error::Torn { table: Table::Tokens, invariant: "SH-9" })?;
+        let first = row
+            .event_id
+            .as_ref()
+            .try_into()
+            .map_err(|_| Error::Inconsistent { table: Table::Tokens, invariant: "SH-9" })?;
         return Ok(if row.content == token.content { Reply::Repeated(first) } else { Reply::TokenReused });
     }
     if let Some(old) = row {
-        remove(ledger, token.bus, mac, old.until_ms);
+        remove(ctx, token.bus, mac, old.until_ms);
     }
-    if ledger.meta.tokens >= TOKENS_LIMIT_ROWS {
+    if ctx.meta.tokens >= TOKENS_LIMIT_ROWS {
         return Ok(Reply::TokensFull);
     }
-    let until_ms = ledger.meta.time_ms.saturating_add(token.kept_ms);
+    let until_ms = ctx.meta.time_ms.saturating_add(token.kept_ms);
     // INVARIANT SH-9: each token has one `TokenAges` row at its expiry time, and the meta row counts the tokens.
-    ledger.put(key, &TokenRow { event_id: token.event_id.clone(), content: token.content.clone(), until_ms });
-    ledger.mark(rows::token_age(until_ms, token.bus, mac));
-    ledger.meta.tokens += 1;
-    append::append(ledger, append)
+    ctx.put(key, &TokenRow { event_id: token.event_id.clone(), content: token.content.clone(), until_ms });
+    ctx.mark(rows::token_age(until_ms, token.bus, mac));
+    ctx.meta.tokens += 1;
+    append::append(ctx, append)
 }
 
 /// Deletes a few of the oldest expired tokens.
-fn forget(ledger: &mut Ledger<'_, '_>) -> Result<(), Error> {
-    let over = Range { to: Some(ledger.meta.time_ms.saturating_add(1)), ..Range::all(Table::TokenAges, []) };
-    for (key, _) in ledger.scan(&over, TOKEN_SWEEP_LIMIT_ROWS)? {
+fn sweep_expired(ctx: &mut ShardApplyContext<'_, '_>) -> Result<(), Error> {
+    let over = Range { to: Some(ctx.meta.time_ms.saturating_add(1)), ..Range::all(Table::TokenAges, []) };
+    for (key, _) in ctx.scan(&over, TOKEN_SWEEP_LIMIT_ROWS)? {
         let [Part::Number(until_ms), Part::Number(bus), Part::Bytes(mac)] = *key.parts.as_slice() else {
-            return Err(Error::Torn { table: Table::TokenAges, invariant: "SH-9" });
+            return Err(Error::Inconsistent { table: Table::TokenAges, invariant: "SH-9" });
         };
-        remove(ledger, bus, mac, until_ms);
+        remove(ctx, bus, mac, until_ms);
     }
     Ok(())
 }
 
-fn remove(ledger: &mut Ledger<'_, '_>, bus: u64, mac: [u8; 16], until_ms: u64) {
-    ledger.delete(rows::token(bus, mac));
-    ledger.delete(rows::token_age(until_ms, bus, mac));
-    ledger.meta.tokens = ledger.meta.tokens.saturating_sub(1);
+fn remove(ctx: &mut ShardApplyContext<'_, '_>, bus: u64, mac: [u8; 16], until_ms: u64) {
+    ctx.delete(rows::token(bus, mac));
+    ctx.delete(rows::token_age(until_ms, bus, mac));
+    ctx.meta.tokens = ctx.meta.tokens.saturating_sub(1);
 }
 
 #[cfg(test)]

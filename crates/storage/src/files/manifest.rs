@@ -8,8 +8,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use crate::error::Error;
-use crate::files::frames::{Damage, Frames, Next};
-use crate::files::{Place, failed};
+use crate::files::log_format::{NextRecord, RecordDamage, RecordReader};
+use crate::files::{FileOffset, failed};
 
 const CURRENT: &str = "CURRENT";
 /// Maximum size of the `CURRENT` file, which contains `MANIFEST-`, a number and a newline.
@@ -26,7 +26,7 @@ const DATABASE_ID: u64 = (1 << 13) + 1;
 
 /// The values read from a manifest.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Manifest {
+pub struct RocksManifest {
     /// The manifest's path.
     pub path: PathBuf,
     /// Log files with a lower number are not needed any more.
@@ -34,14 +34,14 @@ pub struct Manifest {
     /// The last sequence number stored in an SST file.
     pub last_sequence: u64,
     /// The damage in the last record, if any.
-    pub damage: Option<Damage>,
+    pub damage: Option<RecordDamage>,
 }
 
 /// Reads the manifest of the database in `folder`; `None` if there is no database yet.
 ///
 /// # Errors
 /// Fails with [`Error::Damaged`] if synced data is corrupt, or with [`Error::Open`].
-pub fn read(folder: &Path) -> Result<Option<Manifest>, Error> {
+pub fn read(folder: &Path) -> Result<Option<RocksManifest>, Error> {
     let current = folder.join(CURRENT);
     let name = match fs::metadata(&current) {
         Ok(facts) if facts.len() > CURRENT_LIMIT_BYTES => Vec::new(),
@@ -51,32 +51,32 @@ pub fn read(folder: &Path) -> Result<Option<Manifest>, Error> {
     };
     let name = str::from_utf8(&name).ok().and_then(|name| name.strip_suffix('\n'));
     let Some(name) = name.filter(|name| name.starts_with("MANIFEST-") && !name.contains('/')) else {
-        return Err(Place { file: current, position: 0 }.damaged("it does not contain a manifest name"));
+        return Err(FileOffset { file: current, position: 0 }.damaged("it does not contain a manifest name"));
     };
     let path = folder.join(name);
     let file = match File::open(&path) {
         Ok(file) => file,
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
-            return Err(Place { file: path, position: 0 }.damaged("the file is missing"));
+            return Err(FileOffset { file: path, position: 0 }.damaged("the file is missing"));
         }
         Err(error) => return Err(failed(&path)(error)),
     };
-    let mut manifest = Manifest { path, ..Manifest::default() };
-    let mut frames = Frames::new(file);
+    let mut manifest = RocksManifest { path, ..RocksManifest::default() };
+    let mut frames = RecordReader::new(file);
     let mut records = 0;
     loop {
         match frames.record().map_err(failed(&manifest.path))? {
-            Next::Record { start, .. } => {
-                take(&mut manifest, &start);
+            NextRecord::Record { start, .. } => {
+                apply_record(&mut manifest, &start);
                 records += 1;
             }
-            Next::End if records > 0 => return Ok(Some(manifest)),
-            Next::End => return Err(Place { file: manifest.path, position: 0 }.damaged("the file is empty")),
+            NextRecord::End if records > 0 => return Ok(Some(manifest)),
+            NextRecord::End => return Err(FileOffset { file: manifest.path, position: 0 }.damaged("the file is empty")),
             // Leave unknown record types to RocksDB.
-            Next::Unknown => return Ok(Some(manifest)),
-            Next::Damaged(damage) => {
+            NextRecord::Unknown => return Ok(Some(manifest)),
+            NextRecord::Damaged(damage) => {
                 if records == 0 || frames.resume().map_err(failed(&manifest.path))? {
-                    return Err(Place { file: manifest.path, position: damage.position }.damaged(damage.why));
+                    return Err(FileOffset { file: manifest.path, position: damage.position }.damaged(damage.why));
                 }
                 manifest.damage = Some(damage);
                 return Ok(Some(manifest));
@@ -86,11 +86,11 @@ pub fn read(folder: &Path) -> Result<Option<Manifest>, Error> {
 }
 
 /// Extracts the log and sequence numbers from a record. They precede all fields that this parser cannot skip.
-fn take(manifest: &mut Manifest, mut record: &[u8]) {
-    while let Some((tag, rest)) = number(record) {
+fn apply_record(manifest: &mut RocksManifest, mut record: &[u8]) {
+    while let Some((tag, rest)) = varint(record) {
         let value = match tag {
             COMPARATOR | DATABASE_ID => {
-                let Some((length, rest)) = number(rest) else { return };
+                let Some((length, rest)) = varint(rest) else { return };
                 record = usize::try_from(length).ok().and_then(|length| rest.get(length..)).unwrap_or_default();
                 continue;
             }
@@ -99,7 +99,7 @@ fn take(manifest: &mut Manifest, mut record: &[u8]) {
             | LAST_SEQUENCE
             | PREVIOUS_LOG_NUMBER
             | LEAST_LOG_NUMBER
-            | GREATEST_COLUMN_FAMILY => number(rest),
+            | GREATEST_COLUMN_FAMILY => varint(rest),
             _ => return,
         };
         let Some((value, rest)) = value else { return };
@@ -113,7 +113,7 @@ fn take(manifest: &mut Manifest, mut record: &[u8]) {
 }
 
 /// Decodes a little-endian base-128 varint.
-fn number(bytes: &[u8]) -> Option<(u64, &[u8])> {
+fn varint(bytes: &[u8]) -> Option<(u64, &[u8])> {
     let length = bytes.iter().take(10).position(|byte| byte & 0x80 == 0)? + 1;
     let value = bytes[..length].iter().rev().fold(0_u64, |value, byte| value << 7 | u64::from(byte & 0x7f));
     Some((value, &bytes[length..]))

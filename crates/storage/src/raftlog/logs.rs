@@ -7,58 +7,58 @@ use std::sync::{Arc, OnceLock};
 
 use bascule_model::ambient::{Clock, Spawn, TaskKind};
 use bascule_model::uid::GroupId;
-use bascule_statemachine::ports::log::{Log, LogError, Record, State, Synced};
+use bascule_statemachine::ports::log::{Log, LogError, Record, State, SyncCallback};
 use bytes::Bytes;
 use opentelemetry::metrics::Meter;
 use parking_lot::{Mutex, RwLock};
 
+use crate::encryption::StorageCipher;
 use crate::error::Error;
 use crate::limits::SYNC_QUEUE_JOBS;
-use crate::marker::{self, Mark, Marker, SlotFile};
+use crate::marker::{self, Marker, SlotFile, SyncMark};
 use crate::raftlog::layout::{self, COMMITTED, ENTRY, PURGED, VOTE};
-use crate::raftlog::state::{broken, held, is_empty, lacks, place, read_state};
-use crate::raftlog::sync::{Job, Poison, Queue, Worker, poisoned};
-use crate::raftlog::{Change, Disk, DiskError};
-use crate::record::{self, BODY_SEALED, Fault};
-use crate::seal::Seal;
-use crate::stamp::Stamp;
+use crate::raftlog::state::{binding, current_mark, disk_error, find_loss, is_empty, read_state};
+use crate::raftlog::sync::{Poison, SyncJob, SyncQueue, SyncWorker, poisoned};
+use crate::raftlog::{Disk, DiskError, DiskOp};
+use crate::record::{self, BODY_ENCRYPTED, RecordError};
+use crate::stamp::OwnerStamp;
 
 /// When writes are acknowledged.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum Sync {
+pub enum SyncMode {
     /// After the sync thread has synced the disk.
     #[default]
     Real,
     /// After a sync on the calling thread. Keeps simulations independent of thread scheduling.
-    InStep,
+    Inline,
     /// Without a sync. This is an injected fault that tests must detect.
     #[cfg(feature = "planted-faults")]
     Skipped,
 }
 
 /// Options for opening the logs.
-pub struct Options {
+pub struct LogOptions {
     /// The log database.
     pub disk: Arc<dyn Disk>,
     /// The marker file; [`crate::marker::MarkerFile`] in production.
     pub marker: Box<dyn SlotFile>,
     /// Encrypts records that are not marked `clear`.
-    pub seal: Arc<dyn Seal>,
+    pub cipher: Arc<dyn StorageCipher>,
     /// The clock that schedules marker syncs.
     pub clock: Arc<dyn Clock>,
     /// The owner stamp to write to the marker, if any.
-    pub stamp: Option<Stamp>,
+    pub stamp: Option<OwnerStamp>,
     /// If the log is behind the marker, lower the marker instead of failing.
     pub accept_loss: bool,
     /// Whether acknowledgements wait for the disk.
-    pub sync: Sync,
+    pub sync: SyncMode,
     /// The meter for `bascule_disk_fsync_duration_seconds`.
     pub meter: Option<Meter>,
 }
 
 /// A group's cached log state. Its lock also orders the group's submissions.
 #[derive(Default)]
-struct Tail {
+struct LogTail {
     last: Option<u64>,
     votes: u64,
     lowered: u64,
@@ -67,12 +67,12 @@ struct Tail {
 /// The Raft logs of all groups. Dropping this value waits until pending writes and the marker are synced.
 pub struct Logs {
     disk: Arc<dyn Disk>,
-    seal: Arc<dyn Seal>,
+    cipher: Arc<dyn StorageCipher>,
     clock: Arc<dyn Clock>,
     marker: Arc<Mutex<Marker>>,
     poison: Poison,
-    tails: RwLock<BTreeMap<GroupId, Arc<Mutex<Tail>>>>,
-    queue: Option<Queue>,
+    tails: RwLock<BTreeMap<GroupId, Arc<Mutex<LogTail>>>>,
+    queue: Option<SyncQueue>,
     ended: Mutex<Receiver<()>>,
 }
 
@@ -81,8 +81,8 @@ impl Logs {
     ///
     /// # Errors
     /// Fails if the logs or marker are unreadable or inconsistent, without changing them.
-    pub fn open(options: Options, spawn: &dyn Spawn) -> Result<Self, Error> {
-        let Options { disk, marker, seal, clock, stamp, accept_loss, sync, meter } = options;
+    pub fn open(options: LogOptions, spawn: &dyn Spawn) -> Result<Self, Error> {
+        let LogOptions { disk, marker, cipher, clock, stamp, accept_loss, sync, meter } = options;
         let mut marker = open_marker(&*disk, marker, &*clock, accept_loss)?;
         if let Some(stamp) = stamp {
             // Writing the log database's stamp has already synced all earlier writes.
@@ -92,7 +92,7 @@ impl Logs {
         let (queue, jobs) = sync_channel(SYNC_QUEUE_JOBS);
         let (end, ended) = sync_channel(1);
         let poison: Poison = Arc::new(OnceLock::new());
-        let worker = Worker {
+        let worker = SyncWorker {
             disk: Arc::clone(&disk),
             marker: Arc::clone(&marker),
             queue: jobs,
@@ -107,14 +107,14 @@ impl Logs {
             }),
             ended: end,
         };
-        let queue = if sync == Sync::InStep {
-            Queue::InStep(Mutex::new(worker))
+        let queue = if sync == SyncMode::Inline {
+            SyncQueue::Inline(Mutex::new(worker))
         } else {
             spawn.block(TaskKind::Sync, Box::new(move || worker.run()));
-            Queue::Thread(queue)
+            SyncQueue::Thread(queue)
         };
         let tails = RwLock::default();
-        Ok(Self { disk, seal, clock, marker, poison, tails, queue: Some(queue), ended: Mutex::new(ended) })
+        Ok(Self { disk, cipher, clock, marker, poison, tails, queue: Some(queue), ended: Mutex::new(ended) })
     }
 
     /// Returns the error of the first failed write or sync. No writes are accepted after such a failure.
@@ -136,14 +136,14 @@ impl Logs {
     }
 
     /// Writes a batch. A failure poisons the logs, because the state of the write-ahead log is then unknown.
-    fn write(&self, group: GroupId, changes: Vec<Change>) -> Result<(), LogError> {
+    fn write(&self, group: GroupId, changes: Vec<DiskOp>) -> Result<(), LogError> {
         self.disk.write(changes).map_err(|error| {
             let _ = self.poison.set(error.to_string());
-            broken(group)(error)
+            disk_error(group)(error)
         })
     }
 
-    fn tail(&self, group: GroupId) -> Result<Arc<Mutex<Tail>>, LogError> {
+    fn tail(&self, group: GroupId) -> Result<Arc<Mutex<LogTail>>, LogError> {
         if let Some(tail) = self.tails.read().get(&group) {
             return Ok(Arc::clone(tail));
         }
@@ -152,7 +152,7 @@ impl Logs {
             return Ok(Arc::clone(tail));
         }
         let state = read_state(&*self.disk, group)?;
-        let tail = Tail {
+        let tail = LogTail {
             last: state.last.as_ref().or(state.purged.as_ref()).map(|(index, _)| *index),
             votes: state.vote.map_or(0, |(number, _)| number),
             lowered: 0,
@@ -160,8 +160,8 @@ impl Logs {
         Ok(Arc::clone(tails.entry(group).or_insert_with(|| Arc::new(Mutex::new(tail)))))
     }
 
-    fn submit(&self, group: GroupId, lowered: u64, mark: Mark, synced: Synced) -> Result<(), LogError> {
-        let job = Job { group, lowered, mark, synced: Some(synced), poison: Arc::clone(&self.poison) };
+    fn submit(&self, group: GroupId, lowered: u64, mark: SyncMark, synced: SyncCallback) -> Result<(), LogError> {
+        let job = SyncJob { group, lowered, mark, synced: Some(synced), poison: Arc::clone(&self.poison) };
         let Some(queue) = &self.queue else {
             return Err(poisoned(&self.poison));
         };
@@ -174,29 +174,29 @@ impl Logs {
 
     fn encode(&self, group: GroupId, record: &Record) -> Result<(Vec<u8>, Vec<u8>), LogError> {
         let key = layout::key(group, ENTRY, record.index);
-        let place = place(&key);
+        let context = binding(&key);
         let id = record::field(&record.id);
         let value = if record.clear {
-            record::write(&place, 0, &[&id, &record.payload])
+            record::write(&context, 0, &[&id, &record.payload])
         } else {
-            let sealed = self.seal.seal(&place, &record.payload);
-            let sealed = sealed.map_err(|error| LogError::Disk { group, why: error.to_string() })?;
-            record::write(&place, BODY_SEALED, &[&id, &sealed])
+            let encrypted = self.cipher.encrypt(&context, &record.payload);
+            let encrypted = encrypted.map_err(|error| LogError::Disk { group, why: error.to_string() })?;
+            record::write(&context, BODY_ENCRYPTED, &[&id, &encrypted])
         };
         Ok((key, value))
     }
 
     fn decode(&self, group: GroupId, index: u64, key: &[u8], value: &[u8]) -> Result<Record, LogError> {
         let damaged = |why: String| LogError::Damaged { group, index, why };
-        let fault = |fault: Fault| damaged(fault.to_string());
-        let place = place(key);
-        let (flags, body) = record::read(&place, value).map_err(fault)?;
+        let fault = |fault: RecordError| damaged(fault.to_string());
+        let context = binding(key);
+        let (flags, body) = record::read(&context, value).map_err(fault)?;
         let (id, payload) = record::take_field(body).map_err(fault)?;
-        let clear = flags & BODY_SEALED == 0;
+        let clear = flags & BODY_ENCRYPTED == 0;
         let payload = if clear {
             Bytes::copy_from_slice(payload)
         } else {
-            Bytes::from(self.seal.open(&place, payload).map_err(|error| damaged(error.to_string()))?)
+            Bytes::from(self.cipher.decrypt(&context, payload).map_err(|error| damaged(error.to_string()))?)
         };
         Ok(Record { index, id: Bytes::copy_from_slice(id), payload, clear })
     }
@@ -236,7 +236,7 @@ impl Log for Logs {
             }
             fault.is_none()
         };
-        self.disk.scan(&first, &end, &mut visit).map_err(broken(group))?;
+        self.disk.scan(&first, &end, &mut visit).map_err(disk_error(group))?;
         if let Some(fault) = fault {
             return Err(fault);
         }
@@ -247,7 +247,7 @@ impl Log for Logs {
         Ok(records)
     }
 
-    fn append(&self, group: GroupId, records: Vec<Record>, synced: Synced) -> Result<(), LogError> {
+    fn append(&self, group: GroupId, records: Vec<Record>, synced: SyncCallback) -> Result<(), LogError> {
         let tail = self.tail(group)?;
         let mut tail = tail.lock();
         self.healthy()?;
@@ -259,33 +259,33 @@ impl Log for Logs {
                 return Err(LogError::Damaged { group, index: record.index, why });
             }
             let (key, value) = self.encode(group, record)?;
-            changes.push(Change::Put(key, value));
+            changes.push(DiskOp::Put(key, value));
             last = Some(record.index);
         }
-        let mark = Mark { vote: None, last: records.last().map(|record| (record.index, record.id.clone())) };
+        let mark = SyncMark { vote: None, last: records.last().map(|record| (record.index, record.id.clone())) };
         self.write(group, changes)?;
         tail.last = last;
         self.submit(group, tail.lowered, mark, synced)
     }
 
-    fn save_vote(&self, group: GroupId, vote: Bytes, synced: Synced) -> Result<(), LogError> {
+    fn save_vote(&self, group: GroupId, vote: Bytes, synced: SyncCallback) -> Result<(), LogError> {
         let tail = self.tail(group)?;
         let mut tail = tail.lock();
         self.healthy()?;
         let number = tail.votes + 1;
         let key = layout::key(group, VOTE, 0);
-        let value = record::write(&place(&key), 0, &[&number.to_be_bytes(), &vote]);
-        self.write(group, vec![Change::Put(key, value)])?;
+        let value = record::write(&binding(&key), 0, &[&number.to_be_bytes(), &vote]);
+        self.write(group, vec![DiskOp::Put(key, value)])?;
         tail.votes = number;
-        self.submit(group, tail.lowered, Mark { vote: Some((number, vote)), last: None }, synced)
+        self.submit(group, tail.lowered, SyncMark { vote: Some((number, vote)), last: None }, synced)
     }
 
     fn save_committed(&self, group: GroupId, committed: Option<Bytes>) -> Result<(), LogError> {
         self.healthy()?;
         let key = layout::key(group, COMMITTED, 0);
         let change = match committed {
-            Some(id) => Change::Put(key.clone(), record::write(&place(&key), 0, &[&id])),
-            None => Change::Delete(key),
+            Some(id) => DiskOp::Put(key.clone(), record::write(&binding(&key), 0, &[&id])),
+            None => DiskOp::Delete(key),
         };
         self.write(group, vec![change])
     }
@@ -306,7 +306,7 @@ impl Log for Logs {
             let _ = self.poison.set(error.to_string());
             LogError::Disk { group, why: error.to_string() }
         })?;
-        let range = Change::DeleteRange(layout::key(group, ENTRY, from), layout::entries_end(group));
+        let range = DiskOp::DeleteRange(layout::key(group, ENTRY, from), layout::entries_end(group));
         self.write(group, vec![range])?;
         tail.last = if tail.last.is_some_and(|end| end >= from) { last.map(|(index, _)| index) } else { tail.last };
         Ok(())
@@ -317,10 +317,10 @@ impl Log for Logs {
         let mut tail = tail.lock();
         self.healthy()?;
         let key = layout::key(group, PURGED, 0);
-        let value = record::write(&place(&key), 0, &[&through.to_be_bytes(), &id]);
+        let value = record::write(&binding(&key), 0, &[&through.to_be_bytes(), &id]);
         let end = through.checked_add(1).map_or_else(|| layout::entries_end(group), |to| layout::key(group, ENTRY, to));
-        let range = Change::DeleteRange(layout::key(group, ENTRY, 0), end);
-        self.write(group, vec![Change::Put(key, value), range])?;
+        let range = DiskOp::DeleteRange(layout::key(group, ENTRY, 0), end);
+        self.write(group, vec![DiskOp::Put(key, value), range])?;
         tail.last = tail.last.max(Some(through));
         Ok(())
     }
@@ -345,7 +345,7 @@ fn open_marker(
         }
         return Marker::create(file, BTreeMap::new(), now);
     };
-    match lacks(disk, &contents.marks)? {
+    match find_loss(disk, &contents.marks)? {
         None => match Marker::open(file, now)? {
             Ok(marker) => return Ok(marker),
             Err(gone) => file = gone,
@@ -353,6 +353,6 @@ fn open_marker(
         Some(loss) if !accept_loss => return Err(loss),
         Some(loss) => tracing::warn!(%loss, "starting despite data loss because of --accept-loss"),
     }
-    let marks = contents.marks.keys().map(|group| Ok((*group, held(disk, *group)?)));
+    let marks = contents.marks.keys().map(|group| Ok((*group, current_mark(disk, *group)?)));
     Marker::create(file, marks.collect::<Result<_, Error>>()?, now)
 }

@@ -6,22 +6,22 @@
 
 mod layout;
 mod logs;
+pub mod power_loss;
 pub mod rocks;
 pub mod simulated;
 pub(crate) mod state;
 mod sync;
 #[cfg(test)]
 mod tests;
-pub mod wreck;
 
 use bytes::Bytes;
 
 pub use layout::generation_key;
-pub use logs::{Logs, Options, Sync};
+pub use logs::{LogOptions, Logs, SyncMode};
 
 /// One write operation on a [`Disk`].
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Change {
+pub enum DiskOp {
     /// Puts a value at a key.
     Put(Vec<u8>, Vec<u8>),
     /// Deletes a key.
@@ -41,7 +41,7 @@ pub trait Disk: Send + std::marker::Sync {
     ///
     /// # Errors
     /// Fails on a disk error.
-    fn write(&self, changes: Vec<Change>) -> Result<(), DiskError>;
+    fn write(&self, changes: Vec<DiskOp>) -> Result<(), DiskError>;
 
     /// Returns the last written sequence number, or 0 if the implementation has no sequence numbers.
     fn written(&self) -> u64 {

@@ -8,22 +8,22 @@ use bytes::Bytes;
 use rocksdb::properties::{CUR_SIZE_ALL_MEM_TABLES, PropName, TOTAL_SST_FILES_SIZE};
 use rocksdb::{DB, DBCompressionType, DBRecoveryMode, IteratorMode, Options, ReadOptions, WriteBatch};
 
-use crate::damage::{Witness, unopened};
+use crate::damage::{DamageTracker, open_error};
 use crate::error::Error;
-use crate::files::journal;
+use crate::files::wal;
 use crate::limits::{LOG_MEMTABLE_BYTES, LOG_MEMTABLES_COUNT, LOG_WAL_BYTES};
-use crate::raftlog::{Change, Disk, DiskError};
+use crate::raftlog::{Disk, DiskError, DiskOp};
 
 /// A RocksDB with one column family and a write-ahead log that only [`Disk::sync`] syncs.
-pub struct Rocks {
+pub struct RocksDisk {
     db: DB,
-    damage: Witness,
+    damage: DamageTracker,
     /// The last sequence number known to be synced.
     synced: AtomicU64,
     sync_failed: OnceLock<String>,
 }
 
-impl Rocks {
+impl RocksDisk {
     /// Opens or creates the database in `folder`.
     ///
     /// After a power failure, unsynced writes may be torn, zeroed or missing, and that must not prevent a start. The
@@ -39,25 +39,25 @@ impl Rocks {
     /// Opens the database in `folder` read-only, without modifying any file.
     ///
     /// # Errors
-    /// Fails like [`Rocks::open`].
-    pub fn open_to_read(folder: &Path) -> Result<Self, Error> {
+    /// Fails like [`RocksDisk::open`].
+    pub fn open_read_only(folder: &Path) -> Result<Self, Error> {
         // Name the column family; otherwise RocksDB may choose a read-only mode that cannot iterate.
         Self::with(DB::open_cf_for_read_only(&options(), folder, ["default"], false))
     }
 
     fn with(opened: Result<DB, rocksdb::Error>) -> Result<Self, Error> {
-        let db = opened.map_err(unopened("log database"))?;
-        Ok(Self { db, damage: Witness::default(), synced: AtomicU64::new(0), sync_failed: OnceLock::new() })
+        let db = opened.map_err(open_error("log database"))?;
+        Ok(Self { db, damage: DamageTracker::default(), synced: AtomicU64::new(0), sync_failed: OnceLock::new() })
     }
 
     /// Returns the tracker that records the first corruption error.
     #[must_use]
-    pub const fn damage(&self) -> &Witness {
+    pub const fn damage(&self) -> &DamageTracker {
         &self.damage
     }
 
     fn failed(&self) -> impl Fn(rocksdb::Error) -> DiskError {
-        move |error| DiskError(self.damage.words(error))
+        move |error| DiskError(self.damage.describe(error))
     }
 }
 
@@ -78,15 +78,15 @@ fn options() -> Options {
     options
 }
 
-impl Disk for Rocks {
-    fn write(&self, changes: Vec<Change>) -> Result<(), DiskError> {
+impl Disk for RocksDisk {
+    fn write(&self, changes: Vec<DiskOp>) -> Result<(), DiskError> {
         let mut batch = WriteBatch::default();
-        batch.put_log_data(journal::note(self.synced.load(Ordering::Acquire)));
+        batch.put_log_data(wal::note(self.synced.load(Ordering::Acquire)));
         for change in changes {
             match change {
-                Change::Put(key, value) => batch.put(key, value),
-                Change::Delete(key) => batch.delete(key),
-                Change::DeleteRange(from, to) => batch.delete_range(from, to),
+                DiskOp::Put(key, value) => batch.put(key, value),
+                DiskOp::Delete(key) => batch.delete(key),
+                DiskOp::DeleteRange(from, to) => batch.delete_range(from, to),
             }
         }
         self.db.write(batch).map_err(self.failed())

@@ -9,33 +9,33 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 
 use crate::marker::SlotFile;
-use crate::raftlog::{Change, Disk, DiskError, wreck};
+use crate::raftlog::{Disk, DiskError, DiskOp, power_loss};
 
-type Rows = BTreeMap<Vec<u8>, Vec<u8>>;
+type KeyValues = BTreeMap<Vec<u8>, Vec<u8>>;
 
 #[derive(Debug, Default)]
-struct State {
-    synced: Rows,
-    now: Rows,
-    unsynced: Vec<Vec<Change>>,
+struct SimulatedDiskState {
+    synced: KeyValues,
+    now: KeyValues,
+    unsynced: Vec<Vec<DiskOp>>,
     fail_sync: bool,
 }
 
 /// A [`Disk`] whose power can be cut. Clones share it.
 #[derive(Debug, Clone, Default)]
-pub struct Simulated {
-    state: Arc<Mutex<State>>,
+pub struct SimulatedDisk {
+    state: Arc<Mutex<SimulatedDiskState>>,
 }
 
-impl Simulated {
+impl SimulatedDisk {
     /// Simulates a power failure that randomly tears, truncates or zeroes unsynced writes, and returns the surviving
     /// disk.
     ///
     /// # Errors
-    /// Fails like [`wreck::survivors`].
-    pub fn cut_by_chance(&self, below: &mut dyn FnMut(u64) -> u64) -> io::Result<Self> {
+    /// Fails like [`power_loss::survivors`].
+    pub fn cut_randomly(&self, below: &mut dyn FnMut(u64) -> u64) -> io::Result<Self> {
         let lengths: Vec<usize> = self.state.lock().unsynced.iter().map(|batch| length(batch)).collect();
-        Ok(self.cut(wreck::survivors(&lengths, below, &mut |_| ())?))
+        Ok(self.cut(power_loss::survivors(&lengths, below, &mut |_| ())?))
     }
 
     /// Simulates a power failure in which only the first `kept` unsynced batches survive. On a real disk, a torn batch
@@ -47,7 +47,13 @@ impl Simulated {
         for batch in state.unsynced.iter().take(kept) {
             apply(&mut left, batch);
         }
-        Self { state: Arc::new(Mutex::new(State { synced: left.clone(), now: left, ..State::default() })) }
+        Self {
+            state: Arc::new(Mutex::new(SimulatedDiskState {
+                synced: left.clone(),
+                now: left,
+                ..SimulatedDiskState::default()
+            })),
+        }
     }
 
     /// Returns the number of unsynced batches.
@@ -64,27 +70,27 @@ impl Simulated {
 
 /// Returns the approximate size of a batch in a write-ahead log.
 #[must_use]
-pub fn length(batch: &[Change]) -> usize {
+pub fn length(batch: &[DiskOp]) -> usize {
     let lengths = batch.iter().map(|change| match change {
-        Change::Put(key, value) => key.len() + value.len(),
-        Change::Delete(key) => key.len(),
-        Change::DeleteRange(from, to) => from.len() + to.len(),
+        DiskOp::Put(key, value) => key.len() + value.len(),
+        DiskOp::Delete(key) => key.len(),
+        DiskOp::DeleteRange(from, to) => from.len() + to.len(),
     });
     lengths.sum()
 }
 
-fn apply(rows: &mut Rows, batch: &[Change]) {
+fn apply(rows: &mut KeyValues, batch: &[DiskOp]) {
     for change in batch {
         match change {
-            Change::Put(key, value) => drop(rows.insert(key.clone(), value.clone())),
-            Change::Delete(key) => drop(rows.remove(key)),
-            Change::DeleteRange(from, to) => rows.retain(|key, _| key < from || key >= to),
+            DiskOp::Put(key, value) => drop(rows.insert(key.clone(), value.clone())),
+            DiskOp::Delete(key) => drop(rows.remove(key)),
+            DiskOp::DeleteRange(from, to) => rows.retain(|key, _| key < from || key >= to),
         }
     }
 }
 
-impl Disk for Simulated {
-    fn write(&self, changes: Vec<Change>) -> Result<(), DiskError> {
+impl Disk for SimulatedDisk {
+    fn write(&self, changes: Vec<DiskOp>) -> Result<(), DiskError> {
         let mut state = self.state.lock();
         apply(&mut state.now, &changes);
         state.unsynced.push(changes);
@@ -130,7 +136,7 @@ impl Disk for Simulated {
 }
 
 #[derive(Debug, Default)]
-struct Slots {
+struct MarkerSlots {
     synced: Option<Vec<u8>>,
     now: Option<Vec<u8>>,
 }
@@ -138,7 +144,7 @@ struct Slots {
 /// A marker file whose power can be cut. Clones share it.
 #[derive(Debug, Clone, Default)]
 pub struct SimulatedMarker {
-    slots: Arc<Mutex<Slots>>,
+    slots: Arc<Mutex<MarkerSlots>>,
 }
 
 impl SimulatedMarker {
@@ -147,7 +153,7 @@ impl SimulatedMarker {
     pub fn cut(&self, written: bool) -> Self {
         let slots = self.slots.lock();
         let left = if written { slots.now.clone() } else { slots.synced.clone() };
-        Self { slots: Arc::new(Mutex::new(Slots { synced: left.clone(), now: left })) }
+        Self { slots: Arc::new(Mutex::new(MarkerSlots { synced: left.clone(), now: left })) }
     }
 }
 
@@ -157,7 +163,7 @@ impl SlotFile for SimulatedMarker {
     }
 
     fn create(&mut self, bytes: &[u8]) -> io::Result<()> {
-        *self.slots.lock() = Slots { synced: Some(bytes.to_vec()), now: Some(bytes.to_vec()) };
+        *self.slots.lock() = MarkerSlots { synced: Some(bytes.to_vec()), now: Some(bytes.to_vec()) };
         Ok(())
     }
 

@@ -6,62 +6,62 @@ use bascule_model::uid::GroupId;
 use bascule_statemachine::ports::log::LogError;
 use bytes::Bytes;
 
+use crate::encryption::StorageCipher;
 use crate::error::Error;
-use crate::marker::Mark;
+use crate::marker::SyncMark;
 use crate::raftlog::layout::{self, COMMITTED, ENTRY, PURGED, VOTE};
 use crate::raftlog::{Disk, DiskError};
-use crate::record::{self, BODY_SEALED, Fault};
-use crate::seal::Seal;
+use crate::record::{self, BODY_ENCRYPTED, RecordError};
 
 /// Returns the context that a record's checksum and encryption are bound to. Table rows use a different prefix.
-pub(super) fn place(key: &[u8]) -> Vec<u8> {
+pub(super) fn binding(key: &[u8]) -> Vec<u8> {
     [b"log\x01", key].concat()
 }
 
-pub(super) fn broken(group: GroupId) -> impl Fn(DiskError) -> LogError {
+pub(super) fn disk_error(group: GroupId) -> impl Fn(DiskError) -> LogError {
     move |error| LogError::Disk { group, why: error.to_string() }
 }
 
-type Half = Option<(u64, Bytes)>;
+type NumberedBytes = Option<(u64, Bytes)>;
 
-pub(super) struct Raw {
-    pub(super) vote: Half,
-    pub(super) purged: Half,
-    pub(super) last: Half,
+pub(super) struct RawLogState {
+    pub(super) vote: NumberedBytes,
+    pub(super) purged: NumberedBytes,
+    pub(super) last: NumberedBytes,
     pub(super) committed: Option<Bytes>,
 }
 
-pub(super) fn read_state(disk: &dyn Disk, group: GroupId) -> Result<Raw, LogError> {
+pub(super) fn read_state(disk: &dyn Disk, group: GroupId) -> Result<RawLogState, LogError> {
     let body = |kind: u8| -> Result<Option<Bytes>, LogError> {
         let key = layout::key(group, kind, 0);
-        let Some(value) = disk.get(&key).map_err(broken(group))? else {
+        let Some(value) = disk.get(&key).map_err(disk_error(group))? else {
             return Ok(None);
         };
-        let (_, body) = record::read(&place(&key), &value).map_err(|fault| damaged(group, 0, fault))?;
+        let (_, body) = record::read(&binding(&key), &value).map_err(|fault| damaged(group, 0, fault))?;
         Ok(Some(Bytes::copy_from_slice(body)))
     };
-    let half = |kind: u8| -> Result<Half, LogError> {
+    let half = |kind: u8| -> Result<NumberedBytes, LogError> {
         let Some(body) = body(kind)? else {
             return Ok(None);
         };
-        let (number, _) = body.split_first_chunk::<8>().ok_or_else(|| damaged(group, 0, Fault::Short))?;
+        let (number, _) = body.split_first_chunk::<8>().ok_or_else(|| damaged(group, 0, RecordError::Short))?;
         Ok(Some((u64::from_be_bytes(*number), body.slice(8..))))
     };
-    let entries = disk.last(&layout::key(group, ENTRY, 0), &layout::entries_end(group)).map_err(broken(group))?;
+    let entries = disk.last(&layout::key(group, ENTRY, 0), &layout::entries_end(group)).map_err(disk_error(group))?;
     let last = entries.map(|(key, value)| id_of(group, &key, &value)).transpose()?;
-    Ok(Raw { vote: half(VOTE)?, purged: half(PURGED)?, last, committed: body(COMMITTED)? })
+    Ok(RawLogState { vote: half(VOTE)?, purged: half(PURGED)?, last, committed: body(COMMITTED)? })
 }
 
 /// Returns an entry's index and id without decrypting its payload.
 fn id_of(group: GroupId, key: &[u8], value: &[u8]) -> Result<(u64, Bytes), LogError> {
     let index = layout::parse(key).map_or(0, |(_, _, index)| index);
-    let fault = |fault: Fault| damaged(group, index, fault);
-    let (_, body) = record::read(&place(key), value).map_err(fault)?;
+    let fault = |fault: RecordError| damaged(group, index, fault);
+    let (_, body) = record::read(&binding(key), value).map_err(fault)?;
     let (id, _) = record::take_field(body).map_err(fault)?;
     Ok((index, Bytes::copy_from_slice(id)))
 }
 
-fn damaged(group: GroupId, index: u64, fault: Fault) -> LogError {
+fn damaged(group: GroupId, index: u64, fault: RecordError) -> LogError {
     LogError::Damaged { group, index, why: fault.to_string() }
 }
 
@@ -73,18 +73,18 @@ pub(crate) fn is_empty(disk: &dyn Disk) -> Result<bool, Error> {
 }
 
 /// Returns whether the first encrypted entry, if any, can be decrypted.
-pub(crate) fn opens(disk: &dyn Disk, seal: &dyn Seal) -> Result<bool, Error> {
+pub(crate) fn can_decrypt(disk: &dyn Disk, cipher: &dyn StorageCipher) -> Result<bool, Error> {
     let mut is_opened = true;
     let mut visit = |key: &[u8], value: &[u8]| {
-        let place = place(key);
+        let context = binding(key);
         // Skip damaged records; normal reads report them.
-        let (Some((_, ENTRY, _)), Ok((flags, body))) = (layout::parse(key), record::read(&place, value)) else {
+        let (Some((_, ENTRY, _)), Ok((flags, body))) = (layout::parse(key), record::read(&context, value)) else {
             return true;
         };
-        if flags & BODY_SEALED == 0 {
+        if flags & BODY_ENCRYPTED == 0 {
             return true;
         }
-        is_opened = record::take_field(body).is_ok_and(|(_, payload)| seal.open(&place, payload).is_ok());
+        is_opened = record::take_field(body).is_ok_and(|(_, payload)| cipher.decrypt(&context, payload).is_ok());
         false
     };
     let scanned = disk.scan(&[], &[u8::MAX], &mut visit);
@@ -93,13 +93,13 @@ pub(crate) fn opens(disk: &dyn Disk, seal: &dyn Seal) -> Result<bool, Error> {
 }
 
 /// Returns the mark that matches the current contents of a group's log.
-pub(crate) fn held(disk: &dyn Disk, group: GroupId) -> Result<Mark, Error> {
+pub(crate) fn current_mark(disk: &dyn Disk, group: GroupId) -> Result<SyncMark, Error> {
     let raw = read_state(disk, group)?;
-    Ok(Mark { vote: raw.vote, last: raw.last.or(raw.purged) })
+    Ok(SyncMark { vote: raw.vote, last: raw.last.or(raw.purged) })
 }
 
 /// Returns the first loss found when comparing the logs with `marks`.
-pub(crate) fn lacks(disk: &dyn Disk, marks: &BTreeMap<GroupId, Mark>) -> Result<Option<Error>, Error> {
+pub(crate) fn find_loss(disk: &dyn Disk, marks: &BTreeMap<GroupId, SyncMark>) -> Result<Option<Error>, Error> {
     for (&group, mark) in marks {
         let raw = read_state(disk, group)?;
         if let Err(loss) = compare(disk, group, mark, &raw) {
@@ -110,10 +110,10 @@ pub(crate) fn lacks(disk: &dyn Disk, marks: &BTreeMap<GroupId, Mark>) -> Result<
 }
 
 /// Checks that a log contains everything in its mark. It may contain more, because the marker lags by up to a second.
-fn compare(disk: &dyn Disk, group: GroupId, mark: &Mark, raw: &Raw) -> Result<(), Error> {
-    let at = |half: &Half| half.as_ref().map(|(index, _)| *index);
+fn compare(disk: &dyn Disk, group: GroupId, mark: &SyncMark, raw: &RawLogState) -> Result<(), Error> {
+    let at = |half: &NumberedBytes| half.as_ref().map(|(index, _)| *index);
     if at(&raw.vote) < at(&mark.vote) || (at(&raw.vote) == at(&mark.vote) && raw.vote != mark.vote) {
-        return Err(Error::NotAsSynced { group, what: "vote" });
+        return Err(Error::MarkerMismatch { group, what: "vote" });
     }
     let Some((marker, id)) = &mark.last else {
         return Ok(());
@@ -127,7 +127,7 @@ fn compare(disk: &dyn Disk, group: GroupId, mark: &Mark, raw: &Raw) -> Result<()
         let value = disk.get(&key).map_err(|error| LogError::Disk { group, why: error.to_string() })?;
         let held = value.map(|value| id_of(group, &key, &value)).transpose()?;
         if held.is_none_or(|(_, held)| held != *id) {
-            return Err(Error::NotAsSynced { group, what: "last record" });
+            return Err(Error::MarkerMismatch { group, what: "last record" });
         }
     }
     Ok(())
@@ -135,7 +135,12 @@ fn compare(disk: &dyn Disk, group: GroupId, mark: &Mark, raw: &Raw) -> Result<()
 
 /// Checks that the applied index lies between the log's purge point and its end. With `may_know_more`, it may exceed
 /// the end, because a replica can apply entries that only its peers have synced.
-pub(crate) fn reaches(disk: &dyn Disk, group: GroupId, applied: Option<u64>, may_know_more: bool) -> Result<(), Error> {
+pub(crate) fn check_applied(
+    disk: &dyn Disk,
+    group: GroupId,
+    applied: Option<u64>,
+    may_know_more: bool,
+) -> Result<(), Error> {
     let raw = read_state(disk, group)?;
     let purged = raw.purged.map(|(index, _)| index);
     let end = raw.last.map(|(index, _)| index).max(purged);
@@ -151,7 +156,7 @@ pub(crate) fn reaches(disk: &dyn Disk, group: GroupId, applied: Option<u64>, may
 }
 
 /// Checks that the log has no gaps. Reads the whole log.
-pub(crate) fn is_unbroken(disk: &dyn Disk, group: GroupId) -> Result<(), Error> {
+pub(crate) fn check_contiguous(disk: &dyn Disk, group: GroupId) -> Result<(), Error> {
     let mut next = read_state(disk, group)?.purged.map_or(0, |(index, _)| index + 1);
     let mut missing = None;
     let mut visit = |key: &[u8], _: &[u8]| {
@@ -160,7 +165,7 @@ pub(crate) fn is_unbroken(disk: &dyn Disk, group: GroupId) -> Result<(), Error> 
         next = index + 1;
         missing.is_none()
     };
-    disk.scan(&layout::key(group, ENTRY, 0), &layout::entries_end(group), &mut visit).map_err(broken(group))?;
+    disk.scan(&layout::key(group, ENTRY, 0), &layout::entries_end(group), &mut visit).map_err(disk_error(group))?;
     match missing {
         None => Ok(()),
         Some(index) => {

@@ -7,13 +7,13 @@ use std::time::Duration;
 
 use bascule_model::ambient::Clock;
 use bascule_model::uid::GroupId;
-use bascule_statemachine::ports::log::{LogError, Synced};
+use bascule_statemachine::ports::log::{LogError, SyncCallback};
 use opentelemetry::metrics::Histogram;
 use parking_lot::Mutex;
 
 use crate::limits::{SYNC_ROUND_JOBS, SYNC_WAIT_MS};
-use crate::marker::{Mark, Marker};
-use crate::raftlog::{Disk, Sync};
+use crate::marker::{Marker, SyncMark};
+use crate::raftlog::{Disk, SyncMode};
 
 /// The first write or sync error, after which the logs reject all operations.
 pub(super) type Poison = Arc<OnceLock<String>>;
@@ -23,23 +23,23 @@ pub(super) fn poisoned(poison: &Poison) -> LogError {
 }
 
 /// A write that is waiting for a sync. If dropped unacknowledged, it reports an error to its callback.
-pub(super) struct Job {
+pub(super) struct SyncJob {
     pub(super) group: GroupId,
     pub(super) lowered: u64,
-    pub(super) mark: Mark,
-    pub(super) synced: Option<Synced>,
+    pub(super) mark: SyncMark,
+    pub(super) synced: Option<SyncCallback>,
     pub(super) poison: Poison,
 }
 
-impl Job {
-    fn answer(mut self, result: Result<(), LogError>) {
+impl SyncJob {
+    fn complete(mut self, result: Result<(), LogError>) {
         if let Some(synced) = self.synced.take() {
             synced(result);
         }
     }
 }
 
-impl Drop for Job {
+impl Drop for SyncJob {
     fn drop(&mut self) {
         if let Some(synced) = self.synced.take() {
             synced(Err(poisoned(&self.poison)));
@@ -48,20 +48,20 @@ impl Drop for Job {
 }
 
 /// How submitted jobs reach the worker.
-pub(super) enum Queue {
+pub(super) enum SyncQueue {
     /// Through a channel to the sync thread.
-    Thread(SyncSender<Job>),
+    Thread(SyncSender<SyncJob>),
     /// Directly: each job is synced before the call returns.
-    InStep(Mutex<Worker>),
+    Inline(Mutex<SyncWorker>),
 }
 
-impl Queue {
+impl SyncQueue {
     /// Submits a job, or returns it if the sync thread has exited.
-    pub(super) fn submit(&self, job: Job) -> Result<(), Job> {
+    pub(super) fn submit(&self, job: SyncJob) -> Result<(), SyncJob> {
         match self {
             Self::Thread(queue) => queue.send(job).map_err(|refused| refused.0),
-            Self::InStep(worker) => {
-                worker.lock().turn(job);
+            Self::Inline(worker) => {
+                worker.lock().sync_inline(job);
                 Ok(())
             }
         }
@@ -69,34 +69,34 @@ impl Queue {
 
     /// Closes the queue, which stops the worker.
     pub(super) fn close(self) {
-        if let Self::InStep(worker) = self {
+        if let Self::Inline(worker) = self {
             let worker = worker.into_inner();
-            worker.told(worker.stop());
+            worker.poison_on_error(worker.stop());
         }
     }
 }
 
-pub(super) struct Worker {
+pub(super) struct SyncWorker {
     pub(super) disk: Arc<dyn Disk>,
     pub(super) marker: Arc<Mutex<Marker>>,
-    pub(super) queue: Receiver<Job>,
+    pub(super) queue: Receiver<SyncJob>,
     pub(super) poison: Poison,
     pub(super) clock: Arc<dyn Clock>,
-    pub(super) sync: Sync,
+    pub(super) sync: SyncMode,
     pub(super) durations: Option<Histogram<f64>>,
     /// Dropping this sender signals that the worker has exited.
     pub(super) ended: SyncSender<()>,
 }
 
-impl Worker {
+impl SyncWorker {
     /// Returns when the queue is closed and empty, or at the first failure.
     pub(super) fn run(self) {
         let result = loop {
             let due = self.marker.lock().due_in(self.clock.boot()).unwrap_or(SYNC_WAIT_MS);
             let outcome = match self.queue.recv_timeout(Duration::from_millis(due)) {
-                Ok(job) => self.round(job),
+                Ok(job) => self.sync_batch(job),
                 Err(RecvTimeoutError::Timeout) => {
-                    self.marker.lock().settle(self.clock.boot()).map_err(|e| e.to_string())
+                    self.marker.lock().sync_if_due(self.clock.boot()).map_err(|e| e.to_string())
                 }
                 Err(RecvTimeoutError::Disconnected) => break self.stop(),
             };
@@ -104,7 +104,7 @@ impl Worker {
                 break outcome;
             }
         };
-        self.told(result);
+        self.poison_on_error(result);
         let Self { disk, marker, queue, ended, .. } = self;
         drop(queue);
         // Release both before signaling the exit, because the waiter may reopen them.
@@ -113,11 +113,11 @@ impl Worker {
     }
 
     /// Syncs one job inline.
-    fn turn(&self, job: Job) {
-        self.told(self.round(job));
+    fn sync_inline(&self, job: SyncJob) {
+        self.poison_on_error(self.sync_batch(job));
     }
 
-    fn told(&self, result: Result<(), String>) {
+    fn poison_on_error(&self, result: Result<(), String>) {
         if let Err(why) = result {
             tracing::error!(%why, "a disk sync failed; the Raft logs accept no more writes");
             // Later submissions see this error, and queued jobs receive it when the queue is dropped.
@@ -129,7 +129,7 @@ impl Worker {
         self.marker.lock().stop(self.clock.boot()).map_err(|error| error.to_string())
     }
 
-    fn round(&self, first: Job) -> Result<(), String> {
+    fn sync_batch(&self, first: SyncJob) -> Result<(), String> {
         let mut jobs = vec![first];
         jobs.extend(self.queue.try_iter().take(SYNC_ROUND_JOBS - 1));
         let begun = self.clock.boot();
@@ -149,17 +149,17 @@ impl Worker {
         }
         for job in jobs {
             let answer = if synced.is_ok() { Ok(()) } else { Err(poisoned(&self.poison)) };
-            job.answer(answer);
+            job.complete(answer);
         }
         synced?;
-        self.marker.lock().settle(self.clock.boot()).map_err(|error| error.to_string())
+        self.marker.lock().sync_if_due(self.clock.boot()).map_err(|error| error.to_string())
     }
 
     fn sync_disk(&self) -> Result<(), String> {
         match self.sync {
-            Sync::Real | Sync::InStep => self.disk.sync().map_err(|error| error.to_string()),
+            SyncMode::Real | SyncMode::Inline => self.disk.sync().map_err(|error| error.to_string()),
             #[cfg(feature = "planted-faults")]
-            Sync::Skipped => Ok(()),
+            SyncMode::Skipped => Ok(()),
         }
     }
 }

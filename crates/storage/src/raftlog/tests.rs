@@ -9,21 +9,21 @@ use std::time::{Duration, Instant};
 use bascule_model::ambient::Clock;
 use bascule_model::time::{BootMillis, Millis};
 use bascule_model::uid::GroupId;
-use bascule_statemachine::ports::log::{Log, LogError, Record, Synced};
+use bascule_statemachine::ports::log::{Log, LogError, Record, SyncCallback};
 use bytes::Bytes;
 
+use crate::encryption::toy::FakeCipher;
 use crate::error::Error;
 use crate::marker::SlotFile;
-use crate::raftlog::simulated::{Simulated, SimulatedMarker};
-use crate::raftlog::wreck::{Harm, survivors};
-use crate::raftlog::{Disk, Logs, Options, Sync};
-use crate::seal::toy::Toy;
+use crate::raftlog::power_loss::{PowerLossEffect, survivors};
+use crate::raftlog::simulated::{SimulatedDisk, SimulatedMarker};
+use crate::raftlog::{Disk, LogOptions, Logs, SyncMode};
 use crate::tests::Threads;
 
 #[derive(Default)]
-struct Ticks(AtomicU64);
+struct TickingClock(AtomicU64);
 
-impl Clock for Ticks {
+impl Clock for TickingClock {
     fn wall(&self) -> Millis {
         Millis(0)
     }
@@ -35,20 +35,26 @@ impl Clock for Ticks {
 const ONE: GroupId = GroupId(1);
 
 fn open_with(disk: Arc<dyn Disk>, marker: Box<dyn SlotFile>, accept_loss: bool) -> Result<Logs, Error> {
-    let (seal, clock) = (Arc::new(Toy), Arc::new(Ticks::default()));
-    Logs::open(Options { disk, marker, seal, clock, stamp: None, accept_loss, sync: Sync::Real, meter: None }, &Threads)
+    let (cipher, clock) = (Arc::new(FakeCipher), Arc::new(TickingClock::default()));
+    Logs::open(
+        LogOptions { disk, marker, cipher, clock, stamp: None, accept_loss, sync: SyncMode::Real, meter: None },
+        &Threads,
+    )
 }
 
 #[test]
 fn in_step_what_is_submitted_is_synced_before_the_call_returns() {
-    let (disk, marker) = (Simulated::default(), SimulatedMarker::default());
+    let (disk, marker) = (SimulatedDisk::default(), SimulatedMarker::default());
     let open = |sync| {
-        let (seal, clock) = (Arc::new(Toy), Arc::new(Ticks::default()));
+        let (cipher, clock) = (Arc::new(FakeCipher), Arc::new(TickingClock::default()));
         let (disk, marker) = (Arc::new(disk.clone()), Box::new(marker.clone()));
-        Logs::open(Options { disk, marker, seal, clock, stamp: None, accept_loss: false, sync, meter: None }, &Threads)
-            .unwrap()
+        Logs::open(
+            LogOptions { disk, marker, cipher, clock, stamp: None, accept_loss: false, sync, meter: None },
+            &Threads,
+        )
+        .unwrap()
     };
-    let logs = open(Sync::InStep);
+    let logs = open(SyncMode::Inline);
     for index in 0..3 {
         let (to, answers) = channel();
         logs.append(ONE, vec![record(index)], answer(index, &to)).unwrap();
@@ -56,8 +62,8 @@ fn in_step_what_is_submitted_is_synced_before_the_call_returns() {
     }
     drop(logs);
     // Inline syncs leave a marker that is also valid with the sync thread.
-    assert_eq!(indexes(&open(Sync::Real), usize::MAX), [0, 1, 2]);
-    let logs = open(Sync::InStep);
+    assert_eq!(indexes(&open(SyncMode::Real), usize::MAX), [0, 1, 2]);
+    let logs = open(SyncMode::Inline);
     disk.fail_sync();
     let (to, answers) = channel();
     logs.append(ONE, vec![record(3)], answer(3, &to)).unwrap();
@@ -65,7 +71,7 @@ fn in_step_what_is_submitted_is_synced_before_the_call_returns() {
     assert!(logs.append(ONE, vec![record(4)], Box::new(|_| ())).is_err(), "nothing is tried again after a failed sync");
 }
 
-fn open(disk: &Simulated, marker: &SimulatedMarker) -> Logs {
+fn open(disk: &SimulatedDisk, marker: &SimulatedMarker) -> Logs {
     open_with(Arc::new(disk.clone()), Box::new(marker.clone()), false).unwrap()
 }
 
@@ -76,7 +82,7 @@ fn record(index: u64) -> Record {
 
 type Answers = Receiver<(u64, Result<(), LogError>)>;
 
-fn answer(number: u64, to: &std::sync::mpsc::Sender<(u64, Result<(), LogError>)>) -> Synced {
+fn answer(number: u64, to: &std::sync::mpsc::Sender<(u64, Result<(), LogError>)>) -> SyncCallback {
     let to = to.clone();
     Box::new(move |result| drop(to.send((number, result))))
 }
@@ -96,8 +102,8 @@ fn indexes(logs: &Logs, limit_bytes: usize) -> Vec<u64> {
 #[test]
 fn what_is_appended_is_read_truncated_and_purged() {
     let folder = tempfile::tempdir().unwrap();
-    let on_rocks: Arc<dyn Disk> = Arc::new(crate::raftlog::rocks::Rocks::open(folder.path()).unwrap());
-    for disk in [Arc::new(Simulated::default()) as Arc<dyn Disk>, on_rocks] {
+    let on_rocks: Arc<dyn Disk> = Arc::new(crate::raftlog::rocks::RocksDisk::open(folder.path()).unwrap());
+    for disk in [Arc::new(SimulatedDisk::default()) as Arc<dyn Disk>, on_rocks] {
         let marker = SimulatedMarker::default();
         let logs = open_with(Arc::clone(&disk), Box::new(marker.clone()), false).unwrap();
         let answers = append(&logs, 0..8);
@@ -132,7 +138,7 @@ fn what_is_appended_is_read_truncated_and_purged() {
 
 #[test]
 fn a_power_cut_loses_only_what_was_not_acknowledged() {
-    let (disk, marker) = (Simulated::default(), SimulatedMarker::default());
+    let (disk, marker) = (SimulatedDisk::default(), SimulatedMarker::default());
     let logs = open(&disk, &marker);
     append(&logs, [0, 1]).iter().take(2).for_each(|(_, result)| result.unwrap());
     for written in [false, true] {
@@ -163,9 +169,9 @@ fn a_simulated_power_cut_zeroes_pages_tears_records_and_cuts_files_short() {
     let mut counts = BTreeSet::new();
     for length in (0..400).map(|number| number * 37 % 9_000) {
         let mut hurt = false;
-        let mut harmed = |harm: Harm| {
+        let mut harmed = |harm: PowerLossEffect| {
             *kinds.entry(format!("{harm:?}")).or_insert(0) += 1;
-            hurt |= harm != Harm::Nothing;
+            hurt |= harm != PowerLossEffect::Nothing;
         };
         let left = survivors(&[length; 30], &mut below, &mut harmed).unwrap();
         assert!(left <= 30 && (hurt || left == 30), "{left} of 30 with {length} bytes each");
@@ -174,20 +180,20 @@ fn a_simulated_power_cut_zeroes_pages_tears_records_and_cuts_files_short() {
     assert!(kinds.len() == 4 && kinds.values().all(|count| *count > 50), "{kinds:?}");
     assert!(counts.len() > 20, "{counts:?}");
 
-    let (disk, marker) = (Simulated::default(), SimulatedMarker::default());
+    let (disk, marker) = (SimulatedDisk::default(), SimulatedMarker::default());
     let logs = open(&disk, &marker);
     append(&logs, [0, 1]).iter().take(2).for_each(|(_, result)| result.unwrap());
     disk.fail_sync();
     logs.append(ONE, (2..9).map(record).collect(), Box::new(|_| ())).unwrap();
     for _ in 0..50 {
-        let after = open(&disk.cut_by_chance(&mut below).unwrap(), &marker.cut(true));
+        let after = open(&disk.cut_randomly(&mut below).unwrap(), &marker.cut(true));
         assert!(indexes(&after, usize::MAX).starts_with(&[0, 1]));
     }
 }
 
-struct Running(Instant);
+struct RealClock(Instant);
 
-impl Clock for Running {
+impl Clock for RealClock {
     fn wall(&self) -> Millis {
         Millis(0)
     }
@@ -198,29 +204,37 @@ impl Clock for Running {
 
 #[test]
 fn what_was_acknowledged_a_second_ago_is_missed_after_a_power_cut() {
-    let (disk, marker) = (Simulated::default(), SimulatedMarker::default());
-    let (seal, clock) = (Arc::new(Toy), Arc::new(Running(Instant::now())));
+    let (disk, marker) = (SimulatedDisk::default(), SimulatedMarker::default());
+    let (cipher, clock) = (Arc::new(FakeCipher), Arc::new(RealClock(Instant::now())));
     let (at, file) = (Arc::new(disk.clone()), Box::new(marker.clone()));
-    let options =
-        Options { disk: at, marker: file, seal, clock, stamp: None, accept_loss: false, sync: Sync::Real, meter: None };
+    let options = LogOptions {
+        disk: at,
+        marker: file,
+        cipher,
+        clock,
+        stamp: None,
+        accept_loss: false,
+        sync: SyncMode::Real,
+        meter: None,
+    };
     let logs = Logs::open(options, &Threads).unwrap();
     // Append both shortly and long after the previous marker sync.
     for (index, pause) in [(0, 0), (1, 10), (2, 300), (3, 700)] {
         std::thread::sleep(Duration::from_millis(pause));
         append(&logs, [index]).recv().unwrap().1.unwrap();
         std::thread::sleep(Duration::from_secs(1));
-        let lost = open_with(Arc::new(Simulated::default()), Box::new(marker.cut(false)), false);
+        let lost = open_with(Arc::new(SimulatedDisk::default()), Box::new(marker.cut(false)), false);
         assert!(matches!(lost, Err(Error::LogBehindMarker { marker, .. }) if marker == index), "entry {index}");
     }
 }
 
 #[test]
 fn a_log_behind_its_marker_is_refused_unless_the_loss_is_accepted() {
-    let (disk, marker) = (Simulated::default(), SimulatedMarker::default());
+    let (disk, marker) = (SimulatedDisk::default(), SimulatedMarker::default());
     let logs = open(&disk, &marker);
     append(&logs, 0..3).iter().take(3).for_each(|(_, result)| result.unwrap());
     drop(logs);
-    let empty = Simulated::default();
+    let empty = SimulatedDisk::default();
     let start = |accept| open_with(Arc::new(empty.clone()), Box::new(marker.clone()), accept);
     assert!(matches!(start(false), Err(Error::LogBehindMarker { group: ONE, marker: 2, log: None })));
     drop(start(true).unwrap());

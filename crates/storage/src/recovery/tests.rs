@@ -15,24 +15,24 @@ use bascule_model::uid::{GroupId, NodeId};
 use bascule_statemachine::key::{Key, Part};
 use bascule_statemachine::ports::log::{Log, Record};
 use bascule_statemachine::ports::snapshots::Snapshots;
-use bascule_statemachine::ports::tables::{Applied, Batch};
-use bascule_statemachine::register::Table;
+use bascule_statemachine::ports::tables::{AppliedState, Batch};
+use bascule_statemachine::table_ids::Table;
 use tempfile::TempDir;
 
 use super::*;
-use crate::files::frames::{Frames, Next, Writer};
-use crate::raftlog::{DiskError, Logs, Options, Sync};
-use crate::seal::toy::Toy;
+use crate::encryption::toy::FakeCipher;
+use crate::files::log_format::{NextRecord, RecordReader, RecordWriter};
+use crate::raftlog::{DiskError, LogOptions, Logs, SyncMode};
 use crate::tests::Threads;
 
 const ONE: GroupId = GroupId(1);
-const OWNER: Owner = Owner { cluster: ClusterId([7; 16]), node: NodeId(1) };
+const OWNER: StorageOwner = StorageOwner { cluster: ClusterId([7; 16]), node: NodeId(1) };
 
 /// A clock that advances only when the test sets it.
 #[derive(Default)]
-struct Still(AtomicU64);
+struct ManualClock(AtomicU64);
 
-impl Clock for Still {
+impl Clock for ManualClock {
     fn wall(&self) -> Millis {
         Millis(0)
     }
@@ -42,13 +42,13 @@ impl Clock for Still {
 }
 
 /// A log database whose syncs can be blocked and then failed, leaving writes unsynced.
-struct Held {
-    rocks: Arc<Rocks>,
+struct BlockingDisk {
+    rocks: Arc<RocksDisk>,
     is_held: Arc<AtomicBool>,
 }
 
-impl Disk for Held {
-    fn write(&self, changes: Vec<Change>) -> Result<(), DiskError> {
+impl Disk for BlockingDisk {
+    fn write(&self, changes: Vec<DiskOp>) -> Result<(), DiskError> {
         self.rocks.write(changes)
     }
     fn written(&self) -> u64 {
@@ -74,9 +74,9 @@ impl Disk for Held {
     }
 }
 
-fn places(folder: &Path) -> Places {
+fn places(folder: &Path) -> StoragePaths {
     let [log, tables, marker, trial] = ["log", "tables", "synced", "trial"].map(|part| folder.join(part));
-    Places { log, tables, marker, trial }
+    StoragePaths { log, tables, marker, trial }
 }
 
 /// In these tests a log id is just its index.
@@ -84,36 +84,38 @@ fn index_of(id: &Bytes) -> Option<u64> {
     id.first_chunk::<8>().map(|bytes| u64::from_be_bytes(*bytes))
 }
 
-struct Node {
+struct TestStore {
     logs: Logs,
     tables: Database,
     is_held: Arc<AtomicBool>,
 }
 
-fn start_as(folder: &Path, owner: Owner, accept_loss: bool, is_one_of_several: bool) -> Result<Node, Error> {
-    let places = places(folder);
-    for part in [&places.log, &places.tables] {
+fn start_as(folder: &Path, owner: StorageOwner, accept_loss: bool, is_multi_node: bool) -> Result<TestStore, Error> {
+    let paths = places(folder);
+    for part in [&paths.log, &paths.tables] {
         fs::create_dir_all(part).unwrap();
     }
-    let terms = Terms {
+    let options = RecoveryOptions {
         owner,
-        seal: Arc::new(Toy),
+        cipher: Arc::new(FakeCipher),
         compression: Compression::Off,
         accept_loss,
         index_of,
-        is_one_of_several: &|_| is_one_of_several,
+        is_multi_node: &|_| is_multi_node,
     };
-    let Opened { log, tables, stamp } = open(&places, &terms)?;
+    let OpenDatabases { log, tables, stamp } = open(&paths, &options)?;
     let is_held = Arc::new(AtomicBool::new(false));
-    let disk = Arc::new(Held { rocks: log, is_held: Arc::clone(&is_held) });
-    let marker = Box::new(MarkerFile::at(&places.marker));
-    let (seal, clock, stamp) = (Arc::new(Toy), Arc::new(Still::default()), Some(stamp));
-    let logs =
-        Logs::open(Options { disk, marker, seal, clock, stamp, accept_loss, sync: Sync::Real, meter: None }, &Threads)?;
-    Ok(Node { logs, tables, is_held })
+    let disk = Arc::new(BlockingDisk { rocks: log, is_held: Arc::clone(&is_held) });
+    let marker = Box::new(MarkerFile::at(&paths.marker));
+    let (cipher, clock, stamp) = (Arc::new(FakeCipher), Arc::new(ManualClock::default()), Some(stamp));
+    let logs = Logs::open(
+        LogOptions { disk, marker, cipher, clock, stamp, accept_loss, sync: SyncMode::Real, meter: None },
+        &Threads,
+    )?;
+    Ok(TestStore { logs, tables, is_held })
 }
 
-fn start(folder: &Path) -> Result<Node, Error> {
+fn start(folder: &Path) -> Result<TestStore, Error> {
     start_as(folder, OWNER, false, false)
 }
 
@@ -127,14 +129,14 @@ fn record(index: u64) -> Record {
     }
 }
 
-impl Drop for Node {
+impl Drop for TestStore {
     fn drop(&mut self) {
         // Release any blocked sync so that a failing test does not hang.
         self.is_held.store(false, Ordering::Release);
     }
 }
 
-impl Node {
+impl TestStore {
     /// Appends entries and waits until they are acknowledged.
     fn append(&self, indexes: std::ops::Range<u64>) {
         let (to, answers) = channel();
@@ -153,7 +155,7 @@ impl Node {
     /// Applies an entry and flushes its rows.
     fn apply(&self, index: u64) {
         let key = Key::new(Table::Events, [Part::Number(index)]);
-        let applied = Applied { log_id: record(index).id, membership: Bytes::new() };
+        let applied = AppliedState { log_id: record(index).id, membership: Bytes::new() };
         self.tables.commit(ONE, Batch { changes: vec![(key, Some(Bytes::from_static(b"row")))] }, applied).unwrap();
         self.tables.flush(ONE).unwrap();
     }
@@ -178,7 +180,7 @@ fn copy(from: &Path, to: &Path) {
 
 /// Names and lengths of the log files.
 fn log_files(folder: &Path) -> BTreeMap<PathBuf, u64> {
-    let files = files::journal::files(&folder.join("log"), 0).unwrap();
+    let files = files::wal::files(&folder.join("log"), 0).unwrap();
     files.into_iter().map(|(_, path)| (path.clone(), fs::metadata(path).unwrap().len())).collect()
 }
 
@@ -187,9 +189,9 @@ fn last_log(folder: &Path) -> PathBuf {
 }
 
 /// A deterministic random number generator.
-struct Dice(u64);
+struct TestRng(u64);
 
-impl Dice {
+impl TestRng {
     fn below(&mut self, limit: u64) -> u64 {
         self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
         (self.0 >> 33) % limit.max(1)
@@ -197,11 +199,11 @@ impl Dice {
 }
 
 /// Damages a file after offset `from`, as a power failure damages unsynced data.
-fn hurt(path: &Path, from: u64, dice: &mut Dice) -> &'static str {
+fn damage_file(path: &Path, from: u64, rng: &mut TestRng) -> &'static str {
     const PAGE: usize = 4_096;
     let (mut bytes, from) = (fs::read(path).unwrap(), usize::try_from(from).unwrap());
-    let page = from + dice.below((bytes.len() - from) as u64) as usize;
-    let what = match dice.below(4) {
+    let page = from + rng.below((bytes.len() - from) as u64) as usize;
+    let what = match rng.below(4) {
         0 => {
             // Pages reach the disk in any order, so zero one page and keep the file length.
             let begins = (page / PAGE * PAGE).max(from);
@@ -214,7 +216,7 @@ fn hurt(path: &Path, from: u64, dice: &mut Dice) -> &'static str {
             "zeros up to the end"
         }
         2 => {
-            let ends = (page + 1 + dice.below(60) as usize).min(bytes.len());
+            let ends = (page + 1 + rng.below(60) as usize).min(bytes.len());
             bytes[page..ends].iter_mut().for_each(|byte| *byte ^= 0x5a);
             "a torn record"
         }
@@ -229,7 +231,7 @@ fn hurt(path: &Path, from: u64, dice: &mut Dice) -> &'static str {
 
 #[test]
 fn fifty_power_cuts_with_damage_in_what_was_not_synced_lose_nothing_acknowledged() {
-    let mut dice = Dice(11);
+    let mut rng = TestRng(11);
     let mut folder = tempfile::tempdir().unwrap();
     let mut acknowledged = 0;
     for cut in 0..50 {
@@ -238,11 +240,11 @@ fn fifty_power_cuts_with_damage_in_what_was_not_synced_lose_nothing_acknowledged
         assert!(found.len() as u64 >= acknowledged, "start {cut}: {} of {acknowledged}", found.len());
         assert_eq!(found, (0..found.len() as u64).collect::<Vec<_>>(), "start {cut}");
         let next = found.len() as u64;
-        acknowledged = next + dice.below(40);
+        acknowledged = next + rng.below(40);
         node.append(next..acknowledged);
         let (marker, lengths) = (fs::read(folder.path().join("synced")).unwrap(), log_files(folder.path()));
         node.is_held.store(true, Ordering::Release);
-        for index in acknowledged..acknowledged + 1 + dice.below(200) {
+        for index in acknowledged..acknowledged + 1 + rng.below(200) {
             node.logs.append(ONE, vec![record(index)], Box::new(|_| ())).unwrap();
         }
         let left = tempfile::tempdir().unwrap();
@@ -252,7 +254,7 @@ fn fifty_power_cuts_with_damage_in_what_was_not_synced_lose_nothing_acknowledged
         for (path, length) in lengths {
             let path = left.path().join("log").join(path.file_name().unwrap());
             if fs::metadata(&path).unwrap().len() > length {
-                hurt(&path, length, &mut dice);
+                damage_file(&path, length, &mut rng);
             }
         }
         fs::write(left.path().join("synced"), marker).unwrap();
@@ -273,19 +275,19 @@ fn settled(entries: u64) -> TempDir {
 #[test]
 fn damage_to_what_was_synced_is_named_with_its_file_and_byte_and_nothing_is_changed() {
     let whole = settled(300);
-    let mut dice = Dice(5);
+    let mut rng = TestRng(5);
     for round in 0..12 {
         let folder = tempfile::tempdir().unwrap();
         copy(whole.path(), folder.path());
         let path = last_log(folder.path());
-        let what = hurt(&path, 2_000, &mut dice);
+        let what = damage_file(&path, 2_000, &mut rng);
         let before = fs::read(&path).unwrap();
         for _ in 0..2 {
             let error = start(folder.path()).err().unwrap_or_else(|| panic!("round {round}: {what} was not seen"));
             assert!(error.is_loss(), "{what}: {error}");
-            let Error::MissingBehind { place, .. } = &error else { panic!("{what}: {error}") };
-            assert_eq!(place.file, path, "{what}: {error}");
-            assert!(place.position <= before.len() as u64 && place.position >= 1_000, "{what}: {error}");
+            let Error::MissingAfter { place: location, .. } = &error else { panic!("{what}: {error}") };
+            assert_eq!(location.file, path, "{what}: {error}");
+            assert!(location.position <= before.len() as u64 && location.position >= 1_000, "{what}: {error}");
             assert!(error.to_string().contains(path.to_str().unwrap()), "{error}");
         }
         assert_eq!(fs::read(&path).unwrap(), before, "{what}");
@@ -323,7 +325,7 @@ fn damage_of_the_last_second_is_told_by_what_was_written_after_it() {
         copy(folder.path(), copied.path());
         fs::write(copied.path().join("log").join(path.file_name().unwrap()), bytes).unwrap();
         match start(copied.path()) {
-            Err(Error::MissingBehind { missing, .. }) => {
+            Err(Error::MissingAfter { missing, .. }) => {
                 assert!(is_told && matches!(*missing, Error::SyncedDamaged { .. }), "{part} %: {missing}");
             }
             Err(other) => panic!("{part} %: {other}"),
@@ -337,9 +339,9 @@ fn damage_of_the_last_second_is_told_by_what_was_written_after_it() {
 fn split(folder: &Path, at: usize) -> [PathBuf; 2] {
     let path = last_log(folder);
     let bytes = fs::read(&path).unwrap();
-    let (mut frames, mut parts) = (Frames::new(&bytes[..]), [Writer::default(), Writer::default()]);
+    let (mut frames, mut parts) = (RecordReader::new(&bytes[..]), [RecordWriter::default(), RecordWriter::default()]);
     let mut count = 0;
-    while let Next::Record { start, .. } = frames.record().unwrap() {
+    while let NextRecord::Record { start, .. } = frames.record().unwrap() {
         assert!(start.len() < 512, "a record is longer than what is kept of it");
         parts[usize::from(count >= at)].append(&start);
         count += 1;
@@ -368,7 +370,7 @@ fn an_older_log_file_cut_short_leaves_no_hole() {
         let bytes = fs::read(&older).unwrap();
         fs::write(&older, &bytes[..bytes.len() - cut]).unwrap();
         let error = start(folder.path()).err().unwrap();
-        assert!(matches!(&error, Error::MissingBehind { place, .. } if place.file == older), "{error}");
+        assert!(matches!(&error, Error::MissingAfter { place: location, .. } if location.file == older), "{error}");
         // If no synced data is known to be missing, recovery discards the newer file and leaves no gap.
         fs::remove_file(folder.path().join("synced")).unwrap();
         let node = start_as(folder.path(), OWNER, true, false).unwrap();
@@ -378,13 +380,13 @@ fn an_older_log_file_cut_short_leaves_no_hole() {
     }
     let (folder, [older, _]) = copied();
     fs::remove_file(older).unwrap();
-    assert!(start(folder.path()).err().unwrap().is_lasting(), "a missing log file was not seen");
+    assert!(start(folder.path()).err().unwrap().is_permanent(), "a missing log file was not seen");
 }
 
 #[test]
 fn parts_of_another_cluster_or_node_are_named() {
     let ours = settled(10);
-    for owner in [Owner { cluster: ClusterId([8; 16]), ..OWNER }, Owner { node: NodeId(2), ..OWNER }] {
+    for owner in [StorageOwner { cluster: ClusterId([8; 16]), ..OWNER }, StorageOwner { node: NodeId(2), ..OWNER }] {
         let other = tempfile::tempdir().unwrap();
         let node = start_as(other.path(), owner, false, false).unwrap();
         node.append(0..10);
@@ -400,7 +402,7 @@ fn parts_of_another_cluster_or_node_are_named() {
             }
             for accept_loss in [false, true] {
                 match start_as(folder.path(), OWNER, accept_loss, false).err() {
-                    Some(Error::Foreign { path, found, .. }) => {
+                    Some(Error::WrongOwner { path, found, .. }) => {
                         assert_eq!((path, found), (folder.path().join(part), owner));
                     }
                     other => panic!("{part}: {other:?}"),
@@ -429,7 +431,7 @@ fn an_older_log_beside_newer_tables_is_named() {
             fs::copy(older.path().join(part), mixed.path().join(part)).unwrap();
         }
         let error = start_as(mixed.path(), OWNER, false, is_of_several).err().unwrap();
-        assert!(matches!(error, Error::Older { what: "log database", .. }), "{error}");
+        assert!(matches!(error, Error::StaleCopy { what: "log database", .. }), "{error}");
         assert!(error.is_loss());
     }
 }
@@ -497,17 +499,17 @@ fn damage_in_sorted_files_and_manifests_is_named() {
         };
         let ways: [(&str, Harm<'_>); 3] = [("missing", &missing), ("short", &short), ("zeros", &zeros)];
         for (way, harm) in ways {
-            let hurt = tempfile::tempdir().unwrap();
-            copy(whole.path(), hurt.path());
-            let path = file(&hurt.path().join(folder), part);
+            let damaged = tempfile::tempdir().unwrap();
+            copy(whole.path(), damaged.path());
+            let path = file(&damaged.path().join(folder), part);
             harm(&path);
             if way == "missing" && part == "CURRENT" {
                 // This looks like a database that does not exist, which the daemon detects.
                 continue;
             }
-            let error = start(hurt.path()).err().unwrap_or_else(|| panic!("{folder}/{part} {way} was not seen"));
+            let error = start(damaged.path()).err().unwrap_or_else(|| panic!("{folder}/{part} {way} was not seen"));
             let name = path.file_name().unwrap().to_str().unwrap();
-            assert!(error.is_lasting(), "{folder}/{part} {way}: {error}");
+            assert!(error.is_permanent(), "{folder}/{part} {way}: {error}");
             assert!(error.to_string().contains(name), "{folder}/{part} {way}: {error}");
         }
     }
@@ -519,10 +521,10 @@ fn a_torn_end_of_a_manifest_that_was_never_synced_is_cut_off() {
     for folder in ["log", "tables"] {
         for length in [1, 6, 7, 60] {
             for is_zeros in [false, true] {
-                let hurt = tempfile::tempdir().unwrap();
-                copy(whole.path(), hurt.path());
-                let path = file(&hurt.path().join(folder), "MANIFEST");
-                let mut writer = Writer { bytes: fs::read(&path).unwrap() };
+                let damaged = tempfile::tempdir().unwrap();
+                copy(whole.path(), damaged.path());
+                let path = file(&damaged.path().join(folder), "MANIFEST");
+                let mut writer = RecordWriter { bytes: fs::read(&path).unwrap() };
                 let begins = writer.bytes.len();
                 writer.append(&[9; 53]);
                 writer.bytes.truncate(begins + length);
@@ -532,7 +534,8 @@ fn a_torn_end_of_a_manifest_that_was_never_synced_is_cut_off() {
                     writer.bytes[begins + 30] ^= 1;
                 }
                 fs::write(&path, writer.bytes).unwrap();
-                let node = start(hurt.path()).unwrap_or_else(|error| panic!("{folder} {length} {is_zeros}: {error}"));
+                let node =
+                    start(damaged.path()).unwrap_or_else(|error| panic!("{folder} {length} {is_zeros}: {error}"));
                 assert_eq!(node.indexes().len(), 40);
             }
         }

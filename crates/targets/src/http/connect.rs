@@ -23,7 +23,7 @@ use tower::Service;
 use bascule_model::ambient::{Spawn, TaskKind};
 use bascule_pki::client::OutboundConfig;
 
-use crate::egress::{Egress, Forbidden};
+use crate::egress::{Egress, ForbiddenAddress};
 use crate::limits::{
     HTTP_IDLE_LIMIT_CONNECTIONS, HTTP_IDLE_LIMIT_MS, HTTP_LIMIT_MS, LOOKUPS_LIMIT_COUNT, LOOKUPS_OF_NAME_LIMIT_COUNT,
 };
@@ -33,7 +33,7 @@ pub(super) type HttpClient = Client<HttpsConnector<HttpConnector<Resolver>>, Ful
 
 /// Why no response was received.
 #[derive(Debug)]
-pub enum Failure {
+pub enum HttpFailure {
     /// The address may not be called.
     Forbidden(String),
     /// The endpoint is a literal private address that is not allowed.
@@ -58,7 +58,7 @@ pub(super) fn client(outbound: OutboundConfig, egress: Egress, spawn: Arc<dyn Sp
         // stall together if it died.
         .enable_http1()
         .wrap_connector(connector);
-    Client::builder(Tasks(spawn))
+    Client::builder(SpawnExecutor(spawn))
         .pool_timer(TokioTimer::new())
         .pool_idle_timeout(Duration::from_millis(HTTP_IDLE_LIMIT_MS))
         .pool_max_idle_per_host(HTTP_IDLE_LIMIT_CONNECTIONS)
@@ -73,25 +73,25 @@ pub(super) fn literal(uri: &http::Uri) -> Option<IpAddr> {
 }
 
 /// Classifies a client error.
-pub(super) fn failure(error: &Error) -> Failure {
+pub(super) fn failure(error: &Error) -> HttpFailure {
     let mut why = error.to_string();
     let mut source = std::error::Error::source(error);
     while let Some(deeper) = source {
-        if let Some(forbidden) = deeper.downcast_ref::<Forbidden>() {
-            return Failure::Forbidden(forbidden.to_string());
+        if let Some(forbidden) = deeper.downcast_ref::<ForbiddenAddress>() {
+            return HttpFailure::Forbidden(forbidden.to_string());
         }
         if let Some(io) = deeper.downcast_ref::<io::Error>() {
-            if let Some(forbidden) = io.get_ref().and_then(|inner| inner.downcast_ref::<Forbidden>()) {
-                return Failure::Forbidden(forbidden.to_string());
+            if let Some(forbidden) = io.get_ref().and_then(|inner| inner.downcast_ref::<ForbiddenAddress>()) {
+                return HttpFailure::Forbidden(forbidden.to_string());
             }
             if io.kind() == io::ErrorKind::TimedOut {
-                return Failure::Timeout;
+                return HttpFailure::Timeout;
             }
         }
         why = deeper.to_string();
         source = deeper.source();
     }
-    Failure::Connection(format!("the connection failed: {why}"))
+    HttpFailure::Connection(format!("the connection failed: {why}"))
 }
 
 /// Wraps the system resolver and rejects addresses that the egress policy forbids.
@@ -108,30 +108,30 @@ struct Lookups(Mutex<BTreeMap<String, usize>>);
 
 impl Lookups {
     /// Reserves a slot for one lookup of this name.
-    fn begin(self: &Arc<Self>, name: &str) -> io::Result<Going> {
-        let mut going = self.0.lock();
-        let all: usize = going.values().sum();
-        let of_name = going.get(name).copied().unwrap_or(0);
+    fn begin(self: &Arc<Self>, name: &str) -> io::Result<LookupGuard> {
+        let mut in_flight = self.0.lock();
+        let all: usize = in_flight.values().sum();
+        let of_name = in_flight.get(name).copied().unwrap_or(0);
         if all >= LOOKUPS_LIMIT_COUNT || of_name >= LOOKUPS_OF_NAME_LIMIT_COUNT {
             return Err(io::Error::other("too many DNS lookups are in progress"));
         }
-        going.insert(name.to_owned(), of_name + 1);
-        Ok(Going { lookups: Arc::clone(self), name: name.to_owned() })
+        in_flight.insert(name.to_owned(), of_name + 1);
+        Ok(LookupGuard { lookups: Arc::clone(self), name: name.to_owned() })
     }
 }
 
-struct Going {
+struct LookupGuard {
     lookups: Arc<Lookups>,
     name: String,
 }
 
-impl Drop for Going {
+impl Drop for LookupGuard {
     fn drop(&mut self) {
-        let mut going = self.lookups.0.lock();
-        if let Some(count) = going.get_mut(&self.name) {
+        let mut in_flight = self.lookups.0.lock();
+        if let Some(count) = in_flight.get_mut(&self.name) {
             *count -= 1;
             if *count == 0 {
-                going.remove(&self.name);
+                in_flight.remove(&self.name);
             }
         }
     }
@@ -149,11 +149,11 @@ impl Service<Name> for Resolver {
     fn call(&mut self, name: Name) -> Self::Future {
         let Self { egress, lookups, spawn } = self.clone();
         Box::pin(async move {
-            let going = lookups.begin(name.as_str())?;
+            let in_flight = lookups.begin(name.as_str())?;
             let (done, found) = oneshot::channel();
             let look = move || {
                 let found = (name.as_str(), 0).to_socket_addrs().map(Iterator::collect::<Vec<_>>);
-                drop(going);
+                drop(in_flight);
                 // The call may have ended meanwhile.
                 let _ = done.send(found);
             };
@@ -169,9 +169,9 @@ impl Service<Name> for Resolver {
 
 /// Runs the client's connections as tasks of the daemon.
 #[derive(Clone)]
-struct Tasks(Arc<dyn Spawn>);
+struct SpawnExecutor(Arc<dyn Spawn>);
 
-impl<F: Future<Output = ()> + Send + 'static> hyper::rt::Executor<F> for Tasks {
+impl<F: Future<Output = ()> + Send + 'static> hyper::rt::Executor<F> for SpawnExecutor {
     fn execute(&self, work: F) {
         self.0.spawn(TaskKind::Call, Box::pin(work));
     }
@@ -184,11 +184,11 @@ mod tests {
     #[test]
     fn one_name_cannot_take_all_look_ups() {
         let lookups = Arc::<Lookups>::default();
-        let mut going: Vec<Going> = (0..10).filter_map(|_| lookups.begin("slow").ok()).collect();
-        assert_eq!(going.len(), LOOKUPS_OF_NAME_LIMIT_COUNT);
-        going.extend((0..30).filter_map(|nth| lookups.begin(&nth.to_string()).ok()));
-        assert_eq!(going.len(), LOOKUPS_LIMIT_COUNT);
-        going.clear();
+        let mut in_flight: Vec<LookupGuard> = (0..10).filter_map(|_| lookups.begin("slow").ok()).collect();
+        assert_eq!(in_flight.len(), LOOKUPS_OF_NAME_LIMIT_COUNT);
+        in_flight.extend((0..30).filter_map(|nth| lookups.begin(&nth.to_string()).ok()));
+        assert_eq!(in_flight.len(), LOOKUPS_LIMIT_COUNT);
+        in_flight.clear();
         assert!(lookups.0.lock().is_empty() && lookups.begin("slow").is_ok());
     }
 }

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use bascule_api::v1::CreateApiDestinationRequest;
 use bascule_api::{fields, method};
-use bascule_model::ambient::Pending;
+use bascule_model::ambient::PortFuture;
 use bascule_model::arn::Arn;
 use bascule_model::connection::{Auth, Connection};
 use bascule_model::destination::Destination;
@@ -21,12 +21,12 @@ use bascule_model::uid::Uid;
 use bascule_routing::credentials;
 use bascule_routing::view::{Resource, View};
 
-use crate::attempted::Attempted;
-use crate::code::Code;
-use crate::kind::{Caller, Obstacle, Order, Ports, Rate, TargetKind};
-use crate::kinds::api_destination::request::Parts;
-use crate::kinds::api_destination::tokens::Tokens;
-use crate::limits::{HTTP_ANSWER_LIMIT_BYTES, TOKEN_ANSWER_LIMIT_BYTES};
+use crate::code::DeadLetterCode;
+use crate::kind::{Invocation, Invoker, Rate, TargetKind, TargetObstacle, TargetPorts};
+use crate::kinds::api_destination::request::RequestParts;
+use crate::kinds::api_destination::tokens::TokenCache;
+use crate::limits::{HTTP_RESPONSE_LIMIT_BYTES, TOKEN_RESPONSE_LIMIT_BYTES};
+use crate::outcome::AttemptOutcome;
 
 /// The API destination target kind.
 pub(super) struct ApiDestination;
@@ -52,10 +52,10 @@ impl TargetKind for ApiDestination {
         "events:InvokeApiDestination"
     }
 
-    fn obstacle(&self, view: &View, arn: &Arn) -> Option<Obstacle> {
+    fn obstacle(&self, view: &View, arn: &Arn) -> Option<TargetObstacle> {
         view.account_here(arn)?;
         let Some(row) = view.destination_of(arn) else {
-            return Some(Obstacle::Missing(format!("API destination `{}`", arn.destination_name().ok()??)));
+            return Some(TargetObstacle::Missing(format!("API destination `{}`", arn.destination_name().ok()??)));
         };
         let (connection, uid) = row.references.get("connection")?;
         if view.connection_by_uid(*uid).is_some_and(|connection| connection.authorized) {
@@ -64,7 +64,7 @@ impl TargetKind for ApiDestination {
         let name = &row.name;
         let why =
             format!("API destination `{name}` is inactive, since its connection `{connection}` is not authorized");
-        Some(Obstacle::Inactive { why, until: "you authorize the connection again" })
+        Some(TargetObstacle::Inactive { why, until: "you authorize the connection again" })
     }
 
     fn rate(&self, view: &View, arn: &Arn) -> Option<Rate> {
@@ -73,22 +73,22 @@ impl TargetKind for ApiDestination {
         Some(Rate { of: row.uid, per_second })
     }
 
-    fn caller(&self, ports: &Arc<Ports>) -> Box<dyn Caller> {
-        Box::new(Calls { ports: Arc::clone(ports), tokens: Tokens::default() })
+    fn invoker(&self, ports: &Arc<TargetPorts>) -> Box<dyn Invoker> {
+        Box::new(DestinationInvoker { ports: Arc::clone(ports), tokens: TokenCache::default() })
     }
 }
 
-struct Calls {
-    ports: Arc<Ports>,
-    tokens: Tokens,
+struct DestinationInvoker {
+    ports: Arc<TargetPorts>,
+    tokens: TokenCache,
 }
 
-impl Caller for Calls {
-    fn call<'a>(&'a self, target: &'a Target, order: Order<'a>) -> Pending<'a, Attempted> {
+impl Invoker for DestinationInvoker {
+    fn call<'a>(&'a self, target: &'a Target, invocation: Invocation<'a>) -> PortFuture<'a, AttemptOutcome> {
         Box::pin(async move {
-            match resolve(&order.view, &target.arn) {
-                Ok(resolved) => self.deliver(&resolved, &order).await.unwrap_or_else(|attempted| attempted),
-                Err(attempted) => attempted,
+            match resolve(&invocation.view, &target.arn) {
+                Ok(resolved) => self.deliver(&resolved, &invocation).await.unwrap_or_else(|outcome| outcome),
+                Err(outcome) => outcome,
             }
         })
     }
@@ -100,7 +100,7 @@ fn settings(row: &Resource) -> Option<CreateApiDestinationRequest> {
 }
 
 /// An API destination with its connection.
-struct Resolved {
+struct ResolvedDestination {
     destination: Destination,
     connection: Connection,
     /// The connection's uid and last change index, which key the token cache.
@@ -108,17 +108,17 @@ struct Resolved {
 }
 
 /// Looks up the destination and its connection. The error is the outcome of the attempt.
-fn resolve(view: &View, arn: &Arn) -> Result<Resolved, Attempted> {
+fn resolve(view: &View, arn: &Arn) -> Result<ResolvedDestination, AttemptOutcome> {
     let name = arn.destination_name().ok().flatten().map(|name| name.to_string()).unwrap_or_default();
     let row = view
         .destination_of(arn)
-        .ok_or_else(|| Attempted::missing_target(view, arn, &format!("API destination `{name}`")))?;
+        .ok_or_else(|| AttemptOutcome::missing_target(view, arn, &format!("API destination `{name}`")))?;
     let connection = row.reference("connection").and_then(|uid| view.connection_by_uid(uid));
     let connection =
-        connection.ok_or_else(|| Attempted::missing(&format!("the connection of API destination `{name}`")))?;
+        connection.ok_or_else(|| AttemptOutcome::missing(&format!("the connection of API destination `{name}`")))?;
     let opened = credentials::connection(connection).ok_or_else(|| {
-        Attempted::failed(
-            Code::NoPermissions,
+        AttemptOutcome::failed(
+            DeadLetterCode::NoPermissions,
             format!("connection `{}` is not authorized; update it with new credentials", connection.name),
         )
     })?;
@@ -127,48 +127,56 @@ fn resolve(view: &View, arn: &Arn) -> Result<Resolved, Attempted> {
         Some(Destination { endpoint: settings.invocation_endpoint, method })
     });
     let destination = destination.ok_or_else(|| {
-        Attempted::failed(
-            Code::InternalError,
+        AttemptOutcome::failed(
+            DeadLetterCode::InternalError,
             format!("API destination `{name}` was written by a newer version; upgrade this node"),
         )
     })?;
-    Ok(Resolved { destination, connection: opened, connection_uid: (connection.uid, connection.changed_at.0) })
+    Ok(ResolvedDestination {
+        destination,
+        connection: opened,
+        connection_uid: (connection.uid, connection.changed_at.0),
+    })
 }
 
-impl Calls {
+impl DestinationInvoker {
     /// Sends one request. An OAuth token that gets a 401 is dropped from the cache.
-    async fn deliver(&self, to: &Resolved, order: &Order<'_>) -> Result<Attempted, Attempted> {
-        let Resolved { destination, connection, connection_uid } = to;
+    async fn deliver(
+        &self,
+        to: &ResolvedDestination,
+        invocation: &Invocation<'_>,
+    ) -> Result<AttemptOutcome, AttemptOutcome> {
+        let ResolvedDestination { destination, connection, connection_uid } = to;
         let token = match &connection.auth {
             Auth::Oauth { .. } => Some(self.token(*connection_uid, &connection.auth).await?),
             _ => None,
         };
-        let parts = Parts {
+        let parts = RequestParts {
             destination,
             connection,
-            parameters: order.http,
-            delivery: order.delivery,
-            body: &order.payload.body,
+            parameters: invocation.http,
+            delivery: invocation.delivery,
+            body: &invocation.payload.body,
             now: self.ports.clock.wall(),
             token: token.as_deref(),
         };
-        let answer = self.ports.http.call(parts.request()?, HTTP_ANSWER_LIMIT_BYTES).await?;
+        let answer = self.ports.http.call(parts.request()?, HTTP_RESPONSE_LIMIT_BYTES).await?;
         if answer.status == 401 && token.is_some() {
             self.tokens.forget(*connection_uid);
         }
-        Ok(answer.meaning(self.ports.clock.wall()))
+        Ok(answer.to_outcome(self.ports.clock.wall()))
     }
 
-    async fn token(&self, connection_uid: (Uid, u64), auth: &Auth) -> Result<String, Attempted> {
+    async fn token(&self, connection_uid: (Uid, u64), auth: &Auth) -> Result<String, AttemptOutcome> {
         match self.tokens.get(connection_uid, self.ports.clock.boot()) {
             Some(token) => Ok(token),
-            None => self.tokens.asked_once(connection_uid, self.ask_token(connection_uid, auth)).await,
+            None => self.tokens.fetch_once(connection_uid, self.fetch_token(connection_uid, auth)).await,
         }
     }
 
-    async fn ask_token(&self, connection_uid: (Uid, u64), auth: &Auth) -> Result<String, Attempted> {
-        let refused = |message: String| Attempted::failed(Code::SdkClientError, message);
-        let answer = self.ports.http.call(tokens::request(auth)?, TOKEN_ANSWER_LIMIT_BYTES).await?;
+    async fn fetch_token(&self, connection_uid: (Uid, u64), auth: &Auth) -> Result<String, AttemptOutcome> {
+        let refused = |message: String| AttemptOutcome::failed(DeadLetterCode::SdkClientError, message);
+        let answer = self.ports.http.call(tokens::request(auth)?, TOKEN_RESPONSE_LIMIT_BYTES).await?;
         if !(200..300).contains(&answer.status) {
             return Err(refused(format!("the OAuth authorization endpoint answered {}", answer.status)));
         }

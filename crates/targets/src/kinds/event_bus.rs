@@ -4,20 +4,20 @@
 
 use std::sync::Arc;
 
-use bascule_model::ambient::Pending;
+use bascule_model::ambient::PortFuture;
 use bascule_model::arn::Arn;
 use bascule_model::fault::Fault;
 use bascule_model::id::ArrivalId;
 use bascule_model::target::{Input, Target};
+use bascule_routing::authorizer::target_authz::PUT_EVENTS;
 use bascule_routing::error::EntryError;
 use bascule_routing::put::Hop;
-use bascule_routing::rights::invoking::PUT_EVENTS;
 use bascule_routing::view::View;
 
-use crate::attempted::Attempted;
-use crate::code::Code;
-use crate::kind::{Caller, Obstacle, Order, Ports, RulePlace, TargetKind};
+use crate::code::DeadLetterCode;
+use crate::kind::{Invocation, Invoker, RuleLocation, TargetKind, TargetObstacle, TargetPorts};
 use crate::limits::HOPS_LIMIT_COUNT;
+use crate::outcome::AttemptOutcome;
 
 /// The event bus target kind.
 pub(super) struct EventBus;
@@ -61,8 +61,8 @@ impl TargetKind for EventBus {
         Some("an event bus target cannot have a retry policy")
     }
 
-    fn check_place(&self, arn: &Arn, rule: &RulePlace<'_>) -> Result<(), Fault> {
-        rule.cluster.check_here("Arn", "A target that is an event bus must be in the same region: its ARN", arn)?;
+    fn check_location(&self, arn: &Arn, rule: &RuleLocation<'_>) -> Result<(), Fault> {
+        rule.cluster.check_local("Arn", "A target that is an event bus must be in the same region: its ARN", arn)?;
         let is_its_own = matches!(arn.bus_name(), Ok(Some(name)) if name.as_str() == rule.bus);
         if is_its_own && arn.account() == rule.account {
             return Err(Fault::invalid("Arn", "a rule cannot send to its own bus", &arn.to_string()));
@@ -70,59 +70,59 @@ impl TargetKind for EventBus {
         Ok(())
     }
 
-    fn obstacle(&self, view: &View, arn: &Arn) -> Option<Obstacle> {
+    fn obstacle(&self, view: &View, arn: &Arn) -> Option<TargetObstacle> {
         view.account_here(arn).filter(|_| view.bus_of(arn).is_none())?;
-        Some(Obstacle::Missing(format!("Event bus `{}`", arn.bus_name().ok()??)))
+        Some(TargetObstacle::Missing(format!("Event bus `{}`", arn.bus_name().ok()??)))
     }
 
-    fn caller(&self, ports: &Arc<Ports>) -> Box<dyn Caller> {
-        Box::new(Hops(Arc::clone(ports)))
+    fn invoker(&self, ports: &Arc<TargetPorts>) -> Box<dyn Invoker> {
+        Box::new(BusInvoker(Arc::clone(ports)))
     }
 }
 
-struct Hops(Arc<Ports>);
+struct BusInvoker(Arc<TargetPorts>);
 
-impl Caller for Hops {
-    fn call<'a>(&'a self, target: &'a Target, order: Order<'a>) -> Pending<'a, Attempted> {
+impl Invoker for BusInvoker {
+    fn call<'a>(&'a self, target: &'a Target, invocation: Invocation<'a>) -> PortFuture<'a, AttemptOutcome> {
         Box::pin(async move {
-            let Some(bus) = order.view.bus_of(&target.arn).map(|bus| bus.uid) else {
+            let Some(bus) = invocation.view.bus_of(&target.arn).map(|bus| bus.uid) else {
                 let name = target.arn.bus_name().ok().flatten().map(|name| name.to_string()).unwrap_or_default();
-                return Attempted::missing_target(&order.view, &target.arn, &format!("bus `{name}`"));
+                return AttemptOutcome::missing_target(&invocation.view, &target.arn, &format!("bus `{name}`"));
             };
-            let hops = match next(order.hops) {
+            let hops = match next(invocation.hops) {
                 Ok(hops) => hops,
                 Err(refused) => return refused,
             };
             // Use the same arrival id on every retry, so that downstream delivery ids stay the same.
-            let arrival = ArrivalId(order.delivery.0);
-            let hop = Hop { bus, event: order.place.event, arrival, hops, payload: order.payload };
-            ended(self.0.put.hop(&order.view, hop).await)
+            let arrival = ArrivalId(invocation.delivery.0);
+            let hop = Hop { bus, event: invocation.binding.event, arrival, hops, payload: invocation.payload };
+            to_outcome(self.0.put.hop(&invocation.view, hop).await)
         })
     }
 }
 
 /// Returns the new hop count, or the outcome if the hop limit is reached.
-fn next(hops: u32) -> Result<u32, Attempted> {
+fn next(hops: u32) -> Result<u32, AttemptOutcome> {
     if hops < HOPS_LIMIT_COUNT {
         return Ok(hops + 1);
     }
     let message =
         format!("the event came from another bus and cannot be forwarded again ({hops} of {HOPS_LIMIT_COUNT} hops)");
-    Err(Attempted::Refused { code: Code::ThirdAccountHopDetected, message })
+    Err(AttemptOutcome::Refused { code: DeadLetterCode::ThirdAccountHopDetected, message })
 }
 
 /// Maps the result of a hop to a delivery outcome.
-fn ended(hop: Result<(), EntryError>) -> Attempted {
+fn to_outcome(hop: Result<(), EntryError>) -> AttemptOutcome {
     match hop {
-        Ok(()) => Attempted::Taken,
-        Err(EntryError::NoBus(_)) => Attempted::missing("the bus"),
+        Ok(()) => AttemptOutcome::Accepted,
+        Err(EntryError::NoBus(_)) => AttemptOutcome::missing("the bus"),
         Err(EntryError::Key(_)) => {
-            Attempted::NoKey { message: "the data key of the target bus is currently unavailable".to_owned() }
+            AttemptOutcome::NoKey { message: "the data key of the target bus is currently unavailable".to_owned() }
         }
         Err(error @ (EntryError::NoLeader | EntryError::Busy | EntryError::Unknown | EntryError::StorageFull(_))) => {
-            Attempted::internal(error)
+            AttemptOutcome::internal(error)
         }
-        Err(error) => Attempted::failed(Code::ErrorFromTarget, error.to_string()),
+        Err(error) => AttemptOutcome::failed(DeadLetterCode::ErrorFromTarget, error.to_string()),
     }
 }
 
@@ -165,8 +165,8 @@ mod tests {
             ("arn:aws:events:us-east-1:000000000002:event-bus/b", "b", true),
             ("arn:aws:events:eu-west-1:000000000001:event-bus/b", "default", false),
         ] {
-            let rule = RulePlace { cluster: &cluster, account: Some(account), bus };
-            let found = EventBus.check_place(&Arn::parse("Arn", arn).unwrap(), &rule);
+            let rule = RuleLocation { cluster: &cluster, account: Some(account), bus };
+            let found = EventBus.check_location(&Arn::parse("Arn", arn).unwrap(), &rule);
             assert_eq!(found.is_ok(), expected, "{arn} {bus}: {found:?}");
         }
     }
@@ -177,7 +177,10 @@ mod tests {
         for (hops, expected) in [(0, Ok(1)), (1, Err("1 of 1")), (2, Err("2 of 1")), (u32::MAX, Err("of 1 hops"))] {
             match (next(hops), expected) {
                 (Ok(found), Ok(expected)) => assert_eq!(found, expected, "{hops}"),
-                (Err(Attempted::Refused { code: Code::ThirdAccountHopDetected, message }), Err(part)) => {
+                (
+                    Err(AttemptOutcome::Refused { code: DeadLetterCode::ThirdAccountHopDetected, message }),
+                    Err(part),
+                ) => {
                     assert!(message.contains(part), "{message}");
                 }
                 (found, _) => panic!("{hops}: {found:?}"),
@@ -198,7 +201,7 @@ mod tests {
             (Err(EntryError::TooManyCombinations), "Failed { code: ErrorFromTarget"),
             (Err(EntryError::TooManyMatches { count: 70_000, limit: 65_536 }), "Failed { code: ErrorFromTarget"),
         ] {
-            let found = format!("{:?}", ended(hop));
+            let found = format!("{:?}", to_outcome(hop));
             assert!(found.starts_with(expected), "{found}, not {expected}");
         }
     }

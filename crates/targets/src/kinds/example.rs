@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
-use bascule_model::ambient::Pending;
+use bascule_model::ambient::PortFuture;
 use bascule_model::target::Target;
 use http_body_util::Full;
 
-use crate::attempted::Attempted;
-use crate::code::Code;
-use crate::kind::{Caller, Order, Ports, TargetKind, own_name};
-use crate::limits::HTTP_ANSWER_LIMIT_BYTES;
+use crate::code::DeadLetterCode;
+use crate::kind::{Invocation, Invoker, TargetKind, TargetPorts, own_name};
+use crate::limits::HTTP_RESPONSE_LIMIT_BYTES;
+use crate::outcome::AttemptOutcome;
 
 pub(super) struct Host;
 
@@ -22,23 +22,26 @@ impl TargetKind for Host {
         "host"
     }
 
-    fn caller(&self, ports: &Arc<Ports>) -> Box<dyn Caller> {
+    fn invoker(&self, ports: &Arc<TargetPorts>) -> Box<dyn Invoker> {
         Box::new(Posts(Arc::clone(ports)))
     }
 }
 
-struct Posts(Arc<Ports>);
+struct Posts(Arc<TargetPorts>);
 
-impl Caller for Posts {
-    fn call<'a>(&'a self, target: &'a Target, order: Order<'a>) -> Pending<'a, Attempted> {
+impl Invoker for Posts {
+    fn call<'a>(&'a self, target: &'a Target, invocation: Invocation<'a>) -> PortFuture<'a, AttemptOutcome> {
         Box::pin(async move {
             let host = own_name(&target.arn, "host").unwrap_or_default();
-            let request = http::Request::post(format!("https://{host}/")).body(Full::new(order.payload.body));
+            let request = http::Request::post(format!("https://{host}/")).body(Full::new(invocation.payload.body));
             let Ok(request) = request else {
-                return Attempted::Refused { code: Code::InvalidParameter, message: format!("`{host}` is not a host") };
+                return AttemptOutcome::Refused {
+                    code: DeadLetterCode::InvalidParameter,
+                    message: format!("`{host}` is not a host"),
+                };
             };
-            match self.0.http.call(request, HTTP_ANSWER_LIMIT_BYTES).await {
-                Ok(answer) => answer.meaning(self.0.clock.wall()),
+            match self.0.http.call(request, HTTP_RESPONSE_LIMIT_BYTES).await {
+                Ok(answer) => answer.to_outcome(self.0.clock.wall()),
                 Err(failure) => failure.into(),
             }
         })

@@ -2,15 +2,15 @@
 
 use std::sync::Arc;
 
-use bascule_model::ambient::Pending;
+use bascule_model::ambient::PortFuture;
 use bascule_model::arn::Arn;
 use bascule_model::fault::Fault;
 use bascule_model::target::Target;
 
-use crate::attempted::Attempted;
-use crate::code::Code;
-use crate::kind::{Caller, Order, Ports, RulePlace, TargetKind};
+use crate::code::DeadLetterCode;
+use crate::kind::{Invocation, Invoker, RuleLocation, TargetKind, TargetPorts};
 use crate::log::{Line, Sink};
+use crate::outcome::AttemptOutcome;
 
 /// The log group target kind.
 pub(super) struct LogGroup;
@@ -40,12 +40,12 @@ impl TargetKind for LogGroup {
     }
 
     /// Log groups are identified only by name, so any region is accepted.
-    fn check_place(&self, _: &Arn, _: &RulePlace<'_>) -> Result<(), Fault> {
+    fn check_location(&self, _: &Arn, _: &RuleLocation<'_>) -> Result<(), Fault> {
         Ok(())
     }
 
-    fn caller(&self, ports: &Arc<Ports>) -> Box<dyn Caller> {
-        Box::new(Lines(Arc::clone(&ports.log)))
+    fn invoker(&self, ports: &Arc<TargetPorts>) -> Box<dyn Invoker> {
+        Box::new(LogInvoker(Arc::clone(&ports.log)))
     }
 }
 
@@ -55,20 +55,20 @@ fn group(arn: &Arn) -> &str {
     name.strip_suffix(":*").unwrap_or(name)
 }
 
-struct Lines(Arc<dyn Sink>);
+struct LogInvoker(Arc<dyn Sink>);
 
-impl Caller for Lines {
-    fn call<'a>(&'a self, target: &'a Target, order: Order<'a>) -> Pending<'a, Attempted> {
+impl Invoker for LogInvoker {
+    fn call<'a>(&'a self, target: &'a Target, invocation: Invocation<'a>) -> PortFuture<'a, AttemptOutcome> {
         Box::pin(async move {
-            let Ok(event) = std::str::from_utf8(&order.payload.body) else {
-                return Attempted::Refused {
-                    code: Code::InvalidJson,
+            let Ok(event) = std::str::from_utf8(&invocation.payload.body) else {
+                return AttemptOutcome::Refused {
+                    code: DeadLetterCode::InvalidJson,
                     message: "the event is not valid UTF-8".to_owned(),
                 };
             };
-            match self.0.write(Line { group: group(&target.arn), event, delivery_id: order.delivery }) {
-                Ok(()) => Attempted::Taken,
-                Err(error) => Attempted::internal(format!("the log could not be written: {error}")),
+            match self.0.write(Line { group: group(&target.arn), event, delivery_id: invocation.delivery }) {
+                Ok(()) => AttemptOutcome::Accepted,
+                Err(error) => AttemptOutcome::internal(format!("the log could not be written: {error}")),
             }
         })
     }

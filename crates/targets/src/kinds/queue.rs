@@ -11,23 +11,23 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bascule_keyring::context::RecordKind;
-use bascule_model::ambient::Pending;
+use bascule_model::ambient::PortFuture;
 use bascule_model::arn::Arn;
 use bascule_model::fault::Fault;
 use bascule_model::queue::Queue as Settings;
 use bascule_model::target::Target;
 use bascule_model::uid::Uid;
-use bascule_routing::rights::invoking::SEND_MESSAGE;
-use bascule_routing::vault::Place;
+use bascule_routing::authorizer::target_authz::SEND_MESSAGE;
+use bascule_routing::payload_crypto::FrameBinding;
 use bascule_routing::view::View;
 use bascule_statemachine::codec::control::NodeState;
 use bascule_statemachine::codec::shard::{Command, Enqueue, Kind};
 use bascule_statemachine::shard::reply::Reply;
 
-use crate::attempted::Attempted;
-use crate::kind::{Caller, Obstacle, Order, Ports, TargetKind};
-use crate::kinds::queue::space::{QueueSpaces, Reserved};
+use crate::kind::{Invocation, Invoker, TargetKind, TargetObstacle, TargetPorts};
+use crate::kinds::queue::space::{QueueReservation, QueueSpaces};
 use crate::limits::QUEUE_SPACE_WAIT_LIMIT_MS;
+use crate::outcome::AttemptOutcome;
 
 /// The queue target kind.
 pub(super) struct Queue;
@@ -57,24 +57,24 @@ impl TargetKind for Queue {
         SEND_MESSAGE
     }
 
-    fn obstacle(&self, view: &View, arn: &Arn) -> Option<Obstacle> {
+    fn obstacle(&self, view: &View, arn: &Arn) -> Option<TargetObstacle> {
         view.account_here(arn).filter(|_| view.queue_of(arn).is_none())?;
-        Some(Obstacle::Missing(format!("Queue `{}`", arn.queue_name().ok()??)))
+        Some(TargetObstacle::Missing(format!("Queue `{}`", arn.queue_name().ok()??)))
     }
 
-    fn caller(&self, ports: &Arc<Ports>) -> Box<dyn Caller> {
-        Box::new(Messages { ports: Arc::clone(ports), spaces: QueueSpaces::default() })
+    fn invoker(&self, ports: &Arc<TargetPorts>) -> Box<dyn Invoker> {
+        Box::new(QueueInvoker { ports: Arc::clone(ports), spaces: QueueSpaces::default() })
     }
 }
 
-struct Messages {
-    ports: Arc<Ports>,
+struct QueueInvoker {
+    ports: Arc<TargetPorts>,
     spaces: QueueSpaces,
 }
 
-impl Caller for Messages {
-    fn call<'a>(&'a self, target: &'a Target, order: Order<'a>) -> Pending<'a, Attempted> {
-        Box::pin(async move { self.send(target, &order).await.unwrap_or_else(|attempted| attempted) })
+impl Invoker for QueueInvoker {
+    fn call<'a>(&'a self, target: &'a Target, invocation: Invocation<'a>) -> PortFuture<'a, AttemptOutcome> {
+        Box::pin(async move { self.send(target, &invocation).await.unwrap_or_else(|outcome| outcome) })
     }
 
     fn forget_deleted(&self, view: &View) {
@@ -87,39 +87,46 @@ fn limited(view: &View, queue: Uid) -> Option<&Settings> {
     view.queue_by_uid(queue).filter(|queue| queue.has_limit()).map(|queue| &queue.settings)
 }
 
-impl Messages {
-    async fn send(&self, target: &Target, order: &Order<'_>) -> Result<Attempted, Attempted> {
-        let queue = order.view.queue_of(&target.arn).map(|queue| queue.uid).ok_or_else(|| {
+impl QueueInvoker {
+    async fn send(&self, target: &Target, invocation: &Invocation<'_>) -> Result<AttemptOutcome, AttemptOutcome> {
+        let queue = invocation.view.queue_of(&target.arn).map(|queue| queue.uid).ok_or_else(|| {
             let name = target.arn.queue_name().ok().flatten().map(|name| name.to_string()).unwrap_or_default();
-            Attempted::missing_target(&order.view, &target.arn, &format!("queue `{name}`"))
+            AttemptOutcome::missing_target(&invocation.view, &target.arn, &format!("queue `{name}`"))
         })?;
-        let bus = order.view.bus_by_uid(order.place.bus).ok_or(Attempted::Cancelled)?;
-        let place = Place { kind: RecordKind::Input, ..order.place };
-        let frame = self.ports.vault.seal(&order.view, bus.key, place, &order.payload).await;
-        let frame = frame.map_err(|error| Attempted::NoKey { message: error.to_string() })?;
+        let bus = invocation.view.bus_by_uid(invocation.binding.bus).ok_or(AttemptOutcome::Cancelled)?;
+        let binding = FrameBinding { kind: RecordKind::Input, ..invocation.binding };
+        let frame = self.ports.crypto.encrypt(&invocation.view, bus.key, binding, &invocation.payload).await;
+        let frame = frame.map_err(|error| AttemptOutcome::NoKey { message: error.to_string() })?;
         // Held until the message is stored.
-        let _reserved = match limited(&order.view, queue) {
-            Some(settings) => Some(self.reserve(&order.view, (queue, settings), frame.len() as u64).await?),
+        let _reserved = match limited(&invocation.view, queue) {
+            Some(settings) => Some(self.reserve(&invocation.view, (queue, settings), frame.len() as u64).await?),
             None => None,
         };
-        let (sequence, target) = (order.sequence.0, order.target.0);
+        let (sequence, target) = (invocation.sequence.0, invocation.target.0);
         let enqueue = Enqueue { sequence, target, queue: queue.0, frame };
         let command = Command { kind: Some(Kind::Enqueue(enqueue)) };
-        match self.ports.propose.shard(order.group, Some(order.term), vec![command]).await {
+        match self.ports.propose.shard(invocation.group, Some(invocation.term), vec![command]).await {
             // The command completes the delivery, whatever its outcome.
-            Ok(replies) if matches!(replies.as_slice(), [Reply::Placed(_)]) => Ok(Attempted::Settled),
-            Ok(replies) => Err(Attempted::internal(format!("unexpected reply from the state machine: `{replies:?}`"))),
+            Ok(replies) if matches!(replies.as_slice(), [Reply::Stored(_)]) => Ok(AttemptOutcome::Settled),
+            Ok(replies) => {
+                Err(AttemptOutcome::internal(format!("unexpected reply from the state machine: `{replies:?}`")))
+            }
             // Retrying is safe: a repeated command finds the delivery already complete.
-            Err(error) => Err(Attempted::internal(error)),
+            Err(error) => Err(AttemptOutcome::internal(error)),
         }
     }
 
-    async fn reserve(&self, view: &View, queue: (Uid, &Settings), bytes: u64) -> Result<Reserved, Attempted> {
+    async fn reserve(
+        &self,
+        view: &View,
+        queue: (Uid, &Settings),
+        bytes: u64,
+    ) -> Result<QueueReservation, AttemptOutcome> {
         let nodes = view.members.nodes().filter(|node| node.state == NodeState::Active).count() as u64;
         let reserved = self.spaces.reserve(&self.ports, queue, nodes, bytes);
         // The first count of a large queue is slow. Time out to release the event's memory; the count resumes on the
         // next attempt.
         let reserved = tokio::time::timeout(Duration::from_millis(QUEUE_SPACE_WAIT_LIMIT_MS), reserved).await;
-        reserved.unwrap_or_else(|_| Err(Attempted::internal("the messages of the queue are still being counted")))
+        reserved.unwrap_or_else(|_| Err(AttemptOutcome::internal("the messages of the queue are still being counted")))
     }
 }

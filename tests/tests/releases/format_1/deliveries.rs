@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
-use bascule_tests::contract::Caller;
+use bascule_tests::contract::DescriptorClient;
 use bascule_tests::receiver::{Receiver, Record};
 use bascule_tests::{Outcome, signature, wait};
 use base64::Engine as _;
@@ -13,7 +13,7 @@ use base64::engine::general_purpose::STANDARD;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::{Fixture, Opened, TARGETS};
+use super::{Fixture, FixtureDaemon, TARGETS};
 
 /// The maximum retry delay, plus a margin for a slow machine.
 const PENDING_LIMIT: Duration = Duration::from_secs(150);
@@ -47,7 +47,7 @@ pub(super) async fn compare(said: &Fixture, wrong: &mut Vec<String>) -> Outcome 
         receiver = Some(Receiver::within_at(&home.join("receiver"), &home.join("pki"), &secrets, Some(TARGETS))?);
         Ok(())
     };
-    let opened = Opened::form("rows", listen).await?;
+    let opened = FixtureDaemon::form("rows", listen).await?;
     let receiver = receiver.context("the receiver was not started")?;
     pending(&opened.caller, &receiver, said, wrong).await?;
     new_event(&opened.caller, &receiver, said, wrong).await?;
@@ -61,7 +61,7 @@ pub(super) async fn compare(said: &Fixture, wrong: &mut Vec<String>) -> Outcome 
 
 /// Checks that each pending event arrives with its connection's credentials. Events with a one-minute age limit are
 /// dead-lettered instead.
-async fn pending(api: &Caller, receiver: &Receiver, said: &Fixture, wrong: &mut Vec<String>) -> Outcome {
+async fn pending(api: &DescriptorClient, receiver: &Receiver, said: &Fixture, wrong: &mut Vec<String>) -> Outcome {
     let key = |pending: &Pending| (pending.target_id.clone(), pending.event_id.clone());
     let mut owed: BTreeMap<(String, String), &Pending> = said.pending.iter().map(|it| (key(it), it)).collect();
     ensure!(!owed.is_empty(), "nothing was pending");
@@ -97,9 +97,9 @@ async fn pending(api: &Caller, receiver: &Receiver, said: &Fixture, wrong: &mut 
 }
 
 /// A new event goes to every target of the old rule.
-async fn new_event(api: &Caller, receiver: &Receiver, said: &Fixture, wrong: &mut Vec<String>) -> Outcome {
+async fn new_event(api: &DescriptorClient, receiver: &Receiver, said: &Fixture, wrong: &mut Vec<String>) -> Outcome {
     let entry = json!({"source": "fixture.pending", "detail_type": "New", "detail": "{}"});
-    let answer = api.ask("PutEvents", json!({"entries": [entry]})).await?;
+    let answer = api.call("PutEvents", json!({"entries": [entry]})).await?;
     let id = answer["entries"][0]["event_id"].as_str().with_context(|| format!("it was refused: {answer}"))?;
     let mut open = BTreeSet::from(KINDS);
     wait::until("a new event arrives by the old rules", NEW_LIMIT, async || {
@@ -115,12 +115,12 @@ async fn new_event(api: &Caller, receiver: &Receiver, said: &Fixture, wrong: &mu
 }
 
 /// Checks that each rule of the bus `orders` still matches its entry.
-async fn matching(api: &Caller, said: &Fixture) -> Outcome {
+async fn matching(api: &DescriptorClient, said: &Fixture) -> Outcome {
     let entries = said.matching.as_object().context("entries by rule")?;
     let taken = async || {
         let mut taken = BTreeMap::new();
         for rule in entries.keys() {
-            let answer = api.ask("DescribeDelivery", json!({"event_bus_name": "orders", "rule": rule})).await?;
+            let answer = api.call("DescribeDelivery", json!({"event_bus_name": "orders", "rule": rule})).await?;
             let count = answer["targets"][0]["delivered"].as_str().map_or(Ok(0), str::parse::<u64>)?;
             taken.insert(rule.clone(), count);
         }
@@ -132,7 +132,7 @@ async fn matching(api: &Caller, said: &Fixture) -> Outcome {
         for (name, value) in fields.as_object().context("an entry")? {
             entry[name] = if name == "detail" { Value::String(value.to_string()) } else { value.clone() };
         }
-        let answer = api.ask("PutEvents", json!({"entries": [entry]})).await?;
+        let answer = api.call("PutEvents", json!({"entries": [entry]})).await?;
         ensure!(answer["entries"][0].get("event_id").is_some(), "the entry of `{rule}` was refused: {answer}");
     }
     let mut unmatched = Vec::new();

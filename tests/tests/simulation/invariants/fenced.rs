@@ -2,15 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use super::super::follower::Came;
-use super::super::run::Scene;
+use super::super::delivery_worker::SimDelivery;
+use super::super::run::SimState;
 
-pub(super) fn check(scene: &Scene) -> Vec<String> {
-    late(&scene.receiver.all())
+pub(super) fn check(sim: &SimState) -> Vec<String> {
+    late(&sim.receiver.all())
 }
 
 /// Finds deliveries from outdated terms. `all` is in delivery order.
-fn late(all: &[Came]) -> Vec<String> {
+fn late(all: &[SimDelivery]) -> Vec<String> {
     let mut latest = BTreeMap::new();
     let mut wrong = Vec::new();
     for came in all {
@@ -33,7 +33,7 @@ mod tests {
         let check = |rows: &[(u32, u64)], expected: usize| {
             let came = |(group, term): &(u32, u64)| {
                 let group = GroupId(*group);
-                Came { event: [0; 16], target: 11, group, term: *term, from: NodeId(1), at_ms: 0 }
+                SimDelivery { event: [0; 16], target: 11, group, term: *term, from: NodeId(1), at_ms: 0 }
             };
             assert_eq!(late(&rows.iter().map(came).collect::<Vec<_>>()).len(), expected, "{rows:?}");
         };

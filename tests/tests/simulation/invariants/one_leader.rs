@@ -1,9 +1,9 @@
 //! Each term has at most one leader, and each voter votes at most once per term.
 
-use super::super::run::Scene;
+use super::super::run::SimState;
 
-pub(super) fn check(scene: &Scene) -> Vec<String> {
-    let mut wrong = scene.ground.leads.twice();
-    wrong.extend(scene.ground.network.voted_twice());
+pub(super) fn check(sim: &SimState) -> Vec<String> {
+    let mut wrong = sim.env.leads.twice();
+    wrong.extend(sim.env.network.voted_twice());
     wrong
 }

@@ -5,11 +5,11 @@
 use std::collections::BTreeMap;
 
 use super::super::history::Acked;
-use super::super::run::Scene;
+use super::super::run::SimState;
 
-pub(super) fn check(scene: &Scene) -> Vec<String> {
+pub(super) fn check(sim: &SimState) -> Vec<String> {
     let mut groups: BTreeMap<_, Vec<_>> = BTreeMap::new();
-    for put in scene.history.puts() {
+    for put in sim.history.puts() {
         if let Acked::Yes(group, sequence) = put.acked
             && sequence > 0
         {

@@ -5,13 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use bascule_model::uid::GroupId;
 
 use super::super::nemesis::groups;
-use super::super::run::Scene;
+use super::super::run::SimState;
 
 /// Maps each (applied position, row hash) of a group to the nodes that have it.
 type Kinds = BTreeMap<(Vec<u8>, String), Vec<u64>>;
 
-fn kinds(scene: &Scene, group: GroupId) -> Result<Kinds, String> {
-    let nodes = scene.client.nodes.lock();
+fn kinds(sim: &SimState, group: GroupId) -> Result<Kinds, String> {
+    let nodes = sim.client.nodes.lock();
     let leader = nodes.iter().find_map(|node| {
         let running = node.running.as_ref()?;
         running.groups.states().into_iter().find(|state| state.group == group.0 && state.leads)
@@ -36,8 +36,8 @@ fn told(kinds: &Kinds) -> String {
 }
 
 /// Reports replicas that lag behind. An entry may be in flight at any time, such as a new leader's first one.
-pub(crate) fn behind(scene: &Scene) -> Option<String> {
-    groups(&scene.ground.shards).into_iter().find_map(|group| match kinds(scene, group) {
+pub(crate) fn behind(sim: &SimState) -> Option<String> {
+    groups(&sim.env.shards).into_iter().find_map(|group| match kinds(sim, group) {
         Ok(kinds) => {
             let applied: BTreeSet<&Vec<u8>> = kinds.keys().map(|(applied, _)| applied).collect();
             (applied.len() > 1).then(|| format!("replicas of {group} are not at one entry: {}", told(&kinds)))
@@ -46,10 +46,10 @@ pub(crate) fn behind(scene: &Scene) -> Option<String> {
     })
 }
 
-pub(super) fn check(scene: &Scene) -> Vec<String> {
-    let differ = |group| match kinds(scene, group) {
+pub(super) fn check(sim: &SimState) -> Vec<String> {
+    let differ = |group| match kinds(sim, group) {
         Ok(kinds) => (kinds.len() > 1).then(|| format!("replicas of {group} differ: {}", told(&kinds))),
         Err(why) => Some(why),
     };
-    groups(&scene.ground.shards).into_iter().filter_map(differ).collect()
+    groups(&sim.env.shards).into_iter().filter_map(differ).collect()
 }

@@ -21,9 +21,9 @@ impl Entropy for Zeroes {
 }
 
 /// A frozen clock, so that backoffs never expire.
-struct Still;
+struct FrozenClock;
 
-impl Clock for Still {
+impl Clock for FrozenClock {
     fn wall(&self) -> Millis {
         Millis(0)
     }
@@ -35,7 +35,7 @@ impl Clock for Still {
 
 /// How a server handles PutEvents.
 #[derive(Clone, Copy)]
-pub(in crate::client) enum Way {
+pub(in crate::client) enum ServerBehavior {
     /// The port is closed.
     Closed,
     /// Accepts connections but sends nothing.
@@ -45,16 +45,16 @@ pub(in crate::client) enum Way {
     /// Every call is refused.
     Refuses(Reason),
     /// Calls with an entry of this source are refused.
-    Dislikes(usize),
+    RefusesSource(usize),
     /// Accepts the first entry and fails the others with this reason.
     Partly(Reason),
     /// Accepts all entries.
-    Takes,
+    Accepts,
 }
 
 struct Script {
     number: usize,
-    way: Way,
+    way: ServerBehavior,
     calls: Arc<Mutex<Vec<(usize, usize)>>>,
 }
 
@@ -64,18 +64,18 @@ impl Events for Script {
         let entries = request.into_inner().entries;
         self.calls.lock().unwrap().push((self.number, entries.len()));
         let told = |nth: usize, entry: &PutEventsRequestEntry| match self.way {
-            Way::Partly(reason) if nth > 0 => of_error(reason, "no"),
+            ServerBehavior::Partly(reason) if nth > 0 => failed_entry(reason, "no"),
             _ => PutEventsResultEntry {
                 event_id: format!("{}@{}", entry.source, self.number),
                 ..PutEventsResultEntry::default()
             },
         };
         match self.way {
-            Way::Refuses(reason) => Err(Refusal::new(reason, "no").to_status()),
-            Way::Dislikes(source) if entries.iter().any(|entry| entry.source == source.to_string()) => {
+            ServerBehavior::Refuses(reason) => Err(Refusal::new(reason, "no").to_status()),
+            ServerBehavior::RefusesSource(source) if entries.iter().any(|entry| entry.source == source.to_string()) => {
                 Err(Refusal::new(Reason::EntryDetailMalformed, "no").to_status())
             }
-            Way::Stalls => std::future::pending().await,
+            ServerBehavior::Stalls => std::future::pending().await,
             _ => {
                 let entries = entries.iter().enumerate().map(|(nth, entry)| told(nth, entry)).collect();
                 Ok(Response::new(PutEventsResponse { entries, control_index: 7, failed_entry_count: 0 }))
@@ -100,7 +100,7 @@ pub(in crate::client) struct World {
     _servers: JoinSet<()>,
 }
 
-pub(in crate::client) async fn world(ways: &[Way]) -> World {
+pub(in crate::client) async fn world(ways: &[ServerBehavior]) -> World {
     let (calls, mut servers, mut endpoints) = (Arc::new(Mutex::new(Vec::new())), JoinSet::new(), Vec::new());
     for (number, way) in ways.iter().copied().enumerate() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -108,8 +108,8 @@ pub(in crate::client) async fn world(ways: &[Way]) -> World {
         endpoints.push(Endpoint::from_shared(format!("http://{address}")).unwrap());
         let script = Script { number, way, calls: Arc::clone(&calls) };
         match way {
-            Way::Closed => drop(listener),
-            Way::Silent => drop(servers.spawn(async move {
+            ServerBehavior::Closed => drop(listener),
+            ServerBehavior::Silent => drop(servers.spawn(async move {
                 let _held = listener;
                 std::future::pending().await
             })),
@@ -121,7 +121,7 @@ pub(in crate::client) async fn world(ways: &[Way]) -> World {
     }
     let schedule = Schedule { attempts_max_count: 3, backoff_first_ms: 2, backoff_max_ms: 4, retry_after_max_ms: 100 };
     let deadlines = Deadlines { attempt_ms: 300, call_ms: 5_000 };
-    let endpoints = Endpoints::over(endpoints, Arc::new(Still), Arc::new(Zeroes));
+    let endpoints = Endpoints::over(endpoints, Arc::new(FrozenClock), Arc::new(Zeroes));
     World { endpoints: endpoints.with_schedule(schedule).with_deadlines(deadlines), calls, _servers: servers }
 }
 
@@ -138,31 +138,31 @@ async fn put(world: &World, entries: usize) -> Result<Vec<String>, Error> {
 }
 
 /// Server behaviours, the expected results of three entries, and the expected (node, entry count) calls.
-type Row = (&'static [Way], Option<&'static [&'static str]>, &'static [(usize, usize)]);
+type Row = (&'static [ServerBehavior], Option<&'static [&'static str]>, &'static [(usize, usize)]);
 
 #[tokio::test]
 async fn what_was_not_written_goes_to_the_next_node_and_nothing_else_does() {
-    use Way::{Closed, Partly, Refuses, Silent, Stalls, Takes};
+    use ServerBehavior::{Accepts, Closed, Partly, Refuses, Silent, Stalls};
     let taken_by_1: &[&str] = &["0@1", "1@1", "2@1"];
     // `None` as the expected result means that the whole call fails.
     let rows: &[Row] = &[
-        (&[Takes, Takes], Some(&["0@0", "1@0", "2@0"]), &[(0, 3)]),
-        (&[Closed, Takes], Some(taken_by_1), &[(1, 3)]),
-        (&[Refuses(Reason::NoLeader), Takes], Some(taken_by_1), &[(0, 3), (1, 3)]),
-        (&[Refuses(Reason::OutcomeUnknown), Takes], None, &[(0, 3)]),
-        (&[Refuses(Reason::AccessDenied), Takes], None, &[(0, 3)]),
-        (&[Stalls, Takes], None, &[(0, 3)]),
+        (&[Accepts, Accepts], Some(&["0@0", "1@0", "2@0"]), &[(0, 3)]),
+        (&[Closed, Accepts], Some(taken_by_1), &[(1, 3)]),
+        (&[Refuses(Reason::NoLeader), Accepts], Some(taken_by_1), &[(0, 3), (1, 3)]),
+        (&[Refuses(Reason::OutcomeUnknown), Accepts], None, &[(0, 3)]),
+        (&[Refuses(Reason::AccessDenied), Accepts], None, &[(0, 3)]),
+        (&[Stalls, Accepts], None, &[(0, 3)]),
         (&[Closed, Closed], None, &[]),
         (&[Refuses(Reason::Draining)], None, &[(0, 3), (0, 3), (0, 3)]),
-        (&[Partly(Reason::StaleView), Takes], Some(&["0@0", "1@1", "2@1"]), &[(0, 3), (1, 2)]),
-        (&[Partly(Reason::OutcomeUnknown), Takes], Some(&["0@0", "OUTCOME_UNKNOWN", "OUTCOME_UNKNOWN"]), &[(0, 3)]),
+        (&[Partly(Reason::StaleView), Accepts], Some(&["0@0", "1@1", "2@1"]), &[(0, 3), (1, 2)]),
+        (&[Partly(Reason::OutcomeUnknown), Accepts], Some(&["0@0", "OUTCOME_UNKNOWN", "OUTCOME_UNKNOWN"]), &[(0, 3)]),
         (
             &[Partly(Reason::NoLeader), Stalls],
             Some(&["0@0", "DEADLINE_EXCEEDED", "DEADLINE_EXCEEDED"]),
             &[(0, 3), (1, 2)],
         ),
         // The client does not wait for the HTTP/2 handshake, so a silent server may have read the request.
-        (&[Silent, Takes], None, &[]),
+        (&[Silent, Accepts], None, &[]),
     ];
     for (nth, (ways, told, asked)) in rows.iter().enumerate() {
         let world = world(ways).await;
@@ -177,7 +177,7 @@ async fn what_was_not_written_goes_to_the_next_node_and_nothing_else_does() {
 
 #[tokio::test]
 async fn a_node_that_failed_is_left_alone_while_there_are_others() {
-    let world = world(&[Way::Stalls, Way::Takes, Way::Takes]).await;
+    let world = world(&[ServerBehavior::Stalls, ServerBehavior::Accepts, ServerBehavior::Accepts]).await;
     assert!(put(&world, 1).await.is_err());
     for _ in 0..6 {
         assert!(put(&world, 1).await.is_ok());
@@ -188,7 +188,7 @@ async fn a_node_that_failed_is_left_alone_while_there_are_others() {
 
 #[tokio::test]
 async fn a_node_that_stopped_answering_gathers_no_callers() {
-    let world = world(&[Way::Stalls, Way::Takes, Way::Takes]).await;
+    let world = world(&[ServerBehavior::Stalls, ServerBehavior::Accepts, ServerBehavior::Accepts]).await;
     let stuck = tokio::spawn({
         let endpoints = world.endpoints.clone();
         async move { endpoints.put_events(&request(1)).await }
@@ -204,7 +204,8 @@ async fn a_node_that_stopped_answering_gathers_no_callers() {
 
 #[tokio::test]
 async fn a_node_that_refuses_at_once_draws_no_callers() {
-    let world = world(&[Way::Refuses(Reason::Internal), Way::Takes, Way::Takes]).await;
+    let world =
+        world(&[ServerBehavior::Refuses(Reason::Internal), ServerBehavior::Accepts, ServerBehavior::Accepts]).await;
     assert!(put(&world, 1).await.is_err());
     for _ in 0..6 {
         assert!(put(&world, 1).await.is_ok());
@@ -213,7 +214,9 @@ async fn a_node_that_refuses_at_once_draws_no_callers() {
 
 #[tokio::test]
 async fn what_may_happen_twice_is_asked_elsewhere_after_silence() {
-    let world = world(&[Way::Stalls, Way::Refuses(Reason::OutcomeUnknown), Way::Takes]).await;
+    let world =
+        world(&[ServerBehavior::Stalls, ServerBehavior::Refuses(Reason::OutcomeUnknown), ServerBehavior::Accepts])
+            .await;
     let send = |session: Session, request| async move { session.events().put_events(request).await };
     let call = async || world.endpoints.call(Repeat::Freely, request(1), send).await;
     assert_eq!(call().await.unwrap().control_index, 7);

@@ -27,36 +27,36 @@ impl Credit {
     }
 
     /// The number of messages that may currently be buffered or in transit.
-    pub(super) fn room(&self) -> u32 {
+    pub(super) fn window(&self) -> u32 {
         u32::try_from(self.left).unwrap_or(u32::MAX).min(self.limit)
     }
 
     /// Records that a message arrived.
-    pub(super) const fn came(&mut self) {
+    pub(super) const fn on_received(&mut self) {
         self.lent = self.lent.saturating_sub(1);
     }
 
     /// Records that the caller took a message.
-    pub(super) const fn taken(&mut self) {
+    pub(super) const fn on_consumed(&mut self) {
         self.left = self.left.saturating_sub(1);
     }
 
     /// Returns a new stream's initial credit, given the number of buffered messages. It must be at least 1, so one
     /// excess message may arrive, which is not buffered.
-    pub(super) fn anew(&mut self, held: u32) -> u32 {
-        self.lent = self.room().saturating_sub(held).max(1);
+    pub(super) fn start_stream(&mut self, held: u32) -> u32 {
+        self.lent = self.window().saturating_sub(held).max(1);
         self.lent
     }
 
     /// Returns the credit to grant, once at least half of the window is free.
     pub(super) fn due(&self, held: u32) -> Option<u32> {
-        let room = self.room();
+        let room = self.window();
         let due = room.saturating_sub(held.saturating_add(self.lent));
         (due > 0 && due >= room.div_ceil(2)).then_some(due)
     }
 
     /// Records credit granted to the server.
-    pub(super) const fn given(&mut self, credits: u32) {
+    pub(super) const fn on_granted(&mut self, credits: u32) {
         self.lent = self.lent.saturating_add(credits);
     }
 }
@@ -70,22 +70,22 @@ mod tests {
         for (limit, most) in [1, 2, 3, 10, 1_000].into_iter().flat_map(|limit| [(limit, u64::MAX), (limit, 1_777)]) {
             let mut credit = Credit::new(limit);
             credit.at_most(most);
-            let (mut server, mut held, mut taken) = (credit.anew(0), 0_u32, 0_u64);
+            let (mut server, mut held, mut taken) = (credit.start_stream(0), 0_u32, 0_u64);
             let mut given = 0;
             for turn in 0..5_000_u32 {
                 // The server sends bursts within its credit; the client takes one message per turn.
                 for _ in 0..server.min(turn % 7) {
                     server -= 1;
                     held += 1;
-                    credit.came();
+                    credit.on_received();
                 }
                 if held > 0 {
                     held -= 1;
                     taken += 1;
-                    credit.taken();
+                    credit.on_consumed();
                 }
                 if let Some(due) = credit.due(held) {
-                    credit.given(due);
+                    credit.on_granted(due);
                     server += due;
                     given += 1;
                 }
@@ -113,7 +113,7 @@ mod tests {
             (10, 0, 0, 1),
         ] {
             let mut credit = Credit { limit, left, lent: 3 };
-            assert_eq!((credit.anew(held), credit.lent), (expected, expected), "{limit} {left} {held}");
+            assert_eq!((credit.start_stream(held), credit.lent), (expected, expected), "{limit} {left} {held}");
         }
     }
 }

@@ -162,9 +162,9 @@ async fn subscriptions_and_tails_carry_the_session_and_have_no_deadline() {
 }
 
 /// A frozen clock.
-struct Still;
+struct FrozenClock;
 
-impl Clock for Still {
+impl Clock for FrozenClock {
     fn wall(&self) -> Millis {
         Millis(0)
     }
@@ -177,7 +177,7 @@ impl Clock for Still {
 #[tokio::test]
 async fn several_nodes_are_called_as_the_session_too() {
     let (recorder, endpoint, _servers) = recorder().await;
-    let user = Endpoints::over(vec![endpoint], Arc::new(Still), Arc::new(Zeroes));
+    let user = Endpoints::over(vec![endpoint], Arc::new(FrozenClock), Arc::new(Zeroes));
     let role = user.clone().with_session_token("of-the-role").unwrap();
     assert!(matches!(user.clone().with_session_token("a\nb"), Err(Error::Token)));
     // Clones share the connection but not the token.

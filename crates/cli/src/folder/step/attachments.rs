@@ -2,7 +2,7 @@
 
 /// An attach or detach call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Swap<'a> {
+pub enum AttachmentChange<'a> {
     /// Attach this policy.
     Attach(&'a str),
     /// Detach this policy.
@@ -11,7 +11,11 @@ pub enum Swap<'a> {
 
 /// Returns the calls that turn `before` into `wanted`. New policies are attached first, to avoid briefly granting or
 /// denying the wrong access. A detach comes first only when `max_count` policies are attached.
-pub fn swaps<'a>(before: &'a [String], wanted: &'a [String], max_count: usize) -> Vec<Swap<'a>> {
+pub fn attachment_changes<'a>(
+    before: &'a [String],
+    wanted: &'a [String],
+    max_count: usize,
+) -> Vec<AttachmentChange<'a>> {
     let mut new = wanted.iter().filter(|arn| !before.contains(arn));
     let mut old = before.iter().filter(|arn| !wanted.contains(arn));
     let (mut count, mut swaps) = (before.len(), Vec::new());
@@ -19,13 +23,13 @@ pub fn swaps<'a>(before: &'a [String], wanted: &'a [String], max_count: usize) -
         let next = if count < max_count { new.next() } else { None };
         if let Some(arn) = next {
             count += 1;
-            swaps.push(Swap::Attach(arn));
+            swaps.push(AttachmentChange::Attach(arn));
         } else if let Some(arn) = old.next() {
             count = count.saturating_sub(1);
-            swaps.push(Swap::Detach(arn));
+            swaps.push(AttachmentChange::Detach(arn));
         } else {
             // `wanted` exceeds the limit; let the cluster report that.
-            swaps.extend(new.map(|arn| Swap::Attach(arn)));
+            swaps.extend(new.map(|arn| AttachmentChange::Attach(arn)));
             return swaps;
         }
     }
@@ -48,9 +52,9 @@ mod tests {
         for (before, wanted, expected) in rows {
             let all = |text: &str| text.split_whitespace().map(str::to_owned).collect::<Vec<_>>();
             let (before, wanted) = (all(before), all(wanted));
-            let calls = swaps(&before, &wanted, 3).into_iter().map(|swap| match swap {
-                Swap::Attach(arn) => format!("+{arn}"),
-                Swap::Detach(arn) => format!("-{arn}"),
+            let calls = attachment_changes(&before, &wanted, 3).into_iter().map(|swap| match swap {
+                AttachmentChange::Attach(arn) => format!("+{arn}"),
+                AttachmentChange::Detach(arn) => format!("-{arn}"),
             });
             assert_eq!(calls.collect::<Vec<_>>().join(" "), expected, "{before:?} {wanted:?}");
         }

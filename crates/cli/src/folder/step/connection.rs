@@ -8,29 +8,29 @@ use bascule_api::v1::{
     UpdateConnectionRequest,
 };
 
+use crate::client::{ApiClient, send_change};
 use crate::error::Error;
-use crate::folder::differ::{Action, STATE, Step};
-use crate::folder::document::{Auth, Connection, Parameter};
+use crate::folder::document::{AuthDocument, ConnectionDocument, ParameterDocument};
+use crate::folder::plan::{ApplyStep, STATE, StepAction};
 use crate::folder::secret::Secrets;
-use crate::link::{Link, change};
-use crate::verbs::Writing;
+use crate::verbs::WriteArgs;
 
 /// Executes a step on a connection.
-pub(super) async fn take(
-    step: &Step,
-    it: &Connection,
+pub(super) async fn execute(
+    step: &ApplyStep,
+    it: &ConnectionDocument,
     secrets: &Secrets,
-    writing: &Writing,
-    link: &Link,
+    writing: &WriteArgs,
+    client: &ApiClient,
 ) -> Result<(), Error> {
     let (name, description, kms_key_identifier) =
         (it.name.clone(), it.description.clone(), it.kms_key_identifier.clone());
     let renewed = step.needs_secrets().map(|it| authorization(&it.auth_parameters, secrets));
     match step.action {
-        Action::Create => {
-            let authorization = Some(renewed.unwrap_or_else(unusable));
-            change!(
-                *link,
+        StepAction::Create => {
+            let authorization = Some(renewed.unwrap_or_else(dummy_credentials));
+            send_change!(
+                *client,
                 *writing,
                 connections.create_connection(CreateConnectionRequest {
                     name,
@@ -40,9 +40,9 @@ pub(super) async fn take(
                 })
             );
         }
-        Action::Update => {
-            change!(
-                *link,
+        StepAction::Update => {
+            send_change!(
+                *client,
                 *writing,
                 connections.update_connection(UpdateConnectionRequest {
                     name,
@@ -52,28 +52,28 @@ pub(super) async fn take(
                 })
             );
         }
-        Action::Delete => {
-            change!(*link, *writing, connections.delete_connection(DeleteConnectionRequest { name }));
+        StepAction::Delete => {
+            send_change!(*client, *writing, connections.delete_connection(DeleteConnectionRequest { name }));
             return Ok(());
         }
     }
-    let is_new = step.action == Action::Create || step.changes.iter().any(|field| field == STATE);
+    let is_new = step.action == StepAction::Create || step.changes.iter().any(|field| field == STATE);
     if it.is_deauthorized() && is_new && !writing.validate_only {
         let name = it.name.clone();
-        change!(*link, *writing, connections.deauthorize_connection(DeauthorizeConnectionRequest { name }));
+        send_change!(*client, *writing, connections.deauthorize_connection(DeauthorizeConnectionRequest { name }));
     }
     Ok(())
 }
 
 /// Dummy credentials for creating a connection that is deauthorized immediately afterwards.
-fn unusable() -> ConnectionAuthorization {
+fn dummy_credentials() -> ConnectionAuthorization {
     let value = Some(Secret { value: "deauthorized".to_owned() });
     let api_key = ApiKeyAuthorization { api_key_name: "x-deauthorized".to_owned(), api_key_value: value };
     ConnectionAuthorization { method: Some(Method::ApiKey(api_key)), invocation_parameters: Vec::new() }
 }
 
 /// Builds the API credentials from the first method that is set. The cluster validates the result.
-fn authorization(auth: &Auth, secrets: &Secrets) -> ConnectionAuthorization {
+fn authorization(auth: &AuthDocument, secrets: &Secrets) -> ConnectionAuthorization {
     let method = if let Some(it) = &auth.api_key_auth_parameters {
         let api_key_value = secrets.get(&it.api_key_value);
         Some(Method::ApiKey(ApiKeyAuthorization { api_key_name: it.api_key_name.clone(), api_key_value }))
@@ -95,8 +95,8 @@ fn authorization(auth: &Auth, secrets: &Secrets) -> ConnectionAuthorization {
     ConnectionAuthorization { method, invocation_parameters }
 }
 
-fn parameters(all: &[Parameter], secrets: &Secrets) -> Vec<ConnectionParameter> {
-    let one = |it: &Parameter| ConnectionParameter {
+fn parameters(all: &[ParameterDocument], secrets: &Secrets) -> Vec<ConnectionParameter> {
+    let one = |it: &ParameterDocument| ConnectionParameter {
         place: it.place.0.into(),
         key: it.key.clone(),
         value: match &it.secret {

@@ -10,47 +10,51 @@ use bascule_api::iam::v1::{
 use bascule_api::v1::Warning;
 use bascule_model::limits::{POLICY_VERSIONS_LIMIT_COUNT, PRINCIPAL_ATTACHED_LIMIT_COUNT};
 
+use crate::client::{read_call, send_change};
 use crate::error::Error;
-use crate::folder::cluster::Cluster;
-use crate::folder::differ::Change;
+use crate::folder::cluster::ApplyContext;
+use crate::folder::plan::ResourceDiff;
 use crate::folder::resource::{MAX_SESSION_SECONDS, compact};
-use crate::folder::step::attachments::{Swap, swaps};
-use crate::folder::step::warned;
-use crate::link::{ask, change};
-use crate::verbs::principal::calls::Principal;
-use crate::verbs::{Writing, held};
+use crate::folder::step::attachments::{AttachmentChange, attachment_changes};
+use crate::folder::step::to_warnings;
+use crate::verbs::principal::calls::UserOrRole;
+use crate::verbs::{WriteArgs, required_field};
 
 /// Creates a managed policy, or adds the desired document as its new default version.
 pub(super) async fn put_policy(
-    it: &Change<Policy>,
-    writing: &Writing,
-    cluster: &Cluster,
+    it: &ResourceDiff<Policy>,
+    writing: &WriteArgs,
+    cluster: &ApplyContext,
 ) -> Result<Vec<Warning>, Error> {
-    let (link, policy) = (&cluster.link, it.wanted.clone());
+    let (client, policy) = (&cluster.client, it.wanted.clone());
     if it.before.is_none() {
         let Policy { policy_name, path, description, policy_document, .. } = policy;
-        let request = change!(
-            *link,
+        let request = send_change!(
+            *client,
             *writing,
             policies.create_policy(CreatePolicyRequest { policy_name, path, description, policy_document })
         );
-        return Ok(warned(request.warnings));
+        return Ok(to_warnings(request.warnings));
     }
     let policy_arn = cluster.policy_arn(&policy.path, &policy.policy_name)?;
     let request = GetPolicyRequest { policy_arn: policy_arn.clone(), allow_stale: false };
-    let found = held(ask!(*link, policies.get_policy, request).await?.policy, "GetPolicy", "policy")?;
+    let found = required_field(read_call!(*client, policies.get_policy, request).await?.policy, "GetPolicy", "policy")?;
     let is_full = found.versions.len() >= POLICY_VERSIONS_LIMIT_COUNT;
     if let Some(oldest) = found.versions.into_iter().find(|version| is_full && !version.is_default_version) {
         let (policy_arn, version_id) = (policy_arn.clone(), oldest.version_id);
-        change!(*link, *writing, policies.delete_policy_version(DeletePolicyVersionRequest { policy_arn, version_id }));
+        send_change!(
+            *client,
+            *writing,
+            policies.delete_policy_version(DeletePolicyVersionRequest { policy_arn, version_id })
+        );
         if writing.validate_only {
             // Validation did not delete the oldest version, so the cluster would reject a new one.
             return Ok(Vec::new());
         }
     }
     let policy_document = policy.policy_document;
-    let answer = change!(
-        *link,
+    let response = send_change!(
+        *client,
         *writing,
         policies.create_policy_version(CreatePolicyVersionRequest {
             policy_arn,
@@ -58,21 +62,29 @@ pub(super) async fn put_policy(
             set_as_default: true
         })
     );
-    Ok(warned(answer.warnings))
+    Ok(to_warnings(response.warnings))
 }
 
 /// Deletes a managed policy with its versions.
-pub(super) async fn delete_policy(it: &Policy, writing: &Writing, cluster: &Cluster) -> Result<Vec<Warning>, Error> {
+pub(super) async fn delete_policy(
+    it: &Policy,
+    writing: &WriteArgs,
+    cluster: &ApplyContext,
+) -> Result<Vec<Warning>, Error> {
     let policy_arn = cluster.policy_arn(&it.path, &it.policy_name)?;
-    change!(cluster.link, *writing, policies.delete_policy(DeletePolicyRequest { policy_arn }));
+    send_change!(cluster.client, *writing, policies.delete_policy(DeletePolicyRequest { policy_arn }));
     Ok(Vec::new())
 }
 
 /// Creates a user, or changes what differs.
-pub(super) async fn put_user(it: &Change<User>, writing: &Writing, cluster: &Cluster) -> Result<Vec<Warning>, Error> {
-    let (link, user) = (&cluster.link, it.wanted.clone());
+pub(super) async fn put_user(
+    it: &ResourceDiff<User>,
+    writing: &WriteArgs,
+    cluster: &ApplyContext,
+) -> Result<Vec<Warning>, Error> {
+    let (client, user) = (&cluster.client, it.wanted.clone());
     let user_name = user.user_name.clone();
-    let grants = |user: &User| Grants {
+    let grants = |user: &User| PoliciesAndTags {
         inline: user.inline_policies.clone(),
         attached: user.attached_policy_arns.clone(),
         tags: user.tags.clone(),
@@ -80,8 +92,8 @@ pub(super) async fn put_user(it: &Change<User>, writing: &Writing, cluster: &Clu
     let wanted = grants(&user);
     let Some(before) = &it.before else {
         let User { path, description, permissions_boundary, tags, identities, .. } = user;
-        change!(
-            *link,
+        send_change!(
+            *client,
             *writing,
             users.create_user(CreateUserRequest {
                 user_name: user_name.clone(),
@@ -92,12 +104,12 @@ pub(super) async fn put_user(it: &Change<User>, writing: &Writing, cluster: &Clu
                 identities,
             })
         );
-        return wanted.give(Principal::User, &user_name, None, writing, cluster).await;
+        return wanted.apply(UserOrRole::User, &user_name, None, writing, cluster).await;
     };
     if (&before.description, &before.permissions_boundary) != (&user.description, &user.permissions_boundary) {
         let boundary = (before.permissions_boundary != user.permissions_boundary).then_some(user.permissions_boundary);
-        change!(
-            *link,
+        send_change!(
+            *client,
             *writing,
             users.update_user(UpdateUserRequest {
                 user_name: user_name.clone(),
@@ -108,30 +120,34 @@ pub(super) async fn put_user(it: &Change<User>, writing: &Writing, cluster: &Clu
     }
     if before.identities != user.identities {
         let (user_name, identities) = (user_name.clone(), user.identities);
-        change!(*link, *writing, users.set_user_identities(SetUserIdentitiesRequest { user_name, identities }));
+        send_change!(*client, *writing, users.set_user_identities(SetUserIdentitiesRequest { user_name, identities }));
     }
-    wanted.give(Principal::User, &user_name, Some(&grants(before)), writing, cluster).await
+    wanted.apply(UserOrRole::User, &user_name, Some(&grants(before)), writing, cluster).await
 }
 
 /// Deletes a user with its inline policies.
-pub(super) async fn delete_user(it: &User, writing: &Writing, cluster: &Cluster) -> Result<Vec<Warning>, Error> {
-    change!(cluster.link, *writing, users.delete_user(DeleteUserRequest { user_name: it.user_name.clone() }));
+pub(super) async fn delete_user(it: &User, writing: &WriteArgs, cluster: &ApplyContext) -> Result<Vec<Warning>, Error> {
+    send_change!(cluster.client, *writing, users.delete_user(DeleteUserRequest { user_name: it.user_name.clone() }));
     Ok(Vec::new())
 }
 
 /// Creates a role, or changes what differs.
-pub(super) async fn put_role(it: &Change<Role>, writing: &Writing, cluster: &Cluster) -> Result<Vec<Warning>, Error> {
-    let (link, role) = (&cluster.link, it.wanted.clone());
+pub(super) async fn put_role(
+    it: &ResourceDiff<Role>,
+    writing: &WriteArgs,
+    cluster: &ApplyContext,
+) -> Result<Vec<Warning>, Error> {
+    let (client, role) = (&cluster.client, it.wanted.clone());
     let role_name = role.role_name.clone();
-    let grants = |role: &Role| Grants {
+    let grants = |role: &Role| PoliciesAndTags {
         inline: role.inline_policies.clone(),
         attached: role.attached_policy_arns.clone(),
         tags: role.tags.clone(),
     };
     let wanted = grants(&role);
     let Some(before) = &it.before else {
-        let answer = change!(
-            *link,
+        let response = send_change!(
+            *client,
             *writing,
             roles.create_role(CreateRoleRequest {
                 role_name: role_name.clone(),
@@ -143,8 +159,8 @@ pub(super) async fn put_role(it: &Change<Role>, writing: &Writing, cluster: &Clu
                 tags: role.tags,
             })
         );
-        let mut warnings = warned(answer.warnings);
-        warnings.extend(wanted.give(Principal::Role, &role_name, None, writing, cluster).await?);
+        let mut warnings = to_warnings(response.warnings);
+        warnings.extend(wanted.apply(UserOrRole::Role, &role_name, None, writing, cluster).await?);
         return Ok(warnings);
     };
     let mut warnings = Vec::new();
@@ -153,8 +169,8 @@ pub(super) async fn put_role(it: &Change<Role>, writing: &Writing, cluster: &Clu
     if settings(before) != settings(&role) {
         let seconds = Some(role.max_session_duration_seconds).filter(|seconds| *seconds > 0);
         let boundary = (before.permissions_boundary != role.permissions_boundary).then_some(role.permissions_boundary);
-        change!(
-            *link,
+        send_change!(
+            *client,
             *writing,
             roles.update_role(UpdateRoleRequest {
                 role_name: role_name.clone(),
@@ -166,45 +182,45 @@ pub(super) async fn put_role(it: &Change<Role>, writing: &Writing, cluster: &Clu
     }
     let document = role.assume_role_policy_document;
     if compact(&before.assume_role_policy_document) != compact(&document) {
-        let answer = change!(
-            *link,
+        let response = send_change!(
+            *client,
             *writing,
             roles.update_assume_role_policy(UpdateAssumeRolePolicyRequest {
                 role_name: role_name.clone(),
                 assume_role_policy_document: document,
             })
         );
-        warnings = warned(answer.warnings);
+        warnings = to_warnings(response.warnings);
     }
-    warnings.extend(wanted.give(Principal::Role, &role_name, Some(&grants(before)), writing, cluster).await?);
+    warnings.extend(wanted.apply(UserOrRole::Role, &role_name, Some(&grants(before)), writing, cluster).await?);
     Ok(warnings)
 }
 
 /// Deletes a role with its inline policies.
-pub(super) async fn delete_role(it: &Role, writing: &Writing, cluster: &Cluster) -> Result<Vec<Warning>, Error> {
+pub(super) async fn delete_role(it: &Role, writing: &WriteArgs, cluster: &ApplyContext) -> Result<Vec<Warning>, Error> {
     let role_name = it.role_name.clone();
-    Ok(change!(cluster.link, *writing, roles.delete_role(DeleteRoleRequest { role_name })).warnings)
+    Ok(send_change!(cluster.client, *writing, roles.delete_role(DeleteRoleRequest { role_name })).warnings)
 }
 
 /// The policies and tags of a user or role, which are set through separate calls.
-struct Grants {
+struct PoliciesAndTags {
     inline: Vec<InlinePolicy>,
     attached: Vec<String>,
     tags: BTreeMap<String, String>,
 }
 
-impl Grants {
+impl PoliciesAndTags {
     /// Gives a principal exactly these policies and tags. `before` is `None` for a new principal, which already has its
     /// tags.
-    async fn give(
+    async fn apply(
         &self,
-        to: Principal,
+        to: UserOrRole,
         name: &str,
         before: Option<&Self>,
-        writing: &Writing,
-        cluster: &Cluster,
+        writing: &WriteArgs,
+        cluster: &ApplyContext,
     ) -> Result<Vec<Warning>, Error> {
-        let (link, mut warnings) = (&cluster.link, Vec::new());
+        let (client, mut warnings) = (&cluster.client, Vec::new());
         let none = Self { inline: Vec::new(), attached: Vec::new(), tags: self.tags.clone() };
         // During validation a new principal does not exist yet, so it cannot receive policies.
         let is_planned = before.is_none() && writing.validate_only;
@@ -216,26 +232,26 @@ impl Grants {
         let changed = |it: &&InlinePolicy| has(&before.inline, it) != Some(compact(&it.policy_document));
         for it in self.inline.iter().filter(changed).filter(|_| !is_planned) {
             let policy = (it.policy_name.as_str(), it.policy_document.clone());
-            warnings.extend(warned(to.put_policy(link, writing, name, policy).await?.0));
+            warnings.extend(to_warnings(to.put_policy(client, writing, name, policy).await?.0));
         }
-        for swap in swaps(&before.attached, &self.attached, PRINCIPAL_ATTACHED_LIMIT_COUNT) {
+        for swap in attachment_changes(&before.attached, &self.attached, PRINCIPAL_ATTACHED_LIMIT_COUNT) {
             match swap {
-                Swap::Attach(arn) if writing.validate_only => cluster.demand_policy(arn).await?,
-                Swap::Attach(arn) => drop(to.attach(link, writing, name, arn).await?),
-                Swap::Detach(arn) => drop(to.detach(link, writing, name, arn).await?),
+                AttachmentChange::Attach(arn) if writing.validate_only => cluster.require_policy(arn).await?,
+                AttachmentChange::Attach(arn) => drop(to.attach(client, writing, name, arn).await?),
+                AttachmentChange::Detach(arn) => drop(to.detach(client, writing, name, arn).await?),
             }
         }
         for it in before.inline.iter().filter(|it| has(&self.inline, it).is_none()) {
-            to.delete_policy(link, writing, name, &it.policy_name).await?;
+            to.delete_policy(client, writing, name, &it.policy_name).await?;
         }
         let old: Vec<String> = before.tags.keys().filter(|key| !self.tags.contains_key(*key)).cloned().collect();
         if !old.is_empty() {
-            to.untag(link, writing, name, old).await?;
+            to.untag(client, writing, name, old).await?;
         }
         let new = self.tags.iter().filter(|(key, value)| before.tags.get(*key) != Some(*value));
         let new: BTreeMap<String, String> = new.map(|(key, value)| (key.clone(), value.clone())).collect();
         if !new.is_empty() {
-            to.tag(link, writing, name, new).await?;
+            to.tag(client, writing, name, new).await?;
         }
         Ok(warnings)
     }

@@ -10,20 +10,20 @@ use bascule_api::iam::v1::{
 use bascule_api::v1::Warning;
 use bascule_model::limits::NODE_ATTACHED_LIMIT_COUNT;
 
+use crate::client::{ApiClient, send_change};
 use crate::error::Error;
-use crate::folder::cluster::Cluster;
-use crate::folder::differ::Change;
+use crate::folder::cluster::ApplyContext;
 use crate::folder::ids::ROOT;
+use crate::folder::plan::ResourceDiff;
 use crate::folder::resource::FULL_ACCESS;
-use crate::folder::step::attachments::{Swap, swaps};
-use crate::folder::step::warned;
-use crate::link::{Link, change};
-use crate::verbs::{Writing, held};
+use crate::folder::step::attachments::{AttachmentChange, attachment_changes};
+use crate::folder::step::to_warnings;
+use crate::verbs::{WriteArgs, required_field};
 
 /// Sets all quotas.
-pub(super) async fn set_quotas(quotas: &QuotaValues, writing: &Writing, link: &Link) -> Result<(), Error> {
-    change!(
-        *link,
+pub(super) async fn set_quotas(quotas: &QuotaValues, writing: &WriteArgs, client: &ApiClient) -> Result<(), Error> {
+    send_change!(
+        *client,
         *writing,
         quotas.update_quotas(UpdateQuotasRequest {
             event_buses_per_account: Some(quotas.event_buses_per_account),
@@ -40,61 +40,69 @@ pub(super) async fn set_quotas(quotas: &QuotaValues, writing: &Writing, link: &L
 
 /// Creates a control policy, or replaces its content.
 pub(super) async fn put_policy(
-    it: &Change<ControlPolicy>,
-    writing: &Writing,
-    cluster: &Cluster,
+    it: &ResourceDiff<ControlPolicy>,
+    writing: &WriteArgs,
+    cluster: &ApplyContext,
 ) -> Result<Vec<Warning>, Error> {
-    let (link, policy) = (&cluster.link, it.wanted.clone());
+    let (client, policy) = (&cluster.client, it.wanted.clone());
     if it.before.is_some() {
         let (policy_arn, content) = (cluster.control_policy_arn(&policy)?, policy.content);
-        let answer = change!(
-            *link,
+        let response = send_change!(
+            *client,
             *writing,
             organizations.update_control_policy(UpdateControlPolicyRequest { policy_arn, content })
         );
-        return Ok(warned(answer.warnings));
+        return Ok(to_warnings(response.warnings));
     }
     let ControlPolicy { name, r#type, description, content, .. } = policy;
-    let answer = change!(
-        *link,
+    let response = send_change!(
+        *client,
         *writing,
         organizations.create_control_policy(CreateControlPolicyRequest { r#type, name, description, content })
     );
-    Ok(warned(answer.warnings))
+    Ok(to_warnings(response.warnings))
 }
 
 /// Deletes a control policy.
-pub(super) async fn delete_policy(it: &ControlPolicy, writing: &Writing, cluster: &Cluster) -> Result<(), Error> {
+pub(super) async fn delete_policy(
+    it: &ControlPolicy,
+    writing: &WriteArgs,
+    cluster: &ApplyContext,
+) -> Result<(), Error> {
     let policy_arn = cluster.control_policy_arn(it)?;
-    change!(cluster.link, *writing, organizations.delete_control_policy(DeleteControlPolicyRequest { policy_arn }));
+    send_change!(
+        cluster.client,
+        *writing,
+        organizations.delete_control_policy(DeleteControlPolicyRequest { policy_arn })
+    );
     Ok(())
 }
 
 /// Resolves a parent id; empty means the root.
-fn parent(text: &str, cluster: &Cluster) -> Result<String, Error> {
+fn parent(text: &str, cluster: &ApplyContext) -> Result<String, Error> {
     cluster.ids.resolved(if text.is_empty() { ROOT } else { text })
 }
 
 /// Creates a unit and records its id, or updates its attached policies.
 pub(super) async fn put_unit(
-    it: &Change<OrganizationalUnit>,
-    writing: &Writing,
-    cluster: &mut Cluster,
+    it: &ResourceDiff<OrganizationalUnit>,
+    writing: &WriteArgs,
+    cluster: &mut ApplyContext,
     word: String,
 ) -> Result<(), Error> {
     let unit = &it.wanted;
     let Some(before) = &it.before else {
         let (parent_id, name) = (parent(&unit.parent_id, cluster)?, unit.name.clone());
-        let answer = change!(
-            cluster.link,
+        let response = send_change!(
+            cluster.client,
             *writing,
             organizations.create_organizational_unit(CreateOrganizationalUnitRequest { parent_id, name })
         );
         if writing.validate_only {
-            return demand(&unit.attached_policy_arns, cluster).await;
+            return require_policies(&unit.attached_policy_arns, cluster).await;
         }
-        let id = held(answer.organizational_unit, "CreateOrganizationalUnit", "organizational_unit")?.id;
-        cluster.ids.learn(word, id.clone());
+        let id = required_field(response.organizational_unit, "CreateOrganizationalUnit", "organizational_unit")?.id;
+        cluster.ids.insert(word, id.clone());
         return attach((&[], &unit.attached_policy_arns), &id, writing, cluster).await;
     };
     let id = cluster.ids.resolved(&word)?;
@@ -102,10 +110,10 @@ pub(super) async fn put_unit(
 }
 
 /// Deletes a unit.
-pub(super) async fn delete_unit(word: &str, writing: &Writing, cluster: &Cluster) -> Result<(), Error> {
+pub(super) async fn delete_unit(word: &str, writing: &WriteArgs, cluster: &ApplyContext) -> Result<(), Error> {
     let organizational_unit_id = cluster.ids.resolved(word)?;
-    change!(
-        cluster.link,
+    send_change!(
+        cluster.client,
         *writing,
         organizations.delete_organizational_unit(DeleteOrganizationalUnitRequest { organizational_unit_id })
     );
@@ -113,21 +121,25 @@ pub(super) async fn delete_unit(word: &str, writing: &Writing, cluster: &Cluster
 }
 
 /// Creates an account, or updates its parent, attached policies and state.
-pub(super) async fn put_account(it: &Change<Account>, writing: &Writing, cluster: &Cluster) -> Result<(), Error> {
-    let (link, account) = (&cluster.link, &it.wanted);
+pub(super) async fn put_account(
+    it: &ResourceDiff<Account>,
+    writing: &WriteArgs,
+    cluster: &ApplyContext,
+) -> Result<(), Error> {
+    let (client, account) = (&cluster.client, &it.wanted);
     let (account_id, parent_id) = (account.id.clone(), parent(&account.parent_id, cluster)?);
     let mut is_closed = false;
     let mut attached: &[String] = &[];
     match &it.before {
         None => {
             let (account_id, account_name, role_name) = (account_id.clone(), account.name.clone(), String::new());
-            change!(
-                *link,
+            send_change!(
+                *client,
                 *writing,
                 organizations.create_account(CreateAccountRequest { account_id, account_name, parent_id, role_name })
             );
             if writing.validate_only {
-                return demand(&account.attached_policy_arns, cluster).await;
+                return require_policies(&account.attached_policy_arns, cluster).await;
             }
         }
         Some(before) => {
@@ -135,31 +147,39 @@ pub(super) async fn put_account(it: &Change<Account>, writing: &Writing, cluster
             attached = &before.attached_policy_arns;
             if is_closed && account.state() != AccountState::Closed {
                 let account_id = account_id.clone();
-                change!(*link, *writing, organizations.reopen_account(ReopenAccountRequest { account_id }));
+                send_change!(*client, *writing, organizations.reopen_account(ReopenAccountRequest { account_id }));
             }
             if before.parent_id != account.parent_id {
                 let account_id = account_id.clone();
-                change!(*link, *writing, organizations.move_account(MoveAccountRequest { account_id, parent_id }));
+                send_change!(
+                    *client,
+                    *writing,
+                    organizations.move_account(MoveAccountRequest { account_id, parent_id })
+                );
             }
         }
     }
     attach((attached, &account.attached_policy_arns), &account_id, writing, cluster).await?;
     if !is_closed && account.state() == AccountState::Closed {
-        change!(*link, *writing, organizations.close_account(CloseAccountRequest { account_id }));
+        send_change!(*client, *writing, organizations.close_account(CloseAccountRequest { account_id }));
     }
     Ok(())
 }
 
 /// Updates the policies attached to the root.
-pub(super) async fn put_root(it: &Change<Organization>, writing: &Writing, cluster: &Cluster) -> Result<(), Error> {
+pub(super) async fn put_root(
+    it: &ResourceDiff<Organization>,
+    writing: &WriteArgs,
+    cluster: &ApplyContext,
+) -> Result<(), Error> {
     let before = it.before.as_ref().map(|before| before.attached_policy_arns.as_slice()).unwrap_or_default();
     let root = cluster.ids.resolved(ROOT)?;
     attach((before, &it.wanted.attached_policy_arns), &root, writing, cluster).await
 }
 
-async fn demand(policies: &[String], cluster: &Cluster) -> Result<(), Error> {
+async fn require_policies(policies: &[String], cluster: &ApplyContext) -> Result<(), Error> {
     for arn in policies {
-        cluster.demand_policy(arn).await?;
+        cluster.require_policy(arn).await?;
     }
     Ok(())
 }
@@ -168,10 +188,10 @@ async fn demand(policies: &[String], cluster: &Cluster) -> Result<(), Error> {
 async fn attach(
     (before, wanted): (&[String], &[String]),
     target: &str,
-    writing: &Writing,
-    cluster: &Cluster,
+    writing: &WriteArgs,
+    cluster: &ApplyContext,
 ) -> Result<(), Error> {
-    let full = cluster.shipped(FULL_ACCESS)?;
+    let full = cluster.builtin_policy_arn(FULL_ACCESS)?;
     for kind in ["/service_control_policy/", "/resource_control_policy/"] {
         let of_kind = |all: &[String]| {
             // An empty list means the default full-access policy.
@@ -180,22 +200,22 @@ async fn attach(
         };
         // The built-in resource control policy is always attached and takes one slot.
         let max_count = NODE_ATTACHED_LIMIT_COUNT - usize::from(kind.starts_with("/resource"));
-        for swap in swaps(&of_kind(before), &of_kind(wanted), max_count) {
+        for swap in attachment_changes(&of_kind(before), &of_kind(wanted), max_count) {
             let target_id = target.to_owned();
             match swap {
-                Swap::Attach(arn) if writing.validate_only => cluster.demand_policy(arn).await?,
-                Swap::Attach(arn) => {
+                AttachmentChange::Attach(arn) if writing.validate_only => cluster.require_policy(arn).await?,
+                AttachmentChange::Attach(arn) => {
                     let policy_arn = arn.to_owned();
-                    change!(
-                        cluster.link,
+                    send_change!(
+                        cluster.client,
                         *writing,
                         organizations.attach_control_policy(AttachControlPolicyRequest { policy_arn, target_id })
                     );
                 }
-                Swap::Detach(arn) => {
+                AttachmentChange::Detach(arn) => {
                     let policy_arn = arn.to_owned();
-                    change!(
-                        cluster.link,
+                    send_change!(
+                        cluster.client,
                         *writing,
                         organizations.detach_control_policy(DetachControlPolicyRequest { policy_arn, target_id })
                     );

@@ -9,7 +9,7 @@ use serde::de::{self, DeserializeSeed, Deserializer, Expected, MapAccess, SeqAcc
 
 use crate::inputs::Problem;
 use crate::inputs::yaml::{Node, Value};
-use crate::output::cut;
+use crate::output::truncate_cell;
 
 /// Endings of keys, and the units that they imply.
 const UNITS: [(&str, &str); 4] =
@@ -66,7 +66,8 @@ impl Node {
         let unit = UNITS.iter().find(|(end, _)| self.key.ends_with(end)).map_or("", |(_, unit)| unit);
         let text = self.scalar().ok_or_else(|| self.expected(&format!("a whole number{unit}")))?;
         let digits = text.trim().replace('_', "");
-        let wrong = |limit| Problem::new(0, format!("expected a whole number{unit}{limit}, found `{}`", cut(text)));
+        let wrong =
+            |limit| Problem::new(0, format!("expected a whole number{unit}{limit}, found `{}`", truncate_cell(text)));
         match unsigned(digits.strip_suffix(".0").unwrap_or(&digits)) {
             Some(number) if number <= max => Ok(number),
             Some(_) => Err(wrong(format!(" up to {max}"))),

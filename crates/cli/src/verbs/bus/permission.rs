@@ -3,10 +3,10 @@
 use bascule_api::v1::{PermissionCondition, PutPermissionRequest, RemovePermissionRequest};
 use clap::{Args, Subcommand};
 
+use crate::client::send_change;
 use crate::error::Error;
-use crate::link::change;
 use crate::output::record::Record;
-use crate::verbs::{Desk, Outcome, Writing, said};
+use crate::verbs::{CliContext, CliOutcome, WriteArgs, change_message};
 
 /// The subcommands for single statements of a bus's policy.
 #[derive(Debug, Subcommand)]
@@ -35,7 +35,7 @@ pub struct Add {
     #[arg(long, value_name = "ID")]
     organization: Option<String>,
     #[command(flatten)]
-    writing: Writing,
+    writing: WriteArgs,
 }
 
 /// The statement to remove.
@@ -47,15 +47,15 @@ pub struct Remove {
     #[arg(long, value_name = "ID")]
     statement_id: String,
     #[command(flatten)]
-    writing: Writing,
+    writing: WriteArgs,
 }
 
 /// Runs the subcommand.
 ///
 /// # Errors
 /// Fails if the input is invalid or an API call fails.
-pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
-    let link = desk.dial.link().await?;
+pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    let client = ctx.connector.connect().await?;
     match verb {
         Verb::Add(it) => {
             let condition = it.organization.map(|value| PermissionCondition {
@@ -63,8 +63,8 @@ pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
                 key: "aws:PrincipalOrgID".to_owned(),
                 value,
             });
-            let answer = change!(
-                link,
+            let response = send_change!(
+                client,
                 it.writing,
                 event_buses.put_permission(PutPermissionRequest {
                     event_bus_name: it.name.clone(),
@@ -75,18 +75,18 @@ pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
                     policy: String::new(),
                 })
             );
-            let text = said(
+            let text = change_message(
                 &it.writing,
                 "statement",
                 &it.statement_id,
                 &format!("written to the policy of bus `{}`", it.name),
             );
-            let json = Record::new().text("Policy", &answer.policy);
-            Ok(Outcome::changed(text, json, answer.control_index).warned(answer.warnings))
+            let json = Record::new().text("Policy", &response.policy);
+            Ok(CliOutcome::changed(text, json, response.control_index).with_policy_warnings(response.warnings))
         }
         Verb::Remove(it) => {
-            let answer = change!(
-                link,
+            let response = send_change!(
+                client,
                 it.writing,
                 event_buses.remove_permission(RemovePermissionRequest {
                     event_bus_name: it.name.clone(),
@@ -95,9 +95,9 @@ pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
                 })
             );
             let done = format!("removed from the policy of bus `{}`", it.name);
-            let text = said(&it.writing, "statement", &it.statement_id, &done);
-            let json = Record::new().text("Policy", &answer.policy);
-            Ok(Outcome::changed(text, json, answer.control_index))
+            let text = change_message(&it.writing, "statement", &it.statement_id, &done);
+            let json = Record::new().text("Policy", &response.policy);
+            Ok(CliOutcome::changed(text, json, response.control_index))
         }
     }
 }

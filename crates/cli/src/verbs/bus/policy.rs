@@ -5,12 +5,12 @@ use std::path::PathBuf;
 use bascule_api::v1::{DescribeEventBusRequest, PutPermissionRequest, RemovePermissionRequest};
 use clap::{Args, Subcommand};
 
+use crate::client::{read_call, send_change};
 use crate::error::Error;
 use crate::explain::Exit;
-use crate::link::{ask, change};
 use crate::output::policy;
 use crate::output::record::Record;
-use crate::verbs::{Desk, Outcome, Reading, Writing, held, said};
+use crate::verbs::{CliContext, CliOutcome, ReadArgs, WriteArgs, change_message, required_field};
 
 /// The subcommands for the resource policy of a bus.
 #[derive(Debug, Subcommand)]
@@ -32,7 +32,7 @@ pub struct Put {
     #[arg(long, value_name = "FILE")]
     document: PathBuf,
     #[command(flatten)]
-    writing: Writing,
+    writing: WriteArgs,
 }
 
 /// The bus whose policy is shown.
@@ -41,7 +41,7 @@ pub struct Show {
     /// Name or ARN of the bus
     name: String,
     #[command(flatten)]
-    reading: Reading,
+    reading: ReadArgs,
 }
 
 /// The bus whose policy is deleted.
@@ -50,29 +50,29 @@ pub struct Delete {
     /// Name or ARN of the bus
     name: String,
     #[command(flatten)]
-    writing: Writing,
+    writing: WriteArgs,
 }
 
 /// Runs the subcommand.
 ///
 /// # Errors
 /// Fails if the input is invalid or an API call fails.
-pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
+pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     match verb {
-        Verb::Put(it) => put(it, desk).await,
+        Verb::Put(it) => put(it, ctx).await,
         Verb::Show(it) => {
-            let link = desk.dial.link().await?;
+            let client = ctx.connector.connect().await?;
             let request = DescribeEventBusRequest { name: it.name, allow_stale: it.reading.allow_stale };
-            let answer = ask!(link, event_buses.describe_event_bus, request).await?;
-            let found = held(answer.event_bus, "DescribeEventBus", "event_bus")?;
+            let response = read_call!(client, event_buses.describe_event_bus, request).await?;
+            let found = required_field(response.event_bus, "DescribeEventBus", "event_bus")?;
             let exit = if found.policy.is_empty() { Exit::Negative } else { Exit::Done };
             let view = policy::of_resource(&format!("bus `{}`", found.name), &found.policy);
-            Ok(Outcome { exit, ..Outcome::done(view) })
+            Ok(CliOutcome { exit, ..CliOutcome::done(view) })
         }
         Verb::Delete(it) => {
-            let link = desk.dial.link().await?;
-            let answer = change!(
-                link,
+            let client = ctx.connector.connect().await?;
+            let response = send_change!(
+                client,
                 it.writing,
                 event_buses.remove_permission(RemovePermissionRequest {
                     event_bus_name: it.name.clone(),
@@ -80,22 +80,22 @@ pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
                     remove_all_permissions: true,
                 })
             );
-            let text = said(&it.writing, "policy of bus", &it.name, "deleted");
-            Ok(Outcome::changed(text, Record::new(), answer.control_index))
+            let text = change_message(&it.writing, "policy of bus", &it.name, "deleted");
+            Ok(CliOutcome::changed(text, Record::new(), response.control_index))
         }
     }
 }
 
-async fn put(put: Put, desk: &mut Desk) -> Result<Outcome, Error> {
-    let document = desk.inputs.policy("--document", &put.document)?;
+async fn put(put: Put, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    let document = ctx.inputs.policy("--document", &put.document)?;
     if document.is_empty() {
         // The cluster would treat an empty document as the single-statement form and return a confusing error.
         let problem = "the document is empty; `bascule bus policy delete` deletes a policy".to_owned();
         return Err(Error::Argument { flag: "--document", problem });
     }
-    let link = desk.dial.link().await?;
-    let answer = change!(
-        link,
+    let client = ctx.connector.connect().await?;
+    let response = send_change!(
+        client,
         put.writing,
         event_buses.put_permission(PutPermissionRequest {
             event_bus_name: put.name.clone(),
@@ -106,7 +106,7 @@ async fn put(put: Put, desk: &mut Desk) -> Result<Outcome, Error> {
             policy: document,
         })
     );
-    let json = Record::new().text("Policy", &answer.policy);
-    let text = said(&put.writing, "policy of bus", &put.name, "written");
-    Ok(Outcome::changed(text, json, answer.control_index).warned(answer.warnings))
+    let json = Record::new().text("Policy", &response.policy);
+    let text = change_message(&put.writing, "policy of bus", &put.name, "written");
+    Ok(CliOutcome::changed(text, json, response.control_index).with_policy_warnings(response.warnings))
 }

@@ -7,14 +7,14 @@ use bascule_api::error::Error as Failure;
 use bascule_api::reasons::Reason;
 use clap::Args;
 
-use super::moved;
+use super::plan_outcome;
+use crate::client::{ApiClient, read_call, send_change};
 use crate::error::Error;
 use crate::explain::{Exit, explain};
 use crate::limits::{DRAIN_POLL_MS, DRAIN_WAIT_SECONDS};
-use crate::link::{Link, ask, change};
-use crate::output::Part;
+use crate::output::OutputBlock;
 use crate::verbs::node::reasons;
-use crate::verbs::{Outcome, Writing, said};
+use crate::verbs::{CliOutcome, WriteArgs, change_message};
 
 /// Arguments of `cluster drain`.
 #[derive(Debug, Args)]
@@ -25,7 +25,7 @@ pub struct Drain {
     #[arg(long, value_name = "SECONDS", default_value_t = DRAIN_WAIT_SECONDS, value_parser = clap::value_parser!(u64).range(..=86_400))]
     wait: u64,
     #[command(flatten)]
-    writing: Writing,
+    writing: WriteArgs,
 }
 
 /// How the wait ended.
@@ -40,13 +40,13 @@ enum DrainResult {
 ///
 /// # Errors
 /// The cluster rejected the request or could not be reached.
-pub async fn run(it: Drain, link: &Link) -> Result<Outcome, Error> {
+pub async fn run(it: Drain, client: &ApiClient) -> Result<CliOutcome, Error> {
     let Drain { node, wait, writing } = it;
-    let response = change!(link, writing, cluster.drain_node(DrainNodeRequest { node_id: node }));
-    let text = said(&writing, "node", &node.to_string(), "drained");
-    let mut outcome = moved(text, response.node.as_ref(), response.plan.as_ref(), response.control_index);
+    let response = send_change!(client, writing, cluster.drain_node(DrainNodeRequest { node_id: node }));
+    let text = change_message(&writing, "node", &node.to_string(), "drained");
+    let mut outcome = plan_outcome(text, response.node.as_ref(), response.plan.as_ref(), response.control_index);
     if wait > 0 && !writing.validate_only {
-        let lines = match wait_until_stoppable(link, node, Duration::from_secs(wait)).await {
+        let lines = match wait_until_stoppable(client, node, Duration::from_secs(wait)).await {
             DrainResult::CanStop => {
                 outcome.view.json = outcome.view.json.flag("CanStop", true);
                 vec![format!("node {node} can be stopped now")]
@@ -61,16 +61,16 @@ pub async fn run(it: Drain, link: &Link) -> Result<Outcome, Error> {
                 std::iter::once(head).chain(reasons.iter().map(|reason| format!("  {reason}"))).collect()
             }
         };
-        outcome.view.add(Part::Block(lines));
+        outcome.view.add(OutputBlock::Block(lines));
     }
-    Ok(outcome.undone_by(&writing, format!("bascule cluster resume {node}")))
+    Ok(outcome.with_undo(&writing, format!("bascule cluster resume {node}")))
 }
 
-async fn wait_until_stoppable(link: &Link, node_id: u64, limit: Duration) -> DrainResult {
+async fn wait_until_stoppable(client: &ApiClient, node_id: u64, limit: Duration) -> DrainResult {
     let mut last = vec!["the cluster did not respond".to_owned()];
     let poll = async {
         loop {
-            last = match ask!(*link, cluster.can_stop_node, CanStopNodeRequest { node_id }).await {
+            last = match read_call!(*client, cluster.can_stop_node, CanStopNodeRequest { node_id }).await {
                 Ok(response) if response.can_stop => return DrainResult::CanStop,
                 Ok(response) => reasons(response),
                 Err(error) if is_denied(&error) => return DrainResult::CheckDenied,

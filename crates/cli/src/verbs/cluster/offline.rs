@@ -8,7 +8,7 @@ use std::process::Command;
 
 use clap::Args;
 
-use crate::context::Variable;
+use crate::context::EnvLookup;
 use crate::error::Error;
 use crate::quote;
 
@@ -37,7 +37,7 @@ pub struct Join {
 }
 
 impl Init {
-    fn words(&self, verb: &str) -> Vec<OsString> {
+    fn daemon_args(&self, verb: &str) -> Vec<OsString> {
         let mut words = vec![OsString::from(verb), OsString::from("--config"), self.config.clone().into_os_string()];
         for setting in &self.set {
             words.extend([OsString::from("--set"), OsString::from(setting)]);
@@ -47,20 +47,20 @@ impl Init {
 }
 
 /// Replaces this process with `basculed init`. Returns only on failure.
-pub fn init(it: &Init, variable: &Variable) -> Error {
-    become_daemon(it.words("init"), &[], variable)
+pub fn init(it: &Init, variable: &EnvLookup) -> Error {
+    exec_daemon(it.daemon_args("init"), &[], variable)
 }
 
 /// Replaces this process with `basculed join`. Returns only on failure.
-pub fn join(it: &Join, variable: &Variable) -> Error {
-    become_daemon(it.node.words("join"), &[OsString::from("--token"), OsString::from(&it.token)], variable)
+pub fn join(it: &Join, variable: &EnvLookup) -> Error {
+    exec_daemon(it.node.daemon_args("join"), &[OsString::from("--token"), OsString::from(&it.token)], variable)
 }
 
-fn become_daemon(words: Vec<OsString>, secret: &[OsString], variable: &Variable) -> Error {
+fn exec_daemon(words: Vec<OsString>, secret: &[OsString], variable: &EnvLookup) -> Error {
     let beside = env::current_exe().ok();
     let path = (**variable)("PATH");
     let Some(program) = find(beside.as_deref(), path.as_deref(), Path::is_file) else {
-        return Error::NoDaemon { command: told(&words, secret) };
+        return Error::NoDaemon { command: redacted_command(&words, secret) };
     };
     let source = Command::new(&program).args(words).args(secret).exec();
     Error::DaemonNotRun { path: program, source }
@@ -76,7 +76,7 @@ fn find(own: Option<&Path>, path: Option<&OsStr>, is_file: impl Fn(&Path) -> boo
 }
 
 /// Formats the daemon's command line for display, with the token redacted.
-fn told(words: &[OsString], secret: &[OsString]) -> String {
+fn redacted_command(words: &[OsString], secret: &[OsString]) -> String {
     let words = words.iter().map(|word| quote::word(&word.to_string_lossy()));
     let hidden = secret.chunks(2).map(|pair| format!("{} TOKEN", pair[0].to_string_lossy()));
     std::iter::once(DAEMON.to_owned()).chain(words).chain(hidden).collect::<Vec<String>>().join(" ")
@@ -105,9 +105,12 @@ mod tests {
         let init = Init { config: "/etc/bascule/a b.toml".into(), set: vec!["node.zone=a".to_owned()] };
         let join = [OsString::from("--token"), OsString::from("bascule1.secret")];
         assert_eq!(
-            told(&init.words("join"), &join),
+            redacted_command(&init.daemon_args("join"), &join),
             "basculed join --config '/etc/bascule/a b.toml' --set node.zone=a --token TOKEN"
         );
-        assert_eq!(told(&init.words("init"), &[]), "basculed init --config '/etc/bascule/a b.toml' --set node.zone=a");
+        assert_eq!(
+            redacted_command(&init.daemon_args("init"), &[]),
+            "basculed init --config '/etc/bascule/a b.toml' --set node.zone=a"
+        );
     }
 }

@@ -7,16 +7,16 @@ use std::time::Duration;
 use bascule_api::admin::v1::{DescribeClusterRequest, DescribeClusterResponse, Node, NodeState, RemoveNodeRequest};
 use clap::Args;
 
+use crate::client::{ApiClient, read_call, send_change};
 use crate::error::Error;
 use crate::explain::Exit;
-use crate::limits::{REPLACE_LOOK_MS, REPLACE_WAIT_MAX_SECONDS};
-use crate::link::{Link, ask, change};
+use crate::limits::{REPLACE_POLL_MS, REPLACE_WAIT_MAX_SECONDS};
 use crate::output::record::Record;
-use crate::output::{Part, View};
-use crate::verbs::follow::show;
-use crate::verbs::{Desk, Outcome, Writing, said};
+use crate::output::{CommandOutput, OutputBlock};
+use crate::verbs::streaming::write_flushed;
+use crate::verbs::{CliContext, CliOutcome, WriteArgs, change_message};
 
-use super::{Members, kept, moved, nodes};
+use super::{MembersArgs, cleanup_notice, nodes, plan_outcome};
 
 /// The node to replace.
 #[derive(Debug, Args)]
@@ -31,18 +31,18 @@ pub struct Replace {
           value_parser = clap::value_parser!(u64).range(0..=REPLACE_WAIT_MAX_SECONDS))]
     wait: u64,
     #[command(flatten)]
-    writing: Writing,
+    writing: WriteArgs,
 }
 
 /// The progress of a replacement.
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Stage {
+enum ReplaceStage {
     /// All `count` nodes are needed, so another must join first.
     Needed { zone: String, count: usize },
     /// These nodes were admitted but have not caught up yet.
     Joining(Vec<u64>),
     /// These groups have no leader, so their membership cannot change.
-    Standing(Vec<String>),
+    Leaderless(Vec<String>),
     /// The node can be removed.
     Ready,
     /// The node still has replicas in these groups. If the list is empty, it is about to be marked as removed.
@@ -51,7 +51,7 @@ enum Stage {
     Gone,
 }
 
-impl Stage {
+impl ReplaceStage {
     /// Determines the stage. `asked` means that removal was requested, so an unlisted node counts as removed.
     fn of(old: u64, asked: bool, all: &[Node], status: &DescribeClusterResponse) -> Self {
         let counts = |node: &&Node| matches!(node.state(), NodeState::Active | NodeState::Draining);
@@ -68,7 +68,7 @@ impl Stage {
                 let has = status.groups.iter().filter(|it| it.replicas.iter().any(|replica| replica.node_id == old));
                 Self::Leaving(has.map(|group| group.name.clone()).collect())
             }
-            _ if !standing.is_empty() => Self::Standing(standing),
+            _ if !standing.is_empty() => Self::Leaderless(standing),
             _ if counts(&node) && (count == 1 || count == 3) => {
                 let joining = all.iter().filter(|node| node.state() == NodeState::Joining).map(|node| node.id);
                 let joining: Vec<u64> = joining.collect();
@@ -95,7 +95,7 @@ impl Stage {
                  that it is running",
                 listed(ids)
             )],
-            Self::Standing(groups) => vec![format!(
+            Self::Leaderless(groups) => vec![format!(
                 "node {old} cannot be removed yet: there is no leader for {}, so replicas cannot move; bring \
                  back a majority",
                 groups.join(", ")
@@ -111,7 +111,7 @@ impl Stage {
         match self {
             Self::Needed { .. } => "NEEDED",
             Self::Joining(_) => "JOINING",
-            Self::Standing(_) => "STANDING",
+            Self::Leaderless(_) => "STANDING",
             Self::Ready => "READY",
             Self::Leaving(_) => "LEAVING",
             Self::Gone => "GONE",
@@ -128,19 +128,21 @@ impl Stage {
 ///
 /// # Errors
 /// Fails if the input is invalid or an API call fails.
-pub(super) async fn run(it: Replace, link: &Link, desk: &mut Desk) -> Result<Outcome, Error> {
+pub(super) async fn run(it: Replace, client: &ApiClient, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     let only_shown = !it.yes || it.writing.validate_only;
-    let writing = Writing { validate_only: only_shown, ..it.writing.clone() };
+    let writing = WriteArgs { validate_only: only_shown, ..it.writing.clone() };
     let mut asked = false;
     let mut told = Vec::new();
     let mut left_ms = it.wait * 1_000;
     loop {
-        let stage = look(link, it.node, asked).await?;
+        let stage = poll_stage(client, it.node, asked).await?;
         match &stage {
-            Stage::Ready if !asked => {
-                let answer = change!(link, writing, cluster.remove_node(RemoveNodeRequest { node_id: it.node }));
-                let text = said(&writing, "node", &it.node.to_string(), "replaced");
-                let outcome = moved(text, answer.node.as_ref(), answer.plan.as_ref(), answer.control_index);
+            ReplaceStage::Ready if !asked => {
+                let response =
+                    send_change!(client, writing, cluster.remove_node(RemoveNodeRequest { node_id: it.node }));
+                let text = change_message(&writing, "node", &it.node.to_string(), "replaced");
+                let outcome =
+                    plan_outcome(text, response.node.as_ref(), response.plan.as_ref(), response.control_index);
                 if only_shown {
                     return Ok(with_hint(outcome, it.yes));
                 }
@@ -148,47 +150,54 @@ pub(super) async fn run(it: Replace, link: &Link, desk: &mut Desk) -> Result<Out
                 // Check the result immediately, without sleeping first.
                 continue;
             }
-            Stage::Gone => {
-                let mut gone = View::line(stage.lines(it.node).join("\n"), stage.record(it.node));
-                gone.add(kept());
-                return Ok(Outcome::done(gone));
+            ReplaceStage::Gone => {
+                let mut gone = CommandOutput::line(stage.lines(it.node).join("\n"), stage.record(it.node));
+                gone.add(cleanup_notice());
+                return Ok(CliOutcome::done(gone));
             }
-            _ if only_shown => return Ok(Outcome { exit: Exit::Negative, ..shown(&stage, it.node, LATER) }),
-            _ if left_ms == 0 => return Ok(Outcome { exit: Exit::Negative, ..shown(&stage, it.node, OVER) }),
+            _ if only_shown => {
+                return Ok(CliOutcome { exit: Exit::Negative, ..stage_outcome(&stage, it.node, NOT_READY_HINT) });
+            }
+            _ if left_ms == 0 => {
+                return Ok(CliOutcome { exit: Exit::Negative, ..stage_outcome(&stage, it.node, TIMEOUT_HINT) });
+            }
             _ => {}
         }
         if told != stage.lines(it.node) {
             told = stage.lines(it.node);
-            if desk.format.is_for_people() {
+            if ctx.format.is_human_readable() {
                 // Continue even if stderr is closed; the final result goes to stdout.
-                show(&mut desk.aside, format!("{}\n", told.join("\n")).as_bytes()).await?;
+                write_flushed(&mut ctx.stderr, format!("{}\n", told.join("\n")).as_bytes()).await?;
             }
         }
-        let pause_ms = left_ms.min(REPLACE_LOOK_MS);
+        let pause_ms = left_ms.min(REPLACE_POLL_MS);
         tokio::time::sleep(Duration::from_millis(pause_ms)).await;
         left_ms -= pause_ms;
     }
 }
 
-const LATER: &str = "nothing was changed: add `--yes` to wait until the node can be removed and then replace it";
-const OVER: &str =
+const NOT_READY_HINT: &str =
+    "nothing was changed: add `--yes` to wait until the node can be removed and then replace it";
+const TIMEOUT_HINT: &str =
     "timed out waiting; run the same command to continue, or check progress with `bascule cluster status`";
 
 /// Polls the stage once. The client retries if a leader is briefly missing or the queried node is leaving.
-async fn look(link: &Link, old: u64, asked: bool) -> Result<Stage, Error> {
-    let all = nodes(link, &Members::default()).await?;
-    let status = ask!(link, cluster.describe_cluster, DescribeClusterRequest {}).await?;
-    Ok(Stage::of(old, asked, &all, &status))
+async fn poll_stage(client: &ApiClient, old: u64, asked: bool) -> Result<ReplaceStage, Error> {
+    let all = nodes(client, &MembersArgs::default()).await?;
+    let status = read_call!(client, cluster.describe_cluster, DescribeClusterRequest {}).await?;
+    Ok(ReplaceStage::of(old, asked, &all, &status))
 }
 
-fn shown(stage: &Stage, old: u64, hint: &str) -> Outcome {
-    let parts = vec![Part::Block(stage.lines(old)), Part::Line(hint.to_owned())];
-    Outcome::done(View::new(parts, stage.record(old)))
+fn stage_outcome(stage: &ReplaceStage, old: u64, hint: &str) -> CliOutcome {
+    let parts = vec![OutputBlock::Block(stage.lines(old)), OutputBlock::Line(hint.to_owned())];
+    CliOutcome::done(CommandOutput::new(parts, stage.record(old)))
 }
 
-fn with_hint(mut outcome: Outcome, yes: bool) -> Outcome {
+fn with_hint(mut outcome: CliOutcome, yes: bool) -> CliOutcome {
     if !yes {
-        outcome.view.add(Part::Line("nothing was changed: add `--yes` to proceed; this cannot be undone".to_owned()));
+        outcome
+            .view
+            .add(OutputBlock::Line("nothing was changed: add `--yes` to proceed; this cannot be undone".to_owned()));
     }
     outcome
 }
@@ -219,25 +228,25 @@ mod tests {
     fn a_node_goes_only_when_another_is_there_and_is_gone_only_without_replicas() {
         use NodeState::{Active, Draining, Gone, Joining, Leaving};
         let shard = || vec!["shard-1".to_owned()];
-        let needed = |count| Stage::Needed { zone: "z2".to_owned(), count };
+        let needed = |count| ReplaceStage::Needed { zone: "z2".to_owned(), count };
         let three = [(1, Active), (2, Active), (3, Active)];
         let with = |state| [(1, Active), (2, Active), (3, Active), (4, state)];
-        type Row<'a> = (&'a [(u64, NodeState)], u64, &'a [u64], bool, Stage);
+        type Row<'a> = (&'a [(u64, NodeState)], u64, &'a [u64], bool, ReplaceStage);
         let rows: [Row<'_>; 11] = [
             (&three, 1, &[1, 2, 3], false, needed(3)),
             (&[(2, Active)], 2, &[2], false, needed(1)),
-            (&with(Joining), 1, &[1, 2, 3], false, Stage::Joining(vec![4])),
-            (&with(Active), 1, &[1, 2, 3], false, Stage::Ready),
-            (&with(Draining), 1, &[1, 2, 3], false, Stage::Ready),
-            (&with(Active), 0, &[1, 2, 3], false, Stage::Standing(shard())),
-            (&[(1, Active), (2, Active)], 1, &[1], false, Stage::Ready),
-            (&[(1, Active), (2, Leaving), (3, Active)], 1, &[1, 2, 3], true, Stage::Leaving(shard())),
-            (&[(1, Active), (2, Leaving), (3, Active)], 1, &[1, 3], true, Stage::Leaving(Vec::new())),
-            (&[(1, Active), (2, Gone), (3, Active)], 1, &[1, 3], false, Stage::Gone),
-            (&[(1, Active), (3, Active)], 1, &[1, 3], true, Stage::Gone),
+            (&with(Joining), 1, &[1, 2, 3], false, ReplaceStage::Joining(vec![4])),
+            (&with(Active), 1, &[1, 2, 3], false, ReplaceStage::Ready),
+            (&with(Draining), 1, &[1, 2, 3], false, ReplaceStage::Ready),
+            (&with(Active), 0, &[1, 2, 3], false, ReplaceStage::Leaderless(shard())),
+            (&[(1, Active), (2, Active)], 1, &[1], false, ReplaceStage::Ready),
+            (&[(1, Active), (2, Leaving), (3, Active)], 1, &[1, 2, 3], true, ReplaceStage::Leaving(shard())),
+            (&[(1, Active), (2, Leaving), (3, Active)], 1, &[1, 3], true, ReplaceStage::Leaving(Vec::new())),
+            (&[(1, Active), (2, Gone), (3, Active)], 1, &[1, 3], false, ReplaceStage::Gone),
+            (&[(1, Active), (3, Active)], 1, &[1, 3], true, ReplaceStage::Gone),
         ];
         for (states, leader, voters, asked, expected) in rows {
-            let stage = Stage::of(2, asked, &nodes(states), &groups(leader, voters));
+            let stage = ReplaceStage::of(2, asked, &nodes(states), &groups(leader, voters));
             assert_eq!(stage, expected, "{states:?} {voters:?}");
             assert!(!stage.lines(2).is_empty());
         }

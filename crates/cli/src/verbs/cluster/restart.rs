@@ -18,15 +18,15 @@ use bascule_api::error::Error as Failure;
 use bascule_api::reasons::Again;
 use clap::Args;
 
+use crate::client::{ApiClient, read_call, write_call};
 use crate::error::{Error, FailedCall};
 use crate::explain::explain;
-use crate::limits::{RESTART_LIMIT_SECONDS, RESTART_LOOK_MS};
-use crate::link::{Link, ask, tell};
-use crate::output::record::{Item, Record};
-use crate::output::{Format, Part, View, program, visible};
-use crate::verbs::follow::{Stop, show};
-use crate::verbs::{Desk, Outcome};
-use order::Turn;
+use crate::limits::{RESTART_LIMIT_SECONDS, RESTART_POLL_MS};
+use crate::output::record::{Record, RecordValue};
+use crate::output::{CommandOutput, OutputBlock, OutputFormat, escape_controls, write_machine_readable};
+use crate::verbs::streaming::{InterruptListener, write_flushed};
+use crate::verbs::{CliContext, CliOutcome};
+use order::RestartTarget;
 
 /// The options of a rolling restart.
 #[derive(Debug, Args)]
@@ -52,39 +52,40 @@ pub struct Restart {
 }
 
 /// How nodes are restarted.
-enum Hands {
+enum RestartMethod {
     Command(String),
-    Somebody,
+    Manual,
 }
 
 /// Restarts the nodes, or only shows the order.
 ///
 /// # Errors
 /// Fails if the restart cannot start or stops early.
-pub async fn run(it: Restart, desk: &mut Desk) -> Result<Outcome, Error> {
-    let link = desk.dial.link().await?;
-    let seen = ask!(link, cluster.describe_cluster, DescribeClusterRequest {}).await?;
+pub async fn run(it: Restart, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    let client = ctx.connector.connect().await?;
+    let seen = read_call!(client, cluster.describe_cluster, DescribeClusterRequest {}).await?;
     let turns = order::order(&seen, &it.nodes)?;
-    let hands = match (it.command, it.by_hand) {
-        (Some(command), _) => Hands::Command(command),
-        (None, true) => Hands::Somebody,
-        (None, false) => return Ok(Outcome::done(planned(&turns))),
+    let method = match (it.command, it.by_hand) {
+        (Some(command), _) => RestartMethod::Command(command),
+        (None, true) => RestartMethod::Manual,
+        (None, false) => return Ok(CliOutcome::done(planned(&turns))),
     };
-    let mut stop = Stop::heed();
+    let mut stop = InterruptListener::install();
     let at = AtomicUsize::new(0);
-    let mut rolling = Rolling { link: &link, desk, hands, limit: Duration::from_secs(it.limit), count: turns.len() };
+    let mut rolling =
+        RestartRunner { client: &client, ctx, method, limit: Duration::from_secs(it.limit), count: turns.len() };
     let halted = tokio::select! {
         biased;
-        () = stop.asked() => Some("interrupted by a signal".to_owned()),
+        () = stop.wait() => Some("interrupted by a signal".to_owned()),
         halted = rolling.all(&turns, &at) => halted.err(),
     };
-    let Some(why) = halted else { return Ok(Outcome::done(View::written())) };
+    let Some(why) = halted else { return Ok(CliOutcome::done(CommandOutput::already_streamed())) };
     let left: Vec<u64> = turns.iter().skip(at.load(Ordering::Relaxed)).map(|turn| turn.node).collect();
     Err(Error::RestartHalted { why, left })
 }
 
-fn planned(turns: &[Turn]) -> View {
-    let record = |turn: &Turn| {
+fn planned(turns: &[RestartTarget]) -> CommandOutput {
+    let record = |turn: &RestartTarget| {
         Record::new().number("NodeId", turn.node).text("Zone", &turn.zone).flag("StaysDrained", !turn.resumes)
     };
     let lines = turns.iter().enumerate().map(|(at, turn)| {
@@ -94,32 +95,32 @@ fn planned(turns: &[Turn]) -> View {
     let mut all = vec!["these nodes would be drained, restarted and resumed, one at a time:".to_owned()];
     all.extend(lines);
     let hint = "nothing was changed: add `--command 'ssh {node}.example systemctl restart basculed'`, or `--by-hand`";
-    let json = Record::new().items("Nodes", turns.iter().map(record).map(Item::Record).collect());
-    View::new(vec![Part::Block(all), Part::Line(hint.to_owned())], json).of_items("Nodes")
+    let json = Record::new().items("Nodes", turns.iter().map(record).map(RecordValue::Record).collect());
+    CommandOutput::new(vec![OutputBlock::Block(all), OutputBlock::Line(hint.to_owned())], json).of_items("Nodes")
 }
 
 /// Why an attempt failed.
-enum Miss {
+enum PollError {
     /// A retry may succeed; for example, the queried node may be restarting.
-    Yet(String),
+    Transient(String),
     /// A retry cannot succeed.
-    Ever(String),
+    Permanent(String),
 }
 
-impl From<Error> for Miss {
+impl From<Error> for PollError {
     fn from(error: Error) -> Self {
-        let told = explain(&error);
-        let text = if told.why.is_empty() { told.what } else { format!("{}: {}", told.what, told.why) };
+        let report = explain(&error);
+        let text = if report.why.is_empty() { report.what } else { format!("{}: {}", report.what, report.why) };
         let passes = match &error {
-            Error::Call(failed) => passes(failed),
+            Error::Call(failed) => is_transient(failed),
             Error::Connect { .. } => true,
             _ => false,
         };
-        if passes { Self::Yet(text) } else { Self::Ever(text) }
+        if passes { Self::Transient(text) } else { Self::Permanent(text) }
     }
 }
 
-fn passes(failed: &FailedCall) -> bool {
+fn is_transient(failed: &FailedCall) -> bool {
     match &failed.source {
         Failure::Refused(refusal) => refusal.reason.again() != Again::Never,
         Failure::Foreign { .. } | Failure::Unreachable { .. } | Failure::Silent { .. } | Failure::Deadline { .. } => {
@@ -130,33 +131,33 @@ fn passes(failed: &FailedCall) -> bool {
 }
 
 /// A rolling restart in progress.
-struct Rolling<'a> {
-    link: &'a Link,
-    desk: &'a mut Desk,
-    hands: Hands,
+struct RestartRunner<'a> {
+    client: &'a ApiClient,
+    ctx: &'a mut CliContext,
+    method: RestartMethod,
     limit: Duration,
     count: usize,
 }
 
-impl Rolling<'_> {
-    async fn all(&mut self, turns: &[Turn], done: &AtomicUsize) -> Result<(), String> {
+impl RestartRunner<'_> {
+    async fn all(&mut self, turns: &[RestartTarget], done: &AtomicUsize) -> Result<(), String> {
         for turn in turns {
             self.one(turn, done.load(Ordering::Relaxed) + 1)
                 .await
                 .map_err(|why| format!("node {}: {why}", turn.node))?;
             done.fetch_add(1, Ordering::Relaxed);
         }
-        self.tell(Record::new().text("Event", "Done"), "every node was restarted").await
+        self.report(Record::new().text("Event", "Done"), "every node was restarted").await
     }
 
-    async fn one(&mut self, turn: &Turn, nth: usize) -> Result<(), String> {
+    async fn one(&mut self, turn: &RestartTarget, nth: usize) -> Result<(), String> {
         let node = turn.node;
-        let before = self.describe_until(|seen| order::began(seen, node)).await?;
+        let before = self.describe_until(|seen| order::start_time(seen, node)).await?;
         self.drain(node).await?;
         self.event(turn, nth, "Draining", "is drained").await?;
         self.until_it_can_stop(node).await?;
         self.event(turn, nth, "Restarting", "leads no groups and can be restarted now").await?;
-        if let Hands::Command(command) = &self.hands {
+        if let RestartMethod::Command(command) = &self.method {
             shell::run(command, turn, self.limit).await?;
         }
         self.describe_until(|seen| order::is_back(seen, node, before)).await?;
@@ -173,58 +174,59 @@ impl Rolling<'_> {
         &self,
         found: impl Fn(&DescribeClusterResponse) -> Result<T, String>,
     ) -> Result<T, String> {
-        let link = self.link;
+        let client = self.client;
         self.until(async || {
-            let seen = ask!(*link, cluster.describe_cluster, DescribeClusterRequest {}).await?;
-            found(&seen).map_err(Miss::Yet)
+            let seen = read_call!(*client, cluster.describe_cluster, DescribeClusterRequest {}).await?;
+            found(&seen).map_err(PollError::Transient)
         })
         .await
     }
 
     async fn until_it_can_stop(&self, node: u64) -> Result<(), String> {
-        let link = self.link;
+        let client = self.client;
         self.until(async || {
-            let answer = ask!(*link, cluster.can_stop_node, CanStopNodeRequest { node_id: node }).await?;
-            let obstacles = || Miss::Yet(format!("it is not safe to stop: {}", answer.obstacles.join("; ")));
-            answer.can_stop.then_some(()).ok_or_else(obstacles)
+            let response = read_call!(*client, cluster.can_stop_node, CanStopNodeRequest { node_id: node }).await?;
+            let obstacles =
+                || PollError::Transient(format!("it is not safe to stop: {}", response.obstacles.join("; ")));
+            response.can_stop.then_some(()).ok_or_else(obstacles)
         })
         .await
     }
 
     async fn drain(&self, node: u64) -> Result<(), String> {
-        let link = self.link;
+        let client = self.client;
         // Use one request id for all attempts, so that the change is applied once.
-        let request_id = link.request_id(None).map_err(|error| explain(&error).what)?;
+        let request_id = client.request_id(None).map_err(|error| explain(&error).what)?;
         self.until(async || {
             let request = DrainNodeRequest { node_id: node, request_id: request_id.clone(), validate_only: false };
-            tell!(*link, cluster.drain_node, request).await?;
+            write_call!(*client, cluster.drain_node, request).await?;
             Ok(())
         })
         .await
     }
 
     async fn resume(&self, node: u64) -> Result<(), String> {
-        let link = self.link;
-        let request_id = link.request_id(None).map_err(|error| explain(&error).what)?;
+        let client = self.client;
+        let request_id = client.request_id(None).map_err(|error| explain(&error).what)?;
         self.until(async || {
             let request = ResumeNodeRequest { node_id: node, request_id: request_id.clone(), validate_only: false };
-            tell!(*link, cluster.resume_node, request).await?;
+            write_call!(*client, cluster.resume_node, request).await?;
             Ok(())
         })
         .await
     }
 
     /// Retries until success, a permanent error or the time limit.
-    async fn until<T>(&self, mut attempt: impl AsyncFnMut() -> Result<T, Miss>) -> Result<T, String> {
+    async fn until<T>(&self, mut attempt: impl AsyncFnMut() -> Result<T, PollError>) -> Result<T, String> {
         let mut last = String::new();
         let trying = async {
             loop {
                 match attempt().await {
                     Ok(found) => return Ok(found),
-                    Err(Miss::Ever(why)) => return Err(why),
-                    Err(Miss::Yet(why)) => last = why,
+                    Err(PollError::Permanent(why)) => return Err(why),
+                    Err(PollError::Transient(why)) => last = why,
                 }
-                tokio::time::sleep(Duration::from_millis(RESTART_LOOK_MS)).await;
+                tokio::time::sleep(Duration::from_millis(RESTART_POLL_MS)).await;
             }
         };
         match tokio::time::timeout(self.limit, trying).await {
@@ -234,29 +236,29 @@ impl Rolling<'_> {
         }
     }
 
-    async fn event(&mut self, turn: &Turn, nth: usize, event: &str, words: &str) -> Result<(), String> {
+    async fn event(&mut self, turn: &RestartTarget, nth: usize, event: &str, words: &str) -> Result<(), String> {
         let record = Record::new().text("Event", event).number("NodeId", turn.node).text("Zone", &turn.zone);
         let record = record.number("Number", nth as u64).number("Count", self.count as u64);
         let text = format!("[{nth}/{}] node {} in zone `{}` {words}", self.count, turn.node, turn.zone);
-        self.tell(record, &text).await
+        self.report(record, &text).await
     }
 
-    async fn tell(&mut self, record: Record, text: &str) -> Result<(), String> {
+    async fn report(&mut self, record: Record, text: &str) -> Result<(), String> {
         let mut line = Vec::new();
-        let written = match self.desk.format {
-            Format::Table | Format::Wide => {
-                line.extend_from_slice(format!("{}\n", visible(text)).as_bytes());
+        let written = match self.ctx.format {
+            OutputFormat::Table | OutputFormat::Wide => {
+                line.extend_from_slice(format!("{}\n", escape_controls(text)).as_bytes());
                 Ok(())
             }
             // Progress is streamed, so use one line per event.
-            Format::Json | Format::Jsonl => program(&record, Format::Jsonl, &mut line),
-            Format::Yaml => {
+            OutputFormat::Json | OutputFormat::Jsonl => write_machine_readable(&record, OutputFormat::Jsonl, &mut line),
+            OutputFormat::Yaml => {
                 line.extend_from_slice(b"---\n");
-                program(&record, Format::Yaml, &mut line)
+                write_machine_readable(&record, OutputFormat::Yaml, &mut line)
             }
         };
         written.map_err(|error| error.to_string())?;
         // Continue the restart even if stdout is closed.
-        show(&mut self.desk.out, &line).await.map(drop).map_err(|error| error.to_string())
+        write_flushed(&mut self.ctx.out, &line).await.map(drop).map_err(|error| error.to_string())
     }
 }

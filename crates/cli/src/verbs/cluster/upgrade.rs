@@ -5,11 +5,11 @@ use bascule_api::admin::v1::{
 };
 use clap::Subcommand;
 
+use crate::client::{ApiClient, read_call, send_change};
 use crate::error::Error;
-use crate::link::{Link, ask, change};
 use crate::output::record::Record;
-use crate::output::{Part, View, cluster};
-use crate::verbs::{Outcome, Writing};
+use crate::output::{CommandOutput, OutputBlock, cluster};
+use crate::verbs::{CliOutcome, WriteArgs};
 
 /// The subcommands for the upgrade.
 #[derive(Debug, Subcommand)]
@@ -18,7 +18,7 @@ pub enum Verb {
     Status,
     /// Enable the new build's features now instead of one day after the last node was upgraded; you cannot roll back
     /// afterwards
-    Finish(Writing),
+    Finish(WriteArgs),
     /// Stop the feature level from rising automatically, to allow a rollback for longer than one day
     Hold,
     /// Let the feature level rise automatically again
@@ -29,27 +29,27 @@ pub enum Verb {
 ///
 /// # Errors
 /// Fails if the input is invalid or an API call fails.
-pub async fn run(verb: Verb, link: &Link) -> Result<Outcome, Error> {
+pub async fn run(verb: Verb, client: &ApiClient) -> Result<CliOutcome, Error> {
     let upgrade = match verb {
         Verb::Status => {
-            let answer = ask!(link, cluster.describe_cluster, DescribeClusterRequest {}).await?;
-            answer.upgrade
+            let response = read_call!(client, cluster.describe_cluster, DescribeClusterRequest {}).await?;
+            response.upgrade
         }
         Verb::Finish(writing) => {
-            let answer = change!(link, writing, cluster.finish_upgrade(FinishUpgradeRequest {}));
+            let response = send_change!(client, writing, cluster.finish_upgrade(FinishUpgradeRequest {}));
             let text = match writing.validate_only {
                 true => "the upgrade can be finished".to_owned(),
-                false => format!("the upgrade is finished: the cluster works at feature level {}", answer.level),
+                false => format!("the upgrade is finished: the cluster works at feature level {}", response.level),
             };
-            let json = Record::new().number("Level", u64::from(answer.level));
-            return Ok(Outcome::changed(text, json, answer.control_index));
+            let json = Record::new().number("Level", u64::from(response.level));
+            return Ok(CliOutcome::changed(text, json, response.control_index));
         }
-        Verb::Hold => ask!(link, cluster.hold_upgrade, HoldUpgradeRequest {}).await?.upgrade,
-        Verb::Resume => ask!(link, cluster.resume_upgrade, ResumeUpgradeRequest {}).await?.upgrade,
+        Verb::Hold => read_call!(client, cluster.hold_upgrade, HoldUpgradeRequest {}).await?.upgrade,
+        Verb::Resume => read_call!(client, cluster.resume_upgrade, ResumeUpgradeRequest {}).await?.upgrade,
     };
-    Ok(Outcome::done(view(&upgrade.unwrap_or_default())))
+    Ok(CliOutcome::done(view(&upgrade.unwrap_or_default())))
 }
 
-fn view(upgrade: &Upgrade) -> View {
-    View::new(vec![Part::Block(cluster::upgrade_lines(upgrade))], Record::with_empty_lists(upgrade))
+fn view(upgrade: &Upgrade) -> CommandOutput {
+    CommandOutput::new(vec![OutputBlock::Block(cluster::upgrade_lines(upgrade))], Record::with_empty_lists(upgrade))
 }

@@ -12,10 +12,10 @@ use clap::{ArgGroup, Args, ValueEnum};
 
 use crate::error::Error;
 use crate::inputs::Inputs;
-use crate::verbs::pairs::placed;
+use crate::verbs::pairs::parse_parameter;
 
 /// The arguments that each select one authorization method.
-pub const WAYS: [&str; 4] = ["api_key_name", "basic_user", "oauth_client_id", "signing_secret_file"];
+pub const METHOD_ARGS: [&str; 4] = ["api_key_name", "basic_user", "oauth_client_id", "signing_secret_file"];
 
 /// Method of the token request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -31,7 +31,7 @@ pub enum TokenMethod {
 
 /// One of four authorization methods, and the parameters added to each request.
 #[derive(Debug, Args)]
-#[command(group = ArgGroup::new("authorization").args(WAYS))]
+#[command(group = ArgGroup::new("authorization").args(METHOD_ARGS))]
 pub struct Authorization {
     /// Header that holds an API key
     #[arg(long, value_name = "NAME", requires = "api_key_value_file")]
@@ -137,7 +137,7 @@ impl Authorization {
 
 fn plain(flag: &'static str, given: &[String]) -> Result<Vec<ConnectionParameter>, Error> {
     let read = given.iter().map(|text| {
-        let (place, key, value) = placed(flag, text, "PLACE:NAME=VALUE")?;
+        let (place, key, value) = parse_parameter(flag, text, "PLACE:NAME=VALUE")?;
         let value = Some(Value::Plain(value.to_owned()));
         Ok(ConnectionParameter { place: place.into(), key: key.to_owned(), value })
     });
@@ -146,7 +146,7 @@ fn plain(flag: &'static str, given: &[String]) -> Result<Vec<ConnectionParameter
 
 fn secret(flag: &'static str, given: &[String], inputs: &mut Inputs) -> Result<Vec<ConnectionParameter>, Error> {
     let read = given.iter().map(|text| {
-        let (place, key, file) = placed(flag, text, "PLACE:NAME=FILE")?;
+        let (place, key, file) = parse_parameter(flag, text, "PLACE:NAME=FILE")?;
         let read = if place == ParameterPlace::Header { Inputs::credential } else { Inputs::secret };
         let value = Some(Value::Secret(read(inputs, flag, Path::new(file))?));
         Ok(ConnectionParameter { place: place.into(), key: key.to_owned(), value })

@@ -9,29 +9,30 @@ use std::sync::Arc;
 use clap::Parser;
 
 use super::*;
-use crate::args::Arguments;
-use crate::chance::System;
+use crate::args::CliArgs;
+use crate::client::ClientConnector;
+use crate::entropy::DeviceEntropy;
 use crate::inputs::Inputs;
-use crate::link::Dial;
-use crate::session::Source;
-use crate::verbs::tests::told;
+use crate::session::IdentitySource;
+use crate::verbs::tests::render_result;
 use crate::verbs::{Noun, run};
 
 async fn line(home: &Path, line: &str) -> (String, u8) {
-    let arguments = Arguments::try_parse_from(std::iter::once("bascule").chain(line.split(' '))).unwrap();
+    let arguments = CliArgs::try_parse_from(std::iter::once("bascule").chain(line.split(' '))).unwrap();
     let home: OsString = home.into();
-    let variable: context::Variable = Arc::new(move |name| (name == "XDG_CONFIG_HOME").then(|| home.clone()));
-    let dial = Dial::Context {
+    let variable: context::EnvLookup = Arc::new(move |name| (name == "XDG_CONFIG_HOME").then(|| home.clone()));
+    let connector = ClientConnector::Context {
         named: None,
         timeout_seconds: None,
         variable: variable.clone(),
-        source: Source::Certificate,
-        entropy: Arc::new(System),
+        source: IdentitySource::Certificate,
+        entropy: Arc::new(DeviceEntropy),
     };
     let inputs = Inputs::new(Box::new(Cursor::new(Vec::new())));
-    let mut desk = Desk { named: arguments.context, variable, ..Desk::unwatched(dial, inputs, arguments.output) };
+    let mut ctx =
+        CliContext { named: arguments.context, variable, ..CliContext::for_test(connector, inputs, arguments.output) };
     let noun: Noun = arguments.noun;
-    told(run(noun, &mut desk).await, arguments.output)
+    render_result(run(noun, &mut ctx).await, arguments.output)
 }
 
 #[tokio::test]
@@ -83,6 +84,6 @@ async fn contexts_are_kept_used_and_struck_out() {
         assert!(out.starts_with(begin), "{words}: {out}");
         assert!(!out.contains("hunter2"), "{words}");
     }
-    let book = fs::read_to_string(home.join("bascule/contexts.toml")).unwrap();
-    assert!(!book.contains("hunter2"), "{book}");
+    let store = fs::read_to_string(home.join("bascule/contexts.toml")).unwrap();
+    assert!(!store.contains("hunter2"), "{store}");
 }

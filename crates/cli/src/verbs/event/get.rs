@@ -3,14 +3,14 @@
 use bascule_api::v1::GetEventRequest;
 use clap::Args;
 
+use crate::client::read_call;
 use crate::error::Error;
-use crate::link::ask;
-use crate::output::owed;
-use crate::verbs::{Desk, Outcome};
+use crate::output::pending_event;
+use crate::verbs::{CliContext, CliOutcome};
 
 /// The event to show.
 #[derive(Debug, Args)]
-pub struct Arguments {
+pub struct GetEventArgs {
     /// Id of the event, as `bascule event put` printed it
     #[arg(value_name = "ID")]
     id: String,
@@ -23,9 +23,9 @@ pub struct Arguments {
 ///
 /// # Errors
 /// Fails if the input is invalid or an API call fails.
-pub async fn run(get: Arguments, desk: &mut Desk) -> Result<Outcome, Error> {
-    let link = desk.dial.link().await?;
+pub async fn run(get: GetEventArgs, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    let client = ctx.connector.connect().await?;
     let request = GetEventRequest { event_id: get.id, event_bus_name: get.bus };
-    let answer = ask!(link, events.get_event, request).await?;
-    Ok(Outcome::done(owed::event(&answer)))
+    let response = read_call!(client, events.get_event, request).await?;
+    Ok(CliOutcome::done(pending_event::event(&response)))
 }

@@ -2,17 +2,17 @@
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
-use crate::output::event::Report;
+use crate::output::event::PublishReport;
 
 /// The templates: a bar if the file's size is known, otherwise a spinner with counts.
-const SIZED: &str = "{bar:30} {percent:>3} %, {msg}, {eta} left";
-const ENDLESS: &str = "{spinner} {msg}, {elapsed} so far";
+const BAR_TEMPLATE: &str = "{bar:30} {percent:>3} %, {msg}, {eta} left";
+const SPINNER_TEMPLATE: &str = "{spinner} {msg}, {elapsed} so far";
 
 /// A progress bar that is erased when publishing ends.
 #[derive(Debug)]
-pub struct Progress(ProgressBar);
+pub struct PublishProgress(ProgressBar);
 
-impl Progress {
+impl PublishProgress {
     /// A progress bar that draws nothing.
     pub fn hidden() -> Self {
         Self(ProgressBar::hidden())
@@ -25,7 +25,7 @@ impl Progress {
 
     fn new(size_bytes: Option<u64>, target: ProgressDrawTarget) -> Self {
         let bar = ProgressBar::with_draw_target(size_bytes, target);
-        match ProgressStyle::with_template(if size_bytes.is_some() { SIZED } else { ENDLESS }) {
+        match ProgressStyle::with_template(if size_bytes.is_some() { BAR_TEMPLATE } else { SPINNER_TEMPLATE }) {
             Ok(style) => Self(bar.with_style(style)),
             // Only an invalid template fails; fall back to the default style.
             Err(_) => Self(bar),
@@ -33,7 +33,7 @@ impl Progress {
     }
 
     /// Updates the bar with the bytes read and the results so far.
-    pub fn show(&self, read_bytes: u64, report: &Report) {
+    pub fn show(&self, read_bytes: u64, report: &PublishReport) {
         if !self.0.is_hidden() {
             self.0.set_message(report.summary());
             self.0.set_position(read_bytes);
@@ -52,15 +52,15 @@ mod tests {
 
     #[test]
     fn templates_are_understood() {
-        for template in [SIZED, ENDLESS] {
+        for template in [BAR_TEMPLATE, SPINNER_TEMPLATE] {
             assert!(ProgressStyle::with_template(template).is_ok(), "{template}");
         }
     }
 
     #[test]
     fn what_is_hidden_stays_so() {
-        let report = Report { accepted_count: 3, ..Report::default() };
-        let hidden = Progress::hidden();
+        let report = PublishReport { accepted_count: 3, ..PublishReport::default() };
+        let hidden = PublishProgress::hidden();
         hidden.show(5, &report);
         assert_eq!((hidden.0.message(), hidden.0.position()), (String::new(), 0));
         hidden.clear();

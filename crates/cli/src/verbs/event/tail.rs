@@ -10,14 +10,14 @@ use bascule_api::v1::{TailEventsRequest, TailSkipped};
 use clap::Args;
 
 use crate::error::{Error, FailedCall, Intent};
-use crate::output::event::tailed;
-use crate::output::{View, visible};
-use crate::verbs::follow::{Reader, Stop, show};
-use crate::verbs::{Desk, Outcome};
+use crate::output::event::write_tailed_event;
+use crate::output::{CommandOutput, escape_controls};
+use crate::verbs::streaming::{InterruptListener, PipeState, write_flushed};
+use crate::verbs::{CliContext, CliOutcome};
 
 /// The options of `event tail`.
 #[derive(Debug, Args)]
-pub struct Arguments {
+pub struct TailArgs {
     /// Name or ARN of the bus [default: default]
     #[arg(long)]
     bus: Option<String>,
@@ -36,12 +36,12 @@ pub struct Arguments {
 ///
 /// # Errors
 /// Fails if the stream cannot be opened or breaks.
-pub async fn run(asked: Arguments, desk: &mut Desk) -> Result<Outcome, Error> {
+pub async fn run(asked: TailArgs, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     let event_pattern = match &asked.pattern {
-        Some(pattern) => desk.inputs.document("--pattern", pattern)?,
+        Some(pattern) => ctx.inputs.document("--pattern", pattern)?,
         None => String::new(),
     };
-    let link = desk.dial.link().await?;
+    let client = ctx.connector.connect().await?;
     let request = TailEventsRequest {
         event_bus_name: asked.bus.unwrap_or_default(),
         event_pattern: event_pattern.clone(),
@@ -49,33 +49,34 @@ pub async fn run(asked: Arguments, desk: &mut Desk) -> Result<Outcome, Error> {
     };
     let locate =
         |error| crate::inputs::pattern::locate(error, asked.pattern.as_deref().unwrap_or_default(), &event_pattern);
-    let mut tail = link.session.tail(request).await.map_err(failed).map_err(locate)?;
-    let mut stop = Stop::heed();
+    let mut tail = client.session.tail(request).await.map_err(failed).map_err(locate)?;
+    let mut stop = InterruptListener::install();
     tokio::select! {
         biased;
-        () = stop.asked() => {}
-        ended = follow(&mut tail, desk, asked.count.unwrap_or(u64::MAX)) => ended?,
+        () = stop.wait() => {}
+        ended = follow(&mut tail, ctx, asked.count.unwrap_or(u64::MAX)) => ended?,
     }
-    Ok(Outcome::done(View::written()))
+    Ok(CliOutcome::done(CommandOutput::already_streamed()))
 }
 
-async fn follow(tail: &mut Tail, desk: &mut Desk, mut left: u64) -> Result<(), Error> {
+async fn follow(tail: &mut Tail, ctx: &mut CliContext, mut left: u64) -> Result<(), Error> {
     while let Some(says) = tail.next().await.map_err(failed)? {
         match says {
             Says::Started(started) => {
-                let text = format!("showing new events of {}; press Ctrl-C to stop", visible(&started.event_bus_arn));
-                aside(desk, &text).await;
+                let text =
+                    format!("showing new events of {}; press Ctrl-C to stop", escape_controls(&started.event_bus_arn));
+                print_status(ctx, &text).await;
             }
             Says::Skipped(skipped) => {
-                let text = said(&skipped);
-                aside(desk, &text).await;
+                let text = skipped_message(&skipped);
+                print_status(ctx, &text).await;
             }
             Says::Event(event) => {
                 let mut line = Vec::new();
-                tailed(&event, desk.format, &mut line)?;
-                let reader = show(&mut desk.out, &line).await?;
+                write_tailed_event(&event, ctx.format, &mut line)?;
+                let reader = write_flushed(&mut ctx.out, &line).await?;
                 left -= 1;
-                if left == 0 || reader == Reader::Left {
+                if left == 0 || reader == PipeState::Closed {
                     break;
                 }
             }
@@ -85,11 +86,11 @@ async fn follow(tail: &mut Tail, desk: &mut Desk, mut left: u64) -> Result<(), E
 }
 
 /// Writes a line to stderr, ignoring errors so that events keep flowing.
-async fn aside(desk: &mut Desk, text: &str) {
-    let _ = show(&mut desk.aside, format!("{text}\n").as_bytes()).await;
+async fn print_status(ctx: &mut CliContext, text: &str) {
+    let _ = write_flushed(&mut ctx.stderr, format!("{text}\n").as_bytes()).await;
 }
 
-fn said(skipped: &TailSkipped) -> String {
+fn skipped_message(skipped: &TailSkipped) -> String {
     let counts = [
         (skipped.rate_limited_count, "over the rate limit (raise --max-rate or narrow --pattern)"),
         (skipped.overrun_count, "that arrived too fast to process"),
@@ -120,6 +121,6 @@ mod tests {
         let skipped = TailSkipped { rate_limited_count: 40, overrun_count: 0, undecided_count: 1 };
         let text = "not shown: 40 over the rate limit (raise --max-rate or narrow --pattern), 1 for which the pattern \
              could not be evaluated";
-        assert_eq!(said(&skipped), text);
+        assert_eq!(skipped_message(&skipped), text);
     }
 }

@@ -8,11 +8,11 @@ use bascule_api::iam::v1::{
 };
 use clap::{Args, Subcommand, ValueEnum};
 
+use crate::client::{ApiClient, list_all, read_call, send_change};
 use crate::error::Error;
-use crate::link::{Link, ask, change, listed};
 use crate::output::policy;
 use crate::output::record::Record;
-use crate::verbs::{Desk, Outcome, Reading, Writing, held, said, shown};
+use crate::verbs::{CliContext, CliOutcome, ReadArgs, WriteArgs, change_message, required_field, written_resource};
 
 /// The subcommands for control policies.
 #[derive(Debug, Subcommand)]
@@ -31,14 +31,14 @@ pub enum Verb {
 
 /// The type of a control policy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum Limits {
+pub enum ControlPolicyTypeArg {
     /// Service control policy: limits what an account's users and roles can do.
     Scp,
     /// Resource control policy: limits access to an account's resources.
     Rcp,
 }
 
-impl Limits {
+impl ControlPolicyTypeArg {
     const fn wire(self) -> ControlPolicyType {
         match self {
             Self::Scp => ControlPolicyType::ServiceControlPolicy,
@@ -54,7 +54,7 @@ pub struct Create {
     name: String,
     /// Policy type: `scp` restricts principals, `rcp` restricts resources
     #[arg(long = "type", value_name = "TYPE")]
-    limits: Limits,
+    limits: ControlPolicyTypeArg,
     /// File with the policy, at most 5,120 characters, or `-` for stdin
     #[arg(long, value_name = "FILE")]
     document: PathBuf,
@@ -62,7 +62,7 @@ pub struct Create {
     #[arg(long, default_value = "", hide_default_value = true)]
     description: String,
     #[command(flatten)]
-    writing: Writing,
+    writing: WriteArgs,
 }
 
 /// The control policy to update and its new document.
@@ -74,7 +74,7 @@ pub struct Update {
     #[arg(long, value_name = "FILE")]
     document: PathBuf,
     #[command(flatten)]
-    writing: Writing,
+    writing: WriteArgs,
 }
 
 /// The control policy to show.
@@ -83,7 +83,7 @@ pub struct Show {
     /// ARN
     arn: String,
     #[command(flatten)]
-    reading: Reading,
+    reading: ReadArgs,
 }
 
 /// Which control policies to list.
@@ -91,9 +91,9 @@ pub struct Show {
 pub struct List {
     /// List only policies of this type
     #[arg(long = "type", value_name = "TYPE")]
-    limits: Option<Limits>,
+    limits: Option<ControlPolicyTypeArg>,
     #[command(flatten)]
-    reading: Reading,
+    reading: ReadArgs,
 }
 
 /// The control policy to delete.
@@ -102,48 +102,58 @@ pub struct Delete {
     /// ARN
     arn: String,
     #[command(flatten)]
-    writing: Writing,
+    writing: WriteArgs,
 }
 
 /// Runs the subcommand.
 ///
 /// # Errors
 /// Fails if the input is invalid or an API call fails.
-pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
+pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     match verb {
-        Verb::Create(it) => create(it, desk).await,
-        Verb::Update(it) => update(it, desk).await,
+        Verb::Create(it) => create(it, ctx).await,
+        Verb::Update(it) => update(it, ctx).await,
         Verb::Show(it) => {
-            let link = desk.dial.link().await?;
+            let client = ctx.connector.connect().await?;
             let request = DescribeControlPolicyRequest { policy_arn: it.arn, allow_stale: it.reading.allow_stale };
-            let answer = ask!(link, organizations.describe_control_policy, request).await?;
-            Ok(Outcome::done(policy::one_control(&held(answer.policy, "DescribeControlPolicy", "policy")?)))
+            let response = read_call!(client, organizations.describe_control_policy, request).await?;
+            Ok(CliOutcome::done(policy::one_control(&required_field(
+                response.policy,
+                "DescribeControlPolicy",
+                "policy",
+            )?)))
         }
         Verb::List(it) => {
-            let link = desk.dial.link().await?;
-            let limits = it.limits.map_or_else(|| vec![Limits::Scp, Limits::Rcp], |limits| vec![limits]);
+            let client = ctx.connector.connect().await?;
+            let limits = it
+                .limits
+                .map_or_else(|| vec![ControlPolicyTypeArg::Scp, ControlPolicyTypeArg::Rcp], |limits| vec![limits]);
             let mut all = Vec::new();
             for limits in limits {
-                all.extend(of_type(&link, limits, it.reading).await?);
+                all.extend(of_type(&client, limits, it.reading).await?);
             }
-            Ok(Outcome::done(policy::controls(&all)))
+            Ok(CliOutcome::done(policy::controls(&all)))
         }
         Verb::Delete(it) => {
-            let link = desk.dial.link().await?;
-            let answer = change!(
-                link,
+            let client = ctx.connector.connect().await?;
+            let response = send_change!(
+                client,
                 it.writing,
                 organizations.delete_control_policy(DeleteControlPolicyRequest { policy_arn: it.arn.clone() })
             );
-            let text = said(&it.writing, "control policy", &it.arn, "deleted");
-            Ok(Outcome::changed(text, Record::new(), answer.control_index))
+            let text = change_message(&it.writing, "control policy", &it.arn, "deleted");
+            Ok(CliOutcome::changed(text, Record::new(), response.control_index))
         }
     }
 }
 
-async fn of_type(link: &Link, limits: Limits, reading: Reading) -> Result<Vec<ControlPolicy>, Error> {
-    Ok(listed!(
-        *link,
+async fn of_type(
+    client: &ApiClient,
+    limits: ControlPolicyTypeArg,
+    reading: ReadArgs,
+) -> Result<Vec<ControlPolicy>, Error> {
+    Ok(list_all!(
+        *client,
         organizations
             .list_control_policies(ListControlPoliciesRequest {
                 r#type: limits.wire().into(),
@@ -153,11 +163,11 @@ async fn of_type(link: &Link, limits: Limits, reading: Reading) -> Result<Vec<Co
     ))
 }
 
-async fn create(create: Create, desk: &mut Desk) -> Result<Outcome, Error> {
-    let content = desk.inputs.policy("--document", &create.document)?;
-    let link = desk.dial.link().await?;
-    let answer = change!(
-        link,
+async fn create(create: Create, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    let content = ctx.inputs.policy("--document", &create.document)?;
+    let client = ctx.connector.connect().await?;
+    let response = send_change!(
+        client,
         create.writing,
         organizations.create_control_policy(CreateControlPolicyRequest {
             r#type: create.limits.wire().into(),
@@ -166,24 +176,24 @@ async fn create(create: Create, desk: &mut Desk) -> Result<Outcome, Error> {
             content,
         })
     );
-    let json = answer.policy.as_ref().map(policy::control);
-    let json = shown(&create.writing, json, "CreateControlPolicy", "policy")?;
-    let undo = format!("bascule org policy delete {}", answer.policy.map(|policy| policy.arn).unwrap_or_default());
-    let text = said(&create.writing, "control policy", &create.name, "created");
-    let outcome = Outcome::changed(text, json, answer.control_index).warned(answer.warnings);
-    Ok(outcome.undone_by(&create.writing, undo))
+    let json = response.policy.as_ref().map(policy::control);
+    let json = written_resource(&create.writing, json, "CreateControlPolicy", "policy")?;
+    let undo = format!("bascule org policy delete {}", response.policy.map(|policy| policy.arn).unwrap_or_default());
+    let text = change_message(&create.writing, "control policy", &create.name, "created");
+    let outcome = CliOutcome::changed(text, json, response.control_index).with_policy_warnings(response.warnings);
+    Ok(outcome.with_undo(&create.writing, undo))
 }
 
-async fn update(update: Update, desk: &mut Desk) -> Result<Outcome, Error> {
-    let content = desk.inputs.policy("--document", &update.document)?;
-    let link = desk.dial.link().await?;
-    let answer = change!(
-        link,
+async fn update(update: Update, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    let content = ctx.inputs.policy("--document", &update.document)?;
+    let client = ctx.connector.connect().await?;
+    let response = send_change!(
+        client,
         update.writing,
         organizations.update_control_policy(UpdateControlPolicyRequest { policy_arn: update.arn.clone(), content })
     );
-    let json = answer.policy.as_ref().map(policy::control);
-    let json = shown(&update.writing, json, "UpdateControlPolicy", "policy")?;
-    let text = said(&update.writing, "control policy", &update.arn, "changed");
-    Ok(Outcome::changed(text, json, answer.control_index).warned(answer.warnings))
+    let json = response.policy.as_ref().map(policy::control);
+    let json = written_resource(&update.writing, json, "UpdateControlPolicy", "policy")?;
+    let text = change_message(&update.writing, "control policy", &update.arn, "changed");
+    Ok(CliOutcome::changed(text, json, response.control_index).with_policy_warnings(response.warnings))
 }

@@ -6,11 +6,11 @@ use bascule_api::iam::v1::{
 };
 use clap::{Args, Subcommand};
 
+use crate::client::{list_all, send_change};
 use crate::error::Error;
-use crate::link::{change, listed};
 use crate::output::organization;
 use crate::output::record::Record;
-use crate::verbs::{Desk, Outcome, Reading, Writing, said, shown};
+use crate::verbs::{CliContext, CliOutcome, ReadArgs, WriteArgs, change_message, written_resource};
 
 /// The subcommands for units.
 #[derive(Debug, Subcommand)]
@@ -34,7 +34,7 @@ pub struct Create {
     #[arg(long, value_name = "ID")]
     parent: String,
     #[command(flatten)]
-    writing: Writing,
+    writing: WriteArgs,
 }
 
 /// Which units to list.
@@ -44,7 +44,7 @@ pub struct List {
     #[arg(long, value_name = "ID", default_value = "", hide_default_value = true)]
     parent: String,
     #[command(flatten)]
-    reading: Reading,
+    reading: ReadArgs,
 }
 
 /// The unit to rename.
@@ -55,7 +55,7 @@ pub struct Rename {
     /// New name, 1 to 128 characters
     name: String,
     #[command(flatten)]
-    writing: Writing,
+    writing: WriteArgs,
 }
 
 /// The unit to delete.
@@ -64,35 +64,35 @@ pub struct Delete {
     /// Id of the unit
     id: String,
     #[command(flatten)]
-    writing: Writing,
+    writing: WriteArgs,
 }
 
 /// Runs the subcommand.
 ///
 /// # Errors
 /// Fails if the input is invalid or an API call fails.
-pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
-    let link = desk.dial.link().await?;
+pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    let client = ctx.connector.connect().await?;
     match verb {
         Verb::Create(it) => {
-            let answer = change!(
-                link,
+            let response = send_change!(
+                client,
                 it.writing,
                 organizations.create_organizational_unit(CreateOrganizationalUnitRequest {
                     parent_id: it.parent.clone(),
                     name: it.name.clone(),
                 })
             );
-            let made = answer.organizational_unit;
+            let made = response.organizational_unit;
             let json = made.as_ref().map(Record::of);
-            let json = shown(&it.writing, json, "CreateOrganizationalUnit", "organizational_unit")?;
+            let json = written_resource(&it.writing, json, "CreateOrganizationalUnit", "organizational_unit")?;
             let undo = format!("bascule org unit delete {}", made.map(|unit| unit.id).unwrap_or_default());
-            let text = said(&it.writing, "unit", &it.name, "created");
-            Ok(Outcome::changed(text, json, answer.control_index).undone_by(&it.writing, undo))
+            let text = change_message(&it.writing, "unit", &it.name, "created");
+            Ok(CliOutcome::changed(text, json, response.control_index).with_undo(&it.writing, undo))
         }
         Verb::List(it) => {
-            let all = listed!(
-                link,
+            let all = list_all!(
+                client,
                 organizations
                     .list_organizational_units(ListOrganizationalUnitsRequest {
                         parent_id: it.parent.clone(),
@@ -100,31 +100,35 @@ pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
                     })
                     .organizational_units
             );
-            Ok(Outcome::done(organization::units(&all)))
+            Ok(CliOutcome::done(organization::units(&all)))
         }
         Verb::Rename(it) => {
-            let answer = change!(
-                link,
+            let response = send_change!(
+                client,
                 it.writing,
                 organizations.update_organizational_unit(UpdateOrganizationalUnitRequest {
                     organizational_unit_id: it.id.clone(),
                     name: it.name.clone(),
                 })
             );
-            let json = answer.organizational_unit.as_ref().map(Record::of);
-            let json = shown(&it.writing, json, "UpdateOrganizationalUnit", "organizational_unit")?;
-            let text = said(&it.writing, "unit", &it.id, &format!("renamed to `{}`", it.name));
-            Ok(Outcome::changed(text, json, answer.control_index))
+            let json = response.organizational_unit.as_ref().map(Record::of);
+            let json = written_resource(&it.writing, json, "UpdateOrganizationalUnit", "organizational_unit")?;
+            let text = change_message(&it.writing, "unit", &it.id, &format!("renamed to `{}`", it.name));
+            Ok(CliOutcome::changed(text, json, response.control_index))
         }
         Verb::Delete(it) => {
-            let answer = change!(
-                link,
+            let response = send_change!(
+                client,
                 it.writing,
                 organizations.delete_organizational_unit(DeleteOrganizationalUnitRequest {
                     organizational_unit_id: it.id.clone(),
                 })
             );
-            Ok(Outcome::changed(said(&it.writing, "unit", &it.id, "deleted"), Record::new(), answer.control_index))
+            Ok(CliOutcome::changed(
+                change_message(&it.writing, "unit", &it.id, "deleted"),
+                Record::new(),
+                response.control_index,
+            ))
         }
     }
 }

@@ -7,17 +7,17 @@ use clap::{Args, ValueEnum};
 use crate::error::Error;
 use crate::explain::Exit;
 use crate::output::pattern;
-use crate::verbs::pattern::{refused, rules_of};
-use crate::verbs::{Desk, Outcome};
+use crate::verbs::pattern::{pattern_error, rules_of};
+use crate::verbs::{CliContext, CliOutcome};
 
 /// The text shown after the help.
-pub const AFTER: &str = "Errors and warnings hold for every possible event. Hints are heuristic or informational. Finding codes are \
+pub const AFTER_HELP: &str = "Errors and warnings hold for every possible event. Hints are heuristic or informational. Finding codes are \
      stable.\n\nExit codes: 0 no findings; 1 there are findings; 2 a pattern or file is invalid. With --bus, the \
      general exit codes also apply.";
 
 /// The minimum severity to report.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum Least {
+pub enum MinSeverity {
     /// All findings.
     Hint,
     /// Warnings and errors.
@@ -26,7 +26,7 @@ pub enum Least {
     Error,
 }
 
-impl Least {
+impl MinSeverity {
     const fn severity(self) -> Severity {
         match self {
             Self::Hint => Severity::Hint,
@@ -47,27 +47,27 @@ pub struct Lint {
     bus: Option<String>,
     /// Minimum severity to report
     #[arg(long, value_name = "SEVERITY", default_value = "hint")]
-    least: Least,
+    least: MinSeverity,
 }
 
 /// Lints one pattern, or the patterns of a bus's rules.
 ///
 /// # Errors
 /// Fails if the pattern is unreadable or invalid, or if the rules cannot be listed.
-pub async fn lint(lint: &Lint, desk: &mut Desk) -> Result<Outcome, Error> {
+pub async fn lint(lint: &Lint, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     let told = |finding: &Finding| finding.code.severity() >= lint.least.severity();
     let Some(bus) = &lint.bus else {
-        let text = desk.inputs.document("--pattern", lint.pattern.as_deref().unwrap_or_default())?;
+        let text = ctx.inputs.document("--pattern", lint.pattern.as_deref().unwrap_or_default())?;
         let chars = text.chars().count();
         if chars > PATTERN_LIMIT_CHARS {
             let problem = format!("the pattern has {chars} characters, and a rule takes at most {PATTERN_LIMIT_CHARS}");
             return Err(Error::Argument { flag: "--pattern", problem });
         }
-        let mut findings = find(&text).map_err(|why| refused(&why, lint.pattern.as_deref(), &text))?;
+        let mut findings = find(&text).map_err(|why| pattern_error(&why, lint.pattern.as_deref(), &text))?;
         findings.retain(told);
-        return Ok(ended(pattern::findings(&findings), findings.len(), 0));
+        return Ok(to_outcome(pattern::findings(&findings), findings.len(), 0));
     };
-    let rules = rules_of(bus, desk).await?;
+    let rules = rules_of(bus, ctx).await?;
     let (mut findings, mut refused) = (Vec::new(), Vec::new());
     for rule in rules.iter().filter(|rule| !rule.event_pattern.is_empty()) {
         match find(&rule.event_pattern) {
@@ -75,14 +75,14 @@ pub async fn lint(lint: &Lint, desk: &mut Desk) -> Result<Outcome, Error> {
             Err(why) => refused.push((rule.name.as_str(), why)),
         }
     }
-    Ok(ended(pattern::findings_of_rules(&findings, &refused), findings.len(), refused.len()))
+    Ok(to_outcome(pattern::findings_of_rules(&findings, &refused), findings.len(), refused.len()))
 }
 
-fn ended(view: crate::output::View, found: usize, refused: usize) -> Outcome {
+fn to_outcome(view: crate::output::CommandOutput, found: usize, refused: usize) -> CliOutcome {
     let exit = match (found, refused) {
         (0, 0) => Exit::Done,
         (_, 0) => Exit::Negative,
         _ => Exit::Usage,
     };
-    Outcome { exit, ..Outcome::done(view) }
+    CliOutcome { exit, ..CliOutcome::done(view) }
 }

@@ -3,17 +3,17 @@
 use std::path::PathBuf;
 
 use bascule_policy::lint::findings;
-use bascule_policy::{Kind, Policy};
+use bascule_policy::{DocumentKind, Policy};
 use clap::{Args, ValueEnum};
 
 use crate::error::Error;
 use crate::explain::Exit;
 use crate::inputs::Inputs;
 use crate::output::{policy, policy_warning};
-use crate::verbs::Outcome;
+use crate::verbs::CliOutcome;
 
 /// The text shown after the help.
-pub const AFTER: &str = "Warnings flag parts that can never apply: unknown actions, ARNs that match no possible resource, and \
+pub const AFTER_HELP: &str = "Warnings flag parts that can never apply: unknown actions, ARNs that match no possible resource, and \
      condition keys that no request has. The cluster still accepts such a policy.\n\nExit codes: 0 the policy is \
      valid; 1 there are warnings and --strict is set; 2 the policy is invalid or the file cannot be read. This \
      offline check does not cover raised quotas, the shared size limit of inline policies, or whether the named \
@@ -21,7 +21,7 @@ pub const AFTER: &str = "Warnings flag parts that can never apply: unknown actio
 
 /// The kind of policy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum Attached {
+pub enum PolicyKindArg {
     /// An identity policy of a user or role.
     Identity,
     /// The resource policy of a bus or queue.
@@ -38,16 +38,16 @@ pub enum Attached {
     Session,
 }
 
-impl Attached {
-    const fn kind(self) -> Kind {
+impl PolicyKindArg {
+    const fn kind(self) -> DocumentKind {
         match self {
-            Self::Identity => Kind::Identity,
-            Self::Resource => Kind::Resource,
-            Self::Trust => Kind::Trust,
-            Self::Scp => Kind::Scp,
-            Self::Rcp => Kind::Rcp,
-            Self::Boundary => Kind::Boundary,
-            Self::Session => Kind::Session,
+            Self::Identity => DocumentKind::Identity,
+            Self::Resource => DocumentKind::Resource,
+            Self::Trust => DocumentKind::Trust,
+            Self::Scp => DocumentKind::Scp,
+            Self::Rcp => DocumentKind::Rcp,
+            Self::Boundary => DocumentKind::Boundary,
+            Self::Session => DocumentKind::Session,
         }
     }
 }
@@ -59,7 +59,7 @@ pub struct Lint {
     file: PathBuf,
     /// Kind of policy
     #[arg(long, value_name = "KIND", default_value = "identity")]
-    kind: Attached,
+    kind: PolicyKindArg,
     /// Exit with 1 if there are warnings; notes do not count
     #[arg(long)]
     strict: bool,
@@ -69,19 +69,19 @@ pub struct Lint {
 ///
 /// # Errors
 /// Fails if the file cannot be read. An invalid policy is reported in the outcome instead.
-pub fn lint(lint: &Lint, inputs: &mut Inputs) -> Result<Outcome, Error> {
+pub fn lint(lint: &Lint, inputs: &mut Inputs) -> Result<CliOutcome, Error> {
     let text = inputs.policy("FILE", &lint.file)?;
     let kind = lint.kind.kind();
     let name = lint.file.to_string_lossy();
     Ok(match Policy::parse(kind, &name, &text) {
         Ok(policy) => {
-            let warnings: Vec<_> = findings(&text, None).into_iter().map(policy_warning::found).collect();
+            let warnings: Vec<_> = findings(&text, None).into_iter().map(policy_warning::from_finding).collect();
             let exit = match lint.strict && !warnings.iter().all(policy_warning::is_note) {
                 true => Exit::Negative,
                 false => Exit::Done,
             };
-            Outcome { exit, ..Outcome::done(policy::sound(&name, kind, policy.statements().len(), &warnings)) }
+            CliOutcome { exit, ..CliOutcome::done(policy::valid(&name, kind, policy.statements().len(), &warnings)) }
         }
-        Err(why) => Outcome { exit: Exit::Usage, ..Outcome::done(policy::refused(&name, kind, &text, &why)) },
+        Err(why) => CliOutcome { exit: Exit::Usage, ..CliOutcome::done(policy::invalid(&name, kind, &text, &why)) },
     })
 }

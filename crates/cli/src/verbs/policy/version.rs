@@ -5,11 +5,11 @@ use std::path::PathBuf;
 use bascule_api::iam::v1::{CreatePolicyVersionRequest, DeletePolicyVersionRequest, SetDefaultPolicyVersionRequest};
 use clap::{Args, Subcommand};
 
+use crate::client::send_change;
 use crate::error::Error;
-use crate::link::change;
 use crate::output::record::Record;
 use crate::verbs::principal::policy_arn;
-use crate::verbs::{Desk, Outcome, Writing, said, shown};
+use crate::verbs::{CliContext, CliOutcome, WriteArgs, change_message, written_resource};
 
 /// The subcommands for versions of a policy.
 #[derive(Debug, Subcommand)]
@@ -34,7 +34,7 @@ pub struct Create {
     #[arg(long)]
     set_default: bool,
     #[command(flatten)]
-    writing: Writing,
+    writing: WriteArgs,
 }
 
 /// A version of a policy.
@@ -45,21 +45,21 @@ pub struct Version {
     /// Version id, such as `v2`
     version: String,
     #[command(flatten)]
-    writing: Writing,
+    writing: WriteArgs,
 }
 
 /// Runs the subcommand.
 ///
 /// # Errors
 /// Fails if the input is invalid or an API call fails.
-pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
+pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     match verb {
-        Verb::Create(it) => create(it, desk).await,
+        Verb::Create(it) => create(it, ctx).await,
         Verb::Delete(it) => {
             let arn = policy_arn("ARN", &it.arn)?;
-            let link = desk.dial.link().await?;
-            let answer = change!(
-                link,
+            let client = ctx.connector.connect().await?;
+            let response = send_change!(
+                client,
                 it.writing,
                 policies.delete_policy_version(DeletePolicyVersionRequest {
                     policy_arn: arn.clone(),
@@ -67,13 +67,17 @@ pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
                 })
             );
             let thing = format!("version `{}` of policy", it.version);
-            Ok(Outcome::changed(said(&it.writing, &thing, &arn, "deleted"), Record::new(), answer.control_index))
+            Ok(CliOutcome::changed(
+                change_message(&it.writing, &thing, &arn, "deleted"),
+                Record::new(),
+                response.control_index,
+            ))
         }
         Verb::SetDefault(it) => {
             let arn = policy_arn("ARN", &it.arn)?;
-            let link = desk.dial.link().await?;
-            let answer = change!(
-                link,
+            let client = ctx.connector.connect().await?;
+            let response = send_change!(
+                client,
                 it.writing,
                 policies.set_default_policy_version(SetDefaultPolicyVersionRequest {
                     policy_arn: arn.clone(),
@@ -81,18 +85,18 @@ pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
                 })
             );
             let thing = format!("version `{}` of policy", it.version);
-            let text = said(&it.writing, &thing, &arn, "set as default");
-            Ok(Outcome::changed(text, Record::new(), answer.control_index))
+            let text = change_message(&it.writing, &thing, &arn, "set as default");
+            Ok(CliOutcome::changed(text, Record::new(), response.control_index))
         }
     }
 }
 
-async fn create(create: Create, desk: &mut Desk) -> Result<Outcome, Error> {
+async fn create(create: Create, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     let arn = policy_arn("ARN", &create.arn)?;
-    let document = desk.inputs.policy("--document", &create.document)?;
-    let link = desk.dial.link().await?;
-    let answer = change!(
-        link,
+    let document = ctx.inputs.policy("--document", &create.document)?;
+    let client = ctx.connector.connect().await?;
+    let response = send_change!(
+        client,
         create.writing,
         policies.create_policy_version(CreatePolicyVersionRequest {
             policy_arn: arn.clone(),
@@ -100,17 +104,21 @@ async fn create(create: Create, desk: &mut Desk) -> Result<Outcome, Error> {
             set_as_default: create.set_default,
         })
     );
-    let made = answer.policy_version.as_ref();
-    let json = shown(&create.writing, made.map(Record::of), "CreatePolicyVersion", "policy_version")?;
+    let made = response.policy_version.as_ref();
+    let json = written_resource(&create.writing, made.map(Record::of), "CreatePolicyVersion", "policy_version")?;
     // A validate-only call returns no version.
     let thing =
         made.map_or_else(|| "a version of policy".to_owned(), |it| format!("version `{}` of policy", it.version_id));
-    let text =
-        said(&create.writing, &thing, &arn, if create.set_default { "created and set as default" } else { "created" });
-    let outcome = Outcome::changed(text, json, answer.control_index).warned(answer.warnings);
+    let text = change_message(
+        &create.writing,
+        &thing,
+        &arn,
+        if create.set_default { "created and set as default" } else { "created" },
+    );
+    let outcome = CliOutcome::changed(text, json, response.control_index).with_policy_warnings(response.warnings);
     Ok(match made.filter(|_| !create.set_default) {
         Some(it) => {
-            outcome.undone_by(&create.writing, format!("bascule policy version delete {arn} {}", it.version_id))
+            outcome.with_undo(&create.writing, format!("bascule policy version delete {arn} {}", it.version_id))
         }
         None => outcome,
     })

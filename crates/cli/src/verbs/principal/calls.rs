@@ -9,13 +9,13 @@ use bascule_api::iam::v1::{
 };
 use bascule_api::v1::PolicyWarning;
 
+use crate::client::{ApiClient, send_change};
 use crate::error::Error;
-use crate::link::{Link, change};
-use crate::verbs::Writing;
+use crate::verbs::WriteArgs;
 
 /// The kind of principal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Principal {
+pub enum UserOrRole {
     /// A user.
     User,
     /// A role.
@@ -27,21 +27,21 @@ macro_rules! either {
     ($principal:expr, $link:expr, $writing:expr, $name:expr, |$answer:ident| $reduced:expr,
         $user:ident($of_user:ident), $role:ident($of_role:ident), { $($field:ident: $value:expr),* }) => {
         match $principal {
-            Principal::User => {
+            UserOrRole::User => {
                 let user_name = $name.to_owned();
-                let $answer = change!(*$link, *$writing, users.$user($of_user { user_name, $($field: $value),* }));
+                let $answer = send_change!(*$link, *$writing, users.$user($of_user { user_name, $($field: $value),* }));
                 Ok($reduced)
             }
-            Principal::Role => {
+            UserOrRole::Role => {
                 let role_name = $name.to_owned();
-                let $answer = change!(*$link, *$writing, roles.$role($of_role { role_name, $($field: $value),* }));
+                let $answer = send_change!(*$link, *$writing, roles.$role($of_role { role_name, $($field: $value),* }));
                 Ok($reduced)
             }
         }
     };
 }
 
-impl Principal {
+impl UserOrRole {
     /// Returns `user` or `role`, as used in messages and commands.
     pub const fn word(self) -> &'static str {
         match self {
@@ -54,8 +54,8 @@ impl Principal {
     ///
     /// # Errors
     /// Fails if the API call fails.
-    pub async fn attach(self, link: &Link, writing: &Writing, name: &str, policy: &str) -> Result<u64, Error> {
-        either!(self, link, writing, name, |answer| answer.control_index,
+    pub async fn attach(self, client: &ApiClient, writing: &WriteArgs, name: &str, policy: &str) -> Result<u64, Error> {
+        either!(self, client, writing, name, |response| response.control_index,
             attach_user_policy(AttachUserPolicyRequest), attach_role_policy(AttachRolePolicyRequest),
             { policy_arn: policy.to_owned() })
     }
@@ -64,8 +64,8 @@ impl Principal {
     ///
     /// # Errors
     /// Fails if the API call fails.
-    pub async fn detach(self, link: &Link, writing: &Writing, name: &str, policy: &str) -> Result<u64, Error> {
-        either!(self, link, writing, name, |answer| answer.control_index,
+    pub async fn detach(self, client: &ApiClient, writing: &WriteArgs, name: &str, policy: &str) -> Result<u64, Error> {
+        either!(self, client, writing, name, |response| response.control_index,
             detach_user_policy(DetachUserPolicyRequest), detach_role_policy(DetachRolePolicyRequest),
             { policy_arn: policy.to_owned() })
     }
@@ -76,12 +76,12 @@ impl Principal {
     /// Fails if the API call fails.
     pub async fn put_policy(
         self,
-        link: &Link,
-        writing: &Writing,
+        client: &ApiClient,
+        writing: &WriteArgs,
         name: &str,
         (policy, document): (&str, String),
     ) -> Result<(Vec<PolicyWarning>, u64), Error> {
-        either!(self, link, writing, name, |answer| (answer.warnings, answer.control_index),
+        either!(self, client, writing, name, |response| (response.warnings, response.control_index),
             put_user_policy(PutUserPolicyRequest), put_role_policy(PutRolePolicyRequest),
             { policy_name: policy.to_owned(), policy_document: document })
     }
@@ -90,8 +90,14 @@ impl Principal {
     ///
     /// # Errors
     /// Fails if the API call fails.
-    pub async fn delete_policy(self, link: &Link, writing: &Writing, name: &str, policy: &str) -> Result<u64, Error> {
-        either!(self, link, writing, name, |answer| answer.control_index,
+    pub async fn delete_policy(
+        self,
+        client: &ApiClient,
+        writing: &WriteArgs,
+        name: &str,
+        policy: &str,
+    ) -> Result<u64, Error> {
+        either!(self, client, writing, name, |response| response.control_index,
             delete_user_policy(DeleteUserPolicyRequest), delete_role_policy(DeleteRolePolicyRequest),
             { policy_name: policy.to_owned() })
     }
@@ -102,12 +108,12 @@ impl Principal {
     /// Fails if the API call fails.
     pub async fn tag(
         self,
-        link: &Link,
-        writing: &Writing,
+        client: &ApiClient,
+        writing: &WriteArgs,
         name: &str,
         tags: BTreeMap<String, String>,
     ) -> Result<u64, Error> {
-        either!(self, link, writing, name, |answer| answer.control_index,
+        either!(self, client, writing, name, |response| response.control_index,
             tag_user(TagUserRequest), tag_role(TagRoleRequest), { tags: tags })
     }
 
@@ -115,8 +121,14 @@ impl Principal {
     ///
     /// # Errors
     /// Fails if the API call fails.
-    pub async fn untag(self, link: &Link, writing: &Writing, name: &str, keys: Vec<String>) -> Result<u64, Error> {
-        either!(self, link, writing, name, |answer| answer.control_index,
+    pub async fn untag(
+        self,
+        client: &ApiClient,
+        writing: &WriteArgs,
+        name: &str,
+        keys: Vec<String>,
+    ) -> Result<u64, Error> {
+        either!(self, client, writing, name, |response| response.control_index,
             untag_user(UntagUserRequest), untag_role(UntagRoleRequest), { tag_keys: keys })
     }
 }

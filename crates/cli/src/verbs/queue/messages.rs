@@ -9,14 +9,14 @@ use bascule_api::v1::{
 };
 use clap::{ArgGroup, Args};
 
+use crate::client::{ApiClient, CallOptions};
 use crate::error::{Error, Intent};
 use crate::explain::explain;
 use crate::inputs::{self, Inputs};
 use crate::limits::{RECEIPT_LINE_MAX_BYTES, RECEIPTS_MAX_COUNT, RECEIVE_MARGIN_MS, RECEIVE_WAIT_MAX_SECONDS};
-use crate::link::{Link, Manner};
 use crate::output::record::Record;
-use crate::output::{View, queue};
-use crate::verbs::{Desk, Outcome};
+use crate::output::{CommandOutput, queue};
+use crate::verbs::{CliContext, CliOutcome};
 
 /// The queue to empty.
 #[derive(Debug, Args)]
@@ -32,27 +32,27 @@ pub struct Purge {
 ///
 /// # Errors
 /// Fails if the input is invalid or an API call fails.
-pub async fn purge(purge: Purge, desk: &mut Desk) -> Result<Outcome, Error> {
-    let link = desk.dial.link().await?;
+pub async fn purge(purge: Purge, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    let client = ctx.connector.connect().await?;
     let request = PurgeQueueRequest {
         queue_name: purge.name.clone(),
-        request_id: link.request_id(None)?,
+        request_id: client.request_id(None)?,
         validate_only: purge.validate_only,
     };
     let intent = if purge.validate_only { Intent::Read } else { Intent::Write };
     // A repeated purge would also delete messages that arrived after the first.
-    let manner = Manner { function: "purge_queue", intent, repeat: Repeat::IfRefused, request_id: None };
+    let options = CallOptions { function: "purge_queue", intent, repeat: Repeat::IfRefused, request_id: None };
     let send = |request| {
-        let mut stub = link.session.queues();
+        let mut stub = client.session.queues();
         async move { stub.purge_queue(request).await }
     };
-    let answer = link.call(manner, request, send).await?;
-    let count = answer.deleted_message_count;
+    let response = client.call(options, request, send).await?;
+    let count = response.deleted_message_count;
     let text = match purge.validate_only {
         true => format!("queue `{}` would be purged", purge.name),
         false => format!("queue `{}` purged of {count} messages", purge.name),
     };
-    Ok(Outcome::done(View::line(text, Record::new().number("DeletedMessageCount", count))))
+    Ok(CliOutcome::done(CommandOutput::line(text, Record::new().number("DeletedMessageCount", count))))
 }
 
 /// The options of `queue receive`.
@@ -92,7 +92,7 @@ pub struct Delete {
 
 /// The message whose visibility to change.
 #[derive(Debug, Args)]
-pub struct Change {
+pub struct ChangeVisibilityArgs {
     /// Name or ARN
     name: String,
     /// Receipt handle as received
@@ -110,8 +110,8 @@ pub struct Change {
 ///
 /// # Errors
 /// Fails if the input is invalid or an API call fails.
-pub async fn receive(receive: Receive, desk: &mut Desk) -> Result<Outcome, Error> {
-    let link = desk.dial.link().await?.patient(u64::from(receive.wait) * 1_000 + RECEIVE_MARGIN_MS);
+pub async fn receive(receive: Receive, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    let client = ctx.connector.connect().await?.with_min_timeout(u64::from(receive.wait) * 1_000 + RECEIVE_MARGIN_MS);
     let request = ReceiveMessageRequest {
         queue_name: receive.name,
         max_messages: receive.max_messages,
@@ -119,47 +119,48 @@ pub async fn receive(receive: Receive, desk: &mut Desk) -> Result<Outcome, Error
         wait_seconds: receive.wait,
     };
     // Do not retry after a lost response: its messages reappear anyway, and a retry would hide more.
-    let manner =
-        Manner { function: "receive_message", intent: Intent::Read, repeat: Repeat::IfRefused, request_id: None };
+    let options =
+        CallOptions { function: "receive_message", intent: Intent::Read, repeat: Repeat::IfRefused, request_id: None };
     let send = |request| {
-        let mut stub = link.session.queues();
+        let mut stub = client.session.queues();
         async move { stub.receive_message(request).await }
     };
-    let answer = link.call(manner, request, send).await?;
-    Ok(Outcome::done(queue::messages(&answer.messages)))
+    let response = client.call(options, request, send).await?;
+    Ok(CliOutcome::done(queue::messages(&response.messages)))
 }
 
 /// Deletes messages in batches. Stops if a whole call fails, but still reports the earlier results.
 ///
 /// # Errors
 /// Fails if the input is invalid or an API call fails.
-pub async fn delete(delete: Delete, desk: &mut Desk) -> Result<Outcome, Error> {
-    let handles = delete.handles(&mut desk.inputs)?;
-    let link = desk.dial.link().await?;
-    let (mut results, mut trouble) = (Vec::new(), None);
+pub async fn delete(delete: Delete, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    let handles = delete.handles(&mut ctx.inputs)?;
+    let client = ctx.connector.connect().await?;
+    let (mut results, mut stop_error) = (Vec::new(), None);
     for handles in handles.chunks(RECEIPTS_MAX_COUNT) {
         let request = DeleteMessageRequest {
             queue_name: delete.name.clone(),
             receipt_handles: handles.to_vec(),
-            request_id: link.request_id(None)?,
+            request_id: client.request_id(None)?,
             validate_only: delete.validate_only,
         };
-        match settle(&link, request).await {
-            Ok(answer) => results.extend(answer.results),
+        match delete_batch(&client, request).await {
+            Ok(response) => results.extend(response.results),
             // There are no partial results to report.
             Err(error) if results.is_empty() => return Err(error),
             Err(error) => {
-                trouble = Some(error);
+                stop_error = Some(error);
                 break;
             }
         }
     }
     let failed_count = results.iter().filter(|result| !result.error_code.is_empty()).count();
-    let untold_count = handles.len().saturating_sub(results.len());
+    let unconfirmed_count = handles.len().saturating_sub(results.len());
     let done = if delete.validate_only { "would be deleted" } else { "deleted" };
-    let told = Outcome::of_entries(queue::deletions(&results, untold_count, done), failed_count + untold_count);
-    let exit = trouble.as_ref().map_or(told.exit, |error| explain(error).exit);
-    Ok(Outcome { exit, trouble, ..told })
+    let told =
+        CliOutcome::of_entries(queue::deletions(&results, unconfirmed_count, done), failed_count + unconfirmed_count);
+    let exit = stop_error.as_ref().map_or(told.exit, |error| explain(error).exit);
+    Ok(CliOutcome { exit, stop_error, ..told })
 }
 
 impl Delete {
@@ -187,40 +188,41 @@ impl Delete {
     }
 }
 
-async fn settle(link: &Link, request: DeleteMessageRequest) -> Result<DeleteMessageResponse, Error> {
+async fn delete_batch(client: &ApiClient, request: DeleteMessageRequest) -> Result<DeleteMessageResponse, Error> {
     let intent = if request.validate_only { Intent::Read } else { Intent::Write };
-    let manner = Manner { function: "delete_message", intent, repeat: Repeat::Freely, request_id: None };
+    let options = CallOptions { function: "delete_message", intent, repeat: Repeat::Freely, request_id: None };
     let send = |request| {
-        let mut stub = link.session.queues();
+        let mut stub = client.session.queues();
         async move { stub.delete_message(request).await }
     };
-    link.call(manner, request, send).await
+    client.call(options, request, send).await
 }
 
 /// Changes a message's visibility timeout.
 ///
 /// # Errors
 /// Fails if the input is invalid or an API call fails.
-pub async fn change(change: Change, desk: &mut Desk) -> Result<Outcome, Error> {
-    let link = desk.dial.link().await?;
+pub async fn change(change: ChangeVisibilityArgs, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    let client = ctx.connector.connect().await?;
     let request = ChangeMessageVisibilityRequest {
         queue_name: change.name,
         receipt_handle: change.receipt_handle,
         visibility_timeout: change.visibility_timeout,
-        request_id: link.request_id(None)?,
+        request_id: client.request_id(None)?,
         validate_only: change.validate_only,
     };
     let intent = if change.validate_only { Intent::Read } else { Intent::Write };
-    let manner = Manner { function: "change_message_visibility", intent, repeat: Repeat::Freely, request_id: None };
+    let options =
+        CallOptions { function: "change_message_visibility", intent, repeat: Repeat::Freely, request_id: None };
     let send = |request| {
-        let mut stub = link.session.queues();
+        let mut stub = client.session.queues();
         async move { stub.change_message_visibility(request).await }
     };
-    let answer = link.call(manner, request, send).await?;
+    let response = client.call(options, request, send).await?;
     let text = match (change.validate_only, change.visibility_timeout) {
         (true, seconds) => format!("the message would be hidden for {seconds} s"),
         (false, 0) => "the message can be received again".to_owned(),
         (false, seconds) => format!("the message is hidden for {seconds} s"),
     };
-    Ok(Outcome::changed(text, Record::new(), answer.control_index))
+    Ok(CliOutcome::changed(text, Record::new(), response.control_index))
 }

@@ -5,13 +5,13 @@ use std::path::PathBuf;
 use bascule_api::v1::{DeleteQueuePolicyRequest, DescribeQueueRequest, PutQueuePolicyRequest};
 use clap::{Args, Subcommand};
 
+use crate::client::{read_call, send_change};
 use crate::error::Error;
 use crate::explain::Exit;
-use crate::link::{ask, change};
 use crate::output::policy;
 use crate::output::record::Record;
 
-use crate::verbs::{Desk, Outcome, Reading, Writing, held, said, shown};
+use crate::verbs::{CliContext, CliOutcome, ReadArgs, WriteArgs, change_message, required_field, written_resource};
 
 /// The subcommands for the resource policy of a queue.
 #[derive(Debug, Subcommand)]
@@ -33,7 +33,7 @@ pub struct Put {
     #[arg(long, value_name = "FILE")]
     document: PathBuf,
     #[command(flatten)]
-    writing: Writing,
+    writing: WriteArgs,
 }
 
 /// The queue whose policy is shown.
@@ -42,7 +42,7 @@ pub struct Show {
     /// Name or ARN of the queue
     name: String,
     #[command(flatten)]
-    reading: Reading,
+    reading: ReadArgs,
 }
 
 /// The queue whose policy is deleted.
@@ -51,48 +51,49 @@ pub struct Delete {
     /// Name or ARN of the queue
     name: String,
     #[command(flatten)]
-    writing: Writing,
+    writing: WriteArgs,
 }
 
 /// Runs the subcommand.
 ///
 /// # Errors
 /// Fails if the input is invalid or an API call fails.
-pub async fn run(verb: Verb, desk: &mut Desk) -> Result<Outcome, Error> {
+pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     match verb {
-        Verb::Put(it) => put(it, desk).await,
+        Verb::Put(it) => put(it, ctx).await,
         Verb::Show(it) => {
-            let link = desk.dial.link().await?;
+            let client = ctx.connector.connect().await?;
             let request = DescribeQueueRequest { queue_name: it.name, allow_stale: it.reading.allow_stale };
-            let answer = ask!(link, queues.describe_queue, request).await?;
-            let found = held(answer.queue, "DescribeQueue", "queue")?;
+            let response = read_call!(client, queues.describe_queue, request).await?;
+            let found = required_field(response.queue, "DescribeQueue", "queue")?;
             let exit = if found.policy.is_empty() { Exit::Negative } else { Exit::Done };
             let view = policy::of_resource(&format!("queue `{}`", found.name), &found.policy);
-            Ok(Outcome { exit, ..Outcome::done(view) })
+            Ok(CliOutcome { exit, ..CliOutcome::done(view) })
         }
         Verb::Delete(it) => {
-            let link = desk.dial.link().await?;
-            let answer = change!(
-                link,
+            let client = ctx.connector.connect().await?;
+            let response = send_change!(
+                client,
                 it.writing,
                 queues.delete_queue_policy(DeleteQueuePolicyRequest { queue_name: it.name.clone() })
             );
-            let json = shown(&it.writing, answer.queue.as_ref().map(Record::of), "DeleteQueuePolicy", "queue")?;
-            let text = said(&it.writing, "policy of queue", &it.name, "deleted");
-            Ok(Outcome::changed(text, json, answer.control_index))
+            let json =
+                written_resource(&it.writing, response.queue.as_ref().map(Record::of), "DeleteQueuePolicy", "queue")?;
+            let text = change_message(&it.writing, "policy of queue", &it.name, "deleted");
+            Ok(CliOutcome::changed(text, json, response.control_index))
         }
     }
 }
 
-async fn put(put: Put, desk: &mut Desk) -> Result<Outcome, Error> {
-    let document = desk.inputs.policy("--document", &put.document)?;
-    let link = desk.dial.link().await?;
-    let answer = change!(
-        link,
+async fn put(put: Put, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    let document = ctx.inputs.policy("--document", &put.document)?;
+    let client = ctx.connector.connect().await?;
+    let response = send_change!(
+        client,
         put.writing,
         queues.put_queue_policy(PutQueuePolicyRequest { queue_name: put.name.clone(), policy: document })
     );
-    let json = shown(&put.writing, answer.queue.as_ref().map(Record::of), "PutQueuePolicy", "queue")?;
-    let text = said(&put.writing, "policy of queue", &put.name, "written");
-    Ok(Outcome::changed(text, json, answer.control_index).warned(answer.warnings))
+    let json = written_resource(&put.writing, response.queue.as_ref().map(Record::of), "PutQueuePolicy", "queue")?;
+    let text = change_message(&put.writing, "policy of queue", &put.name, "written");
+    Ok(CliOutcome::changed(text, json, response.control_index).with_policy_warnings(response.warnings))
 }

@@ -9,17 +9,17 @@ use bascule_api::error::Error as Failure;
 use bascule_api::v1::{ChangeMessageVisibilityRequest, DescribeQueueRequest, QueueMessage, SettledReceipt};
 use clap::Args;
 
+use crate::client::{ApiClient, read_call};
 use crate::error::{Error, FailedCall, Intent};
 use crate::explain::{Exit, explain};
 use crate::limits::{
-    SUBSCRIBE_ANSWERS_MAX_MS, SUBSCRIBE_BATCH_COUNT, SUBSCRIBE_CREDITS_COUNT, SUBSCRIBE_END_MAX_MS,
-    SUBSCRIBE_LOOKED_MAX_COUNT, VISIBILITY_MAX_SECONDS,
+    SUBSCRIBE_BATCH_COUNT, SUBSCRIBE_CONFIRM_MAX_MS, SUBSCRIBE_CREDITS_COUNT, SUBSCRIBE_END_MAX_MS,
+    SUBSCRIBE_VIEWED_MAX_COUNT, VISIBILITY_MAX_SECONDS,
 };
-use crate::link::{Link, ask};
-use crate::output::{View, queue};
-use crate::verbs::follow::{Reader, Stop};
-use crate::verbs::queue::written::Written;
-use crate::verbs::{Desk, Outcome};
+use crate::output::{CommandOutput, queue};
+use crate::verbs::queue::printer::MessagePrinter;
+use crate::verbs::streaming::{InterruptListener, PipeState};
+use crate::verbs::{CliContext, CliOutcome};
 
 /// The options of `queue subscribe`.
 #[derive(Debug, Args)]
@@ -43,7 +43,7 @@ pub struct Subscribe {
 
 /// Message counts for the final summary.
 #[derive(Debug, Default)]
-struct Tally {
+struct SubscribeCounts {
     written_count: u64,
     asked_count: u64,
     deleted_count: u64,
@@ -51,16 +51,16 @@ struct Tally {
 }
 
 /// The error that ended the subscription, if any.
-type Trouble = Option<Error>;
+type StopError = Option<Error>;
 
-struct Run<'a> {
+struct SubscribeLoop<'a> {
     subscribe: &'a Subscribe,
-    page: Written<'a>,
-    tally: Tally,
+    page: MessagePrinter<'a>,
+    tally: SubscribeCounts,
     /// Messages received but not yet printed.
     unwritten: Vec<QueueMessage>,
     /// Receipt handles of printed messages that are not yet acknowledged.
-    unasked: Vec<String>,
+    unacked: Vec<String>,
     /// Ids of the messages seen, tracked only without `--delete`.
     looked: HashSet<String>,
     /// Repeats of messages already seen, to be released on exit.
@@ -71,59 +71,62 @@ struct Run<'a> {
 ///
 /// # Errors
 /// Fails if the subscription cannot start. Later errors are returned in the outcome.
-pub async fn subscribe(subscribe: Subscribe, desk: &mut Desk) -> Result<Outcome, Error> {
-    let link = desk.dial.link().await?;
-    let most = subscribe.most();
+pub async fn subscribe(subscribe: Subscribe, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    let client = ctx.connector.connect().await?;
+    let most = subscribe.max_messages();
     let following = Following {
         queue_name: subscribe.name.clone(),
         credits: SUBSCRIBE_CREDITS_COUNT.min(u32::try_from(most).unwrap_or(u32::MAX)),
         visibility_timeout: subscribe.visibility_timeout,
     };
-    let mut stop = Stop::heed();
-    let page = Written::on(desk, subscribe.verbose);
-    let mut run = Run::of(&subscribe, page);
+    let mut stop = InterruptListener::install();
+    let page = MessagePrinter::new(ctx, subscribe.verbose);
+    let mut run = SubscribeLoop::of(&subscribe, page);
     let opened = async {
         if !subscribe.delete {
-            run.caution(&link).await;
+            run.warn_about_receives(&client).await;
         }
-        link.session.subscribe(following).await.map_err(failed)
+        client.session.subscribe(following).await.map_err(failed)
     };
     let mut stream = tokio::select! {
         biased;
-        () = stop.asked() => return Ok(Outcome::done(View::written())),
+        () = stop.wait() => return Ok(CliOutcome::done(CommandOutput::already_streamed())),
         opened = opened => opened?,
     };
     stream.at_most(most);
-    let trouble = tokio::select! {
+    let stop_error = tokio::select! {
         biased;
-        () = stop.asked() => None,
-        ended = run.until_enough(&mut stream) => ended.err(),
+        () = stop.wait() => None,
+        ended = run.receive_loop(&mut stream) => ended.err(),
     };
-    run.end(stream, &link, stop, trouble).await
+    run.end(stream, &client, stop, stop_error).await
 }
 
 impl Subscribe {
     /// The maximum number of messages to print.
-    fn most(&self) -> u64 {
-        let most = if self.delete { u64::MAX } else { SUBSCRIBE_LOOKED_MAX_COUNT };
+    fn max_messages(&self) -> u64 {
+        let most = if self.delete { u64::MAX } else { SUBSCRIBE_VIEWED_MAX_COUNT };
         self.count.map_or(most, |count| count.min(most))
     }
 }
 
-impl<'a> Run<'a> {
-    fn of(subscribe: &'a Subscribe, page: Written<'a>) -> Self {
-        let (tally, looked) = (Tally::default(), HashSet::new());
-        Self { subscribe, page, tally, looked, unwritten: Vec::new(), unasked: Vec::new(), again: Vec::new() }
+impl<'a> SubscribeLoop<'a> {
+    fn of(subscribe: &'a Subscribe, page: MessagePrinter<'a>) -> Self {
+        let (tally, looked) = (SubscribeCounts::default(), HashSet::new());
+        Self { subscribe, page, tally, looked, unwritten: Vec::new(), unacked: Vec::new(), again: Vec::new() }
     }
 
     /// Warns, before receiving anything, that viewing messages counts as receiving them.
-    async fn caution(&mut self, link: &Link) {
+    async fn warn_about_receives(&mut self, client: &ApiClient) {
         self.page
-            .tell("nothing is deleted", "printed messages return to the queue when their visibility timeout expires")
+            .print_status(
+                "nothing is deleted",
+                "printed messages return to the queue when their visibility timeout expires",
+            )
             .await;
         let request = DescribeQueueRequest { queue_name: self.subscribe.name.clone(), allow_stale: true };
-        let policy = match ask!(link, queues.describe_queue, request).await {
-            Ok(answer) => answer.queue.and_then(|queue| queue.redrive_policy),
+        let policy = match read_call!(client, queues.describe_queue, request).await {
+            Ok(response) => response.queue.and_then(|queue| queue.redrive_policy),
             // If this error also affects the subscription, the stream will report it.
             Err(_) => {
                 let text = "cannot check whether the queue has a redrive policy; viewing a message counts as a receive";
@@ -138,10 +141,10 @@ impl<'a> Run<'a> {
     }
 
     /// Prints and optionally deletes messages until the limit is reached, a message repeats or stdout closes.
-    async fn until_enough(&mut self, stream: &mut Subscription) -> Result<(), Error> {
+    async fn receive_loop(&mut self, stream: &mut Subscription) -> Result<(), Error> {
         while self.left_count() > 0 && self.again.is_empty() {
             let ended = self.take(stream).await;
-            if !self.unwritten.is_empty() && self.write(stream).await? == Reader::Left {
+            if !self.unwritten.is_empty() && self.write(stream).await? == PipeState::Closed {
                 return Ok(());
             }
             ended?;
@@ -151,14 +154,14 @@ impl<'a> Run<'a> {
             self.page.warn(&text).await;
         } else if self.subscribe.count != Some(self.tally.written_count) {
             let text =
-                format!("stopping after {SUBSCRIBE_LOOKED_MAX_COUNT} messages; there is no such limit with `--delete`");
+                format!("stopping after {SUBSCRIBE_VIEWED_MAX_COUNT} messages; there is no such limit with `--delete`");
             self.page.warn(&text).await;
         }
         Ok(())
     }
 
     fn left_count(&self) -> u64 {
-        self.subscribe.most().saturating_sub(self.tally.written_count)
+        self.subscribe.max_messages().saturating_sub(self.tally.written_count)
     }
 
     /// Waits for the next stream item, then also takes any messages that are already available.
@@ -168,7 +171,7 @@ impl<'a> Run<'a> {
         while let Ok(heard) = next {
             let heard = heard.map_err(failed)?;
             let is_message = matches!(heard, Heard::Message(_));
-            self.hear(heard).await;
+            self.handle_item(heard).await;
             // Stop after a non-message item: a zero-timeout poll could not reopen the stream.
             if !is_message || self.unwritten.len() >= most {
                 break;
@@ -178,7 +181,7 @@ impl<'a> Run<'a> {
         Ok(())
     }
 
-    async fn hear(&mut self, heard: Heard) {
+    async fn handle_item(&mut self, heard: Heard) {
         match heard {
             Heard::Message(message) => {
                 let is_new = self.subscribe.delete || self.looked.insert(message.message_id.clone());
@@ -187,10 +190,10 @@ impl<'a> Run<'a> {
             Heard::Settled(results) => self.settled(&results).await,
             Heard::State { state, reason } => {
                 let name = state.as_str_name();
-                self.page.tell(name.strip_prefix("SUBSCRIPTION_STATE_").unwrap_or(name), &reason).await;
+                self.page.print_status(name.strip_prefix("SUBSCRIPTION_STATE_").unwrap_or(name), &reason).await;
             }
             Heard::Ended { code, reason } => {
-                self.page.tell(&code, &format!("{reason}; reconnecting")).await;
+                self.page.print_status(&code, &format!("{reason}; reconnecting")).await;
             }
         }
     }
@@ -207,26 +210,26 @@ impl<'a> Run<'a> {
     }
 
     /// Prints the received messages, and only then requests their deletion.
-    async fn write(&mut self, stream: &mut Subscription) -> Result<Reader, Error> {
-        let views: Vec<View> = self.unwritten.iter().map(queue::message).collect();
-        if self.page.write(&views).await? == Reader::Left {
-            return Ok(Reader::Left);
+    async fn write(&mut self, stream: &mut Subscription) -> Result<PipeState, Error> {
+        let views: Vec<CommandOutput> = self.unwritten.iter().map(queue::message).collect();
+        if self.page.write(&views).await? == PipeState::Closed {
+            return Ok(PipeState::Closed);
         }
         let written = std::mem::take(&mut self.unwritten);
         self.tally.written_count += written.len() as u64;
         if self.subscribe.delete {
             self.tally.asked_count += written.len() as u64;
-            self.unasked.extend(written.into_iter().map(|message| message.receipt_handle));
+            self.unacked.extend(written.into_iter().map(|message| message.receipt_handle));
             self.delete(stream).await?;
         }
-        Ok(Reader::Reads)
+        Ok(PipeState::Open)
     }
 
     /// Acknowledges the printed messages. If the future is dropped, no acknowledgement was sent.
     async fn delete(&mut self, stream: &mut Subscription) -> Result<(), Error> {
-        if !self.unasked.is_empty() {
-            stream.ack(self.unasked.clone()).await.map_err(failed)?;
-            self.unasked.clear();
+        if !self.unacked.is_empty() {
+            stream.ack(self.unacked.clone()).await.map_err(failed)?;
+            self.unacked.clear();
         }
         Ok(())
     }
@@ -236,54 +239,54 @@ impl<'a> Run<'a> {
     async fn end(
         mut self,
         stream: Subscription,
-        link: &Link,
-        mut stop: Stop,
-        trouble: Trouble,
-    ) -> Result<Outcome, Error> {
-        self.page.hurry();
+        client: &ApiClient,
+        mut stop: InterruptListener,
+        stop_error: StopError,
+    ) -> Result<CliOutcome, Error> {
+        self.page.limit_blocking();
         // A call error means that the stream is broken. After an output error it can still be closed cleanly.
-        let stream = Some(stream).filter(|_| !matches!(trouble, Some(Error::Call(_))));
+        let stream = Some(stream).filter(|_| !matches!(stop_error, Some(Error::Call(_))));
         tokio::select! {
             biased;
-            () = stop.asked() => {}
-            _ = tokio::time::timeout(Duration::from_millis(SUBSCRIBE_END_MAX_MS), self.close(stream, link)) => {}
+            () = stop.wait() => {}
+            _ = tokio::time::timeout(Duration::from_millis(SUBSCRIBE_END_MAX_MS), self.close(stream, client)) => {}
         }
-        let Tally { written_count, asked_count, deleted_count, kept_count } = self.tally;
+        let SubscribeCounts { written_count, asked_count, deleted_count, kept_count } = self.tally;
         let unknown_count = asked_count.saturating_sub(deleted_count + kept_count);
-        self.page.tell(&format!("{written_count} messages written, {deleted_count} deleted"), "").await;
+        self.page.print_status(&format!("{written_count} messages written, {deleted_count} deleted"), "").await;
         if unknown_count > 0 {
             let text =
                 format!("the deletion of {unknown_count} messages was not confirmed; they may be received again");
             self.page.warn(&text).await;
         }
-        let exit = match &trouble {
+        let exit = match &stop_error {
             Some(error) => explain(error).exit,
             None if unknown_count > 0 => Exit::Unknown,
             None if kept_count > 0 => Exit::Negative,
             None => Exit::Done,
         };
-        Ok(Outcome { exit, trouble, ..Outcome::done(View::written()) })
+        Ok(CliOutcome { exit, stop_error, ..CliOutcome::done(CommandOutput::already_streamed()) })
     }
 
     /// Closes the stream gracefully, if it is still open, and releases prefetched messages.
-    async fn close(&mut self, stream: Option<Subscription>, link: &Link) {
+    async fn close(&mut self, stream: Option<Subscription>, client: &ApiClient) {
         if let Some(mut stream) = stream {
             let answers = async {
                 self.delete(&mut stream).await?;
                 stream.close().await.map_err(failed)
             };
-            let limit = Duration::from_millis(SUBSCRIBE_ANSWERS_MAX_MS);
+            let limit = Duration::from_millis(SUBSCRIBE_CONFIRM_MAX_MS);
             if let Ok(Ok(heard)) = tokio::time::timeout(limit, answers).await {
                 for heard in heard {
-                    self.hear(heard).await;
+                    self.handle_item(heard).await;
                 }
             }
         }
-        self.give_back(link).await;
+        self.release_messages(client).await;
     }
 
     /// Releases unprinted messages. Errors are ignored, since the messages reappear after their timeout anyway.
-    async fn give_back(&mut self, link: &Link) {
+    async fn release_messages(&mut self, client: &ApiClient) {
         let unwritten = std::mem::take(&mut self.unwritten);
         for message in unwritten.into_iter().chain(std::mem::take(&mut self.again)) {
             let request = ChangeMessageVisibilityRequest {
@@ -291,7 +294,7 @@ impl<'a> Run<'a> {
                 receipt_handle: message.receipt_handle,
                 ..ChangeMessageVisibilityRequest::default()
             };
-            let _ = ask!(link, queues.change_message_visibility, request).await;
+            let _ = read_call!(client, queues.change_message_visibility, request).await;
         }
     }
 }

@@ -4,17 +4,17 @@ use std::sync::Arc;
 
 use clap::Parser;
 
-use crate::args::Arguments;
-use crate::verbs::tests::{Paper, run_line, run_on, told};
+use crate::args::CliArgs;
+use crate::verbs::tests::{OutputCapture, render_result, run_line, run_on};
 
 /// Runs a command with a size-limited stdout. Returns the exit code, stdout, stderr and the requests sent.
 async fn run_with_room(line: &str, room: usize) -> (u8, [String; 2], Vec<String>) {
-    let (out, aside) = (Paper::of(room), Paper::default());
-    let arguments = Arguments::try_parse_from(format!("bascule {line} -o jsonl").split(' ')).unwrap();
+    let (out, stderr) = (OutputCapture::of(room), OutputCapture::default());
+    let arguments = CliArgs::try_parse_from(format!("bascule {line} -o jsonl").split(' ')).unwrap();
     let format = arguments.output;
-    let (ended, seen) = run_on((&out, &aside), arguments, "", Arc::new(|_| None)).await;
-    let (trouble, exit) = told(ended, format);
-    (exit, [out.text(), aside.text() + &trouble], seen)
+    let (ended, seen) = run_on((&out, &stderr), arguments, "", Arc::new(|_| None)).await;
+    let (stop_error, exit) = render_result(ended, format);
+    (exit, [out.text(), stderr.text() + &stop_error], seen)
 }
 
 fn count(seen: &[String], part: &str) -> usize {
@@ -63,13 +63,13 @@ async fn a_queue_that_is_not_there_is_said() {
 
 #[tokio::test]
 async fn looking_ends_when_a_message_comes_again_and_gives_it_back() {
-    let (exit, [out, aside], seen) = run_with_room("queue subscribe round", usize::MAX).await;
-    assert_eq!((exit, out.lines().count()), (0, 3), "{out}{aside}");
-    assert_eq!(aside, "stopping: message `m1` was received a second time\n");
+    let (exit, [out, stderr], seen) = run_with_room("queue subscribe round", usize::MAX).await;
+    assert_eq!((exit, out.lines().count()), (0, 3), "{out}{stderr}");
+    assert_eq!(stderr, "stopping: message `m1` was received a second time\n");
     assert_eq!(count(&seen, "ChangeMessageVisibility"), 3, "{seen:?}");
     // With `--delete`, a repeated id does not end the command.
-    let (exit, [out, aside], _) = run_with_room("queue subscribe round --delete --count 6", usize::MAX).await;
-    assert_eq!((exit, out.lines().count(), aside.as_str()), (0, 6, ""), "{out}");
+    let (exit, [out, stderr], _) = run_with_room("queue subscribe round --delete --count 6", usize::MAX).await;
+    assert_eq!((exit, out.lines().count(), stderr.as_str()), (0, 6, ""), "{out}");
 }
 
 #[tokio::test]
@@ -79,20 +79,20 @@ async fn looking_says_first_what_it_does_to_messages() {
         ("redriven", "viewing a message counts as a receive: after 3 receives it is moved to `arn:dead`\n"),
         ("hidden", "cannot check whether the queue has a redrive policy; viewing a message counts as a receive\n"),
     ] {
-        let (exit, [_, aside], _) = run_with_room(&format!("queue subscribe {queue} --count 1"), usize::MAX).await;
-        assert_eq!((exit, aside.as_str()), (0, expected), "{queue}");
+        let (exit, [_, stderr], _) = run_with_room(&format!("queue subscribe {queue} --count 1"), usize::MAX).await;
+        assert_eq!((exit, stderr.as_str()), (0, expected), "{queue}");
         let line = format!("queue subscribe {queue} --count 1 --delete");
-        let (exit, [_, aside], seen) = run_with_room(&line, usize::MAX).await;
-        assert_eq!((exit, aside.as_str(), count(&seen, "DescribeQueue")), (0, "", 0), "{queue}");
+        let (exit, [_, stderr], seen) = run_with_room(&line, usize::MAX).await;
+        assert_eq!((exit, stderr.as_str(), count(&seen, "DescribeQueue")), (0, "", 0), "{queue}");
     }
 }
 
 #[tokio::test]
 async fn a_full_disk_deletes_nothing_and_gives_everything_back() {
     for words in ["--delete", "--count 3"] {
-        let (exit, [out, aside], seen) = run_with_room(&format!("queue subscribe q {words}"), 50).await;
-        assert_eq!((exit, out.as_str()), (2, ""), "{aside}");
-        assert!(aside.contains("OUTPUT_FAILED") && !aside.contains("not confirmed"), "{aside}");
+        let (exit, [out, stderr], seen) = run_with_room(&format!("queue subscribe q {words}"), 50).await;
+        assert_eq!((exit, out.as_str()), (2, ""), "{stderr}");
+        assert!(stderr.contains("OUTPUT_FAILED") && !stderr.contains("not confirmed"), "{stderr}");
         assert_eq!(count(&seen, "Ack"), 0, "{seen:?}");
         assert_eq!(count(&seen, "ChangeMessageVisibility"), 3, "{seen:?}");
     }

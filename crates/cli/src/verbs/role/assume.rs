@@ -5,17 +5,17 @@ use std::path::PathBuf;
 use bascule_api::iam::v1::AssumeRoleRequest;
 use clap::Args;
 
+use crate::client::read_call;
 use crate::error::Error;
-use crate::link::ask;
-use crate::output::{View, session};
+use crate::output::{CommandOutput, session};
 use crate::quote;
 use crate::session::VARIABLE;
-use crate::verbs::follow::show;
-use crate::verbs::pairs::named;
-use crate::verbs::{Desk, Outcome, whoami};
+use crate::verbs::pairs::parse_pairs;
+use crate::verbs::streaming::write_flushed;
+use crate::verbs::{CliContext, CliOutcome, whoami};
 
 /// The text shown after the help.
-pub const AFTER: &str = "Run `eval \"$(bascule role assume ROLE --export)\"` to act as the role in this shell, and `unset \
+pub const AFTER_HELP: &str = "Run `eval \"$(bascule role assume ROLE --export)\"` to act as the role in this shell, and `unset \
      BASCULE_SESSION_TOKEN` to stop. With `-o json`, `jsonl` or `yaml`, the token is in the `SessionToken` field. \
      A token works only with the client certificate that it was issued to.";
 
@@ -52,23 +52,26 @@ pub struct Assume {
 ///
 /// # Errors
 /// Fails if the input is invalid or an API call fails.
-pub async fn assume(it: Assume, desk: &mut Desk) -> Result<Outcome, Error> {
-    if it.export && !desk.format.is_for_people() {
+pub async fn assume(it: Assume, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    if it.export && !ctx.format.is_human_readable() {
         let problem =
             "cannot be combined with `-o json`, `jsonl` or `yaml`, which already include the token; use one or \
              the other"
                 .to_owned();
         return Err(Error::Argument { flag: "--export", problem });
     }
-    let tags = named("--tag", &it.tags)?;
-    let policy = it.policy.as_deref().map(|path| desk.inputs.policy("--policy", path)).transpose()?;
-    let link = desk.dial.link().await?;
+    let tags = parse_pairs("--tag", &it.tags)?;
+    let policy = it.policy.as_deref().map(|path| ctx.inputs.policy("--policy", path)).transpose()?;
+    let client = ctx.connector.connect().await?;
     let role_arn = match it.role.starts_with("arn:") {
         true => it.role.clone(),
         // Also accept `role/NAME`, like `bascule authz`.
-        false => whoami::own(&link, &format!("role/{}", it.role.strip_prefix("role/").unwrap_or(&it.role))).await?,
+        false => {
+            whoami::arn_in_own_account(&client, &format!("role/{}", it.role.strip_prefix("role/").unwrap_or(&it.role)))
+                .await?
+        }
     };
-    let same = again(&it, &role_arn);
+    let same = rebuild_command(&it, &role_arn);
     let request = AssumeRoleRequest {
         role_arn,
         role_session_name: it.session,
@@ -79,23 +82,23 @@ pub async fn assume(it: Assume, desk: &mut Desk) -> Result<Outcome, Error> {
         tags,
     };
     // Retrying is safe: a token from a lost response is never used.
-    let mut answer = ask!(link, sessions.assume_role, request).await?;
-    if answer.session_token.is_empty() {
-        return Err(Error::AnswerLacks { operation: "AssumeRole", field: "session_token" });
+    let mut response = read_call!(client, sessions.assume_role, request).await?;
+    if response.session_token.is_empty() {
+        return Err(Error::MissingResponseField { operation: "AssumeRole", field: "session_token" });
     }
     if it.export {
-        let line = format!("export {VARIABLE}={}\n", quote::word(&answer.session_token));
+        let line = format!("export {VARIABLE}={}\n", quote::word(&response.session_token));
         // Write directly to stdout, so that the token never enters the human-readable result.
-        show(&mut desk.out, line.as_bytes()).await?;
-        return Ok(Outcome::done(View::written()).warned(answer.warnings));
+        write_flushed(&mut ctx.out, line.as_bytes()).await?;
+        return Ok(CliOutcome::done(CommandOutput::already_streamed()).with_policy_warnings(response.warnings));
     }
-    let warnings = std::mem::take(&mut answer.warnings);
-    Ok(Outcome::done(session::begun(answer, how(&same))).warned(warnings))
+    let warnings = std::mem::take(&mut response.warnings);
+    Ok(CliOutcome::done(session::started(response, usage_lines(&same))).with_policy_warnings(warnings))
 }
 
 /// Rebuilds the command with all its options, since dropping one could widen the session's permissions. The external id
 /// is redacted.
-fn again(it: &Assume, role_arn: &str) -> String {
+fn rebuild_command(it: &Assume, role_arn: &str) -> String {
     let mut words = vec![quote::word(role_arn), "--session".to_owned(), quote::word(&it.session)];
     let mut option = |name: &str, value: &str| words.extend([name.to_owned(), quote::word(value)]);
     if let Some(seconds) = it.duration {
@@ -117,7 +120,7 @@ fn again(it: &Assume, role_arn: &str) -> String {
 }
 
 /// Explains how to get the token, which is not printed by default.
-fn how(same: &str) -> Vec<String> {
+fn usage_lines(same: &str) -> Vec<String> {
     vec![
         "the token is not shown; the same command with `--export` puts it into this shell:".to_owned(),
         format!("  eval \"$({same} --export)\""),

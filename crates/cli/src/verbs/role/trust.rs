@@ -17,7 +17,7 @@ const EVENTS: &str = "events.amazonaws.com";
 /// Where the trust policy comes from.
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("who").required(true).args(["trust", "for_rules"]))]
-pub struct Trust {
+pub struct TrustArgs {
     /// File with the trust policy, or `-` for stdin
     #[arg(long, value_name = "FILE")]
     trust: Option<PathBuf>,
@@ -37,7 +37,7 @@ pub struct Trust {
     source_account: Option<String>,
 }
 
-impl Trust {
+impl TrustArgs {
     /// The trust policy as JSON text.
     ///
     /// # Errors
@@ -73,23 +73,23 @@ fn for_rules(rule: Option<&str>, account: Option<&str>) -> Result<String, Error>
         condition.insert("ArnLike", BTreeMap::from([("aws:SourceArn", rule.to_owned())]));
     }
     let principal = BTreeMap::from([("Service", EVENTS)]);
-    let statement = Statement { effect: "Allow", principal, action: "sts:AssumeRole", condition };
-    let document = Document { version: "2012-10-17", statement: [statement] };
+    let statement = TrustStatement { effect: "Allow", principal, action: "sts:AssumeRole", condition };
+    let document = TrustDocument { version: "2012-10-17", statement: [statement] };
     serde_json::to_string(&document).map_err(|error| Error::Output(error.into()))
 }
 
 /// A trust policy, with its fields in the conventional order.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "PascalCase")]
-struct Document<'a> {
+struct TrustDocument<'a> {
     version: &'static str,
-    statement: [Statement<'a>; 1],
+    statement: [TrustStatement<'a>; 1],
 }
 
 /// A trust policy statement.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "PascalCase")]
-struct Statement<'a> {
+struct TrustStatement<'a> {
     effect: &'static str,
     principal: BTreeMap<&'a str, &'a str>,
     action: &'static str,
@@ -111,7 +111,7 @@ fn account_of(rule: &str) -> Result<AccountId, Error> {
 
 #[cfg(test)]
 mod tests {
-    use bascule_policy::{Kind, Policy};
+    use bascule_policy::{DocumentKind, Policy};
 
     use super::*;
 
@@ -144,7 +144,7 @@ mod tests {
             let made = for_rules(rule, account);
             match (made, expected) {
                 (Ok(text), Ok(condition)) => {
-                    Policy::parse(Kind::Trust, "", &text).unwrap();
+                    Policy::parse(DocumentKind::Trust, "", &text).unwrap();
                     let read: serde_json::Value = serde_json::from_str(&text).unwrap();
                     assert_eq!(read["Statement"][0]["Condition"].to_string(), condition);
                     assert!(text.starts_with("{\"Version\":"), "{text}");

@@ -16,36 +16,36 @@ const RETRY_DEFAULT_AGE_SECONDS: u32 = 86_400;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "PascalCase")]
-struct Whole {
-    targets: Vec<One>,
+struct TargetsFile {
+    targets: Vec<TargetDocument>,
 }
 
 /// A target as written in a file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "PascalCase")]
-pub struct One {
+pub struct TargetDocument {
     /// Id within the rule.
     pub id: String,
     arn: String,
     #[serde(default, skip_serializing_if = "String::is_empty")]
     role_arn: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    retry_policy: Option<Retry>,
+    retry_policy: Option<RetryDocument>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    dead_letter_config: Option<DeadLetter>,
+    dead_letter_config: Option<TargetDeadLetterDocument>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    http_parameters: Option<Http>,
+    http_parameters: Option<HttpDocument>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     input: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     input_path: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    input_transformer: Option<Transformer>,
+    input_transformer: Option<TransformerDocument>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default, rename_all = "PascalCase")]
-struct Transformer {
+struct TransformerDocument {
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     input_paths_map: BTreeMap<String, String>,
     #[serde(serialize_with = "verbatim")]
@@ -54,7 +54,7 @@ struct Transformer {
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "PascalCase")]
-struct Retry {
+struct RetryDocument {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     maximum_retry_attempts: Option<u32>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -63,14 +63,14 @@ struct Retry {
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "PascalCase")]
-struct DeadLetter {
+struct TargetDeadLetterDocument {
     #[serde(default)]
     arn: String,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default, rename_all = "PascalCase")]
-struct Http {
+struct HttpDocument {
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     header_parameters: BTreeMap<String, String>,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
@@ -83,7 +83,7 @@ fn verbatim<S: Serializer>(text: &str, to: S) -> Result<S::Ok, S::Error> {
     Verbatim(text).serialize(to)
 }
 
-impl One {
+impl TargetDocument {
     /// The target's ARN.
     pub fn arn(&self) -> &str {
         &self.arn
@@ -100,8 +100,8 @@ impl One {
     }
 }
 
-impl From<One> for Target {
-    fn from(one: One) -> Self {
+impl From<TargetDocument> for Target {
+    fn from(one: TargetDocument) -> Self {
         Self {
             id: one.id,
             arn: one.arn,
@@ -125,32 +125,33 @@ impl From<One> for Target {
     }
 }
 
-impl From<Target> for One {
+impl From<Target> for TargetDocument {
     fn from(target: Target) -> Self {
         Self {
             id: target.id,
             arn: target.arn,
             role_arn: target.role_arn,
-            retry_policy: target.retry_policy.map(|it| Retry {
+            retry_policy: target.retry_policy.map(|it| RetryDocument {
                 maximum_retry_attempts: it.maximum_retry_attempts,
                 maximum_event_age_in_seconds: it.maximum_event_age_seconds,
             }),
-            dead_letter_config: target.dead_letter_config.map(|it| DeadLetter { arn: it.arn }),
-            http_parameters: target.http_parameters.map(|it| Http {
+            dead_letter_config: target.dead_letter_config.map(|it| TargetDeadLetterDocument { arn: it.arn }),
+            http_parameters: target.http_parameters.map(|it| HttpDocument {
                 header_parameters: it.header_parameters,
                 query_string_parameters: it.query_string_parameters,
                 path_parameter_values: it.path_parameter_values,
             }),
             input: target.input,
             input_path: target.input_path,
-            input_transformer: target
-                .input_transformer
-                .map(|it| Transformer { input_paths_map: it.input_paths_map, input_template: it.input_template }),
+            input_transformer: target.input_transformer.map(|it| TransformerDocument {
+                input_paths_map: it.input_paths_map,
+                input_template: it.input_template,
+            }),
         }
     }
 }
 
-impl One {
+impl TargetDocument {
     /// Removes values that equal the service's defaults.
     pub fn normalise(&mut self) {
         if let Some(retry) = &mut self.retry_policy {
@@ -160,7 +161,7 @@ impl One {
         self.retry_policy
             .take_if(|it| it.maximum_retry_attempts.is_none() && it.maximum_event_age_in_seconds.is_none());
         self.dead_letter_config.take_if(|it| it.arn.is_empty());
-        self.http_parameters.take_if(|it| *it == Http::default());
+        self.http_parameters.take_if(|it| *it == HttpDocument::default());
     }
 }
 
@@ -170,7 +171,7 @@ impl One {
 /// Fails if the file is unreadable or invalid. Errors give the line but never quote a value.
 pub fn read(inputs: &mut Inputs, path: &Path) -> Result<Vec<Target>, Error> {
     let form = r#"give a list of targets in JSON or YAML, such as [{"Id":"a","Arn":"arn:..."}]"#;
-    parse(&inputs.whole("--file", path)?).map_err(|problem| problem.in_file(path, form))
+    parse(&inputs.read_text("--file", path)?).map_err(|problem| problem.in_file(path, form))
 }
 
 fn parse(text: &str) -> Result<Vec<Target>, Problem> {
@@ -183,12 +184,12 @@ fn parse(text: &str) -> Result<Vec<Target>, Problem> {
             format!("invalid JSON at column {}: {}", error.column, error.problem),
         ));
     }
-    let mut targets: Vec<One> = Vec::new();
+    let mut targets: Vec<TargetDocument> = Vec::new();
     for document in yaml::documents(text)? {
         match document.value {
-            yaml::Value::List(_) => targets.extend(document.read::<Vec<One>>()?),
+            yaml::Value::List(_) => targets.extend(document.read::<Vec<TargetDocument>>()?),
             _ if document.get("Id").or(document.get("Arn")).is_some() => targets.push(document.read()?),
-            _ => targets.extend(document.read::<Whole>()?.targets),
+            _ => targets.extend(document.read::<TargetsFile>()?.targets),
         }
     }
     if targets.is_empty() {
@@ -200,7 +201,7 @@ fn parse(text: &str) -> Result<Vec<Target>, Problem> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::output::{Format, target};
+    use crate::output::{OutputFormat, target};
 
     fn told(text: &str) -> String {
         match parse(text) {
@@ -257,7 +258,7 @@ mod tests {
         };
         let targets = vec![whole, Target { id: "b".into(), arn: "arn:r".into(), ..Default::default() }];
         let mut out = Vec::new();
-        target::list(&targets).write(Format::Json, false, &mut out).unwrap();
+        target::list(&targets).write(OutputFormat::Json, false, &mut out).unwrap();
         assert_eq!(parse(&String::from_utf8(out).unwrap()).unwrap(), targets);
     }
 }

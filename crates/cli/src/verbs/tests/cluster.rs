@@ -35,19 +35,19 @@ use tonic::{Request, Response, Status, Streaming};
 
 /// Records each request and returns a canned response.
 #[derive(Clone, Default)]
-pub struct Fake {
+pub struct MockCluster {
     /// The debug text of each request.
     pub seen: Arc<Mutex<Vec<String>>>,
 }
 
-impl Fake {
+impl MockCluster {
     fn note(&self, request: &impl std::fmt::Debug) {
         self.seen.lock().unwrap().push(format!("{request:?}"));
     }
 }
 
 /// Registers the mock for every service.
-pub fn served(mut server: Server, fake: &Fake) -> Router {
+pub fn served(mut server: Server, fake: &MockCluster) -> Router {
     server
         .add_service(EventsServer::new(fake.clone()))
         .add_service(EventBusesServer::new(fake.clone()))
@@ -75,13 +75,13 @@ pub fn served(mut server: Server, fake: &Fake) -> Router {
 macro_rules! answers {
     ($service:ident $({ $($whole:tt)* })?: $($method:ident($ask:ident) -> $tell:ident = $answer:expr;)+) => {
         #[tonic::async_trait]
-        impl $service for Fake {
+        impl $service for MockCluster {
             $($($whole)*)?
             $(async fn $method(&self, request: Request<$ask>) -> Result<Response<$tell>, Status> {
                 let request = request.into_inner();
                 self.note(&request);
-                let answer: fn($ask) -> Result<$tell, Status> = $answer;
-                answer(request).map(Response::new)
+                let response: fn($ask) -> Result<$tell, Status> = $answer;
+                response(request).map(Response::new)
             })+
         }
     };
@@ -106,12 +106,12 @@ fn page<T>(token: &str, item: impl Fn(&'static str) -> T) -> (Vec<T>, String) {
 }
 
 /// Fails with "not found" if the resource is named `gone`.
-fn gone<T>(kind: &str, name: &str, answer: T) -> Result<T, Status> {
+fn gone<T>(kind: &str, name: &str, response: T) -> Result<T, Status> {
     match name {
         "gone" => Err(Refusal::new(Reason::ResourceNotFound, format!("{kind} `{name}` does not exist"))
             .with_resource(kind, name)
             .to_status()),
-        _ => Ok(answer),
+        _ => Ok(response),
     }
 }
 
@@ -120,21 +120,21 @@ fn bus(name: impl Into<String>) -> EventBus {
 }
 
 /// A sample resource policy.
-const SAYS: &str =
+const RESOURCE_POLICY: &str =
     r#"{"Version":"2012-10-17","Statement":[{"Sid":"shop","Effect":"Allow","Principal":"*","Action":"*"}]}"#;
 
 /// Rejects a document that contains the word `refused`.
-fn document<T>(field: &str, text: &str, answer: T) -> Result<T, Status> {
+fn document<T>(field: &str, text: &str, response: T) -> Result<T, Status> {
     match text.contains("refused") {
         true => Err(Refusal::new(Reason::PolicyInvalid, "Statement[0]: `Effect` is missing")
             .with_field(field, "Statement[0]: `Effect` is missing")
             .to_status()),
-        false => Ok(answer),
+        false => Ok(response),
     }
 }
 
 /// Returns canned policy warnings if the document contains the marker for them.
-pub fn in_vain(text: &str) -> Vec<PolicyWarning> {
+pub fn policy_warnings(text: &str) -> Vec<PolicyWarning> {
     let warning = |code: &str, place: &str| PolicyWarning {
         code: code.into(),
         place: place.into(),
@@ -154,11 +154,11 @@ answers! { EventBuses:
     describe_event_bus(DescribeEventBusRequest) -> DescribeEventBusResponse = |it| match it.name.as_str() {
         "none" => with!(DescribeEventBusResponse event_bus: None),
         "hidden" => Err(Refusal::new(Reason::ResourceNotFound, "no such bus").to_status()),
-        "open" => with!(DescribeEventBusResponse event_bus: Some(EventBus { policy: SAYS.into(), ..bus(it.name) })),
+        "open" => with!(DescribeEventBusResponse event_bus: Some(EventBus { policy: RESOURCE_POLICY.into(), ..bus(it.name) })),
         _ => with!(DescribeEventBusResponse event_bus: Some(bus(it.name))),
     };
     update_event_bus(UpdateEventBusRequest) -> UpdateEventBusResponse = |it| with!(UpdateEventBusResponse event_bus: Some(bus(it.name)));
-    put_permission(PutPermissionRequest) -> PutPermissionResponse = |it| document("policy", &it.policy, PutPermissionResponse { policy: SAYS.into(), control_index: 7, warnings: in_vain(&it.policy) });
+    put_permission(PutPermissionRequest) -> PutPermissionResponse = |it| document("policy", &it.policy, PutPermissionResponse { policy: RESOURCE_POLICY.into(), control_index: 7, warnings: policy_warnings(&it.policy) });
     remove_permission(RemovePermissionRequest) -> RemovePermissionResponse = |it| gone("event bus", &it.event_bus_name, RemovePermissionResponse { policy: String::new(), control_index: 7 });
     delete_event_bus(DeleteEventBusRequest) -> DeleteEventBusResponse = |_| with!(DeleteEventBusResponse control_index: 7);
     list_event_buses(ListEventBusesRequest) -> ListEventBusesResponse = |it| {
@@ -271,15 +271,15 @@ answers! { Queues {
     };
     describe_queue(DescribeQueueRequest) -> DescribeQueueResponse = |it| match it.queue_name.as_str() {
         "hidden" => Err(Refusal::new(Reason::AccessDenied, "no").to_status()),
-        "open" => with!(DescribeQueueResponse queue: Some(Queue { policy: SAYS.into(), ..queue("open") })),
+        "open" => with!(DescribeQueueResponse queue: Some(Queue { policy: RESOURCE_POLICY.into(), ..queue("open") })),
         name => {
             let policy = (name == "redriven").then(|| RedrivePolicy { dead_letter_target_arn: "arn:dead".into(), max_receive_count: 3 });
             with!(DescribeQueueResponse queue: Some(Queue { redrive_policy: policy, ..queue(name) }))
         }
     };
     put_queue_policy(PutQueuePolicyRequest) -> PutQueuePolicyResponse = |it| {
-        let written = Queue { policy: SAYS.into(), ..queue(it.queue_name) };
-        document("policy", &it.policy, PutQueuePolicyResponse { queue: Some(written), control_index: 7, warnings: in_vain(&it.policy) })
+        let written = Queue { policy: RESOURCE_POLICY.into(), ..queue(it.queue_name) };
+        document("policy", &it.policy, PutQueuePolicyResponse { queue: Some(written), control_index: 7, warnings: policy_warnings(&it.policy) })
     };
     delete_queue_policy(DeleteQueuePolicyRequest) -> DeleteQueuePolicyResponse = |it| gone("queue", &it.queue_name.clone(), DeleteQueuePolicyResponse { queue: Some(queue(it.queue_name)), control_index: 7 });
     list_queues(ListQueuesRequest) -> ListQueuesResponse = |it| {

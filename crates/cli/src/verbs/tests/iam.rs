@@ -8,9 +8,9 @@ const DOCUMENT: &str = r#"{"Version":"2012-10-17","Statement":[]}"#;
 
 /// As [`check`], with a document as stdin.
 async fn check_document(rows: &[(&str, &[&str], &str)]) {
-    for (line, asked, answer) in rows {
+    for (line, asked, response) in rows {
         let (out, exit, seen) = run_line(line, DOCUMENT).await;
-        assert_eq!((exit, out.lines().next()), (0, Some(*answer)), "{line}: {out}");
+        assert_eq!((exit, out.lines().next()), (0, Some(*response)), "{line}: {out}");
         let last = seen.last().unwrap();
         // The document is sent unchanged.
         assert!(last.contains(&format!("{DOCUMENT:?}")), "{line}: {last}");
@@ -414,22 +414,22 @@ async fn whoever_stores_a_policy_is_told_what_it_says_in_vain() {
     ] {
         for (document, count) in [("in vain", 2), ("well", 0)] {
             let run = async |format: &str| {
-                let arguments = Arguments::try_parse_from(format!("bascule {line}{format}").split(' ')).unwrap();
-                let (out, aside) = (Paper::default(), Paper::default());
+                let arguments = CliArgs::try_parse_from(format!("bascule {line}{format}").split(' ')).unwrap();
+                let (out, stderr) = (OutputCapture::default(), OutputCapture::default());
                 let shown = arguments.output;
-                let (ended, _) = run_on((&out, &aside), arguments, document, Arc::new(|_| None)).await;
-                (told(ended, shown), aside.text())
+                let (ended, _) = run_on((&out, &stderr), arguments, document, Arc::new(|_| None)).await;
+                (render_result(ended, shown), stderr.text())
             };
-            let ((_, exit), aside) = run("").await;
-            assert_eq!((exit, aside.lines().count()), (0, count), "{line}: {aside}");
+            let ((_, exit), stderr) = run("").await;
+            assert_eq!((exit, stderr.lines().count()), (0, count), "{line}: {stderr}");
             if count > 0 {
                 let expected =
                     "warning: Statement[0].Action: there is no action `events:PutEvent`\nnote: Statement[1].Action: ";
-                assert!(aside.starts_with(expected), "{line}: {aside}");
+                assert!(stderr.starts_with(expected), "{line}: {stderr}");
             }
             if !line.ends_with("--export") {
-                let ((out, exit), aside) = run(" -o json").await;
-                assert_eq!((exit, aside.as_str()), (0, ""), "{line}");
+                let ((out, exit), stderr) = run(" -o json").await;
+                assert_eq!((exit, stderr.as_str()), (0, ""), "{line}");
                 assert_eq!(out.matches("\"Code\": ").count(), count, "{line}: {out}");
             }
         }

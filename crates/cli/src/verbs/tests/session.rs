@@ -13,11 +13,11 @@ const ROLE: &str = "arn:aws:iam::000000000001:role/team/deploy";
 
 /// Runs a line in an environment with this token.
 async fn run_as(line: &str, token: &'static str) -> (String, u8, Vec<String>) {
-    let arguments = Arguments::try_parse_from(std::iter::once("bascule").chain(line.split(' '))).unwrap();
+    let arguments = CliArgs::try_parse_from(std::iter::once("bascule").chain(line.split(' '))).unwrap();
     let format = arguments.output;
     let variable = move |name: &str| (name == crate::session::VARIABLE).then(|| OsString::from(token));
     let (ended, seen, written) = run_parsed(arguments, "", Arc::new(variable)).await;
-    let (out, exit) = told(ended, format);
+    let (out, exit) = render_result(ended, format);
     (written + &out, exit, seen)
 }
 
@@ -109,7 +109,7 @@ async fn the_token_goes_only_to_who_asked_for_it() {
         assert_eq!((exit, seen.len()), (2, 0), "{out}");
     }
     // The result's `Debug` output does not contain the token either.
-    let arguments = Arguments::try_parse_from(["bascule", "role", "assume", ROLE, "-o", "json"]).unwrap();
+    let arguments = CliArgs::try_parse_from(["bascule", "role", "assume", ROLE, "-o", "json"]).unwrap();
     let (ended, ..) = run_parsed(arguments, "", Arc::new(|_| None)).await;
     let view = format!("{:?}", ended.unwrap().view);
     assert!(view.contains("Hidden(..)") && !view.contains("hunter3"), "{view}");

@@ -12,8 +12,8 @@ use std::sync::Arc;
 
 use clap::{CommandFactory, Parser};
 
-use super::{run_parsed, told};
-use crate::args::Arguments;
+use super::{render_result, run_parsed};
+use crate::args::CliArgs;
 
 mod iam;
 mod nodes;
@@ -108,7 +108,7 @@ fn verbs(command: &clap::Command, before: &str, all: &mut BTreeSet<String>) {
 #[test]
 fn every_verb_is_shown() {
     let mut all = BTreeSet::new();
-    verbs(&Arguments::command(), "", &mut all);
+    verbs(&CliArgs::command(), "", &mut all);
     let begins = |verb: &str, line: &str| line == verb || line.starts_with(&format!("{verb} "));
     for verb in all {
         let shown = LINES
@@ -128,7 +128,7 @@ async fn shown(line: &str, dir: &Path) -> String {
     let place = dir.display().to_string();
     let words = line.split(' ').map(|word| word.replace("DIR", &place));
     let mut text = format!("$ bascule {line}\n");
-    let code = match Arguments::try_parse_from(std::iter::once("bascule".to_owned()).chain(words)) {
+    let code = match CliArgs::try_parse_from(std::iter::once("bascule".to_owned()).chain(words)) {
         Err(error) => {
             text.push_str(&error.to_string());
             2
@@ -139,8 +139,9 @@ async fn shown(line: &str, dir: &Path) -> String {
             let variable = Arc::new(move |name: &str| (name == "XDG_CONFIG_HOME").then(|| home.clone()));
             let (ended, _, written) = run_parsed(arguments, "hunter2", variable).await;
             text.push_str(&written);
-            let undo = ended.as_ref().ok().and_then(|outcome| outcome.undo.clone()).filter(|_| format.is_for_people());
-            let (out, code) = told(ended, format);
+            let undo =
+                ended.as_ref().ok().and_then(|outcome| outcome.undo.clone()).filter(|_| format.is_human_readable());
+            let (out, code) = render_result(ended, format);
             text.push_str(&out);
             if let Some(undo) = undo {
                 let _ = writeln!(text, "undo: {undo}");

@@ -7,19 +7,19 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{StatVfsMountFlags, statfs, statvfs};
 
-use crate::ambient::System;
-use crate::doctor::readings::Disk;
+use crate::doctor::readings::DiskReadings;
 use crate::limits::{PROBE_LIMIT_MS, PROBE_LIMIT_SYNCS, PROBE_WRITE_BYTES};
-use crate::space::Limits;
+use crate::space::SpaceThresholds;
+use crate::system::System;
 
 /// Inspects the disk that contains `data`.
-pub fn read(data: &Path, limits: Limits) -> Disk {
-    let at = standing(data);
+pub fn read(data: &Path, limits: SpaceThresholds) -> DiskReadings {
+    let at = nearest_existing(data);
     let failed = |error: rustix::io::Errno| format!("cannot inspect `{}`: {error}", at.display());
     let counts = statvfs(&at).map_err(failed);
     // The magic number has 32 bits, although the field's type varies by platform.
     let kind = statfs(&at).map(|seen| (seen.f_type as u64) & 0xFFFF_FFFF).map_err(failed);
-    Disk {
+    DiskReadings {
         kind,
         read_only: counts.as_ref().is_ok_and(|seen| seen.f_flag.contains(StatVfsMountFlags::RDONLY)),
         bytes: counts.as_ref().map_err(String::clone).map(|seen| {
@@ -34,14 +34,14 @@ pub fn read(data: &Path, limits: Limits) -> Disk {
 }
 
 /// Returns `data` if it exists, otherwise its nearest existing ancestor.
-fn standing(data: &Path) -> PathBuf {
+fn nearest_existing(data: &Path) -> PathBuf {
     let there = data.ancestors().find(|path| path.is_dir());
     there.filter(|path| !path.as_os_str().is_empty()).unwrap_or(Path::new(".")).to_owned()
 }
 
 /// Syncs a small file repeatedly, up to a count and time limit, and returns each latency in microseconds.
 fn probe(folder: &Path, clock: &System) -> io::Result<Vec<u64>> {
-    let mut file = passing(folder)?;
+    let mut file = unlinked_file(folder)?;
     let page = [0xB5; PROBE_WRITE_BYTES];
     let began = clock.monotonic_us();
     let mut syncs = Vec::with_capacity(PROBE_LIMIT_SYNCS);
@@ -55,7 +55,7 @@ fn probe(folder: &Path, clock: &System) -> io::Result<Vec<u64>> {
 }
 
 /// Creates and unlinks a file, so that nothing is left behind if the process is killed.
-fn passing(folder: &Path) -> io::Result<File> {
+fn unlinked_file(folder: &Path) -> io::Result<File> {
     let path = folder.join(format!(".basculed-doctor-{}", std::process::id()));
     let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path)?;
     fs::remove_file(&path)?;
@@ -78,10 +78,10 @@ mod tests {
     #[test]
     fn what_is_not_there_yet_is_looked_at_from_above() {
         let folder = tempfile::tempdir().unwrap();
-        assert_eq!(standing(&folder.path().join("a/b")), folder.path());
-        assert_eq!(standing(folder.path()), folder.path());
-        assert_eq!(standing(Path::new("nowhere/at/all")), Path::new("."));
-        let disk = read(&folder.path().join("a"), Limits::default());
+        assert_eq!(nearest_existing(&folder.path().join("a/b")), folder.path());
+        assert_eq!(nearest_existing(folder.path()), folder.path());
+        assert_eq!(nearest_existing(Path::new("nowhere/at/all")), Path::new("."));
+        let disk = read(&folder.path().join("a"), SpaceThresholds::default());
         assert!(disk.kind.is_ok() && disk.bytes.is_ok_and(|(free, all)| free <= all) && !disk.read_only);
     }
 }

@@ -8,116 +8,126 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bascule_keyring::node_keys::{self, NodeKeys};
-use bascule_keyring::provider::local::Local;
+use bascule_keyring::provider::local::LocalProvider;
 use rustix::fs::{major, minor};
 
-use crate::ambient::Air;
+use crate::bootstrap;
 use crate::certificates;
 use crate::config::Settings;
-use crate::doctor::read::{text_of, told};
-use crate::doctor::readings::{Access, DataFolder, Holder, KeyFile, LogFolder, Opened, Seen, State};
+use crate::data_dir;
+use crate::doctor::read::{error_chain, text_of};
+use crate::doctor::readings::{
+    DataDirReadings, DataDirState, FileAccess, KeyFile, LockHolder, LogDirReadings, Observation, RootKeyMatch,
+};
 use crate::error::Error;
-use crate::folder;
-use crate::ground;
 use crate::node_settings;
+use crate::system::Env;
 
 const PERMISSION_BITS: u32 = 0o7777;
 
 /// Inspects the data folder.
-pub fn read(settings: &Settings) -> DataFolder {
+pub fn read(settings: &Settings) -> DataDirReadings {
     let path = settings.node.data.clone();
     let access = match fs::metadata(&path) {
         Ok(facts) => Ok(access(&facts)),
         Err(error) => Err(error.to_string()),
     };
-    DataFolder { state: state(settings, &path), holder: holder(&folder::lock_of(&path)), access, path }
+    DataDirReadings { state: state(settings, &path), holder: holder(&data_dir::lock_of(&path)), access, path }
 }
 
-fn access(facts: &Metadata) -> Access {
-    Access { mode: facts.permissions().mode() & PERMISSION_BITS, owner: facts.uid(), group: facts.gid() }
+fn access(facts: &Metadata) -> FileAccess {
+    FileAccess { mode: facts.permissions().mode() & PERMISSION_BITS, owner: facts.uid(), group: facts.gid() }
 }
 
-fn state(settings: &Settings, path: &Path) -> State {
+fn state(settings: &Settings, path: &Path) -> DataDirState {
     if let Err(error) = node_settings::check_data_present(settings) {
-        return State::Wrong(error.chain());
+        return DataDirState::Invalid(error.chain());
     }
     match fs::read_dir(path).map(|mut inside| inside.next().is_none()) {
-        Ok(true) => return State::Unmade,
+        Ok(true) => return DataDirState::Uninitialized,
         Ok(false) => {}
-        Err(error) if error.kind() == ErrorKind::NotFound => return State::Unmade,
-        Err(error) if error.kind() == ErrorKind::PermissionDenied => return State::Unseen(unseen(path)),
-        Err(error) => return State::Wrong(format!("cannot list `{}`: {error}", path.display())),
+        Err(error) if error.kind() == ErrorKind::NotFound => return DataDirState::Uninitialized,
+        Err(error) if error.kind() == ErrorKind::PermissionDenied => {
+            return DataDirState::Inaccessible(permission_denied(path));
+        }
+        Err(error) => return DataDirState::Invalid(format!("cannot list `{}`: {error}", path.display())),
     }
-    let known = folder::identity(path).and_then(|known| ground::agree(settings, &known).map(|()| known));
+    let known = data_dir::identity(path).and_then(|known| bootstrap::check_identity(settings, &known).map(|()| known));
     match known {
-        Ok(known) => State::Made { cluster: known.cluster.to_string() },
-        Err(Error::File { source, .. }) if source.kind() == ErrorKind::PermissionDenied => State::Unseen(unseen(path)),
-        Err(error) => State::Wrong(error.chain()),
+        Ok(known) => DataDirState::Initialized { cluster: known.cluster.to_string() },
+        Err(Error::File { source, .. }) if source.kind() == ErrorKind::PermissionDenied => {
+            DataDirState::Inaccessible(permission_denied(path))
+        }
+        Err(error) => DataDirState::Invalid(error.chain()),
     }
 }
 
-fn unseen(path: &Path) -> String {
+fn permission_denied(path: &Path) -> String {
     format!("permission denied for `{}`: run this command as root or as the daemon's user", path.display())
 }
 
 /// Finds the holder of the lock in `/proc/locks`.
-fn holder(lock: &Path) -> Holder {
-    let Ok(facts) = fs::metadata(lock) else { return Holder::Nobody };
-    let Ok(locks) = text_of(Path::new("/proc/locks")) else { return Holder::Nobody };
+fn holder(lock: &Path) -> LockHolder {
+    let Ok(facts) = fs::metadata(lock) else { return LockHolder::Unlocked };
+    let Ok(locks) = text_of(Path::new("/proc/locks")) else { return LockHolder::Unlocked };
     let device = format!("{:02x}:{:02x}", major(facts.dev()), minor(facts.dev()));
-    match listed(&locks, |at| at == format!("{device}:{}", facts.ino())) {
+    match find_lock(&locks, |at| at == format!("{device}:{}", facts.ino())) {
         // Some file systems appear under a different device number, so fall back to matching the inode and program
         // name.
-        Holder::Nobody => match listed(&locks, |at| at.ends_with(&format!(":{}", facts.ino()))) {
-            Holder::Process(id) if named(id) => Holder::Process(id),
-            _ => Holder::Nobody,
+        LockHolder::Unlocked => match find_lock(&locks, |at| at.ends_with(&format!(":{}", facts.ino()))) {
+            LockHolder::Process(id) if is_basculed(id) => LockHolder::Process(id),
+            _ => LockHolder::Unlocked,
         },
         found => found,
     }
 }
 
 /// Returns whether the process has the same program name as this one.
-fn named(id: u32) -> bool {
+fn is_basculed(id: u32) -> bool {
     text_of(Path::new(&format!("/proc/{id}/comm"))).is_ok_and(|name| name.trim() == env!("CARGO_BIN_NAME"))
 }
 
 /// Returns the holder of the first `flock` lock whose `device:inode` matches.
-fn listed(locks: &str, wanted: impl Fn(&str) -> bool) -> Holder {
+fn find_lock(locks: &str, wanted: impl Fn(&str) -> bool) -> LockHolder {
     let row = locks.lines().map(|line| line.split_whitespace().collect::<Vec<_>>());
     let mut held = row.filter(|row| row.get(1) == Some(&"FLOCK") && row.get(5).is_some_and(|at| wanted(at)));
     match held.next() {
-        None => Holder::Nobody,
+        None => LockHolder::Unlocked,
         // A process in another PID namespace is listed without its id.
         Some(row) => match row.get(4).and_then(|id| id.parse().ok()) {
-            None | Some(0) => Holder::Somebody,
-            Some(id) => Holder::Process(id),
+            None | Some(0) => LockHolder::UnknownProcess,
+            Some(id) => LockHolder::Process(id),
         },
     }
 }
 
 /// Inspects the log target directory.
-pub fn log(settings: &Settings) -> Option<LogFolder> {
+pub fn log(settings: &Settings) -> Option<LogDirReadings> {
     let path = settings.delivery.log_folder.clone()?;
     let real = |path: &Path| path.canonicalize().unwrap_or_else(|_| path.to_owned());
-    Some(LogFolder { inside: real(&path).starts_with(real(&settings.node.data)), access: there(&path), path })
+    Some(LogDirReadings {
+        inside: real(&path).starts_with(real(&settings.node.data)),
+        access: access_if_exists(&path),
+        path,
+    })
 }
 
 /// Inspects every key file that the configuration refers to.
 pub fn keys(settings: &Settings) -> Vec<KeyFile> {
     let wrapped = settings.node.data.join(node_keys::FILE_NAME);
     let mut paths = vec![(settings.root_key.clone(), true), (settings.tls.key.clone(), true), (wrapped, true)];
-    if !settings.tls.foreign {
+    if !settings.tls.external {
         paths.extend(certificates::spare_keys(&settings.tls.folder).into_iter().map(|path| (path, false)));
     }
     paths.into_iter().map(|(path, needed)| key(path, needed)).collect()
 }
 
 fn key(path: PathBuf, needed: bool) -> KeyFile {
-    KeyFile { access: there(&path), path, needed }
+    KeyFile { access: access_if_exists(&path), path, needed }
 }
 
 /// Returns a path's mode and owner, or `None` if it does not exist.
-fn there(path: &Path) -> Seen<Option<Access>> {
+fn access_if_exists(path: &Path) -> Observation<Option<FileAccess>> {
     match fs::metadata(path) {
         Ok(facts) => Ok(Some(access(&facts))),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
@@ -126,25 +136,25 @@ fn there(path: &Path) -> Seen<Option<Access>> {
 }
 
 /// Tests whether the root key decrypts the node keys. All keys are dropped immediately afterwards.
-pub fn root_key(settings: &Settings, state: &State, air: &Air) -> Seen<Opened> {
+pub fn root_key(settings: &Settings, state: &DataDirState, env: &Env) -> Observation<RootKeyMatch> {
     match state {
-        State::Made { .. } => {}
-        State::Unseen(why) => return Err(why.clone()),
-        State::Unmade => return Err("there is no data to decrypt yet".to_owned()),
-        State::Wrong(_) => return Err("the data_folder check failed".to_owned()),
+        DataDirState::Initialized { .. } => {}
+        DataDirState::Inaccessible(why) => return Err(why.clone()),
+        DataDirState::Uninitialized => return Err("there is no data to decrypt yet".to_owned()),
+        DataDirState::Invalid(_) => return Err("the data_folder check failed".to_owned()),
     }
     let (path, data) = (&settings.root_key, &settings.node.data);
     match File::open(path) {
-        Err(error) if error.kind() == ErrorKind::PermissionDenied => return Err(unseen(path)),
+        Err(error) if error.kind() == ErrorKind::PermissionDenied => return Err(permission_denied(path)),
         _ => {}
     }
     let opened = || {
-        let cluster = folder::identity(data)?.cluster;
-        let root = Local::load(path, data, Arc::clone(&air.entropy))?;
+        let cluster = data_dir::identity(data)?.cluster;
+        let root = LocalProvider::load(path, data, Arc::clone(&env.entropy))?;
         NodeKeys::load(data, cluster, &root)?;
         Ok::<(), Error>(())
     };
-    Ok(opened().map_or_else(|error| Opened::No(told(error)), |()| Opened::Yes))
+    Ok(opened().map_or_else(|error| RootKeyMatch::No(error_chain(error)), |()| RootKeyMatch::Yes))
 }
 
 #[cfg(test)]
@@ -158,14 +168,14 @@ mod tests {
                      3: FLOCK  ADVISORY  WRITE 0 fe:01:8 0 EOF\n\
                      4: FLOCK  ADVISORY  WRITE -1 fe:01:9 0 EOF\n";
         for (device, inode, expected) in [
-            ("fe:00", 10_011_233, Holder::Process(11_017)),
-            ("fe:01", 10_011_233, Holder::Nobody),
-            ("fe:00", 7, Holder::Nobody),
-            ("fe:01", 8, Holder::Somebody),
-            ("fe:01", 9, Holder::Somebody),
+            ("fe:00", 10_011_233, LockHolder::Process(11_017)),
+            ("fe:01", 10_011_233, LockHolder::Unlocked),
+            ("fe:00", 7, LockHolder::Unlocked),
+            ("fe:01", 8, LockHolder::UnknownProcess),
+            ("fe:01", 9, LockHolder::UnknownProcess),
         ] {
             let wanted = format!("{device}:{inode}");
-            assert_eq!(listed(locks, |at| at == wanted), expected, "{wanted}");
+            assert_eq!(find_lock(locks, |at| at == wanted), expected, "{wanted}");
         }
     }
 
@@ -173,11 +183,11 @@ mod tests {
     fn a_lock_that_is_held_here_is_seen() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("lock");
-        assert_eq!(holder(&path), Holder::Nobody);
+        assert_eq!(holder(&path), LockHolder::Unlocked);
         let file = File::create(&path).unwrap();
-        assert_eq!(holder(&path), Holder::Nobody);
+        assert_eq!(holder(&path), LockHolder::Unlocked);
         file.try_lock().unwrap();
         // Some file systems appear under a different device in `/proc/locks`, so the holder may not be found.
-        assert!(matches!(holder(&path), Holder::Nobody | Holder::Process(_)));
+        assert!(matches!(holder(&path), LockHolder::Unlocked | LockHolder::Process(_)));
     }
 }

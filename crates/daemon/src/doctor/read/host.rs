@@ -6,7 +6,7 @@ use bascule_model::ambient::Clock;
 use rustix::process::{Resource, getrlimit};
 
 use crate::doctor::read::text_of;
-use crate::doctor::readings::{Host, Limit, Seen};
+use crate::doctor::readings::{HostReadings, Observation, ResourceLimit};
 use crate::limits::CGROUP_LIMIT_LEVELS;
 
 const CGROUPS: &str = "/sys/fs/cgroup";
@@ -14,10 +14,10 @@ const CGROUPS: &str = "/sys/fs/cgroup";
 const TIMESYNC: &str = "/run/systemd/timesync";
 
 /// Inspects the host. Limits are those of the running daemon, or of this process if no daemon is running.
-pub fn read(running: Option<u32>, clock: &dyn Clock) -> Host {
+pub fn read(running: Option<u32>, clock: &dyn Clock) -> HostReadings {
     let process = running.map_or_else(|| "self".to_owned(), |id| id.to_string());
     let limits = match running {
-        Some(_) => text_of(Path::new(&format!("/proc/{process}/limits"))).map(|text| of_process(&text)),
+        Some(_) => text_of(Path::new(&format!("/proc/{process}/limits"))).map(|text| process_limits(&text)),
         None => Ok((getrlimit(Resource::Nofile).current, getrlimit(Resource::Core).current)),
     };
     let (open_files_limit, core_limit_bytes) = match limits {
@@ -25,8 +25,8 @@ pub fn read(running: Option<u32>, clock: &dyn Clock) -> Host {
         Err(why) => (Err(why.clone()), Err(why)),
     };
     let groups = text_of(Path::new(&format!("/proc/{process}/cgroup")));
-    let limit = |one: &str, two: &str| groups.clone().and_then(|text| of_group(&text, one, two));
-    Host {
+    let limit = |one: &str, two: &str| groups.clone().and_then(|text| cgroup_limit(&text, one, two));
+    HostReadings {
         open_files_limit,
         core_limit_bytes,
         core_pattern: text_of(Path::new("/proc/sys/kernel/core_pattern")).map(|text| text.trim().to_owned()),
@@ -40,7 +40,7 @@ pub fn read(running: Option<u32>, clock: &dyn Clock) -> Host {
 }
 
 /// Parses the soft limits on open files and core size from `/proc/PID/limits`.
-fn of_process(text: &str) -> (Limit, Limit) {
+fn process_limits(text: &str) -> (ResourceLimit, ResourceLimit) {
     let soft = |name: &str| {
         let rest = text.lines().find_map(|line| line.strip_prefix(name))?;
         rest.split_whitespace().next()?.parse().ok()
@@ -53,7 +53,7 @@ fn swaps(text: &str) -> Vec<String> {
     text.lines().skip(1).filter_map(|line| line.split_whitespace().next().map(str::to_owned)).collect()
 }
 
-fn memory(text: &str) -> Seen<u64> {
+fn memory(text: &str) -> Observation<u64> {
     let line = text.lines().find_map(|line| line.strip_prefix("MemTotal:"));
     let kilobytes: Option<u64> = line.and_then(|line| line.trim().trim_end_matches("kB").trim().parse().ok());
     kilobytes.map(|count| count * 1_024).ok_or_else(|| "`/proc/meminfo` has no valid MemTotal line".to_owned())
@@ -61,15 +61,15 @@ fn memory(text: &str) -> Seen<u64> {
 
 /// Returns the lowest limit of a cgroup and its ancestors. `one` and `two` are the file names in cgroup v1 and v2; an
 /// empty name means unsupported.
-fn of_group(text: &str, one: &str, two: &str) -> Seen<Limit> {
-    let (base, group, name) = placed(text, one, two).ok_or("cannot read the cgroup limit")?;
+fn cgroup_limit(text: &str, one: &str, two: &str) -> Observation<ResourceLimit> {
+    let (base, group, name) = locate_cgroup(text, one, two).ok_or("cannot read the cgroup limit")?;
     let mut at = base.join(group.trim_start_matches('/'));
-    let mut least: Limit = None;
+    let mut least: ResourceLimit = None;
     let mut found = false;
     for _ in 0..CGROUP_LIMIT_LEVELS {
         if let Ok(text) = text_of(&at.join(name)) {
             found = true;
-            let here: Limit = text.trim().parse().ok();
+            let here: ResourceLimit = text.trim().parse().ok();
             least = [least, here].into_iter().flatten().min();
         }
         if at == base || !at.pop() {
@@ -86,7 +86,7 @@ fn of_group(text: &str, one: &str, two: &str) -> Seen<Limit> {
 }
 
 /// Returns the memory controller's mount point, the process's cgroup path, and the limit file's name.
-fn placed<'a>(text: &'a str, one: &'a str, two: &'a str) -> Option<(PathBuf, &'a str, &'a str)> {
+fn locate_cgroup<'a>(text: &'a str, one: &'a str, two: &'a str) -> Option<(PathBuf, &'a str, &'a str)> {
     let fields = || text.lines().map(|line| line.splitn(3, ':').collect::<Vec<_>>());
     let first = fields().find_map(|fields| match fields.as_slice() {
         [_, controllers, path] if controllers.split(',').any(|name| name == "memory") => Some(*path),
@@ -102,7 +102,7 @@ fn placed<'a>(text: &'a str, one: &'a str, two: &'a str) -> Option<(PathBuf, &'a
     second.map(|path| (PathBuf::from(CGROUPS), path, two))
 }
 
-fn synchronised(folder: &Path) -> Seen<bool> {
+fn synchronised(folder: &Path) -> Observation<bool> {
     if folder.join("synchronized").exists() {
         return Ok(true);
     }
@@ -123,9 +123,9 @@ mod tests {
         let limits = "Limit                     Soft Limit           Hard Limit           Units     \n\
                       Max core file size        0                    unlimited            bytes     \n\
                       Max open files            1024                 524288               files     \n";
-        assert_eq!(of_process(limits), (Some(1_024), Some(0)));
+        assert_eq!(process_limits(limits), (Some(1_024), Some(0)));
         assert_eq!(
-            of_process("Max open files            unlimited            unlimited            files"),
+            process_limits("Max open files            unlimited            unlimited            files"),
             (None, None)
         );
         let heading = "Filename\t\t\t\tType\t\tSize\t\tUsed\t\tPriority\n";
@@ -144,11 +144,11 @@ mod tests {
             (one, Some(("/sys/fs/cgroup/memory", "/box/7", "one"))),
             ("", None),
         ] {
-            let found = placed(text, "one", "two");
+            let found = locate_cgroup(text, "one", "two");
             let found = found.as_ref().map(|(base, group, name)| (base.to_str().unwrap(), *group, *name));
             assert_eq!(found, expected, "{text}");
         }
-        assert_eq!(placed(one, "", "two"), None);
+        assert_eq!(locate_cgroup(one, "", "two"), None);
     }
 
     #[test]
@@ -162,10 +162,10 @@ mod tests {
 
     #[test]
     fn this_machine_can_be_looked_at() {
-        let host = read(None, &crate::ambient::System);
+        let host = read(None, &crate::system::System);
         assert!(host.open_files_limit.is_ok() && host.memory_bytes.is_ok_and(|bytes| bytes > 0));
         // Reading this process's limits through `/proc` gives the same values as `getrlimit`.
-        let own = read(Some(std::process::id()), &crate::ambient::System);
+        let own = read(Some(std::process::id()), &crate::system::System);
         assert_eq!((own.open_files_limit, own.core_limit_bytes), (host.open_files_limit, host.core_limit_bytes));
     }
 }

@@ -6,76 +6,78 @@ use std::time::Duration;
 
 use bascule_api::peer::v1::GreetRequest;
 use bascule_model::uid::NodeId;
-use bascule_pki::peering::{Arrival, PeerTls};
+use bascule_pki::peering::{AcceptedConnection, PeerTls};
 use bascule_replication::limits::FORMAT;
 use bascule_replication::peers::Peers as _;
-use bascule_replication::transport::connections::{self, Connections, Directory};
+use bascule_replication::transport::connections::{self, PeerConnections, PeerDirectory};
 use bascule_statemachine::level;
 use tokio::io::AsyncWriteExt;
 
-use crate::ambient::Air;
-use crate::ambient::{self, Ends, Leads, Tasks};
 use crate::config::Settings;
+use crate::data_dir::{self, NodeIdentity};
 use crate::doctor::read::trust::pair;
-use crate::doctor::read::{ports, told};
-use crate::doctor::readings::{Answer, Peers, Seed, Seen};
+use crate::doctor::read::{error_chain, ports};
+use crate::doctor::readings::{Observation, PeerProbe, PeerReadings, ProbeResponse};
 use crate::error::Error;
-use crate::folder::{self, Identity};
 use crate::limits::{HANDSHAKE_LIMIT_MS, SEED_LIMIT_MS, SEEDS_LIMIT_COUNT};
-use crate::{neighbours, peer_addresses};
+use crate::system::Env;
+use crate::system::{self, LeaderTaskLifetime, TaskMonitor, TaskSpawner};
+use crate::{peer_addresses, peer_setup};
 
 /// Collects all readings about peers.
-pub fn read(settings: &Settings, air: &Air) -> Peers {
+pub fn read(settings: &Settings, env: &Env) -> PeerReadings {
     let Some(address) = settings.listen.peer else {
         let alone = || "no peer listener: `listen.peer` is not set".to_owned();
-        return Peers { port: None, certificate: Err(alone()), seeds: Err(alone()) };
+        return PeerReadings { port: None, certificate: Err(alone()), seeds: Err(alone()) };
     };
-    let port = Some(ports::of_peers(address));
+    let port = Some(ports::peer_port(address));
     let unmade = |_| "the node is not initialized".to_owned();
-    let identity = match folder::identity(&settings.node.data).map_err(unmade) {
+    let identity = match data_dir::identity(&settings.node.data).map_err(unmade) {
         Ok(identity) => identity,
-        Err(why) => return Peers { port, certificate: Err(why.clone()), seeds: Err(why) },
+        Err(why) => return PeerReadings { port, certificate: Err(why.clone()), seeds: Err(why) },
     };
-    let clock = Arc::clone(&air.clock);
-    let tls = match PeerTls::load(identity.cluster, neighbours::source(settings), clock) {
+    let clock = Arc::clone(&env.clock);
+    let tls = match PeerTls::load(identity.cluster, peer_setup::source(settings), clock) {
         Ok(tls) => Arc::new(tls),
         Err(error) => {
             let why = "cannot load the node certificate".to_owned();
-            return Peers { port, certificate: Ok(Err(told(error))), seeds: Err(why) };
+            return PeerReadings { port, certificate: Ok(Err(error_chain(error))), seeds: Err(why) };
         }
     };
-    let runtime = match ambient::runtime("bascule-doctor", Some(1)) {
+    let runtime = match system::runtime("bascule-doctor", Some(1)) {
         Ok(runtime) => runtime,
-        Err(error) => return Peers { port, certificate: Err(error.to_string()), seeds: Err(error.to_string()) },
+        Err(error) => return PeerReadings { port, certificate: Err(error.to_string()), seeds: Err(error.to_string()) },
     };
-    let certificate = runtime.block_on(shake(&tls, identity.node));
+    let certificate = runtime.block_on(self_handshake(&tls, identity.node));
     let seeds = match &certificate {
         Ok(_) => {
             let mut addresses = peer_addresses::read(&settings.node.data);
             addresses.extend(settings.peers.seeds.clone());
             addresses.remove(&identity.node);
-            let tasks = Arc::new(Tasks::on(runtime.handle(), &Ends::default(), Leads::Terms));
-            let peers = Connections::new(connections::Ports {
+            let tasks = Arc::new(TaskSpawner::on(runtime.handle(), &TaskMonitor::default(), LeaderTaskLifetime::Terms));
+            let peers = PeerConnections::new(connections::ConnectionPorts {
                 tls,
                 directory: Arc::new(Seeds(addresses.clone())),
                 spawn: tasks,
-                clock: Arc::clone(&air.clock),
-                entropy: Arc::clone(&air.entropy),
+                clock: Arc::clone(&env.clock),
+                entropy: Arc::clone(&env.entropy),
             });
             let seeds = addresses.iter().take(SEEDS_LIMIT_COUNT);
-            Ok(seeds.map(|(node, address)| runtime.block_on(ask(&peers, &identity, (*node, address), air))).collect())
+            Ok(seeds
+                .map(|(node, address)| runtime.block_on(probe_peer(&peers, &identity, (*node, address), env)))
+                .collect())
         }
         Err(_) => Err("peers would reject this node's certificate".to_owned()),
     };
     // Shutting down the runtime closes the connections.
     runtime.shutdown_background();
-    Peers { port, certificate: Ok(certificate.map(|()| identity.node.0)), seeds }
+    PeerReadings { port, certificate: Ok(certificate.map(|()| identity.node.0)), seeds }
 }
 
 /// The addresses of the peers to check.
 struct Seeds(BTreeMap<NodeId, String>);
 
-impl Directory for Seeds {
+impl PeerDirectory for Seeds {
     fn addresses(&self, peer: NodeId) -> Vec<String> {
         self.0.get(&peer).cloned().into_iter().collect()
     }
@@ -83,20 +85,20 @@ impl Directory for Seeds {
 
 /// Runs a peer handshake of the node with itself, which verifies chain, names, key usage, dates and revocation lists in
 /// both directions.
-async fn shake(tls: &PeerTls, node: NodeId) -> Result<(), String> {
+async fn self_handshake(tls: &PeerTls, node: NodeId) -> Result<(), String> {
     let (near, far) = pair().await.map_err(|error| format!("cannot open a loopback connection: {error}"))?;
     let limit = Duration::from_millis(HANDSHAKE_LIMIT_MS);
     // The client considers itself accepted only after it receives data.
     let answered = async {
-        let arrival = tls.accept(far, limit, || None::<()>).await.map_err(told)?;
-        let Arrival::Node { node: shown, mut stream, .. } = arrival else {
+        let arrival = tls.accept(far, limit, || None::<()>).await.map_err(error_chain)?;
+        let AcceptedConnection::Node { node: shown, mut stream, .. } = arrival else {
             return Err("the certificate is not a node certificate".to_owned());
         };
         let said = stream.write_all(b"\n").await;
         said.map(|()| (shown, stream)).map_err(|error| error.to_string())
     };
     let (called, answered) = tokio::join!(tls.connect(near, node, limit), answered);
-    called.map_err(|error| told(Error::from(error)))?;
+    called.map_err(|error| error_chain(Error::from(error)))?;
     match answered? {
         (shown, _) if shown == node => Ok(()),
         (shown, _) => Err(format!("the certificate belongs to node {}, but this is node {}", shown.0, node.0)),
@@ -104,7 +106,12 @@ async fn shake(tls: &PeerTls, node: NodeId) -> Result<(), String> {
 }
 
 /// Asks one peer for its time, without changing the peer's state for this node.
-async fn ask(peers: &Connections, identity: &Identity, (node, address): (NodeId, &str), air: &Air) -> Seed {
+async fn probe_peer(
+    peers: &PeerConnections,
+    identity: &NodeIdentity,
+    (node, address): (NodeId, &str),
+    air: &Env,
+) -> PeerProbe {
     let request = GreetRequest {
         cluster: identity.cluster.0.to_vec().into(),
         node: identity.node.0,
@@ -115,13 +122,13 @@ async fn ask(peers: &Connections, identity: &Identity, (node, address): (NodeId,
         ..GreetRequest::default()
     };
     let began = air.clock.boot();
-    let answer = tokio::time::timeout(Duration::from_millis(SEED_LIMIT_MS), peers.greet(node, request)).await;
-    let answer: Seen<Answer> = match answer {
+    let answer = tokio::time::timeout(Duration::from_millis(SEED_LIMIT_MS), peers.heartbeat(node, request)).await;
+    let answer: Observation<ProbeResponse> = match answer {
         Ok(Ok(answer)) => {
             // Assume that the peer read its clock halfway through the round trip.
             let theirs = answer.clock_ms.saturating_add(air.clock.boot().since(began) / 2);
             let signed = |ms: u64| i64::try_from(ms).unwrap_or(i64::MAX);
-            Ok(Answer {
+            Ok(ProbeResponse {
                 clock_ahead_ms: signed(theirs).saturating_sub(signed(air.clock.wall().0)),
                 build: answer.build,
             })
@@ -129,5 +136,5 @@ async fn ask(peers: &Connections, identity: &Identity, (node, address): (NodeId,
         Ok(Err(error)) => Err(error.to_string()),
         Err(_) => Err(format!("no response within {SEED_LIMIT_MS} ms")),
     };
-    Seed { node: node.0, address: address.to_owned(), answer }
+    PeerProbe { node: node.0, address: address.to_owned(), answer }
 }

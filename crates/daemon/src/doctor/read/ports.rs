@@ -3,38 +3,38 @@
 use std::io::{self, ErrorKind};
 use std::net::{SocketAddr, TcpListener};
 
-use crate::config::settings::Listen;
-use crate::doctor::readings::{Port, Tried};
+use crate::config::settings::ListenConfig;
+use crate::doctor::readings::{BindResult, PortReadings};
 use crate::health;
 
 /// Probes the gRPC and admin ports.
-pub fn read(listen: Listen) -> [Port; 2] {
-    let grpc = tried(listen.grpc, TcpListener::bind);
-    let admin = tried(listen.admin, TcpListener::bind);
-    let answer =
-        (admin == Tried::Held).then(|| health::ask(listen.admin).unwrap_or_else(|error| Err(error.to_string())));
+pub fn read(listen: ListenConfig) -> [PortReadings; 2] {
+    let grpc = try_bind(listen.grpc, TcpListener::bind);
+    let admin = try_bind(listen.admin, TcpListener::bind);
+    let answer = (admin == BindResult::InUse)
+        .then(|| health::query_readiness(listen.admin).unwrap_or_else(|error| Err(error.to_string())));
     [
-        Port { key: "listen.grpc", address: listen.grpc, tried: grpc, answer: None },
-        Port { key: "listen.admin", address: listen.admin, tried: admin, answer },
+        PortReadings { key: "listen.grpc", address: listen.grpc, tried: grpc, answer: None },
+        PortReadings { key: "listen.admin", address: listen.admin, tried: admin, answer },
     ]
 }
 
 /// Probes the peer port.
-pub fn of_peers(address: SocketAddr) -> Port {
-    Port { key: "listen.peer", address, tried: tried(address, TcpListener::bind), answer: None }
+pub fn peer_port(address: SocketAddr) -> PortReadings {
+    PortReadings { key: "listen.peer", address, tried: try_bind(address, TcpListener::bind), answer: None }
 }
 
-fn tried<T>(address: SocketAddr, bind: impl FnOnce(SocketAddr) -> io::Result<T>) -> Tried {
+fn try_bind<T>(address: SocketAddr, bind: impl FnOnce(SocketAddr) -> io::Result<T>) -> BindResult {
     if address.port() == 0 {
-        return Tried::Chosen;
+        return BindResult::Ephemeral;
     }
     match bind(address).map(drop) {
-        Ok(()) => Tried::Free,
+        Ok(()) => BindResult::Free,
         Err(error) => match error.kind() {
-            ErrorKind::AddrInUse => Tried::Held,
-            ErrorKind::PermissionDenied => Tried::Denied,
-            ErrorKind::AddrNotAvailable => Tried::NoSuchAddress,
-            _ => Tried::Failed(error.to_string()),
+            ErrorKind::AddrInUse => BindResult::InUse,
+            ErrorKind::PermissionDenied => BindResult::Denied,
+            ErrorKind::AddrNotAvailable => BindResult::NoSuchAddress,
+            _ => BindResult::Failed(error.to_string()),
         },
     }
 }
@@ -47,13 +47,13 @@ mod tests {
     fn ports_are_tried() {
         let held = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = held.local_addr().unwrap();
-        assert_eq!(tried(address, TcpListener::bind), Tried::Held);
+        assert_eq!(try_bind(address, TcpListener::bind), BindResult::InUse);
         drop(held);
-        assert_eq!(tried(address, TcpListener::bind), Tried::Free);
-        assert_eq!(tried("127.0.0.1:0".parse().unwrap(), TcpListener::bind), Tried::Chosen);
-        assert_eq!(tried("192.0.2.1:9".parse().unwrap(), TcpListener::bind), Tried::NoSuchAddress);
+        assert_eq!(try_bind(address, TcpListener::bind), BindResult::Free);
+        assert_eq!(try_bind("127.0.0.1:0".parse().unwrap(), TcpListener::bind), BindResult::Ephemeral);
+        assert_eq!(try_bind("192.0.2.1:9".parse().unwrap(), TcpListener::bind), BindResult::NoSuchAddress);
         let refuse = |kind: ErrorKind| move |_: SocketAddr| Err::<(), _>(kind.into());
-        assert_eq!(tried(address, refuse(ErrorKind::PermissionDenied)), Tried::Denied);
-        assert!(matches!(tried(address, refuse(ErrorKind::OutOfMemory)), Tried::Failed(_)));
+        assert_eq!(try_bind(address, refuse(ErrorKind::PermissionDenied)), BindResult::Denied);
+        assert!(matches!(try_bind(address, refuse(ErrorKind::OutOfMemory)), BindResult::Failed(_)));
     }
 }

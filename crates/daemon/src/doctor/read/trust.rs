@@ -8,64 +8,64 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bascule_pki::Source;
+use bascule_pki::TlsSource;
 use bascule_pki::client::ClientTls;
-use bascule_pki::inventory::{self, Facts};
+use bascule_pki::inventory::{self, CertInfo};
 use bascule_pki::server::ServerTls;
 use rustix::fs::{StatVfsMountFlags, statvfs};
 use tokio::net::{TcpListener, TcpStream};
 
-use crate::ambient;
-use crate::ambient::Air;
+use crate::bootstrap;
 use crate::certificates::{self, AUTHORITY, AUTHORITY_KEY, NODE, OPERATOR, OPERATOR_KEY};
 use crate::config::Settings;
-use crate::doctor::read::told;
-use crate::doctor::readings::{CLIENTS, Chain, OWN_AUTHORITY, Seen, Trust};
+use crate::data_dir;
+use crate::doctor::read::error_chain;
+use crate::doctor::readings::{CLIENTS, CertFile, OWN_AUTHORITY, Observation, TlsReadings};
 use crate::error::Error;
-use crate::folder;
-use crate::ground;
 use crate::limits::{HANDSHAKE_LIMIT_MS, HANDSHAKE_LIMIT_NAMES};
+use crate::system;
+use crate::system::Env;
 
 const TARGETS: &str = "target CA";
 /// The owner's write permission bit.
 const OWNER_WRITES: u32 = 0o200;
 
 /// Inspects all configured certificates.
-pub fn read(settings: &Settings, air: &Air) -> Trust {
+pub fn read(settings: &Settings, env: &Env) -> TlsReadings {
     let tls = &settings.tls;
-    let listener = listener(settings, air);
+    let listener = listener(settings, env);
     let (listener, lists_until_unix_s, handshakes) = match listener {
         Ok(Ok(server)) => {
             let until = server.crls_until_unix_s();
-            (Ok(Ok(())), until, handshakes(settings, &server, air))
+            (Ok(Ok(())), until, handshakes(settings, &server, env))
         }
         Ok(Err(why)) => (Ok(Err(why)), None, Err("the listener cannot load its certificates".to_owned())),
         Err(why) => (Err(why.clone()), None, Err(why)),
     };
     let chain = |purpose, path: &Path| {
         let bundle = purpose == CLIENTS || purpose == TARGETS;
-        Chain { purpose, path: path.to_owned(), bundle, facts: facts(path) }
+        CertFile { purpose, path: path.to_owned(), bundle, facts: facts(path) }
     };
     let mut files = vec![chain("server's certificate", &tls.certificate), chain(CLIENTS, &tls.authorities)];
-    if !tls.foreign {
+    if !tls.external {
         files.push(chain("operator's certificate", &tls.folder.join(OPERATOR)));
     }
     if settings.listen.peer.is_some() {
         files.push(chain("node's certificate", &tls.folder.join(NODE)));
-        if tls.foreign {
+        if tls.external {
             files.push(chain(OWN_AUTHORITY, &tls.folder.join(AUTHORITY)));
         }
     }
     if let Some(roots) = &settings.delivery.roots {
         files.push(chain(TARGETS, roots));
     }
-    let targets = ground::trusted(settings, &air.clock).map(drop).map_err(told);
+    let targets = bootstrap::outbound_tls(settings, &env.clock).map(drop).map_err(error_chain);
     let renewal = renewal(settings);
-    Trust { foreign: tls.foreign, listener, files, lists_until_unix_s, renewal, targets, handshakes }
+    TlsReadings { external: tls.external, listener, files, lists_until_unix_s, renewal, targets, handshakes }
 }
 
 /// Checks whether the daemon's user, assumed to be the data folder's owner, can issue and write certificates.
-fn renewal(settings: &Settings) -> Seen<Result<(), String>> {
+fn renewal(settings: &Settings) -> Observation<Result<(), String>> {
     let folder = &settings.tls.folder;
     let owner = |path: &Path| fs::metadata(path).map(|facts| (facts.uid(), facts.mode()));
     if !folder.join(AUTHORITY).exists() {
@@ -94,8 +94,8 @@ fn renewal(settings: &Settings) -> Seen<Result<(), String>> {
     })
 }
 
-fn facts(path: &Path) -> Seen<Vec<Facts>> {
-    text_of(path).map_err(|error| error.to_string()).and_then(|pem| inventory::of_pem(&pem).map_err(told))
+fn facts(path: &Path) -> Observation<Vec<CertInfo>> {
+    text_of(path).map_err(|error| error.to_string()).and_then(|pem| inventory::parse_pem(&pem).map_err(error_chain))
 }
 
 fn text_of(path: &Path) -> io::Result<String> {
@@ -103,7 +103,7 @@ fn text_of(path: &Path) -> io::Result<String> {
 }
 
 /// Loads the listener's TLS configuration, if the files exist and this user can read them.
-fn listener(settings: &Settings, air: &Air) -> Seen<Result<ServerTls, String>> {
+fn listener(settings: &Settings, env: &Env) -> Observation<Result<ServerTls, String>> {
     let tls = &settings.tls;
     for path in [&tls.certificate, &tls.key] {
         match File::open(path) {
@@ -113,18 +113,18 @@ fn listener(settings: &Settings, air: &Air) -> Seen<Result<ServerTls, String>> {
                     path.display()
                 ));
             }
-            Err(error) if error.kind() == ErrorKind::NotFound && !tls.foreign && !tls.authorities.exists() => {
+            Err(error) if error.kind() == ErrorKind::NotFound && !tls.external && !tls.authorities.exists() => {
                 return Err("no certificates exist yet".to_owned());
             }
             _ => {}
         }
     }
-    Ok(ServerTls::load(ground::source(tls), Arc::clone(&air.clock)).map_err(told))
+    Ok(ServerTls::load(bootstrap::source(tls), Arc::clone(&env.clock)).map_err(error_chain))
 }
 
-fn handshakes(settings: &Settings, server: &ServerTls, air: &Air) -> Seen<Vec<(String, Result<(), String>)>> {
+fn handshakes(settings: &Settings, server: &ServerTls, env: &Env) -> Observation<Vec<(String, Result<(), String>)>> {
     let tls = &settings.tls;
-    if tls.foreign {
+    if tls.external {
         return Err(
             "the certificates are managed externally, so there is no client certificate to test with".to_owned()
         );
@@ -132,7 +132,7 @@ fn handshakes(settings: &Settings, server: &ServerTls, air: &Air) -> Seen<Vec<(S
     if !tls.folder.join(OPERATOR).exists() {
         return Err("there is no operator certificate to test with, which is normal on a joined node".to_owned());
     }
-    let source = Source::Files {
+    let source = TlsSource::Files {
         chain: tls.folder.join(OPERATOR),
         key: tls.folder.join(OPERATOR_KEY),
         authorities: tls.authorities.clone(),
@@ -140,16 +140,17 @@ fn handshakes(settings: &Settings, server: &ServerTls, air: &Air) -> Seen<Vec<(S
         own_crl: None,
     };
     // The operator key may legitimately have been moved to another machine.
-    let client = ClientTls::load(source, Arc::clone(&air.clock)).map_err(|error| {
-        let why = told(error);
+    let client = ClientTls::load(source, Arc::clone(&env.clock)).map_err(|error| {
+        let why = error_chain(error);
         format!("no operator certificate is available to test with: {why}")
     })?;
-    let cluster = folder::identity(&settings.node.data).map_err(|_| "the node is not initialized".to_owned())?.cluster;
-    let operator = certificates::operator(tls, cluster).map_err(told)?;
-    let runtime = ambient::runtime("bascule-doctor", Some(1)).map_err(|error| error.to_string())?;
+    let cluster =
+        data_dir::identity(&settings.node.data).map_err(|_| "the node is not initialized".to_owned())?.cluster;
+    let operator = certificates::operator(tls, cluster).map_err(error_chain)?;
+    let runtime = system::runtime("bascule-doctor", Some(1)).map_err(|error| error.to_string())?;
     let names = tls.names.iter().take(HANDSHAKE_LIMIT_NAMES);
     let one = |name: &String| {
-        let outcome = runtime.block_on(shake(server, &client, name)).and_then(|shown| {
+        let outcome = runtime.block_on(test_handshake(server, &client, name)).and_then(|shown| {
             let who = operator.as_str();
             if shown == who {
                 Ok(())
@@ -163,14 +164,14 @@ fn handshakes(settings: &Settings, server: &ServerTls, air: &Air) -> Seen<Vec<(S
 }
 
 /// Runs one handshake over loopback and returns the client identity that the server saw.
-async fn shake(server: &ServerTls, client: &ClientTls, name: &str) -> Result<String, String> {
+async fn test_handshake(server: &ServerTls, client: &ClientTls, name: &str) -> Result<String, String> {
     let (near, far) = pair().await.map_err(|error| format!("cannot open a loopback connection: {error}"))?;
     let limit = Duration::from_millis(HANDSHAKE_LIMIT_MS);
     let (called, accepted) = tokio::join!(client.connect(near, name, limit), server.accept(far, limit));
     // Prefer the client's error, because the server sees only a TLS alert.
-    called.map_err(|error| told(Error::from(error)))?;
-    let (_, peer) = accepted.map_err(told)?;
-    peer.spiffe().map(|id| id.as_str().to_owned()).map_err(told)
+    called.map_err(|error| error_chain(Error::from(error)))?;
+    let (_, peer) = accepted.map_err(error_chain)?;
+    peer.spiffe().map(|id| id.as_str().to_owned()).map_err(error_chain)
 }
 
 /// Both ends of a connection over loopback.

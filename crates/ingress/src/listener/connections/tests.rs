@@ -20,29 +20,29 @@ impl Clock for Hand {
     }
 }
 
-fn connections(limit: usize) -> Arc<Connections> {
-    let bounds = Bounds { address_limit_connections: limit, age_limit_ms: 3_600_000 };
-    Connections::new(bounds, Arc::new(Hand), &NoopMeterProvider::new().meter("test"))
+fn connections(limit: usize) -> Arc<ConnectionTracker> {
+    let bounds = ConnectionLimits { address_limit_connections: limit, age_limit_ms: 3_600_000 };
+    ConnectionTracker::new(bounds, Arc::new(Hand), &NoopMeterProvider::new().meter("test"))
 }
 
 #[test]
 fn an_address_has_so_many_places_and_others_have_theirs() {
     let connections = connections(2);
     let places = Arc::new(Semaphore::new(100));
-    let seat = |from: &str| {
+    let slot = |from: &str| {
         let place = Arc::clone(&places).try_acquire_owned().unwrap();
-        connections.seat(from.parse().unwrap(), place)
+        connections.reserve_slot(from.parse().unwrap(), place)
     };
-    let held: Vec<_> = ["10.0.0.1", "::ffff:10.0.0.1"].map(seat).into();
+    let held: Vec<_> = ["10.0.0.1", "::ffff:10.0.0.1"].map(slot).into();
     assert!(held.iter().all(Option::is_some));
-    assert!(seat("10.0.0.1").is_none());
+    assert!(slot("10.0.0.1").is_none());
     // A rejected connection releases its slot immediately.
     assert_eq!(places.available_permits(), 98);
-    let others: Vec<_> = ["10.0.0.2", "2001:db8::1", "2001:db8::ffff:1"].map(seat).into();
+    let others: Vec<_> = ["10.0.0.2", "2001:db8::1", "2001:db8::ffff:1"].map(slot).into();
     assert!(others.iter().all(Option::is_some));
-    assert!(seat("2001:db8::7").is_none() && seat("2001:db8:0:1::7").is_some());
+    assert!(slot("2001:db8::7").is_none() && slot("2001:db8:0:1::7").is_some());
     drop(held);
-    assert!(seat("10.0.0.1").is_some());
+    assert!(slot("10.0.0.1").is_some());
     drop(others);
     assert!(connections.open.lock().addresses.is_empty());
     assert_eq!(places.available_permits(), 100);
@@ -52,11 +52,12 @@ fn an_address_has_so_many_places_and_others_have_theirs() {
 fn handshakes_of_an_address_are_bounded_by_themselves() {
     let connections = connections(usize::MAX);
     let places = Arc::new(Semaphore::new(ADDRESS_LIMIT_HANDSHAKES + 1));
-    let seat = || connections.seat("10.0.0.1".parse().unwrap(), Arc::clone(&places).try_acquire_owned().unwrap());
-    let held: Vec<_> = (0..ADDRESS_LIMIT_HANDSHAKES).map(|_| seat().unwrap()).collect();
-    assert!(seat().is_none());
+    let slot =
+        || connections.reserve_slot("10.0.0.1".parse().unwrap(), Arc::clone(&places).try_acquire_owned().unwrap());
+    let held: Vec<_> = (0..ADDRESS_LIMIT_HANDSHAKES).map(|_| slot().unwrap()).collect();
+    assert!(slot().is_none());
     drop(held);
-    assert!(seat().is_some());
+    assert!(slot().is_some());
 }
 
 #[test]
@@ -65,14 +66,14 @@ fn a_connection_retires_before_its_certificate_ends_and_at_its_age() {
     for (left_ms, key, expected) in [
         (365 * 24 * HOUR, 0, HOUR),
         (365 * 24 * HOUR, 4, HOUR - HOUR / 10 / 2),
-        (HOUR, 0, HOUR - RETIRE_EARLY_LIMIT_MS),
+        (HOUR, 0, HOUR - DRAIN_EARLY_LIMIT_MS),
         (60_000, 0, 45_000),
         (6_000, 0, 4_500),
         // The certificate is about to expire, so there is no early drain.
         (3_999, 0, HOUR),
         (0, 0, HOUR),
     ] {
-        assert_eq!(retires_in_ms(left_ms, HOUR, key), expected, "{left_ms} {key}");
+        assert_eq!(drain_after_ms(left_ms, HOUR, key), expected, "{left_ms} {key}");
     }
 }
 

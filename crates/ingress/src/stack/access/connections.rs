@@ -5,9 +5,9 @@ use bascule_api::v1::{
     ListConnectionsRequest, UpdateConnectionRequest,
 };
 
-use crate::stack::access::asks;
+use crate::stack::access::requires_permission;
 
-asks! {
+requires_permission! {
     CreateConnectionRequest CreateConnection |request, asking| asking.connection(&request.name);
     DescribeConnectionRequest DescribeConnection |request, asking| asking.connection(&request.name);
     UpdateConnectionRequest UpdateConnection |request, asking| asking.connection(&request.name);

@@ -9,9 +9,11 @@ use bascule_model::limits::PUT_EVENTS_LIMIT_ENTRIES;
 use bascule_model::name::BusName;
 
 use crate::operation::Operation;
-use crate::stack::access::{Access, Accesses, Asking, Asks, Given, Named, asks};
+use crate::stack::access::{
+    Access, Accesses, ConditionKeyValue, NamedResource, RequestScope, RequiresPermissions, requires_permission,
+};
 
-asks! {
+requires_permission! {
     TailEventsRequest TailEvents |request, asking| asking.bus(&request.event_bus_name);
     GetEventRequest GetEvent |request, asking| asking.bus(&request.event_bus_name);
     DescribeEventBusRequest DescribeEventBus |request, asking| asking.bus(&request.name);
@@ -21,59 +23,61 @@ asks! {
     RemovePermissionRequest RemovePermission |request, asking| asking.bus(&request.event_bus_name);
 }
 
-impl Asks for PutEventsRequest {
+impl RequiresPermissions for PutEventsRequest {
     const OPERATION: Operation = Operation::PutEvents;
 
     /// Returns the first entry's bus. An empty request uses the default bus, so that an unauthorized caller is still
     /// denied.
-    fn resource(&self, asking: &Asking) -> Named {
-        asking.bus(self.entries.first().map_or("", |entry| entry.event_bus_name.as_str()))
+    fn resource(&self, request_scope: &RequestScope) -> NamedResource {
+        request_scope.bus(self.entries.first().map_or("", |entry| entry.event_bus_name.as_str()))
     }
 
-    fn accesses(&self, asking: &Asking) -> Accesses {
+    fn accesses(&self, request_scope: &RequestScope) -> Accesses {
         let Some((first, more)) = self.entries.split_first() else {
-            return Accesses::one(Access::of(Self::OPERATION, self.resource(asking)));
+            return Accesses::one(Access::of(Self::OPERATION, self.resource(request_scope)));
         };
         // A larger request is rejected entirely, so further entries need no authorization.
         let asked = more.iter().take(PUT_EVENTS_LIMIT_ENTRIES - 1);
-        let accesses = Accesses::one(put(first, asking)).and(asked.map(|entry| put(entry, asking)));
-        if self.entries.len() > PUT_EVENTS_LIMIT_ENTRIES { accesses } else { accesses.each_by_itself() }
+        let accesses = Accesses::one(put(first, request_scope)).and(asked.map(|entry| put(entry, request_scope)));
+        if self.entries.len() > PUT_EVENTS_LIMIT_ENTRIES { accesses } else { accesses.per_entry() }
     }
 }
 
-fn put(entry: &PutEventsRequestEntry, asking: &Asking) -> Access {
-    Access::of(Operation::PutEvents, asking.bus(&entry.event_bus_name))
+fn put(entry: &PutEventsRequestEntry, request_scope: &RequestScope) -> Access {
+    Access::of(Operation::PutEvents, request_scope.bus(&entry.event_bus_name))
         .with_text("events:source", &entry.source)
         .with_text("events:detail-type", &entry.detail_type)
         // False for API callers; true when a rule forwards the event.
-        .with("events:eventBusInvocation", Given::Bool(false))
+        .with("events:eventBusInvocation", ConditionKeyValue::Bool(false))
 }
 
-impl Asks for CreateEventBusRequest {
+impl RequiresPermissions for CreateEventBusRequest {
     const OPERATION: Operation = Operation::CreateEventBus;
 
-    fn resource(&self, asking: &Asking) -> Named {
-        asking.bus_named(&self.name)
+    fn resource(&self, request_scope: &RequestScope) -> NamedResource {
+        request_scope.bus_named(&self.name)
     }
 
-    fn accesses(&self, asking: &Asking) -> Accesses {
-        let bus = self.resource(asking);
+    fn accesses(&self, request_scope: &RequestScope) -> Accesses {
+        let bus = self.resource(request_scope);
         let tagging = Access::tagging("events:TagResource", &bus, &self.tags);
-        let letters = self.dead_letter_config.as_ref().and_then(|config| Access::laying(&config.arn, asking));
+        let letters =
+            self.dead_letter_config.as_ref().and_then(|config| Access::send_to_queue(&config.arn, request_scope));
         Accesses::one(Access::of(Self::OPERATION, bus).with_tags(&self.tags)).and(tagging).and(letters)
     }
 }
 
-impl Asks for UpdateEventBusRequest {
+impl RequiresPermissions for UpdateEventBusRequest {
     const OPERATION: Operation = Operation::UpdateEventBus;
 
-    fn resource(&self, asking: &Asking) -> Named {
+    fn resource(&self, request_scope: &RequestScope) -> NamedResource {
         let name = if self.name.is_empty() { BusName::DEFAULT } else { &self.name };
-        asking.bus_named(name)
+        request_scope.bus_named(name)
     }
 
-    fn accesses(&self, asking: &Asking) -> Accesses {
-        let letters = self.dead_letter_config.as_ref().and_then(|config| Access::laying(&config.arn, asking));
-        Accesses::one(Access::of(Self::OPERATION, self.resource(asking))).and(letters)
+    fn accesses(&self, request_scope: &RequestScope) -> Accesses {
+        let letters =
+            self.dead_letter_config.as_ref().and_then(|config| Access::send_to_queue(&config.arn, request_scope));
+        Accesses::one(Access::of(Self::OPERATION, self.resource(request_scope))).and(letters)
     }
 }

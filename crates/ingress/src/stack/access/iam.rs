@@ -18,14 +18,14 @@ use bascule_model::limits::{ARN_LIMIT_CHARS, TAGS_LIMIT_COUNT};
 use bascule_model::policy::PolicyArn;
 
 use crate::operation::Operation;
-use crate::stack::access::{Access, Accesses, Asking, Asks, Named, asks};
+use crate::stack::access::{Access, Accesses, NamedResource, RequestScope, RequiresPermissions, requires_permission};
 
 /// Condition key for the managed policy being attached or detached.
 const POLICY: &str = "iam:PolicyARN";
 /// Condition key for the permissions boundary being set.
 const BOUNDARY: &str = "iam:PermissionsBoundary";
 
-asks! {
+requires_permission! {
     GetUserRequest GetUser |request, asking| asking.user(&request.user_name);
     ListUsersRequest ListUsers |_request, asking| asking.everything();
     DeleteUserRequest DeleteUser |request, asking| asking.user(&request.user_name);
@@ -54,20 +54,20 @@ asks! {
     SetDefaultPolicyVersionRequest SetDefaultPolicyVersion |request, asking| asking.policy(&request.policy_arn);
 }
 
-/// Implements `Asks` for requests that supply condition keys.
+/// Implements `RequiresPermissions` for requests that supply condition keys.
 macro_rules! keyed {
     ($($message:ident $operation:ident |$request:ident, $asking:ident| $resource:expr, |$access:ident| $keyed:expr;)+) => {
-        $(impl Asks for $message {
+        $(impl RequiresPermissions for $message {
             const OPERATION: Operation = Operation::$operation;
 
-            fn resource(&self, $asking: &Asking) -> Named {
+            fn resource(&self, $asking: &RequestScope) -> NamedResource {
                 let $request = self;
                 $resource
             }
 
-            fn accesses(&self, asking: &Asking) -> Accesses {
+            fn accesses(&self, request_scope: &RequestScope) -> Accesses {
                 let $request = self;
-                let $access = Access::of(Self::OPERATION, self.resource(asking));
+                let $access = Access::of(Self::OPERATION, self.resource(request_scope));
                 $keyed
             }
         })+
@@ -82,14 +82,14 @@ keyed! {
             // Assigning certificate identities allows acting as the user, so it needs its own permission.
             let named = (!request.identities.is_empty())
                 .then(|| Access::of(Operation::SetUserIdentities, access.resource.clone()));
-            let access = bounded(access.with_tags(&request.tags), &request.permissions_boundary);
+            let access = with_boundary(access.with_tags(&request.tags), &request.permissions_boundary);
             Accesses::one(access).and(tagging).and(named)
         };
     CreateRoleRequest CreateRole
         |request, asking| asking.new_principal("role", &request.path, &request.role_name),
         |access| {
             let tagging = Access::tagging("iam:TagRole", &access.resource, &request.tags);
-            Accesses::one(bounded(access.with_tags(&request.tags), &request.permissions_boundary)).and(tagging)
+            Accesses::one(with_boundary(access.with_tags(&request.tags), &request.permissions_boundary)).and(tagging)
         };
     UpdateUserRequest UpdateUser
         |request, asking| asking.user(&request.user_name),
@@ -103,16 +103,16 @@ keyed! {
         ]);
     AttachUserPolicyRequest AttachUserPolicy
         |request, asking| asking.user(&request.user_name),
-        |access| Accesses::one(access.with_text(POLICY, &one(&request.policy_arn)));
+        |access| Accesses::one(access.with_text(POLICY, &canonical_policy_arn(&request.policy_arn)));
     DetachUserPolicyRequest DetachUserPolicy
         |request, asking| asking.user(&request.user_name),
-        |access| Accesses::one(access.with_text(POLICY, &one(&request.policy_arn)));
+        |access| Accesses::one(access.with_text(POLICY, &canonical_policy_arn(&request.policy_arn)));
     AttachRolePolicyRequest AttachRolePolicy
         |request, asking| asking.role(&request.role_name),
-        |access| Accesses::one(access.with_text(POLICY, &one(&request.policy_arn)));
+        |access| Accesses::one(access.with_text(POLICY, &canonical_policy_arn(&request.policy_arn)));
     DetachRolePolicyRequest DetachRolePolicy
         |request, asking| asking.role(&request.role_name),
-        |access| Accesses::one(access.with_text(POLICY, &one(&request.policy_arn)));
+        |access| Accesses::one(access.with_text(POLICY, &canonical_policy_arn(&request.policy_arn)));
     TagUserRequest TagUser
         |request, asking| asking.user(&request.user_name),
         |access| Accesses::one(access.with_tags(&request.tags));
@@ -127,8 +127,8 @@ keyed! {
         |access| Accesses::one(access.with_tags(&keys(&request.tag_keys)));
 }
 
-fn bounded(access: Access, boundary: &str) -> Access {
-    if boundary.is_empty() { access } else { access.with_text(BOUNDARY, &one(boundary)) }
+fn with_boundary(access: Access, boundary: &str) -> Access {
+    if boundary.is_empty() { access } else { access.with_text(BOUNDARY, &canonical_policy_arn(boundary)) }
 }
 
 /// As in IAM, setting or removing a boundary needs its own permission. Being allowed to edit the description is not
@@ -136,12 +136,12 @@ fn bounded(access: Access, boundary: &str) -> Access {
 fn updated(access: Access, boundary: Option<&str>, [put, delete]: [&'static str; 2]) -> Accesses {
     let Some(boundary) = boundary else { return Accesses::one(access) };
     let action = if boundary.is_empty() { delete } else { put };
-    let more = bounded(Access::to(action, access.resource.clone()), boundary);
-    Accesses::one(bounded(access, boundary)).and([more])
+    let more = with_boundary(Access::to(action, access.resource.clone()), boundary);
+    Accesses::one(with_boundary(access, boundary)).and([more])
 }
 
 /// Returns the canonical form of a policy ARN, or the truncated text if it is invalid.
-fn one(text: &str) -> String {
+fn canonical_policy_arn(text: &str) -> String {
     let cut = |_| text.chars().take(ARN_LIMIT_CHARS).collect();
     PolicyArn::parse("PolicyArn", text).map_or_else(cut, |arn| arn.to_string())
 }

@@ -8,7 +8,7 @@ use bascule_pattern::address::Address;
 use bascule_pattern::ast::{Conjunction, Matcher};
 
 use crate::limits::PATTERN_LIMIT_BYTES;
-use crate::stack::access::Given;
+use crate::stack::access::ConditionKeyValue;
 
 /// Condition keys and their pattern fields, from the service authorization reference for `events`.
 const KEYS: [(&str, &[&str]); 5] = [
@@ -22,7 +22,7 @@ const KEYS: [(&str, &[&str]); 5] = [
 /// Returns a pattern's condition keys. As in EventBridge, a field without literals yields no key. If a field has
 /// literals but also matches other values, its key is listed twice, which makes it impossible to evaluate: Allow
 /// statements then do not apply and Deny statements do.
-pub(super) fn keys(pattern: &str) -> Vec<(&'static str, Given)> {
+pub(super) fn keys(pattern: &str) -> Vec<(&'static str, ConditionKeyValue)> {
     if pattern.is_empty() || pattern.len() > PATTERN_LIMIT_BYTES {
         return Vec::new();
     }
@@ -30,12 +30,13 @@ pub(super) fn keys(pattern: &str) -> Vec<(&'static str, Given)> {
     let Ok(pattern) = Pattern::parse(pattern) else { return Vec::new() };
     let mut keys = Vec::new();
     for (key, path) in KEYS {
-        let fields: Vec<Field> = pattern.alternatives.iter().map(|fields| Field::of(fields, path)).collect();
+        let fields: Vec<FieldLiterals> =
+            pattern.alternatives.iter().map(|fields| FieldLiterals::of(fields, path)).collect();
         let literals: BTreeSet<String> = fields.iter().flat_map(|field| field.literals.iter().cloned()).collect();
         if literals.is_empty() {
             continue;
         }
-        let given = Given::Texts(literals.into_iter().collect());
+        let given = ConditionKeyValue::Texts(literals.into_iter().collect());
         if fields.iter().any(|field| field.open) {
             keys.push((key, given.clone()));
         }
@@ -45,13 +46,13 @@ pub(super) fn keys(pattern: &str) -> Vec<(&'static str, Given)> {
 }
 
 /// The values that one `$or` alternative accepts for a field.
-struct Field {
+struct FieldLiterals {
     literals: Vec<String>,
     /// Whether the field also matches values other than the literals.
     open: bool,
 }
 
-impl Field {
+impl FieldLiterals {
     fn of(fields: &Conjunction, path: &[&str]) -> Self {
         let is_at = |at: &[bascule_pattern::ast::Text]| {
             at.len() == path.len() && at.iter().zip(path).all(|(key, name)| **key == *name.as_bytes())
@@ -80,7 +81,7 @@ mod tests {
 
     #[track_caller]
     fn check(pattern: &str, expected: &[(&str, &[&str])]) {
-        let texts = |texts: &[&str]| Given::Texts(texts.iter().map(|text| (*text).to_owned()).collect());
+        let texts = |texts: &[&str]| ConditionKeyValue::Texts(texts.iter().map(|text| (*text).to_owned()).collect());
         let expected: Vec<_> = expected.iter().map(|(key, literals)| (*key, texts(literals))).collect();
         assert_eq!(keys(pattern), expected, "{pattern}");
     }

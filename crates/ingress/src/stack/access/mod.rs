@@ -8,7 +8,6 @@
 //! Invalid requests are authorized too, so that unauthorized callers learn nothing from validation errors. All
 //! spellings of a resource map to one ARN, so that a denial cannot be bypassed.
 
-mod asking;
 mod connections;
 mod events;
 mod iam;
@@ -16,6 +15,7 @@ mod literals;
 mod operators;
 mod organizations;
 mod queues;
+mod request_scope;
 pub(crate) mod resources;
 mod rules;
 mod sessions;
@@ -29,41 +29,41 @@ use bascule_model::limits::TAGS_LIMIT_COUNT;
 
 use crate::operation::Operation;
 
-pub use asking::{Asking, Named, Standing};
-pub use queues::Settles;
-pub(in crate::stack) use rules::passing;
+pub use queues::StreamPermissions;
+pub use request_scope::{NamedResource, RequestScope, ResourceLookup};
+pub(in crate::stack) use rules::pass_role_access;
 
 /// A request that declares the permissions it needs. The middleware stack accepts no other requests.
-pub trait Asks {
+pub trait RequiresPermissions {
     /// The request's operation.
     const OPERATION: Operation;
 
     /// Returns the request's main resource.
-    fn resource(&self, asking: &Asking) -> Named;
+    fn resource(&self, request_scope: &RequestScope) -> NamedResource;
 
     /// Returns all permissions that the request needs.
-    fn accesses(&self, asking: &Asking) -> Accesses {
-        Accesses::one(Access::of(Self::OPERATION, self.resource(asking)))
+    fn accesses(&self, request_scope: &RequestScope) -> Accesses {
+        Accesses::one(Access::of(Self::OPERATION, self.resource(request_scope)))
     }
 }
 
-/// Implements `Asks` for requests that need one action on one resource and supply no condition keys.
-macro_rules! asks {
+/// Implements `RequiresPermissions` for requests that need one action on one resource and supply no condition keys.
+macro_rules! requires_permission {
     ($($message:ident $operation:ident |$request:ident, $asking:ident| $resource:expr;)+) => {
-        $(impl $crate::stack::access::Asks for $message {
+        $(impl $crate::stack::access::RequiresPermissions for $message {
             const OPERATION: $crate::operation::Operation = $crate::operation::Operation::$operation;
 
             fn resource(
                 &self,
-                $asking: &$crate::stack::access::Asking,
-            ) -> $crate::stack::access::Named {
+                $asking: &$crate::stack::access::RequestScope,
+            ) -> $crate::stack::access::NamedResource {
                 let $request = self;
                 $resource
             }
         })+
     };
 }
-pub(in crate::stack::access) use asks;
+pub(in crate::stack::access) use requires_permission;
 
 /// The permissions that one request needs.
 #[derive(Debug, Clone)]
@@ -71,23 +71,23 @@ pub struct Accesses {
     /// Always present, so that an empty list can never allow a request.
     pub(in crate::stack) first: Access,
     pub(in crate::stack) more: Vec<Access>,
-    pub(in crate::stack) judged: Judged,
+    pub(in crate::stack) denial_scope: DenialScope,
 }
 
 /// The effect of a denied permission.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Judged {
+pub enum DenialScope {
     /// The whole request is denied.
-    Together,
+    WholeRequest,
     /// Only the entry at the same position is denied.
-    EachByItself,
+    PerEntry,
     /// None: every authenticated caller is allowed, regardless of policies.
     Nothing,
 }
 
 impl Accesses {
     fn one(first: Access) -> Self {
-        Self { first, more: Vec::new(), judged: Judged::Together }
+        Self { first, more: Vec::new(), denial_scope: DenialScope::WholeRequest }
     }
 
     fn and(mut self, more: impl IntoIterator<Item = Access>) -> Self {
@@ -95,14 +95,14 @@ impl Accesses {
         self
     }
 
-    const fn each_by_itself(mut self) -> Self {
-        self.judged = Judged::EachByItself;
+    const fn per_entry(mut self) -> Self {
+        self.denial_scope = DenialScope::PerEntry;
         self
     }
 
     /// For an operation that no policy can allow or deny.
     const fn free(mut self) -> Self {
-        self.judged = Judged::Nothing;
+        self.denial_scope = DenialScope::Nothing;
         self
     }
 
@@ -117,16 +117,16 @@ impl Accesses {
 pub struct Access {
     /// For example `events:PutRule`.
     pub(in crate::stack) action: &'static str,
-    pub(in crate::stack) resource: Named,
+    pub(in crate::stack) resource: NamedResource,
     /// Tags that the request would set.
     pub(in crate::stack) tags: Vec<(String, String)>,
     /// Other condition keys. A key listed twice cannot be evaluated, which never grants more access.
-    pub(in crate::stack) keys: Vec<(&'static str, Given)>,
+    pub(in crate::stack) keys: Vec<(&'static str, ConditionKeyValue)>,
 }
 
 /// The value of a condition key.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Given {
+pub enum ConditionKeyValue {
     /// A single string.
     Text(String),
     /// A list of strings. An empty list counts as a missing key.
@@ -135,7 +135,7 @@ pub enum Given {
     Bool(bool),
 }
 
-impl Given {
+impl ConditionKeyValue {
     /// Returns the strings of a list value, or an empty slice for other values.
     pub(in crate::stack) fn texts(&self) -> &[String] {
         match self {
@@ -146,33 +146,33 @@ impl Given {
 }
 
 impl Access {
-    fn of(operation: Operation, resource: Named) -> Self {
+    fn of(operation: Operation, resource: NamedResource) -> Self {
         Self::to(operation.action(), resource)
     }
 
-    fn to(action: &'static str, resource: Named) -> Self {
+    fn to(action: &'static str, resource: NamedResource) -> Self {
         Self { action, resource, tags: Vec::new(), keys: Vec::new() }
     }
 
-    fn with(mut self, key: &'static str, given: Given) -> Self {
+    fn with(mut self, key: &'static str, given: ConditionKeyValue) -> Self {
         self.keys.push((key, given));
         self
     }
 
     fn with_text(self, key: &'static str, text: &str) -> Self {
-        self.with(key, Given::Text(text.to_owned()))
+        self.with(key, ConditionKeyValue::Text(text.to_owned()))
     }
 
     /// Returns the tagging permission needed to create a resource with tags.
-    fn tagging(action: &'static str, resource: &Named, tags: &BTreeMap<String, String>) -> Option<Self> {
+    fn tagging(action: &'static str, resource: &NamedResource, tags: &BTreeMap<String, String>) -> Option<Self> {
         (!tags.is_empty()).then(|| Self::to(action, resource.clone()).with_tags(tags))
     }
 
     /// Returns the `sqs:SendMessage` permission needed to use a queue in the caller's account as a dead-letter queue. A
     /// queue in another account must instead allow the service in its own policy.
-    fn laying(arn: &str, asking: &Asking) -> Option<Self> {
-        let queue = asking.queue(arn);
-        (!arn.is_empty() && asking.is_own(&queue)).then(|| Self::to("sqs:SendMessage", queue))
+    fn send_to_queue(arn: &str, request_scope: &RequestScope) -> Option<Self> {
+        let queue = request_scope.queue(arn);
+        (!arn.is_empty() && request_scope.is_own(&queue)).then(|| Self::to("sqs:SendMessage", queue))
     }
 
     /// Adds the request's tags. The list is truncated just above the tag limit, since validation rejects it anyway.

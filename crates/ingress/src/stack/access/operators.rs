@@ -7,9 +7,9 @@ use bascule_api::admin::v1::{
     ResumeNodeRequest, ResumeUpgradeRequest, RevokeCertificateRequest, UpdateQuotasRequest,
 };
 
-use crate::stack::access::asks;
+use crate::stack::access::requires_permission;
 
-asks! {
+requires_permission! {
     ListDeadLettersRequest ListDeadLetters |request, asking| asking.bus(&request.event_bus_name);
     DescribeDeliveryRequest DescribeDelivery |request, asking| asking.rule(&request.event_bus_name, &request.rule);
     DescribeQuotasRequest DescribeQuotas |_request, asking| asking.everything();

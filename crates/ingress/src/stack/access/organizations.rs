@@ -10,12 +10,12 @@ use bascule_api::iam::v1::{
 use bascule_model::policy::{PolicyArn, PolicyKind};
 
 use crate::operation::Operation;
-use crate::stack::access::{Access, Accesses, Asking, Asks, Named, asks};
+use crate::stack::access::{Access, Accesses, NamedResource, RequestScope, RequiresPermissions, requires_permission};
 
 /// AWS's condition key for the type of a control policy.
 const TYPE: &str = "organizations:PolicyType";
 
-asks! {
+requires_permission! {
     // Any member account can be allowed to describe the organization.
     DescribeOrganizationRequest DescribeOrganization |_request, asking| asking.everything();
     CreateOrganizationalUnitRequest CreateOrganizationalUnit |request, asking| asking.node(&request.parent_id);
@@ -35,90 +35,95 @@ asks! {
     DeleteControlPolicyRequest DeleteControlPolicy |request, asking| asking.policy(&request.policy_arn);
 }
 
-impl Asks for CreateAccountRequest {
+impl RequiresPermissions for CreateAccountRequest {
     const OPERATION: Operation = Operation::CreateAccount;
 
-    fn resource(&self, asking: &Asking) -> Named {
-        asking.node(&self.account_id)
+    fn resource(&self, request_scope: &RequestScope) -> NamedResource {
+        request_scope.node(&self.account_id)
     }
 
     /// Creating an account under a given parent also needs permission to move an account there.
-    fn accesses(&self, asking: &Asking) -> Accesses {
-        let below =
-            (!self.parent_id.is_empty()).then(|| Access::of(Operation::MoveAccount, asking.node(&self.parent_id)));
-        Accesses::one(Access::of(Self::OPERATION, self.resource(asking))).and(below)
+    fn accesses(&self, request_scope: &RequestScope) -> Accesses {
+        let below = (!self.parent_id.is_empty())
+            .then(|| Access::of(Operation::MoveAccount, request_scope.node(&self.parent_id)));
+        Accesses::one(Access::of(Self::OPERATION, self.resource(request_scope))).and(below)
     }
 }
 
-impl Asks for MoveAccountRequest {
+impl RequiresPermissions for MoveAccountRequest {
     const OPERATION: Operation = Operation::MoveAccount;
 
-    fn resource(&self, asking: &Asking) -> Named {
-        asking.node(&self.account_id)
+    fn resource(&self, request_scope: &RequestScope) -> NamedResource {
+        request_scope.node(&self.account_id)
     }
 
-    fn accesses(&self, asking: &Asking) -> Accesses {
-        let to = Access::of(Self::OPERATION, asking.node(&self.parent_id));
-        Accesses::one(Access::of(Self::OPERATION, self.resource(asking))).and([to])
+    fn accesses(&self, request_scope: &RequestScope) -> Accesses {
+        let to = Access::of(Self::OPERATION, request_scope.node(&self.parent_id));
+        Accesses::one(Access::of(Self::OPERATION, self.resource(request_scope))).and([to])
     }
 }
 
-impl Asks for CreateControlPolicyRequest {
+impl RequiresPermissions for CreateControlPolicyRequest {
     const OPERATION: Operation = Operation::CreateControlPolicy;
 
-    fn resource(&self, asking: &Asking) -> Named {
-        asking.cluster()
+    fn resource(&self, request_scope: &RequestScope) -> NamedResource {
+        request_scope.cluster()
     }
 
-    fn accesses(&self, asking: &Asking) -> Accesses {
-        Accesses::one(typed(Access::of(Self::OPERATION, self.resource(asking)), word(self.r#type())))
+    fn accesses(&self, request_scope: &RequestScope) -> Accesses {
+        Accesses::one(typed(Access::of(Self::OPERATION, self.resource(request_scope)), type_name(self.r#type())))
     }
 }
 
-impl Asks for ListControlPoliciesRequest {
+impl RequiresPermissions for ListControlPoliciesRequest {
     const OPERATION: Operation = Operation::ListControlPolicies;
 
-    fn resource(&self, asking: &Asking) -> Named {
-        asking.cluster()
+    fn resource(&self, request_scope: &RequestScope) -> NamedResource {
+        request_scope.cluster()
     }
 
-    fn accesses(&self, asking: &Asking) -> Accesses {
-        Accesses::one(typed(Access::of(Self::OPERATION, self.resource(asking)), word(self.r#type())))
+    fn accesses(&self, request_scope: &RequestScope) -> Accesses {
+        Accesses::one(typed(Access::of(Self::OPERATION, self.resource(request_scope)), type_name(self.r#type())))
     }
 }
 
-impl Asks for AttachControlPolicyRequest {
+impl RequiresPermissions for AttachControlPolicyRequest {
     const OPERATION: Operation = Operation::AttachControlPolicy;
 
-    fn resource(&self, asking: &Asking) -> Named {
-        asking.node(&self.target_id)
+    fn resource(&self, request_scope: &RequestScope) -> NamedResource {
+        request_scope.node(&self.target_id)
     }
 
-    fn accesses(&self, asking: &Asking) -> Accesses {
-        held(Self::OPERATION, self.resource(asking), &self.policy_arn, asking)
+    fn accesses(&self, request_scope: &RequestScope) -> Accesses {
+        attachment_accesses(Self::OPERATION, self.resource(request_scope), &self.policy_arn, request_scope)
     }
 }
 
-impl Asks for DetachControlPolicyRequest {
+impl RequiresPermissions for DetachControlPolicyRequest {
     const OPERATION: Operation = Operation::DetachControlPolicy;
 
-    fn resource(&self, asking: &Asking) -> Named {
-        asking.node(&self.target_id)
+    fn resource(&self, request_scope: &RequestScope) -> NamedResource {
+        request_scope.node(&self.target_id)
     }
 
-    fn accesses(&self, asking: &Asking) -> Accesses {
-        held(Self::OPERATION, self.resource(asking), &self.policy_arn, asking)
+    fn accesses(&self, request_scope: &RequestScope) -> Accesses {
+        attachment_accesses(Self::OPERATION, self.resource(request_scope), &self.policy_arn, request_scope)
     }
 }
 
-fn held(operation: Operation, target: Named, policy: &str, asking: &Asking) -> Accesses {
+fn attachment_accesses(
+    operation: Operation,
+    target: NamedResource,
+    policy: &str,
+    request_scope: &RequestScope,
+) -> Accesses {
     let kind = PolicyArn::parse("PolicyArn", policy).ok().and_then(|arn| match arn.kind() {
         PolicyKind::Identity => None,
-        PolicyKind::ServiceControl => word(ControlPolicyType::ServiceControlPolicy),
-        PolicyKind::ResourceControl => word(ControlPolicyType::ResourceControlPolicy),
+        PolicyKind::ServiceControl => type_name(ControlPolicyType::ServiceControlPolicy),
+        PolicyKind::ResourceControl => type_name(ControlPolicyType::ResourceControlPolicy),
     });
     let on = |named| typed(Access::of(operation, named), kind);
-    Accesses::one(on(target)).and([on(asking.policy(policy))])
+    Accesses::one(on(target)).and([on(request_scope.policy(policy))])
 }
 
 fn typed(access: Access, kind: Option<&str>) -> Access {
@@ -128,7 +133,7 @@ fn typed(access: Access, kind: Option<&str>) -> Access {
     }
 }
 
-const fn word(kind: ControlPolicyType) -> Option<&'static str> {
+const fn type_name(kind: ControlPolicyType) -> Option<&'static str> {
     match kind {
         ControlPolicyType::Unspecified => None,
         ControlPolicyType::ServiceControlPolicy => Some("SERVICE_CONTROL_POLICY"),

@@ -8,9 +8,9 @@ use bascule_api::v1::{
 };
 
 use crate::operation::Operation;
-use crate::stack::access::{Access, Accesses, Asking, Asks, Named, asks};
+use crate::stack::access::{Access, Accesses, NamedResource, RequestScope, RequiresPermissions, requires_permission};
 
-asks! {
+requires_permission! {
     UpdateQueueRequest UpdateQueue |request, asking| asking.queue(&request.queue_name);
     DeleteQueueRequest DeleteQueue |request, asking| asking.queue(&request.queue_name);
     PurgeQueueRequest PurgeQueue |request, asking| asking.queue(&request.queue_name);
@@ -28,28 +28,29 @@ asks! {
     };
 }
 
-impl Asks for CreateQueueRequest {
+impl RequiresPermissions for CreateQueueRequest {
     const OPERATION: Operation = Operation::CreateQueue;
 
-    fn resource(&self, asking: &Asking) -> Named {
-        asking.queue_named(&self.name)
+    fn resource(&self, request_scope: &RequestScope) -> NamedResource {
+        request_scope.queue_named(&self.name)
     }
 
     /// A redrive policy also needs permission to send to the dead-letter queue.
-    fn accesses(&self, asking: &Asking) -> Accesses {
+    fn accesses(&self, request_scope: &RequestScope) -> Accesses {
         let redrive = self.redrive_policy.as_ref().map_or("", |policy| &policy.dead_letter_target_arn);
-        Accesses::one(Access::of(Self::OPERATION, self.resource(asking))).and(Access::laying(redrive, asking))
+        Accesses::one(Access::of(Self::OPERATION, self.resource(request_scope)))
+            .and(Access::send_to_queue(redrive, request_scope))
     }
 }
 
 /// A request on an open stream, which names an action but no resource.
-pub trait Settles: Asks {
+pub trait StreamPermissions: RequiresPermissions {
     /// Returns the permission needed on the resource that the stream was opened for.
-    fn later(&self, opened_on: &Named) -> Access;
+    fn later(&self, opened_on: &NamedResource) -> Access;
 }
 
-impl Settles for SubscribeRequest {
-    fn later(&self, opened_on: &Named) -> Access {
+impl StreamPermissions for SubscribeRequest {
+    fn later(&self, opened_on: &NamedResource) -> Access {
         let operation = match &self.action {
             Some(Action::Ack(_)) => Operation::DeleteMessage,
             Some(Action::Nack(_) | Action::Extend(_)) => Operation::ChangeMessageVisibility,

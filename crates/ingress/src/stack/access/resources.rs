@@ -4,23 +4,26 @@
 use bascule_api::fields::Fields;
 use bascule_api::json::ContractMessage;
 
-use crate::family::resources::Description;
+use crate::handlers::resources::ResourceDefinition;
 use crate::operation::Operation;
-use crate::stack::access::{Access, Accesses, Asking, Named};
+use crate::stack::access::{Access, Accesses, NamedResource, RequestScope};
 
 /// Returns the request's resource, or `*` for a listing.
-pub(crate) fn resource<K: Description, Q: ContractMessage>(request: &Q, asking: &Asking) -> Named {
-    named::<K>(&Fields::of(request), asking)
+pub(crate) fn resource<K: ResourceDefinition, Q: ContractMessage>(
+    request: &Q,
+    request_scope: &RequestScope,
+) -> NamedResource {
+    named::<K>(&Fields::of(request), request_scope)
 }
 
 /// Returns all permissions that a request needs.
-pub(crate) fn accesses<K: Description, Q: ContractMessage>(
+pub(crate) fn accesses<K: ResourceDefinition, Q: ContractMessage>(
     request: &Q,
     operation: Operation,
-    asking: &Asking,
+    request_scope: &RequestScope,
 ) -> Accesses {
     let fields = Fields::of(request);
-    let (on, tags) = (named::<K>(&fields, asking), fields.texts("tags").into_iter().collect());
+    let (on, tags) = (named::<K>(&fields, request_scope), fields.texts("tags").into_iter().collect());
     let tagging = Access::tagging("events:TagResource", &on, &tags);
     let all = Accesses::one(Access::of(operation, on).with_tags(&tags)).and(tagging);
     if !fields.has("name") {
@@ -29,10 +32,10 @@ pub(crate) fn accesses<K: Description, Q: ContractMessage>(
     let given = K::REFERENCES.iter().filter(|field| fields.is_given(field));
     all.and(given.map(|field| {
         let kind = field.trim_end_matches("_arn").replace('_', "-");
-        Access::of(operation, asking.resource_given(&kind, &fields.text(field)))
+        Access::of(operation, request_scope.resource_by_arn(&kind, &fields.text(field)))
     }))
 }
 
-fn named<K: Description>(fields: &Fields, asking: &Asking) -> Named {
-    if fields.has("name") { asking.resource(K::KIND, &fields.text("name")) } else { asking.everything() }
+fn named<K: ResourceDefinition>(fields: &Fields, request_scope: &RequestScope) -> NamedResource {
+    if fields.has("name") { request_scope.resource(K::KIND, &fields.text("name")) } else { request_scope.everything() }
 }

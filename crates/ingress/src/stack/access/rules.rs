@@ -9,17 +9,20 @@ use bascule_api::v1::{
 };
 use bascule_model::arn::Arn;
 use bascule_model::limits::TARGETS_CALL_LIMIT_ENTRIES;
-use bascule_routing::rights::CREATOR;
-use bascule_routing::rights::invoking::PUT_EVENTS;
+use bascule_routing::authorizer::CREATOR;
+use bascule_routing::authorizer::target_authz::PUT_EVENTS;
 use bascule_targets::kinds;
 
 use crate::operation::Operation;
-use crate::stack::access::{Access, Accesses, Asking, Asks, Given, Named, asks, literals};
+use crate::stack::access::{
+    Access, Accesses, ConditionKeyValue, NamedResource, RequestScope, RequiresPermissions, literals,
+    requires_permission,
+};
 
 /// The service principal that assumes the roles of rules and targets.
 const PASSED_TO: &str = "events.amazonaws.com";
 
-asks! {
+requires_permission! {
     DescribeRuleRequest DescribeRule |request, asking| asking.rule(&request.event_bus_name, &request.name);
     EnableRuleRequest EnableRule |request, asking| asking.rule(&request.event_bus_name, &request.name);
     DisableRuleRequest DisableRule |request, asking| asking.rule(&request.event_bus_name, &request.name);
@@ -31,73 +34,85 @@ asks! {
     ListRuleNamesByTargetRequest ListRuleNamesByTarget |request, asking| asking.rules(&request.event_bus_name);
 }
 
-impl Asks for PutRuleRequest {
+impl RequiresPermissions for PutRuleRequest {
     const OPERATION: Operation = Operation::PutRule;
 
-    fn resource(&self, asking: &Asking) -> Named {
-        asking.rule(&self.event_bus_name, &self.name)
+    fn resource(&self, request_scope: &RequestScope) -> NamedResource {
+        request_scope.rule(&self.event_bus_name, &self.name)
     }
 
-    fn accesses(&self, asking: &Asking) -> Accesses {
-        let rule = self.resource(asking);
+    fn accesses(&self, request_scope: &RequestScope) -> Accesses {
+        let rule = self.resource(request_scope);
         let mut put = Access::of(Self::OPERATION, rule.clone()).with_tags(&self.tags);
         put.keys = literals::keys(&self.event_pattern);
         // For an existing rule, the stored creator is used instead.
         let tagging = Access::tagging("events:TagResource", &rule, &self.tags);
-        let tagging = tagging.map(|access| access.with_text(CREATOR, &asking.account().to_string()));
-        Accesses::one(put).and(passed([self.role_arn.as_str()], &rule, asking)).and(tagging)
+        let tagging = tagging.map(|access| access.with_text(CREATOR, &request_scope.account().to_string()));
+        Accesses::one(put).and(pass_role_accesses([self.role_arn.as_str()], &rule, request_scope)).and(tagging)
     }
 }
 
-impl Asks for PutTargetsRequest {
+impl RequiresPermissions for PutTargetsRequest {
     const OPERATION: Operation = Operation::PutTargets;
 
-    fn resource(&self, asking: &Asking) -> Named {
-        asking.rule(&self.event_bus_name, &self.rule)
+    fn resource(&self, request_scope: &RequestScope) -> NamedResource {
+        request_scope.rule(&self.event_bus_name, &self.rule)
     }
 
-    fn accesses(&self, asking: &Asking) -> Accesses {
-        let rule = self.resource(asking);
+    fn accesses(&self, request_scope: &RequestScope) -> Accesses {
+        let rule = self.resource(request_scope);
         // A larger request is rejected entirely, so further targets need no authorization.
         let asked = || self.targets.iter().take(TARGETS_CALL_LIMIT_ENTRIES);
-        let targets = asked().map(|target| Asking::target(&target.arn)).collect();
-        let put = Access::of(Self::OPERATION, rule.clone()).with("events:TargetArn", Given::Texts(targets));
+        let targets = asked().map(|target| RequestScope::target(&target.arn)).collect();
+        let put = Access::of(Self::OPERATION, rule.clone()).with("events:TargetArn", ConditionKeyValue::Texts(targets));
         let roles = asked().map(|target| target.role_arn.as_str());
         // The request does not include the rule's role, so a target without its own role is treated as having none.
         let alone = asked().filter(|target| target.role_arn.is_empty()).map(|target| target.arn.as_str());
         // Dead letters are always sent as the service, never with a role.
         let letters = asked().filter_map(|target| target.dead_letter_config.as_ref()).map(|config| config.arn.as_str());
-        let lent = lent(alone.chain(letters), &rule, asking);
-        Accesses::one(put).and(passed(roles, &rule, asking)).and(lent)
+        let lent = invoke_accesses(alone.chain(letters), &rule, request_scope);
+        Accesses::one(put).and(pass_role_accesses(roles, &rule, request_scope)).and(lent)
     }
 }
 
 /// Returns the permissions to invoke targets in the rule's own account. The events service needs no grant for those, so
 /// the caller must have one. Targets in other accounts must allow the service in their own policy; invalid targets fail
 /// validation.
-fn lent<'t>(targets: impl IntoIterator<Item = &'t str>, rule: &Named, asking: &Asking) -> Vec<Access> {
+fn invoke_accesses<'t>(
+    targets: impl IntoIterator<Item = &'t str>,
+    rule: &NamedResource,
+    request_scope: &RequestScope,
+) -> Vec<Access> {
     let targets: BTreeSet<&str> = targets.into_iter().collect();
     let lend = targets.into_iter().filter_map(|text| {
         let arn = Arn::parse("Arn", text).ok().filter(|arn| arn.account() == Some(rule.owner))?;
         let action = kinds::checked(&arn).ok()?.action();
-        let access = Access::to(action, asking.given(text));
-        Some(if action == PUT_EVENTS { access.with("events:eventBusInvocation", Given::Bool(true)) } else { access })
+        let access = Access::to(action, request_scope.by_arn(text));
+        Some(if action == PUT_EVENTS {
+            access.with("events:eventBusInvocation", ConditionKeyValue::Bool(true))
+        } else {
+            access
+        })
     });
     lend.collect()
 }
 
 /// Returns the permission to pass the rule's role, needed to add a target that has no role of its own.
-pub fn passing(role: &str, rule: &Arn, asking: &Asking) -> Access {
-    Access::to("iam:PassRole", asking.role_given(role))
+pub fn pass_role_access(role: &str, rule: &Arn, request_scope: &RequestScope) -> Access {
+    Access::to("iam:PassRole", request_scope.role_by_arn(role))
         .with_text("iam:PassedToService", PASSED_TO)
         .with_text("iam:AssociatedResourceArn", &rule.to_string())
 }
 
 /// `iam:PassRole` on each role, for the service and the rule that it is passed to.
-fn passed<'r>(roles: impl IntoIterator<Item = &'r str>, rule: &Named, asking: &Asking) -> Vec<Access> {
+fn pass_role_accesses<'r>(
+    roles: impl IntoIterator<Item = &'r str>,
+    rule: &NamedResource,
+    request_scope: &RequestScope,
+) -> Vec<Access> {
     let roles: BTreeSet<&str> = roles.into_iter().filter(|role| !role.is_empty()).collect();
     let pass = roles.into_iter().map(|role| {
-        Access::to("iam:PassRole", asking.role_given(role))
+        Access::to("iam:PassRole", request_scope.role_by_arn(role))
             .with_text("iam:PassedToService", PASSED_TO)
             .with_text("iam:AssociatedResourceArn", &rule.arn)
     });

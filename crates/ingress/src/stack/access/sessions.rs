@@ -4,45 +4,45 @@ use bascule_api::iam::v1::{AssumeRoleRequest, GetCallerIdentityRequest, Simulate
 
 use crate::limits::SIMULATION_LIMIT_RESOURCES;
 use crate::operation::Operation;
-use crate::stack::access::{Access, Accesses, Asking, Asks, Named, asks};
+use crate::stack::access::{Access, Accesses, NamedResource, RequestScope, RequiresPermissions, requires_permission};
 
-asks! {
+requires_permission! {
     SimulatePrincipalPolicyRequest SimulatePrincipalPolicy |request, asking| {
-        let principal = asking.given(&request.policy_source_arn);
+        let principal = asking.by_arn(&request.policy_source_arn);
         let resources = &request.resource_arns;
         // A resource owner may simulate another account's principal, but sees only the owner's side of the decision.
         let about_own = (1..=SIMULATION_LIMIT_RESOURCES).contains(&resources.len())
             && resources.iter().all(|arn| asking.is_own(&asking.simulated(arn)));
-        if about_own { asking.seen_from_here(principal) } else { principal }
+        if about_own { asking.as_own(principal) } else { principal }
     };
 }
 
 /// Needs no permission and cannot be denied, as in AWS (`API_GetCallerIdentity`): callers must always be able to find
 /// out who they are.
-impl Asks for GetCallerIdentityRequest {
+impl RequiresPermissions for GetCallerIdentityRequest {
     const OPERATION: Operation = Operation::GetCallerIdentity;
 
-    fn resource(&self, asking: &Asking) -> Named {
-        asking.everything()
+    fn resource(&self, request_scope: &RequestScope) -> NamedResource {
+        request_scope.everything()
     }
 
-    fn accesses(&self, asking: &Asking) -> Accesses {
-        Accesses::one(Access::of(Self::OPERATION, self.resource(asking))).free()
+    fn accesses(&self, request_scope: &RequestScope) -> Accesses {
+        Accesses::one(Access::of(Self::OPERATION, self.resource(request_scope))).free()
     }
 }
 
-impl Asks for AssumeRoleRequest {
+impl RequiresPermissions for AssumeRoleRequest {
     const OPERATION: Operation = Operation::AssumeRole;
 
-    fn resource(&self, asking: &Asking) -> Named {
-        asking.role_given(&self.role_arn)
+    fn resource(&self, request_scope: &RequestScope) -> NamedResource {
+        request_scope.role_by_arn(&self.role_arn)
     }
 
     /// The role must also allow setting a source identity and session tags, if the request has them.
-    fn accesses(&self, asking: &Asking) -> Accesses {
-        let role = self.resource(asking);
+    fn accesses(&self, request_scope: &RequestScope) -> Accesses {
+        let role = self.resource(request_scope);
         // Check an inherited source identity too, so that chaining cannot carry it into a role that does not allow it.
-        let source_identity = asking.source_identity(&self.source_identity).to_owned();
+        let source_identity = request_scope.source_identity(&self.source_identity).to_owned();
         let keyed = |action: &'static str| {
             let mut access = Access::to(action, role.clone()).with_tags(&self.tags);
             let keys = [

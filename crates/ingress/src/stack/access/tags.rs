@@ -4,33 +4,33 @@ use bascule_api::v1::{ListTagsForResourceRequest, TagResourceRequest, UntagResou
 use bascule_model::limits::TAGS_LIMIT_COUNT;
 
 use crate::operation::Operation;
-use crate::stack::access::{Access, Accesses, Asking, Asks, Named, asks};
+use crate::stack::access::{Access, Accesses, NamedResource, RequestScope, RequiresPermissions, requires_permission};
 
-asks! {
-    ListTagsForResourceRequest ListTagsForResource |request, asking| asking.given(&request.resource_arn);
+requires_permission! {
+    ListTagsForResourceRequest ListTagsForResource |request, asking| asking.by_arn(&request.resource_arn);
 }
 
-impl Asks for TagResourceRequest {
+impl RequiresPermissions for TagResourceRequest {
     const OPERATION: Operation = Operation::TagResource;
 
-    fn resource(&self, asking: &Asking) -> Named {
-        asking.given(&self.resource_arn)
+    fn resource(&self, request_scope: &RequestScope) -> NamedResource {
+        request_scope.by_arn(&self.resource_arn)
     }
 
-    fn accesses(&self, asking: &Asking) -> Accesses {
-        Accesses::one(Access::of(Self::OPERATION, self.resource(asking)).with_tags(&self.tags))
+    fn accesses(&self, request_scope: &RequestScope) -> Accesses {
+        Accesses::one(Access::of(Self::OPERATION, self.resource(request_scope)).with_tags(&self.tags))
     }
 }
 
-impl Asks for UntagResourceRequest {
+impl RequiresPermissions for UntagResourceRequest {
     const OPERATION: Operation = Operation::UntagResource;
 
-    fn resource(&self, asking: &Asking) -> Named {
-        asking.given(&self.resource_arn)
+    fn resource(&self, request_scope: &RequestScope) -> NamedResource {
+        request_scope.by_arn(&self.resource_arn)
     }
 
-    fn accesses(&self, asking: &Asking) -> Accesses {
-        let mut access = Access::of(Self::OPERATION, self.resource(asking));
+    fn accesses(&self, request_scope: &RequestScope) -> Accesses {
+        let mut access = Access::of(Self::OPERATION, self.resource(request_scope));
         // Tags with empty values supply `aws:TagKeys`.
         let keys = self.tag_keys.iter().take(TAGS_LIMIT_COUNT + 1);
         access.tags = keys.map(|key| (key.clone(), String::new())).collect();

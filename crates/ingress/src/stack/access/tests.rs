@@ -17,8 +17,8 @@ use bascule_model::name::AccountId;
 use bascule_model::time::Millis;
 use bascule_model::uid::{ControlIndex, Uid};
 use bascule_policy::lint::findings;
-use bascule_policy::{Kind, Policy};
-use bascule_routing::rights::Refused;
+use bascule_policy::{DocumentKind, Policy};
+use bascule_routing::authorizer::AuthzDenial;
 use bascule_routing::view::View;
 use bascule_statemachine::codec::control;
 use bascule_statemachine::codec::control::rows::{Grants as HeldRow, InlinePolicy, RoleRow, UserRow};
@@ -26,10 +26,10 @@ use bascule_statemachine::control::state::State;
 use serde_json::{Value, json};
 
 use crate::operation::Operation;
-use crate::stack::access::{Access, Accesses, Asking, Judged};
-use crate::stack::authority::Sitting;
-use crate::stack::known::Principal;
-use crate::stack::permitted;
+use crate::stack::access::{Access, Accesses, DenialScope, RequestScope};
+use crate::stack::authenticated::AuthenticatedPrincipal;
+use crate::stack::authorization::AuthzSnapshot;
+use crate::stack::authorized;
 
 use rows::{Row, full, rows};
 
@@ -39,8 +39,8 @@ fn scope() -> Scope {
     Scope::new("aws", "us-east-1", AccountId::parse("111122223333").unwrap()).unwrap()
 }
 
-fn asking() -> Asking {
-    Asking::new(scope(), scope().account()).of_cluster(Some(ClusterId([7; 16])))
+fn asking() -> RequestScope {
+    RequestScope::new(scope(), scope().account()).of_cluster(Some(ClusterId([7; 16])))
 }
 
 /// Builds a statement. Wildcards in `resource` are escaped, unless it is exactly `*`.
@@ -74,7 +74,7 @@ impl Facts {
 }
 
 impl Grants {
-    fn judge(&self, caller: &str, access: &Access, facts: Facts) -> Result<(), Refused> {
+    fn judge(&self, caller: &str, access: &Access, facts: Facts) -> Result<(), AuthzDenial> {
         let Facts { mut state, now, from } = facts;
         let inline = self.document.iter();
         let inline = inline.map(|text| InlinePolicy { name: "orders".to_owned(), document: text.clone() }).collect();
@@ -103,9 +103,9 @@ impl Grants {
         let view = Arc::new(View::of(ControlIndex(1), state));
         let Ok(identity) = Identity::parse(caller) else {
             let why = "no identity".to_owned();
-            return Err(Refused { told: why.clone(), why });
+            return Err(AuthzDenial { public_reason: why.clone(), why });
         };
-        Sitting::of(view, &Principal::of(identity), from, now, &scope()).judge(access)
+        AuthzSnapshot::of(view, &AuthenticatedPrincipal::of(identity), from, now, &scope()).authorize(access)
     }
 }
 
@@ -114,13 +114,13 @@ fn grants(statements: &[Value]) -> Grants {
         return Grants { document: None };
     }
     let text = json!({"Version": "2012-10-17", "Statement": statements}).to_string();
-    Policy::parse(Kind::Identity, "orders", &text).unwrap_or_else(|why| panic!("{text}: {why}"));
+    Policy::parse(DocumentKind::Identity, "orders", &text).unwrap_or_else(|why| panic!("{text}: {why}"));
     Grants { document: Some(text) }
 }
 
 /// Whether the operation needs no permission.
 fn is_free(row: &Row) -> bool {
-    row.accesses.judged == Judged::Nothing
+    row.accesses.denial_scope == DenialScope::Nothing
 }
 
 #[test]
@@ -136,7 +136,7 @@ fn ask(grants: &Grants, accesses: &Accesses) -> Result<(), Refusal> {
 
 fn ask_one(grants: &Grants, access: &Access) -> Result<(), Refusal> {
     let outcome = grants.judge(CALLER, access, Facts::at(Millis(1_795_426_200_000)));
-    outcome.map_err(|refused| permitted::refusal(CALLER, "Operation", access, &refused.told))
+    outcome.map_err(|refused| authorized::refusal(CALLER, "Operation", access, &refused.public_reason))
 }
 
 fn allows(row: &Row) -> Vec<Value> {

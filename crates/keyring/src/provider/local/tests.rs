@@ -12,10 +12,10 @@ use super::*;
 use crate::data_keys::DataKeys;
 use crate::provider::KeyPurpose;
 use crate::secret::KeyId;
-use crate::testing::Steps;
+use crate::testing::CounterEntropy;
 
 fn steps(seed: u64) -> Arc<dyn Entropy> {
-    Arc::new(Steps::new(seed))
+    Arc::new(CounterEntropy::new(seed))
 }
 
 /// A folder with `data` and `secrets` in it.
@@ -44,39 +44,39 @@ fn context() -> KeyContext {
 fn a_created_key_file_loads() {
     let (_all, data, secrets) = folders();
     let path = secrets.join("root.key");
-    let made = Local::create(&path, &data, Secret::new([0xab; 32]), steps(1)).unwrap();
+    let made = LocalProvider::create(&path, &data, Secret::new([0xab; 32]), steps(1)).unwrap();
     assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o7777, 0o600);
     assert_eq!(fs::metadata(&path).unwrap().len(), FILE_BYTES as u64);
-    let loaded = Local::load(&path, &data, steps(2)).unwrap();
+    let loaded = LocalProvider::load(&path, &data, steps(2)).unwrap();
     assert_eq!((loaded.secret().expose(), loaded.id()), (&[0xab; 32], made.id()));
     assert!(!format!("{loaded:?}").contains("abab"));
 
-    let again = Local::create(&path, &data, Secret::new([1; 32]), steps(1));
+    let again = LocalProvider::create(&path, &data, Secret::new([1; 32]), steps(1));
     assert!(matches!(again, Err(Error::Io { source, .. }) if source.kind() == io::ErrorKind::AlreadyExists));
-    assert_eq!(Local::load(&path, &data, steps(2)).unwrap().id(), made.id());
+    assert_eq!(LocalProvider::load(&path, &data, steps(2)).unwrap().id(), made.id());
 
     let link = secrets.join("link.key");
     symlink(&path, &link).unwrap();
-    assert_eq!(Local::load(&link, &data, steps(2)).unwrap().id(), made.id());
+    assert_eq!(LocalProvider::load(&link, &data, steps(2)).unwrap().id(), made.id());
 }
 
 #[test]
 fn a_file_that_others_may_reach_is_refused() {
     let (_all, data, secrets) = folders();
     let path = secrets.join("root.key");
-    Local::create(&path, &data, Secret::new([1; 32]), steps(1)).unwrap();
+    LocalProvider::create(&path, &data, Secret::new([1; 32]), steps(1)).unwrap();
     for (mode, taken) in
         [(0o600, true), (0o400, true), (0o644, false), (0o640, false), (0o601, false), (0o700, false), (0o4600, false)]
     {
         set_mode(&path, mode);
-        match Local::load(&path, &data, steps(1)) {
+        match LocalProvider::load(&path, &data, steps(1)) {
             Ok(_) => assert!(taken, "{mode:o}"),
-            Err(Error::KeyFileOpen { mode: named, .. }) => assert!(!taken && named == mode, "{mode:o}"),
+            Err(Error::KeyFileExposed { mode: named, .. }) => assert!(!taken && named == mode, "{mode:o}"),
             Err(other) => panic!("{mode:o}: {other}"),
         }
     }
     set_mode(&path, 0o644);
-    let text = Local::load(&path, &data, steps(1)).unwrap_err().to_string();
+    let text = LocalProvider::load(&path, &data, steps(1)).unwrap_err().to_string();
     assert!(text.contains("`0644`"), "{text}");
 }
 
@@ -86,19 +86,19 @@ fn a_key_inside_the_data_folder_is_refused() {
     let deep = data.join("deep");
     fs::create_dir(&deep).unwrap();
     let outside = secrets.join("root.key");
-    Local::create(&outside, &data, Secret::new([1; 32]), steps(1)).unwrap();
+    LocalProvider::create(&outside, &data, Secret::new([1; 32]), steps(1)).unwrap();
     let inside = deep.join("root.key");
     fs::copy(&outside, &inside).unwrap();
     let link = secrets.join("link.key");
     symlink(&inside, &link).unwrap();
     let dotted = secrets.join("../data/deep/root.key");
     for path in [&inside, &link, &dotted] {
-        assert!(matches!(Local::load(path, &data, steps(1)), Err(Error::KeyInsideData { .. })), "{path:?}");
+        assert!(matches!(LocalProvider::load(path, &data, steps(1)), Err(Error::KeyInsideData { .. })), "{path:?}");
     }
     let way_in = secrets.join("way-in");
     symlink(&deep, &way_in).unwrap();
     for path in [data.join("new.key"), way_in.join("new.key"), secrets.join("../data/new.key")] {
-        let made = Local::create(&path, &data, Secret::new([1; 32]), steps(1));
+        let made = LocalProvider::create(&path, &data, Secret::new([1; 32]), steps(1));
         assert!(matches!(made, Err(Error::KeyInsideData { .. })), "{path:?}");
         assert!(!path.exists());
     }
@@ -118,19 +118,19 @@ fn only_whole_key_files_are_taken() {
             rows.push(altered);
         }
     }
-    for (place, bytes) in rows.iter().enumerate() {
-        assert!(parse(bytes).is_none(), "row {place}");
+    for (location, bytes) in rows.iter().enumerate() {
+        assert!(parse(bytes).is_none(), "row {location}");
     }
     let path = secrets.join("bad.key");
     fs::write(&path, HEAD).unwrap();
     set_mode(&path, 0o600);
-    assert!(matches!(Local::load(&path, &data, steps(1)), Err(Error::NotAKeyFile { .. })));
-    assert!(matches!(Local::load(&secrets.join("none"), &data, steps(1)), Err(Error::Io { .. })));
+    assert!(matches!(LocalProvider::load(&path, &data, steps(1)), Err(Error::NotAKeyFile { .. })));
+    assert!(matches!(LocalProvider::load(&secrets.join("none"), &data, steps(1)), Err(Error::Io { .. })));
 }
 
 #[test]
 fn a_wrapped_key_belongs_to_its_owner() {
-    let local = Local::new(Secret::new([1; 32]), steps(1));
+    let local = LocalProvider::new(Secret::new([1; 32]), steps(1));
     let here = context();
     let wrapped = local.wrap(&here, &Secret::new([9; 32])).unwrap();
     assert_ne!(wrapped, local.wrap(&here, &Secret::new([9; 32])).unwrap());
@@ -144,20 +144,20 @@ fn a_wrapped_key_belongs_to_its_owner() {
     for (what, elsewhere) in rows {
         assert!(matches!(local.unwrap(&elsewhere, &wrapped), Err(Error::WrongWrap)), "{what}");
     }
-    let other = Local::new(Secret::new([2; 32]), steps(1));
+    let other = LocalProvider::new(Secret::new([2; 32]), steps(1));
     let refused = other.unwrap(&here, &wrapped);
     assert!(matches!(refused, Err(Error::OtherProviderKey { wanted, .. }) if wanted == local.id()));
 }
 
 #[test]
 fn an_altered_wrapped_key_is_refused() {
-    let local = Local::new(Secret::new([1; 32]), steps(1));
+    let local = LocalProvider::new(Secret::new([1; 32]), steps(1));
     let wrapped = local.wrap(&context(), &Secret::new([9; 32])).unwrap();
     for bit in 0..wrapped.as_bytes().len() * 8 {
         let mut altered = wrapped.as_bytes().to_vec();
         altered[bit / 8] ^= 1 << (bit % 8);
         match (bit / 8, local.unwrap(&context(), &WrappedKey::new(altered).unwrap())) {
-            (0, Err(Error::Open(OpenError::UnknownVersion { .. }))) => {}
+            (0, Err(Error::Decrypt(DecryptError::UnknownVersion { .. }))) => {}
             (1..=ID_BYTES, Err(Error::OtherProviderKey { .. })) => {}
             (byte, Err(Error::WrongWrap)) if byte > ID_BYTES => {}
             (byte, other) => panic!("byte {byte}: {other:?}"),
@@ -167,7 +167,7 @@ fn an_altered_wrapped_key_is_refused() {
 
 #[test]
 fn the_cache_unwraps_what_control_state_holds() {
-    let local = Local::new(Secret::new([1; 32]), steps(1));
+    let local = LocalProvider::new(Secret::new([1; 32]), steps(1));
     let wrapped = local.wrap(&context(), &Secret::new([9; 32])).unwrap();
     let keys = DataKeys::default();
     keys.insert(&local, &context(), &wrapped, BootMillis(5)).unwrap();
@@ -182,7 +182,7 @@ proptest! {
     #[test]
     fn any_bytes_are_refused_in_peace(bytes in proptest::collection::vec(any::<u8>(), 0..300), known in any::<bool>()) {
         prop_assert!(parse(&bytes).is_none());
-        let local = Local::new(Secret::new([1; 32]), steps(1));
+        let local = LocalProvider::new(Secret::new([1; 32]), steps(1));
         let mut bytes = bytes;
         bytes.resize(if known { WRAPPED_BYTES } else { bytes.len() }, 0);
         if known {

@@ -1,6 +1,6 @@
 //! Tests for computing a group's next step.
 
-use bascule_statemachine::ports::cluster::Action;
+use bascule_statemachine::ports::cluster::MembershipAction;
 
 use super::*;
 
@@ -15,12 +15,12 @@ fn wanted(voters: &[u64], learners: &[u64]) -> Assignment {
 
 #[test]
 fn the_next_step_follows_from_where_a_group_stands() {
-    let add = |node| Some(Action::AddLearner(NodeId(node)));
-    let remove = |node| Some(Action::RemoveLearner(NodeId(node)));
-    let lead = |node| Some(Action::TransferLeader(NodeId(node)));
-    let vote = |nodes: &[u64]| Some(Action::ChangeVoters(set(nodes)));
+    let add = |node| Some(MembershipAction::AddLearner(NodeId(node)));
+    let remove = |node| Some(MembershipAction::RemoveLearner(NodeId(node)));
+    let lead = |node| Some(MembershipAction::TransferLeader(NodeId(node)));
+    let vote = |nodes: &[u64]| Some(MembershipAction::ChangeVoters(set(nodes)));
     // Current voters, learners and leader; desired voters and learners; caught-up nodes; expected step.
-    for (voters, learners, leader, to, follow, caught_up, step) in [
+    for (voters, learners, leader, to, wanted_learners, caught_up, step) in [
         (&[1, 2, 3][..], &[][..], 1, &[1, 2, 3][..], &[][..], &[1, 2, 3][..], None),
         // The preferred leader leads, as soon as it can.
         (&[1, 2, 3], &[], 1, &[2, 1, 3], &[], &[1, 2, 3], lead(2)),
@@ -55,18 +55,22 @@ fn the_next_step_follows_from_where_a_group_stands() {
         (&[1, 2, 3], &[], 0, &[1, 2, 4], &[], &[1, 2, 3], None),
     ] {
         let leader = Some(NodeId(leader)).filter(|leader| leader.0 != 0);
-        let now = Membership { configs: vec![set(voters)], learners: set(learners), leader };
-        assert_eq!(next_step(&now, &wanted(to, follow), &set(caught_up)), step, "{now:?} to {to:?} {follow:?}");
+        let now = CurrentMembership { configs: vec![set(voters)], learners: set(learners), leader };
+        assert_eq!(
+            next_step(&now, &wanted(to, wanted_learners), &set(caught_up)),
+            step,
+            "{now:?} to {to:?} {wanted_learners:?}"
+        );
     }
 }
 
 #[test]
 fn a_change_in_the_middle_goes_on() {
     let configs = vec![set(&[1, 2, 3]), set(&[1, 2, 4])];
-    let now = Membership { configs, learners: BTreeSet::new(), leader: Some(NodeId(1)) };
+    let now = CurrentMembership { configs, learners: BTreeSet::new(), leader: Some(NodeId(1)) };
     for to in [wanted(&[1, 2, 4], &[]), wanted(&[5, 6, 7], &[])] {
         let step = next_step(&now, &to, &set(&[]));
-        assert_eq!(step, Some(Action::ChangeVoters(set(&[1, 2, 4]))));
+        assert_eq!(step, Some(MembershipAction::ChangeVoters(set(&[1, 2, 4]))));
         let after = now.clone().after(&step.unwrap());
         assert_eq!((after.configs, after.learners), (vec![set(&[1, 2, 4])], set(&[3])));
     }
@@ -75,15 +79,18 @@ fn a_change_in_the_middle_goes_on() {
 #[test]
 fn a_plan_spells_its_steps_out() {
     let mut three = nodes("abc");
-    let all = carried_out(&founded(1), &plan(&three, &shards(1), &founded(1), 3));
+    let all = carried_out(&initial_assignments(1), &plan(&three, &shards(1), &initial_assignments(1), 3));
     three.push(node(4, "c", NodeState::Active));
     three[2].state = NodeState::Leaving;
     let plan = plan(&three, &shards(1), &all, 3);
     for group in [0, 1] {
-        let steps: Vec<&Action> =
+        let steps: Vec<&MembershipAction> =
             plan.steps.iter().filter(|step| step.group == GroupId(group)).map(|step| &step.action).collect();
-        let expected =
-            [Action::AddLearner(NodeId(4)), Action::ChangeVoters(set(&[1, 2, 4])), Action::RemoveLearner(NodeId(3))];
+        let expected = [
+            MembershipAction::AddLearner(NodeId(4)),
+            MembershipAction::ChangeVoters(set(&[1, 2, 4])),
+            MembershipAction::RemoveLearner(NodeId(3)),
+        ];
         assert_eq!(steps, expected.iter().collect::<Vec<_>>(), "{group}");
     }
 }

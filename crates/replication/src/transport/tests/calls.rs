@@ -7,28 +7,28 @@ use bascule_statemachine::codec::{control, shard};
 use super::*;
 use crate::transport::limits::MESSAGE_LIMIT_BYTES;
 use crate::transport::outcome;
-use crate::transport::wire::Wire;
+use crate::transport::wire::PeerChannel;
 
 const ONE: NodeId = NodeId(1);
 const TWO: NodeId = NodeId(2);
 
-fn change(record_bytes: usize) -> Change {
-    let kind = control::Kind::DeleteQueue(control::Named { name: "q".to_owned() });
+fn change(record_bytes: usize) -> ControlChange {
+    let kind = control::Kind::DeleteQueue(control::ByName { name: "q".to_owned() });
     let command = control::Command { kind: Some(kind), ..control::Command::default() };
-    Change { command, record: vec![0; record_bytes].into(), only_in_term: None }
+    ControlChange { command, record: vec![0; record_bytes].into(), only_in_term: None }
 }
 
 #[tokio::test]
 async fn calls_arrive_as_the_node_of_the_certificate() {
     let world = World::new();
-    let one = world.listens(1, Memory::default()).await;
+    let one = world.listens(1, RecordingPeer::default()).await;
     let two = world.calls(world.tls(2));
-    let greeted = two.greet(ONE, GreetRequest { node: 2, ..GreetRequest::default() }).await.unwrap();
+    let greeted = two.heartbeat(ONE, GreetRequest { node: 2, ..GreetRequest::default() }).await.unwrap();
     assert_eq!(greeted.node, 2);
     assert!(two.vote(ONE, vote(3)).await.unwrap().granted);
     assert_eq!(two.read_index(ONE, ReadIndexRequest {}).await.unwrap().index, 7);
-    let asked = two.ask(ONE, Question::Hinted { queue: Uid(5) }).await.unwrap();
-    assert_eq!(asked, Ok(Answer::Groups(vec![GroupId(3)])));
+    let asked = two.ask(ONE, ForwardedQuery::Hinted { queue: Uid(5) }).await.unwrap();
+    assert_eq!(asked, Ok(QueryResponse::Groups(vec![GroupId(3)])));
     let command = shard::Command { kind: Some(shard::Kind::Checkpoint(shard::Checkpoint::default())) };
     let proposal = ShardProposal { group: GroupId(3), only_in_term: None, commands: vec![command; 5] };
     assert_eq!(two.propose_shard(ONE, proposal).await.unwrap(), Ok(vec![Reply::Deposed; 5]));
@@ -39,7 +39,7 @@ async fn calls_arrive_as_the_node_of_the_certificate() {
         two.hand_over(ONE, HandOverRequest::default()).await.map(drop),
         two.vote(ONE, vote(REFUSED)).await.map(drop),
         // The node id does not match the certificate.
-        two.greet(ONE, GreetRequest { node: 3, ..GreetRequest::default() }).await.map(drop),
+        two.heartbeat(ONE, GreetRequest { node: 3, ..GreetRequest::default() }).await.map(drop),
     ] {
         assert!(matches!(refused, Err(PeerError::Refused { peer: ONE, .. })), "{refused:?}");
     }
@@ -66,7 +66,7 @@ async fn appends_of_many_groups_keep_their_order_on_one_connection() {
     const GROUPS: u32 = 13;
     const REQUESTS: u64 = 200;
     let world = World::new();
-    let one = world.listens(1, Memory::default()).await;
+    let one = world.listens(1, RecordingPeer::default()).await;
     let two = world.calls(world.tls(2));
     let group = async |group: u32| {
         let requests = stream::iter((0..REQUESTS).map(move |index| append(group, index, 1_000)));
@@ -89,7 +89,7 @@ async fn appends_of_many_groups_keep_their_order_on_one_connection() {
 #[tokio::test]
 async fn what_is_dropped_here_ends_there() {
     let world = World::new();
-    let one = world.listens(1, Memory::default()).await;
+    let one = world.listens(1, RecordingPeer::default()).await;
     let two = world.calls(world.tls(2));
     let requests = stream::once(future::ready(append(1, 1, 0))).chain(stream::pending());
     let mut answers = two.append(ONE, Box::pin(requests)).await.unwrap();
@@ -122,7 +122,7 @@ async fn what_never_left_is_told_from_what_may_have_been_done() {
     for _ in 0..3 {
         assert!(unreachable(soon("a refusal", two.vote(ONE, vote(3))).await));
     }
-    let one = world.listens(1, Memory::default()).await;
+    let one = world.listens(1, RecordingPeer::default()).await;
     // After a failure, calls fail immediately while the link reconnects in the background.
     let mut failed = 0;
     while let Err(error) = two.vote(ONE, vote(3)).await {
@@ -151,7 +151,7 @@ async fn what_never_left_is_told_from_what_may_have_been_done() {
 #[tokio::test]
 async fn a_message_that_is_too_large_harms_nobody_else() {
     let world = World::new();
-    let one = world.listens(1, Memory::default()).await;
+    let one = world.listens(1, RecordingPeer::default()).await;
     let two = world.calls(world.tls(2));
     let large = |bytes: usize| ProposeRequest { commands: vec![0; bytes].into(), ..ProposeRequest::default() };
     let refused = two.propose_control(ONE, change(MESSAGE_LIMIT_BYTES)).await;
@@ -160,8 +160,8 @@ async fn a_message_that_is_too_large_harms_nobody_else() {
     assert!(two.propose_control(ONE, change(8 * 1_048_576)).await.unwrap().unwrap_err().nothing_written());
     // If the request is sent anyway, the receiver rejects it without affecting other calls.
     let tcp = tokio::net::TcpStream::connect(&one.address).await.unwrap();
-    let (stream, _) = world.tls(3).connect(tcp, ONE, PATIENCE).await.unwrap();
-    let (wire, drive, _) = Wire::over(stream, Arc::new(Tasks)).await.unwrap();
+    let (stream, _) = world.tls(3).connect(tcp, ONE, TIMEOUT).await.unwrap();
+    let (wire, drive, _) = PeerChannel::over(stream, Arc::new(Tasks)).await.unwrap();
     tokio::spawn(drive);
     let mut raft = wire.clone().raft().max_encoding_message_size(usize::MAX);
     let mut backbone = wire.backbone().max_encoding_message_size(usize::MAX);
@@ -185,7 +185,7 @@ async fn a_message_that_is_too_large_harms_nobody_else() {
 #[tokio::test]
 async fn who_does_not_read_holds_up_its_own_calls_alone() {
     let world = World::new();
-    let one = world.listens(1, Memory { deaf: true, ..Memory::default() }).await;
+    let one = world.listens(1, RecordingPeer { deaf: true, ..RecordingPeer::default() }).await;
     let two = world.calls(world.tls(2));
     let mut held = Vec::new();
     let sent = Arc::new(AtomicUsize::new(0));
@@ -214,7 +214,7 @@ async fn who_does_not_read_holds_up_its_own_calls_alone() {
 #[tokio::test]
 async fn requests_are_given_back_although_the_peer_reads_nothing() {
     let world = World::new();
-    let one = world.listens(1, Memory { deaf: true, ..Memory::default() }).await;
+    let one = world.listens(1, RecordingPeer { deaf: true, ..RecordingPeer::default() }).await;
     let two = world.calls(world.tls(2));
     let held = Arc::new(());
     let guard = Arc::clone(&held);
@@ -236,7 +236,7 @@ async fn requests_are_given_back_although_the_peer_reads_nothing() {
 #[tokio::test]
 async fn a_peer_that_is_gone_without_a_word_is_found_dead() {
     let world = World::new();
-    let one = world.listens(1, Memory::default()).await;
+    let one = world.listens(1, RecordingPeer::default()).await;
     // Insert a relay that can stop forwarding data.
     let relay = TcpListener::bind("127.0.0.1:0").await.unwrap();
     world.book.0.lock().insert(ONE, relay.local_addr().unwrap().to_string());

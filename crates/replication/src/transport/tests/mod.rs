@@ -16,31 +16,31 @@ use bascule_api::peer::v1::{
     LogId, Matched, ReadIndexAnswer, ReadIndexRequest, SnapshotAnswer, SnapshotPart, TransferAnswer, TransferRequest,
     Vote, VoteAnswer, VoteRequest,
 };
-use bascule_model::ambient::{Clock, Entropy, NoEntropy, Pending, Spawn, TaskKind};
+use bascule_model::ambient::{Clock, Entropy, NoEntropy, PortFuture, Spawn, TaskKind};
 use bascule_model::id::ClusterId;
 use bascule_model::time::{BootMillis, Millis};
 use bascule_model::uid::{GroupId, NodeId};
-use bascule_pki::authority::{Authority, Issued, Validity};
+use bascule_pki::authority::{Authority, IssuedCert, Validity};
 use bascule_pki::peering::PeerTls;
-use bascule_pki::{Source, inventory, node};
-use bascule_statemachine::ports::ask::question::{Answer, Question};
-use bascule_statemachine::ports::propose::{Change, ProposeError};
+use bascule_pki::{TlsSource, inventory, node};
+use bascule_statemachine::ports::propose::{ControlChange, ProposeError};
+use bascule_statemachine::ports::query::forwarded::{ForwardedQuery, QueryResponse};
 use bascule_statemachine::shard::reply::Reply;
 
-use crate::peers::{AskResult, ControlResult, Flow, PeerError, Peers, ShardProposal, ShardResult};
-use crate::transport::admission::{Admission, Refusal};
-use crate::transport::connections::{Connections, Directory, Ports};
+use crate::peers::{AskResult, ControlResult, PeerError, PeerStream, Peers, ShardProposal, ShardResult};
+use crate::transport::admission::{Admission, JoinRefusal};
+use crate::transport::connections::{ConnectionPorts, PeerConnections, PeerDirectory};
 use crate::transport::service::{Options, Service};
 
+mod access;
 mod calls;
-mod doors;
 mod snapshots;
 
 const NOW_S: i64 = 1_900_000_000;
 const LONG: Validity = Validity { not_before_unix_s: NOW_S - 86_400, not_after_unix_s: NOW_S + 86_400 };
 const CLUSTER: ClusterId = ClusterId([7; 16]);
 /// A timeout far longer than any test step needs.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A fixed wall clock with a running boot clock.
 struct Time(Instant);
@@ -58,9 +58,9 @@ fn time() -> Arc<dyn Clock> {
     Arc::new(Time(Instant::now()))
 }
 
-struct Chance;
+struct TestEntropy;
 
-impl Entropy for Chance {
+impl Entropy for TestEntropy {
     fn fill(&self, buffer: &mut [u8]) -> Result<(), NoEntropy> {
         buffer.fill(0x55);
         Ok(())
@@ -70,7 +70,7 @@ impl Entropy for Chance {
 struct Tasks;
 
 impl Spawn for Tasks {
-    fn spawn(&self, _: TaskKind, work: Pending<'static, ()>) {
+    fn spawn(&self, _: TaskKind, work: PortFuture<'static, ()>) {
         tokio::spawn(work);
     }
     fn block(&self, _: TaskKind, work: Box<dyn FnOnce() + Send>) {
@@ -85,7 +85,7 @@ const HANGS: u64 = 1_003;
 
 /// A handler that records each call and its caller.
 #[derive(Default)]
-struct Memory {
+struct RecordingPeer {
     heard: Mutex<Vec<(NodeId, String)>>,
     /// Number of calls currently hanging.
     hanging: AtomicUsize,
@@ -98,7 +98,7 @@ struct Memory {
     snapshots_go: watch::Sender<bool>,
 }
 
-impl Memory {
+impl RecordingPeer {
     fn note(&self, peer: NodeId, what: impl Into<String>) {
         self.heard.lock().push((peer, what.into()));
     }
@@ -109,10 +109,10 @@ impl Memory {
 }
 
 /// Increments a counter until dropped.
-struct Counted(Arc<Memory>, fn(&Memory) -> &AtomicUsize);
+struct Counted(Arc<RecordingPeer>, fn(&RecordingPeer) -> &AtomicUsize);
 
 impl Counted {
-    fn new(memory: &Arc<Memory>, which: fn(&Memory) -> &AtomicUsize) -> Self {
+    fn new(memory: &Arc<RecordingPeer>, which: fn(&RecordingPeer) -> &AtomicUsize) -> Self {
         which(memory).fetch_add(1, Ordering::SeqCst);
         Self(Arc::clone(memory), which)
     }
@@ -124,14 +124,14 @@ impl Drop for Counted {
     }
 }
 
-struct Inner(Arc<Memory>);
+struct Inner(Arc<RecordingPeer>);
 
 fn matched(group: u32, index: u64) -> AppendAnswer {
     let last = Some(LogId { term: u64::from(group), index });
     AppendAnswer { result: Some(Appended::Matched(Matched { last })) }
 }
 
-fn refused<T: Send + 'static>(peer: NodeId) -> Pending<'static, Result<T, PeerError>> {
+fn refused<T: Send + 'static>(peer: NodeId) -> PortFuture<'static, Result<T, PeerError>> {
     Box::pin(future::ready(Err(PeerError::Refused { peer, why: "not here".to_owned() })))
 }
 
@@ -139,11 +139,11 @@ impl Peers for Inner {
     fn append(
         &self,
         peer: NodeId,
-        requests: Flow<AppendRequest>,
-    ) -> Pending<'_, Result<Flow<Result<AppendAnswer, PeerError>>, PeerError>> {
+        requests: PeerStream<AppendRequest>,
+    ) -> PortFuture<'_, Result<PeerStream<Result<AppendAnswer, PeerError>>, PeerError>> {
         self.0.note(peer, "append");
         let open = Counted::new(&self.0, |memory| &memory.open);
-        let answers: Flow<Result<AppendAnswer, PeerError>> = if self.0.deaf {
+        let answers: PeerStream<Result<AppendAnswer, PeerError>> = if self.0.deaf {
             Box::pin(stream::once(async move {
                 let _kept = (requests, open);
                 future::pending().await
@@ -160,7 +160,7 @@ impl Peers for Inner {
         Box::pin(future::ready(Ok(answers)))
     }
 
-    fn vote(&self, peer: NodeId, request: VoteRequest) -> Pending<'_, Result<VoteAnswer, PeerError>> {
+    fn vote(&self, peer: NodeId, request: VoteRequest) -> PortFuture<'_, Result<VoteAnswer, PeerError>> {
         let term = request.vote.as_ref().map_or(0, |vote| vote.term);
         self.0.note(peer, format!("vote {term}"));
         Box::pin(async move {
@@ -179,8 +179,8 @@ impl Peers for Inner {
     fn snapshot(
         &self,
         peer: NodeId,
-        mut parts: Flow<Result<SnapshotPart, PeerError>>,
-    ) -> Pending<'_, Result<SnapshotAnswer, PeerError>> {
+        mut parts: PeerStream<Result<SnapshotPart, PeerError>>,
+    ) -> PortFuture<'_, Result<SnapshotAnswer, PeerError>> {
         Box::pin(async move {
             self.0.snapshots_begun.fetch_add(1, Ordering::SeqCst);
             let mut bytes = 0;
@@ -199,54 +199,54 @@ impl Peers for Inner {
         })
     }
 
-    fn transfer(&self, peer: NodeId, _: TransferRequest) -> Pending<'_, Result<TransferAnswer, PeerError>> {
+    fn transfer(&self, peer: NodeId, _: TransferRequest) -> PortFuture<'_, Result<TransferAnswer, PeerError>> {
         self.0.note(peer, "transfer");
         refused(peer)
     }
 
-    fn greet(&self, peer: NodeId, request: GreetRequest) -> Pending<'_, Result<GreetAnswer, PeerError>> {
+    fn heartbeat(&self, peer: NodeId, request: GreetRequest) -> PortFuture<'_, Result<GreetAnswer, PeerError>> {
         self.0.note(peer, format!("greet of {}", request.node));
         Box::pin(future::ready(Ok(GreetAnswer { node: request.node, ..GreetAnswer::default() })))
     }
 
-    fn propose_control(&self, peer: NodeId, change: Change) -> Pending<'_, Result<ControlResult, PeerError>> {
+    fn propose_control(&self, peer: NodeId, change: ControlChange) -> PortFuture<'_, Result<ControlResult, PeerError>> {
         self.0.note(peer, format!("change {}", change.record.len()));
         Box::pin(future::ready(Ok(Err(ProposeError::NotLeading { group: GroupId::CONTROL, leader: Some(peer) }))))
     }
 
-    fn propose_shard(&self, peer: NodeId, proposal: ShardProposal) -> Pending<'_, Result<ShardResult, PeerError>> {
+    fn propose_shard(&self, peer: NodeId, proposal: ShardProposal) -> PortFuture<'_, Result<ShardResult, PeerError>> {
         self.0.note(peer, format!("propose {}", proposal.commands.len()));
         Box::pin(future::ready(Ok(Ok(vec![Reply::Deposed; proposal.commands.len()]))))
     }
 
-    fn read_index(&self, peer: NodeId, _: ReadIndexRequest) -> Pending<'_, Result<ReadIndexAnswer, PeerError>> {
+    fn read_index(&self, peer: NodeId, _: ReadIndexRequest) -> PortFuture<'_, Result<ReadIndexAnswer, PeerError>> {
         self.0.note(peer, "read index");
         Box::pin(future::ready(Ok(ReadIndexAnswer { index: 7, leader: 0 })))
     }
 
-    fn ask(&self, peer: NodeId, _: Question) -> Pending<'_, Result<AskResult, PeerError>> {
+    fn ask(&self, peer: NodeId, _: ForwardedQuery) -> PortFuture<'_, Result<AskResult, PeerError>> {
         self.0.note(peer, "ask");
-        Box::pin(future::ready(Ok(Ok(Answer::Groups(vec![GroupId(3)])))))
+        Box::pin(future::ready(Ok(Ok(QueryResponse::Groups(vec![GroupId(3)])))))
     }
 
-    fn hand_over(&self, peer: NodeId, _: HandOverRequest) -> Pending<'_, Result<HandOverAnswer, PeerError>> {
+    fn hand_over(&self, peer: NodeId, _: HandOverRequest) -> PortFuture<'_, Result<HandOverAnswer, PeerError>> {
         self.0.note(peer, "hand over");
         refused(peer)
     }
 }
 
 /// Admits any node that presents the right secret.
-struct Gate;
+struct TestAdmission;
 
-const WORD: &[u8] = b"sesame";
+const SECRET: &[u8] = b"sesame";
 
-impl Admission for Gate {
-    fn admit(&self, request: JoinRequest) -> Pending<'_, Result<JoinAnswer, Refusal>> {
+impl Admission for TestAdmission {
+    fn admit(&self, request: JoinRequest) -> PortFuture<'_, Result<JoinAnswer, JoinRefusal>> {
         let answer = match (&request.token_secret[..], request.zone.as_str()) {
-            (WORD, "") => Err(Refusal::Invalid { why: "no zone".to_owned() }),
-            (WORD, "busy") => Err(Refusal::NotNow { why: "no leader".to_owned() }),
-            (WORD, _) => Ok(JoinAnswer { node: 5, ..JoinAnswer::default() }),
-            _ => Err(Refusal::Denied),
+            (SECRET, "") => Err(JoinRefusal::Invalid { why: "no zone".to_owned() }),
+            (SECRET, "busy") => Err(JoinRefusal::Unavailable { why: "no leader".to_owned() }),
+            (SECRET, _) => Ok(JoinAnswer { node: 5, ..JoinAnswer::default() }),
+            _ => Err(JoinRefusal::Denied),
         };
         Box::pin(future::ready(answer))
     }
@@ -254,21 +254,21 @@ impl Admission for Gate {
 
 /// The recorded addresses of nodes.
 #[derive(Clone, Default)]
-struct Book(Arc<Mutex<BTreeMap<NodeId, String>>>);
+struct AddressBook(Arc<Mutex<BTreeMap<NodeId, String>>>);
 
 /// A directory with a stale address for every node, in addition to its current one.
-struct Moved {
+struct StaleDirectory {
     old: String,
-    new: Book,
+    new: AddressBook,
 }
 
-impl Directory for Book {
+impl PeerDirectory for AddressBook {
     fn addresses(&self, peer: NodeId) -> Vec<String> {
         self.0.lock().get(&peer).cloned().into_iter().collect()
     }
 }
 
-impl Directory for Moved {
+impl PeerDirectory for StaleDirectory {
     fn addresses(&self, peer: NodeId) -> Vec<String> {
         [self.old.clone()].into_iter().chain(self.new.addresses(peer)).collect()
     }
@@ -277,22 +277,22 @@ impl Directory for Moved {
 /// A test cluster's CA and addresses.
 struct World {
     authority: Authority,
-    book: Book,
+    book: AddressBook,
 }
 
 impl World {
     fn new() -> Self {
-        Self { authority: Authority::create("test", LONG, [1; 16]).unwrap(), book: Book::default() }
+        Self { authority: Authority::create("test", LONG, [1; 16]).unwrap(), book: AddressBook::default() }
     }
 
-    fn issued(&self, number: u64) -> Issued {
+    fn issued(&self, number: u64) -> IssuedCert {
         let leaf = node::leaf(CLUSTER, NodeId(number), &[]).unwrap();
         self.authority.issue(&leaf, LONG, [number as u8; 16]).unwrap()
     }
 
-    fn source(&self, own: Issued) -> Source {
+    fn source(&self, own: IssuedCert) -> TlsSource {
         let authorities = self.authority.certificate_pem().to_owned();
-        Source::Pem { chain: own.certificate_pem, key: own.key, authorities, crls: Vec::new() }
+        TlsSource::Pem { chain: own.certificate_pem, key: own.key, authorities, crls: Vec::new() }
     }
 
     fn tls(&self, number: u64) -> Arc<PeerTls> {
@@ -300,17 +300,17 @@ impl World {
     }
 
     /// Creates a revocation list that contains this certificate.
-    fn list(&self, revoked: &Issued) -> String {
-        let serial = inventory::of_pem(&revoked.certificate_pem).unwrap()[0].serial.clone();
+    fn list(&self, revoked: &IssuedCert) -> String {
+        let serial = inventory::parse_pem(&revoked.certificate_pem).unwrap()[0].serial.clone();
         self.authority.revocation_list(&[serial], 1, LONG).unwrap()
     }
 
     /// Starts a node's listener.
-    async fn listens(&self, number: u64, memory: Memory) -> Listening {
+    async fn listens(&self, number: u64, memory: RecordingPeer) -> Listening {
         self.listens_with(number, memory, self.tls(number)).await
     }
 
-    async fn listens_with(&self, number: u64, memory: Memory, tls: Arc<PeerTls>) -> Listening {
+    async fn listens_with(&self, number: u64, memory: RecordingPeer, tls: Arc<PeerTls>) -> Listening {
         let socket = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = socket.local_addr().unwrap().to_string();
         self.book.0.lock().insert(NodeId(number), address.clone());
@@ -320,7 +320,7 @@ impl World {
             socket,
             tls: Arc::clone(&tls),
             peers: Arc::new(Inner(Arc::clone(&memory))),
-            admission: Arc::new(Gate),
+            admission: Arc::new(TestAdmission),
             is_member: Arc::new(move |node| !outside.lock().contains(&node)),
             spawn: Arc::new(Tasks),
             clock: time(),
@@ -331,18 +331,24 @@ impl World {
     }
 
     /// Creates a node's outgoing transport.
-    fn calls(&self, tls: Arc<PeerTls>) -> Arc<Connections> {
+    fn calls(&self, tls: Arc<PeerTls>) -> Arc<PeerConnections> {
         self.calls_by(tls, Arc::new(self.book.clone()))
     }
 
-    fn calls_by(&self, tls: Arc<PeerTls>, directory: Arc<dyn Directory>) -> Arc<Connections> {
-        Connections::new(Ports { tls, directory, spawn: Arc::new(Tasks), clock: time(), entropy: Arc::new(Chance) })
+    fn calls_by(&self, tls: Arc<PeerTls>, directory: Arc<dyn PeerDirectory>) -> Arc<PeerConnections> {
+        PeerConnections::new(ConnectionPorts {
+            tls,
+            directory,
+            spawn: Arc::new(Tasks),
+            clock: time(),
+            entropy: Arc::new(TestEntropy),
+        })
     }
 }
 
 struct Listening {
     address: String,
-    memory: Arc<Memory>,
+    memory: Arc<RecordingPeer>,
     strangers: Arc<Mutex<BTreeSet<NodeId>>>,
     tls: Arc<PeerTls>,
     stop: watch::Sender<bool>,
@@ -352,7 +358,7 @@ struct Listening {
 impl Listening {
     async fn stops(self) {
         self.stop.send_replace(true);
-        tokio::time::timeout(PATIENCE, self.running).await.unwrap().unwrap();
+        tokio::time::timeout(TIMEOUT, self.running).await.unwrap().unwrap();
     }
 }
 
@@ -363,11 +369,11 @@ async fn until(what: &str, mut holds: impl FnMut() -> bool) {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     };
-    assert!(tokio::time::timeout(PATIENCE, waiting).await.is_ok(), "never: {what}");
+    assert!(tokio::time::timeout(TIMEOUT, waiting).await.is_ok(), "never: {what}");
 }
 
 async fn soon<T>(what: &str, work: impl Future<Output = T>) -> T {
-    match tokio::time::timeout(PATIENCE, work).await {
+    match tokio::time::timeout(TIMEOUT, work).await {
         Ok(done) => done,
         Err(_) => panic!("never: {what}"),
     }

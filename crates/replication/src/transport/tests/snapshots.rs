@@ -5,7 +5,7 @@ use crate::transport::limits::NODE_LIMIT_SNAPSHOTS;
 
 const ONE: NodeId = NodeId(1);
 
-fn parts(count: usize) -> Flow<Result<SnapshotPart, PeerError>> {
+fn parts(count: usize) -> PeerStream<Result<SnapshotPart, PeerError>> {
     let part = || SnapshotPart { head: None, chunk: vec![7; 1_048_576].into() };
     Box::pin(stream::iter((0..count).map(move |_| Ok(part()))))
 }
@@ -17,7 +17,8 @@ fn broke() -> PeerError {
 #[tokio::test]
 async fn a_snapshot_comes_whole_or_is_known_to_be_broken() {
     let world = World::new();
-    let one = world.listens(1, Memory { snapshots_go: watch::Sender::new(true), ..Memory::default() }).await;
+    let one =
+        world.listens(1, RecordingPeer { snapshots_go: watch::Sender::new(true), ..RecordingPeer::default() }).await;
     let two = world.calls(world.tls(2));
     soon("a snapshot", two.snapshot(ONE, parts(20))).await.unwrap();
     let failing = parts(3).chain(stream::once(future::ready(Err(broke())))).chain(parts(1));
@@ -43,12 +44,12 @@ async fn a_snapshot_comes_whole_or_is_known_to_be_broken() {
 #[tokio::test]
 async fn snapshots_take_turns_and_hold_up_no_call() {
     let world = World::new();
-    let one = world.listens(1, Memory::default()).await;
+    let one = world.listens(1, RecordingPeer::default()).await;
     let begun = |count: usize| {
         let memory = Arc::clone(&one.memory);
         move || memory.snapshots_begun.load(Ordering::SeqCst) == count
     };
-    let sends = |connections: &Arc<Connections>| {
+    let sends = |connections: &Arc<PeerConnections>| {
         let connections = Arc::clone(connections);
         tokio::spawn(async move { connections.snapshot(ONE, parts(1)).await })
     };

@@ -5,9 +5,9 @@ use prost::{Message, Oneof};
 
 use super::{
     AccessKeyName, AccountNumber, AdmitFirst, AdmitNode, AnnounceNode, Assign, AttachControlPolicy, AttachPolicy, Bus,
-    ChangeNode, ConfirmTombstone, Connection, CreateAccessKey, CreateAccount, CreateJoinToken, CreatePolicy,
+    ByName, ChangeNode, ConfirmTombstone, Connection, CreateAccessKey, CreateAccount, CreateJoinToken, CreatePolicy,
     CreatePolicyVersion, CreateRole, CreateUnit, CreateUser, DeleteInlinePolicy, Destination, Fired, Init, MoveAccount,
-    Named, Organize, PolicyName, PolicyVersion, PutInlinePolicy, PutResource, PutResourcePolicy, PutTargets, Queue,
+    Organize, PolicyName, PolicyVersion, PutInlinePolicy, PutResource, PutResourcePolicy, PutTargets, Queue,
     RaiseLevel, RemoveTargets, RenameUnit, ResourceKey, ResourceName, RevokeCertificates, Rule, RuleName,
     SetIdentities, Tag, TagPrincipal, UnitId, UpdateAccessKey, UpdateBus, UpdateConnection, UpdateDestination,
     UpdateQueue, UpdateQuotas, UpdateRole, UpdateUser,
@@ -94,7 +94,7 @@ pub enum Kind {
     UpdateBus(UpdateBus),
     /// Deletes a bus.
     #[prost(message, tag = "19")]
-    DeleteBus(Named),
+    DeleteBus(ByName),
     /// Creates or replaces a rule.
     #[prost(message, tag = "20")]
     PutRule(Rule),
@@ -121,10 +121,10 @@ pub enum Kind {
     UpdateConnection(UpdateConnection),
     /// Deletes a connection.
     #[prost(message, tag = "28")]
-    DeleteConnection(Named),
+    DeleteConnection(ByName),
     /// Erases a connection's secrets.
     #[prost(message, tag = "29")]
-    DeauthorizeConnection(Named),
+    DeauthorizeConnection(ByName),
     /// Creates an API destination.
     #[prost(message, tag = "30")]
     CreateDestination(Destination),
@@ -133,13 +133,13 @@ pub enum Kind {
     UpdateDestination(UpdateDestination),
     /// Deletes an API destination.
     #[prost(message, tag = "32")]
-    DeleteDestination(Named),
+    DeleteDestination(ByName),
     /// Creates a queue.
     #[prost(message, tag = "33")]
     CreateQueue(Queue),
     /// Deletes a queue.
     #[prost(message, tag = "34")]
-    DeleteQueue(Named),
+    DeleteQueue(ByName),
     /// Records that a shard group has applied a tombstone.
     #[prost(message, tag = "35")]
     ConfirmTombstone(ConfirmTombstone),
@@ -184,7 +184,7 @@ pub enum Kind {
     UpdateRole(UpdateRole),
     /// Deletes a role.
     #[prost(message, tag = "49")]
-    DeleteRole(Named),
+    DeleteRole(ByName),
     /// Creates a user.
     #[prost(message, tag = "50")]
     CreateUser(CreateUser),
@@ -193,7 +193,7 @@ pub enum Kind {
     UpdateUser(UpdateUser),
     /// Deletes a user.
     #[prost(message, tag = "52")]
-    DeleteUser(Named),
+    DeleteUser(ByName),
     /// Replaces a user's certificate identities.
     #[prost(message, tag = "53")]
     SetIdentities(SetIdentities),
@@ -253,7 +253,7 @@ pub enum Kind {
     CreateJoinToken(CreateJoinToken),
     /// Deletes a join token by id.
     #[prost(message, tag = "81")]
-    DeleteJoinToken(Named),
+    DeleteJoinToken(ByName),
     /// Admits a node that presents a join token.
     #[prost(message, tag = "82")]
     AdmitNode(AdmitNode),

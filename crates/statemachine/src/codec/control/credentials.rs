@@ -7,7 +7,7 @@ use prost::{Enumeration, Message};
 /// The part of the HTTP request that a parameter is added to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Enumeration)]
 #[repr(i32)]
-pub enum Place {
+pub enum StoredParameterLocation {
     /// Never written.
     Unspecified = 0,
     /// A header.
@@ -23,7 +23,7 @@ pub enum Place {
 #[prost(skip_debug)]
 pub struct Parameter {
     /// The parameter's location in the request.
-    #[prost(enumeration = "Place", tag = "1")]
+    #[prost(enumeration = "StoredParameterLocation", tag = "1")]
     pub place: i32,
     /// Its name.
     #[prost(string, tag = "2")]
@@ -78,7 +78,7 @@ impl fmt::Debug for Credentials {
 impl Credentials {
     /// Returns a copy with all secrets removed.
     #[must_use]
-    pub fn shown(&self) -> Self {
+    pub fn redacted(&self) -> Self {
         let show = |parameters: &[Parameter]| {
             let shown = parameters.iter().cloned().map(|mut parameter| {
                 if parameter.hidden {
@@ -114,12 +114,12 @@ mod tests {
             parameters: vec![parameter(true)],
             ..Credentials::default()
         };
-        let bytes = codec::encode(&whole.shown());
+        let bytes = codec::encode(&whole.redacted());
         assert!(!bytes.windows(6).any(|window| window == b"s3cret"));
         assert!(codec::encode(&whole).windows(6).any(|window| window == b"s3cret"));
         assert_eq!(codec::decode(&codec::encode(&whole)), Ok(whole.clone()));
         let plain = Credentials { parameters: vec![parameter(false)], ..Credentials::default() };
-        assert_eq!(plain.shown(), plain);
+        assert_eq!(plain.redacted(), plain);
         assert!(!format!("{whole:?} {:?}", whole.parameters).contains("s3cret"));
     }
 }

@@ -29,7 +29,7 @@ pub enum Kind {
     #[prost(message, tag = "1")]
     Deposed(Blank),
     /// The command is invalid and was not executed.
-    #[prost(enumeration = "Refusal", tag = "2")]
+    #[prost(enumeration = "RejectionCode", tag = "2")]
     Refused(i32),
     /// The reply to an append.
     #[prost(message, tag = "3")]
@@ -54,7 +54,7 @@ pub enum Kind {
     Attached(bool),
     /// The reply to a dead letter or an enqueue.
     #[prost(message, tag = "10")]
-    Placed(Placed),
+    Placed(StoredInMessage),
     /// The reply to a receive.
     #[prost(message, tag = "11")]
     Received(ReceivedMessages),
@@ -66,7 +66,7 @@ pub enum Kind {
     Settled(Settlements),
     /// The reply to a tombstone.
     #[prost(message, tag = "14")]
-    Buried(Buried),
+    TombstoneAdded(TombstoneResult),
     /// The reply to an expire: the number of deleted rows.
     #[prost(uint32, tag = "15")]
     Expired(u32),
@@ -78,7 +78,7 @@ pub enum Kind {
 /// Why a command is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Enumeration)]
 #[repr(i32)]
-pub enum Refusal {
+pub enum RejectionCode {
     /// Never written.
     Unspecified = 0,
     /// A field is missing or has the wrong length.
@@ -129,15 +129,15 @@ pub struct Detached {
 
 /// Where a message or dead letter was stored.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
-pub struct Placed {
+pub struct StoredInMessage {
     /// The location.
-    #[prost(oneof = "Place", tags = "1, 2, 3, 4, 5")]
-    pub place: Option<Place>,
+    #[prost(oneof = "StoredInKind", tags = "1, 2, 3, 4, 5")]
+    pub place: Option<StoredInKind>,
 }
 
 /// The possible locations.
 #[derive(Clone, Copy, PartialEq, Eq, Oneof)]
-pub enum Place {
+pub enum StoredInKind {
     /// Stored in the queue with this uid.
     #[prost(uint64, tag = "1")]
     Queue(u64),
@@ -178,14 +178,14 @@ pub struct ReceivedMessage {
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct Settlements {
     /// One result per settlement, in order.
-    #[prost(enumeration = "Settled", repeated, tag = "1")]
+    #[prost(enumeration = "SettleResultCode", repeated, tag = "1")]
     pub settled: Vec<i32>,
 }
 
 /// The result of one settlement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Enumeration)]
 #[repr(i32)]
-pub enum Settled {
+pub enum SettleResultCode {
     /// Never written.
     Unspecified = 0,
     /// Deleted.
@@ -200,7 +200,7 @@ pub enum Settled {
 
 /// The result of a tombstone command.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
-pub struct Buried {
+pub struct TombstoneResult {
     /// The number of rows deleted by this command.
     #[prost(uint32, tag = "1")]
     pub rows: u32,

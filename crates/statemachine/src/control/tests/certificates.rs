@@ -32,7 +32,7 @@ fn texts(identity: &str, reason: &str) -> Kind {
 
 #[test]
 fn certificates_are_revoked_for_good_and_all_of_a_command_or_none() {
-    let mut world = World::begun();
+    let mut world = World::initialized();
     let long = "ä".repeat(REVOKED_TEXT_LIMIT_CHARS + 1);
     let must = "it must have 1 to 20 bytes, the first of which is not zero";
     let many: Vec<Vec<u8>> = (1..=REVOKE_LIMIT_COUNT + 1).map(|n| vec![1, (n >> 8) as u8, n as u8]).collect();
@@ -45,10 +45,10 @@ fn certificates_are_revoked_for_good_and_all_of_a_command_or_none() {
         (revoke(&[&[1], &[1; 21]]), format!("SerialNumber `{}` is refused: {must}", "01".repeat(21))),
         (revoke(&many), too_many),
     ];
-    for (kind, said) in rows {
-        let Outcome::Refused(fault) = world.run(kind) else { panic!("{said}") };
-        assert_eq!(fault.to_string(), said);
-        assert!(world.state.revoked.is_empty(), "{said}");
+    for (kind, expected_text) in rows {
+        let Outcome::Refused(fault) = world.run(kind) else { panic!("{expected_text}") };
+        assert_eq!(fault.to_string(), expected_text);
+        assert!(world.state.revoked.is_empty(), "{expected_text}");
     }
     for kind in [texts(&long, ""), texts("", &long)] {
         assert!(matches!(world.run(kind), Outcome::Refused(Fault::Invalid { .. })));
@@ -67,7 +67,7 @@ fn certificates_are_revoked_for_good_and_all_of_a_command_or_none() {
 
 #[test]
 fn no_more_are_revoked_than_every_node_can_hold() {
-    let mut world = World::begun();
+    let mut world = World::initialized();
     let meta = MetaRow { revoked_count: REVOKED_LIMIT_COUNT - 1, ..world.state.cluster.clone().unwrap() };
     let mut overlay = Overlay::over(&world.rows);
     super::super::state::put_meta(&mut overlay, &meta);
@@ -86,7 +86,7 @@ proptest! {
 
     #[test]
     fn the_machine_agrees_with_the_naive_model(steps in prop::collection::vec(prop::collection::vec(0_u8..12, 0..5), 1..40)) {
-        let (mut world, mut naive) = (World::begun(), BTreeMap::new());
+        let (mut world, mut naive) = (World::initialized(), BTreeMap::new());
         for serials in steps {
             world.now_ms += 1;
             // Zero is not a valid serial number.

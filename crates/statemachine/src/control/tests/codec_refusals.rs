@@ -2,7 +2,7 @@
 
 use prost::Message;
 
-use super::orders::*;
+use super::commands::*;
 use super::*;
 use crate::codec::CodecError;
 use crate::codec::control::rows;
@@ -64,7 +64,7 @@ fn unknown_fields_of_commands_are_refused() {
 #[test]
 fn unknown_fields_of_rows_are_refused() {
     let mut world = World::organized();
-    world.check_said(
+    world.check_errors(
         MANAGEMENT,
         vec![
             (unit('a', ROOT, "a"), ""),
@@ -107,12 +107,19 @@ fn kinds_of_a_later_build_stop_the_group() {
         Kind::DeleteResourcePolicy(wire::ResourceName { kind: 9, name: "b".to_owned() }),
         Kind::ChangeNode(wire::ChangeNode { node: 1, state: 9 }),
     ] {
-        let said = format!("{kind:?}");
+        let expected_text = format!("{kind:?}");
         let entry =
             wire::Entry { command: Some(Command { kind: Some(kind), ..Command::default() }), ..wire::Entry::default() };
-        assert!(!entry.command.as_ref().is_some_and(form::is_known), "what stops a group is not forwarded: {said}");
+        assert!(
+            !entry.command.as_ref().is_some_and(validate::is_known),
+            "what stops a group is not forwarded: {expected_text}"
+        );
         let mut overlay = Overlay::over(&world.rows);
-        assert_eq!(apply(&mut overlay, Place { index: 9, term: 3 }, &entry), Err(Error::NewerCommand), "{said}");
+        assert_eq!(
+            apply(&mut overlay, ControlPosition { index: 9, term: 3 }, &entry),
+            Err(Error::NewerCommand),
+            "{expected_text}"
+        );
         assert_eq!(overlay.into_batch().changes, []);
     }
 }

@@ -1,6 +1,6 @@
 //! Tests which commands advance which epochs, and that outdated authorizations are rejected.
 
-use super::orders::*;
+use super::commands::*;
 use super::*;
 
 type Epochs = (u64, u64);
@@ -13,12 +13,12 @@ fn epochs(world: &World) -> Epochs {
 
 /// Runs a command and returns which of the two epochs advanced to its index.
 fn moves(world: &mut World, kind: Kind) -> (bool, bool) {
-    let (before, said) = (epochs(world), format!("{kind:?}"));
+    let (before, expected_text) = (epochs(world), format!("{kind:?}"));
     let outcome = world.run(kind);
-    assert!(matches!(outcome, Outcome::Done(_)), "{said}: {outcome:?}");
+    assert!(matches!(outcome, Outcome::Done(_)), "{expected_text}: {outcome:?}");
     let (after, index) = (epochs(world), uid(world.index));
     for (old, new) in [(before.0, after.0), (before.1, after.1)] {
-        assert!(new == old || new == index, "{said}");
+        assert!(new == old || new == index, "{expected_text}");
     }
     (after.0 != before.0, after.1 != before.1)
 }
@@ -88,8 +88,8 @@ fn epochs_move_with_what_decisions_read() {
         (delete_unit('a'), organization_alone),
         (organize(), none),
     ] {
-        let said = format!("{kind:?}");
-        assert_eq!(moves(&mut world, kind), expected, "{said}");
+        let expected_text = format!("{kind:?}");
+        assert_eq!(moves(&mut world, kind), expected, "{expected_text}");
     }
     let other = &world.state.accounts[&AccountId::from_number(1).unwrap()];
     assert_eq!(other.epoch, other.changed_at, "it was closed, which is its own business");
@@ -135,7 +135,7 @@ fn a_permit_of_an_older_epoch_is_a_conflict() {
 #[test]
 fn a_stale_writer_changes_nothing() {
     let mut world = World::organized();
-    world.check_said(
+    world.check_errors(
         MANAGEMENT,
         vec![
             (unit('a', ROOT, "a"), ""),
@@ -177,9 +177,12 @@ fn a_stale_writer_changes_nothing() {
         bus_policy("default", "1"),
         bus_policy("default", ""),
     ] {
-        let (said, rows) = (format!("{kind:?}"), world.rows.clone());
+        let (expected_text, rows) = (format!("{kind:?}"), world.rows.clone());
         let outcome = world.run_with(kind, |entry| entry.command.as_mut().unwrap().if_changed_at = 1);
-        assert!(matches!(outcome, Outcome::Refused(Fault::ConcurrentModification { .. })), "{said}: {outcome:?}");
+        assert!(
+            matches!(outcome, Outcome::Refused(Fault::ConcurrentModification { .. })),
+            "{expected_text}: {outcome:?}"
+        );
         assert_eq!(rows, world.rows);
     }
 }

@@ -6,7 +6,7 @@ use crate::codec::control::NodeState;
 use crate::codec::control::rows::MetaRow;
 use crate::key::Key;
 use crate::level;
-use crate::register::Table;
+use crate::table_ids::Table;
 
 fn raise(level: u32, placement_at: u64) -> Kind {
     Kind::RaiseLevel(wire::RaiseLevel { level, build: "0.2.0".to_owned(), placement_at })
@@ -83,14 +83,14 @@ fn a_build_stops_at_a_level_that_it_does_not_have() {
     let world = World::of_one();
     let command = Command { kind: Some(raise(level::HIGHEST + 1, world.placement_at())), ..Command::default() };
     let entry = wire::Entry { time_ms: world.now_ms, command: Some(command), ..wire::Entry::default() };
-    let stopped = apply(&mut Overlay::over(&world.rows), Place { index: 99, term: 3 }, &entry).unwrap_err();
+    let stopped = apply(&mut Overlay::over(&world.rows), ControlPosition { index: 99, term: 3 }, &entry).unwrap_err();
     assert_eq!(stopped, Error::NewerLevel { level: level::HIGHEST + 1, build: "0.2.0".to_owned() });
 }
 
 #[test]
 fn rows_of_a_newer_level_are_told_by_their_build_even_with_fields_that_are_not_known() {
     let mut world = World::of_one();
-    assert_eq!(state::unless_newer(&world.rows), Ok(()));
+    assert_eq!(state::check_level_supported(&world.rows), Ok(()));
     let newer = MetaRow { level: 9, level_build: "1.7.3".to_owned(), ..world.state.cluster.clone().unwrap() };
     let mut bytes = codec::encode(&newer).to_vec();
     // Append unknown field 1000.
@@ -99,7 +99,7 @@ fn rows_of_a_newer_level_are_told_by_their_build_even_with_fields_that_are_not_k
     overlay.put(Key::new(Table::Meta, []), Bytes::from(bytes));
     let batch = overlay.into_batch();
     world.rows.write(batch);
-    let refused = state::unless_newer(&world.rows).unwrap_err();
+    let refused = state::check_level_supported(&world.rows).unwrap_err();
     assert_eq!(refused, Error::NewerLevel { level: 9, build: "1.7.3".to_owned() });
     assert_eq!(
         refused.to_string(),

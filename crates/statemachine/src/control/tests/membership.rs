@@ -2,7 +2,7 @@
 
 mod model;
 
-use super::orders::MANAGEMENT;
+use super::commands::MANAGEMENT;
 use super::*;
 use crate::codec::control::rows::{AssignmentRow, JoinTokenRow, NodeRow};
 use crate::codec::control::{NodeFacts, NodeState};
@@ -12,12 +12,12 @@ const DENIED: &str = "access denied: the join token is not good for this node";
 const CLUSTER: &str = "cluster `09090909090909090909090909090909` was changed by another call";
 
 /// A group with its voters and learners.
-pub(super) type Wanted<'a> = (u32, &'a [u64], &'a [u64]);
+pub(super) type TestAssignment<'a> = (u32, &'a [u64], &'a [u64]);
 
 impl World {
     /// A cluster of one node in zone `a`.
     pub(super) fn of_one() -> Self {
-        let mut world = Self::begun();
+        let mut world = Self::initialized();
         assert_eq!(world.run(first(1)), node(1));
         world
     }
@@ -49,16 +49,16 @@ impl World {
     }
 
     /// Applies assignments based on the current placement index.
-    pub(super) fn assign(&mut self, list: &[Wanted<'_>]) -> Outcome {
+    pub(super) fn assign(&mut self, list: &[TestAssignment<'_>]) -> Outcome {
         let at = self.placement_at();
         self.run_with(assign(list), |entry| entry.command.as_mut().unwrap().if_changed_at = at)
     }
 
-    fn check_assign(&mut self, rows: &[(&[Wanted<'_>], &str)]) {
-        for (list, said) in rows {
+    fn check_assign(&mut self, rows: &[(&[TestAssignment<'_>], &str)]) {
+        for (list, expected_text) in rows {
             match self.assign(list) {
-                Outcome::Done(_) => assert_eq!(*said, "", "{list:?}"),
-                Outcome::Refused(fault) => assert_eq!(fault.to_string(), *said, "{list:?}"),
+                Outcome::Done(_) => assert_eq!(*expected_text, "", "{list:?}"),
+                Outcome::Refused(fault) => assert_eq!(fault.to_string(), *expected_text, "{list:?}"),
                 Outcome::Dropped => panic!("{list:?}"),
             }
         }
@@ -73,7 +73,7 @@ use bascule_model::uid::{GroupId, NodeId};
 
 /// Returns a success for this node id.
 pub(super) fn node(id: u64) -> Outcome {
-    Outcome::Done(Done::about(id))
+    Outcome::Done(CommandSuccess::for_uid(id))
 }
 
 fn facts(address: &str) -> Option<NodeFacts> {
@@ -121,8 +121,8 @@ pub(super) fn to(node: u64, state: NodeState) -> Kind {
     Kind::ChangeNode(wire::ChangeNode { node, state: state as i32 })
 }
 
-pub(super) fn assign(list: &[Wanted<'_>]) -> Kind {
-    let of = |(group, voters, learners): &Wanted<'_>| wire::Assignment {
+pub(super) fn assign(list: &[TestAssignment<'_>]) -> Kind {
+    let of = |(group, voters, learners): &TestAssignment<'_>| wire::Assignment {
         group: *group,
         voters: voters.to_vec(),
         learners: learners.to_vec(),
@@ -141,7 +141,7 @@ fn the_first_node_has_every_group() {
         if !begins_with_it {
             assert!(world.state.nodes.is_empty() && world.placement_at() == 0);
             let none = wire::AdmitFirst { node: 0, ..only };
-            world.check_said(MANAGEMENT, vec![(Kind::AdmitFirst(none), "Node `0` is refused: it must be 1 or more")]);
+            world.check_errors(MANAGEMENT, vec![(Kind::AdmitFirst(none), "Node `0` is refused: it must be 1 or more")]);
             assert_eq!(world.run(first(1)), node(1));
         }
         assert_eq!(world.run(first(2)), exists(About::Node, "1"));
@@ -163,7 +163,7 @@ fn a_token_admits_one_node() {
     let zoned = token_with("z", |create| create.zone = "z".to_owned());
     world.check(vec![(token("t"), done(2)), (token("t"), exists(About::JoinToken, "t")), (zoned, done(3))]);
     let short = Bytes::from_static(b"short");
-    world.check_said(
+    world.check_errors(
         MANAGEMENT,
         vec![
             (admit("x", "b", "n"), DENIED),
@@ -195,12 +195,13 @@ fn a_token_admits_one_node() {
     assert_eq!(world.run(admit("z", "z", "n")), node(3));
     world.wait(1);
     for kind in [admit("z", "z", "n"), admit("u", "b", "n")] {
-        world.check_said(MANAGEMENT, vec![(kind, DENIED)]);
+        world.check_errors(MANAGEMENT, vec![(kind, DENIED)]);
     }
     assert_eq!(world.run(token("v")), done(5));
     assert_eq!(world.state.join_tokens.len(), 1);
     assert_eq!(world.run(revoke("v")), done(5));
-    world.check_said(MANAGEMENT, vec![(revoke("v"), "join token `v` does not exist"), (admit("v", "b", "n"), DENIED)]);
+    world
+        .check_errors(MANAGEMENT, vec![(revoke("v"), "join token `v` does not exist"), (admit("v", "b", "n"), DENIED)]);
     assert!(world.state.join_tokens.is_empty());
 }
 
@@ -208,8 +209,8 @@ fn a_token_admits_one_node() {
 fn tokens_are_few_short_lived_and_the_clusters() {
     let mut world = World::of_one();
     let life = |life_ms: u64| token_with("t", |create| create.life_ms = life_ms);
-    let said = "life `59999` is refused: it must be 60000 to 86400000 ms";
-    world.check_said(
+    let expected_text = "life `59999` is refused: it must be 60000 to 86400000 ms";
+    world.check_errors(
         MANAGEMENT,
         vec![
             (token(""), "TokenId `` is refused: it must be there"),
@@ -221,8 +222,8 @@ fn tokens_are_few_short_lived_and_the_clusters() {
                 token_with("t", |create| create.secret_hash = Bytes::new()),
                 "secret hash `0` is refused: it must have 32 bytes",
             ),
-            (life(59_999), said),
-            (life(86_400_001), &said.replace("59999", "86400001")),
+            (life(59_999), expected_text),
+            (life(86_400_001), &expected_text.replace("59999", "86400001")),
             (
                 token_with("t", |create| create.zone = "?".to_owned()),
                 "Zone `?` is refused: it must match `[\\-_A-Za-z0-9]+`",
@@ -246,7 +247,7 @@ fn tokens_are_few_short_lived_and_the_clusters() {
         to(1, NodeState::Active),
         assign(&[]),
     ] {
-        world.check_said(7, vec![(kind, foreign)]);
+        world.check_errors(7, vec![(kind, foreign)]);
     }
 }
 
@@ -273,7 +274,7 @@ fn what_a_node_says_moves_no_plan() {
     };
     let long = "x".repeat(262);
     let cut = "x".repeat(128);
-    world.check_said(
+    world.check_errors(
         MANAGEMENT,
         vec![
             (announce(2, "m"), ""),
@@ -308,8 +309,8 @@ fn what_a_node_says_moves_no_plan() {
             ),
         ],
     );
-    let said = world.row(2).facts.clone().unwrap();
-    assert_eq!((said.address.as_str(), &said.serial[..]), ("k:6473", &b"s"[..]));
+    let expected_text = world.row(2).facts.clone().unwrap();
+    assert_eq!((expected_text.address.as_str(), &expected_text.serial[..]), ("k:6473", &b"s"[..]));
     assert_eq!((world.placement_at(), world.row(2).changed_at), (at, changed));
     let later = world.rows.clone();
     assert_eq!(world.run(announce(2, "k")), node(2));
@@ -321,7 +322,7 @@ fn a_nodes_states_follow_each_other() {
     use NodeState::{Active, Draining, Gone, Joining, Leaving};
     let stands = |node: u64, to: &str, from: &str| format!("node `{node}` can't become `{to}` since it is `{from}`.");
     let mut world = World::of(4);
-    world.check_said(
+    world.check_errors(
         MANAGEMENT,
         vec![
             (to(9, Active), "node `9` does not exist"),
@@ -354,7 +355,7 @@ fn a_nodes_states_follow_each_other() {
     // A node that never finished joining can always leave.
     assert_eq!(world.run(token("t")), world.minted());
     assert_eq!(world.run(admit("t", "b", "n")), node(5), "4 is not used again");
-    world.check_said(
+    world.check_errors(
         MANAGEMENT,
         vec![(to(5, Draining), &stands(5, "draining", "joining")), (to(5, Leaving), ""), (to(5, Gone), "")],
     );
@@ -364,7 +365,7 @@ fn a_nodes_states_follow_each_other() {
     assert_eq!(changed, Outcome::Refused(fault));
     // One of two nodes may leave.
     let mut world = World::of(2);
-    world.check_said(MANAGEMENT, vec![(to(2, Leaving), ""), (to(2, Gone), "")]);
+    world.check_errors(MANAGEMENT, vec![(to(2, Leaving), ""), (to(2, Gone), "")]);
 }
 
 #[test]
@@ -398,9 +399,9 @@ fn assignments_name_nodes_that_can_have_groups() {
         (&[(1, &[1, 2, 3], &[4])], &refused("Learners", 4, "can't have this node follow")),
         (&[(2, &[1, 3, 4], &[])], ""),
     ]);
-    world.check_said(MANAGEMENT, vec![(to(4, NodeState::Gone), "node `4` can't go since it is to have control.")]);
+    world.check_errors(MANAGEMENT, vec![(to(4, NodeState::Gone), "node `4` can't go since it is to have control.")]);
     world.check_assign(&[(&[(0, &[1, 2, 3], &[]), (2, &[1, 2, 3], &[4])], "")]);
-    world.check_said(MANAGEMENT, vec![(to(4, NodeState::Gone), "node `4` can't go since it is to have shard-2.")]);
+    world.check_errors(MANAGEMENT, vec![(to(4, NodeState::Gone), "node `4` can't go since it is to have shard-2.")]);
     world.check_assign(&[(&[(2, &[1, 2, 3], &[])], "")]);
     assert_eq!(world.run(to(4, NodeState::Gone)), node(4));
     world.check_assign(&[(&[(1, &[1, 2, 4], &[])], &refused("Voters", 4, "can't have this node vote"))]);
@@ -433,7 +434,7 @@ fn a_plan_of_other_nodes_is_refused() {
 #[test]
 fn none_of_it_moves_an_epoch() {
     let mut world = World::of_one();
-    assert_eq!(world.run(orders::organize()), done(0));
+    assert_eq!(world.run(commands::organize()), done(0));
     let epochs = |world: &World| {
         let accounts: Vec<u64> = world.state.accounts.values().map(|row| row.epoch).collect();
         (world.state.organization.as_ref().unwrap().epoch, accounts)

@@ -196,7 +196,7 @@ proptest! {
 
     #[test]
     fn the_machine_agrees_with_the_naive_model(steps in prop::collection::vec(step(), 1..80)) {
-        let mut world = World::begun();
+        let mut world = World::initialized();
         let mut naive = Naive::default();
         naive.buses.insert(0, BTreeMap::new());
         let mut ever = uids(&world.state);

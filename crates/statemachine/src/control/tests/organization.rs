@@ -1,6 +1,6 @@
 //! Tests the organization, its units and accounts, and their control policies.
 
-use super::orders::*;
+use super::commands::*;
 use super::*;
 use crate::codec::control::rows::OrganizationRow;
 
@@ -10,8 +10,8 @@ fn organization(world: &World) -> &OrganizationRow {
 
 #[test]
 fn an_organization_begins_once() {
-    let mut world = World::begun();
-    world.check_said(MANAGEMENT, vec![(unit('a', ROOT, "a"), "not available: the cluster has no organization yet")]);
+    let mut world = World::initialized();
+    world.check_errors(MANAGEMENT, vec![(unit('a', ROOT, "a"), "not available: the cluster has no organization yet")]);
     let with = |change: fn(&mut wire::Organize)| {
         let Kind::Organize(mut message) = organize() else { unreachable!() };
         change(&mut message);
@@ -19,7 +19,7 @@ fn an_organization_begins_once() {
     };
     let bad = "OrganizationId `o-short` is refused: it must match `o-[a-z0-9]{10}`";
     let bad_root = "RootId `root` is refused: it must match `r-[a-z0-9]{4}`";
-    world.check_said(
+    world.check_errors(
         MANAGEMENT,
         vec![
             (with(|organize| organize.id = "o-short".to_owned()), bad),
@@ -27,8 +27,8 @@ fn an_organization_begins_once() {
         ],
     );
     let foreign = "Account `000000000001` is refused: the organization belongs to account `000000000000`";
-    world.check_said(1, vec![(organize(), foreign)]);
-    world.check_said(MANAGEMENT, vec![(organize(), "")]);
+    world.check_errors(1, vec![(organize(), foreign)]);
+    world.check_errors(MANAGEMENT, vec![(organize(), "")]);
     let row = organization(&world).clone();
     assert_eq!((row.id.as_str(), row.root.as_str(), row.management), (ORGANIZATION, ROOT, MANAGEMENT));
     assert_eq!(
@@ -39,7 +39,7 @@ fn an_organization_begins_once() {
     assert_eq!((account.name.as_str(), account.parent.as_str()), ("management", ROOT));
     // A second `Organize` with different ids is ignored.
     let rows = world.rows.clone();
-    world.check_said(MANAGEMENT, vec![(with(|organize| organize.id = "o-bbbbbbbbbb".to_owned()), "")]);
+    world.check_errors(MANAGEMENT, vec![(with(|organize| organize.id = "o-bbbbbbbbbb".to_owned()), "")]);
     assert_eq!(rows, world.rows);
 
     let mut world = World::default();
@@ -67,17 +67,17 @@ fn an_organization_begins_with_its_administrator() {
             ..message
         })
     };
-    let mut world = World::begun();
+    let mut world = World::initialized();
     let bad = "Identities `operator` is refused: it must begin with `spiffe://`, `dns:` or `uri:`";
-    world.check_said(MANAGEMENT, vec![(with("operator"), bad)]);
+    world.check_errors(MANAGEMENT, vec![(with("operator"), bad)]);
     assert!(world.state.organization.is_none() && world.state.users.is_empty());
-    world.check_said(MANAGEMENT, vec![(with("spiffe://td/operator"), "")]);
+    world.check_errors(MANAGEMENT, vec![(with("spiffe://td/operator"), "")]);
     let user = world.state.users.values().next().unwrap().clone();
     assert_eq!((user.name.as_str(), user.account, user.identities.len()), ("administrator", MANAGEMENT, 1));
     assert_eq!(user.grants.unwrap().attached, [SHIPPED]);
     assert_eq!(world.state.accounts[&AccountId::default()].users, 1);
     // A later `Organize` does not create another administrator.
-    world.check_said(MANAGEMENT, vec![(with("spiffe://td/thief"), "")]);
+    world.check_errors(MANAGEMENT, vec![(with("spiffe://td/thief"), "")]);
     assert_eq!(world.state.users.len(), 1);
 }
 
@@ -90,13 +90,13 @@ fn an_account_may_begin_with_its_first_role() {
         Kind::CreateAccount(wire::CreateAccount { role: Some(first), role_policy: SHIPPED.to_owned(), ..create })
     };
     let none = "AssumeRolePolicyDocument `` is refused: it must be there";
-    world.check_said(MANAGEMENT, vec![(with(1, ""), none)]);
+    world.check_errors(MANAGEMENT, vec![(with(1, ""), none)]);
     assert!(world.state.roles.is_empty() && world.state.accounts.len() == 1);
-    world.check_said(MANAGEMENT, vec![(with(1, "{}"), "")]);
+    world.check_errors(MANAGEMENT, vec![(with(1, "{}"), "")]);
     let row = world.state.roles.values().next().unwrap().clone();
     assert_eq!((row.account, row.grants.unwrap().attached), (1, vec![SHIPPED.to_owned()]));
     // The next command applies to the management account again.
-    world.check_said(MANAGEMENT, vec![(Kind::CreateRole(role("own")), "")]);
+    world.check_errors(MANAGEMENT, vec![(Kind::CreateRole(role("own")), "")]);
     assert_eq!(world.state.roles.values().filter(|row| row.account == MANAGEMENT).count(), 1);
 }
 
@@ -109,7 +109,7 @@ fn units_are_a_tree() {
         parent: ROOT.to_owned(),
         name: "a".to_owned(),
     });
-    world.check_said(
+    world.check_errors(
         MANAGEMENT,
         vec![
             (unit('a', ROOT, "a"), ""),
@@ -148,7 +148,7 @@ fn units_are_a_tree() {
     assert_eq!((organization(&world).units, organization(&world).child_units), (6, 1));
     world.store(OrganizationRow { units: 2_000, ..organization(&world).clone() });
     let full = "organizational units would be `2001`, the limit is 2000";
-    world.check_said(MANAGEMENT, vec![(unit('z', ROOT, "z"), full)]);
+    world.check_errors(MANAGEMENT, vec![(unit('z', ROOT, "z"), full)]);
     let foreign = "Account `000000000007` is refused: the organization belongs to account `000000000000`";
     for kind in [
         unit('z', ROOT, "z"),
@@ -161,7 +161,7 @@ fn units_are_a_tree() {
         attach_control(ROOT, FULL_SCP),
         detach_control(ROOT, FULL_SCP),
     ] {
-        world.check_said(7, vec![(kind, foreign)]);
+        world.check_errors(7, vec![(kind, foreign)]);
     }
 }
 
@@ -169,7 +169,7 @@ fn units_are_a_tree() {
 fn accounts_come_move_close_and_stay() {
     let mut world = World::organized();
     let closed = "account `000000000001` is closed.";
-    world.check_said(
+    world.check_errors(
         MANAGEMENT,
         vec![
             (unit('a', ROOT, "a"), ""),
@@ -188,7 +188,7 @@ fn accounts_come_move_close_and_stay() {
         ],
     );
     assert_eq!((organization(&world).accounts, organization(&world).child_accounts), (2, 2));
-    world.check_said(
+    world.check_errors(
         1,
         vec![
             (Kind::CreateRole(role("r")), ""),
@@ -198,7 +198,7 @@ fn accounts_come_move_close_and_stay() {
             (Kind::CreateUser(user("u", &["dns:a"])), ""),
         ],
     );
-    world.check_said(MANAGEMENT, vec![(close(1), ""), (close(1), "")]);
+    world.check_errors(MANAGEMENT, vec![(close(1), ""), (close(1), "")]);
     assert!(world.state.accounts[&AccountId::from_number(1).unwrap()].closed);
     // A closed account allows deletions, but no creations or updates.
     for kind in [
@@ -215,9 +215,9 @@ fn accounts_come_move_close_and_stay() {
         in_force(OF_IDENTITIES, "p", 1),
         bus_policy("default", "{}"),
     ] {
-        world.check_said(1, vec![(kind, closed)]);
+        world.check_errors(1, vec![(kind, closed)]);
     }
-    world.check_said(
+    world.check_errors(
         1,
         vec![
             (delete_inline(a_role("r"), "i"), ""),
@@ -226,11 +226,11 @@ fn accounts_come_move_close_and_stay() {
             (Kind::DeleteRole(named("r")), ""),
         ],
     );
-    world.check_said(MANAGEMENT, vec![(reopen(1), ""), (reopen(1), "")]);
-    world.check_said(1, vec![(Kind::CreateRole(role("s")), ""), (Kind::DeleteUser(named("u")), "")]);
+    world.check_errors(MANAGEMENT, vec![(reopen(1), ""), (reopen(1), "")]);
+    world.check_errors(1, vec![(Kind::CreateRole(role("s")), ""), (Kind::DeleteUser(named("u")), "")]);
     world.store(OrganizationRow { accounts: 1_000, ..organization(&world).clone() });
     let full = "accounts of the organization would be `1001`, the limit is 1000";
-    world.check_said(MANAGEMENT, vec![(account(5, ROOT), full)]);
+    world.check_errors(MANAGEMENT, vec![(account(5, ROOT), full)]);
 }
 
 #[test]
@@ -241,10 +241,10 @@ fn an_account_may_begin_with_its_default_bus() {
         Kind::CreateAccount(wire::CreateAccount { data_key: data_key(key), ..create })
     };
     let used = format!("data key `{}` already exists", "c8".repeat(16));
-    world.check_said(MANAGEMENT, vec![(with(1, 1), ""), (with(2, 200), used.as_str())]);
+    world.check_errors(MANAGEMENT, vec![(with(1, 1), ""), (with(2, 200), used.as_str())]);
     // The account has a bus from before it had a row.
-    world.check_said(3, vec![(bus("default", 3), "")]);
-    world.check_said(MANAGEMENT, vec![(with(3, 4), "")]);
+    world.check_errors(3, vec![(bus("default", 3), "")]);
+    world.check_errors(MANAGEMENT, vec![(with(3, 4), "")]);
     let buses: Vec<u64> = world.state.buses.values().map(|row| row.account).collect();
     assert_eq!(buses, [0, 1, 3]);
 }
@@ -256,7 +256,7 @@ fn control_policies_are_attached_to_nodes() {
     let foreign = scp_arn("a").replace(ORGANIZATION, "o-bbbbbbbbbb");
     let other_partition = FULL_SCP.replace("arn:aws:", "arn:aws-cn:");
     let gone = |arn: &str| format!("policy `{arn}` does not exist");
-    world.check_said(
+    world.check_errors(
         MANAGEMENT,
         vec![
             (unit('a', ROOT, "a"), ""),
@@ -299,13 +299,13 @@ fn control_policies_are_attached_to_nodes() {
     assert_eq!((organization(&world).service_policies, organization(&world).resource_policies), (0, 0));
     let names = ["a", "b", "c", "d", "e"];
     for name in names {
-        world.check_said(MANAGEMENT, vec![(policy(SCP, name, "{}"), "")]);
+        world.check_errors(MANAGEMENT, vec![(policy(SCP, name, "{}"), "")]);
         let full = "policies of one type attached to a root, unit or account would be `6`, the limit is 5";
-        let said = if name == "e" { full } else { "" };
-        world.check_said(MANAGEMENT, vec![(attach_control(ROOT, &scp_arn(name)), said)]);
+        let expected_text = if name == "e" { full } else { "" };
+        world.check_errors(MANAGEMENT, vec![(attach_control(ROOT, &scp_arn(name)), expected_text)]);
     }
     world.store(OrganizationRow { service_policies: 1_000, ..organization(&world).clone() });
-    world.check_said(
+    world.check_errors(
         MANAGEMENT,
         vec![
             (policy(SCP, "f", "{}"), "service control policies would be `1001`, the limit is 1000"),

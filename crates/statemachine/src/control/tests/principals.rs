@@ -1,6 +1,6 @@
 //! Tests roles, users, managed policies and resource policies.
 
-use super::orders::*;
+use super::commands::*;
 use super::*;
 use crate::codec::control::rows::PolicyRow;
 
@@ -23,8 +23,8 @@ fn roles() {
         Kind::UpdateRole(update)
     };
     let missing = "role `x` does not exist";
-    world.check_said(3, vec![(Kind::CreateRole(role("r")), "account `000000000003` does not exist")]);
-    world.check_said(
+    world.check_errors(3, vec![(Kind::CreateRole(role("r")), "account `000000000003` does not exist")]);
+    world.check_errors(
         MANAGEMENT,
         vec![
             (policy(OF_IDENTITIES, "p", "{}"), ""),
@@ -75,7 +75,7 @@ fn roles() {
     assert_eq!(world.state.accounts[&AccountId::default()].roles, 3);
     world.pretend(|row| row.roles = 1_000);
     let full = "roles per account would be `1001`, the limit is 1000";
-    world.check_said(MANAGEMENT, vec![(Kind::CreateRole(role("v")), full)]);
+    world.check_errors(MANAGEMENT, vec![(Kind::CreateRole(role("v")), full)]);
 }
 
 #[test]
@@ -87,8 +87,8 @@ fn an_identity_is_one_users() {
         Kind::SetIdentities(wire::SetIdentities { user: "u".to_owned(), identities: vec![identity] })
     };
     let taken = "certificate identity `spiffe://example.org/a` already exists";
-    world.check_said(MANAGEMENT, vec![(account(1, ROOT), "")]);
-    world.check_said(
+    world.check_errors(MANAGEMENT, vec![(account(1, ROOT), "")]);
+    world.check_errors(
         MANAGEMENT,
         vec![
             (Kind::CreateUser(user("u", &[spiffe, "dns:a"])), ""),
@@ -126,14 +126,14 @@ fn an_identity_is_one_users() {
         ],
     );
     // Another account learns only that the identity is taken.
-    world.check_said(1, vec![(Kind::CreateUser(user("u", &[spiffe])), taken)]);
-    world.check_said(MANAGEMENT, vec![(Kind::DeleteUser(named("v")), "")]);
-    world.check_said(1, vec![(Kind::CreateUser(user("u", &[spiffe])), "")]);
+    world.check_errors(1, vec![(Kind::CreateUser(user("u", &[spiffe])), taken)]);
+    world.check_errors(MANAGEMENT, vec![(Kind::DeleteUser(named("v")), "")]);
+    world.check_errors(1, vec![(Kind::CreateUser(user("u", &[spiffe])), "")]);
     let held: Vec<(u64, usize)> = world.state.users.values().map(|row| (row.account, row.identities.len())).collect();
     assert_eq!(held, [(0, 2), (1, 1)]);
     world.pretend(|row| row.users = 5_000);
     let full = "users per account would be `5001`, the limit is 5000";
-    world.check_said(MANAGEMENT, vec![(Kind::CreateUser(user("w", &[])), full)]);
+    world.check_errors(MANAGEMENT, vec![(Kind::CreateUser(user("w", &[])), full)]);
 }
 
 #[test]
@@ -145,9 +145,9 @@ fn users_have_access_keys() {
         change(&mut create);
         Kind::CreateAccessKey(create)
     };
-    world.check_said(MANAGEMENT, vec![(account(1, ROOT), "")]);
+    world.check_errors(MANAGEMENT, vec![(account(1, ROOT), "")]);
     let (u, v) = (uid(2), uid(3));
-    world.check_said(
+    world.check_errors(
         MANAGEMENT,
         vec![
             (Kind::CreateUser(user("u", &[])), ""),
@@ -178,19 +178,19 @@ fn users_have_access_keys() {
         ],
     );
     // Key ids are unique across accounts.
-    world.check_said(1, vec![(Kind::CreateUser(user("u", &[])), "")]);
+    world.check_errors(1, vec![(Kind::CreateUser(user("u", &[])), "")]);
     let other = world.state.users.values().find(|row| row.account == 1).unwrap().uid;
     let taken = "access key `AKIA0000000000000001` already exists";
-    world.check_said(1, vec![(access_key("u", other, 1), taken), (delete_key("u", 1), missing)]);
+    world.check_errors(1, vec![(access_key("u", other, 1), taken), (delete_key("u", 1), missing)]);
     let held = |world: &World, name: &str| {
         let row = world.state.users.values().find(|row| row.account == 0 && row.name == name).unwrap();
         row.access_keys.iter().map(|key| (key.id.clone(), key.active, key.sealed.len())).collect::<Vec<_>>()
     };
     assert_eq!(held(&world, "u"), [(key_id(1), false, 9)]);
     // Other changes to a user keep its keys.
-    world.check_said(MANAGEMENT, vec![(tags(a_user("u"), &[("k", "v")], &[]), ""), (turn_key("u", 1, true), "")]);
+    world.check_errors(MANAGEMENT, vec![(tags(a_user("u"), &[("k", "v")], &[]), ""), (turn_key("u", 1, true), "")]);
     assert_eq!(held(&world, "u"), [(key_id(1), true, 9)]);
-    world.check_said(
+    world.check_errors(
         MANAGEMENT,
         vec![(delete_key("u", 1), ""), (access_key("v", v, 1), ""), (Kind::DeleteUser(named("u")), "")],
     );
@@ -200,13 +200,13 @@ fn users_have_access_keys() {
 #[test]
 fn in_a_closed_account_access_keys_only_go() {
     let mut world = World::organized();
-    world.check_said(MANAGEMENT, vec![(account(1, ROOT), "")]);
-    world.check_said(1, vec![(Kind::CreateUser(user("u", &[])), "")]);
+    world.check_errors(MANAGEMENT, vec![(account(1, ROOT), "")]);
+    world.check_errors(1, vec![(Kind::CreateUser(user("u", &[])), "")]);
     let u = world.state.users.values().next().unwrap().uid;
-    world.check_said(1, vec![(access_key("u", u, 1), "")]);
-    world.check_said(MANAGEMENT, vec![(close(1), "")]);
+    world.check_errors(1, vec![(access_key("u", u, 1), "")]);
+    world.check_errors(MANAGEMENT, vec![(close(1), "")]);
     let closed = "account `000000000001` is closed.";
-    world.check_said(
+    world.check_errors(
         1,
         vec![
             (access_key("u", u, 2), closed),
@@ -221,7 +221,7 @@ fn in_a_closed_account_access_keys_only_go() {
 #[test]
 fn a_repeated_request_makes_no_second_key() {
     let mut world = World::organized();
-    world.check_said(MANAGEMENT, vec![(Kind::CreateUser(user("u", &[])), "")]);
+    world.check_errors(MANAGEMENT, vec![(Kind::CreateUser(user("u", &[])), "")]);
     let u = world.state.users.values().next().unwrap().uid;
     let first = world.request(access_key("u", u, 1), "id", b"asked");
     // The repeat has a newly generated id and secret, but the same content hash.
@@ -230,14 +230,14 @@ fn a_repeated_request_makes_no_second_key() {
     assert_eq!(world.request(access_key("u", u, 3), "id", b"asked by another"), reused);
     let keys = &world.state.users.values().next().unwrap().access_keys;
     let [key] = &keys[..] else { panic!("{keys:?}") };
-    assert_eq!((first, key.id.clone()), (Outcome::Done(Done::about(key.uid)), key_id(1)));
+    assert_eq!((first, key.id.clone()), (Outcome::Done(CommandSuccess::for_uid(key.uid)), key_id(1)));
 }
 
 #[test]
 fn principals_hold_inline_policies() {
     let mut world = World::organized();
     let of = |length: usize| "x".repeat(length);
-    world.check_said(
+    world.check_errors(
         MANAGEMENT,
         vec![
             (Kind::CreateRole(role("n")), ""),
@@ -274,7 +274,7 @@ fn principals_hold_inline_policies() {
 fn principals_hold_managed_policies_and_tags() {
     let mut world = World::organized();
     let p = policy_arn(0, "p");
-    world.check_said(
+    world.check_errors(
         MANAGEMENT,
         vec![
             (Kind::CreateRole(role("n")), ""),
@@ -309,16 +309,16 @@ fn principals_hold_managed_policies_and_tags() {
         ],
     );
     assert_eq!(counts(&world, "p"), (1, 0));
-    world.check_said(MANAGEMENT, vec![(Kind::DeleteUser(named("n")), "")]);
+    world.check_errors(MANAGEMENT, vec![(Kind::DeleteUser(named("n")), "")]);
     assert_eq!(counts(&world, "p"), (0, 0));
     let full = "managed policies attached to a principal would be `11`, the limit is 10";
     for number in 0..11 {
-        let said = if number == 10 { full } else { "" };
-        world.check_said(MANAGEMENT, vec![(attach(a_role("n"), &format!("{SHIPPED}{number}")), said)]);
+        let expected_text = if number == 10 { full } else { "" };
+        world.check_errors(MANAGEMENT, vec![(attach(a_role("n"), &format!("{SHIPPED}{number}")), expected_text)]);
     }
     let many: Vec<String> = (0..50).map(|number| format!("{number:02}")).collect();
     let many: Vec<(&str, &str)> = many.iter().map(|key| (key.as_str(), "")).collect();
-    world.check_said(
+    world.check_errors(
         MANAGEMENT,
         vec![
             (tags(a_role("n"), &many, &[]), ""),
@@ -340,10 +340,10 @@ fn policies_have_versions() {
         ..wire::CreatePolicy::default()
     });
     let without_kind = wire::PolicyKind::Unspecified;
-    world.check_said(MANAGEMENT, vec![(account(1, ROOT), "")]);
+    world.check_errors(MANAGEMENT, vec![(account(1, ROOT), "")]);
     let foreign = "Account `000000000001` is refused: the organization belongs to account `000000000000`";
-    world.check_said(1, vec![(policy(SCP, "p", "{}"), foreign), (policy(OF_IDENTITIES, "p", "{}"), "")]);
-    world.check_said(
+    world.check_errors(1, vec![(policy(SCP, "p", "{}"), foreign), (policy(OF_IDENTITIES, "p", "{}"), "")]);
+    world.check_errors(
         MANAGEMENT,
         vec![
             (policy(OF_IDENTITIES, "p", "1"), ""),
@@ -381,7 +381,7 @@ fn policies_have_versions() {
     assert_eq!((row.in_force, row.next_version), (7, 8));
     world.pretend(|row| row.policies = 1_500);
     let full = "managed policies per account would be `1501`, the limit is 1500";
-    world.check_said(MANAGEMENT, vec![(policy(OF_IDENTITIES, "z", "{}"), full)]);
+    world.check_errors(MANAGEMENT, vec![(policy(OF_IDENTITIES, "z", "{}"), full)]);
 }
 
 #[test]
@@ -390,7 +390,7 @@ fn resources_have_policies_of_their_own() {
     let bus = |document: &str| bus_policy("default", document);
     let queue_policy = |document: &str| resource_policy(wire::ResourceKind::Queue, "q", document);
     let over = "characters of a resource policy would be `10241`, the limit is 10240";
-    world.check_said(
+    world.check_errors(
         MANAGEMENT,
         vec![
             (queue_policy("{}"), "queue `q` does not exist"),
@@ -412,7 +412,10 @@ fn resources_have_policies_of_their_own() {
         resource: Some(resource(wire::ResourceKind::Bus, "default")),
         document: String::new(),
     });
-    world.check_said(MANAGEMENT, vec![(empty, "Policy `` is refused: it must be there"), (bus(""), ""), (bus(""), "")]);
+    world.check_errors(
+        MANAGEMENT,
+        vec![(empty, "Policy `` is refused: it must be there"), (bus(""), ""), (bus(""), "")],
+    );
     assert_eq!(world.state.buses[&Uid(uid(1))].policy, "");
 }
 
@@ -427,7 +430,7 @@ fn a_policy_is_changed_where_it_stands_alone() {
         Kind::CreatePolicyVersion(wire::CreatePolicyVersion { policy: at(path), document, in_force })
     };
     let missing = "policy `p` does not exist";
-    world.check_said(MANAGEMENT, vec![(create, "")]);
+    world.check_errors(MANAGEMENT, vec![(create, "")]);
     for path in ["/", "/sandbox/", "/prod", "/Prod/", ""] {
         let number = wire::PolicyVersion { policy: at(path), version: 1 };
         let orders = vec![
@@ -436,7 +439,7 @@ fn a_policy_is_changed_where_it_stands_alone() {
             (Kind::DeletePolicyVersion(number), missing),
             (Kind::DeletePolicy(at(path).unwrap()), missing),
         ];
-        world.check_said(MANAGEMENT, orders);
+        world.check_errors(MANAGEMENT, orders);
     }
-    world.check_said(MANAGEMENT, vec![(version("/prod/"), ""), (Kind::DeletePolicy(at("/prod/").unwrap()), "")]);
+    world.check_errors(MANAGEMENT, vec![(version("/prod/"), ""), (Kind::DeletePolicy(at("/prod/").unwrap()), "")]);
 }

@@ -75,7 +75,7 @@ fn what_is_too_much_for_a_resource_is_refused() {
     ] {
         let refused = world.run(Kind::PutResource(put));
         assert!(
-            matches!(&refused, Outcome::Refused(Fault::LimitExceeded { limit: said, .. }) if said == limit),
+            matches!(&refused, Outcome::Refused(Fault::LimitExceeded { limit: expected_text, .. }) if expected_text == limit),
             "{refused:?}"
         );
     }

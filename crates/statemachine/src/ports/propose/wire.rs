@@ -5,34 +5,35 @@ use bytes::Bytes;
 use bascule_model::uid::{GroupId, NodeId};
 
 use crate::codec;
-use crate::codec::form::{self, FormError};
 use crate::codec::propose as message;
+use crate::codec::validate::{self, InvalidMessage};
 use crate::control;
-use crate::limits::{ANSWER_LIMIT_BYTES, COMMANDS_LIMIT_BYTES};
-use crate::ports::propose::{Change, ProposeError};
+use crate::limits::{COMMANDS_LIMIT_BYTES, RESPONSE_LIMIT_BYTES};
+use crate::ports::propose::{ControlChange, ProposeError};
 
-impl Change {
+impl ControlChange {
     /// Encodes the change.
     #[must_use]
     pub fn write(self) -> Bytes {
         let Self { command, record, only_in_term } = self;
-        codec::encode(&message::Change { command: Some(command), record, only_in_term })
+        codec::encode(&message::ControlChangeMessage { command: Some(command), record, only_in_term })
     }
 
     /// Decodes a change of at most 2 MiB from [`Change::write`]. Rejects unknown commands, which would stop every
     /// replica once committed.
     ///
     /// # Errors
-    /// Fails with [`FormError`] if the change is invalid and must not be proposed.
-    pub fn read(bytes: &Bytes) -> Result<Self, FormError> {
-        let message::Change { command, record, only_in_term } = form::read(bytes, COMMANDS_LIMIT_BYTES)?;
-        let command = form::need("the command of a change", command)?;
-        if !control::form::is_known(&command) {
-            return Err(FormError::Later);
+    /// Fails with [`InvalidMessage`] if the change is invalid and must not be proposed.
+    pub fn read(bytes: &Bytes) -> Result<Self, InvalidMessage> {
+        let message::ControlChangeMessage { command, record, only_in_term } =
+            validate::read(bytes, COMMANDS_LIMIT_BYTES)?;
+        let command = validate::required("the command of a change", command)?;
+        if !control::validate::is_known(&command) {
+            return Err(InvalidMessage::NewerBuild);
         }
         // Reject term zero, which in an entry would mean "valid in any term".
         if let Some(term) = only_in_term {
-            form::number("the term of a change", term)?;
+            validate::nonzero("the term of a change", term)?;
         }
         Ok(Self { command, record, only_in_term })
     }
@@ -42,23 +43,27 @@ impl ProposeError {
     /// Converts the error to its wire format, which omits the group.
     #[must_use]
     pub fn to_wire(&self) -> message::ProposeError {
-        use message::{Exceeded, Reason};
+        use message::{ExceededBytes, ProposeErrorReason};
         let exceeded =
-            |bytes: usize, limit_bytes: usize| Exceeded { bytes: bytes as u64, limit_bytes: limit_bytes as u64 };
+            |bytes: usize, limit_bytes: usize| ExceededBytes { bytes: bytes as u64, limit_bytes: limit_bytes as u64 };
         let reason = match self {
             Self::NotLeading { leader, .. } => {
-                Reason::NotLeading(message::NotLeading { leader: leader.map(|NodeId(id)| id) })
+                ProposeErrorReason::NotLeading(message::NotLeading { leader: leader.map(|NodeId(id)| id) })
             }
-            Self::Busy { waiting_bytes, limit_bytes, .. } => Reason::Busy(exceeded(*waiting_bytes, *limit_bytes)),
+            Self::Busy { waiting_bytes, limit_bytes, .. } => {
+                ProposeErrorReason::Busy(exceeded(*waiting_bytes, *limit_bytes))
+            }
             // Report `Busy`, the reason that older builds understand as "not written, try again".
-            Self::NoSpace { .. } => Reason::Busy(exceeded(0, 0)),
-            Self::TooLarge { bytes, limit_bytes, .. } => Reason::TooLarge(exceeded(*bytes, *limit_bytes)),
-            Self::Unknown { why, .. } => Reason::Unknown(form::cut(why)),
-            Self::FeatureNotReady { level, needed, older } => Reason::FeatureNotReady(message::FeatureNotReady {
-                level: *level,
-                needed: *needed,
-                older: older.iter().map(|node| node.0).collect(),
-            }),
+            Self::NoSpace { .. } => ProposeErrorReason::Busy(exceeded(0, 0)),
+            Self::TooLarge { bytes, limit_bytes, .. } => ProposeErrorReason::TooLarge(exceeded(*bytes, *limit_bytes)),
+            Self::Unknown { why, .. } => ProposeErrorReason::Unknown(validate::truncate_reason(why)),
+            Self::FeatureNotReady { level, needed, older } => {
+                ProposeErrorReason::FeatureNotReady(message::FeatureNotReady {
+                    level: *level,
+                    needed: *needed,
+                    older: older.iter().map(|node| node.0).collect(),
+                })
+            }
         };
         message::ProposeError { reason: Some(reason) }
     }
@@ -66,22 +71,22 @@ impl ProposeError {
     /// Converts a peer's error for `group` from the wire format.
     ///
     /// # Errors
-    /// Fails with [`FormError`] if the message is invalid. Report that with [`ProposeError::unread`].
-    pub fn from_wire(group: GroupId, message: message::ProposeError) -> Result<Self, FormError> {
-        use message::Reason;
-        let count = |count| form::bytes_count("bytes in a proposal", count);
-        Ok(match form::need("the failure reason", message.reason)? {
-            Reason::NotLeading(message::NotLeading { leader }) => {
+    /// Fails with [`InvalidMessage`] if the message is invalid. Report that with [`ProposeError::undecodable`].
+    pub fn from_wire(group: GroupId, message: message::ProposeError) -> Result<Self, InvalidMessage> {
+        use message::ProposeErrorReason;
+        let count = |count| validate::bytes_count("bytes in a proposal", count);
+        Ok(match validate::required("the failure reason", message.reason)? {
+            ProposeErrorReason::NotLeading(message::NotLeading { leader }) => {
                 Self::NotLeading { group, leader: leader.map(NodeId) }
             }
-            Reason::Busy(message::Exceeded { bytes, limit_bytes }) => {
+            ProposeErrorReason::Busy(message::ExceededBytes { bytes, limit_bytes }) => {
                 Self::Busy { group, waiting_bytes: count(bytes)?, limit_bytes: count(limit_bytes)? }
             }
-            Reason::TooLarge(message::Exceeded { bytes, limit_bytes }) => {
+            ProposeErrorReason::TooLarge(message::ExceededBytes { bytes, limit_bytes }) => {
                 Self::TooLarge { group, bytes: count(bytes)?, limit_bytes: count(limit_bytes)? }
             }
-            Reason::Unknown(why) => Self::Unknown { group, why: form::short(why)? },
-            Reason::FeatureNotReady(message::FeatureNotReady { level, needed, older }) => {
+            ProposeErrorReason::Unknown(why) => Self::Unknown { group, why: validate::check_reason(why)? },
+            ProposeErrorReason::FeatureNotReady(message::FeatureNotReady { level, needed, older }) => {
                 Self::FeatureNotReady { level, needed, older: older.into_iter().map(NodeId).collect() }
             }
         })
@@ -89,8 +94,11 @@ impl ProposeError {
 
     /// Creates the unknown-outcome error for a response that cannot be decoded.
     #[must_use]
-    pub fn unread(group: GroupId, error: &FormError) -> Self {
-        Self::Unknown { group, why: form::cut(&format!("cannot decode the leader's response: {error}")) }
+    pub fn undecodable(group: GroupId, error: &InvalidMessage) -> Self {
+        Self::Unknown {
+            group,
+            why: validate::truncate_reason(&format!("cannot decode the leader's response: {error}")),
+        }
     }
 
     /// Encodes the error, omitting the group.
@@ -103,8 +111,8 @@ impl ProposeError {
     /// been written.
     #[must_use]
     pub fn read(group: GroupId, bytes: &Bytes) -> Self {
-        let read = form::read(bytes, ANSWER_LIMIT_BYTES).and_then(|message| Self::from_wire(group, message));
-        read.unwrap_or_else(|error| Self::unread(group, &error))
+        let read = validate::read(bytes, RESPONSE_LIMIT_BYTES).and_then(|message| Self::from_wire(group, message));
+        read.unwrap_or_else(|error| Self::undecodable(group, &error))
     }
 }
 
@@ -113,11 +121,11 @@ pub(crate) mod tests {
     use super::*;
     use crate::codec::CodecError;
     use crate::codec::control::{
-        Auth, Command, Connection, CreatePolicy, CreateUser, Identity, Init, Kind, Named, Organize, PolicyVersion,
+        Auth, ByName, Command, Connection, CreatePolicy, CreateUser, Identity, Init, Kind, Organize, PolicyVersion,
         Principal, PutInlinePolicy, ResourceName, Rule, SetIdentities,
     };
     use crate::codec::control::{PolicyName, UpdateConnection};
-    use crate::limits::WHY_LIMIT_CHARS;
+    use crate::limits::ERROR_TEXT_LIMIT_CHARS;
 
     /// The group used in all sample errors.
     pub(crate) const GROUP: GroupId = GroupId(7);
@@ -135,22 +143,22 @@ pub(crate) mod tests {
             ProposeError::TooLarge { group, bytes: 1, limit_bytes: usize::MAX },
             ProposeError::FeatureNotReady { level: 0, needed: 1, older: vec![NodeId(1), NodeId(u64::MAX)] },
             unknown(String::new()),
-            unknown("ß".repeat(WHY_LIMIT_CHARS)),
+            unknown("ß".repeat(ERROR_TEXT_LIMIT_CHARS)),
         ]
     }
 
-    fn change(kind: Kind) -> Change {
+    fn change(kind: Kind) -> ControlChange {
         let command = Command { account: 1, request_id: "i".to_owned(), kind: Some(kind), ..Command::default() };
-        Change { command, record: Bytes::new(), only_in_term: None }
+        ControlChange { command, record: Bytes::new(), only_in_term: None }
     }
 
     /// Returns sample changes of all forms.
-    pub(crate) fn changes() -> Vec<Change> {
+    pub(crate) fn changes() -> Vec<ControlChange> {
         let rule = |state| change(Kind::PutRule(Rule { bus: "b".to_owned(), state, ..Rule::default() }));
         vec![
-            change(Kind::DeleteQueue(Named { name: "q".to_owned() })),
+            change(Kind::DeleteQueue(ByName { name: "q".to_owned() })),
             rule(1),
-            Change { record: Bytes::from_static(b"sealed"), only_in_term: Some(u64::MAX), ..rule(0) },
+            ControlChange { record: Bytes::from_static(b"sealed"), only_in_term: Some(u64::MAX), ..rule(0) },
             change(Kind::CreateUser(user(1))),
         ]
     }
@@ -165,15 +173,15 @@ pub(crate) mod tests {
         for error in errors() {
             assert_eq!(ProposeError::read(GROUP, &error.write()), error);
         }
-        let long = ProposeError::Unknown { group: GROUP, why: "ß".repeat(WHY_LIMIT_CHARS + 1) };
-        let short = ProposeError::Unknown { group: GROUP, why: "ß".repeat(WHY_LIMIT_CHARS) };
+        let long = ProposeError::Unknown { group: GROUP, why: "ß".repeat(ERROR_TEXT_LIMIT_CHARS + 1) };
+        let short = ProposeError::Unknown { group: GROUP, why: "ß".repeat(ERROR_TEXT_LIMIT_CHARS) };
         assert_eq!(ProposeError::read(GROUP, &long.write()), short);
     }
 
     #[test]
     fn a_full_disk_is_told_to_other_nodes_as_a_group_that_is_busy() {
-        use crate::ports::space::{Shortage, Space};
-        let shortage = Shortage { node: NodeId(1), space: Space::default() };
+        use crate::ports::disk_space::{DataDisk, DiskShortage};
+        let shortage = DiskShortage { node: NodeId(1), space: DataDisk::default() };
         let read = ProposeError::read(GROUP, &ProposeError::NoSpace { group: GROUP, shortage }.write());
         assert_eq!(read, ProposeError::Busy { group: GROUP, waiting_bytes: 0, limit_bytes: 0 });
         assert!(read.nothing_written());
@@ -181,9 +189,9 @@ pub(crate) mod tests {
 
     #[test]
     fn what_cannot_be_read_is_unknown() {
-        use message::{Exceeded, Reason};
-        let check = |bytes: Bytes, said: &str| {
-            let why = format!("cannot decode the leader's response: {said}");
+        use message::{ExceededBytes, ProposeErrorReason};
+        let check = |bytes: Bytes, expected_text: &str| {
+            let why = format!("cannot decode the leader's response: {expected_text}");
             assert_eq!(ProposeError::read(GROUP, &bytes), ProposeError::Unknown { group: GROUP, why });
         };
         let encoded = |reason| codec::encode(&message::ProposeError { reason });
@@ -193,9 +201,9 @@ pub(crate) mod tests {
         check(Bytes::from_static(&[1, 0x32, 0]), "the record is not in canonical form");
         // A message with two reasons is rejected.
         check(Bytes::from_static(&[1, 0x0a, 0, 0x22, 1, b'w']), "the record is not in canonical form");
-        let long = encoded(Some(Reason::Unknown("w".repeat(WHY_LIMIT_CHARS + 1))));
+        let long = encoded(Some(ProposeErrorReason::Unknown("w".repeat(ERROR_TEXT_LIMIT_CHARS + 1))));
         check(long, "too many characters in an error text: 257 (the limit is 256)");
-        let cut = encoded(Some(Reason::Busy(Exceeded { bytes: 300, limit_bytes: 300 })));
+        let cut = encoded(Some(ProposeErrorReason::Busy(ExceededBytes { bytes: 300, limit_bytes: 300 })));
         for end in 0..cut.len() {
             assert!(!ProposeError::read(GROUP, &cut.slice(..end)).nothing_written(), "cut at {end}");
         }
@@ -204,15 +212,15 @@ pub(crate) mod tests {
     #[test]
     fn changes_read_back() {
         for change in changes() {
-            assert_eq!(Change::read(&change.clone().write()), Ok(change));
+            assert_eq!(ControlChange::read(&change.clone().write()), Ok(change));
         }
     }
 
     #[test]
     fn changes_that_no_leader_may_propose_are_told() {
-        let check = |change: Change, said: &str| {
+        let check = |change: ControlChange, expected_text: &str| {
             let kind = format!("{:?}", change.command.kind);
-            assert_eq!(Change::read(&change.write()).unwrap_err().to_string(), said, "{kind}");
+            assert_eq!(ControlChange::read(&change.write()).unwrap_err().to_string(), expected_text, "{kind}");
         };
         let policy = || Some(PolicyName { kind: 9, ..PolicyName::default() });
         let principal = Some(Principal { kind: 9, name: "r".to_owned() });
@@ -234,17 +242,17 @@ pub(crate) mod tests {
         ] {
             check(change(kind), "the command requires a newer build");
         }
-        let without = |mut change: Change| {
+        let without = |mut change: ControlChange| {
             change.command.kind = None;
             change
         };
         let sound = || changes().remove(0);
         check(without(sound()), "the command requires a newer build");
-        check(Change { only_in_term: Some(0), ..sound() }, "the message is missing the term of a change");
+        check(ControlChange { only_in_term: Some(0), ..sound() }, "the message is missing the term of a change");
         let record = Bytes::from(vec![0; COMMANDS_LIMIT_BYTES]);
-        check(Change { record, ..sound() }, "too many bytes in a message: 2097171 (the limit is 2097152)");
-        let nothing = codec::encode(&message::Change::default());
-        assert_eq!(Change::read(&nothing), Err(FormError::Missing { what: "the command of a change" }));
-        assert_eq!(Change::read(&Bytes::new()), Err(CodecError::Empty.into()));
+        check(ControlChange { record, ..sound() }, "too many bytes in a message: 2097171 (the limit is 2097152)");
+        let nothing = codec::encode(&message::ControlChangeMessage::default());
+        assert_eq!(ControlChange::read(&nothing), Err(InvalidMessage::Missing { what: "the command of a change" }));
+        assert_eq!(ControlChange::read(&Bytes::new()), Err(CodecError::Empty.into()));
     }
 }

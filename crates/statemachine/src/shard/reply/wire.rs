@@ -5,11 +5,11 @@ use bytes::Bytes;
 use bascule_model::uid::Sequence;
 
 use crate::codec::Blank;
-use crate::codec::form::{self, FormError};
 use crate::codec::shard::reply as message;
 use crate::codec::shard::{MessageRow, Receipt};
+use crate::codec::validate::{self, InvalidMessage};
 use crate::limits::{RECEIVE_LIMIT_ROWS, SETTLE_LIMIT_ROWS};
-use crate::shard::reply::{Place, Received, Refusal, Reply, Settled};
+use crate::shard::reply::{LeasedMessage, Reply, SettleResult, ShardRejection, StoredIn};
 use crate::shard::stored::StoredMessage;
 
 impl Reply {
@@ -34,7 +34,9 @@ impl Reply {
                 Kind::Detached(message::Detached { taken: *taken, refs: *refs, reached: reached.0, more: *more })
             }
             Self::Attached(detached) => Kind::Attached(*detached),
-            Self::Placed(place) => Kind::Placed(message::Placed { place: Some(place_to_wire(*place)) }),
+            Self::Stored(location) => {
+                Kind::Placed(message::StoredInMessage { place: Some(location_to_wire(*location)) })
+            }
             Self::Received(received) => {
                 let messages = received.iter().map(received_to_wire).collect();
                 Kind::Received(message::ReceivedMessages { messages })
@@ -44,7 +46,9 @@ impl Reply {
                 let settled = settled.iter().map(|settled| settled_to_wire(*settled) as i32).collect();
                 Kind::Settled(message::Settlements { settled })
             }
-            Self::Buried { rows, more } => Kind::Buried(message::Buried { rows: *rows, more: *more }),
+            Self::TombstoneAdded { rows, more } => {
+                Kind::TombstoneAdded(message::TombstoneResult { rows: *rows, more: *more })
+            }
             Self::Expired(count) => Kind::Expired(*count),
             Self::Measured { more } => Kind::Measured(*more),
         };
@@ -55,13 +59,13 @@ impl Reply {
     ///
     /// # Errors
     /// Fails if the message is not a valid reply.
-    pub fn from_wire(message: message::Reply) -> Result<Self, FormError> {
+    pub fn from_wire(message: message::Reply) -> Result<Self, InvalidMessage> {
         use message::Kind;
-        Ok(match form::need("the reply to a command", message.kind)? {
+        Ok(match validate::required("the reply to a command", message.kind)? {
             Kind::Deposed(Blank {}) => Self::Deposed,
             Kind::Refused(number) => Self::Refused(refusal_from_wire(number)?),
             Kind::Appended(appended) => Self::Appended(appended.sequences.into_iter().map(Sequence).collect()),
-            Kind::Repeated(id) => Self::Repeated(form::sixteen("the id of the repeated event", &id)?),
+            Kind::Repeated(id) => Self::Repeated(validate::bytes16("the id of the repeated event", &id)?),
             Kind::TokenReused(Blank {}) => Self::TokenReused,
             Kind::TokensFull(Blank {}) => Self::TokensFull,
             Kind::Checkpointed(message::Checkpointed { watermark, ended }) => {
@@ -71,17 +75,17 @@ impl Reply {
                 Self::Detached { taken, refs, reached: Sequence(reached), more }
             }
             Kind::Attached(detached) => Self::Attached(detached),
-            Kind::Placed(placed) => Self::Placed(place_from_wire(placed)?),
+            Kind::Placed(placed) => Self::Stored(location_from_wire(placed)?),
             Kind::Received(received) => {
-                form::most("received messages", received.messages.len() as u64, RECEIVE_LIMIT_ROWS as u64)?;
+                validate::check_limit("received messages", received.messages.len() as u64, RECEIVE_LIMIT_ROWS as u64)?;
                 Self::Received(received.messages.into_iter().map(received_from_wire).collect::<Result<_, _>>()?)
             }
             Kind::NoQueue(Blank {}) => Self::NoQueue,
             Kind::Settled(settled) => {
-                form::most("settled receipts", settled.settled.len() as u64, SETTLE_LIMIT_ROWS as u64)?;
+                validate::check_limit("settled receipts", settled.settled.len() as u64, SETTLE_LIMIT_ROWS as u64)?;
                 Self::Settled(settled.settled.into_iter().map(settled_from_wire).collect::<Result<_, _>>()?)
             }
-            Kind::Buried(message::Buried { rows, more }) => Self::Buried { rows, more },
+            Kind::TombstoneAdded(message::TombstoneResult { rows, more }) => Self::TombstoneAdded { rows, more },
             Kind::Expired(count) => Self::Expired(count),
             Kind::Measured(more) => Self::Measured { more },
         })
@@ -89,85 +93,88 @@ impl Reply {
 }
 
 /// Checks that a message row has all the fields that identify its frame.
-pub(crate) fn whole(row: MessageRow) -> Result<MessageRow, FormError> {
-    form::sixteen("the event id of a message", &row.event_id)?;
-    form::sixteen("the delivery id of a message", &row.delivery_id)?;
-    form::sixteen("the stamp hash of a message", &row.stamp_hash)?;
-    form::uid("the bus of a message", row.bus)?;
+pub(crate) fn check_complete(row: MessageRow) -> Result<MessageRow, InvalidMessage> {
+    validate::bytes16("the event id of a message", &row.event_id)?;
+    validate::bytes16("the delivery id of a message", &row.delivery_id)?;
+    validate::bytes16("the stamp hash of a message", &row.stamp_hash)?;
+    validate::uid("the bus of a message", row.bus)?;
     Ok(row)
 }
 
-fn received_to_wire(received: &Received) -> message::ReceivedMessage {
+fn received_to_wire(received: &LeasedMessage) -> message::ReceivedMessage {
     message::ReceivedMessage { receipt: Some(received.receipt), row: Some(received.message.0.clone()) }
 }
 
-fn received_from_wire(message: message::ReceivedMessage) -> Result<Received, FormError> {
-    let receipt: Receipt = form::need("the receipt of a message", message.receipt)?;
-    form::uid("the queue of a receipt", receipt.queue)?;
-    form::number("the sequence of a receipt", receipt.sequence)?;
-    form::uid("the target of a receipt", receipt.target)?;
-    form::number("the count of a receipt", u64::from(receipt.received))?;
-    Ok(Received { receipt, message: StoredMessage(whole(form::need("the row of a message", message.row)?)?) })
+fn received_from_wire(message: message::ReceivedMessage) -> Result<LeasedMessage, InvalidMessage> {
+    let receipt: Receipt = validate::required("the receipt of a message", message.receipt)?;
+    validate::uid("the queue of a receipt", receipt.queue)?;
+    validate::nonzero("the sequence of a receipt", receipt.sequence)?;
+    validate::uid("the target of a receipt", receipt.target)?;
+    validate::nonzero("the count of a receipt", u64::from(receipt.received))?;
+    Ok(LeasedMessage {
+        receipt,
+        message: StoredMessage(check_complete(validate::required("the row of a message", message.row)?)?),
+    })
 }
 
-const fn refusal_to_wire(refusal: Refusal) -> message::Refusal {
+const fn refusal_to_wire(refusal: ShardRejection) -> message::RejectionCode {
     match refusal {
-        Refusal::Incomplete => message::Refusal::Incomplete,
-        Refusal::Unsorted => message::Refusal::Unsorted,
-        Refusal::TooMany => message::Refusal::TooMany,
-        Refusal::NoUid => message::Refusal::NoUid,
+        ShardRejection::Incomplete => message::RejectionCode::Incomplete,
+        ShardRejection::Unsorted => message::RejectionCode::Unsorted,
+        ShardRejection::TooMany => message::RejectionCode::TooMany,
+        ShardRejection::NoUid => message::RejectionCode::NoUid,
     }
 }
 
-fn refusal_from_wire(number: i32) -> Result<Refusal, FormError> {
-    match message::Refusal::try_from(number) {
-        Ok(message::Refusal::Incomplete) => Ok(Refusal::Incomplete),
-        Ok(message::Refusal::Unsorted) => Ok(Refusal::Unsorted),
-        Ok(message::Refusal::TooMany) => Ok(Refusal::TooMany),
-        Ok(message::Refusal::NoUid) => Ok(Refusal::NoUid),
-        Ok(message::Refusal::Unspecified) | Err(_) => {
-            Err(FormError::Unknown { what: "the refusal", number: i64::from(number) })
+fn refusal_from_wire(number: i32) -> Result<ShardRejection, InvalidMessage> {
+    match message::RejectionCode::try_from(number) {
+        Ok(message::RejectionCode::Incomplete) => Ok(ShardRejection::Incomplete),
+        Ok(message::RejectionCode::Unsorted) => Ok(ShardRejection::Unsorted),
+        Ok(message::RejectionCode::TooMany) => Ok(ShardRejection::TooMany),
+        Ok(message::RejectionCode::NoUid) => Ok(ShardRejection::NoUid),
+        Ok(message::RejectionCode::Unspecified) | Err(_) => {
+            Err(InvalidMessage::Unknown { what: "the refusal", number: i64::from(number) })
         }
     }
 }
 
-const fn place_to_wire(place: Place) -> message::Place {
-    match place {
-        Place::Queue(queue) => message::Place::Queue(queue.0),
-        Place::Bus(bus) => message::Place::Bus(bus.0),
-        Place::Full(bus) => message::Place::Full(bus.0),
-        Place::Gone => message::Place::Gone(Blank {}),
-        Place::Ended => message::Place::Ended(Blank {}),
+const fn location_to_wire(location: StoredIn) -> message::StoredInKind {
+    match location {
+        StoredIn::Queue(queue) => message::StoredInKind::Queue(queue.0),
+        StoredIn::Bus(bus) => message::StoredInKind::Bus(bus.0),
+        StoredIn::Full(bus) => message::StoredInKind::Full(bus.0),
+        StoredIn::Gone => message::StoredInKind::Gone(Blank {}),
+        StoredIn::Ended => message::StoredInKind::Ended(Blank {}),
     }
 }
 
-fn place_from_wire(placed: message::Placed) -> Result<Place, FormError> {
-    Ok(match form::need("the location of a delivery", placed.place)? {
-        message::Place::Queue(queue) => Place::Queue(form::uid("the queue of a delivery", queue)?),
-        message::Place::Bus(bus) => Place::Bus(form::uid("the bus of a delivery", bus)?),
-        message::Place::Full(bus) => Place::Full(form::uid("the full bus of a delivery", bus)?),
-        message::Place::Gone(Blank {}) => Place::Gone,
-        message::Place::Ended(Blank {}) => Place::Ended,
+fn location_from_wire(placed: message::StoredInMessage) -> Result<StoredIn, InvalidMessage> {
+    Ok(match validate::required("the location of a delivery", placed.place)? {
+        message::StoredInKind::Queue(queue) => StoredIn::Queue(validate::uid("the queue of a delivery", queue)?),
+        message::StoredInKind::Bus(bus) => StoredIn::Bus(validate::uid("the bus of a delivery", bus)?),
+        message::StoredInKind::Full(bus) => StoredIn::Full(validate::uid("the full bus of a delivery", bus)?),
+        message::StoredInKind::Gone(Blank {}) => StoredIn::Gone,
+        message::StoredInKind::Ended(Blank {}) => StoredIn::Ended,
     })
 }
 
-const fn settled_to_wire(settled: Settled) -> message::Settled {
+const fn settled_to_wire(settled: SettleResult) -> message::SettleResultCode {
     match settled {
-        Settled::Deleted => message::Settled::Deleted,
-        Settled::Moved => message::Settled::Moved,
-        Settled::Stale => message::Settled::Stale,
-        Settled::Gone => message::Settled::Gone,
+        SettleResult::Deleted => message::SettleResultCode::Deleted,
+        SettleResult::Moved => message::SettleResultCode::Moved,
+        SettleResult::Stale => message::SettleResultCode::Stale,
+        SettleResult::Gone => message::SettleResultCode::Gone,
     }
 }
 
-fn settled_from_wire(number: i32) -> Result<Settled, FormError> {
-    match message::Settled::try_from(number) {
-        Ok(message::Settled::Deleted) => Ok(Settled::Deleted),
-        Ok(message::Settled::Moved) => Ok(Settled::Moved),
-        Ok(message::Settled::Stale) => Ok(Settled::Stale),
-        Ok(message::Settled::Gone) => Ok(Settled::Gone),
-        Ok(message::Settled::Unspecified) | Err(_) => {
-            Err(FormError::Unknown { what: "the result of a settlement", number: i64::from(number) })
+fn settled_from_wire(number: i32) -> Result<SettleResult, InvalidMessage> {
+    match message::SettleResultCode::try_from(number) {
+        Ok(message::SettleResultCode::Deleted) => Ok(SettleResult::Deleted),
+        Ok(message::SettleResultCode::Moved) => Ok(SettleResult::Moved),
+        Ok(message::SettleResultCode::Stale) => Ok(SettleResult::Stale),
+        Ok(message::SettleResultCode::Gone) => Ok(SettleResult::Gone),
+        Ok(message::SettleResultCode::Unspecified) | Err(_) => {
+            Err(InvalidMessage::Unknown { what: "the result of a settlement", number: i64::from(number) })
         }
     }
 }
@@ -204,9 +211,9 @@ pub(crate) mod tests {
         MessageRow { event_id: id(), delivery_id: id(), stamp_hash: id(), bus: 1, ..MessageRow::default() }
     }
 
-    fn received(receipt: [u64; 3], count: u32, row: MessageRow) -> Received {
+    fn received(receipt: [u64; 3], count: u32, row: MessageRow) -> LeasedMessage {
         let [queue, sequence, target] = receipt;
-        Received { receipt: Receipt { queue, sequence, target, received: count }, message: StoredMessage(row) }
+        LeasedMessage { receipt: Receipt { queue, sequence, target, received: count }, message: StoredMessage(row) }
     }
 
     /// Returns every variant, with minimal and maximal values.
@@ -233,19 +240,26 @@ pub(crate) mod tests {
             Reply::Received(vec![received([1, 2, 3], 4, bare_row()); RECEIVE_LIMIT_ROWS]),
             Reply::NoQueue,
             Reply::Settled(Vec::new()),
-            Reply::Settled(vec![Settled::Deleted, Settled::Moved, Settled::Stale, Settled::Gone]),
-            Reply::Settled(vec![Settled::Deleted; SETTLE_LIMIT_ROWS]),
-            Reply::Buried { rows: 0, more: false },
-            Reply::Buried { rows: u32::MAX, more: true },
+            Reply::Settled(vec![SettleResult::Deleted, SettleResult::Moved, SettleResult::Stale, SettleResult::Gone]),
+            Reply::Settled(vec![SettleResult::Deleted; SETTLE_LIMIT_ROWS]),
+            Reply::TombstoneAdded { rows: 0, more: false },
+            Reply::TombstoneAdded { rows: u32::MAX, more: true },
             Reply::Expired(0),
             Reply::Expired(u32::MAX),
             Reply::Measured { more: false },
             Reply::Measured { more: true },
         ];
-        let refusals = [Refusal::Incomplete, Refusal::Unsorted, Refusal::TooMany, Refusal::NoUid];
+        let refusals =
+            [ShardRejection::Incomplete, ShardRejection::Unsorted, ShardRejection::TooMany, ShardRejection::NoUid];
         replies.extend(refusals.map(Reply::Refused));
-        let places = [Place::Queue(Uid(1)), Place::Bus(Uid(u64::MAX)), Place::Full(Uid(2)), Place::Gone, Place::Ended];
-        replies.extend(places.map(Reply::Placed));
+        let places = [
+            StoredIn::Queue(Uid(1)),
+            StoredIn::Bus(Uid(u64::MAX)),
+            StoredIn::Full(Uid(2)),
+            StoredIn::Gone,
+            StoredIn::Ended,
+        ];
+        replies.extend(places.map(Reply::Stored));
         replies
     }
 
@@ -268,9 +282,9 @@ pub(crate) mod tests {
     #[test]
     fn what_is_no_reply_is_told() {
         use message::Kind;
-        let check = |kind: Option<Kind>, said: &str| {
+        let check = |kind: Option<Kind>, expected_text: &str| {
             let error = Reply::from_wire(message::Reply { kind: kind.clone() }).unwrap_err();
-            assert_eq!(error.to_string(), said, "{kind:?}");
+            assert_eq!(error.to_string(), expected_text, "{kind:?}");
         };
         let received = |receipt: Option<Receipt>, row: Option<MessageRow>| {
             let messages = vec![message::ReceivedMessage { receipt, row }];
@@ -278,7 +292,7 @@ pub(crate) mod tests {
         };
         let sound = Receipt { queue: 1, sequence: 2, target: 3, received: 4 };
         let receipt = Some(sound);
-        let placed = |place| Some(Kind::Placed(message::Placed { place }));
+        let placed = |location| Some(Kind::Placed(message::StoredInMessage { place: location }));
         let settled = |settled| Some(Kind::Settled(message::Settlements { settled }));
         let other = |change: fn(&mut MessageRow)| {
             let mut row = bare_row();
@@ -295,9 +309,9 @@ pub(crate) mod tests {
             "the id of the repeated event has `17` bytes instead of `16`",
         );
         check(placed(None), "the message is missing the location of a delivery");
-        check(placed(Some(message::Place::Queue(0))), "the message is missing the queue of a delivery");
-        check(placed(Some(message::Place::Bus(0))), "the message is missing the bus of a delivery");
-        check(placed(Some(message::Place::Full(0))), "the message is missing the full bus of a delivery");
+        check(placed(Some(message::StoredInKind::Queue(0))), "the message is missing the queue of a delivery");
+        check(placed(Some(message::StoredInKind::Bus(0))), "the message is missing the bus of a delivery");
+        check(placed(Some(message::StoredInKind::Full(0))), "the message is missing the full bus of a delivery");
         check(settled(vec![1, 0]), "the result of a settlement `0` is unknown to this build");
         check(settled(vec![5]), "the result of a settlement `5` is unknown to this build");
         check(settled(vec![1; SETTLE_LIMIT_ROWS + 1]), "too many settled receipts: 1025 (the limit is 1024)");

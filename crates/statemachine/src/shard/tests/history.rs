@@ -12,19 +12,19 @@ use super::naive::{Naive, State, minted, rule_of};
 use super::{append, entry, event, run};
 use crate::codec;
 use crate::codec::shard::{
-    Attach, Checkpoint, DeadLetter, DeadLetterRow, Detach, Enqueue, Entry, Event, Expire, Item, Kind, Measure,
-    MessageRow, Outcome, Owed, Receipt, Receive, Redrive, Settle, Settlement, Terminal, Tombstone, Why,
+    Attach, Checkpoint, DeadLetter, DeadLetterRow, Detach, DetachReason, Enqueue, Entry, Event, Expire, FinalStatus,
+    Item, Kind, Measure, MessageRow, Outcome, ParkedDelivery, Receipt, Receive, Redrive, Settle, Settlement, Tombstone,
 };
 use crate::key::Range;
 use crate::overlay::{InMemory, Overlay};
 use crate::ports::tables::Read;
-use crate::register::Table;
-use crate::shard::reply::{Place, Reply, Settled};
+use crate::shard::reply::{Reply, SettleResult, StoredIn};
 use crate::shard::{apply, read};
+use crate::table_ids::Table;
 
 const TARGETS: [u64; 5] = [11, 12, 21, 31, 32];
 const LANES: [u64; 3] = [11, 12, 21];
-const BURIABLE: [u64; 4] = [50, 51, 2, 3];
+const DELETABLE: [u64; 4] = [50, 51, 2, 3];
 
 #[derive(Debug, Clone)]
 enum Op {
@@ -94,7 +94,7 @@ fn resolve(naive: &mut Naive, op: &Op) -> (Kind, String) {
             for (at, terminal) in picks {
                 let (sequence, target) = picked(naive, *at);
                 outcomes.push(Outcome { sequence, target, terminal: *terminal, reason: "why".to_owned() });
-                ended += u32::from(naive.end(sequence, target, Terminal::try_from(*terminal).unwrap()));
+                ended += u32::from(naive.end(sequence, target, FinalStatus::try_from(*terminal).unwrap()));
             }
             let lowest = naive.lowest_pending();
             let after = (naive.watermark + advance).min(lowest);
@@ -111,25 +111,25 @@ fn resolve(naive: &mut Naive, op: &Op) -> (Kind, String) {
         Op::DeadLetter { pick: at, queue } => {
             let (sequence, target) = picked(naive, *at);
             let undecryptable = at % 2 == 1;
-            let place = naive_dead_letter(naive, sequence, target, *queue, undecryptable);
+            let position = naive_dead_letter(naive, sequence, target, *queue, undecryptable);
             let letter = DeadLetter { sequence, target, queue: *queue, undecryptable, ..DeadLetter::default() };
-            (Kind::DeadLetter(letter), format!("{:?}", Reply::Placed(place)))
+            (Kind::DeadLetter(letter), format!("{:?}", Reply::Stored(position)))
         }
         Op::Enqueue { pick: at, queue } => {
             let (sequence, target) = picked(naive, *at);
-            let gone = naive.buried.contains(queue);
-            let end = if gone { Terminal::Cancelled } else { Terminal::Delivered };
-            let place = match naive.end(sequence, target, end) {
-                false => Place::Ended,
-                true if gone => Place::Gone,
+            let gone = naive.tombstoned.contains(queue);
+            let end = if gone { FinalStatus::Cancelled } else { FinalStatus::Delivered };
+            let position = match naive.end(sequence, target, end) {
+                false => StoredIn::Ended,
+                true if gone => StoredIn::Gone,
                 true => {
                     naive.messages.insert((*queue, sequence, target), (naive.time_ms, 0));
                     naive.laid.insert((*queue, sequence, target), naive.time_ms);
-                    Place::Queue(Uid(*queue))
+                    StoredIn::Queue(Uid(*queue))
                 }
             };
             let enqueue = Enqueue { sequence, target, queue: *queue, frame: Bytes::from_static(b"body") };
-            (Kind::Enqueue(enqueue), format!("{:?}", Reply::Placed(place)))
+            (Kind::Enqueue(enqueue), format!("{:?}", Reply::Stored(position)))
         }
         _ => resolve_queue(naive, op),
     }
@@ -144,7 +144,7 @@ fn resolve_lane(naive: &mut Naive, op: &Op) -> (Kind, String) {
             for at in picks {
                 let (sequence, _) = picked(naive, *at);
                 refs += u32::from(naive.park(sequence, target, *attempts));
-                owed.push(Owed { sequence, attempts: *attempts, due_ms: 5, fault: "f".to_owned() });
+                owed.push(ParkedDelivery { sequence, attempts: *attempts, due_ms: 5, fault: "f".to_owned() });
             }
             let followed = (naive.next - 1).saturating_sub(*behind);
             let mut reached = followed;
@@ -154,8 +154,8 @@ fn resolve_lane(naive: &mut Naive, op: &Op) -> (Kind, String) {
             }
             let taken = u32::try_from(owed.len()).unwrap();
             let reply = Reply::Detached { taken, refs, reached: Sequence(reached), more: false };
-            let (rule, why) = (rule_of(target), Why::Failing as i32);
-            let detach = Detach { target, rule, owed, followed, lane: *lane, why, minted: minted(target) };
+            let (rule, why) = (rule_of(target), DetachReason::Failing as i32);
+            let detach = Detach { target, rule, pending: owed, followed, lane: *lane, why, minted: minted(target) };
             (Kind::Detach(detach), format!("{reply:?}"))
         }
         Op::Attach { target } => {
@@ -167,25 +167,25 @@ fn resolve_lane(naive: &mut Naive, op: &Op) -> (Kind, String) {
     }
 }
 
-fn naive_dead_letter(naive: &mut Naive, sequence: u64, target: u64, queue: u64, undecryptable: bool) -> Place {
+fn naive_dead_letter(naive: &mut Naive, sequence: u64, target: u64, queue: u64, undecryptable: bool) -> StoredIn {
     if !naive.is_open(sequence, target) {
-        return Place::Ended;
+        return StoredIn::Ended;
     }
     let bus = naive.ids[&sequence].0;
-    let lies = if undecryptable { Terminal::Undecryptable } else { Terminal::DeadLettered };
-    let (place, end) = if queue != 0 && !naive.buried.contains(&queue) {
+    let lies = if undecryptable { FinalStatus::Undecryptable } else { FinalStatus::DeadLettered };
+    let (position, end) = if queue != 0 && !naive.tombstoned.contains(&queue) {
         naive.messages.insert((queue, sequence, target), (naive.time_ms, 0));
         naive.laid.insert((queue, sequence, target), naive.time_ms);
-        (Place::Queue(Uid(queue)), lies)
-    } else if naive.buried.contains(&bus) {
-        (Place::Gone, Terminal::Cancelled)
+        (StoredIn::Queue(Uid(queue)), lies)
+    } else if naive.tombstoned.contains(&bus) {
+        (StoredIn::Gone, FinalStatus::Cancelled)
     } else {
         naive.held.insert((bus, sequence, target));
         naive.laid.insert((bus, sequence, target), naive.time_ms);
-        (Place::Bus(Uid(bus)), lies)
+        (StoredIn::Bus(Uid(bus)), lies)
     };
     naive.end(sequence, target, end);
-    place
+    position
 }
 
 fn resolve_queue(naive: &mut Naive, op: &Op) -> (Kind, String) {
@@ -196,7 +196,7 @@ fn resolve_queue(naive: &mut Naive, op: &Op) -> (Kind, String) {
             let handed = naive.receive(*queue, *limit as usize, *visibility_ms, redrive);
             let redrive = redrive.map(|(queue, after)| Redrive { queue, after, source: "arn".to_owned() });
             let receive = Receive { queue: *queue, limit: *limit, visibility_ms: *visibility_ms, redrive };
-            let gone = naive.buried.contains(queue);
+            let gone = naive.tombstoned.contains(queue);
             (Kind::Receive(receive), if gone { "NoQueue".to_owned() } else { format!("{handed:?}") })
         }
         Op::Settle { pick, older, visible_in_ms, unseen } => {
@@ -205,15 +205,15 @@ fn resolve_queue(naive: &mut Naive, op: &Op) -> (Kind, String) {
             let now = naive.messages.get(&key).copied();
             let received = now.map_or(1, |(_, received)| received).saturating_sub(*older);
             let settled = match (now, visible_in_ms) {
-                (None, _) => Settled::Gone,
-                (Some((_, latest)), _) if latest != received || latest == 0 => Settled::Stale,
+                (None, _) => SettleResult::Gone,
+                (Some((_, latest)), _) if latest != received || latest == 0 => SettleResult::Stale,
                 (Some(_), None) => {
                     naive.messages.remove(&key);
-                    Settled::Deleted
+                    SettleResult::Deleted
                 }
                 (Some((_, latest)), Some(more)) => {
                     naive.messages.insert(key, (naive.time_ms + more, latest - u32::from(*unseen)));
-                    Settled::Moved
+                    SettleResult::Moved
                 }
             };
             let receipt = Some(Receipt { queue: key.0, sequence: key.1, target: key.2, received });
@@ -222,8 +222,8 @@ fn resolve_queue(naive: &mut Naive, op: &Op) -> (Kind, String) {
         }
         Op::Tombstone { which } => {
             // Usually pick an unused uid, so that queues live long enough.
-            let uid = BURIABLE.get(*which).copied().unwrap_or(77);
-            let reply = Reply::Buried { rows: naive.bury(uid), more: false };
+            let uid = DELETABLE.get(*which).copied().unwrap_or(77);
+            let reply = Reply::TombstoneAdded { rows: naive.add_tombstone(uid), more: false };
             (Kind::Tombstone(Tombstone { uid }), format!("{reply:?}"))
         }
         Op::Expire { pick, kept_ms } => {
@@ -234,7 +234,7 @@ fn resolve_queue(naive: &mut Naive, op: &Op) -> (Kind, String) {
             (Kind::Expire(expire), format!("{:?}", Reply::Expired(deleted)))
         }
         Op::Measure { queue } => {
-            if !naive.buried.contains(queue) {
+            if !naive.tombstoned.contains(queue) {
                 naive.measured.insert(*queue);
             }
             (Kind::Measure(Measure { queue: *queue }), format!("{:?}", Reply::Measured { more: false }))
@@ -329,7 +329,7 @@ fn measured(rows: &InMemory, naive: &Naive) -> Result<(), TestCaseError> {
         let bytes = lying.iter().map(|(_, row)| codec::decode::<MessageRow>(row).unwrap().frame.len() as u64).sum();
         let expected = naive.measured.contains(&queue).then_some((lying.len() as u64, bytes, true));
         let size = read::counts(rows, Uid(queue)).unwrap().size;
-        if !naive.buried.contains(&queue) {
+        if !naive.tombstoned.contains(&queue) {
             prop_assert_eq!(size.map(|size| (size.messages, size.bytes, size.whole)), expected);
         }
     }
@@ -354,7 +354,7 @@ fn indexed(rows: &InMemory, naive: &Naive, kept: &BTreeMap<u64, u32>) -> Result<
                 State::Parked(attempts) => (Uid(*target), Some((Uid(*target), Some(*attempts)))),
             })
             .unzip();
-        let found = read::open(rows, Sequence(*sequence), &row, &targets).unwrap();
+        let found = read::pending_targets(rows, Sequence(*sequence), &row, &targets).unwrap();
         let found: Vec<_> = found.into_iter().map(|(target, row)| (target, row.map(|row| row.attempts))).collect();
         prop_assert_eq!(found, open.into_iter().flatten().collect::<Vec<_>>(), "{}", sequence);
     }
@@ -363,16 +363,16 @@ fn indexed(rows: &InMemory, naive: &Naive, kept: &BTreeMap<u64, u32>) -> Result<
 
 /// Checks for each target that all deliveries are either finished or stored as pending.
 fn conservation(rows: &InMemory, naive: &Naive) -> Result<(), TestCaseError> {
-    let owed_above = read::owed_above(rows, Sequence(0), usize::MAX).unwrap();
+    let owed_above = read::pending_events(rows, Sequence(0), usize::MAX).unwrap();
     for target in TARGETS {
         let of_target: Vec<_> = naive.states.iter().filter(|((_, of), _)| *of == target).collect();
         let ended = |terminal| of_target.iter().filter(|(_, state)| **state == State::Ended(terminal)).count() as u64;
         let counts = read::counts(rows, Uid(target)).unwrap();
-        prop_assert_eq!(counts.delivered, ended(Terminal::Delivered));
-        prop_assert_eq!(counts.dead_lettered, ended(Terminal::DeadLettered));
-        prop_assert_eq!(counts.cancelled, ended(Terminal::Cancelled));
-        prop_assert_eq!(counts.undecryptable, ended(Terminal::Undecryptable));
-        prop_assert_eq!(counts.expired, ended(Terminal::Expired));
+        prop_assert_eq!(counts.delivered, ended(FinalStatus::Delivered));
+        prop_assert_eq!(counts.dead_lettered, ended(FinalStatus::DeadLettered));
+        prop_assert_eq!(counts.cancelled, ended(FinalStatus::Cancelled));
+        prop_assert_eq!(counts.undecryptable, ended(FinalStatus::Undecryptable));
+        prop_assert_eq!(counts.expired, ended(FinalStatus::Expired));
         let refs = read::refs_of(rows, Uid(target), Sequence(0), usize::MAX).unwrap();
         let referenced: BTreeSet<u64> = refs.iter().map(|(sequence, _)| sequence.0).collect();
         let open = owed_above.iter().filter(|event| {

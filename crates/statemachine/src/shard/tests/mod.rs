@@ -6,12 +6,12 @@ mod table;
 
 use bytes::Bytes;
 
-use crate::codec::shard::{Append, Command, Direct, Entry, Event, Kind, Stamp};
+use crate::codec::shard::{Append, Command, DirectTarget, Entry, Event, Kind, Stamp};
 use crate::overlay::{InMemory, Overlay};
-use crate::shard::{Applied, apply};
+use crate::shard::{ApplyOutput, apply};
 
 /// Applies one entry and writes its batch.
-fn run(rows: &mut InMemory, term: u64, entry: &Entry) -> Applied {
+fn run(rows: &mut InMemory, term: u64, entry: &Entry) -> ApplyOutput {
     let mut overlay = Overlay::over(rows);
     let applied = apply(&mut overlay, term, entry).unwrap();
     let batch = overlay.into_batch();
@@ -25,7 +25,8 @@ fn entry(time_ms: u64, kinds: impl IntoIterator<Item = Kind>) -> Entry {
 }
 
 fn event(bus: u64, control_index: u64, rules: &[u64], direct: &[(u64, u64)]) -> Event {
-    let direct = direct.iter().map(|(target, queue)| Direct { target: *target, queue: *queue, rule: 1 }).collect();
+    let direct =
+        direct.iter().map(|(target, queue)| DirectTarget { target: *target, queue: *queue, rule: 1 }).collect();
     Event {
         event_id: Bytes::from_static(&[7; 16]),
         arrival_id: Bytes::from_static(&[8; 16]),

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::codec::shard::Terminal;
+use crate::codec::shard::FinalStatus;
 
 pub(super) const RULES: [(u64, &[u64]); 2] = [(10, &[11, 12]), (20, &[21])];
 /// Control index at which target 21 was created. The others exist from the start.
@@ -20,7 +20,7 @@ pub(super) fn minted(target: u64) -> u64 {
 pub(super) enum State {
     Pending,
     Parked(u32),
-    Ended(Terminal),
+    Ended(FinalStatus),
 }
 
 #[derive(Debug, Clone, Default)]
@@ -38,7 +38,7 @@ pub(super) struct Naive {
     pub(super) held: BTreeSet<(u64, u64, u64)>,
     /// When each message or dead letter was stored, including deleted ones.
     pub(super) laid: BTreeMap<(u64, u64, u64), u64>,
-    pub(super) buried: BTreeSet<u64>,
+    pub(super) tombstoned: BTreeSet<u64>,
     /// Queues whose messages are counted.
     pub(super) measured: BTreeSet<u64>,
 }
@@ -65,8 +65,8 @@ impl Naive {
             }
         }
         for (target, queue) in direct {
-            let gone = self.buried.contains(queue) || self.buried.contains(&bus);
-            let end = if gone { Terminal::Cancelled } else { Terminal::Delivered };
+            let gone = self.tombstoned.contains(queue) || self.tombstoned.contains(&bus);
+            let end = if gone { FinalStatus::Cancelled } else { FinalStatus::Delivered };
             self.states.insert((sequence, *target), State::Ended(end));
             if !gone {
                 self.messages.insert((*queue, sequence, *target), (self.time_ms, 0));
@@ -80,7 +80,7 @@ impl Naive {
         matches!(self.states.get(&(sequence, target)), Some(State::Pending | State::Parked(_)))
     }
 
-    pub(super) fn end(&mut self, sequence: u64, target: u64, terminal: Terminal) -> bool {
+    pub(super) fn end(&mut self, sequence: u64, target: u64, terminal: FinalStatus) -> bool {
         let open = self.is_open(sequence, target);
         if open {
             self.states.insert((sequence, target), State::Ended(terminal));
@@ -122,7 +122,7 @@ impl Naive {
         visibility_ms: u64,
         redrive: Option<(u64, u32)>,
     ) -> Vec<(u64, u64, u32)> {
-        let redrive = redrive.filter(|(to, _)| *to != queue && !self.buried.contains(to));
+        let redrive = redrive.filter(|(to, _)| *to != queue && !self.tombstoned.contains(to));
         let visible = self.messages.iter().filter(|((of, ..), (due, _))| *of == queue && *due <= self.time_ms);
         let mut order: Vec<_> = visible.map(|((_, sequence, target), (due, _))| (*due, *sequence, *target)).collect();
         order.sort_unstable();
@@ -148,8 +148,8 @@ impl Naive {
         u32::from(old && (self.messages.remove(&item).is_some() | self.held.remove(&item)))
     }
 
-    pub(super) fn bury(&mut self, uid: u64) -> u32 {
-        self.buried.insert(uid);
+    pub(super) fn add_tombstone(&mut self, uid: u64) -> u32 {
+        self.tombstoned.insert(uid);
         let before = self.messages.len() * 2 + self.held.len();
         self.messages.retain(|(queue, ..), _| *queue != uid);
         self.held.retain(|(bus, ..)| *bus != uid);

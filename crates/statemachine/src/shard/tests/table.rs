@@ -4,14 +4,16 @@ use bascule_model::id::EventId;
 use bascule_model::uid::{Sequence, Uid};
 
 use super::{append, entry, event, run};
-use crate::codec::shard::{Checkpoint, Detach, Expire, Item, Kind, Measure, Outcome, Owed, Terminal, Why};
+use crate::codec::shard::{
+    Checkpoint, Detach, DetachReason, Expire, FinalStatus, Item, Kind, Measure, Outcome, ParkedDelivery,
+};
 use crate::key::Range;
 use crate::limits::MEASURE_LIMIT_ROWS;
 use crate::overlay::{InMemory, Overlay};
 use crate::ports::tables::Read;
-use crate::register::Table;
 use crate::shard::read;
 use crate::shard::reply::Reply;
+use crate::table_ids::Table;
 
 /// (control index of the event, rules of its stamp, references that parking it for rule 20 leaves)
 const PARKED: [(u64, &[u64], u32); 3] = [(5, &[20], 1), (4, &[20], 0), (5, &[10], 0)];
@@ -21,9 +23,9 @@ fn only_what_is_owed_is_parked() {
     for (control_index, rules, refs) in PARKED {
         let mut rows = InMemory::default();
         run(&mut rows, 1, &entry(1, [append([event(1, control_index, rules, &[])])]));
-        let owed = vec![Owed { sequence: 1, attempts: 1, due_ms: 9, fault: "f".to_owned() }];
-        let (why, lane) = (Why::Failing as i32, false);
-        let detach = Detach { target: 21, rule: 20, owed, followed: 1, lane, why, minted: 5 };
+        let owed = vec![ParkedDelivery { sequence: 1, attempts: 1, due_ms: 9, fault: "f".to_owned() }];
+        let (why, lane) = (DetachReason::Failing as i32, false);
+        let detach = Detach { target: 21, rule: 20, pending: owed, followed: 1, lane, why, minted: 5 };
         let applied = run(&mut rows, 1, &entry(2, [Kind::Detach(detach)]));
         let reply = Reply::Detached { taken: 1, refs, reached: Sequence(1), more: false };
         assert_eq!(applied.replies, [reply], "{control_index} {rules:?}");
@@ -41,9 +43,18 @@ fn each_arrival_of_an_id_is_found_until_it_ends() {
     run(&mut rows, 1, &entry(1, [append([put(1), put(2), put(1), event(1, 5, &[], &[(31, 50)])])]));
     assert_eq!((found(&rows, 1), found(&rows, 2)), (vec![Sequence(1), Sequence(3)], vec![Sequence(2)]));
     assert_eq!(read::sequences_of(&rows, Uid(1), EventId([8; 16]), 9).unwrap(), []);
-    let ended = |sequence| Outcome { sequence, target: 21, terminal: Terminal::Delivered as i32, ..Outcome::default() };
-    let owed = vec![Owed { sequence: 1, attempts: 1, due_ms: 9, fault: "f".to_owned() }];
-    let detach = Detach { target: 21, rule: 20, owed, followed: 3, lane: false, why: Why::Failing as i32, minted: 5 };
+    let ended =
+        |sequence| Outcome { sequence, target: 21, terminal: FinalStatus::Delivered as i32, ..Outcome::default() };
+    let owed = vec![ParkedDelivery { sequence: 1, attempts: 1, due_ms: 9, fault: "f".to_owned() }];
+    let detach = Detach {
+        target: 21,
+        rule: 20,
+        pending: owed,
+        followed: 3,
+        lane: false,
+        why: DetachReason::Failing as i32,
+        minted: 5,
+    };
     let checkpoint = Checkpoint { watermark: 4, outcomes: vec![ended(2), ended(3)] };
     run(&mut rows, 1, &entry(2, [Kind::Detach(detach), Kind::Checkpoint(checkpoint)]));
     assert_eq!((found(&rows, 1), found(&rows, 2)), (vec![Sequence(1)], vec![]));
@@ -64,7 +75,7 @@ fn an_event_without_a_row_in_the_index_ends_as_any_other() {
     let batch = overlay.into_batch();
     rows.write(batch);
     let outcomes =
-        vec![Outcome { sequence: 1, target: 21, terminal: Terminal::Delivered as i32, ..Outcome::default() }];
+        vec![Outcome { sequence: 1, target: 21, terminal: FinalStatus::Delivered as i32, ..Outcome::default() }];
     let applied = run(&mut rows, 1, &entry(2, [Kind::Checkpoint(Checkpoint { watermark: 2, outcomes })]));
     assert_eq!(applied.replies, [Reply::Checkpointed { watermark: Sequence(2), ended: 1 }]);
     assert_eq!(read::event(&rows, Sequence(1)).unwrap(), None);

@@ -14,14 +14,14 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::value::RawValue;
 
 use bascule_keyring::webhook;
-use bascule_model::connection::{Auth, Connection, Parameter, Place, Secret};
+use bascule_model::connection::{Auth, Connection, Parameter, ParameterLocation, Secret};
 use bascule_model::destination::{Destination, Method};
 use bascule_model::id::DeliveryId;
 use bascule_model::target::HttpParameters;
 use bascule_model::time::Millis;
 
-use crate::attempted::Attempted;
-use crate::code::Code;
+use crate::code::DeadLetterCode;
+use crate::outcome::AttemptOutcome;
 
 /// All but the unreserved characters of RFC 3986.
 const ENCODED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
@@ -43,16 +43,16 @@ const RESERVED: [&str; 11] = [
 
 /// Why a request could not be built. Never contains secrets.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Refused(pub(super) String);
+pub(super) struct InvalidHttpRequest(pub(super) String);
 
-impl From<Refused> for Attempted {
-    fn from(refused: Refused) -> Self {
-        Self::Refused { code: Code::InvalidParameter, message: refused.0 }
+impl From<InvalidHttpRequest> for AttemptOutcome {
+    fn from(refused: InvalidHttpRequest) -> Self {
+        Self::Refused { code: DeadLetterCode::InvalidParameter, message: refused.0 }
     }
 }
 
 /// The inputs for building a request.
-pub(super) struct Parts<'a> {
+pub(super) struct RequestParts<'a> {
     pub(super) destination: &'a Destination,
     pub(super) connection: &'a Connection,
     pub(super) parameters: &'a HttpParameters,
@@ -62,12 +62,12 @@ pub(super) struct Parts<'a> {
     pub(super) token: Option<&'a str>,
 }
 
-impl Parts<'_> {
+impl RequestParts<'_> {
     /// Builds the request.
     ///
     /// # Errors
     /// Fails if the parameters do not form a valid HTTP request.
-    pub(super) fn request(&self) -> Result<http::Request<Full<Bytes>>, Refused> {
+    pub(super) fn request(&self) -> Result<http::Request<Full<Bytes>>, InvalidHttpRequest> {
         let body = self.payload()?;
         let mut headers = HeaderMap::new();
         headers.insert(USER_AGENT, HeaderValue::from_static(concat!("bascule/", env!("CARGO_PKG_VERSION"))));
@@ -75,7 +75,7 @@ impl Parts<'_> {
         for (name, value) in &self.parameters.headers {
             set(&mut headers, name, value)?;
         }
-        for parameter in self.added(Place::Header) {
+        for parameter in self.added(ParameterLocation::Header) {
             set(&mut headers, &parameter.name, parameter.value.reveal())?;
         }
         self.authenticate(&mut headers)?;
@@ -86,29 +86,31 @@ impl Parts<'_> {
         }
         request
             .body(Full::new(body))
-            .map_err(|_| Refused("the endpoint and its parameters do not form a valid URL".to_owned()))
+            .map_err(|_| InvalidHttpRequest("the endpoint and its parameters do not form a valid URL".to_owned()))
     }
 
-    fn added(&self, place: Place) -> impl Iterator<Item = &Parameter> {
+    fn added(&self, place: ParameterLocation) -> impl Iterator<Item = &Parameter> {
         self.connection.parameters.iter().filter(move |parameter| parameter.place == place)
     }
 
     /// Returns the event with the connection's body parameters appended, or an empty body for GET, HEAD and OPTIONS.
-    fn payload(&self) -> Result<Bytes, Refused> {
+    fn payload(&self) -> Result<Bytes, InvalidHttpRequest> {
         if matches!(self.destination.method, Method::Get | Method::Head | Method::Options) {
             return Ok(Bytes::new());
         }
-        if self.added(Place::Body).next().is_none() {
+        if self.added(ParameterLocation::Body).next().is_none() {
             return Ok(self.body.clone());
         }
         // A transformer can produce any JSON, but fields can only be added to an object.
         let object = std::str::from_utf8(self.body).ok().and_then(|body| serde_json::from_str::<&RawValue>(body).ok());
         let open = object.and_then(|object| object.get().strip_prefix('{')?.strip_suffix('}'));
         let open = open.ok_or_else(|| {
-            Refused("cannot add the connection's body parameters: the payload is not a JSON object".to_owned())
+            InvalidHttpRequest(
+                "cannot add the connection's body parameters: the payload is not a JSON object".to_owned(),
+            )
         })?;
         let mut text = format!("{{{}", open.trim_end());
-        for parameter in self.added(Place::Body) {
+        for parameter in self.added(ParameterLocation::Body) {
             let quoted = |text: &str| serde_json::Value::from(text).to_string();
             if text.len() > 1 {
                 text.push(',');
@@ -121,7 +123,7 @@ impl Parts<'_> {
         Ok(Bytes::from(text))
     }
 
-    fn uri(&self) -> Result<String, Refused> {
+    fn uri(&self) -> Result<String, InvalidHttpRequest> {
         let (path, query) = match self.destination.endpoint.split_once('?') {
             Some((path, query)) => (path, Some(query)),
             None => (self.destination.endpoint.as_str(), None),
@@ -131,29 +133,32 @@ impl Parts<'_> {
         for (nth, piece) in path.split('*').enumerate() {
             if nth > 0 {
                 let value = values.next();
-                let value = value.ok_or_else(|| Refused("the endpoint has more `*` than path values".to_owned()))?;
+                let value =
+                    value.ok_or_else(|| InvalidHttpRequest("the endpoint has more `*` than path values".to_owned()))?;
                 uri.push_str(&encoded(value));
             }
             uri.push_str(piece);
         }
         // A server that normalizes the path would route the request, with its credentials, to a different URL.
         if uri.split('/').any(|segment| matches!(segment, "." | "..")) {
-            return Err(Refused("path parameters must not produce a `.` or `..` segment in the URL".to_owned()));
+            return Err(InvalidHttpRequest(
+                "path parameters must not produce a `.` or `..` segment in the URL".to_owned(),
+            ));
         }
         if let Some(query) = query {
             uri.push('?');
             uri.push_str(query);
         }
-        let wins = |name: &str| self.added(Place::Query).any(|parameter| parameter.name == name);
+        let wins = |name: &str| self.added(ParameterLocation::Query).any(|parameter| parameter.name == name);
         let own = self.parameters.query.iter().filter(|(name, _)| !wins(name));
         let own = own.map(|(name, value)| format!("{}={}", encoded(name), encoded(value)));
-        let added = self.added(Place::Query);
+        let added = self.added(ParameterLocation::Query);
         let added =
             added.map(|parameter| format!("{}={}", encoded(&parameter.name), encoded(parameter.value.reveal())));
         Ok(with_query(&uri, &own.chain(added).collect::<Vec<_>>()))
     }
 
-    fn authenticate(&self, headers: &mut HeaderMap) -> Result<(), Refused> {
+    fn authenticate(&self, headers: &mut HeaderMap) -> Result<(), InvalidHttpRequest> {
         match (&self.connection.auth, self.token) {
             (Auth::ApiKey { header, value }, _) => set(headers, header, value.reveal()),
             (Auth::Basic { user, password }, _) => {
@@ -161,12 +166,12 @@ impl Parts<'_> {
                 set(headers, AUTHORIZATION.as_str(), &text)
             }
             (Auth::Oauth { .. }, Some(token)) => set(headers, AUTHORIZATION.as_str(), &format!("Bearer {token}")),
-            (Auth::Oauth { .. }, None) => Err(Refused("no OAuth token is available".to_owned())),
+            (Auth::Oauth { .. }, None) => Err(InvalidHttpRequest("no OAuth token is available".to_owned())),
             (Auth::Signing { .. }, _) => Ok(()),
         }
     }
 
-    fn sign(&self, headers: &mut HeaderMap, body: &[u8]) -> Result<(), Refused> {
+    fn sign(&self, headers: &mut HeaderMap, body: &[u8]) -> Result<(), InvalidHttpRequest> {
         let (id, seconds) = (self.delivery.to_string(), self.now.0 / 1_000);
         let Auth::Signing { secrets } = &self.connection.auth else {
             return put(headers, "webhook-id", &id)
@@ -176,31 +181,33 @@ impl Parts<'_> {
             let key = signing_key(secret)?;
             Ok(format!("v1,{}", STANDARD.encode(webhook::sign(&key, &id, seconds, body))))
         });
-        let signatures: Vec<String> = signatures.collect::<Result<_, Refused>>()?;
+        let signatures: Vec<String> = signatures.collect::<Result<_, InvalidHttpRequest>>()?;
         put(headers, "webhook-id", &id)?;
         put(headers, "webhook-timestamp", &seconds.to_string())?;
         put(headers, "webhook-signature", &signatures.join(" "))
     }
 }
 
-fn signing_key(secret: &Secret) -> Result<Vec<u8>, Refused> {
+fn signing_key(secret: &Secret) -> Result<Vec<u8>, InvalidHttpRequest> {
     let text = secret.reveal().strip_prefix("whsec_").unwrap_or_default();
-    STANDARD.decode(text).map_err(|_| Refused("a signing secret of the connection is not valid Base64".to_owned()))
+    STANDARD
+        .decode(text)
+        .map_err(|_| InvalidHttpRequest("a signing secret of the connection is not valid Base64".to_owned()))
 }
 
 /// Sets a user-supplied header, rejecting reserved names.
-pub(super) fn set(headers: &mut HeaderMap, name: &str, value: &str) -> Result<(), Refused> {
+pub(super) fn set(headers: &mut HeaderMap, name: &str, value: &str) -> Result<(), InvalidHttpRequest> {
     if RESERVED.iter().any(|reserved| reserved.eq_ignore_ascii_case(name)) {
-        return Err(Refused(format!("header `{name}` cannot be set")));
+        return Err(InvalidHttpRequest(format!("header `{name}` cannot be set")));
     }
     put(headers, name, value)
 }
 
-fn put(headers: &mut HeaderMap, name: &str, value: &str) -> Result<(), Refused> {
-    let header =
-        HeaderName::from_bytes(name.as_bytes()).map_err(|_| Refused(format!("`{name}` is not a valid header name")))?;
-    let mut made =
-        HeaderValue::from_str(value).map_err(|_| Refused(format!("the value of header `{name}` is not valid")))?;
+fn put(headers: &mut HeaderMap, name: &str, value: &str) -> Result<(), InvalidHttpRequest> {
+    let header = HeaderName::from_bytes(name.as_bytes())
+        .map_err(|_| InvalidHttpRequest(format!("`{name}` is not a valid header name")))?;
+    let mut made = HeaderValue::from_str(value)
+        .map_err(|_| InvalidHttpRequest(format!("the value of header `{name}` is not valid")))?;
     made.set_sensitive(true);
     headers.insert(header, made);
     Ok(())

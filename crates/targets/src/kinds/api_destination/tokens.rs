@@ -12,90 +12,91 @@ use http_body_util::Full;
 use parking_lot::Mutex;
 use tokio::sync::OnceCell;
 
-use bascule_model::connection::{Auth, Parameter, Place};
+use bascule_model::connection::{Auth, Parameter, ParameterLocation};
 use bascule_model::time::BootMillis;
 use bascule_model::uid::Uid;
 
-use crate::attempted::Attempted;
-use crate::kinds::api_destination::request::{self, Refused, encoded};
+use crate::kinds::api_destination::request::{self, InvalidHttpRequest, encoded};
 use crate::limits::{TOKEN_DEFAULT_MS, TOKEN_EARLY_MS, TOKENS_LIMIT_COUNT};
+use crate::outcome::AttemptOutcome;
 
 /// An access token from the authorization endpoint.
-pub(super) struct Token {
+pub(super) struct OAuthToken {
     pub(super) text: String,
     lives_ms: u64,
 }
 
-struct Kept {
+struct CachedToken {
     text: String,
     until: BootMillis,
 }
 
 /// The cache key: a connection's uid and last change index.
-type Of = (Uid, u64);
+type TokenKey = (Uid, u64);
 
 /// The result of one token request, shared by all attempts that wait for it.
-type Asking = Arc<OnceCell<Result<String, Attempted>>>;
+type TokenFetch = Arc<OnceCell<Result<String, AttemptOutcome>>>;
 
 /// Tokens by connection.
 #[derive(Default)]
-pub(super) struct Tokens {
-    kept: Mutex<BTreeMap<Of, Kept>>,
-    asking: Mutex<BTreeMap<Of, Asking>>,
+pub(super) struct TokenCache {
+    kept: Mutex<BTreeMap<TokenKey, CachedToken>>,
+    fetching: Mutex<BTreeMap<TokenKey, TokenFetch>>,
 }
 
-impl Tokens {
+impl TokenCache {
     /// Runs `ask`, or joins a request already in flight, so that concurrent attempts fetch only one token.
-    pub(super) async fn asked_once(
+    pub(super) async fn fetch_once(
         &self,
-        connection: Of,
-        ask: impl Future<Output = Result<String, Attempted>>,
-    ) -> Result<String, Attempted> {
-        let asking = Arc::clone(self.asking.lock().entry(connection).or_default());
-        let answer = asking.get_or_init(|| ask).await.clone();
-        let mut open = self.asking.lock();
+        connection: TokenKey,
+        ask: impl Future<Output = Result<String, AttemptOutcome>>,
+    ) -> Result<String, AttemptOutcome> {
+        let fetching = Arc::clone(self.fetching.lock().entry(connection).or_default());
+        let answer = fetching.get_or_init(|| ask).await.clone();
+        let mut open = self.fetching.lock();
         // Later attempts use the cached token or make a new request.
-        if open.get(&connection).is_some_and(|other| Arc::ptr_eq(other, &asking)) {
+        if open.get(&connection).is_some_and(|other| Arc::ptr_eq(other, &fetching)) {
             open.remove(&connection);
         }
         answer
     }
 
-    pub(super) fn get(&self, connection: Of, now: BootMillis) -> Option<String> {
+    pub(super) fn get(&self, connection: TokenKey, now: BootMillis) -> Option<String> {
         let tokens = self.kept.lock();
         tokens.get(&connection).filter(|kept| kept.until > now).map(|kept| kept.text.clone())
     }
 
-    pub(super) fn keep(&self, connection: Of, token: &Token, now: BootMillis) {
+    pub(super) fn keep(&self, connection: TokenKey, token: &OAuthToken, now: BootMillis) {
         let mut tokens = self.kept.lock();
         tokens.retain(|(uid, _), kept| kept.until > now && *uid != connection.0);
         if tokens.len() < TOKENS_LIMIT_COUNT {
             let until =
                 BootMillis(now.0.saturating_add(token.lives_ms.saturating_sub(TOKEN_EARLY_MS.min(token.lives_ms / 2))));
-            tokens.insert(connection, Kept { text: token.text.clone(), until });
+            tokens.insert(connection, CachedToken { text: token.text.clone(), until });
         }
     }
 
-    pub(super) fn forget(&self, connection: Of) {
+    pub(super) fn forget(&self, connection: TokenKey) {
         self.kept.lock().remove(&connection);
     }
 }
 
 /// Builds a token request, with the client credentials in HTTP Basic (RFC 6749 section 2.3.1) and a form body.
-pub(super) fn request(auth: &Auth) -> Result<http::Request<Full<Bytes>>, Refused> {
+pub(super) fn request(auth: &Auth) -> Result<http::Request<Full<Bytes>>, InvalidHttpRequest> {
     let Auth::Oauth { client_id, client_secret, endpoint, method, parameters } = auth else {
-        return Err(Refused("the connection has no OAuth credentials".to_owned()));
+        return Err(InvalidHttpRequest("the connection has no OAuth credentials".to_owned()));
     };
-    let of = |place: Place| parameters.iter().filter(move |parameter: &&Parameter| parameter.place == place);
+    let of =
+        |place: ParameterLocation| parameters.iter().filter(move |parameter: &&Parameter| parameter.place == place);
     let pair = |parameter: &Parameter| format!("{}={}", encoded(&parameter.name), encoded(parameter.value.reveal()));
-    let mut form: Vec<String> = of(Place::Body).map(pair).collect();
-    if !of(Place::Body).any(|parameter| parameter.name == "grant_type") {
+    let mut form: Vec<String> = of(ParameterLocation::Body).map(pair).collect();
+    if !of(ParameterLocation::Body).any(|parameter| parameter.name == "grant_type") {
         form.push("grant_type=client_credentials".to_owned());
     }
-    let uri = request::with_query(endpoint, &of(Place::Query).map(pair).collect::<Vec<_>>());
+    let uri = request::with_query(endpoint, &of(ParameterLocation::Query).map(pair).collect::<Vec<_>>());
     let client = format!("{}:{}", encoded(client_id), encoded(client_secret.reveal()));
     let mut headers = HeaderMap::new();
-    for parameter in of(Place::Header) {
+    for parameter in of(ParameterLocation::Header) {
         request::set(&mut headers, &parameter.name, parameter.value.reveal())?;
     }
     request::set(&mut headers, AUTHORIZATION.as_str(), &format!("Basic {}", STANDARD.encode(client)))?;
@@ -106,18 +107,19 @@ pub(super) fn request(auth: &Auth) -> Result<http::Request<Full<Bytes>>, Refused
     }
     // Discard the original error, which could quote a secret.
     let form = Full::new(Bytes::from(form.join("&")));
-    made.body(form)
-        .map_err(|_| Refused("the connection's OAuth parameters do not form a valid HTTP request".to_owned()))
+    made.body(form).map_err(|_| {
+        InvalidHttpRequest("the connection's OAuth parameters do not form a valid HTTP request".to_owned())
+    })
 }
 
 /// Parses a token response. Returns `None` if it has no bearer token.
-pub(super) fn read(body: &[u8]) -> Option<Token> {
+pub(super) fn read(body: &[u8]) -> Option<OAuthToken> {
     let answer: serde_json::Value = serde_json::from_slice(body).ok()?;
     let text = answer.get("access_token")?.as_str()?.to_owned();
     let kind = answer.get("token_type").and_then(serde_json::Value::as_str).unwrap_or("bearer");
     let lives_s = answer.get("expires_in").and_then(serde_json::Value::as_u64);
     let lives_ms = lives_s.map_or(TOKEN_DEFAULT_MS, |seconds| seconds.saturating_mul(1_000));
-    kind.eq_ignore_ascii_case("bearer").then_some(Token { text, lives_ms })
+    kind.eq_ignore_ascii_case("bearer").then_some(OAuthToken { text, lives_ms })
 }
 
 #[cfg(test)]
@@ -138,12 +140,12 @@ mod tests {
         for bad in ["", "{}", r#"{"access_token":5}"#, r#"{"access_token":"t","token_type":"mac"}"#] {
             assert!(token(bad).is_none(), "{bad}");
         }
-        let tokens = Tokens::default();
+        let tokens = TokenCache::default();
         let (of, at) = ((Uid(1), 7), BootMillis(1_000));
         tokens.keep(of, &good, at);
         assert_eq!(tokens.get(of, BootMillis(1_000 + 3_539_999)).as_deref(), Some("t"));
         assert_eq!(tokens.get(of, BootMillis(1_000 + 3_540_000)), None, "a minute before its end");
-        let short = Token { text: "s".to_owned(), lives_ms: 60_000 };
+        let short = OAuthToken { text: "s".to_owned(), lives_ms: 60_000 };
         tokens.keep((Uid(2), 1), &short, at);
         assert!(
             tokens.get((Uid(2), 1), BootMillis(30_999)).is_some(),
@@ -156,19 +158,19 @@ mod tests {
 
     #[tokio::test]
     async fn many_attempts_ask_once() {
-        let (tokens, asked) = (Tokens::default(), AtomicU32::new(0));
-        let failed = || Attempted::Held { message: "no".to_owned() };
+        let (tokens, asked) = (TokenCache::default(), AtomicU32::new(0));
+        let failed = || AttemptOutcome::Postponed { message: "no".to_owned() };
         for (round, answer) in [(1, Err(failed())), (2, Ok("t".to_owned()))] {
             let ask = || async {
                 asked.fetch_add(1, Ordering::Relaxed);
                 tokio::task::yield_now().await;
                 answer.clone()
             };
-            let told = futures_util::future::join_all((0..100).map(|_| tokens.asked_once((Uid(1), 7), ask()))).await;
+            let told = futures_util::future::join_all((0..100).map(|_| tokens.fetch_once((Uid(1), 7), ask()))).await;
             assert!(told.iter().all(|told| told == &answer), "{told:?}");
             assert_eq!(asked.load(Ordering::Relaxed), round);
         }
-        assert!(tokens.asking.lock().is_empty());
+        assert!(tokens.fetching.lock().is_empty());
     }
 
     #[test]
@@ -187,15 +189,15 @@ mod tests {
             parameters,
         };
         let rows = vec![
-            parameter(Place::Body, "audience", "a&b"),
-            parameter(Place::Query, "q", "v"),
-            parameter(Place::Header, "x-h", "v"),
+            parameter(ParameterLocation::Body, "audience", "a&b"),
+            parameter(ParameterLocation::Query, "q", "v"),
+            parameter(ParameterLocation::Header, "x-h", "v"),
         ];
         let made = request(&auth(rows)).unwrap();
         assert_eq!(made.uri(), "https://h/token?x=1&q=v");
         assert_eq!(made.headers()[AUTHORIZATION], format!("Basic {}", STANDARD.encode("id:s%20ecret")));
         assert_eq!(made.headers()["x-h"], "v");
-        let refused = request(&auth(vec![parameter(Place::Header, "x", "s3cret\r\n")])).unwrap_err();
+        let refused = request(&auth(vec![parameter(ParameterLocation::Header, "x", "s3cret\r\n")])).unwrap_err();
         assert!(!refused.0.contains("s3cret"));
     }
 }

@@ -13,32 +13,32 @@ use bascule_model::queue::Queue;
 use bascule_model::time::BootMillis;
 use bascule_model::uid::{GroupId, Uid};
 use bascule_statemachine::codec::shard::{Command, Kind, Measure};
-use bascule_statemachine::ports::ask::QueueSize;
+use bascule_statemachine::ports::query::QueueSize;
 use bascule_statemachine::shard::read;
 use bascule_statemachine::shard::reply::Reply;
 
-use crate::attempted::Attempted;
-use crate::code::Code;
-use crate::kind::Ports;
-use crate::limits::{QUEUE_COUNT_INTERVAL_MS, QUEUE_FULL_LOOK_MS};
+use crate::code::DeadLetterCode;
+use crate::kind::TargetPorts;
+use crate::limits::{QUEUE_COUNT_INTERVAL_MS, QUEUE_FULL_RECOUNT_MS};
+use crate::outcome::AttemptOutcome;
 
 /// A reservation, held while a message is being stored.
-pub(super) type Reserved = OwnedRwLockReadGuard<()>;
+pub(super) type QueueReservation = OwnedRwLockReadGuard<()>;
 
 /// The remaining capacity of each size-limited queue that this node delivers to.
 #[derive(Default)]
-pub(super) struct QueueSpaces(Mutex<BTreeMap<Uid, Arc<Space>>>);
+pub(super) struct QueueSpaces(Mutex<BTreeMap<Uid, Arc<QueueCapacity>>>);
 
 #[derive(Default)]
-struct Space {
-    left: AsyncMutex<Left>,
+struct QueueCapacity {
+    left: AsyncMutex<CapacityShare>,
     /// Read-locked while a message is stored and write-locked while counting, so that no in-flight message is missed.
-    laying: Arc<RwLock<()>>,
+    storing: Arc<RwLock<()>>,
 }
 
 /// This node's remaining share of a queue's capacity.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-struct Left {
+struct CapacityShare {
     messages: u64,
     bytes: u64,
     /// When the queue was counted last.
@@ -47,7 +47,7 @@ struct Left {
     full: bool,
 }
 
-impl Left {
+impl CapacityShare {
     /// Returns one node's equal share of the queue's free capacity.
     fn share(queue: &Queue, size: QueueSize, nodes: u64, now: BootMillis) -> Self {
         let left = |limit: u64, held: u64| match limit {
@@ -69,7 +69,7 @@ impl Left {
 
     /// Whether the queue has to be counted again before the next message.
     fn is_old(&self, now: BootMillis) -> bool {
-        let limit_ms = if self.full { QUEUE_FULL_LOOK_MS } else { QUEUE_COUNT_INTERVAL_MS };
+        let limit_ms = if self.full { QUEUE_FULL_RECOUNT_MS } else { QUEUE_COUNT_INTERVAL_MS };
         self.counted.is_none_or(|at| now.since(at) >= limit_ms)
     }
 }
@@ -81,25 +81,25 @@ impl QueueSpaces {
     /// Fails with the attempt's outcome if the queue is full or cannot be counted.
     pub(super) async fn reserve(
         &self,
-        ports: &Ports,
+        ports: &TargetPorts,
         (uid, queue): (Uid, &Queue),
         nodes: u64,
         bytes: u64,
-    ) -> Result<Reserved, Attempted> {
+    ) -> Result<QueueReservation, AttemptOutcome> {
         let space = Arc::clone(self.0.lock().entry(uid).or_default());
         let mut left = space.left.lock().await;
         let now = ports.clock.boot();
         if left.is_old(now) || !left.full && !fits(*left, bytes) {
-            let nothing_on_its_way = space.laying.write().await;
-            let size = size(ports, uid).await.map_err(Attempted::internal)?;
+            let nothing_on_its_way = space.storing.write().await;
+            let size = size(ports, uid).await.map_err(AttemptOutcome::internal)?;
             drop(nothing_on_its_way);
-            *left = Left::share(queue, size, nodes, now);
+            *left = CapacityShare::share(queue, size, nodes, now);
         }
         if !left.take(bytes) {
             left.full = true;
             return Err(full(queue));
         }
-        Ok(Arc::clone(&space.laying).read_owned().await)
+        Ok(Arc::clone(&space.storing).read_owned().await)
     }
 
     /// Forgets queues that were deleted or no longer have a limit.
@@ -108,30 +108,30 @@ impl QueueSpaces {
     }
 }
 
-fn fits(mut left: Left, bytes: u64) -> bool {
+fn fits(mut left: CapacityShare, bytes: u64) -> bool {
     left.take(bytes)
 }
 
-fn full(queue: &Queue) -> Attempted {
+fn full(queue: &Queue) -> AttemptOutcome {
     let limits = [("messages", queue.max_messages), ("bytes", queue.max_bytes)];
     let limits = limits.into_iter().filter(|(_, limit)| *limit > 0).map(|(what, limit)| format!("{limit} {what}"));
     let limits = limits.collect::<Vec<String>>().join(" or ");
     let message = format!("queue `{}` is full: its limit is {limits}", queue.name);
-    Attempted::failed(Code::ResourceLimitExceeded, message)
+    AttemptOutcome::failed(DeadLetterCode::ResourceLimitExceeded, message)
 }
 
 /// Returns the queue's total size across all groups.
-async fn size(ports: &Ports, queue: Uid) -> Result<QueueSize, String> {
+async fn size(ports: &TargetPorts, queue: Uid) -> Result<QueueSize, String> {
     let mut all = QueueSize::default();
     for group in ports.ask.groups() {
         // Local rows may be stale unless this node leads the group, for example if its replica has moved away.
-        let is_led = ports.propose.led().iter().any(|led| led.group == group);
-        let own = if is_led { here(ports, group, queue)? } else { None };
+        let is_led = ports.propose.led_groups().iter().any(|led| led.group == group);
+        let own = if is_led { local_size(ports, group, queue)? } else { None };
         let size = match own {
             Some(size) => size,
-            None => match elsewhere(ports, group, queue).await {
+            None => match leader_size(ports, group, queue).await {
                 Ok(size) => size,
-                Err(why) => here(ports, group, queue)?.ok_or(why)?,
+                Err(why) => local_size(ports, group, queue)?.ok_or(why)?,
             },
         };
         all.messages = all.messages.saturating_add(size.messages);
@@ -141,14 +141,14 @@ async fn size(ports: &Ports, queue: Uid) -> Result<QueueSize, String> {
 }
 
 /// Reads the size from the local tables.
-fn here(ports: &Ports, group: GroupId, queue: Uid) -> Result<Option<QueueSize>, String> {
+fn local_size(ports: &TargetPorts, group: GroupId, queue: Uid) -> Result<Option<QueueSize>, String> {
     let rows = ports.tables.view(group).map_err(|error| error.to_string())?;
     let size = read::counts(&*rows, queue).map_err(|error| error.to_string())?.size;
     Ok(size.filter(|size| size.whole).map(|size| QueueSize { messages: size.messages, bytes: size.bytes }))
 }
 
 /// Gets the size from the group's leader, starting a count if needed.
-async fn elsewhere(ports: &Ports, group: GroupId, queue: Uid) -> Result<QueueSize, String> {
+async fn leader_size(ports: &TargetPorts, group: GroupId, queue: Uid) -> Result<QueueSize, String> {
     let depth = async || ports.ask.depth(group, queue).await.map_err(|error| error.to_string());
     if let Some(size) = depth().await?.size {
         return Ok(size);
@@ -192,7 +192,7 @@ mod tests {
             ((10, 0), (0, 0), 0, 10),
         ] {
             let size = QueueSize { messages: held.0, bytes: held.1 };
-            let mut left = Left::share(&queue(limits.0, limits.1), size, nodes, BootMillis(0));
+            let mut left = CapacityShare::share(&queue(limits.0, limits.1), size, nodes, BootMillis(0));
             let taken = (0..1_000).take_while(|_| left.take(10)).count();
             assert_eq!(taken, expected, "{limits:?} {held:?} {nodes}");
         }
@@ -200,13 +200,13 @@ mod tests {
 
     #[test]
     fn a_queue_is_counted_again_after_a_while() {
-        let mut left = Left::default();
+        let mut left = CapacityShare::default();
         assert!(left.is_old(BootMillis(0)), "it was never counted");
-        left = Left::share(&queue(1, 0), QueueSize::default(), 1, BootMillis(1_000));
+        left = CapacityShare::share(&queue(1, 0), QueueSize::default(), 1, BootMillis(1_000));
         assert!(!left.is_old(BootMillis(1_000 + QUEUE_COUNT_INTERVAL_MS - 1)));
         assert!(left.is_old(BootMillis(1_000 + QUEUE_COUNT_INTERVAL_MS)));
         left.full = true;
-        assert!(left.is_old(BootMillis(1_000 + QUEUE_FULL_LOOK_MS)), "a full one earlier: somebody may receive");
+        assert!(left.is_old(BootMillis(1_000 + QUEUE_FULL_RECOUNT_MS)), "a full one earlier: somebody may receive");
     }
 
     #[test]
@@ -214,10 +214,10 @@ mod tests {
         for (limits, expected) in
             [((5, 0), "takes 5 messages"), ((0, 9), "takes 9 bytes"), ((5, 9), "5 messages or 9 bytes")]
         {
-            let Attempted::Failed { code, message, .. } = full(&queue(limits.0, limits.1)) else {
+            let AttemptOutcome::Failed { code, message, .. } = full(&queue(limits.0, limits.1)) else {
                 panic!("{limits:?}")
             };
-            assert_eq!(code, Code::ResourceLimitExceeded);
+            assert_eq!(code, DeadLetterCode::ResourceLimitExceeded);
             assert!(message.starts_with("queue `q` is full") && message.ends_with(expected), "{message}");
         }
     }

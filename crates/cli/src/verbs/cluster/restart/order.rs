@@ -6,7 +6,7 @@ use crate::error::Error;
 
 /// A node to restart.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Turn {
+pub struct RestartTarget {
     /// The node's id.
     pub node: u64,
     /// The node's zone.
@@ -20,7 +20,7 @@ pub struct Turn {
 }
 
 /// A process's start time by its own clock, as seconds and nanoseconds.
-pub type Began = (i64, i32);
+pub type ProcessStartTime = (i64, i32);
 
 fn id(sight: &NodeSight) -> u64 {
     sight.node.as_ref().map_or(0, |node| node.id)
@@ -35,12 +35,12 @@ fn state(sight: &NodeSight) -> NodeState {
 ///
 /// # Errors
 /// Fails if fewer than two nodes are serving, or if a named node is repeated or not serving.
-pub fn order(seen: &DescribeClusterResponse, named: &[u64]) -> Result<Vec<Turn>, Error> {
+pub fn order(seen: &DescribeClusterResponse, named: &[u64]) -> Result<Vec<RestartTarget>, Error> {
     let serves = |sight: &&NodeSight| matches!(state(sight), NodeState::Active | NodeState::Draining);
     let refused = |problem: String| Error::Argument { flag: "--nodes", problem };
     let serving: Vec<&NodeSight> = seen.nodes.iter().filter(serves).collect();
     if serving.len() < 2 {
-        return Err(Error::Alone);
+        return Err(Error::SingleNode);
     }
     let control = seen.groups.iter().find(|group| group.id == 0).map_or(0, |group| group.leader_node_id);
     let chosen = if named.is_empty() {
@@ -61,7 +61,7 @@ pub fn order(seen: &DescribeClusterResponse, named: &[u64]) -> Result<Vec<Turn>,
         let node = sight.node.clone().unwrap_or_default();
         // A node that an operator drained earlier stays drained, unless `--nodes` lists it.
         let resumes = !named.is_empty() || node.state() == NodeState::Active;
-        Turn { node: node.id, zone: node.zone, address: node.address, api_address: node.api_address, resumes }
+        RestartTarget { node: node.id, zone: node.zone, address: node.address, api_address: node.api_address, resumes }
     };
     Ok(chosen.into_iter().map(turn).collect())
 }
@@ -70,7 +70,7 @@ pub fn order(seen: &DescribeClusterResponse, named: &[u64]) -> Result<Vec<Turn>,
 ///
 /// # Errors
 /// Fails with a message if the start time is unavailable.
-pub fn began(seen: &DescribeClusterResponse, node: u64) -> Result<Began, String> {
+pub fn start_time(seen: &DescribeClusterResponse, node: u64) -> Result<ProcessStartTime, String> {
     let sight = seen.nodes.iter().find(|sight| id(sight) == node).ok_or("it is no longer a member of the cluster")?;
     if !sight.reachable {
         return Err("it cannot be reached".to_owned());
@@ -83,11 +83,11 @@ pub fn began(seen: &DescribeClusterResponse, node: u64) -> Result<Began, String>
 ///
 /// # Errors
 /// Fails with a message that describes the first unmet condition.
-pub fn is_back(seen: &DescribeClusterResponse, node: u64, before: Began) -> Result<(), String> {
+pub fn is_back(seen: &DescribeClusterResponse, node: u64, before: ProcessStartTime) -> Result<(), String> {
     if seen.majority_unconfirmed {
         return Err(format!("node {} cannot reach a majority", seen.seen_from_node_id));
     }
-    if began(seen, node)? == before {
+    if start_time(seen, node)? == before {
         return Err("it has not been restarted yet".to_owned());
     }
     for group in &seen.groups {

@@ -4,8 +4,8 @@ use std::io;
 use std::process::{Command, ExitStatus, Stdio};
 use std::time::Duration;
 
-use crate::limits::RESTART_LOOK_MS;
-use crate::verbs::cluster::restart::order::Turn;
+use crate::limits::RESTART_POLL_MS;
+use crate::verbs::cluster::restart::order::RestartTarget;
 
 /// The placeholder for the node id.
 const NODE: &str = "{node}";
@@ -14,7 +14,7 @@ const NODE: &str = "{node}";
 ///
 /// # Errors
 /// Fails with a message if the command cannot start, fails or times out.
-pub async fn run(command: &str, turn: &Turn, limit: Duration) -> Result<(), String> {
+pub async fn run(command: &str, turn: &RestartTarget, limit: Duration) -> Result<(), String> {
     let mut child = Command::new("sh")
         .arg("-c")
         // Substitute only the numeric id. Addresses and zones are untrusted and could inject shell code.
@@ -32,13 +32,13 @@ pub async fn run(command: &str, turn: &Turn, limit: Duration) -> Result<(), Stri
         loop {
             match child.try_wait() {
                 Ok(Some(status)) => return Ok(status),
-                Ok(None) => tokio::time::sleep(Duration::from_millis(RESTART_LOOK_MS / 4)).await,
+                Ok(None) => tokio::time::sleep(Duration::from_millis(RESTART_POLL_MS / 4)).await,
                 Err(error) => return Err(format!("cannot wait for the command: {error}")),
             }
         }
     };
     match tokio::time::timeout(limit, ended).await {
-        Ok(status) => judged(status?),
+        Ok(status) => check_status(status?),
         Err(_) => {
             // Kill the command. The operator has to check whether it restarted the node.
             let _ = child.kill();
@@ -48,7 +48,7 @@ pub async fn run(command: &str, turn: &Turn, limit: Duration) -> Result<(), Stri
     }
 }
 
-fn judged(status: ExitStatus) -> Result<(), String> {
+fn check_status(status: ExitStatus) -> Result<(), String> {
     if status.success() { Ok(()) } else { Err(format!("the command failed with {status}")) }
 }
 
@@ -56,9 +56,15 @@ fn judged(status: ExitStatus) -> Result<(), String> {
 mod tests {
     use super::*;
 
-    fn turn() -> Turn {
+    fn turn() -> RestartTarget {
         let text = |text: &str| text.to_owned();
-        Turn { node: 7, zone: text("$(exit 9)"), address: text("n7:6473"), api_address: text("n7:6470"), resumes: true }
+        RestartTarget {
+            node: 7,
+            zone: text("$(exit 9)"),
+            address: text("n7:6473"),
+            api_address: text("n7:6470"),
+            resumes: true,
+        }
     }
 
     #[tokio::test]

@@ -15,8 +15,8 @@ use tonic::transport::{Endpoint, Server};
 use tonic::{Request, Response, Status};
 
 use super::*;
-use crate::chance::System;
-use crate::output::Format;
+use crate::entropy::DeviceEntropy;
+use crate::output::OutputFormat;
 
 /// The first entry's source selects the response: `ok`, `slow`, `short` or an error reason. An entry with detail type
 /// `bad` fails individually.
@@ -61,15 +61,20 @@ impl Events for Script {
     }
 }
 
-const PLAN: Plan = Plan { in_flight_count: 1, validate_only: false, min_control_index: 0, keep_ids: false };
+const PLAN: PublishOptions =
+    PublishOptions { in_flight_count: 1, validate_only: false, min_control_index: 0, keep_ids: false };
 
 /// Publishes a file and returns the output, the exit code and the requests that the server received.
-async fn publish(file: &str, plan: Plan) -> (String, u8, Vec<PutEventsRequest>) {
+async fn publish(file: &str, plan: PublishOptions) -> (String, u8, Vec<PutEventsRequest>) {
     publish_until(file, plan, std::future::pending()).await
 }
 
 /// Like `publish`, but interrupted when `stop` completes.
-async fn publish_until(file: &str, plan: Plan, stop: impl Future<Output = ()>) -> (String, u8, Vec<PutEventsRequest>) {
+async fn publish_until(
+    file: &str,
+    plan: PublishOptions,
+    stop: impl Future<Output = ()>,
+) -> (String, u8, Vec<PutEventsRequest>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let script = Script::default();
@@ -78,16 +83,16 @@ async fn publish_until(file: &str, plan: Plan, stop: impl Future<Output = ()>) -
         Server::builder().add_service(EventsServer::new(script)).serve_with_incoming(TcpIncoming::from(listener));
     let client = async {
         let channel = Endpoint::from_shared(format!("http://{address}")).unwrap().connect().await.unwrap();
-        let link = Link::over(Session::over(channel, Arc::new(System)), Arc::new(System));
-        let feed = Feed::new("events.jsonl".into(), Box::new(Cursor::new(file.as_bytes().to_vec())));
-        all(&link, feed, plan, &Progress::hidden(), stop).await
+        let link = ApiClient::over(Session::over(channel, Arc::new(DeviceEntropy)), Arc::new(DeviceEntropy));
+        let feed = BatchReader::new("events.jsonl".into(), Box::new(Cursor::new(file.as_bytes().to_vec())));
+        all(&link, feed, plan, &PublishProgress::hidden(), stop).await
     };
     let outcome = tokio::select! {
         outcome = client => outcome,
         ended = server => panic!("the server ended: {ended:?}"),
     };
     let mut out = Vec::new();
-    outcome.view.write(Format::Table, false, &mut out).unwrap();
+    outcome.view.write(OutputFormat::Table, false, &mut out).unwrap();
     let calls = calls.lock().unwrap().clone();
     (String::from_utf8(out).unwrap(), outcome.exit as u8, calls)
 }
@@ -155,7 +160,7 @@ async fn files_are_published_and_told_by_line() {
 #[tokio::test]
 async fn lanes_publish_each_entry_once() {
     for in_flight_count in [1, 4, 64] {
-        let plan = Plan { in_flight_count, keep_ids: true, ..PLAN };
+        let plan = PublishOptions { in_flight_count, keep_ids: true, ..PLAN };
         let (told, exit, seen) = publish(&file(&[("slow", 95)]), plan).await;
         assert!(told.starts_with("95 accepted, 0 failed\n"), "{told}");
         assert_eq!(exit, 0);
@@ -173,7 +178,7 @@ async fn lanes_publish_each_entry_once() {
 
 #[tokio::test]
 async fn validating_says_so_to_the_server() {
-    let plan = Plan { validate_only: true, ..PLAN };
+    let plan = PublishOptions { validate_only: true, ..PLAN };
     let (told, exit, seen) = publish(&file(&[("ok", 1)]), plan).await;
     assert!(seen.iter().all(|put| put.validate_only) && seen.len() == 1);
     assert_eq!((told.as_str(), exit), ("1 would be accepted, 0 failed\n", 0));
@@ -185,14 +190,14 @@ async fn validating_says_so_to_the_server() {
 
 #[tokio::test]
 async fn the_view_asked_for_is_asked_for_in_every_put() {
-    let plan = Plan { min_control_index: 42, ..PLAN };
+    let plan = PublishOptions { min_control_index: 42, ..PLAN };
     let (_, _, seen) = publish(&file(&[("ok", 11)]), plan).await;
     assert_eq!(seen.iter().map(|put| put.min_control_index).collect::<Vec<_>>(), [42, 42]);
 }
 
 #[tokio::test]
 async fn who_stops_learns_what_was_sent() {
-    let plan = Plan { in_flight_count: 2, ..PLAN };
+    let plan = PublishOptions { in_flight_count: 2, ..PLAN };
     let stop = tokio::time::sleep(Duration::from_millis(20));
     let (told, exit, seen) = publish_until(&file(&[("slow", 95)]), plan, stop).await;
     // Both in-flight requests complete, and no new one starts.

@@ -13,7 +13,7 @@ use bascule_api::v1::Secret;
 use bascule_model::time::Millis;
 use tonic::{Request, Response, Status};
 
-use super::{Fake, document, gone, in_vain, page};
+use super::{MockCluster, document, gone, page, policy_warnings};
 
 const PUBLISHER: &str = "arn:aws:iam::aws:policy/BasculePublisher";
 const SAYS: &str =
@@ -55,7 +55,7 @@ answers! { Users:
     update_user(UpdateUserRequest) -> UpdateUserResponse = |it| with!(UpdateUserResponse user: Some(user(it.user_name)), control_index: 7);
     delete_user(DeleteUserRequest) -> DeleteUserResponse = |it| gone("user", &it.user_name, DeleteUserResponse { control_index: 7 });
     set_user_identities(SetUserIdentitiesRequest) -> SetUserIdentitiesResponse = |it| with!(SetUserIdentitiesResponse user: Some(User { identities: it.identities, ..user(it.user_name) }), control_index: 7);
-    put_user_policy(PutUserPolicyRequest) -> PutUserPolicyResponse = |it| document("policy_document", &it.policy_document, PutUserPolicyResponse { control_index: 7, warnings: in_vain(&it.policy_document) });
+    put_user_policy(PutUserPolicyRequest) -> PutUserPolicyResponse = |it| document("policy_document", &it.policy_document, PutUserPolicyResponse { control_index: 7, warnings: policy_warnings(&it.policy_document) });
     delete_user_policy(DeleteUserPolicyRequest) -> DeleteUserPolicyResponse = |it| gone("policy", &it.policy_name, DeleteUserPolicyResponse { control_index: 7 });
     attach_user_policy(AttachUserPolicyRequest) -> AttachUserPolicyResponse = |it| match it.policy_arn.ends_with("Administrator") {
         true => Err(denied()),
@@ -121,7 +121,7 @@ fn trusting(name: String, document: String) -> Role {
 answers! { Roles:
     create_role(CreateRoleRequest) -> CreateRoleResponse = |it| {
         let made = (!it.validate_only).then(|| trusting(it.role_name, it.assume_role_policy_document.clone()));
-        document("assume_role_policy_document", &it.assume_role_policy_document, CreateRoleResponse { role: made, control_index: 7, warnings: in_vain(&it.assume_role_policy_document) })
+        document("assume_role_policy_document", &it.assume_role_policy_document, CreateRoleResponse { role: made, control_index: 7, warnings: policy_warnings(&it.assume_role_policy_document) })
     };
     get_role(GetRoleRequest) -> GetRoleResponse = |it| gone("role", &it.role_name.clone(), GetRoleResponse { role: Some(Role { inline_policies: inline(), ..role(it.role_name) }) });
     list_roles(ListRolesRequest) -> ListRolesResponse = |it| {
@@ -129,10 +129,10 @@ answers! { Roles:
         Ok(ListRolesResponse { roles, next_page_token })
     };
     update_role(UpdateRoleRequest) -> UpdateRoleResponse = |it| with!(UpdateRoleResponse role: Some(role(it.role_name)), control_index: 7);
-    update_assume_role_policy(UpdateAssumeRolePolicyRequest) -> UpdateAssumeRolePolicyResponse = |it| with!(UpdateAssumeRolePolicyResponse warnings: in_vain(&it.assume_role_policy_document), role: Some(trusting(it.role_name, it.assume_role_policy_document)), control_index: 7);
+    update_assume_role_policy(UpdateAssumeRolePolicyRequest) -> UpdateAssumeRolePolicyResponse = |it| with!(UpdateAssumeRolePolicyResponse warnings: policy_warnings(&it.assume_role_policy_document), role: Some(trusting(it.role_name, it.assume_role_policy_document)), control_index: 7);
     revoke_role_sessions(RevokeRoleSessionsRequest) -> RevokeRoleSessionsResponse = |it| gone("role", &it.role_name.clone(), RevokeRoleSessionsResponse { role: Some(role(it.role_name)), control_index: 7 });
     delete_role(DeleteRoleRequest) -> DeleteRoleResponse = |it| gone("role", &it.role_name, DeleteRoleResponse { control_index: 7, ..Default::default() });
-    put_role_policy(PutRolePolicyRequest) -> PutRolePolicyResponse = |it| document("policy_document", &it.policy_document, PutRolePolicyResponse { control_index: 7, warnings: in_vain(&it.policy_document) });
+    put_role_policy(PutRolePolicyRequest) -> PutRolePolicyResponse = |it| document("policy_document", &it.policy_document, PutRolePolicyResponse { control_index: 7, warnings: policy_warnings(&it.policy_document) });
     delete_role_policy(DeleteRolePolicyRequest) -> DeleteRolePolicyResponse = |it| gone("policy", &it.policy_name, DeleteRolePolicyResponse { control_index: 7 });
     attach_role_policy(AttachRolePolicyRequest) -> AttachRolePolicyResponse = |_| with!(AttachRolePolicyResponse control_index: 7);
     detach_role_policy(DetachRolePolicyRequest) -> DetachRolePolicyResponse = |it| gone("role", &it.role_name, DetachRolePolicyResponse { control_index: 7 });
@@ -159,7 +159,7 @@ fn version(id: &str, in_force: bool) -> PolicyVersion {
 answers! { Policies:
     create_policy(CreatePolicyRequest) -> CreatePolicyResponse = |it| {
         let made = (!it.validate_only).then(|| policy(it.policy_name));
-        document("policy_document", &it.policy_document, CreatePolicyResponse { policy: made, control_index: 7, warnings: in_vain(&it.policy_document) })
+        document("policy_document", &it.policy_document, CreatePolicyResponse { policy: made, control_index: 7, warnings: policy_warnings(&it.policy_document) })
     };
     get_policy(GetPolicyRequest) -> GetPolicyResponse = |it| {
         let name = it.policy_arn.rsplit('/').next().unwrap_or_default().to_owned();
@@ -178,7 +178,7 @@ answers! { Policies:
     };
     create_policy_version(CreatePolicyVersionRequest) -> CreatePolicyVersionResponse = |it| {
         let made = (!it.validate_only).then(|| version("v3", it.set_as_default));
-        document("policy_document", &it.policy_document, CreatePolicyVersionResponse { policy_version: made, control_index: 7, warnings: in_vain(&it.policy_document) })
+        document("policy_document", &it.policy_document, CreatePolicyVersionResponse { policy_version: made, control_index: 7, warnings: policy_warnings(&it.policy_document) })
     };
     delete_policy_version(DeletePolicyVersionRequest) -> DeletePolicyVersionResponse = |_| with!(DeletePolicyVersionResponse control_index: 7);
     set_default_policy_version(SetDefaultPolicyVersionRequest) -> SetDefaultPolicyVersionResponse = |_| with!(SetDefaultPolicyVersionResponse control_index: 7);
@@ -239,9 +239,9 @@ answers! { Organizations:
     reopen_account(ReopenAccountRequest) -> ReopenAccountResponse = |it| with!(ReopenAccountResponse account: Some(account(it.account_id)), control_index: 7);
     create_control_policy(CreateControlPolicyRequest) -> CreateControlPolicyResponse = |it| {
         let made = (!it.validate_only).then(|| control(it.name, it.r#type));
-        document("content", &it.content, CreateControlPolicyResponse { policy: made, control_index: 7, warnings: in_vain(&it.content) })
+        document("content", &it.content, CreateControlPolicyResponse { policy: made, control_index: 7, warnings: policy_warnings(&it.content) })
     };
-    update_control_policy(UpdateControlPolicyRequest) -> UpdateControlPolicyResponse = |it| document("content", &it.content, UpdateControlPolicyResponse { policy: Some(control("limits", 1)), control_index: 7, warnings: in_vain(&it.content) });
+    update_control_policy(UpdateControlPolicyRequest) -> UpdateControlPolicyResponse = |it| document("content", &it.content, UpdateControlPolicyResponse { policy: Some(control("limits", 1)), control_index: 7, warnings: policy_warnings(&it.content) });
     describe_control_policy(DescribeControlPolicyRequest) -> DescribeControlPolicyResponse = |it| gone("policy", &it.policy_arn, DescribeControlPolicyResponse { policy: Some(ControlPolicy { content: SAYS.into(), ..control("limits", 1) }) });
     list_control_policies(ListControlPoliciesRequest) -> ListControlPoliciesResponse = |it| {
         let (policies, next_page_token) = page(&it.page_token, |name| control(name, it.r#type));

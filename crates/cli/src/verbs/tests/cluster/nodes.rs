@@ -9,7 +9,7 @@ use bascule_api::time::timestamp;
 use bascule_model::time::Millis;
 use tonic::{Request, Response, Status};
 
-use super::{Fake, gone};
+use super::{MockCluster, gone};
 
 fn node(id: u64, state: NodeState) -> Node {
     Node {
@@ -74,12 +74,12 @@ fn plan() -> Option<Plan> {
 }
 
 /// Refuses to remove node 1.
-fn unless_needed<T>(id: u64, answer: T) -> Result<T, Status> {
+fn unless_needed<T>(id: u64, response: T) -> Result<T, Status> {
     match id {
         1 => Err(Refusal::new(Reason::InvalidState, "node `1` can't leave since `2` nodes would be left")
             .with_resource("node", "1")
             .to_status()),
-        _ => Ok(answer),
+        _ => Ok(response),
     }
 }
 

@@ -11,12 +11,12 @@ use bascule_api::time::timestamp;
 use bascule_model::time::Millis;
 use tonic::{Request, Response, Status};
 
-use super::{Fake, in_vain};
+use super::{MockCluster, policy_warnings};
 
 const SESSION: &str = "arn:aws:sts::000000000001:assumed-role/ops/night";
 
 /// Returns the error, if any, that this token triggers.
-fn stranger(token: &str) -> Result<(), Status> {
+fn check_token(token: &str) -> Result<(), Status> {
     match token {
         "expired" => Err(Refusal::new(Reason::Unauthenticated, "the session has ended").to_status()),
         "revoked" => Err(Refusal::new(Reason::AccessDenied, "the session was revoked: assume the role again")
@@ -50,7 +50,7 @@ answers! { Sessions {
     async fn get_caller_identity(&self, request: Request<GetCallerIdentityRequest>) -> Result<Response<GetCallerIdentityResponse>, Status> {
         let token = token(&request);
         self.note(request.get_ref());
-        stranger(&token)?;
+        check_token(&token)?;
         let arn = if token.is_empty() { "arn:aws:iam::000000000001:user/operator" } else { SESSION };
         Ok(Response::new(GetCallerIdentityResponse {
             account: "000000000001".into(),
@@ -61,7 +61,7 @@ answers! { Sessions {
         }))
     }
 }:
-    assume_role(AssumeRoleRequest) -> AssumeRoleResponse = |it| { let warnings = in_vain(&it.policy); match it.role_arn.rsplit(['/', ':']).next().unwrap_or_default() {
+    assume_role(AssumeRoleRequest) -> AssumeRoleResponse = |it| { let warnings = policy_warnings(&it.policy); match it.role_arn.rsplit(['/', ':']).next().unwrap_or_default() {
         "gone" => Err(denied("AssumeRole", "sts:AssumeRole", &it.role_arn)),
         "mute" => with!(AssumeRoleResponse assumed_role_arn: SESSION.into()),
         name => with!(AssumeRoleResponse

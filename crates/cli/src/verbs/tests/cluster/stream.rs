@@ -17,7 +17,7 @@ use super::*;
 /// The number of streams opened on `shaky`.
 static SHAKEN: AtomicU64 = AtomicU64::new(0);
 
-pub fn followed(fake: Fake, mut asked: Streaming<SubscribeRequest>) -> BoxStream<SubscribeResponse> {
+pub fn followed(fake: MockCluster, mut asked: Streaming<SubscribeRequest>) -> BoxStream<SubscribeResponse> {
     let (answers, told) = mpsc::channel(16);
     tokio::spawn(async move {
         let (mut queue, mut credits, mut left) = (String::new(), 0, Vec::new());

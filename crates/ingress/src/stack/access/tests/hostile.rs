@@ -9,7 +9,7 @@ use serde_json::json;
 
 use super::rows::{entry, full};
 use super::{ask, ask_one, asking, grants, statement};
-use crate::stack::access::{Asks, Judged};
+use crate::stack::access::{DenialScope, RequiresPermissions};
 
 /// Malformed names, and names of other resources.
 fn hostile() -> Vec<String> {
@@ -126,7 +126,7 @@ fn a_rules_name_does_not_reach_another_bus() {
 
 #[test]
 fn one_resource_has_one_arn() {
-    let arn = |resource: &str| asking().given(&full(resource)).arn;
+    let arn = |resource: &str| asking().by_arn(&full(resource)).arn;
     for (written, one) in [
         ("events:rule/default/ship", "events:rule/ship"),
         ("events:rule/ship", "events:rule/ship"),
@@ -177,16 +177,16 @@ fn a_name_that_is_cut_is_nobody_elses() {
 #[test]
 fn a_batch_asks_for_no_more_than_it_may_have() {
     let put = |count| PutEventsRequest { entries: vec![entry("orders"); count], ..Default::default() };
-    for (count, asked, judged) in [
-        (0, 1, Judged::Together),
-        (1, 1, Judged::EachByItself),
-        (10, 10, Judged::EachByItself),
+    for (count, asked, denial_scope) in [
+        (0, 1, DenialScope::WholeRequest),
+        (1, 1, DenialScope::PerEntry),
+        (10, 10, DenialScope::PerEntry),
         // Oversized requests are authorized as a whole, so an unauthorized caller is denied before validation.
-        (11, 10, Judged::Together),
-        (100_000, 10, Judged::Together),
+        (11, 10, DenialScope::WholeRequest),
+        (100_000, 10, DenialScope::WholeRequest),
     ] {
         let accesses = put(count).accesses(&asking());
-        assert_eq!((accesses.iter().count(), accesses.judged), (asked, judged), "{count}");
+        assert_eq!((accesses.iter().count(), accesses.denial_scope), (asked, denial_scope), "{count}");
     }
     let target = |at: usize| Target { role_arn: full(&format!("iam:role/r{at}")), ..Target::default() };
     let targets = (0..10_000).map(target).collect();

@@ -19,7 +19,7 @@ use serde_json::{Value, json};
 
 use super::rows::full;
 use super::{CALLER, Facts, ask, asking, grants, scope};
-use crate::stack::access::{Accesses, Asks, Settles};
+use crate::stack::access::{Accesses, RequiresPermissions, StreamPermissions};
 
 /// Checks whether a policy that allows everything under `condition` allows the request.
 #[track_caller]

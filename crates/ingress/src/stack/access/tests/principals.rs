@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use super::rows::full;
 use super::{ask, asking, grants, statement};
-use crate::stack::access::{Accesses, Asks, Standing};
+use crate::stack::access::{Accesses, RequiresPermissions, ResourceLookup};
 
 fn text(text: &str) -> String {
     text.to_owned()
@@ -54,11 +54,11 @@ fn names_and_paths_stay_where_they_stand() {
 #[test]
 fn what_is_there_is_looked_for_by_name() {
     let user = DeleteUserRequest { user_name: text("orders"), ..Default::default() }.accesses(&asking());
-    assert_eq!(user.first.resource.standing, Standing::User { name: text("orders") });
+    assert_eq!(user.first.resource.lookup, ResourceLookup::User { name: text("orders") });
     let role = GetRoleRequest { role_name: text("carry"), ..Default::default() }.accesses(&asking());
-    assert_eq!(role.first.resource.standing, Standing::Role { name: text("carry") });
+    assert_eq!(role.first.resource.lookup, ResourceLookup::Role { name: text("carry") });
     let user = CreateUserRequest { user_name: text("orders"), ..Default::default() }.accesses(&asking());
-    assert_eq!(user.first.resource.standing, Standing::Elsewhere);
+    assert_eq!(user.first.resource.lookup, ResourceLookup::Elsewhere);
 }
 
 #[test]
@@ -78,7 +78,7 @@ fn an_access_key_without_a_user_is_the_callers() {
     ] {
         assert_eq!(of(user, calling).arn, arn, "`{user}` of `{calling}`");
     }
-    assert_eq!(of("", "orders").standing, Standing::User { name: text("orders") });
+    assert_eq!(of("", "orders").lookup, ResourceLookup::User { name: text("orders") });
     let own = grants(&[statement("Own", "Allow", "iam:CreateAccessKey", &full("iam:user/service/orders"))]);
     let create = |user: &str| CreateAccessKeyRequest { user_name: text(user), ..Default::default() };
     assert!(ask(&own, &create("").accesses(&asking().of_user("orders"))).is_ok(), "its path is known");

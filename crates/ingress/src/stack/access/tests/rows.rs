@@ -30,7 +30,7 @@ use bascule_api::v1::{
 
 use super::asking;
 use crate::operation::Operation;
-use crate::stack::access::{Accesses, Asks};
+use crate::stack::access::{Accesses, RequiresPermissions};
 
 /// The cluster of the tests, and a node of it.
 const CLUSTER: &str = "bascule:cluster/07070707-0707-0707-0707-070707070707";
@@ -44,7 +44,7 @@ pub struct Row {
 }
 
 /// Builds a row for a caller in the test account. `expected` lists actions with `service:resource` or `*`.
-fn row<Q: Asks>(request: &Q, expected: &[(&'static str, &str)]) -> Row {
+fn row<Q: RequiresPermissions>(request: &Q, expected: &[(&'static str, &str)]) -> Row {
     let expected = expected.iter().map(|(action, resource)| (*action, full(resource))).collect();
     Row { operation: Q::OPERATION, accesses: request.accesses(&asking()), expected }
 }

@@ -21,7 +21,7 @@ fn step() -> impl Strategy<Value = Step> {
     prop_oneof![
         2 => (0_u8..4).prop_map(Step::Token),
         1 => (0_u8..4).prop_map(Step::Revoke),
-        3 => (0_u8..4, 0_u8..2).prop_map(|(token, place)| Step::Admit(token, place)),
+        3 => (0_u8..4, 0_u8..2).prop_map(|(token, position)| Step::Admit(token, position)),
         6 => (node(), 1_i32..6).prop_map(|(node, state)| Step::Change(node, state)),
         4 => (0_u8..3, prop::collection::vec(node(), 1..6), prop::collection::btree_set(node(), 0..2))
             .prop_map(|(group, voters, learners)| Step::Assign(group, voters, learners.into_iter().collect())),
@@ -79,16 +79,16 @@ impl Naive {
                 fresh
             }
             Step::Revoke(id) => self.tokens.remove(id).is_some(),
-            Step::Admit(id, place) => {
+            Step::Admit(id, position) => {
                 let now_ms = self.now_ms;
                 let Some(token) = self.tokens.get_mut(id).filter(|token| token.until_ms > now_ms) else {
                     return false;
                 };
                 if let Some((node, before)) = token.used {
-                    return before == *place && self.nodes[&node] == JOINING;
+                    return before == *position && self.nodes[&node] == JOINING;
                 }
                 let node = self.nodes.len() as u64 + 1;
-                token.used = Some((node, *place));
+                token.used = Some((node, *position));
                 self.nodes.insert(node, JOINING);
                 true
             }
@@ -154,7 +154,7 @@ fn run(world: &mut World, step: &Step) -> Outcome {
         }
         Step::Token(id) => world.run(token(&format!("t{id}"))),
         Step::Revoke(id) => world.run(revoke(&format!("t{id}"))),
-        Step::Admit(id, place) => world.run(admit(&format!("t{id}"), "b", &format!("n{place}"))),
+        Step::Admit(id, position) => world.run(admit(&format!("t{id}"), "b", &format!("n{position}"))),
         Step::Change(node, state) => world.run(to(u64::from(*node), NodeState::try_from(*state).unwrap())),
         Step::Assign(group, voters, learners) => {
             let [voters, learners] =

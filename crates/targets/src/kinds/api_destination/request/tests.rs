@@ -16,7 +16,7 @@ fn destination(endpoint: &str, method: Method) -> Destination {
     Destination { endpoint: endpoint.to_owned(), method }
 }
 
-fn connection(auth: Auth, parameters: &[(Place, &str, &str)]) -> Connection {
+fn connection(auth: Auth, parameters: &[(ParameterLocation, &str, &str)]) -> Connection {
     let parameters = parameters.iter().map(|(place, name, value)| Parameter {
         place: *place,
         name: (*name).to_owned(),
@@ -34,7 +34,7 @@ async fn told(
     parameters: &HttpParameters,
     show: &[&str],
 ) -> String {
-    let parts = Parts {
+    let parts = RequestParts {
         destination,
         connection,
         parameters,
@@ -53,7 +53,7 @@ async fn told(
             let body = request.into_body().collect().await.unwrap().to_bytes();
             format!("{told} {}", String::from_utf8(body.to_vec()).unwrap())
         }
-        Err(Refused(why)) => why,
+        Err(InvalidHttpRequest(why)) => why,
     }
 }
 
@@ -65,7 +65,11 @@ async fn addresses_and_parameters_are_put_together() {
         headers: vec![("x-one".to_owned(), "target".to_owned()), ("x-two".to_owned(), "target".to_owned())],
         query: vec![("q".to_owned(), "target".to_owned()), ("r".to_owned(), "ü&".to_owned())],
     };
-    let added = [(Place::Header, "x-two", "connection"), (Place::Query, "q", "connection"), (Place::Body, "b", "v\"")];
+    let added = [
+        (ParameterLocation::Header, "x-two", "connection"),
+        (ParameterLocation::Query, "q", "connection"),
+        (ParameterLocation::Body, "b", "v\""),
+    ];
     let one = told(
         &destination("https://h:8443/x/*/y/*?z=1", Method::Post),
         &connection(key(), &added),
@@ -109,7 +113,7 @@ async fn path_values_do_not_leave_their_segment() {
 
 #[tokio::test]
 async fn fields_are_added_to_objects_alone() {
-    let added = connection(Auth::Signing { secrets: vec![secret(SECRET)] }, &[(Place::Body, "b", "v")]);
+    let added = connection(Auth::Signing { secrets: vec![secret(SECRET)] }, &[(ParameterLocation::Body, "b", "v")]);
     let destination = destination("https://h", Method::Post);
     for (body, expected) in [
         ("{}", Some(r#"{"b":"v"}"#)),
@@ -120,7 +124,7 @@ async fn fields_are_added_to_objects_alone() {
         ("{}{}", None),
     ] {
         let body = Bytes::from_static(body.as_bytes());
-        let parts = Parts {
+        let parts = RequestParts {
             destination: &destination,
             connection: &added,
             parameters: &HttpParameters::default(),

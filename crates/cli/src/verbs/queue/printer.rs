@@ -1,0 +1,139 @@
+//! The output of `queue subscribe`: messages and stream status.
+
+use std::io::{self, Write};
+use std::time::Duration;
+
+use crate::error::Error;
+use crate::limits::SUBSCRIBE_STATUS_MAX_MS;
+use crate::output::{CommandOutput, OutputFormat, escape_controls};
+use crate::verbs::CliContext;
+use crate::verbs::streaming::{AsyncOutput, PipeState, write_flushed};
+
+/// Prints a stream of messages: tables separated by blank lines, JSON as one object per line, or YAML documents
+/// starting with `---`.
+pub struct MessagePrinter<'a> {
+    out: &'a mut AsyncOutput,
+    stderr: &'a mut AsyncOutput,
+    format: OutputFormat,
+    tells: bool,
+    begun: bool,
+    told: String,
+    /// The time limit for writing each status line; `None` until shutdown starts.
+    words_max: Option<Duration>,
+}
+
+impl<'a> MessagePrinter<'a> {
+    /// Uses the command's outputs. Status is printed only if stderr is a terminal or `verbose` is set.
+    pub fn new(ctx: &'a mut CliContext, verbose: bool) -> Self {
+        let CliContext { out, stderr, format, stderr_is_terminal, .. } = ctx;
+        let tells = *stderr_is_terminal || verbose;
+        Self { out, stderr, format: *format, tells, begun: false, told: String::new(), words_max: None }
+    }
+
+    /// Writes and flushes the messages.
+    ///
+    /// # Errors
+    /// Fails with [`Error::Output`].
+    pub async fn write(&mut self, views: &[CommandOutput]) -> Result<PipeState, Error> {
+        let Self { out, format, begun, .. } = self;
+        let mut text = Vec::new();
+        views.iter().try_for_each(|view| one(view, *format, begun, &mut text))?;
+        write_flushed(out, &text).await
+    }
+
+    /// Prints a status line, unless it repeats the previous one.
+    pub async fn print_status(&mut self, name: &str, words: &str) {
+        let text = if words.is_empty() { name.to_owned() } else { format!("{name}: {words}") };
+        if self.tells && self.told != text {
+            self.warn(&text).await;
+            self.told = text;
+        }
+    }
+
+    /// Prints a warning, even if stderr is not a terminal. Write errors are ignored.
+    pub async fn warn(&mut self, text: &str) {
+        let line = format!("{}\n", escape_controls(text));
+        let words = write_flushed(self.stderr, line.as_bytes());
+        match self.words_max {
+            None => drop(words.await),
+            Some(Duration::ZERO) => {}
+            Some(max) => {
+                // After one timeout, assume that stderr is stalled and skip the remaining lines.
+                if tokio::time::timeout(max, words).await.is_err() {
+                    self.words_max = Some(Duration::ZERO);
+                }
+            }
+        }
+    }
+
+    /// Limits how long status lines may block from now on.
+    pub fn limit_blocking(&mut self) {
+        self.words_max = Some(Duration::from_millis(SUBSCRIBE_STATUS_MAX_MS));
+    }
+}
+
+fn one(view: &CommandOutput, format: OutputFormat, begun: &mut bool, to: &mut dyn Write) -> io::Result<()> {
+    match format {
+        OutputFormat::Table | OutputFormat::Wide if *begun => writeln!(to)?,
+        OutputFormat::Yaml => writeln!(to, "---")?,
+        OutputFormat::Table | OutputFormat::Wide | OutputFormat::Json | OutputFormat::Jsonl => {}
+    }
+    *begun = true;
+    let format = if format == OutputFormat::Json { OutputFormat::Jsonl } else { format };
+    view.write(format, false, to)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::output::record::Record;
+    use crate::verbs::tests::OutputCapture;
+
+    fn on<'a>(out: &'a mut AsyncOutput, stderr: &'a mut AsyncOutput, format: OutputFormat) -> MessagePrinter<'a> {
+        MessagePrinter { out, stderr, format, tells: true, begun: false, told: String::new(), words_max: None }
+    }
+
+    #[tokio::test]
+    async fn views_are_set_apart_as_their_format_wants_it() {
+        for (format, expected) in [
+            (OutputFormat::Table, "A:  1\n\nA:  2\n"),
+            (OutputFormat::Wide, "A:  1\n\nA:  2\n"),
+            (OutputFormat::Json, "{\"A\":1}\n{\"A\":2}\n"),
+            (OutputFormat::Jsonl, "{\"A\":1}\n{\"A\":2}\n"),
+            (OutputFormat::Yaml, "---\nA: 1\n---\nA: 2\n"),
+        ] {
+            let paper = OutputCapture::default();
+            let (mut out, mut stderr) = (paper.outlet(), OutputCapture::default().outlet());
+            let mut written = on(&mut out, &mut stderr, format);
+            for number in [1, 2] {
+                let reader = written.write(&[CommandOutput::one(Record::new().number("A", number))]).await.unwrap();
+                assert_eq!(reader, PipeState::Open);
+            }
+            assert_eq!(paper.text(), expected, "{format:?}");
+        }
+    }
+
+    #[tokio::test]
+    async fn states_are_told_once_and_rule_no_terminal() {
+        let (paper, told) = (OutputCapture::default(), OutputCapture::default());
+        let (mut out, mut stderr) = (paper.outlet(), told.outlet());
+        let mut written = on(&mut out, &mut stderr, OutputFormat::Jsonl);
+        for name in ["ACTIVE", "ACTIVE", "NO_LEADER", "ACTIVE"] {
+            written.print_status(name, "\u{1b}").await;
+        }
+        let expected = ["ACTIVE", "NO_LEADER", "ACTIVE"].map(|name| format!("{name}: \\u{{1b}}\n")).concat();
+        assert_eq!((paper.text(), told.text()), (String::new(), expected));
+    }
+
+    #[tokio::test]
+    async fn last_words_do_not_wait_for_a_reader() {
+        // A one-byte pipe that is never read.
+        let (_reader, writer) = tokio::io::duplex(1);
+        let (mut out, mut stderr): (AsyncOutput, AsyncOutput) = (OutputCapture::default().outlet(), Box::new(writer));
+        let mut written = on(&mut out, &mut stderr, OutputFormat::Jsonl);
+        written.limit_blocking();
+        written.warn("one").await;
+        assert_eq!(written.words_max, Some(Duration::ZERO));
+        written.warn("two").await;
+    }
+}

@@ -1,0 +1,31 @@
+//! The services that the rest of a node depends on: Raft groups, the view, and routing to leaders.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use bascule_delivery::leadership::Leadership;
+use bascule_pki::server::ServerTls;
+use bascule_replication::groups::Groups;
+use bascule_routing::put::EventPublisher;
+use bascule_routing::view_store::ViewStore;
+use bascule_statemachine::ports::query::LeaderQueries;
+
+/// The Raft groups and the services built directly on them.
+pub struct BaseServices {
+    /// The groups.
+    pub groups: Arc<Groups>,
+    /// The view.
+    pub view_store: Arc<ViewStore>,
+    /// Routes queries to the group's leader, on this node or a peer.
+    pub ask: Arc<dyn LeaderQueries>,
+    /// Accepts and routes events.
+    pub put: Arc<EventPublisher>,
+    /// The bound and advertised peer addresses, or `None` without a peer listener.
+    pub peer: Option<(SocketAddr, String)>,
+    /// The SHA-256 fingerprint of the cluster CA certificate.
+    pub authority: Option<[u8; 32]>,
+    /// The certificates for peer connections.
+    pub peer_tls: Option<Arc<ServerTls>>,
+    /// Which groups this node leads.
+    pub leads: Arc<Leadership>,
+}

@@ -1,0 +1,181 @@
+//! Loads what a node needs before it opens its databases: identity, keys, certificates and outbound settings. Any error
+//! aborts the start.
+
+use std::sync::Arc;
+
+use bascule_keyring::at_rest::AtRestCipher;
+use bascule_keyring::encryptor::FrameEncryptor;
+use bascule_keyring::mac::{HandleKeys, IndexKey};
+use bascule_keyring::node_keys::NodeKeys;
+use bascule_keyring::provider::local::LocalProvider;
+use bascule_keyring::session::SessionKeys;
+use bascule_model::ambient::{Clock, Spawn};
+use bascule_model::arn::Scope;
+use bascule_pki::TlsSource;
+use bascule_pki::client::{OutboundConfig, Roots, outbound};
+use bascule_pki::server::ServerTls;
+use bascule_routing::payload_crypto::PayloadCrypto;
+use bascule_storage::encryption::{KeyringCipher, StorageCipher};
+use bascule_targets::egress::Egress;
+use bascule_targets::log::Sink;
+
+use crate::certificates;
+use crate::config::Settings;
+use crate::config::settings::TlsConfig;
+use crate::data_dir::{DataDir, NodeIdentity};
+use crate::error::{Error, file};
+use crate::fault_injection::InjectedFault;
+use crate::log_target::{FileSink, StderrSink};
+use crate::renewal::RenewalService;
+use crate::system::Env;
+
+/// The identity, keys and certificates from which the node's services are built.
+pub struct Bootstrap {
+    /// The node's identity.
+    pub identity: NodeIdentity,
+    /// Encrypts rows and log records.
+    pub cipher: Arc<dyn StorageCipher>,
+    /// Encrypts event payloads.
+    pub payload_crypto: Arc<PayloadCrypto>,
+    /// Authenticates receipt handles and page tokens.
+    pub handles: Arc<HandleKeys>,
+    /// Encrypts session tokens.
+    pub sessions: Arc<SessionKeys>,
+    /// The listener's certificates.
+    pub tls: Arc<ServerTls>,
+    /// The TLS configuration for calls to targets.
+    pub outbound: OutboundConfig,
+    /// The address ranges allowed for targets.
+    pub egress: Egress,
+    /// The output of log targets.
+    pub sink: Arc<dyn Sink>,
+    /// The log target files, if `delivery.log_folder` is set.
+    pub files: Option<Arc<FileSink>>,
+    /// Renews the node's certificates.
+    pub renewal: Arc<RenewalService>,
+    /// The injected fault, if any.
+    pub injected_fault: InjectedFault,
+}
+
+/// Loads the identity, keys and certificates for the given settings and data folder.
+///
+/// # Errors
+/// Fails on the first item that cannot be read, verified or decrypted.
+pub fn load(
+    settings: &Settings,
+    folder: &DataDir,
+    env: &Env,
+    injected_fault: InjectedFault,
+    spawn: Arc<dyn Spawn>,
+) -> Result<Bootstrap, Error> {
+    let identity = folder.identity()?;
+    check_identity(settings, &identity)?;
+    let root = LocalProvider::load(&settings.root_key, folder.path(), Arc::clone(&env.entropy))?;
+    let keys = NodeKeys::load(folder.path(), identity.cluster, &root)?;
+    // Handle keys are not in the control state yet, so derive them from the index key with distinct labels.
+    let handles = Arc::new(HandleKeys::new(&keys.index, None));
+    let sessions = Arc::new(SessionKeys::new(identity.cluster, &keys.index, Arc::clone(&env.entropy)));
+    let index = IndexKey::new(&keys.index);
+    let (at_rest, encryptor) = ciphers(&identity, keys, env, injected_fault)?;
+    let cipher: Arc<dyn StorageCipher> = Arc::new(KeyringCipher::new(at_rest, index));
+    let payload_crypto =
+        PayloadCrypto::new(encryptor, Arc::new(root), Arc::clone(&env.clock), Arc::clone(&env.entropy), spawn);
+    // Renew before loading, because the certificates may have expired while the node was down.
+    let renewal = RenewalService::new(settings.tls.clone(), identity.clone(), env.clone());
+    renewal.renew_due();
+    let tls = ServerTls::load(source(&settings.tls), Arc::clone(&env.clock)).map_err(|source| {
+        let TlsConfig { certificate, key, authorities, .. } = settings.tls.clone();
+        Error::Listener { chain: certificate, key, authorities, source }
+    });
+    let tls = Arc::new(tls?);
+    let outbound = outbound_tls(settings, &env.clock)?;
+    let egress = Egress::new(settings.delivery.allow_private.clone())?;
+    let (sink, files): (Arc<dyn Sink>, _) = match &settings.delivery.log_folder {
+        Some(logs) => {
+            let files = Arc::new(FileSink::new(logs, folder.path(), Arc::clone(&env.clock))?);
+            (Arc::clone(&files) as Arc<dyn Sink>, Some(files))
+        }
+        None => (Arc::new(StderrSink::new(Arc::clone(&env.clock))), None),
+    };
+    Ok(Bootstrap {
+        identity,
+        cipher,
+        payload_crypto,
+        handles,
+        sessions,
+        tls,
+        outbound,
+        egress,
+        sink,
+        files,
+        renewal,
+        injected_fault,
+    })
+}
+
+/// Returns the files from which the API listener loads its certificates.
+#[must_use]
+pub fn source(tls: &TlsConfig) -> TlsSource {
+    TlsSource::Files {
+        chain: tls.certificate.clone(),
+        key: tls.key.clone(),
+        authorities: tls.authorities.clone(),
+        crls: tls.crls.clone(),
+        own_crl: (!tls.external).then(|| certificates::own_crl(&tls.folder)),
+    }
+}
+
+/// Checks that the immutable settings match the stored identity.
+///
+/// # Errors
+/// Fails with [`Error::IdentityMismatch`] for the first key that differs.
+pub fn check_identity(settings: &Settings, identity: &NodeIdentity) -> Result<(), Error> {
+    let facts = |node: u64, groups: u32, scope: &Scope| {
+        let (partition, region) = (scope.partition().to_owned(), scope.region().to_owned());
+        [node.to_string(), groups.to_string(), partition, region, scope.account().to_string()]
+    };
+    let keys = ["node.id", "node.groups", "node.partition", "node.region", "node.account"];
+    let configured = facts(settings.node.id.0, settings.node.groups, &settings.node.scope);
+    let made = facts(identity.node.0, identity.groups, &identity.scope);
+    for ((key, configured), made) in keys.into_iter().zip(configured).zip(made) {
+        if configured != made {
+            return Err(Error::IdentityMismatch { key, configured, made });
+        }
+    }
+    Ok(())
+}
+
+#[cfg(not(feature = "planted"))]
+fn ciphers(
+    identity: &NodeIdentity,
+    keys: NodeKeys,
+    env: &Env,
+    _: InjectedFault,
+) -> Result<(AtRestCipher, FrameEncryptor), Error> {
+    let at_rest = AtRestCipher::start(identity.cluster, keys.at_rest, Arc::clone(&env.entropy))?;
+    Ok((at_rest, FrameEncryptor::start(Arc::clone(&env.entropy))?))
+}
+
+#[cfg(feature = "planted")]
+fn ciphers(
+    identity: &NodeIdentity,
+    keys: NodeKeys,
+    env: &Env,
+    injected_fault: InjectedFault,
+) -> Result<(AtRestCipher, FrameEncryptor), Error> {
+    let sealing = injected_fault.sealing();
+    let at_rest = AtRestCipher::start_with(identity.cluster, keys.at_rest, Arc::clone(&env.entropy), sealing)?;
+    Ok((at_rest, FrameEncryptor::start_with(Arc::clone(&env.entropy), sealing)?))
+}
+
+/// Builds the TLS configuration for calls to targets from the system CAs and `delivery.roots`.
+///
+/// # Errors
+/// Fails with [`Error::File`] or [`Error::Pki`].
+pub fn outbound_tls(settings: &Settings, clock: &Arc<dyn Clock>) -> Result<OutboundConfig, Error> {
+    let Some(path) = &settings.delivery.roots else {
+        return Ok(outbound(Roots::System, clock)?);
+    };
+    let bundle = bascule_pki::pem::read(path).map_err(file("read", path))?;
+    Ok(outbound(Roots::SystemAnd(&bundle), clock)?)
+}

@@ -1,0 +1,229 @@
+//! Defines every configuration key. The parser, the JSON Schema and the reference page all use this table.
+
+use crate::config::keys::ConfigKey;
+use crate::config::keys::KeyDefault::{Required, Unset, Value};
+use crate::config::keys::TakesEffect::{Issue, Never, Reload};
+use crate::config::keys::ValueType::{Address, Count, Flag, OneOf, Path, Paths, Text, Texts};
+use crate::limits::{
+    ADDRESS_CONNECTIONS_DEFAULT_COUNT, BUS_EVENTS_DEFAULT_PER_SECOND, CALLS_DEFAULT_COUNT, CONNECTION_AGE_DEFAULT_MS,
+    CONNECTION_AGE_LIMIT_MS, CONNECTIONS_DEFAULT_COUNT, GROUPS_LIMIT_COUNT, PRINCIPAL_CALLS_DEFAULT_PER_SECOND,
+    STOP_DEFAULT_MS, UNCONFIRMED_LIMIT_DELIVERIES,
+};
+
+/// The sections and their descriptions, in the order of the example file.
+pub const SECTIONS: &[(&str, &str)] = &[
+    ("node", "The identity of the node and its cluster."),
+    ("listen", "Listen addresses."),
+    ("peers", "Addresses used between the nodes of the cluster."),
+    ("tls", "Certificates and client authentication."),
+    ("keys", "The root key for encryption at rest."),
+    ("storage", "Compression and disk space thresholds."),
+    ("limits", "Connection limits, rate limits and the shutdown timeout."),
+    ("delivery", "Delivery of events to targets."),
+    ("log", "Log level and format."),
+    ("raft", "Raft timing."),
+];
+
+/// All configuration keys.
+pub const KEYS: &[ConfigKey] = &[
+    ConfigKey::new("node.data", Path, Value("/var/lib/bascule"))
+        .about("The data folder. User data in it is encrypted. The root key and certificates must be kept outside it."),
+    ConfigKey::new("node.id", Count(1, u64::MAX), Value("1"))
+        .applies(Never)
+        .about("The node id. It never changes: a node that has lost its disk must rejoin with a new id."),
+    ConfigKey::new("node.zone", Text, Value("zone-1")).about(
+        "The node's availability zone. Replicas are placed in different zones. 1 to 64 characters from `A-Z \
+             a-z 0-9 . _ -`.",
+    ),
+    ConfigKey::new("node.region", Text, Required)
+        .applies(Never)
+        .about("The region in all ARNs. Cannot be changed after `init`."),
+    ConfigKey::new("node.account", Text, Required)
+        .applies(Never)
+        .about("The 12-digit id of the management account, in which operators work. Cannot be changed after `init`."),
+    ConfigKey::new("node.partition", Text, Value("aws"))
+        .applies(Never)
+        .about("The partition in all ARNs: `aws`, or a name that starts with `aws`. Cannot be changed after `init`."),
+    ConfigKey::new("node.groups", Count(1, GROUPS_LIMIT_COUNT), Value("12"))
+        .unit("groups")
+        .applies(Never)
+        .about("The number of shard groups that `init` creates. Cannot be changed later."),
+    ConfigKey::new("listen.grpc", Address, Value("127.0.0.1:6470"))
+        .about("The listen address of the gRPC API, which always uses mutual TLS. Port 0 picks a free port."),
+    ConfigKey::new("listen.peer", Address, Value("127.0.0.1:6473")).about(
+        "The listen address for peers and joining nodes. Peers authenticate with certificates from the \
+         cluster CA. `basculed dev` opens this listener only if the key is set.",
+    ),
+    ConfigKey::new("listen.admin", Address, Value("127.0.0.1:6472"))
+        .about("The listen address for `/healthz`, `/readyz` and `/metrics`. Uses plain HTTP without authentication."),
+    ConfigKey::new("listen.admin_exposed", Flag, Value("false"))
+        .about("Allows `listen.admin` to be a non-loopback address."),
+    ConfigKey::new("peers.address", Text, Unset).about(
+        "The `host:port` at which other nodes reach this node. Required if `listen.peer` is a wildcard \
+         address such as `0.0.0.0`. Defaults to `listen.peer`.",
+    ),
+    ConfigKey::new("peers.seeds", Texts, Value("")).about(
+        "Peer addresses, each as `N=host:port`, where N is the node id. They override the addresses that the \
+         cluster has stored for those nodes.",
+    ),
+    ConfigKey::new("tls.folder", Path, Value("/etc/bascule/pki")).applies(Reload).about(
+        "The certificate directory. `init` writes the cluster CA, the node, server and operator certificates, \
+         and the CLI context file here. To renew its certificates automatically, the node needs \
+         `authority.key` and write access. Changed certificate, key, CA and revocation list files are \
+         reloaded automatically. A change of directory applies to clients on reload, and to peers after a \
+         restart.",
+    ),
+    ConfigKey::new("tls.names", Texts, Value("localhost,127.0.0.1,::1")).applies(Issue).about(
+        "The DNS names and IP addresses that `init` and `renew` put in the server certificate. Clients must \
+         connect to one of them. The context file uses the first.",
+    ),
+    ConfigKey::new("tls.certificate", Path, Unset).applies(Reload).about(
+        "An externally issued server certificate chain in PEM format, leaf first. Requires `tls.key`, \
+         `tls.authorities` and `tls.operators`. If set, `init` issues only the node certificate for peer \
+         connections. Defaults to `server.pem` in `tls.folder`.",
+    ),
+    ConfigKey::new("tls.key", Path, Unset).applies(Reload).about(
+        "The server's private key in PEM format, with file mode 0600. Defaults to `server.key` in `tls.folder`.",
+    ),
+    ConfigKey::new("tls.authorities", Path, Unset).applies(Reload).about(
+        "The CA certificates used to verify clients, in PEM format. Defaults to `authority.pem` in `tls.folder`.",
+    ),
+    ConfigKey::new("tls.crls", Paths, Value("")).applies(Reload).about(
+        "Certificate revocation lists in PEM format. If any are set, every non-root certificate must be \
+         covered by a list, and no list may be expired. Revocations made with `bascule certificate revoke` do \
+         not need a list here.",
+    ),
+    ConfigKey::new("tls.operators", Texts, Value("")).about(
+        "Up to five SPIFFE ids for the first user, `administrator`. Used only when the cluster is \
+         initialized; after that, manage users and permissions through the API. Defaults to \
+         `spiffe://<cluster id>/operator`, for which `init` issues a certificate.",
+    ),
+    ConfigKey::new("keys.root", Path, Value("/etc/bascule/keys/root.key")).about(
+        "The root key file. It must have mode 0600 and be outside the data folder. The data cannot be \
+         decrypted without it, so back it up separately from the data.",
+    ),
+    ConfigKey::new("storage.compress_tables", Flag, Value("true")).about(
+        "Compresses rows on disk with lz4, and with zstd in the last level. Encrypted values barely shrink, \
+         but the data around them does.",
+    ),
+    ConfigKey::new("storage.warn_free", Text, Value("15%,20GiB")).about(
+        "The node warns in its log, its metrics and `bascule cluster status` when free space on the data disk \
+         falls below this threshold. Give a percentage (`10%`), a size (`5GiB`), or both, in which case the \
+         smaller applies.",
+    ),
+    ConfigKey::new("storage.refuse_free", Text, Value("10%,5GiB")).about(
+        "The node rejects new events with `STORAGE_FULL` when free space falls below this threshold, which \
+         leaves space for deliveries, deletes and compaction. A shard group accepts events while a majority \
+         of its nodes are above the threshold. Same format as `storage.warn_free`.",
+    ),
+    ConfigKey::new("storage.pause_free", Text, Value("5%,1GiB")).about(
+        "The node keeps running but pauses all writes while free space is below this threshold. Same format \
+         as `storage.warn_free`.",
+    ),
+    ConfigKey::new("limits.connections", Count(1, 1_000_000), Value(CONNECTIONS_DEFAULT_COUNT))
+        .unit("connections")
+        .about(
+            "The maximum number of concurrent gRPC connections. Further connections wait in the kernel's accept \
+             queue.",
+        ),
+    ConfigKey::new("limits.address_connections", Count(1, 1_000_000), Value(ADDRESS_CONNECTIONS_DEFAULT_COUNT))
+        .unit("connections")
+        .about(
+            "The maximum number of concurrent gRPC connections from one IPv4 address or IPv6 /64 network. \
+             Further connections are closed immediately. Raise this if many clients connect through one \
+             proxy.",
+        ),
+    ConfigKey::new("limits.connection_age_ms", Count(1_000, CONNECTION_AGE_LIMIT_MS), Value(CONNECTION_AGE_DEFAULT_MS))
+        .unit("milliseconds")
+        .about(
+            "The maximum age of a connection. At this age, or shortly before the client's certificate \
+             expires, the connection is drained: open calls complete, streams are asked to reconnect, and the \
+             client opens a new connection.",
+        ),
+    ConfigKey::new("limits.calls", Count(1, 1_000_000), Value(CALLS_DEFAULT_COUNT))
+        .unit("calls")
+        .about("The maximum number of concurrent calls. Further calls are rejected as overloaded."),
+    ConfigKey::new("limits.principal_calls_per_second", Count(1, 1_000_000), Value(PRINCIPAL_CALLS_DEFAULT_PER_SECOND))
+        .unit("calls per second")
+        .about(
+            "The rate limit for calls from one certificate identity, including its sessions, on each node. \
+             Further calls are throttled.",
+        ),
+    ConfigKey::new("limits.bus_events_per_second", Count(1, 10_000_000), Value(BUS_EVENTS_DEFAULT_PER_SECOND))
+        .unit("events per second")
+        .about("The rate limit for events put on one bus, on each node. Further events are throttled."),
+    ConfigKey::new("limits.stop_ms", Count(1_000, 600_000), Value(STOP_DEFAULT_MS)).unit("milliseconds").about(
+        "The timeout for a graceful shutdown. Open calls get 5/8 of it (a queue receive can wait for 20 s), \
+         deliveries 2/8, and Raft groups 1/8.",
+    ),
+    ConfigKey::new("delivery.max_unconfirmed_deliveries", Count(1, UNCONFIRMED_LIMIT_DELIVERIES), Value("1024"))
+        .unit("deliveries")
+        .about(
+            "The maximum number of deliveries per shard group that are in flight or whose outcome is not yet \
+             stored. This many deliveries can be repeated after a crash.",
+        ),
+    ConfigKey::new("delivery.allow_private", Texts, Value("")).about(
+        "Private address ranges in which targets are allowed, such as `10.0.0.0/8`. If empty, only public \
+         addresses are allowed.",
+    ),
+    ConfigKey::new("delivery.roots", Path, Unset)
+        .about("A PEM bundle of CA certificates to trust when calling targets, in addition to the system's."),
+    ConfigKey::new("delivery.log_folder", Path, Unset).about(
+        "The directory for log target output, outside the data folder. Each log group has one JSON Lines \
+         file, which is reopened on SIGHUP. If unset, the lines go to the daemon's log.",
+    ),
+    ConfigKey::new("log.level", OneOf(&["error", "warn", "info", "debug", "trace"]), Value("info"))
+        .applies(Reload)
+        .about("The log level of Bascule's own messages. Third-party libraries log only warnings and errors."),
+    ConfigKey::new("log.format", OneOf(&["auto", "json", "text"]), Value("auto"))
+        .about("The log format. `auto` selects text if stderr is a terminal and JSON otherwise."),
+    ConfigKey::new("raft.heartbeat_ms", Count(10, 60_000), Value("150"))
+        .unit("milliseconds")
+        .about("The interval between leader heartbeats. Must be less than `raft.election_min_ms`."),
+    ConfigKey::new("raft.election_min_ms", Count(20, 120_000), Value("500")).unit("milliseconds").about(
+        "The minimum time without a leader before a node starts an election. Must be less than \
+             `raft.election_max_ms`.",
+    ),
+    ConfigKey::new("raft.election_max_ms", Count(30, 240_000), Value("900")).unit("milliseconds").about(
+        "The maximum time without a leader before a node starts an election. Also the length of the leader lease.",
+    ),
+    ConfigKey::new("raft.start_limit_ms", Count(1_000, 3_600_000), Value("60000"))
+        .unit("milliseconds")
+        .about("How long each Raft group may take at startup to elect a leader and apply its log."),
+];
+
+/// Looks up a key by name.
+pub fn find(name: &str) -> Option<&'static ConfigKey> {
+    KEYS.iter().find(|key| key.name == name)
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::config::keys::ValueType;
+
+    use super::*;
+
+    #[test]
+    fn names_are_sections_with_keys_and_stand_once() {
+        for (at, key) in KEYS.iter().enumerate() {
+            let (section, name) = key.parts();
+            let word = |text: &str| !text.is_empty() && text.bytes().all(|b| b.is_ascii_lowercase() || b == b'_');
+            assert!(word(section) && word(name) && !name.contains("__"), "{}", key.name);
+            assert!(KEYS[at + 1..].iter().all(|other| other.name != key.name), "{} stands twice", key.name);
+            assert!(SECTIONS.iter().any(|(known, _)| *known == section), "{section} is in no row");
+        }
+    }
+
+    #[test]
+    fn every_key_says_what_it_is_and_every_number_its_unit() {
+        for key in KEYS {
+            assert!(key.about.len() > 20 && key.about.ends_with('.'), "{}: `{}`", key.name, key.about);
+            let counts = matches!(key.kind, ValueType::Count(..)) && key.name != "node.id";
+            assert_eq!(counts, !key.unit.is_empty(), "{}: `{}`", key.name, key.unit);
+            assert_eq!(key.name.ends_with("_ms"), key.unit == "milliseconds", "{}", key.name);
+        }
+        for (section, about) in SECTIONS {
+            assert!(about.ends_with('.') && KEYS.iter().any(|key| key.parts().0 == *section), "{section}");
+        }
+    }
+}

@@ -1,0 +1,201 @@
+//! Opens and closes the node's two databases in the correct order.
+
+use std::cell::Cell;
+use std::path::Path;
+use std::sync::{Arc, Weak};
+use std::thread;
+use std::time::Duration;
+
+use bascule_model::ambient::{Clock, Spawn};
+use bascule_model::uid::GroupId;
+use bascule_replication::encode;
+use bascule_statemachine::codec::control::NodeState;
+use bascule_statemachine::control::{self, state};
+use bascule_statemachine::ports::tables::Tables;
+use bascule_storage::damage::DamageTracker;
+use bascule_storage::encryption::StorageCipher;
+use bascule_storage::error::Error as StorageError;
+use bascule_storage::marker::MarkerFile;
+use bascule_storage::raftlog::{Disk, LogOptions, Logs, SyncMode};
+use bascule_storage::recovery::{self, OpenDatabases, RecoveryOptions, StoragePaths};
+use bascule_storage::stamp::StorageOwner;
+use bascule_storage::tables::{Compression, Database};
+use bytes::Bytes;
+use opentelemetry::metrics::Meter;
+
+use crate::data_dir::{self, DataDir, NodeIdentity};
+use crate::error::Error;
+use crate::limits::{CLOSE_POLL_LIMIT_COUNT, CLOSE_POLL_MS, DAMAGE_POLL_MS};
+
+/// What to do if the log lacks writes that the sync marker records as durable.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LossPolicy {
+    /// Refuse to start.
+    Refuse,
+    /// Start with the remaining data and accept the loss permanently.
+    Accept,
+}
+
+/// The open databases.
+pub struct Databases {
+    /// The Raft logs.
+    pub log: Arc<Logs>,
+    /// The state machine tables.
+    pub tables: Arc<Database>,
+    disk: Weak<dyn Disk>,
+    damage: [DamageTracker; 2],
+}
+
+/// Returns the database paths within a data folder.
+#[must_use]
+pub fn storage_paths(data: &Path) -> StoragePaths {
+    let [log, tables, marker, trial] = data_dir::databases(data);
+    StoragePaths { log, tables, marker, trial }
+}
+
+/// Builds the options for opening the databases, for both normal operation and inspection.
+#[must_use]
+pub fn open_options<'a>(
+    identity: &NodeIdentity,
+    cipher: &Arc<dyn StorageCipher>,
+    (accept_loss, compression): (bool, Compression),
+    is_multi_node: &'a dyn Fn(&Database) -> bool,
+) -> RecoveryOptions<'a> {
+    RecoveryOptions {
+        owner: StorageOwner { cluster: identity.cluster, node: identity.node },
+        cipher: Arc::clone(cipher),
+        compression,
+        accept_loss,
+        index_of: |id: &Bytes| encode::read_log_id(id).ok().map(|id| id.index()),
+        is_multi_node,
+    }
+}
+
+impl Databases {
+    /// Opens both databases.
+    ///
+    /// # Errors
+    /// Fails with [`Error::Loss`], [`Error::LossOfMember`], [`Error::LossInCluster`], [`Error::Damaged`],
+    /// [`Error::Storage`], [`Error::Rows`], [`Error::NewerLevel`] or [`Error::File`].
+    pub fn open(
+        (folder, identity): (&DataDir, &NodeIdentity),
+        cipher: &Arc<dyn StorageCipher>,
+        clock: Arc<dyn Clock>,
+        (loss, sync, compression): (LossPolicy, SyncMode, Compression),
+        meter: Meter,
+        spawn: &dyn Spawn,
+    ) -> Result<Self, Error> {
+        for path in [folder.log(), folder.tables()] {
+            data_dir::create_dir(&path)?;
+        }
+        let (node, accept_loss) = (identity.node, loss == LossPolicy::Accept);
+        // A crash can lose recent rows, so also check the flag file that was synced when the first peer appeared.
+        let known = folder.peers_flag().exists() || identity.begun.has_joined();
+        let several = Cell::new(known);
+        let is_multi_node = |tables: &Database| {
+            // If the rows are unreadable, assume that there are peers, so that `--accept-loss` is rejected.
+            several.set(known || has_peers(tables, identity).unwrap_or(accept_loss));
+            several.get()
+        };
+        let refused = |error: StorageError| match error {
+            StorageError::LossOfMember => Error::LossInCluster { node },
+            error if error.is_loss() && several.get() => Error::LossOfMember { node, source: error },
+            error if error.is_loss() => Error::Loss(error),
+            error if error.is_permanent() => Error::Damaged(error),
+            error => Error::Storage(error),
+        };
+        let terms = open_options(identity, cipher, (accept_loss, compression), &is_multi_node);
+        let OpenDatabases { log: disk, tables, stamp } =
+            recovery::open(&storage_paths(folder.path()), &terms).map_err(refused)?;
+        check_feature_level(&tables, folder)?;
+        let damage = [disk.damage().clone(), tables.damage().clone()];
+        let disk: Arc<dyn Disk> = disk;
+        let held = Arc::downgrade(&disk);
+        let options = LogOptions {
+            disk,
+            marker: Box::new(MarkerFile::at(&folder.marker())),
+            cipher: Arc::clone(cipher),
+            clock,
+            stamp: Some(stamp),
+            accept_loss,
+            sync,
+            meter: Some(meter),
+        };
+        let log = Logs::open(options, spawn).map_err(refused)?;
+        Ok(Self { log: Arc::new(log), tables: Arc::new(tables), disk: held, damage })
+    }
+
+    /// Returns the first corruption error that either database has reported since startup.
+    #[must_use]
+    pub fn damage(&self) -> Option<String> {
+        self.damage.iter().find_map(DamageTracker::first).map(str::to_owned)
+    }
+
+    /// Returns the system error of the first failed write. After such a failure the databases reject writes until they
+    /// are reopened.
+    #[must_use]
+    pub fn failure(&self) -> Option<String> {
+        self.log.failure().or_else(|| self.tables.failure())
+    }
+
+    /// Waits for other users to release the databases, then syncs the log, writes the marker and closes both.
+    pub fn close(self) {
+        let Self { log, tables, disk, .. } = self;
+        let holders = || (Arc::strong_count(&log), Arc::strong_count(&tables));
+        // A thread that serves a reader exits shortly after the reader is dropped.
+        for _ in 0..CLOSE_POLL_LIMIT_COUNT {
+            if holders() == (1, 1) {
+                break;
+            }
+            thread::sleep(Duration::from_millis(CLOSE_POLL_MS));
+        }
+        let (logs, rows) = holders();
+        if logs > 1 || rows > 1 {
+            tracing::warn!(
+                logs,
+                rows,
+                "the databases are still in use at shutdown; no data is lost, but the next start may take longer"
+            );
+        }
+        // Drop the logs first, which syncs pending writes and the marker.
+        drop(log);
+        drop(tables);
+        if disk.strong_count() == 0 {
+            tracing::debug!("the databases are closed");
+        }
+    }
+}
+
+/// Rejects tables from a later feature level before they are read, because they may contain fields unknown to this
+/// build.
+fn check_feature_level(tables: &Database, folder: &DataDir) -> Result<(), Error> {
+    let group = GroupId::CONTROL;
+    let broken = |why: String| Error::Rows { group, why };
+    let rows = tables.view(group).map_err(|error| broken(error.to_string()))?;
+    state::check_level_supported(&*rows).map_err(|error| match error {
+        control::Error::NewerLevel { .. } => {
+            Error::NewerLevel { folder: folder.path().to_owned(), why: error.to_string() }
+        }
+        other => broken(other.to_string()),
+    })
+}
+
+/// Waits until the databases report corruption, and returns the error text.
+pub async fn wait_for_corruption(databases: Option<&Databases>) -> String {
+    loop {
+        tokio::time::sleep(Duration::from_millis(DAMAGE_POLL_MS)).await;
+        if let Some(what) = databases.and_then(Databases::damage) {
+            return what;
+        }
+    }
+}
+
+/// Returns whether the control state lists another node, which would have any data missing here.
+fn has_peers(tables: &Database, identity: &NodeIdentity) -> Option<bool> {
+    if !tables.groups().contains(&GroupId::CONTROL) {
+        return Some(false);
+    }
+    let rows = tables.view(GroupId::CONTROL).ok()?;
+    let nodes = control::topology::nodes(&*rows).ok()?;
+    Some(nodes.iter().any(|node| node.id != identity.node && node.state != NodeState::Gone))
+}

@@ -1,0 +1,144 @@
+//! Checks the data folder, the key files and the listen ports.
+
+use bascule_model::file_mode::is_systemd_credential;
+
+use crate::doctor::checks::peers;
+use crate::doctor::checks::port::port;
+use crate::doctor::finding::{Check, CheckResult};
+use crate::doctor::readings::{
+    DataDirReadings, DataDirState, KeyFile, LockHolder, LogDirReadings, NodeReadings, Observation, RootKeyMatch,
+};
+
+/// The most permissive mode allowed for a key file.
+const KEY_MODE: u32 = 0o600;
+/// The recommended mode of the data folder.
+const FOLDER_MODE: u32 = 0o700;
+
+/// Runs all node checks.
+pub fn all(node: &NodeReadings) -> Vec<CheckResult> {
+    let made = matches!(node.folder.state, DataDirState::Initialized { .. });
+    let owner = node.folder.access.as_ref().ok().map(|access| access.owner).filter(|_| made);
+    let [grpc, admin] = &node.ports;
+    let holder = Some(node.folder.holder).filter(|_| !matches!(node.folder.state, DataDirState::Inaccessible(_)));
+    let mut all = vec![
+        folder(&node.folder),
+        log_folder(node.log_folder.as_ref(), owner),
+        keys(&node.keys, made, owner),
+        root_key(&node.root_key),
+        port(Check::GrpcPort, grpc, holder),
+        port(Check::AdminPort, admin, holder),
+    ];
+    all.extend(peers::all(&node.peers, holder));
+    all
+}
+
+fn folder(folder: &DataDirReadings) -> CheckResult {
+    const CHECK: Check = Check::DataFolder;
+    let path = folder.path.display();
+    match &folder.state {
+        DataDirState::Uninitialized => CheckResult::skipped(
+            CHECK,
+            format!("`{path}` is not initialized; for a new node, run `basculed init` or `basculed join`"),
+        ),
+        DataDirState::Inaccessible(why) => CheckResult::skipped(CHECK, why),
+        DataDirState::Invalid(why) => CheckResult::fail(
+            CHECK,
+            why,
+            "see docs/troubleshooting.md#node-does-not-start; never run `init` on a node that had data",
+        ),
+        DataDirState::Initialized { cluster } => {
+            let user = match folder.holder {
+                LockHolder::Unlocked => "no basculed is using it".to_owned(),
+                LockHolder::Process(id) => format!("process {id} is using it"),
+                LockHolder::UnknownProcess => "a basculed process is using it".to_owned(),
+            };
+            let seen = format!("`{path}` belongs to cluster {cluster}; {user}");
+            match &folder.access {
+                Ok(access) if access.mode & !FOLDER_MODE != 0 => {
+                    let seen = format!("{seen}; its mode is {:04o}", access.mode);
+                    CheckResult::warn(CHECK, seen, format!("chmod 0700 {path}"))
+                }
+                _ => CheckResult::ok(CHECK, seen),
+            }
+        }
+    }
+}
+
+/// Checks that the owner of the data folder can write to the log target directory.
+fn log_folder(folder: Option<&LogDirReadings>, owner: Option<u32>) -> CheckResult {
+    const CHECK: Check = Check::LogFolder;
+    const OTHERS_WRITE: u32 = 0o002;
+    let Some(folder) = folder else { return CheckResult::ok(CHECK, "log targets write to the daemon's log") };
+    let path = folder.path.display();
+    if folder.inside {
+        let advice = "set `delivery.log_folder` to a directory outside `node.data`: log target output is not encrypted";
+        return CheckResult::fail(CHECK, format!("`{path}` is inside the data folder"), advice);
+    }
+    let access = match &folder.access {
+        Err(why) => return CheckResult::skipped(CHECK, why),
+        Ok(None) => return CheckResult::ok(CHECK, format!("`{path}` will be created at startup")),
+        Ok(Some(access)) => access,
+    };
+    let external = owner.filter(|owner| *owner != 0 && *owner != access.owner && access.mode & OTHERS_WRITE == 0);
+    match external {
+        None => CheckResult::ok(CHECK, format!("`{path}` exists")),
+        Some(owner) => {
+            let seen =
+                format!("`{path}` belongs to user {}, but the data folder belongs to user {owner}", access.owner);
+            CheckResult::warn(
+                CHECK,
+                seen,
+                format!("chown {owner} {path}, unless the daemon has write access through the group"),
+            )
+        }
+    }
+}
+
+/// Returns the problem with a key file, if any, and how to fix it.
+fn complaint(file: &KeyFile, made: bool, owner: Option<u32>) -> Option<(String, String)> {
+    let path = file.path.display();
+    let Ok(Some(access)) = &file.access else {
+        let missing = made && file.needed && file.access == Ok(None);
+        let advice = format!("restore {path} from a backup: docs/troubleshooting.md#key-file");
+        return missing.then(|| (format!("`{path}` is missing"), advice));
+    };
+    if is_systemd_credential(access.mode, access.owner, access.group) {
+        return None;
+    }
+    if access.mode & !KEY_MODE != 0 {
+        return Some((format!("`{path}` has mode {:04o}", access.mode), format!("chmod 0600 {path}")));
+    }
+    // The daemon runs as the data folder's owner, so it cannot read another user's key unless it is root.
+    let owner = owner.filter(|owner| file.needed && *owner != 0 && *owner != access.owner)?;
+    let seen = format!("`{path}` belongs to user {}, but the data folder belongs to user {owner}", access.owner);
+    Some((seen, format!("chown {owner} {path}")))
+}
+
+fn keys(files: &[KeyFile], made: bool, owner: Option<u32>) -> CheckResult {
+    const CHECK: Check = Check::KeyFiles;
+    let (seen, advice): (Vec<String>, Vec<String>) =
+        files.iter().filter_map(|file| complaint(file, made, owner)).unzip();
+    if !seen.is_empty() {
+        return CheckResult::fail(CHECK, seen.join("; "), advice.join("; "));
+    }
+    if let Some(why) = files.iter().find_map(|file| file.access.as_ref().err()) {
+        return CheckResult::skipped(CHECK, why);
+    }
+    match files.iter().filter(|file| file.access != Ok(None)).count() {
+        0 => CheckResult::skipped(CHECK, "no key files exist yet"),
+        count => CheckResult::ok(CHECK, format!("{count} found, each readable only by its owner")),
+    }
+}
+
+fn root_key(opened: &Observation<RootKeyMatch>) -> CheckResult {
+    const CHECK: Check = Check::RootKey;
+    match opened {
+        Ok(RootKeyMatch::Yes) => CheckResult::ok(CHECK, "the root key decrypts the keys in the data folder"),
+        Ok(RootKeyMatch::No(why)) => CheckResult::fail(
+            CHECK,
+            why,
+            "fix this error, or restore the root key that belongs to this data: docs/troubleshooting.md#key-file",
+        ),
+        Err(why) => CheckResult::skipped(CHECK, why),
+    }
+}

@@ -1,0 +1,477 @@
+//! Builds and connects the node's services in order, and stops them in reverse order.
+
+use std::future::Future;
+use std::net::SocketAddr;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use opentelemetry::metrics::Meter;
+use tokio::net::TcpListener;
+use tokio::sync::{oneshot, watch};
+
+use bascule_delivery::leader_queries::{self, LocalQueries};
+use bascule_delivery::leadership::Leadership;
+use bascule_delivery::service::{self, Service};
+use bascule_ingress::listener::{ConnectionLimits, grpc};
+use bascule_ingress::services::Services;
+use bascule_ingress::stack::{self, Stack};
+use bascule_model::ambient::{Spawn, TaskKind};
+use bascule_model::uid::GroupId;
+use bascule_replication::group::StartError;
+use bascule_replication::groups::log_compaction::LogRetention;
+use bascule_replication::groups::{self, AdvertisedIdentity, Formation, Groups};
+use bascule_replication::leader_router::LeaderRouter;
+use bascule_replication::raft::Peer;
+use bascule_routing::freshness;
+use bascule_routing::put::EventPublisher;
+use bascule_routing::view_store::ViewStore;
+use bascule_statemachine::ports::query::LeaderQueries;
+
+use crate::admission::JoinHandler;
+use crate::base_services::BaseServices;
+use crate::bootstrap::Bootstrap;
+use crate::cert_watcher::CertWatcher;
+use crate::certificates::AUTHORITY;
+use crate::cluster_init;
+use crate::config::Settings;
+use crate::data_dir::{self, DataDir, InitState};
+use crate::databases::Databases;
+use crate::error::Error;
+use crate::limits::{EARLY_API_AFTER_MS, PEERS_POLL_MS};
+use crate::peer_addresses;
+use crate::peer_setup::PeerSetup;
+use crate::revocations::{RevocationEnforcer, RevocationStatus};
+use crate::runtimes::Runtimes;
+use crate::space::watch::SpaceMonitor;
+use crate::system::Env;
+use crate::telemetry::{self, metrics};
+use crate::upgrade::UpgradeFile;
+
+/// The services of a running node.
+pub struct RunningNode {
+    services: BaseServices,
+    /// The bound gRPC address.
+    pub grpc: SocketAddr,
+    /// The cluster-wide revocation status.
+    pub revocations: Arc<RevocationStatus>,
+    ingress: ServiceHandle,
+    delivery: ServiceHandle,
+    freshness: ServiceHandle,
+}
+
+/// A handle for stopping a service and waiting for it to exit.
+struct ServiceHandle {
+    stop: watch::Sender<bool>,
+    ended: oneshot::Receiver<()>,
+}
+
+impl ServiceHandle {
+    /// Spawns a service as a task of the given kind.
+    fn start<W>(spawn: &dyn Spawn, kind: TaskKind, work: impl FnOnce(watch::Receiver<bool>) -> W) -> Self
+    where
+        W: Future<Output = ()> + Send + 'static,
+    {
+        let (stop, stopped) = watch::channel(false);
+        let (done, ended) = oneshot::channel();
+        let work = work(stopped);
+        let whole = async move {
+            work.await;
+            // The receiver is gone if the shutdown has timed out.
+            let _ = done.send(());
+        };
+        spawn.spawn(kind, Box::pin(whole));
+        Self { stop, ended }
+    }
+
+    /// Signals the service to stop and waits for it. Returns `false` if that takes longer than `limit`.
+    async fn stop(self, limit: Duration) -> bool {
+        self.stop.send_replace(true);
+        tokio::time::timeout(limit, self.ended).await.is_ok()
+    }
+}
+
+impl BaseServices {
+    /// Starts all groups on the Raft runtime and connects them to the view and the leadership tracker.
+    ///
+    /// # Errors
+    /// Fails if the peer listener or a group cannot start.
+    pub async fn start(
+        settings: &Settings,
+        folder: &DataDir,
+        (bootstrap, databases): (&Bootstrap, &Databases),
+        air: &Env,
+        meter: &Meter,
+        runtimes: &Runtimes,
+    ) -> Result<Self, Error> {
+        let view_store = ViewStore::start(runtimes.tasks());
+        let leads = Leadership::new();
+        let identity = &bootstrap.identity;
+        let mut peer_setup = PeerSetup::prepare(settings, identity, &view_store, air, runtimes).await?;
+        watch_peer_certificates(&peer_setup, air, meter, runtimes);
+        let address = peer_setup.peer_address.as_ref().map(|(_, said)| said.clone()).unwrap_or_default();
+        // Only the first node forms groups, on its first start. Any other node with an empty log gets the log from its
+        // peers.
+        let formation = if identity.begun == InitState::New { Formation::Initialized } else { Formation::Joined };
+        let shape = groups::GroupsSettings {
+            node: identity.node,
+            advertised: AdvertisedIdentity {
+                cluster: identity.cluster,
+                build: env!("CARGO_PKG_VERSION"),
+                address: address.clone(),
+            },
+            formation,
+            peer: Peer { address, zone: settings.node.zone.clone() },
+            timing: settings.timing,
+            retention: LogRetention::default(),
+            shards: bootstrap.identity.shards(),
+            start_limit: settings.start_limit,
+        };
+        let ports = groups::GroupsPorts {
+            log: Arc::clone(&databases.log) as _,
+            tables: Arc::clone(&databases.tables) as _,
+            snapshots: Arc::clone(&databases.tables) as _,
+            spawn: runtimes.groups(),
+            clock: Arc::clone(&air.clock),
+            views: Arc::clone(&view_store) as _,
+            observer: Arc::clone(&leads) as _,
+            peers: Arc::clone(&peer_setup.peers),
+            upgrade: Arc::new(UpgradeFile::at(folder.upgrade())),
+            ending: runtimes.ending.clone(),
+        };
+        // openraft starts its tasks on the runtime that it is called on.
+        let started = runtimes.raft.spawn(async move { Groups::start(&shape, ports).await }).await;
+        let panicked =
+            |_| StartError::Stopped { group: GroupId::CONTROL, why: "it panicked during startup".to_owned() };
+        let groups = started.map_err(panicked)??;
+        let leader_queries = LocalQueries::new(leader_queries::QueryPorts {
+            leadership: Arc::clone(&leads),
+            tables: Arc::clone(&databases.tables) as _,
+            propose: bootstrap.injected_fault.wrap_proposer(Arc::clone(&groups) as _),
+            viewer: Arc::clone(&view_store),
+            clock: Arc::clone(&air.clock),
+        });
+        let leader_queries: Arc<dyn LeaderQueries> = leader_queries;
+        groups.set_query_handler(&leader_queries);
+        let ask: Arc<dyn LeaderQueries> = LeaderRouter::new(leader_queries, Arc::clone(&groups));
+        serve_peers(&mut peer_setup, settings, bootstrap, (&groups, &view_store), air, runtimes);
+        let put = put_service(&view_store, bootstrap, &groups, air, meter);
+        Ok(Self {
+            groups,
+            view_store,
+            ask,
+            put: Arc::new(put),
+            peer: peer_setup.peer_address,
+            authority: peer_setup.authority,
+            peer_tls: peer_setup.tls.as_ref().map(|tls| Arc::clone(tls.material())),
+            leads,
+        })
+    }
+}
+
+/// Builds the service that accepts and routes events.
+fn put_service(
+    view_store: &Arc<ViewStore>,
+    bootstrap: &Bootstrap,
+    groups: &Arc<Groups>,
+    env: &Env,
+    meter: &Meter,
+) -> EventPublisher {
+    let (view_store, payload_crypto, propose) =
+        (Arc::clone(view_store), Arc::clone(&bootstrap.payload_crypto), Arc::clone(groups) as _);
+    EventPublisher::new(view_store, payload_crypto, propose, Arc::clone(&env.clock), Arc::clone(&env.entropy), meter)
+}
+
+impl RunningNode {
+    /// Starts all services. The node is serving requests when this returns.
+    ///
+    /// # Errors
+    /// Fails on the first startup error.
+    pub async fn build(
+        settings: &Settings,
+        folder: &DataDir,
+        (bootstrap, databases): (&Bootstrap, &Databases),
+        env: &Env,
+        meter: &Meter,
+        runtimes: &Runtimes,
+    ) -> Result<Self, Error> {
+        let services = BaseServices::start(settings, folder, (bootstrap, databases), env, meter, runtimes).await?;
+        telemetry::groups::watch(meter, &services.groups);
+        let enforcer = enforce_revocations(settings, bootstrap, &services, env, runtimes);
+        watch_disk_space(settings, databases, &services, env, meter, runtimes);
+        let open_api = async || {
+            let address = settings.listen.grpc;
+            let failed = |source| Error::Socket { key: "listen.grpc", address, source };
+            let socket = TcpListener::bind(address).await.map_err(failed)?;
+            let bound = socket.local_addr().map_err(failed)?;
+            Ok::<_, Error>((bound, serve_api(settings, bootstrap, &services, socket, env, meter, runtimes)))
+        };
+        let mut early_api = None;
+        let confirmed = {
+            let mut begin =
+                pin!(cluster_init::ensure_initialized((settings, env), folder, bootstrap, databases, &services));
+            match tokio::time::timeout(Duration::from_millis(EARLY_API_AFTER_MS), &mut begin).await {
+                Ok(confirmed) => confirmed?,
+                Err(_) => {
+                    // No majority yet. Serve `cluster status`: all other calls fail until the view is confirmed below.
+                    if services.view_store.current().cluster.is_some() {
+                        enforcer.apply();
+                        early_api = Some(open_api().await?);
+                    }
+                    begin.await?
+                }
+            }
+        };
+        // Certificates that were revoked while this node was down must be rejected before the view authorizes calls.
+        enforcer.apply();
+        services.view_store.freshness().confirmed(confirmed);
+        flag_first_peer(folder, &services.groups, runtimes);
+        let recorder = peer_addresses::keep_current(folder.path().to_owned(), Arc::downgrade(&services.view_store));
+        runtimes.tasks().spawn(TaskKind::Maintenance, Box::pin(recorder));
+        let freshness = start_freshness_checks(bootstrap, &services, env, runtimes);
+        let (grpc, ingress) = match early_api {
+            Some(api) => api,
+            None => open_api().await?,
+        };
+        let delivery = start_delivery(settings, bootstrap, databases, &services, env, meter, runtimes);
+        let revocations = Arc::clone(&enforcer.status);
+        Ok(Self { services, grpc, revocations, ingress, delivery, freshness })
+    }
+
+    /// Returns the groups and the view, for readiness checks.
+    #[must_use]
+    pub fn services(&self) -> &BaseServices {
+        &self.services
+    }
+
+    /// Stops the API, then deliveries, then the groups. Returns `false` if any stage times out.
+    pub async fn stop(self, limit: Duration) -> bool {
+        let Self { services, ingress, delivery, freshness, .. } = self;
+        tracing::info!("no longer accepting calls");
+        let eighth = limit / 8;
+        // Calls get the largest share, because a queue receive can wait for 20 s.
+        let mut orderly = log_stop("calls", ingress.stop(eighth * 5).await);
+        orderly &= log_stop("deliveries", delivery.stop(eighth * 2).await);
+        freshness.stop.send_replace(true);
+        // Transfer leadership so that peers need not wait for an election timeout.
+        services.groups.step_down_all().await;
+        let stopped = tokio::time::timeout(eighth, services.groups.stop()).await.is_ok();
+        orderly &= log_stop("groups", stopped);
+        services.view_store.stop();
+        orderly
+    }
+}
+
+/// Creates a flag file when the node first sees a peer. After data loss, the rows may no longer show that peers have a
+/// copy.
+fn flag_first_peer(folder: &DataDir, groups: &Arc<Groups>, runtimes: &Runtimes) {
+    let (path, groups) = (folder.peers_flag(), Arc::downgrade(groups));
+    if path.exists() {
+        return;
+    }
+    let noting = async move {
+        while let Some(groups) = groups.upgrade() {
+            if !groups.others().is_empty() {
+                if let Err(error) = data_dir::write_new(&path, 0o600, b"") {
+                    tracing::error!(
+                        error = error.chain(),
+                        "cannot create the file that marks this node as part of a multi-node cluster"
+                    );
+                }
+                return;
+            }
+            drop(groups);
+            tokio::time::sleep(Duration::from_millis(PEERS_POLL_MS)).await;
+        }
+    };
+    runtimes.tasks().spawn(TaskKind::Maintenance, Box::pin(noting));
+}
+
+/// Starts monitoring free disk space before the first call is served.
+fn watch_disk_space(
+    settings: &Settings,
+    databases: &Databases,
+    services: &BaseServices,
+    env: &Env,
+    meter: &Meter,
+    runtimes: &Runtimes,
+) {
+    let which = (settings.node.data.clone(), settings.space);
+    let watch =
+        SpaceMonitor::start(which, &services.groups, databases, Arc::clone(&env.clock), runtimes.tasks(), meter);
+    runtimes.tasks().spawn(TaskKind::Maintenance, Box::pin(watch.run()));
+}
+
+/// Starts reloading the peer certificates whenever their files change.
+fn watch_peer_certificates(peer_setup: &PeerSetup, env: &Env, meter: &Meter, runtimes: &Runtimes) {
+    let Some(tls) = &peer_setup.tls else { return };
+    let tls = Arc::clone(tls.material());
+    let failures = metrics::watch_peer_certificates(meter, &tls);
+    let watcher = CertWatcher { tls, clock: Arc::clone(&env.clock), spawn: runtimes.tasks(), failures };
+    runtimes.tasks().spawn(TaskKind::Listener, Box::pin(watcher.watch()));
+}
+
+/// Starts enforcing certificate revocations.
+fn enforce_revocations(
+    settings: &Settings,
+    bootstrap: &Bootstrap,
+    services: &BaseServices,
+    env: &Env,
+    runtimes: &Runtimes,
+) -> Arc<RevocationEnforcer> {
+    let callers = Arc::clone(&bootstrap.tls);
+    let folder = settings.tls.folder.clone();
+    let enforcer = Arc::new(RevocationEnforcer {
+        view_store: Arc::clone(&services.view_store),
+        listeners: std::iter::once(callers).chain(services.peer_tls.clone()).collect(),
+        // The cluster CA may be absent if the API uses external certificates.
+        authority: bascule_pki::pem::read(folder.join(AUTHORITY)).unwrap_or_default(),
+        folder,
+        propose: Arc::clone(&services.groups) as _,
+        account: bootstrap.identity.scope.account().number(),
+        spawn: runtimes.tasks(),
+        clock: Arc::clone(&env.clock),
+        entropy: Arc::clone(&env.entropy),
+        status: Arc::default(),
+    });
+    // This is a critical task: without it, the listeners would accept revoked certificates.
+    runtimes.tasks().spawn(TaskKind::Listener, Box::pin(Arc::clone(&enforcer).run()));
+    enforcer
+}
+
+/// Starts serving peers and joining nodes.
+fn serve_peers(
+    peer_setup: &mut PeerSetup,
+    settings: &Settings,
+    bootstrap: &Bootstrap,
+    (groups, view_store): (&Arc<Groups>, &Arc<ViewStore>),
+    env: &Env,
+    runtimes: &Runtimes,
+) {
+    let registrar = JoinHandler {
+        identity: bootstrap.identity.clone(),
+        data: settings.node.data.clone(),
+        root_key: settings.root_key.clone(),
+        folder: settings.tls.folder.clone(),
+        groups: Arc::clone(groups),
+        view_store: Arc::clone(view_store),
+        spawn: runtimes.groups(),
+        clock: Arc::clone(&env.clock),
+        entropy: Arc::clone(&env.entropy),
+    };
+    if let Some(serving) = peer_setup.service(groups, Arc::new(registrar), env, runtimes) {
+        runtimes.groups().spawn(TaskKind::Listener, Box::pin(serving));
+    }
+}
+
+fn log_stop(what: &'static str, orderly: bool) -> bool {
+    if orderly {
+        tracing::info!(what, "stopped");
+    } else {
+        tracing::error!(what, "a shutdown stage timed out; continuing with the next");
+    }
+    orderly
+}
+
+/// Starts the task that periodically confirms that the view is up to date.
+fn start_freshness_checks(
+    bootstrap: &Bootstrap,
+    services: &BaseServices,
+    env: &Env,
+    runtimes: &Runtimes,
+) -> ServiceHandle {
+    let (view_store, payload_crypto) = (Arc::clone(&services.view_store), Arc::clone(&bootstrap.payload_crypto));
+    let (ask, clock) = (Arc::clone(&services.ask), Arc::clone(&env.clock));
+    let run = |stop| freshness::run((view_store, payload_crypto), ask, clock, stop);
+    ServiceHandle::start(&*runtimes.permanent_tasks(), TaskKind::Leading, run)
+}
+
+fn start_delivery(
+    settings: &Settings,
+    bootstrap: &Bootstrap,
+    databases: &Databases,
+    services: &BaseServices,
+    env: &Env,
+    meter: &Meter,
+    runtimes: &Runtimes,
+) -> ServiceHandle {
+    let unconfirmed_limit_deliveries = settings.delivery.max_unconfirmed;
+    let settings = service::DeliverySettings { unconfirmed_limit_deliveries, egress: bootstrap.egress.clone() };
+    let ports = service::DeliveryPorts {
+        leadership: Arc::clone(&services.leads),
+        tables: Arc::clone(&databases.tables) as _,
+        propose: Arc::clone(&services.groups) as _,
+        ask: Arc::clone(&services.ask),
+        viewer: Arc::clone(&services.view_store),
+        crypto: Arc::clone(&bootstrap.payload_crypto),
+        put: Arc::clone(&services.put),
+        clock: Arc::clone(&env.clock),
+        entropy: Arc::clone(&env.entropy),
+        spawn: runtimes.tasks(),
+        outbound: Arc::clone(&bootstrap.outbound),
+        log: Arc::clone(&bootstrap.sink),
+        meter: meter.clone(),
+    };
+    let service = Service::new(settings, ports);
+    ServiceHandle::start(&*runtimes.permanent_tasks(), TaskKind::Leading, |stop| service.run(stop))
+}
+
+fn serve_api(
+    settings: &Settings,
+    bootstrap: &Bootstrap,
+    services: &BaseServices,
+    socket: TcpListener,
+    env: &Env,
+    meter: &Meter,
+    runtimes: &Runtimes,
+) -> ServiceHandle {
+    let admission = stack::StackSettings {
+        scope: settings.node.scope.clone(),
+        calls_limit: settings.limits.calls,
+        principal_calls_per_second: settings.limits.principal_calls_per_second,
+        bus_events_per_second: settings.limits.bus_events_per_second,
+    };
+    let view_store = Arc::clone(&services.view_store);
+    let rooms = Services {
+        view_store: Arc::clone(&services.view_store),
+        put: Arc::clone(&services.put),
+        crypto: Arc::clone(&bootstrap.payload_crypto),
+        propose: Arc::clone(&services.groups) as _,
+        ask: Arc::clone(&services.ask),
+        handles: Arc::clone(&bootstrap.handles),
+        sessions: Arc::clone(&bootstrap.sessions),
+        clock: Arc::clone(&env.clock),
+        nodes: Arc::clone(&services.groups) as _,
+        authority: services.authority,
+        expiring_certs: Arc::clone(bootstrap.renewal.expiring()),
+    };
+    let (tls, sessions) = (Arc::clone(&bootstrap.tls), Arc::clone(&bootstrap.sessions));
+    let stack = Arc::new(Stack::new(
+        &admission,
+        tls,
+        sessions,
+        view_store,
+        Arc::clone(&rooms.nodes),
+        Arc::clone(&env.clock),
+        meter,
+    ));
+    let options = grpc::ListenerOptions {
+        socket,
+        tls: Arc::clone(&bootstrap.tls),
+        stack,
+        services: rooms,
+        connections_limit: settings.limits.connections,
+        bounds: ConnectionLimits {
+            address_limit_connections: settings.limits.address_connections,
+            age_limit_ms: settings.limits.connection_age_ms,
+        },
+        spawn: runtimes.tasks(),
+        meter: meter.clone(),
+    };
+    let listening = |stop| async move {
+        if let Err(error) = grpc::serve(options, stop).await {
+            tracing::error!(error = &error as &dyn std::error::Error, "the gRPC listener failed");
+        }
+    };
+    ServiceHandle::start(&*runtimes.tasks(), TaskKind::Listener, listening)
+}

@@ -1,0 +1,96 @@
+//! Builds dead letters with the same attributes as EventBridge's dead-letter queues.
+//!
+//! Attributes: <https://docs.aws.amazon.com/eventbridge/latest/userguide/eb-rule-dlq.html>.
+
+use bytes::Bytes;
+
+use bascule_model::time::Millis;
+use bascule_routing::authorizer::target_authz;
+use bascule_routing::view::{Lane, View};
+use bascule_statemachine::codec::shard::{Attribute, DeadLetter};
+
+use crate::delivery_state::DeadDelivery;
+use crate::limits::ERROR_MESSAGE_LIMIT_CHARS;
+use crate::pacing::ExhaustedLimit;
+
+/// Builds the dead-letter command for a failed delivery. It uses the target's dead-letter queue if there is one and it
+/// is allowed, and the bus's dead-letter table otherwise.
+pub(crate) fn build_dead_letter(view: &View, dead: &DeadDelivery, now: Millis) -> DeadLetter {
+    let lane = view.lane(dead.target);
+    let queue = lane.and_then(|lane| queue(view, lane, now));
+    let mut attributes = Vec::with_capacity(6);
+    let mut say = |name: &str, value: String| attributes.push(Attribute { name: name.to_owned(), value });
+    if let Some(lane) = lane {
+        if let Some(arn) = target_authz::rule_arn(view, lane) {
+            say("RULE_ARN", arn.to_string());
+        }
+        say("TARGET_ARN", lane.target.arn.to_string());
+    }
+    say("ERROR_CODE", dead.code.as_str().to_owned());
+    say("ERROR_MESSAGE", dead.message.chars().take(ERROR_MESSAGE_LIMIT_CHARS).collect());
+    if let Some(exhausted) = dead.exhausted {
+        say("EXHAUSTED_RETRY_CONDITION", condition(exhausted).to_owned());
+        say("RETRY_ATTEMPTS", dead.attempts.saturating_sub(1).to_string());
+    }
+    DeadLetter {
+        sequence: dead.sequence.0,
+        target: dead.target.0,
+        queue: queue.unwrap_or(0),
+        attributes,
+        frame: Bytes::new(),
+        undecryptable: dead.undecryptable,
+    }
+}
+
+/// Returns the uid of the lane's dead-letter queue, if it exists and may be used.
+fn queue(view: &View, lane: &Lane, now: Millis) -> Option<u64> {
+    let arn = lane.target.dead_letter.as_ref()?;
+    let queue = view.queue_of(arn)?;
+    match target_authz::authorize_dead_letter(view, lane, arn, now) {
+        Ok(()) => Some(queue.uid.0),
+        Err(refused) => {
+            tracing::warn!(target_uid = %lane.uid, queue = %arn, why = refused.why, "no permission to send to the dead-letter queue; storing the dead letter in the bus's table instead");
+            None
+        }
+    }
+}
+
+const fn condition(exhausted: ExhaustedLimit) -> &'static str {
+    match exhausted {
+        ExhaustedLimit::Attempts => "MaximumRetryAttempts",
+        ExhaustedLimit::Age => "MaximumEventAgeInSeconds",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bascule_model::uid::{Sequence, Uid};
+    use bascule_targets::code::DeadLetterCode;
+
+    use super::*;
+
+    #[test]
+    fn attributes_are_those_of_eventbridge() {
+        let dead = |exhausted, attempts| DeadDelivery {
+            target: Uid(7),
+            sequence: Sequence(3),
+            code: DeadLetterCode::Timeout,
+            message: "x".repeat(5_000),
+            attempts,
+            exhausted,
+            undecryptable: false,
+        };
+        let told = |dead: DeadDelivery| {
+            let letter = build_dead_letter(&View::default(), &dead, Millis(0));
+            assert_eq!((letter.sequence, letter.target, letter.queue), (3, 7, 0));
+            let told = letter.attributes.iter().map(|a| format!("{}={}", a.name, &a.value[..a.value.len().min(24)]));
+            told.collect::<Vec<_>>().join(" ")
+        };
+        let always = "ERROR_CODE=TIMEOUT ERROR_MESSAGE=xxxxxxxxxxxxxxxxxxxxxxxx";
+        assert_eq!(told(dead(None, 1)), always);
+        let by_age = "EXHAUSTED_RETRY_CONDITION=MaximumEventAgeInSeconds RETRY_ATTEMPTS=0";
+        assert_eq!(told(dead(Some(ExhaustedLimit::Age), 0)), format!("{always} {by_age}"));
+        let by_count = "EXHAUSTED_RETRY_CONDITION=MaximumRetryAttempts RETRY_ATTEMPTS=185";
+        assert_eq!(told(dead(Some(ExhaustedLimit::Attempts), 186)), format!("{always} {by_count}"));
+    }
+}

@@ -1,0 +1,454 @@
+//! A group leader's in-memory delivery state: events above the watermark, lanes and uncommitted outcomes.
+//!
+//! In: events, attempt outcomes and command replies, each with the current time.
+//! Out: attempts to start, rows to read, commands to propose.
+//! Never: does I/O, waits, reads a clock, or moves the watermark past a delivery that is neither finished nor
+//! referenced.
+
+mod commands;
+mod in_flight;
+mod items;
+mod lane_state;
+mod permissions;
+mod replies;
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use bascule_model::time::Millis;
+use bascule_model::uid::{Sequence, Uid};
+use bascule_statemachine::codec::shard::{DeadLetter, DetachReason, FinalStatus, Outcome, ParkedDelivery as OwedRow};
+use bascule_targets::code::DeadLetterCode;
+use bascule_targets::outcome::{AttemptOutcome, DeliveryScope};
+
+use crate::delivery_state::in_flight::InFlightCommand;
+use crate::delivery_state::lane_state::{AttachState, DeliverySource, LaneState};
+use crate::limits::{
+    LANE_BEHIND_LIMIT_MS, LANE_SHARE_ATTEMPTS, PERMISSION_CHECK_MS, WINDOW_LIMIT_DELIVERIES, WINDOW_LIMIT_EVENTS,
+};
+use crate::pacing::{AttemptReport, ExhaustedLimit, LaneFull, PendingDelivery, RetryDecision};
+
+pub use in_flight::UnexpectedReply;
+pub use items::{AttemptStart, DeadDelivery, LaneTarget, ReferenceRead};
+
+/// An event with deliveries that are neither finished nor referenced.
+#[derive(Debug)]
+struct WindowEvent {
+    accepted: Millis,
+    outstanding: BTreeSet<Uid>,
+}
+
+/// The delivery state of one group for one term.
+#[derive(Debug)]
+pub struct GroupDeliveryState {
+    unconfirmed_limit: usize,
+    lane_states: BTreeMap<Uid, LaneState>,
+    window: BTreeMap<Sequence, WindowEvent>,
+    /// Number of unfinished deliveries in the window.
+    outstanding: usize,
+    followed: Sequence,
+    /// The committed watermark.
+    watermark: Sequence,
+    ended: Vec<Outcome>,
+    dead: VecDeque<DeadLetter>,
+    sent: Vec<InFlightCommand>,
+    open: usize,
+    /// The lane whose turn is next.
+    turn: Uid,
+    /// The start of the term. Lane lag is measured from here at the earliest.
+    began: Millis,
+}
+
+impl GroupDeliveryState {
+    /// Creates the state for a term that starts at `now` with the given watermark.
+    #[must_use]
+    pub fn new(unconfirmed_limit: usize, watermark: Sequence, now: Millis) -> Self {
+        Self {
+            unconfirmed_limit,
+            began: now,
+            lane_states: BTreeMap::new(),
+            window: BTreeMap::new(),
+            outstanding: 0,
+            followed: Sequence(watermark.0.saturating_sub(1)),
+            watermark,
+            ended: Vec::new(),
+            dead: VecDeque::new(),
+            sent: Vec::new(),
+            open: 0,
+            turn: Uid(0),
+        }
+    }
+
+    /// Returns the next sequence number to read, or `None` while at capacity.
+    #[must_use]
+    pub fn wants_events(&self) -> Option<Sequence> {
+        let capacity = self.window.len() < WINDOW_LIMIT_EVENTS && self.outstanding < WINDOW_LIMIT_DELIVERIES;
+        let capacity = capacity && self.ended.len() < self.unconfirmed_limit;
+        capacity.then_some(Sequence(self.followed.0 + 1))
+    }
+
+    /// Adds an event and its pending targets. Finished and referenced deliveries must not be included.
+    ///
+    /// # Errors
+    /// Fails with [`LaneFull`] if a lane has no capacity, which DL-1 rules out. Nothing more may then be committed, or the
+    /// delivery would be skipped.
+    pub fn event(&mut self, sequence: Sequence, accepted: Millis, targets: &[LaneTarget]) -> Result<(), LaneFull> {
+        let mut outstanding = BTreeSet::new();
+        for target in targets {
+            let lane_state = self.lane_states.entry(target.uid).or_insert_with(|| LaneState::new(*target));
+            lane_state.retarget(*target);
+            // INVARIANT DL-1: a lane has capacity for a full window plus the maximum number of loaded references.
+            lane_state.lane.accept(PendingDelivery {
+                sequence,
+                accepted,
+                attempts: 0,
+                due: accepted,
+                refused: false,
+            })?;
+            lane_state.held.insert(sequence, DeliverySource::Window);
+            outstanding.insert(target.uid);
+        }
+        self.outstanding += outstanding.len();
+        if !outstanding.is_empty() {
+            self.window.insert(sequence, WindowEvent { accepted, outstanding });
+        }
+        self.followed(sequence);
+        Ok(())
+    }
+
+    /// Marks events up to `sequence` as read, including those without pending deliveries.
+    pub fn followed(&mut self, sequence: Sequence) {
+        self.followed = self.followed.max(sequence);
+    }
+
+    /// Cancels an event's deliveries for a deleted rule. They are counted under the rule's uid.
+    pub fn rule_gone(&mut self, sequence: Sequence, rule: Uid) {
+        self.ended.push(outcome(sequence, rule, FinalStatus::Cancelled, "rule-gone"));
+    }
+
+    /// Restores a detached lane at the start of a term. `target` is `None` if it was deleted.
+    pub fn detached(&mut self, uid: Uid, target: Option<LaneTarget>, why: DetachReason) {
+        let lane_state = self.lane_state(uid, target);
+        lane_state.attach_state = AttachState::Detached;
+        lane_state.stored_reason = Some(why);
+        lane_state.reading = Some(Sequence(0));
+    }
+
+    /// Records that a target has unread references. `target` is `None` if it was deleted.
+    pub fn references_added(&mut self, uid: Uid, target: Option<LaneTarget>) {
+        let lane_state = self.lane_state(uid, target);
+        // Appends add references in sequence order, and parked ones are already known, so continue after the last one
+        // seen.
+        if lane_state.reading.is_none() {
+            lane_state.reading = Some(Sequence(lane_state.seen.0 + 1));
+        }
+    }
+
+    /// Returns the targets that have a lane.
+    pub fn targets(&self) -> impl Iterator<Item = Uid> + '_ {
+        self.lane_states.keys().copied()
+    }
+
+    /// Updates a target's limits. `None` means that it was deleted, which cancels its pending deliveries.
+    pub fn update_target(&mut self, uid: Uid, target: Option<LaneTarget>) {
+        if self.lane_states.contains_key(&uid) {
+            self.lane_state(uid, target);
+        }
+    }
+
+    fn lane_state(&mut self, uid: Uid, target: Option<LaneTarget>) -> &mut LaneState {
+        let lane_state =
+            self.lane_states.entry(uid).or_insert_with(|| LaneState::new(target.unwrap_or(LaneTarget::gone(uid))));
+        match target {
+            Some(target) => lane_state.retarget(target),
+            None => lane_state.abandon(),
+        }
+        lane_state
+    }
+
+    /// Returns the references to read now. Pass each result to [`GroupDeliveryState::references`].
+    pub fn wants_references(&mut self, now: Millis) -> Vec<ReferenceRead> {
+        let wants = self.lane_states.values_mut().filter_map(|lane_state| {
+            lane_state.wants(now).map(|from| ReferenceRead { target: lane_state.target.uid, from })
+        });
+        wants.collect()
+    }
+
+    /// Returns the targets whose oldest references need an age check, with each target's maximum event age.
+    #[must_use]
+    pub fn wants_aged(&self, now: Millis) -> Vec<(Uid, u64)> {
+        let wants = self.lane_states.values().filter(|lane_state| lane_state.age_at().is_some_and(|at| at <= now));
+        wants.map(|lane_state| (lane_state.target.uid, lane_state.target.limits.age_ms)).collect()
+    }
+
+    /// Loads expired references, oldest first. `more` is true if others may follow.
+    pub fn aged(&mut self, target: Uid, rows: &[PendingDelivery], more: bool, now: Millis) {
+        if let Some(lane_state) = self.lane_states.get_mut(&target) {
+            lane_state.load_aged(rows, more, now);
+        }
+    }
+
+    /// Whether a reference that is due at `due` would be loaded now.
+    #[must_use]
+    pub fn is_wanted(&self, target: Uid, due: Millis, now: Millis) -> bool {
+        self.lane_states.get(&target).is_some_and(|lane_state| lane_state.should_load(due, now))
+    }
+
+    /// Loads references in order. `next` is where reading continues, or `None` at the end.
+    pub fn references(&mut self, target: Uid, rows: &[PendingDelivery], next: Option<Sequence>, now: Millis) {
+        if let Some(lane_state) = self.lane_states.get_mut(&target) {
+            lane_state.load(rows, next, now);
+        }
+    }
+
+    /// Returns how many deliveries a crash could repeat: those in flight, or finished but not committed.
+    #[must_use]
+    pub fn unconfirmed(&self) -> usize {
+        let sent: usize = self.sent.iter().map(InFlightCommand::unconfirmed).sum();
+        self.open + self.ended.len() + self.dead.len() + sent
+    }
+
+    fn capacity(&self) -> usize {
+        self.unconfirmed_limit.saturating_sub(self.unconfirmed())
+    }
+
+    /// Returns the next attempt, whose outcome the caller must report. Returns `None` if nothing is due or too many
+    /// deliveries are unconfirmed.
+    ///
+    /// `gate` enforces rate limits shared between lanes. It takes a token, or returns the milliseconds until one is
+    /// available.
+    pub fn next(&mut self, now: Millis, mut gate: impl FnMut(Uid) -> Result<(), u64>) -> Option<AttemptStart> {
+        loop {
+            // INVARIANT DL-2: no attempt starts while the limit of unconfirmed deliveries is reached.
+            if self.capacity() == 0 {
+                return None;
+            }
+            // Count only attempts in flight. Uncommitted outcomes clear with the next commit, so they should not
+            // throttle a lane.
+            let has_headroom = self.open < self.unconfirmed_limit / 2;
+            let may = |lane_state: &LaneState| {
+                let starts = !lane_state.gone && lane_state.starts_at(now).is_some_and(|at| at <= now);
+                // Slow lanes share half of the capacity, which leaves the rest for other lanes.
+                starts && (has_headroom || lane_state.lane.open() < LANE_SHARE_ATTEMPTS)
+            };
+            // Round robin, so that a long lane does not starve the others.
+            let mut turns = self.lane_states.range(self.turn..).chain(self.lane_states.range(..self.turn));
+            let (uid, _) = turns.find(|(_, lane_state)| may(lane_state))?;
+            let uid = *uid;
+            self.turn = Uid(uid.0 + 1);
+            let lane_state = self.lane_states.get_mut(&uid)?;
+            if let Err(wait_ms) = gate(uid) {
+                lane_state.lane.hold(now.plus(wait_ms.max(1)));
+                continue;
+            }
+            let pending = lane_state.lane.next(now)?;
+            self.open += 1;
+            return Some(AttemptStart { target: uid, sequence: pending.sequence, attempt: pending.attempts });
+        }
+    }
+
+    /// Cancels pending deliveries to deleted targets, up to the unconfirmed limit.
+    pub fn cancel_gone(&mut self) {
+        let gone: Vec<Uid> = self
+            .lane_states
+            .values()
+            .filter(|lane_state| lane_state.gone)
+            .map(|lane_state| lane_state.target.uid)
+            .collect();
+        for target in gone {
+            let capacity = self.capacity();
+            let Some(lane_state) = self.lane_states.get_mut(&target) else { continue };
+            let held: Vec<Sequence> =
+                lane_state.lane.waiting_last_first().map(|pending| pending.sequence).take(capacity).collect();
+            for sequence in &held {
+                lane_state.lane.forget(*sequence);
+            }
+            for sequence in held {
+                self.end(target, sequence, FinalStatus::Cancelled, "target-gone");
+            }
+        }
+    }
+
+    /// Removes and returns waiting deliveries that exceed the maximum age, up to the unconfirmed limit.
+    pub fn expired(&mut self, now: Millis) -> Vec<DeadDelivery> {
+        let mut capacity = self.capacity();
+        let mut dead = Vec::new();
+        for lane_state in self.lane_states.values_mut().filter(|lane_state| !lane_state.gone) {
+            while capacity > 0
+                && let Some(pending) = lane_state.lane.expire(now)
+            {
+                capacity -= 1;
+                let PendingDelivery { sequence, attempts, .. } = pending;
+                let (code, message) = expiry_error(lane_state, &pending);
+                let (target, exhausted) = (lane_state.target.uid, Some(ExhaustedLimit::Age));
+                dead.push(DeadDelivery { target, sequence, code, message, attempts, exhausted, undecryptable: false });
+            }
+        }
+        dead
+    }
+
+    /// Returns when [`GroupDeliveryState::next`], [`GroupDeliveryState::expired`] or [`GroupDeliveryState::wants_references`] may next have work, or `None` if no
+    /// timer is needed.
+    #[must_use]
+    pub fn wake_at(&self, now: Millis) -> Option<Millis> {
+        let blocked = self.capacity() == 0;
+        let lanes = self.lane_states.values().filter(|_| !blocked);
+        let lanes = lanes.flat_map(|lane_state| [lane_state.starts_at(now), lane_state.lane.expires_at()]).flatten();
+        let rest =
+            self.lane_states.values().flat_map(|lane_state| [lane_state.rescan_at(), lane_state.age_at()]).flatten();
+        lanes.chain(rest).min()
+    }
+
+    /// Whether there is, or soon will be, something to propose: outcomes, parks, a watermark, a lane that falls behind.
+    #[must_use]
+    pub fn is_busy(&self) -> bool {
+        let news = !self.ended.is_empty() || !self.dead.is_empty() || self.next_watermark().is_some();
+        news || !self.window.is_empty() || self.lane_states.values().any(LaneState::is_busy)
+    }
+
+    /// Returns the number of outcomes not yet proposed.
+    #[must_use]
+    pub fn waiting_outcomes(&self) -> usize {
+        self.ended.len() + self.dead.len()
+    }
+
+    /// Records the outcome of an attempt from [`GroupDeliveryState::next`]. Returns the delivery if it now needs a dead letter.
+    pub fn report(
+        &mut self,
+        start: AttemptStart,
+        attempted: AttemptOutcome,
+        now: Millis,
+        random_value: u64,
+    ) -> Option<DeadDelivery> {
+        self.open = self.open.saturating_sub(1);
+        let AttemptStart { target, sequence, .. } = start;
+        let lane_state = self.lane_states.get_mut(&target)?;
+        if let AttemptOutcome::Failed { code, message, .. } | AttemptOutcome::Refused { code, message } = &attempted {
+            lane_state.last_failure = Some((*code, message.clone()));
+        }
+        let (code, message) = lane_state.last_failure.clone().unwrap_or((DeadLetterCode::Unknown, String::new()));
+        match lane_state.lane.report(sequence, report_of(&attempted), now, random_value)? {
+            RetryDecision::Done => {
+                match attempted {
+                    AttemptOutcome::Settled => self.release(target, sequence),
+                    AttemptOutcome::Cancelled => self.end(target, sequence, FinalStatus::Cancelled, "target-gone"),
+                    _ => self.end(target, sequence, FinalStatus::Delivered, ""),
+                }
+                None
+            }
+            RetryDecision::Retry { attempts, due } => {
+                let due_ms = due.0;
+                if let AttemptOutcome::Forbidden { scope, message, .. } = attempted {
+                    lane_state.refuse(
+                        scope,
+                        message,
+                        OwedRow { sequence: sequence.0, attempts, due_ms, fault: String::new() },
+                    );
+                    return None;
+                }
+                let key = matches!(attempted, AttemptOutcome::NoKey { .. });
+                let held = key || matches!(attempted, AttemptOutcome::Postponed { .. });
+                lane_state.why = if key { DetachReason::Key } else { DetachReason::Failing };
+                let fault = if held { DeadLetterCode::InternalError } else { code }.as_str().to_owned();
+                lane_state.parks.insert(sequence, OwedRow { sequence: sequence.0, attempts, due_ms, fault });
+                None
+            }
+            RetryDecision::Dead { attempts, exhausted } => {
+                let (code, message, undecryptable) = match attempted {
+                    AttemptOutcome::Undecryptable => {
+                        (DeadLetterCode::InternalError, "the event's frame is not what was sealed".to_owned(), true)
+                    }
+                    _ => (code, message, false),
+                };
+                Some(DeadDelivery { target, sequence, code, message, attempts, exhausted, undecryptable })
+            }
+        }
+    }
+
+    /// Queues a dead letter for the next proposal.
+    pub fn dead_letter(&mut self, letter: DeadLetter) {
+        if let Some(lane_state) = self.lane_states.get_mut(&Uid(letter.target)) {
+            lane_state.parks.remove(&Sequence(letter.sequence));
+        }
+        self.dead.push_back(letter);
+    }
+
+    fn end(&mut self, target: Uid, sequence: Sequence, terminal: FinalStatus, reason: &str) {
+        self.ended.push(outcome(sequence, target, terminal, reason));
+        if let Some(lane_state) = self.lane_states.get_mut(&target) {
+            lane_state.settling.insert(sequence);
+        }
+        self.release(target, sequence);
+    }
+
+    /// Removes a delivery from its lane and from the window.
+    fn release(&mut self, target: Uid, sequence: Sequence) {
+        if let Some(lane_state) = self.lane_states.get_mut(&target) {
+            lane_state.remove(sequence);
+        }
+        self.remove_from_window(target, sequence);
+    }
+
+    /// Removes a delivery from the window, so that it no longer holds back the watermark.
+    fn remove_from_window(&mut self, target: Uid, sequence: Sequence) {
+        if let Some(above) = self.window.get_mut(&sequence) {
+            self.outstanding -= usize::from(above.outstanding.remove(&target));
+            if above.outstanding.is_empty() {
+                self.window.remove(&sequence);
+            }
+        }
+    }
+
+    /// Returns the watermark to propose, if it is above the committed one.
+    // INVARIANT DL-3: the watermark never passes an event with a delivery that is neither finished nor stored as a
+    // reference.
+    fn next_watermark(&self) -> Option<Sequence> {
+        let first = self.window.first_key_value().map(|(first, _)| *first);
+        let watermark = first.unwrap_or(Sequence(self.followed.0 + 1));
+        (watermark > self.watermark).then_some(watermark)
+    }
+
+    /// Returns the targets that have held back the watermark for too long.
+    fn lagging_targets(&self, now: Millis) -> BTreeSet<Uid> {
+        let behind_ms = |above: &&WindowEvent| now.since(above.accepted.max(self.began));
+        let old = self.window.values().take_while(|above| behind_ms(above) > LANE_BEHIND_LIMIT_MS);
+        old.flat_map(|above| above.outstanding.iter().copied()).collect()
+    }
+}
+
+/// Returns the error code and message for an expired delivery.
+fn expiry_error(lane_state: &LaneState, pending: &PendingDelivery) -> (DeadLetterCode, String) {
+    let attempts = pending.attempts;
+    if let Some(why) = lane_state.refusal(pending) {
+        return (DeadLetterCode::NoPermissions, why.to_owned());
+    }
+    match &lane_state.last_failure {
+        Some((code, message)) if attempts > 0 => (*code, message.clone()),
+        Some((code, _)) => (
+            DeadLetterCode::Unknown,
+            format!("it grew too old before an attempt; its target failed with {}", code.as_str()),
+        ),
+        None => (DeadLetterCode::Unknown, "it grew too old before an attempt".to_owned()),
+    }
+}
+
+fn outcome(sequence: Sequence, target: Uid, terminal: FinalStatus, reason: &str) -> Outcome {
+    Outcome { sequence: sequence.0, target: target.0, terminal: terminal.into(), reason: reason.to_owned() }
+}
+
+fn report_of(attempted: &AttemptOutcome) -> AttemptReport {
+    match attempted {
+        AttemptOutcome::Accepted | AttemptOutcome::Settled | AttemptOutcome::Cancelled => AttemptReport::Delivered,
+        AttemptOutcome::Failed { retry_after_ms, quiet_ms, .. } => {
+            AttemptReport::Failed { retry_after_ms: *retry_after_ms, quiet_ms: *quiet_ms }
+        }
+        AttemptOutcome::NoKey { .. } | AttemptOutcome::Postponed { .. } => AttemptReport::Held,
+        AttemptOutcome::Forbidden { scope: DeliveryScope::Lane, .. } => AttemptReport::Forbidden { wait_ms: None },
+        AttemptOutcome::Forbidden { scope: DeliveryScope::Single, .. } => {
+            AttemptReport::Forbidden { wait_ms: Some(PERMISSION_CHECK_MS) }
+        }
+        AttemptOutcome::Refused { .. } | AttemptOutcome::Undecryptable => AttemptReport::Refused,
+    }
+}
+
+#[cfg(test)]
+mod tests;

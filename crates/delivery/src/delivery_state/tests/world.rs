@@ -1,0 +1,421 @@
+//! Test harness: the real state machine on in-memory rows, scripted targets and a synchronous dispatcher.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+
+use bascule_model::uid::ControlIndex;
+use bascule_statemachine::codec::shard::{Append, Command, Entry, Event, Kind, Stamp};
+use bascule_statemachine::key::Range;
+use bascule_statemachine::overlay::{InMemory, Overlay};
+use bascule_statemachine::ports::tables::Read;
+use bascule_statemachine::shard::reply::{Effect, Reply};
+use bascule_statemachine::shard::{self, read};
+use bascule_statemachine::table_ids::Table;
+
+use super::super::*;
+use crate::limits::LANE_HELD_LIMIT_DELIVERIES;
+use crate::loader::{self, LoadProgress, Lookup};
+use crate::pacing::LaneLimits;
+
+pub(super) const TARGETS: [u64; 3] = [11, 12, 21];
+
+/// How a target responds to an attempt.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Mode {
+    Accepts,
+    Fails,
+    Half,
+    Refuses,
+    Hangs,
+    /// Fails every fiftieth event and accepts the others.
+    Poisoned,
+    /// A policy denies every event.
+    Forbidden,
+    /// A policy denies every fiftieth event, and the target accepts the others.
+    Picky,
+}
+
+struct Rules(BTreeMap<u64, Vec<u64>>);
+
+impl Rules {
+    fn of(rule: u64, target: u64) -> LaneTarget {
+        let limits = LaneLimits {
+            held: LANE_HELD_LIMIT_DELIVERIES,
+            open: 64,
+            rate_per_s: None,
+            retries: 185,
+            age_ms: 24 * 3_600_000,
+        };
+        LaneTarget { uid: Uid(target), rule: Uid(rule), minted: ControlIndex(1), limits }
+    }
+}
+
+impl Lookup for Rules {
+    fn index(&self) -> ControlIndex {
+        ControlIndex(1)
+    }
+
+    fn targets_of(&self, rule: Uid) -> Option<Vec<LaneTarget>> {
+        let targets = self.0.get(&rule.0)?;
+        Some(targets.iter().map(|target| Self::of(rule.0, *target)).collect())
+    }
+
+    fn target(&self, uid: Uid) -> Option<LaneTarget> {
+        let (rule, _) = self.0.iter().find(|(_, targets)| targets.contains(&uid.0))?;
+        Some(Self::of(*rule, uid.0))
+    }
+}
+
+fn refused(scope: DeliveryScope) -> AttemptOutcome {
+    AttemptOutcome::Forbidden { scope, index: ControlIndex(1), message: "not this".to_owned() }
+}
+
+pub(super) struct World {
+    pub(super) delivery_state: GroupDeliveryState,
+    pub(super) unconfirmed_limit: usize,
+    pub(super) loses_answers: bool,
+    pub(super) most_held: usize,
+    pub(super) frame: Bytes,
+    rows: InMemory,
+    rules: Rules,
+    modes: BTreeMap<u64, Mode>,
+    now: Millis,
+    unread: bool,
+    open: Vec<(AttemptStart, Mode)>,
+    taken: BTreeMap<(Uid, Sequence), usize>,
+    pending: BTreeSet<(u64, u64)>,
+    attempts: BTreeMap<u64, usize>,
+    next_commands: Millis,
+    random: u64,
+    /// Targets that the dispatcher's permission check denies.
+    forbidden: BTreeSet<u64>,
+    /// The number of dead letters per error code.
+    codes: BTreeMap<DeadLetterCode, usize>,
+}
+
+impl World {
+    pub(super) fn new(seed: u64) -> Self {
+        let unconfirmed_limit = 256;
+        Self {
+            delivery_state: GroupDeliveryState::new(unconfirmed_limit, Sequence(1), Millis(0)),
+            unconfirmed_limit,
+            loses_answers: false,
+            most_held: 0,
+            frame: Bytes::new(),
+            rows: InMemory::default(),
+            rules: Rules(BTreeMap::from([(10, vec![11, 12]), (20, vec![21])])),
+            modes: TARGETS.into_iter().map(|target| (target, Mode::Accepts)).collect(),
+            now: Millis(1_000),
+            unread: true,
+            open: Vec::new(),
+            taken: BTreeMap::new(),
+            pending: BTreeSet::new(),
+            attempts: BTreeMap::new(),
+            next_commands: Millis(0),
+            random: seed ^ 0x9e37_79b9_7f4a_7c15,
+            forbidden: BTreeSet::new(),
+            codes: BTreeMap::new(),
+        }
+    }
+
+    /// Returns the next number from a seeded xorshift generator.
+    pub(super) fn next_random(&mut self) -> u64 {
+        self.random ^= self.random << 13;
+        self.random ^= self.random >> 7;
+        self.random ^= self.random << 17;
+        self.random.wrapping_mul(0x2545_f491_4f6c_dd1d)
+    }
+
+    pub(super) fn mode(&mut self, target: u64, mode: Mode) {
+        self.modes.insert(target, mode);
+    }
+
+    /// Denies deliveries to the target from the next permission check.
+    pub(super) fn forbid(&mut self, target: u64) {
+        self.forbidden.insert(target);
+    }
+
+    /// Changes the target's permissions to allow deliveries.
+    pub(super) fn allow(&mut self, target: u64) {
+        self.forbidden.remove(&target);
+        self.delivery_state.permissions_changed(Uid(target), self.now);
+    }
+
+    fn permit(&mut self) {
+        for target in TARGETS {
+            // Mimic the dispatcher's permission check, which reevaluates a denial after any change.
+            let refuses = self.modes[&target] == Mode::Forbidden;
+            if self.forbidden.contains(&target) {
+                self.delivery_state.permit(Uid(target), Err("the role is gone".to_owned()));
+            } else if !refuses {
+                self.delivery_state.permit(Uid(target), Ok(()));
+            }
+        }
+    }
+
+    pub(super) fn advance(&mut self, ms: u64) {
+        self.now = self.now.plus(ms);
+    }
+
+    fn apply(&mut self, commands: Vec<Command>) -> Vec<Reply> {
+        let entry = Entry { time_ms: self.now.0, only_in_term: 0, commands };
+        let mut overlay = Overlay::over(&self.rows);
+        let applied = shard::apply(&mut overlay, 1, &entry).unwrap();
+        let batch = overlay.into_batch();
+        self.rows.write(batch);
+        for effect in applied.effects {
+            match effect {
+                Effect::Appended { .. } => self.unread = true,
+                Effect::RefsAdded { target } => {
+                    let known = self.rules.target(target);
+                    self.delivery_state.references_added(target, known);
+                }
+                _ => {}
+            }
+        }
+        applied.replies
+    }
+
+    /// Appends an event that matches the given rules, ignoring deleted ones.
+    pub(super) fn append(&mut self, rules: &[u64]) {
+        let rules: Vec<u64> = rules.iter().copied().filter(|rule| self.rules.0.contains_key(rule)).collect();
+        let id = Bytes::copy_from_slice(&u128::from(self.next_random()).to_be_bytes());
+        let stamp = Stamp { control_index: 1, rules: rules.clone(), ..Stamp::default() };
+        let event =
+            Event { event_id: id.clone(), arrival_id: id, bus: 5, stamp: Some(stamp), frame: self.frame.clone() };
+        let replies =
+            self.apply(vec![Command { kind: Some(Kind::Append(Append { events: vec![event], token: None })) }]);
+        let [Reply::Appended(sequences)] = replies.as_slice() else { panic!("{replies:?}") };
+        for rule in &rules {
+            for target in self.rules.0.get(rule).into_iter().flatten() {
+                self.pending.insert((*target, sequences[0].0));
+            }
+        }
+    }
+
+    pub(super) fn remove(&mut self, target: u64) {
+        self.rules.0.values_mut().for_each(|targets| targets.retain(|other| *other != target));
+        self.look_again();
+    }
+
+    pub(super) fn remove_rule(&mut self, rule: u64) {
+        self.rules.0.remove(&rule);
+        self.look_again();
+    }
+
+    fn look_again(&mut self) {
+        for uid in self.delivery_state.targets().collect::<Vec<_>>() {
+            let target = self.rules.target(uid);
+            self.delivery_state.update_target(uid, target);
+        }
+    }
+
+    /// Discards all in-memory state. Attempts in flight may have been delivered.
+    pub(super) fn crash(&mut self) {
+        for (start, mode) in std::mem::take(&mut self.open) {
+            if self.next_random() & 1 == 0 && mode == Mode::Accepts {
+                *self.taken.entry((start.target, start.sequence)).or_default() += 1;
+            }
+        }
+        self.delivery_state = loader::begin(&self.rows, &self.rules, self.unconfirmed_limit, self.now).unwrap();
+        self.unread = true;
+    }
+
+    /// Runs one dispatcher cycle at the current time.
+    pub(super) fn step(&mut self) {
+        for _ in 0..200 {
+            self.permit();
+            let more = self.read();
+            self.delivery_state.cancel_gone();
+            for dead in self.delivery_state.expired(self.now) {
+                self.bury(&dead);
+            }
+            let mut started = false;
+            while let Some(start) = self.delivery_state.next(self.now, |_| Ok(())) {
+                started = true;
+                let mode = self.modes[&start.target.0];
+                *self.attempts.entry(start.target.0).or_default() += 1;
+                self.open.push((start, mode));
+            }
+            assert!(self.delivery_state.unconfirmed() <= self.unconfirmed_limit, "DL-2");
+            let held = self.delivery_state.window.len()
+                + self.delivery_state.lane_states.values().map(|lane_state| lane_state.held.len()).sum::<usize>();
+            self.most_held = self.most_held.max(held);
+            self.finish_attempts();
+            let full = self.delivery_state.waiting_outcomes() >= self.unconfirmed_limit / 2;
+            if full || self.now >= self.next_commands {
+                self.commands();
+                self.next_commands = self.now.plus(250);
+            }
+            if !more && !started {
+                return;
+            }
+        }
+    }
+
+    fn read(&mut self) -> bool {
+        for aged in self.delivery_state.wants_aged(self.now) {
+            loader::aged(&self.rows, &mut self.delivery_state, aged, self.now).unwrap();
+        }
+        let wanted = self.delivery_state.wants_references(self.now);
+        let mut more = false;
+        if self.unread && self.delivery_state.wants_events().is_some() {
+            match loader::events(&self.rows, &self.rules, &mut self.delivery_state).unwrap() {
+                LoadProgress::End => self.unread = false,
+                LoadProgress::More => more = true,
+                LoadProgress::NeedsView(_) => unreachable!("the lookup is never behind"),
+            }
+        }
+        for wanted in wanted {
+            let read = loader::references(&self.rows, &self.rules, &mut self.delivery_state, wanted, self.now).unwrap();
+            more |= read == LoadProgress::More;
+        }
+        more
+    }
+
+    fn finish_attempts(&mut self) {
+        for (start, mode) in std::mem::take(&mut self.open) {
+            let random_value = self.next_random();
+            // The attempt detects a denial that the dispatcher has not seen yet.
+            let mode = if self.forbidden.contains(&start.target.0) { Mode::Forbidden } else { mode };
+            let attempted = match mode {
+                // The attempt hangs until the target's mode changes.
+                Mode::Hangs if self.modes[&start.target.0] == Mode::Hangs => {
+                    self.open.push((start, mode));
+                    continue;
+                }
+                Mode::Accepts => AttemptOutcome::Accepted,
+                Mode::Half if random_value & 1 == 0 => AttemptOutcome::Accepted,
+                Mode::Poisoned if start.sequence.0 % 50 != 0 => AttemptOutcome::Accepted,
+                Mode::Picky if start.sequence.0 % 50 != 0 => AttemptOutcome::Accepted,
+                Mode::Forbidden => refused(DeliveryScope::Lane),
+                Mode::Picky => refused(DeliveryScope::Single),
+                Mode::Refuses => {
+                    AttemptOutcome::Refused { code: DeadLetterCode::SdkClientError, message: String::new() }
+                }
+                _ => AttemptOutcome::Failed {
+                    code: DeadLetterCode::Timeout,
+                    message: String::new(),
+                    retry_after_ms: None,
+                    quiet_ms: 0,
+                },
+            };
+            if attempted == AttemptOutcome::Accepted {
+                *self.taken.entry((start.target, start.sequence)).or_default() += 1;
+            }
+            if let Some(dead) = self.delivery_state.report(start, attempted, self.now, random_value) {
+                self.bury(&dead);
+            }
+        }
+    }
+
+    fn bury(&mut self, dead: &DeadDelivery) {
+        *self.codes.entry(dead.code).or_default() += 1;
+        let letter = DeadLetter { sequence: dead.sequence.0, target: dead.target.0, ..DeadLetter::default() };
+        self.delivery_state.dead_letter(letter);
+    }
+
+    fn commands(&mut self) {
+        let commands = self.delivery_state.commands(self.now);
+        if commands.is_empty() {
+            return;
+        }
+        let lost = if self.loses_answers { self.next_random() % 4 } else { 3 };
+        match lost {
+            0 => self.delivery_state.requeue_commands(),
+            1 => {
+                self.apply(commands);
+                self.delivery_state.requeue_commands();
+            }
+            _ => {
+                let replies = self.apply(commands);
+                self.delivery_state.handle_replies(&replies, self.now).unwrap();
+            }
+        }
+    }
+
+    fn table(&self, table: Table) -> usize {
+        self.rows.scan(&Range::all(table, []), usize::MAX).unwrap().len()
+    }
+
+    pub(super) fn watermark(&self) -> u64 {
+        read::meta(&self.rows).unwrap().watermark
+    }
+
+    pub(super) fn lanes(&self) -> usize {
+        self.table(Table::Lanes)
+    }
+
+    /// Returns the stored reason why a target's lane is detached, if it is.
+    pub(super) fn why(&self, target: u64) -> Option<DetachReason> {
+        read::lane(&self.rows, Uid(target)).unwrap().map(|lane| lane.why())
+    }
+
+    pub(super) fn codes(&self) -> Vec<(DeadLetterCode, usize)> {
+        self.codes.iter().map(|(code, count)| (*code, *count)).collect()
+    }
+
+    pub(super) fn is_settled(&self) -> bool {
+        [Table::Events, Table::Refs, Table::Lanes].iter().all(|table| self.table(*table) == 0) && self.open.is_empty()
+    }
+
+    /// Returns the number of duplicate deliveries.
+    pub(super) fn repeats(&self) -> usize {
+        self.taken.values().map(|takes| takes - 1).sum()
+    }
+
+    pub(super) fn attempts_of(&self, target: u64) -> usize {
+        self.attempts[&target]
+    }
+
+    /// Formats the outcomes per target: delivered, then any dead-lettered or expired (`d`), then any cancelled (`c`).
+    pub(super) fn account(&self) -> String {
+        let mut told = Vec::new();
+        for uid in TARGETS.into_iter().chain([10, 20]) {
+            let counts = read::counts(&self.rows, Uid(uid)).unwrap();
+            let mut text =
+                if TARGETS.contains(&uid) { format!("{uid}:{}", counts.delivered) } else { format!("{uid}:") };
+            let plus = if TARGETS.contains(&uid) { "+" } else { "" };
+            for (count, letter) in [(counts.dead_lettered + counts.expired, 'd'), (counts.cancelled, 'c')] {
+                if count > 0 {
+                    text.push_str(&format!("{plus}{count}{letter}"));
+                }
+            }
+            if TARGETS.contains(&uid) || counts.cancelled > 0 {
+                told.push(text);
+            }
+        }
+        told.join(" ")
+    }
+
+    /// Returns the first inconsistency in the final state, if any.
+    pub(super) fn problem(&self) -> Option<String> {
+        let mut ended = 0;
+        for target in TARGETS {
+            let counts = read::counts(&self.rows, Uid(target)).unwrap();
+            let dead = counts.dead_lettered + counts.expired;
+            let all = counts.delivered + dead + counts.cancelled;
+            let pending = self.pending.iter().filter(|(of, _)| *of == target).count() as u64;
+            let removed = self.rules.target(Uid(target)).is_none();
+            // Counts for a removed target are inexact: unread events are not attributed to it, and its detached lane
+            // may still get references that are then cancelled.
+            if all != pending && !removed {
+                return Some(format!("target {target} was owed {pending}, and {all} ended: {counts:?}"));
+            }
+            let taken = self.taken.keys().filter(|(of, _)| of.0 == target).count() as u64;
+            if counts.delivered > taken || taken > pending {
+                return Some(format!(
+                    "target {target} took {taken} of {pending}, {} are said to be delivered",
+                    counts.delivered
+                ));
+            }
+            ended += all;
+        }
+        let meta = read::meta(&self.rows).unwrap();
+        if meta.watermark != meta.next_sequence {
+            return Some(format!("the watermark stands at {} of {}", meta.watermark, meta.next_sequence));
+        }
+        (ended == 0 && !self.pending.is_empty()).then(|| "nothing ended".to_owned())
+    }
+}

@@ -1,0 +1,462 @@
+//! Drives delivery for one group that this node leads: loads rows, starts attempts and proposes commands, as `GroupDeliveryState`
+//! decides.
+
+use std::collections::BTreeMap;
+use std::future::pending;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt, StreamExt};
+use tokio::sync::{oneshot, watch};
+
+use bascule_model::ambient::{PortFuture, TaskKind};
+use bascule_model::time::Millis;
+use bascule_model::uid::{ControlIndex, GroupId, Uid};
+use bascule_routing::authorizer::target_authz::DeliveryPermission;
+use bascule_statemachine::control;
+use bascule_statemachine::ports::propose::ProposeError;
+use bascule_statemachine::shard::reply::{Reply, StoredIn};
+use bascule_targets::outcome::{AttemptOutcome, DeliveryScope};
+
+use crate::attempt::attempt;
+use crate::context::DeliveryContext;
+use crate::dead_letter::build_dead_letter;
+use crate::delivery_state::{AttemptStart, DeadDelivery, GroupDeliveryState};
+use crate::leadership::{ApplySignal, GroupLeadership};
+use crate::limits::{
+    BUSY_PAUSE_MS, CHECKPOINT_INTERVAL_MS, IDLE_LIMIT_MS, RESTART_PAUSE_MAX_MS, RESTART_PAUSE_MS, STOP_LIMIT_MS,
+    VIEW_LIMIT_MS,
+};
+use crate::loader::{self, LoadProgress, Lookup};
+use crate::lookup::TargetLookup;
+use crate::permissions::{PermissionChecker, PermissionUpdate};
+
+/// An error that makes the dispatcher discard its state and reload it.
+#[derive(Debug, thiserror::Error)]
+enum DispatchError {
+    #[error("cannot read the group's tables")]
+    Tables(#[from] bascule_statemachine::ports::tables::TableError),
+    #[error("cannot load pending deliveries")]
+    Reading(#[from] loader::Error),
+    #[error("the in-memory delivery state does not match the stored rows")]
+    Unexpected(#[from] crate::delivery_state::UnexpectedReply),
+    #[error("cannot get the control group's commit index")]
+    Barrier(#[from] ProposeError),
+    #[error("cannot read the control group's rows")]
+    Control(#[from] control::Error),
+    #[error("the view did not reach control index `{0}` in time")]
+    View(ControlIndex),
+}
+
+/// Why a dispatcher run ended.
+enum DispatchExit {
+    /// The node is stopping, and known outcomes have been written.
+    Stopped,
+    /// This node's leadership term has ended.
+    Deposed,
+}
+
+type PendingReplies = PortFuture<'static, Result<Vec<Reply>, ProposeError>>;
+
+/// Dispatches one group's deliveries during one term.
+pub(crate) struct Dispatcher {
+    context: Arc<DeliveryContext>,
+    group: GroupId,
+    term: u64,
+    signal: Arc<ApplySignal>,
+    leadership: watch::Receiver<BTreeMap<GroupId, GroupLeadership>>,
+    stop: watch::Receiver<bool>,
+}
+
+/// The state of one dispatcher run.
+struct DispatchState {
+    delivery_state: GroupDeliveryState,
+    lookup: TargetLookup,
+    permissions: PermissionChecker,
+    /// Whether there may be unread events.
+    unread: bool,
+    /// The control index that the view must reach before reading can continue.
+    waits: Option<ControlIndex>,
+    attempts: FuturesUnordered<PortFuture<'static, (AttemptStart, AttemptOutcome)>>,
+    answer: Option<PendingReplies>,
+    /// The earliest time for the next proposal.
+    next_commands: Millis,
+    /// Whether attempts are suspended, for example because leadership is unconfirmed.
+    held_back: bool,
+    over: CancelAttempts,
+}
+
+/// When dropped, cancels attempts that have not called their target yet.
+#[derive(Default)]
+struct CancelAttempts(Arc<AtomicBool>);
+
+impl Drop for CancelAttempts {
+    fn drop(&mut self) {
+        self.0.store(true, Ordering::Release);
+    }
+}
+
+impl Dispatcher {
+    pub(crate) fn new(
+        context: Arc<DeliveryContext>,
+        group: GroupId,
+        lead: GroupLeadership,
+        leadership: watch::Receiver<BTreeMap<GroupId, GroupLeadership>>,
+        stop: watch::Receiver<bool>,
+    ) -> Self {
+        Self { context, group, term: lead.term, signal: lead.signal, leadership, stop }
+    }
+
+    /// Runs until the term ends or the node stops.
+    pub(crate) async fn run(mut self) {
+        let mut pause_ms = RESTART_PAUSE_MS;
+        while self.is_still_leader() && !*self.stop.borrow() {
+            match self.run_once().await {
+                Ok(DispatchExit::Stopped | DispatchExit::Deposed) => return,
+                Err(error) => {
+                    let error = &error as &(dyn std::error::Error + 'static);
+                    tracing::error!(group = %self.group, term = self.term, error, pause_ms, "delivery failed for this group; reloading its state after a pause");
+                    self.context.meters.count_restart();
+                }
+            }
+            let _ = tokio::time::timeout(Duration::from_millis(pause_ms), self.stop.wait_for(|stop| *stop)).await;
+            pause_ms = (pause_ms * 2).min(RESTART_PAUSE_MAX_MS);
+        }
+    }
+
+    fn is_still_leader(&self) -> bool {
+        self.leadership.borrow().get(&self.group).is_some_and(|lead| lead.term == self.term)
+    }
+
+    /// Returns group time, so that due times mean the same to the next leader.
+    fn now(&self) -> Millis {
+        self.context.propose.time(self.group, self.term)
+    }
+
+    async fn begin(&self) -> Result<DispatchState, DispatchError> {
+        // Bring the view up to date first, or a new target would be mistaken for a deleted one.
+        let index = self.context.propose.control_barrier().await?;
+        let index = control::index_of(&*self.context.tables.view(GroupId::CONTROL)?, index)?;
+        let view = self.context.viewer.reached_within(index, VIEW_LIMIT_MS).await.ok_or(DispatchError::View(index))?;
+        let lookup = TargetLookup(view);
+        let now = self.now();
+        let rows = self.context.tables.view(self.group)?;
+        let delivery_state = loader::begin(&*rows, &lookup, self.context.unconfirmed_limit, now)?;
+        Ok(DispatchState {
+            delivery_state,
+            lookup,
+            permissions: PermissionChecker::default(),
+            unread: true,
+            waits: None,
+            attempts: FuturesUnordered::new(),
+            answer: None,
+            next_commands: now.plus(CHECKPOINT_INTERVAL_MS),
+            held_back: false,
+            over: CancelAttempts::default(),
+        })
+    }
+
+    async fn run_once(&mut self) -> Result<DispatchExit, DispatchError> {
+        let mut state = self.begin().await?;
+        let mut changes = self.context.viewer.changes();
+        let (mut leadership, mut stop) = (self.leadership.clone(), self.stop.clone());
+        loop {
+            if !self.is_still_leader() {
+                return Ok(DispatchExit::Deposed);
+            }
+            if *self.stop.borrow() {
+                self.finish(state).await;
+                return Ok(DispatchExit::Stopped);
+            }
+            let more = match self.step(&mut state) {
+                Ok(more) => more,
+                Err(error) => {
+                    // Write the outcomes before discarding the state, or each restart would repeat the deliveries.
+                    self.finish(state).await;
+                    return Err(error);
+                }
+            };
+            let wait_ms = if more { 0 } else { self.wait_ms(&state) };
+            tokio::select! {
+                Some((start, attempted)) = state.attempts.next() => self.report_all(&mut state, (start, attempted)),
+                answer = answered(&mut state.answer) => self.handle_replies(&mut state, answer)?,
+                () = self.signal.changed() => {}
+                _ = changes.changed() => {}
+                _ = leadership.changed() => {}
+                _ = stop.changed() => {}
+                () = tokio::time::sleep(Duration::from_millis(wait_ms)) => {}
+            }
+        }
+    }
+
+    /// Does the work that needs no waiting. Returns true if more remains.
+    fn step(&self, state: &mut DispatchState) -> Result<bool, DispatchError> {
+        let now = self.now();
+        self.refresh_view(state);
+        let applied = self.signal.take();
+        state.unread |= state.delivery_state.wants_events().is_some_and(|from| applied.last >= from);
+        for uid in applied.references {
+            let target = state.lookup.target(uid);
+            state.delivery_state.references_added(uid, target);
+        }
+        let more = self.read(state, now)?;
+        self.check_permissions(state, now);
+        state.delivery_state.cancel_gone();
+        for dead in state.delivery_state.expired(now) {
+            self.dead_letter(state, &dead);
+        }
+        let boot = self.context.clock.boot();
+        state.held_back = !self.may_attempt();
+        while !state.held_back
+            && let Some(start) = {
+                let DispatchState { delivery_state, lookup, .. } = &mut *state;
+                delivery_state.next(now, |target| self.context.take_rate(&lookup.0, target, boot))
+            }
+        {
+            self.start(state, start);
+        }
+        let full = state.delivery_state.waiting_outcomes() >= self.context.unconfirmed_limit / 2;
+        if state.answer.is_none() && (now >= state.next_commands || full) {
+            state.next_commands = now.plus(CHECKPOINT_INTERVAL_MS);
+            let commands = state.delivery_state.commands(now);
+            if !commands.is_empty() {
+                let (context, group, term) = (Arc::clone(&self.context), self.group, self.term);
+                state.answer = Some(Box::pin(async move { context.propose.shard(group, Some(term), commands).await }));
+            }
+        }
+        Ok(more)
+    }
+
+    /// Whether attempts may start. They may not if another node could be the leader, or the view could show a revoked
+    /// permission.
+    fn may_attempt(&self) -> bool {
+        self.context.may_attempt(self.group, self.term)
+    }
+
+    /// Switches to the latest view and updates the lanes' targets.
+    fn refresh_view(&self, state: &mut DispatchState) {
+        let view = self.context.viewer.current();
+        if view.index <= state.lookup.0.index {
+            return;
+        }
+        state.lookup = TargetLookup(view);
+        if state.waits.is_some_and(|index| state.lookup.index() >= index) {
+            state.waits = None;
+        }
+        let targets: Vec<_> = state.delivery_state.targets().collect();
+        for uid in targets {
+            let target = state.lookup.target(uid);
+            state.delivery_state.update_target(uid, target);
+        }
+    }
+
+    /// Rechecks the lanes' permissions if a check is due.
+    fn check_permissions(&self, state: &mut DispatchState, now: Millis) {
+        let view = Arc::clone(&state.lookup.0);
+        if now < state.permissions.due(view.index) {
+            return;
+        }
+        let lanes: Vec<_> = state.delivery_state.targets().collect();
+        for PermissionUpdate { target, permission, moved } in
+            state.permissions.recheck(&view, &lanes, now, self.context.clock.wall())
+        {
+            if moved {
+                state.delivery_state.permissions_changed(target, now);
+            }
+            let permitted = match permission {
+                DeliveryPermission::AllEvents | DeliveryPermission::PerEvent => Ok(()),
+                DeliveryPermission::Never(refused) => Err(refused.public_reason),
+            };
+            self.set_permission(state, target, permitted);
+        }
+    }
+
+    /// Records whether a lane is allowed, and logs each change once.
+    fn set_permission(&self, state: &mut DispatchState, target: Uid, permitted: Result<(), String>) {
+        if !state.delivery_state.permit(target, permitted.clone()) {
+            return;
+        }
+        let mut forbidden = self.context.forbidden.lock();
+        match permitted {
+            Ok(()) if forbidden.remove(&target) => {
+                tracing::info!(target_uid = %target, "delivery to a target is allowed again")
+            }
+            Err(why) if forbidden.insert(target) => {
+                forbidden.retain(|target| state.lookup.0.lane(*target).is_some());
+                tracing::warn!(target_uid = %target, why, "delivery to a target is denied; its events wait until permission is granted or they expire");
+            }
+            Ok(()) | Err(_) => {}
+        }
+    }
+
+    fn read(&self, state: &mut DispatchState, now: Millis) -> Result<bool, DispatchError> {
+        if state.waits.is_some() {
+            return Ok(false);
+        }
+        let wanted = state.delivery_state.wants_references(now);
+        let aged = state.delivery_state.wants_aged(now);
+        let events = state.unread && state.delivery_state.wants_events().is_some();
+        if wanted.is_empty() && aged.is_empty() && !events {
+            return Ok(false);
+        }
+        let rows = self.context.tables.view(self.group)?;
+        let mut more = false;
+        if events {
+            match loader::events(&*rows, &state.lookup, &mut state.delivery_state)? {
+                LoadProgress::End => state.unread = false,
+                LoadProgress::More => more = state.delivery_state.wants_events().is_some(),
+                LoadProgress::NeedsView(index) => state.waits = Some(index),
+            }
+        }
+        for wanted in wanted {
+            match loader::references(&*rows, &state.lookup, &mut state.delivery_state, wanted, now)? {
+                LoadProgress::End => {}
+                LoadProgress::More => more = true,
+                LoadProgress::NeedsView(index) => state.waits = Some(index),
+            }
+        }
+        for aged in aged {
+            loader::aged(&*rows, &mut state.delivery_state, aged, now)?;
+        }
+        Ok(more)
+    }
+
+    fn start(&self, state: &DispatchState, start: AttemptStart) {
+        let (done, ended) = oneshot::channel();
+        let (context, lead) = (Arc::clone(&self.context), (self.group, self.term));
+        let over = Arc::clone(&state.over.0);
+        let work = async move {
+            let attempted = attempt(&context, lead, start, &over).await;
+            // The dispatcher may have discarded its state in the meantime.
+            let _ = done.send(attempted);
+        };
+        self.context.spawn.spawn(TaskKind::Attempt, Box::pin(work));
+        state.attempts.push(Box::pin(async move {
+            (
+                start,
+                ended
+                    .await
+                    .unwrap_or_else(|_| AttemptOutcome::internal("the attempt's task exited without an outcome")),
+            )
+        }));
+    }
+
+    /// Processes all finished attempts together, because each step scans every lane.
+    fn report_all(&self, state: &mut DispatchState, first: (AttemptStart, AttemptOutcome)) {
+        let mut next = Some(first);
+        while let Some((start, attempted)) = next {
+            self.report(state, start, attempted);
+            next = state.attempts.next().now_or_never().flatten();
+        }
+    }
+
+    fn report(&self, state: &mut DispatchState, start: AttemptStart, attempted: AttemptOutcome) {
+        let mut random = [0; 8];
+        // If randomness is unavailable, retry without jitter.
+        let _ = self.context.entropy.fill(&mut random);
+        let (target, now) = (start.target, self.now());
+        // A denial from an outdated view must not block the lane. Recheck only this delivery.
+        let stale = matches!(attempted, AttemptOutcome::Forbidden { index, .. } if state.permissions.is_stale(index));
+        let attempted = match attempted {
+            AttemptOutcome::Forbidden { index, message, .. } if stale => {
+                AttemptOutcome::Forbidden { scope: DeliveryScope::Single, index, message }
+            }
+            attempted => attempted,
+        };
+        if let AttemptOutcome::Forbidden { scope: DeliveryScope::Lane, message, .. } = &attempted {
+            self.set_permission(state, target, Err(message.clone()));
+        }
+        let dead = state.delivery_state.report(start, attempted, now, u64::from_be_bytes(random));
+        if stale {
+            state.delivery_state.permissions_changed(target, now);
+        }
+        if let Some(dead) = dead {
+            self.dead_letter(state, &dead);
+        }
+    }
+
+    fn dead_letter(&self, state: &mut DispatchState, dead: &DeadDelivery) {
+        tracing::info!(
+            group = %self.group, target_uid = %dead.target, sequence = dead.sequence.0, code = dead.code.as_str(),
+            attempts = dead.attempts, "delivery failed permanently; writing a dead letter"
+        );
+        let letter = build_dead_letter(&state.lookup.0, dead, self.context.clock.wall());
+        state.delivery_state.dead_letter(letter);
+    }
+
+    fn handle_replies(
+        &self,
+        state: &mut DispatchState,
+        answer: Result<Vec<Reply>, ProposeError>,
+    ) -> Result<(), DispatchError> {
+        state.answer = None;
+        let now = self.now();
+        match answer {
+            Ok(replies) if replies.contains(&Reply::Deposed) => {
+                // The term has ended, and the notification will arrive shortly. Pause proposals until then.
+                state.delivery_state.requeue_commands();
+                state.next_commands = now.plus(CHECKPOINT_INTERVAL_MS);
+            }
+            Ok(replies) => {
+                let full = replies.iter().filter(|reply| matches!(reply, Reply::Stored(StoredIn::Full(_)))).count();
+                if full > 0 {
+                    tracing::error!(group = %self.group, full, "dropping dead letters because the bus's dead-letter table is full; give the target a \
+                         dead-letter queue");
+                    self.context.meters.table_full(full as u64);
+                }
+                let written = replies
+                    .iter()
+                    .filter(|reply| matches!(reply, Reply::Stored(StoredIn::Queue(_) | StoredIn::Bus(_))));
+                self.context.meters.dead_lettered(written.count() as u64);
+                state.delivery_state.handle_replies(&replies, now)?;
+            }
+            Err(error) => {
+                tracing::debug!(group = %self.group, %error, "checkpoint proposal failed; will retry");
+                state.delivery_state.requeue_commands();
+                state.next_commands = now.plus(BUSY_PAUSE_MS);
+            }
+        }
+        Ok(())
+    }
+
+    fn wait_ms(&self, state: &DispatchState) -> u64 {
+        let now = self.now();
+        let commands = (state.answer.is_none() && state.delivery_state.is_busy()).then_some(state.next_commands);
+        let permissions = state.delivery_state.targets().next().map(|_| state.permissions.due(state.lookup.0.index));
+        let until = [state.delivery_state.wake_at(now), commands, permissions].into_iter().flatten().min();
+        // Blocked work stays due, so wait a minimum time to avoid spinning. A view change ends the wait early.
+        let least_ms = if state.waits.is_some() || state.held_back { BUSY_PAUSE_MS } else { 1 };
+        until.map_or(IDLE_LIMIT_MS, |until| until.since(now).clamp(least_ms, IDLE_LIMIT_MS))
+    }
+
+    /// Waits for attempts in flight and writes their outcomes, so that a clean stop causes no duplicates.
+    async fn finish(&self, mut state: DispatchState) {
+        let ends = self.context.clock.boot();
+        let left = || Duration::from_millis(STOP_LIMIT_MS.saturating_sub(self.context.clock.boot().since(ends)));
+        while !state.attempts.is_empty() || state.answer.is_some() {
+            tokio::select! {
+                Some((start, attempted)) = state.attempts.next() => self.report(&mut state, start, attempted),
+                answer = answered(&mut state.answer) => if self.handle_replies(&mut state, answer).is_err() { return },
+                () = tokio::time::sleep(left()) => break,
+            }
+        }
+        let commands = state.delivery_state.commands(self.now());
+        if commands.is_empty() || state.answer.is_some() {
+            return;
+        }
+        let last = self.context.propose.shard(self.group, Some(self.term), commands);
+        if !matches!(tokio::time::timeout(left().max(Duration::from_secs(1)), last).await, Ok(Ok(_))) {
+            tracing::warn!(group = %self.group, "could not write the final checkpoint; some events may be delivered again");
+        }
+    }
+}
+
+/// Waits for the replies to the proposal in flight. Never returns if there is none.
+async fn answered(answer: &mut Option<PendingReplies>) -> Result<Vec<Reply>, ProposeError> {
+    match answer {
+        Some(answer) => answer.await,
+        None => pending().await,
+    }
+}

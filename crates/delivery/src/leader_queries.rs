@@ -1,0 +1,348 @@
+//! Serves queue operations and queries about queues, dead letters, targets and events on a group's leader.
+//!
+//! In: queries and calls for a group that this node leads.
+//! Out: results from a consistent read of the rows, or the reply to the proposed command.
+//! Never: reads a group that another node leads.
+
+mod event;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bascule_model::ambient::{Clock, PortFuture};
+use bascule_model::id::EventId;
+use bascule_model::time::Millis;
+use bascule_model::uid::{ControlIndex, GroupId, Sequence, Uid};
+use bascule_routing::view_store::ViewStore;
+use bascule_statemachine::codec::shard::{Command, Expire, Item, Kind, Receive, Redrive, Settle, Settlement};
+use bascule_statemachine::control;
+use bascule_statemachine::ports::propose::{Propose, ProposeError};
+use bascule_statemachine::ports::query::{
+    Depth, LastAttempts, LeaderQueries, LeaderQueryError, PurgeMark, QueueSize, StoredDeadLetter, TargetBacklog,
+    TrackedEvent,
+};
+use bascule_statemachine::ports::tables::{Read, Tables};
+use bascule_statemachine::shard::reply::{LeasedMessage, Reply, SettleResult};
+use bascule_statemachine::shard::stored::StoredEvent;
+use bascule_statemachine::shard::{self, read};
+
+use crate::leadership::Leadership;
+use crate::limits::{COUNT_LIMIT_ROWS, EVENTS_CHUNK_ROWS, PURGE_CHUNK_ROWS};
+
+/// The dependencies of the query handler.
+pub struct QueryPorts {
+    /// The groups that this node leads.
+    pub leadership: Arc<Leadership>,
+    /// The groups' rows.
+    pub tables: Arc<dyn Tables>,
+    /// Proposes commands to the groups.
+    pub propose: Arc<dyn Propose>,
+    /// Provides the view, which lists the groups.
+    pub viewer: Arc<ViewStore>,
+    /// Measures wait times.
+    pub clock: Arc<dyn Clock>,
+}
+
+/// Handles queries about groups that this node leads.
+pub struct LocalQueries(QueryPorts);
+
+impl LocalQueries {
+    /// Creates the handler.
+    #[must_use]
+    pub fn new(ports: QueryPorts) -> Arc<Self> {
+        Arc::new(Self(ports))
+    }
+
+    /// Returns a group's rows if this node holds its leader lease. Otherwise they could be stale.
+    fn rows(&self, group: GroupId) -> Result<Box<dyn Read + '_>, LeaderQueryError> {
+        Ok(self.rows_and_time(group)?.0)
+    }
+
+    /// Like `rows`, but also returns the group time, which determines message visibility.
+    fn rows_and_time(&self, group: GroupId) -> Result<(Box<dyn Read + '_>, Millis), LeaderQueryError> {
+        let term = self.0.leadership.term(group).ok_or(LeaderQueryError::NoLeader { group })?;
+        if !self.0.propose.holds_lease(group, term) {
+            return Err(LeaderQueryError::NoLeader { group });
+        }
+        Ok((self.0.tables.view(group)?, self.0.propose.time(group, term)))
+    }
+
+    /// Returns, for each group with messages in the queue, the milliseconds until the first is visible.
+    fn next_visible(&self, queue: Uid) -> Vec<(u64, GroupId)> {
+        let mut firsts = Vec::new();
+        for group in self.0.leadership.led() {
+            let first = self.rows_and_time(group).and_then(|(rows, now)| {
+                let first = read::visible(&*rows, queue, 1).map_err(corrupt_row(group))?;
+                Ok(first.first().map(|(due_ms, ..)| (due_ms.saturating_sub(now.0), group)))
+            });
+            match first {
+                Ok(first) => firsts.extend(first),
+                // Leadership is lost or unconfirmed. The next leader reports this group's messages.
+                Err(LeaderQueryError::NoLeader { .. }) => {}
+                Err(error) => tracing::warn!(%group, %error, "cannot read a queue's messages"),
+            }
+        }
+        firsts.sort_unstable();
+        firsts
+    }
+
+    async fn command(&self, group: GroupId, kind: Kind) -> Result<Option<Reply>, LeaderQueryError> {
+        let replies = self.0.propose.shard(group, None, vec![Command { kind: Some(kind) }]).await?;
+        Ok(replies.into_iter().next())
+    }
+}
+
+/// Returns the messages to delete from a chunk, and where the next chunk starts, if there is one.
+fn purging(found: &[(u64, Sequence, Uid)], mark: PurgeMark) -> (Vec<Item>, Option<PurgeMark>) {
+    let old = found.iter().filter(|(_, sequence, _)| *sequence < mark.end);
+    let items: Vec<_> = old.map(|(_, sequence, target)| Item { sequence: sequence.0, target: target.0 }).collect();
+    let last = found.last().filter(|_| found.len() >= PURGE_CHUNK_ROWS);
+    // Newer messages with the same due time could fill every chunk, so move past that time.
+    let stuck = items.is_empty() && last.is_some_and(|(due_ms, ..)| *due_ms == mark.due_ms);
+    let next = last.map(|(due_ms, ..)| PurgeMark { due_ms: due_ms + u64::from(stuck), ..mark });
+    (items, next)
+}
+
+fn corrupt_row(group: GroupId) -> impl Fn(shard::Error) -> LeaderQueryError {
+    move |source| LeaderQueryError::Rows { group, source }
+}
+
+fn unexpected_reply(group: GroupId, reply: Option<Reply>) -> LeaderQueryError {
+    match reply {
+        // A later term dropped the command, so nothing was written.
+        Some(Reply::Deposed) => LeaderQueryError::NoLeader { group },
+        other => LeaderQueryError::Propose(ProposeError::Unknown {
+            group,
+            why: format!("unexpected reply `{other:?}` from the state machine"),
+        }),
+    }
+}
+
+impl LeaderQueries for LocalQueries {
+    fn barrier(&self) -> PortFuture<'_, Result<ControlIndex, LeaderQueryError>> {
+        Box::pin(async move {
+            let index = self.0.propose.control_barrier().await?;
+            let rows = self.0.tables.view(GroupId::CONTROL)?;
+            let broken =
+                |error: control::Error| ProposeError::Unknown { group: GroupId::CONTROL, why: error.to_string() };
+            Ok(control::index_of(&*rows, index).map_err(broken)?)
+        })
+    }
+
+    fn groups_with_messages(&self, queue: Uid) -> PortFuture<'_, Vec<GroupId>> {
+        Box::pin(async move {
+            let visible = self.next_visible(queue).into_iter().filter(|(due_in_ms, _)| *due_in_ms == 0);
+            visible.map(|(_, group)| group).collect()
+        })
+    }
+
+    fn visible(&self, queue: Uid, limit_ms: u64) -> PortFuture<'_, ()> {
+        Box::pin(async move {
+            let waiter = self.0.leadership.queue(queue);
+            let began = self.0.clock.boot();
+            loop {
+                let heard = waiter.notify.notified();
+                tokio::pin!(heard);
+                // Subscribe before checking, so that no notification is missed.
+                heard.as_mut().enable();
+                let left_ms = limit_ms.saturating_sub(self.0.clock.boot().since(began));
+                let due_in_ms = self.next_visible(queue).first().map(|(due_in_ms, _)| *due_in_ms);
+                if left_ms == 0 || due_in_ms == Some(0) {
+                    break;
+                }
+                let wait = Duration::from_millis(due_in_ms.unwrap_or(left_ms).min(left_ms));
+                // Check again after a notification or a timeout.
+                let _ = tokio::time::timeout(wait, heard).await;
+            }
+        })
+    }
+
+    fn receive(
+        &self,
+        group: GroupId,
+        queue: Uid,
+        limit: u32,
+        visibility_ms: u64,
+        redrive: Option<Redrive>,
+    ) -> PortFuture<'_, Result<Vec<LeasedMessage>, LeaderQueryError>> {
+        Box::pin(async move {
+            match self.command(group, Kind::Receive(Receive { queue: queue.0, limit, visibility_ms, redrive })).await? {
+                Some(Reply::Received(received)) => Ok(received),
+                Some(Reply::NoQueue) => Err(LeaderQueryError::NoQueue),
+                other => Err(unexpected_reply(group, other)),
+            }
+        })
+    }
+
+    fn settle(
+        &self,
+        group: GroupId,
+        settlements: Vec<Settlement>,
+    ) -> PortFuture<'_, Result<Vec<SettleResult>, LeaderQueryError>> {
+        Box::pin(async move {
+            match self.command(group, Kind::Settle(Settle { settlements })).await? {
+                Some(Reply::Settled(settled)) => Ok(settled),
+                other => Err(unexpected_reply(group, other)),
+            }
+        })
+    }
+
+    fn purge(
+        &self,
+        group: GroupId,
+        queue: Uid,
+        mark: Option<PurgeMark>,
+    ) -> PortFuture<'_, Result<(u64, Option<PurgeMark>), LeaderQueryError>> {
+        Box::pin(async move {
+            let (items, next) = {
+                let rows = self.rows(group)?;
+                let mark = match mark {
+                    Some(mark) => mark,
+                    None => PurgeMark {
+                        end: Sequence(read::meta(&*rows).map_err(corrupt_row(group))?.next_sequence),
+                        due_ms: 0,
+                    },
+                };
+                let found =
+                    read::visible_from(&*rows, queue, mark.due_ms, PURGE_CHUNK_ROWS).map_err(corrupt_row(group))?;
+                purging(&found, mark)
+            };
+            if items.is_empty() {
+                return Ok((0, next));
+            }
+            // No message is newer than group time, so a retention of zero expires them all.
+            match self.command(group, Kind::Expire(Expire { uid: queue.0, kept_ms: 0, items })).await? {
+                Some(Reply::Expired(deleted)) => Ok((u64::from(deleted), next)),
+                other => Err(unexpected_reply(group, other)),
+            }
+        })
+    }
+
+    fn groups(&self) -> Vec<GroupId> {
+        self.0.viewer.current().cluster.as_ref().map(|cluster| cluster.groups.clone()).unwrap_or_default()
+    }
+
+    fn depth(&self, group: GroupId, queue: Uid) -> PortFuture<'_, Result<Depth, LeaderQueryError>> {
+        Box::pin(async move {
+            let (rows, now) = self.rows_and_time(group)?;
+            queue_depth(&*rows, queue, now).map_err(corrupt_row(group))
+        })
+    }
+
+    fn dead_letters(
+        &self,
+        group: GroupId,
+        bus: Uid,
+        after: (Sequence, Uid),
+        limit_rows: usize,
+    ) -> PortFuture<'_, Result<Vec<StoredDeadLetter>, LeaderQueryError>> {
+        Box::pin(async move {
+            let rows = self.rows(group)?;
+            let letters = read::dead_letters(&*rows, bus, after, limit_rows).map_err(corrupt_row(group))?;
+            Ok(letters
+                .into_iter()
+                .map(|(sequence, target, message)| StoredDeadLetter { group, sequence, target, message })
+                .collect())
+        })
+    }
+
+    fn target_status(
+        &self,
+        group: GroupId,
+        target: Uid,
+        rule: Uid,
+        minted: ControlIndex,
+    ) -> PortFuture<'_, Result<TargetBacklog, LeaderQueryError>> {
+        Box::pin(async move {
+            let rows = self.rows(group)?;
+            let stored = target_backlog(&*rows, target, rule, minted).map_err(corrupt_row(group))?;
+            // Older nodes reject a response with a field that they do not know.
+            let is_supported = self.0.viewer.current().cluster.as_ref().is_some_and(|cluster| cluster.level >= 1);
+            let last_attempts =
+                self.0.leadership.attempts.get(target).or(stored.last_attempts).filter(|_| is_supported);
+            Ok(TargetBacklog { last_attempts, ..stored })
+        })
+    }
+
+    fn event(
+        &self,
+        group: GroupId,
+        bus: Uid,
+        id: EventId,
+    ) -> PortFuture<'_, Result<Option<TrackedEvent>, LeaderQueryError>> {
+        Box::pin(self.tracked(group, bus, id))
+    }
+}
+
+/// Computes a target's backlog: its references, plus pending events above the watermark that have none.
+fn target_backlog(
+    rows: &dyn Read,
+    target: Uid,
+    rule: Uid,
+    minted: ControlIndex,
+) -> Result<TargetBacklog, shard::Error> {
+    let detached = read::lane(rows, target)?.map(|lane| lane.why());
+    let mut standing = TargetBacklog { counts: read::counts(rows, target)?, detached, ..TargetBacklog::default() };
+    let references = read::refs_of(rows, target, Sequence(0), COUNT_LIMIT_ROWS + 1)?;
+    standing.more = references.len() > COUNT_LIMIT_ROWS;
+    standing.pending = references.len().min(COUNT_LIMIT_ROWS) as u64;
+    if let Some((oldest, _)) = references.first() {
+        standing.oldest_ms = read::event(rows, *oldest)?.map_or(0, |row| row.accepted.0);
+    }
+    // After a restart or a leader change, only parked deliveries still show that the target failed.
+    let failed = references.iter().rev().find(|(_, row)| row.attempts > 0 && !row.fault.is_empty());
+    standing.last_attempts =
+        failed.map(|(_, row)| LastAttempts { error_code: row.fault.clone(), ..LastAttempts::default() });
+    let mut from = Sequence(0);
+    let mut walked = 0;
+    loop {
+        let events = read::pending_events(rows, from, EVENTS_CHUNK_ROWS)?;
+        let Some(last) = events.last() else { break };
+        from = Sequence(last.sequence.0 + 1);
+        walked += events.len();
+        let full = events.len() == EVENTS_CHUNK_ROWS;
+        for event in events {
+            let is_done = event.done.binary_search(&target).is_ok();
+            if is_done
+                || !is_pending_for(&event.stored, rule, minted)
+                || read::reference(rows, target, event.sequence)?.is_some()
+            {
+                continue;
+            }
+            standing.pending += 1;
+            if standing.oldest_ms == 0 || event.stored.accepted.0 < standing.oldest_ms {
+                standing.oldest_ms = event.stored.accepted.0;
+            }
+        }
+        if walked >= COUNT_LIMIT_ROWS && full {
+            standing.more = true;
+            break;
+        }
+        if !full {
+            break;
+        }
+    }
+    Ok(standing)
+}
+
+fn is_pending_for(event: &StoredEvent, rule: Uid, minted: ControlIndex) -> bool {
+    event.stamped_at() >= minted && event.stamp.rules.binary_search(&rule.0).is_ok()
+}
+
+/// What a queue holds in one group at group time `now`.
+pub(crate) fn queue_depth(rows: &dyn Read, queue: Uid, now: Millis) -> Result<Depth, shard::Error> {
+    let messages = read::visible(rows, queue, COUNT_LIMIT_ROWS + 1)?;
+    let mut depth = Depth { more: messages.len() > COUNT_LIMIT_ROWS, ..Depth::default() };
+    let first_due_ms = messages.first().map(|(due_ms, ..)| *due_ms);
+    for (due_ms, ..) in messages.into_iter().take(COUNT_LIMIT_ROWS) {
+        if due_ms <= now.0 { depth.visible += 1 } else { depth.in_flight += 1 }
+    }
+    // The oldest message may be in flight and beyond those counted, but it usually has the lowest sequence number. Dead
+    // letters arrive out of order, so also use the first due time: for a message never received, that is its arrival
+    // time.
+    let by_event = read::first_message(rows, queue)?.map(|message| message.enqueued().0);
+    depth.oldest_ms = by_event.into_iter().chain(first_due_ms).min().unwrap_or_default();
+    let size = read::counts(rows, queue)?.size.filter(|size| size.whole);
+    depth.size = size.map(|size| QueueSize { messages: size.messages, bytes: size.bytes });
+    Ok(depth)
+}

@@ -1,0 +1,193 @@
+//! Tracks which groups this node leads, and wakes dispatchers and queue consumers when entries are applied.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use tokio::sync::{Notify, watch};
+
+use bascule_model::uid::{GroupId, Sequence, Uid};
+use bascule_statemachine::ports::shard_observer::ShardObserver;
+use bascule_statemachine::shard::reply::Effect;
+
+use crate::last_attempts::AttemptTracker;
+
+/// Changes that a dispatcher has not processed yet. Bounded by the number of targets.
+#[derive(Debug, Default)]
+pub(crate) struct AppliedChanges {
+    /// The last sequence that was appended.
+    pub(crate) last: Sequence,
+    /// Targets that have new references.
+    pub(crate) references: BTreeSet<Uid>,
+}
+
+/// Notifies a group's dispatcher of applied changes.
+#[derive(Debug, Default)]
+pub(crate) struct ApplySignal {
+    changes: Mutex<AppliedChanges>,
+    wake: Notify,
+}
+
+impl ApplySignal {
+    /// Takes the changes since the last call. The last sequence number is not reset.
+    pub(crate) fn take(&self) -> AppliedChanges {
+        let mut changes = self.changes.lock();
+        AppliedChanges { last: changes.last, references: std::mem::take(&mut changes.references) }
+    }
+
+    /// Waits for the next change.
+    pub(crate) async fn changed(&self) {
+        self.wake.notified().await;
+    }
+}
+
+/// This node's leadership of one group.
+#[derive(Debug, Clone)]
+pub(crate) struct GroupLeadership {
+    pub(crate) term: u64,
+    pub(crate) signal: Arc<ApplySignal>,
+}
+
+/// The groups that this node leads. Create it before starting the groups, which update it. Updates never block.
+#[derive(Default)]
+pub struct Leadership {
+    leadership: watch::Sender<BTreeMap<GroupId, GroupLeadership>>,
+    /// Notifiers for queues that have waiters. An entry is removed with its last waiter.
+    queues: Mutex<BTreeMap<Uid, Arc<Notify>>>,
+    /// Written by attempts and read by queries to the leader.
+    pub(crate) attempts: Arc<AttemptTracker>,
+}
+
+impl Leadership {
+    /// Creates an instance with no groups.
+    #[must_use]
+    pub fn new() -> Arc<Self> {
+        Arc::new(Self::default())
+    }
+
+    /// Subscribes to the set of groups that this node leads.
+    pub(crate) fn watch(&self) -> watch::Receiver<BTreeMap<GroupId, GroupLeadership>> {
+        self.leadership.subscribe()
+    }
+
+    /// Returns the groups that this node leads, sorted by id.
+    pub(crate) fn led(&self) -> Vec<GroupId> {
+        self.leadership.borrow().keys().copied().collect()
+    }
+
+    /// Returns the term if this node leads the group.
+    pub(crate) fn term(&self, group: GroupId) -> Option<u64> {
+        self.leadership.borrow().get(&group).map(|lead| lead.term)
+    }
+
+    /// Returns a waiter that is notified when a message in the queue becomes visible or is scheduled to.
+    pub(crate) fn queue(&self, queue: Uid) -> QueueWaiter<'_> {
+        let notify = Arc::clone(self.queues.lock().entry(queue).or_default());
+        QueueWaiter { leadership: self, queue, notify }
+    }
+}
+
+/// A consumer waiting on a queue. Dropping the last one removes the queue's entry.
+pub(crate) struct QueueWaiter<'a> {
+    leadership: &'a Leadership,
+    queue: Uid,
+    pub(crate) notify: Arc<Notify>,
+}
+
+impl Drop for QueueWaiter<'_> {
+    fn drop(&mut self) {
+        let mut queues = self.leadership.queues.lock();
+        // The two references are this waiter's and the map's.
+        if Arc::strong_count(&self.notify) <= 2 {
+            queues.remove(&self.queue);
+        }
+    }
+}
+
+impl ShardObserver for Leadership {
+    fn leading(&self, group: GroupId, term: u64) {
+        self.leadership.send_modify(|leadership| {
+            leadership.insert(group, GroupLeadership { term, signal: Arc::default() });
+        });
+    }
+
+    fn stopped(&self, group: GroupId) {
+        self.leadership.send_modify(|leadership| {
+            leadership.remove(&group);
+        });
+    }
+
+    fn applied(&self, group: GroupId, _: u64, effects: Vec<Effect>) {
+        let signal = self.leadership.borrow().get(&group).map(|lead| Arc::clone(&lead.signal));
+        // Only the leader acts on effects. A new leader reads the rows when it starts.
+        let Some(signal) = signal else { return };
+        let mut heard = false;
+        for effect in effects {
+            match effect {
+                Effect::Appended { last, .. } => {
+                    let mut changes = signal.changes.lock();
+                    changes.last = changes.last.max(last);
+                    heard = true;
+                }
+                Effect::RefsAdded { target } => {
+                    signal.changes.lock().references.insert(target);
+                    heard = true;
+                }
+                Effect::MessagesVisible { queue, .. } => {
+                    if let Some(waiting) = self.queues.lock().get(&queue) {
+                        waiting.notify_waiters();
+                    }
+                }
+                Effect::LaneChanged { .. } | Effect::Ended { .. } => {}
+            }
+        }
+        if heard {
+            signal.wake.notify_one();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_follower_hears_what_its_group_applied() {
+        let leadership = Leadership::new();
+        let group = GroupId(1);
+        let appended = |last| Effect::Appended { first: Sequence(1), last: Sequence(last) };
+        leadership.applied(group, 1, vec![appended(3)]);
+        leadership.leading(group, 7);
+        let lead = leadership.watch().borrow().get(&group).cloned().unwrap();
+        assert_eq!(
+            (lead.term, lead.signal.take().last),
+            (7, Sequence(0)),
+            "what came before the lead is read from rows"
+        );
+        leadership.applied(group, 2, vec![appended(9), Effect::RefsAdded { target: Uid(5) }]);
+        lead.signal.changed().await;
+        let changes = lead.signal.take();
+        assert_eq!((changes.last, changes.references.len()), (Sequence(9), 1));
+        assert!(lead.signal.take().references.is_empty());
+        leadership.stopped(group);
+        assert!(leadership.led().is_empty());
+    }
+
+    #[tokio::test]
+    async fn a_queue_is_forgotten_with_its_last_waiter() {
+        let leadership = Leadership::new();
+        leadership.leading(GroupId(1), 1);
+        let (first, second) = (leadership.queue(Uid(3)), leadership.queue(Uid(3)));
+        {
+            let notify = first.notify.notified();
+            tokio::pin!(notify);
+            notify.as_mut().enable();
+            leadership.applied(GroupId(1), 1, vec![Effect::MessagesVisible { queue: Uid(3), at_ms: 5 }]);
+            notify.await;
+        }
+        drop(second);
+        assert_eq!(leadership.queues.lock().len(), 1);
+        drop(first);
+        assert!(leadership.queues.lock().is_empty());
+    }
+}

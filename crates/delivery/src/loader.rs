@@ -1,0 +1,217 @@
+//! Loads pending events and references from a group's rows into its delivery state.
+
+use bascule_model::time::Millis;
+use bascule_model::uid::{ControlIndex, Sequence, Uid};
+use bascule_statemachine::codec::shard::DetachReason;
+use bascule_statemachine::ports::tables::Read;
+use bascule_statemachine::shard::{self, read};
+use bascule_targets::code::DeadLetterCode;
+
+use crate::delivery_state::{GroupDeliveryState, LaneTarget, ReferenceRead};
+use crate::limits::{EVENTS_CHUNK_ROWS, REFS_CHUNK_ROWS};
+use crate::pacing::{LaneFull, PendingDelivery, RETRY_AFTER_LONGEST_MS};
+
+/// Looks up rules and targets in a view.
+pub trait Lookup {
+    /// Returns the view's control index. Events with a later match stamp cannot be resolved yet.
+    fn index(&self) -> ControlIndex;
+    /// Returns a rule's targets, or `None` if the rule was deleted.
+    fn targets_of(&self, rule: Uid) -> Option<Vec<LaneTarget>>;
+    /// Returns a target, or `None` if it was deleted.
+    fn target(&self, uid: Uid) -> Option<LaneTarget>;
+}
+
+/// An error in loading rows. The delivery state must be discarded afterwards.
+#[derive(Debug, Clone, PartialEq, thiserror::Error)]
+pub enum Error {
+    /// A row is corrupt, or this build cannot read it.
+    #[error(transparent)]
+    Rows(#[from] shard::Error),
+    /// A lane is full, which violates invariant DL-1.
+    #[error("internal error: invariant DL-1 is violated")]
+    Full(#[from] LaneFull),
+}
+
+/// How far a read got.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LoadProgress {
+    /// All stored rows were read.
+    End,
+    /// There may be more.
+    More,
+    /// Reading cannot continue until the view reaches this control index.
+    NeedsView(ControlIndex),
+}
+
+/// Builds a group's delivery state at the start of a term.
+///
+/// # Errors
+/// Fails if a row is unreadable or the delivery state is inconsistent.
+pub fn begin(
+    rows: &dyn Read,
+    lookup: &dyn Lookup,
+    unconfirmed_limit: usize,
+    now: Millis,
+) -> Result<GroupDeliveryState, Error> {
+    let meta = read::meta(rows)?;
+    let mut delivery_state = GroupDeliveryState::new(unconfirmed_limit, Sequence(meta.watermark), now);
+    let mut from = Uid(0);
+    loop {
+        let lanes = read::lanes(rows, from, REFS_CHUNK_ROWS)?;
+        for (uid, lane) in &lanes {
+            delivery_state.detached(
+                *uid,
+                lookup.target(*uid),
+                DetachReason::try_from(lane.why).unwrap_or(DetachReason::Slow),
+            );
+            from = Uid(uid.0 + 1);
+        }
+        if lanes.len() < REFS_CHUNK_ROWS {
+            break;
+        }
+    }
+    let mut from = Uid(0);
+    while let Some(uid) = read::referenced(rows, from)? {
+        delivery_state.references_added(uid, lookup.target(uid));
+        from = Uid(uid.0 + 1);
+    }
+    Ok(delivery_state)
+}
+
+/// Loads the next events, if there is capacity.
+///
+/// # Errors
+/// Fails if a row is unreadable or the delivery state is inconsistent.
+pub fn events(
+    rows: &dyn Read,
+    lookup: &dyn Lookup,
+    delivery_state: &mut GroupDeliveryState,
+) -> Result<LoadProgress, Error> {
+    let Some(from) = delivery_state.wants_events() else { return Ok(LoadProgress::More) };
+    let next_sequence = read::meta(rows)?.next_sequence;
+    let found = read::pending_events(rows, from, EVENTS_CHUNK_ROWS)?;
+    let full = found.len() == EVENTS_CHUNK_ROWS;
+    for event in found {
+        if delivery_state.wants_events().is_none() {
+            return Ok(LoadProgress::More);
+        }
+        let stamped = event.stored.stamped_at();
+        if stamped > lookup.index() {
+            return Ok(LoadProgress::NeedsView(stamped));
+        }
+        load_event(rows, lookup, delivery_state, &event)?;
+    }
+    if full {
+        return Ok(LoadProgress::More);
+    }
+    // Sequence numbers without a row have no pending deliveries.
+    delivery_state.followed(Sequence(next_sequence.saturating_sub(1)));
+    Ok(LoadProgress::End)
+}
+
+fn load_event(
+    rows: &dyn Read,
+    lookup: &dyn Lookup,
+    delivery_state: &mut GroupDeliveryState,
+    event: &read::PendingEvent,
+) -> Result<(), Error> {
+    let index = event.stored.stamped_at();
+    let is_done = |uid: Uid| event.done.binary_search(&uid).is_ok();
+    let mut pending = Vec::new();
+    for rule in event.stored.stamp.rules.iter().copied().map(Uid) {
+        let Some(targets) = lookup.targets_of(rule) else {
+            if !is_done(rule) {
+                delivery_state.rule_gone(event.sequence, rule);
+            }
+            continue;
+        };
+        for target in targets {
+            // Deliver only to targets that existed when the event was stamped.
+            if target.minted > index || is_done(target.uid) {
+                continue;
+            }
+            let referenced = event.stored.owners > 0 && read::reference(rows, target.uid, event.sequence)?.is_some();
+            if !referenced {
+                pending.push(target);
+            }
+        }
+    }
+    delivery_state.event(event.sequence, event.stored.accepted, &pending)?;
+    Ok(())
+}
+
+/// Loads the requested references.
+///
+/// # Errors
+/// Fails if a row is unreadable or the delivery state is inconsistent.
+pub fn references(
+    rows: &dyn Read,
+    lookup: &dyn Lookup,
+    delivery_state: &mut GroupDeliveryState,
+    wanted: ReferenceRead,
+    now: Millis,
+) -> Result<LoadProgress, Error> {
+    let found = read::refs_of(rows, wanted.target, wanted.from, REFS_CHUNK_ROWS)?;
+    let full = found.len() == REFS_CHUNK_ROWS;
+    // Cap due times, because an earlier leader's clock may have been ahead.
+    let latest = now.plus(RETRY_AFTER_LONGEST_MS);
+    let mut pending = Vec::with_capacity(found.len());
+    let mut next = None;
+    let mut progress = LoadProgress::End;
+    for (sequence, row) in found {
+        let refused = row.fault == DeadLetterCode::NoPermissions.as_str();
+        let due = Millis(row.due_ms).min(latest);
+        let due = if refused { delivery_state.refused_until(wanted.target, due) } else { due };
+        if !delivery_state.is_wanted(wanted.target, due, now) {
+            // This reference will be skipped, so its acceptance time is not needed.
+            pending.push(PendingDelivery { sequence, accepted: Millis(0), attempts: row.attempts, due, refused });
+            continue;
+        }
+        let Some(event) = read::event(rows, sequence)? else {
+            // INVARIANT SH-2: a reference owns its event's row.
+            let torn =
+                shard::Error::Inconsistent { table: bascule_statemachine::table_ids::Table::Refs, invariant: "SH-2" };
+            return Err(Error::Rows(torn));
+        };
+        let stamped = event.stamped_at();
+        if stamped > lookup.index() {
+            (next, progress) = (Some(sequence), LoadProgress::NeedsView(stamped));
+            break;
+        }
+        let accepted = event.accepted;
+        pending.push(PendingDelivery { sequence, accepted, attempts: row.attempts, due, refused });
+    }
+    if full && next.is_none() {
+        next = pending.last().map(|last| Sequence(last.sequence.0 + 1));
+        progress = LoadProgress::More;
+    }
+    delivery_state.references(wanted.target, &pending, next, now);
+    Ok(progress)
+}
+
+/// Loads a lane's oldest references that exceed `age_ms`. They expire regardless of their due time.
+///
+/// # Errors
+/// Fails if a row is unreadable or the delivery state is inconsistent.
+pub fn aged(
+    rows: &dyn Read,
+    delivery_state: &mut GroupDeliveryState,
+    (target, age_ms): (Uid, u64),
+    now: Millis,
+) -> Result<(), Error> {
+    let found = read::refs_of(rows, target, Sequence(0), REFS_CHUNK_ROWS)?;
+    let mut more = found.len() == REFS_CHUNK_ROWS;
+    let mut old = Vec::new();
+    for (sequence, row) in found {
+        let accepted = read::event(rows, sequence)?.map_or(Millis(0), |event| event.accepted);
+        // Later sequence numbers are newer, so stop here.
+        if now.since(accepted) <= age_ms {
+            more = false;
+            break;
+        }
+        let refused = row.fault == DeadLetterCode::NoPermissions.as_str();
+        old.push(PendingDelivery { sequence, accepted, attempts: row.attempts, due: now, refused });
+    }
+    delivery_state.aged(target, &old, more, now);
+    Ok(())
+}

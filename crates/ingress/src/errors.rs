@@ -1,0 +1,216 @@
+//! Maps all internal errors to API errors.
+
+use std::time::Duration;
+
+use bascule_api::reasons::Reason;
+use bascule_api::status::Refusal;
+use bascule_model::event::{EntryCode, OVER_SIZE};
+use bascule_model::fault::{Fault, Kind};
+use bascule_pattern::Invalid;
+use bascule_policy::error::InvalidPolicy;
+use bascule_policy::limits::REPEATED_VALUE_MAX_CHARS;
+use bascule_routing::error::{EntryError, Error as PutError, PayloadCryptoError};
+use bascule_statemachine::ports::propose::ProposeError;
+use bascule_statemachine::ports::query::LeaderQueryError;
+
+use crate::limits::{BUSY_RETRY_MS, FULL_RETRY_MS};
+
+/// Maps an error from model validation or the control state machine.
+pub(crate) fn fault(fault: Fault) -> Refusal {
+    let fault = crate::stored_reasons::reword(fault);
+    let text = fault.to_string();
+    match fault {
+        Fault::NotFound { kind, name } => of(Reason::ResourceNotFound, text, kind, name),
+        Fault::AlreadyExists { kind, name } => of(Reason::ResourceAlreadyExists, text, kind, name),
+        Fault::LimitExceeded { limit, value, max } => Refusal::new(Reason::LimitExceeded, text.clone())
+            .with_metadata("limit", limit.clone())
+            .with_metadata("value", value.to_string())
+            .with_metadata("max", max.to_string())
+            .with_quota(limit, text),
+        Fault::Invalid { field, reason, value } => invalid(&field, &reason, &value, text),
+        Fault::InvalidPattern { reason } => {
+            let message = format!("Event pattern is not valid. Reason: {reason}");
+            Refusal::new(Reason::EventPatternInvalid, message.clone()).with_field("event_pattern", message)
+        }
+        Fault::InvalidState { kind, name, .. } => {
+            let reason = match kind {
+                Kind::Bus => Reason::BusHasRules,
+                Kind::Rule => Reason::RuleHasTargets,
+                // For these kinds, the only invalid state is being in use.
+                Kind::Connection | Kind::Resource => Reason::ResourceInUse,
+                _ => Reason::InvalidState,
+            };
+            of(reason, text, kind, name)
+        }
+        Fault::ConcurrentModification { kind, name } => of(Reason::ConcurrentModification, text, kind, name),
+        Fault::Conflict { .. } => Refusal::new(Reason::ConcurrentModification, text),
+        Fault::RequestReused { request_id } => Refusal::new(Reason::RequestIdReused, text.clone())
+            .with_metadata("request_id", request_id)
+            .with_field("request_id", text),
+        Fault::AccessDenied { .. } => Refusal::new(Reason::AccessDenied, text),
+        Fault::Throttled { retry_after_ms } => {
+            Refusal::new(Reason::Throttled, text).with_retry_after(Duration::from_millis(retry_after_ms))
+        }
+        Fault::Unavailable { .. } => Refusal::new(Reason::NoLeader, text),
+        Fault::Internal { reason } => internal(&reason),
+    }
+}
+
+fn of(reason: Reason, text: String, kind: Kind, name: String) -> Refusal {
+    Refusal::new(reason, text).with_metadata("name", name.clone()).with_resource(kind.word(), name)
+}
+
+fn invalid(field: &str, reason: &str, value: &str, text: String) -> Refusal {
+    let code = match field {
+        "ScheduleExpression" => Reason::ScheduleInvalid,
+        "Entries" if reason == OVER_SIZE => Reason::RequestTooLarge,
+        _ => Reason::ValidationFailed,
+    };
+    // A reason that starts with a capital letter is a complete message, usually AWS's own, and gets no prefix.
+    let own = reason.starts_with(|first: char| first.is_ascii_uppercase());
+    let message = if own { reason.to_owned() } else { text };
+    let refusal = Refusal::new(code, message.clone()).with_field(field, message).with_metadata("field", field);
+    if value.is_empty() { refusal } else { refusal.with_metadata("value", value) }
+}
+
+/// Returns the error for an invalid field.
+pub(crate) fn field(field: &str, reason: impl Into<String>, value: &str) -> Refusal {
+    fault(Fault::invalid(field, reason, value))
+}
+
+/// Maps an invalid pattern to EventBridge's message, adding the exceeded limit if there is one.
+pub(crate) fn pattern(why: &Invalid) -> Refusal {
+    let refusal = fault(Fault::InvalidPattern { reason: why.to_string() });
+    let Some(excess) = why.excess() else { return refusal };
+    refusal
+        .with_field("event_pattern", excess.to_string())
+        .with_metadata("field", excess.field.clone())
+        .with_metadata("value", excess.found.to_string())
+        .with_metadata("limit", excess.limit.to_string())
+}
+
+/// Maps an invalid policy, with the location, offending value and limit as metadata.
+pub(crate) fn policy(field: &str, why: &InvalidPolicy) -> Refusal {
+    let text = why.to_string();
+    let reason = match why {
+        InvalidPolicy::TooLarge { .. } => Reason::PolicyTooLong,
+        _ => Reason::PolicyInvalid,
+    };
+    let refusal = Refusal::new(reason, text.clone()).with_field(field, text).with_metadata("field", field);
+    match why {
+        InvalidPolicy::Json { at, .. } => refusal.with_metadata("place", format!("byte {at}")),
+        InvalidPolicy::TooDeep { at, limit } => {
+            refusal.with_metadata("place", format!("byte {at}")).with_metadata("limit", limit.to_string())
+        }
+        InvalidPolicy::TooLarge { found, unit, limit, .. } => refusal
+            .with_metadata("value", found.to_string())
+            .with_metadata("limit", limit.to_string())
+            .with_metadata("unit", *unit),
+        InvalidPolicy::Repeated { path, element } | InvalidPolicy::Unknown { path, element, .. } => {
+            refusal.with_metadata("place", path).with_metadata("value", element)
+        }
+        InvalidPolicy::Missing { path, element } | InvalidPolicy::Misplaced { path, element, .. } => {
+            refusal.with_metadata("place", path).with_metadata("value", *element)
+        }
+        InvalidPolicy::Value { path, found, .. } => refusal.with_metadata("place", path).with_metadata("value", found),
+    }
+}
+
+/// Returns the error for a well-formed policy with a value that is not allowed for its resource.
+pub(crate) fn policy_value(field: &str, place: &str, found: &str, reason: &str) -> Refusal {
+    let found = found.chars().take(REPEATED_VALUE_MAX_CHARS).collect();
+    policy(field, &InvalidPolicy::Value { path: place.to_owned(), found, reason: reason.to_owned() })
+}
+
+/// Logs the cause of an internal error and returns a generic error that does not reveal it.
+pub(crate) fn internal(why: &str) -> Refusal {
+    tracing::error!(%why, "internal error while handling a request");
+    Refusal::new(Reason::Internal, "internal error; see this node's log for the cause")
+}
+
+/// Returns the error for a view that did not reach the required index in time.
+pub(crate) fn stale() -> Refusal {
+    let retry = Duration::from_millis(BUSY_RETRY_MS);
+    Refusal::new(Reason::StaleView, "this node has not caught up with the latest configuration change; try again")
+        .with_retry_after(retry)
+}
+
+/// Maps a failed proposal.
+pub(crate) fn proposal_error(error: &ProposeError) -> Refusal {
+    let text = error.to_string();
+    let retry = Duration::from_millis(BUSY_RETRY_MS);
+    match error {
+        ProposeError::NotLeading { .. } => Refusal::new(Reason::NoLeader, text).with_retry_after(retry),
+        ProposeError::Busy { .. } => Refusal::new(Reason::Overloaded, text).with_retry_after(retry),
+        ProposeError::NoSpace { shortage, .. } => {
+            let retry = Duration::from_millis(FULL_RETRY_MS);
+            let refusal = Refusal::new(
+                Reason::StorageFull,
+                format!("{text}; free some disk space on that node, or try again later"),
+            );
+            refusal.with_metadata("node", shortage.node.0.to_string()).with_retry_after(retry)
+        }
+        ProposeError::TooLarge { bytes, limit_bytes, .. } => Refusal::new(Reason::RequestTooLarge, text.clone())
+            .with_metadata("value", bytes.to_string())
+            .with_metadata("limit", limit_bytes.to_string()),
+        ProposeError::FeatureNotReady { level, needed, .. } => Refusal::new(Reason::FeatureNotReady, text)
+            .with_metadata("level", level.to_string())
+            .with_metadata("needed_level", needed.to_string()),
+        ProposeError::Unknown { .. } => Refusal::new(Reason::OutcomeUnknown, text),
+    }
+}
+
+/// Maps a failed leader query.
+pub(crate) fn query_error(error: &LeaderQueryError) -> Refusal {
+    match error {
+        LeaderQueryError::Propose(error) => proposal_error(error),
+        LeaderQueryError::NoLeader { .. } => Refusal::new(Reason::NoLeader, error.to_string()),
+        LeaderQueryError::Behind { .. } => stale(),
+        LeaderQueryError::NoQueue => Refusal::new(Reason::ResourceNotFound, error.to_string()),
+        LeaderQueryError::Tables(_) | LeaderQueryError::Rows { .. } => internal(&error.to_string()),
+    }
+}
+
+/// Maps an encryption or decryption failure.
+pub(crate) fn crypto_error(error: &PayloadCryptoError) -> Refusal {
+    match error {
+        PayloadCryptoError::Key { key, .. } => {
+            let message = format!("data key `{key}` is currently unavailable");
+            Refusal::new(Reason::KeyUnavailable, message).with_metadata("key", key.to_string())
+        }
+        PayloadCryptoError::Decrypt(_)
+        | PayloadCryptoError::NoKey
+        | PayloadCryptoError::Encrypt(_)
+        | PayloadCryptoError::Payload(_) => internal(&error.to_string()),
+    }
+}
+
+/// Maps the failure of a whole PutEvents request.
+pub(crate) fn put(error: PutError) -> Refusal {
+    match error {
+        PutError::Fault(inner) => fault(inner),
+        PutError::Stale { .. } => stale(),
+        PutError::NotInitialised => Refusal::new(Reason::NoLeader, error.to_string()),
+    }
+}
+
+/// Maps the failure of one PutEvents entry.
+pub(crate) const fn entry(error: &EntryError) -> Reason {
+    match error {
+        EntryError::Refused(refusal) => match refusal.code {
+            EntryCode::InvalidArgument => Reason::EntryInvalid,
+            EntryCode::MalformedDetail => Reason::EntryDetailMalformed,
+            EntryCode::NotAuthorizedForSource => Reason::EntrySourceReserved,
+            EntryCode::InternalFailure => Reason::Internal,
+            EntryCode::Throttling => Reason::Throttled,
+        },
+        EntryError::NoBus(_) => Reason::ResourceNotFound,
+        EntryError::TooManyCombinations | EntryError::TooManyMatches { .. } => Reason::EntryInvalid,
+        EntryError::Key(_) => Reason::KeyUnavailable,
+        EntryError::Busy => Reason::Overloaded,
+        EntryError::StorageFull(_) => Reason::StorageFull,
+        EntryError::NoLeader => Reason::NoLeader,
+        EntryError::Unknown => Reason::OutcomeUnknown,
+        EntryError::Internal(_) => Reason::Internal,
+    }
+}

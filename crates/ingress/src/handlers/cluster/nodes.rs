@@ -1,0 +1,154 @@
+//! Reports the status of nodes and groups, and changes node states.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bascule_api::admin::v1::{
+    self as admin, CanStopNodeRequest, CanStopNodeResponse, DescribeClusterResponse, DrainNodeRequest,
+    ListNodesRequest, ListNodesResponse, RemoveNodeRequest, ResumeNodeRequest,
+};
+use bascule_api::status::Refusal;
+use bascule_model::fault::{Fault, Kind as Noun};
+use bascule_model::uid::NodeId;
+use bascule_routing::view::View;
+use bascule_statemachine::codec::control::{ChangeNode, Kind, NodeState};
+use bascule_statemachine::control::topology::ClusterNode;
+use bascule_statemachine::ports::cluster::PlanScenario;
+
+use super::{stop_summary, to_api};
+use crate::errors;
+use crate::handlers::{ApiService, request_fields};
+use crate::limits::STATUS_MAJORITY_LIMIT_MS;
+use crate::page::Page;
+use crate::services::{Services, WriteOptions};
+use crate::stack::{Authorized, Validated};
+
+pub(super) struct ListNodesInput {
+    page: Page,
+    gone: RemovedNodeFilter,
+    allow_stale: bool,
+}
+
+/// Whether to list removed nodes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum RemovedNodeFilter {
+    Listed,
+    Left,
+}
+
+/// A request to change a node's state.
+pub(super) struct NodeStateInput {
+    node: NodeId,
+    state: NodeState,
+    write_options: WriteOptions,
+}
+
+/// A node in its new state, with the resulting rebalancing plan.
+pub(super) struct NodeStateResult {
+    pub(super) node: Option<admin::Node>,
+    pub(super) plan: Option<admin::Plan>,
+    pub(super) control_index: u64,
+}
+
+fn node(id: u64) -> Result<NodeId, Refusal> {
+    if id == 0 {
+        return Err(errors::field("NodeId", "it must be 1 or more", "0"));
+    }
+    Ok(NodeId(id))
+}
+
+fn state_input(id: u64, state: NodeState, write_options: WriteOptions) -> Result<NodeStateInput, Refusal> {
+    Ok(NodeStateInput { node: node(id)?, state, write_options })
+}
+
+pub(super) fn check_list(permit: &Authorized, request: ListNodesRequest) -> Result<ListNodesInput, Refusal> {
+    let gone = if request.include_gone { RemovedNodeFilter::Listed } else { RemovedNodeFilter::Left };
+    let page = Page::check(permit, request.page_size, request.page_token, &[&format!("{gone:?}")])?;
+    Ok(ListNodesInput { page, gone, allow_stale: request.allow_stale })
+}
+
+pub(super) fn check_drain(_: &Authorized, request: DrainNodeRequest) -> Result<NodeStateInput, Refusal> {
+    let write_options = request_fields::write_options(request.request_id, request.validate_only)?;
+    state_input(request.node_id, NodeState::Draining, write_options)
+}
+
+pub(super) fn check_resume(_: &Authorized, request: ResumeNodeRequest) -> Result<NodeStateInput, Refusal> {
+    let write_options = request_fields::write_options(request.request_id, request.validate_only)?;
+    state_input(request.node_id, NodeState::Active, write_options)
+}
+
+pub(super) fn check_remove(_: &Authorized, request: RemoveNodeRequest) -> Result<NodeStateInput, Refusal> {
+    let write_options = request_fields::write_options(request.request_id, request.validate_only)?;
+    state_input(request.node_id, NodeState::Leaving, write_options)
+}
+
+pub(super) fn check_can_stop(_: &Authorized, request: CanStopNodeRequest) -> Result<NodeId, Refusal> {
+    node(request.node_id)
+}
+
+fn require_member(view: &View, node: NodeId) -> Result<(), Refusal> {
+    let missing = || errors::fault(Fault::not_found(Noun::Node, node.0.to_string()));
+    if view.members.is_member(node) { Ok(()) } else { Err(missing()) }
+}
+
+impl ApiService {
+    pub(super) async fn handle_describe_cluster(&self) -> Result<DescribeClusterResponse, Refusal> {
+        // Only the plan needs a majority.
+        let limit = Duration::from_millis(STATUS_MAJORITY_LIMIT_MS);
+        let plan = tokio::time::timeout(limit, self.services.nodes.plan(PlanScenario::Nothing))
+            .await
+            .ok()
+            .and_then(Result::ok);
+        let status = self.services.nodes.status().await.map_err(|error| errors::query_error(&error))?;
+        // Use the local view: the status is needed most when there is no leader to ask.
+        let view = self.services.view_store.current();
+        let described = to_api::cluster(&view, &status, plan.as_ref())?;
+        let ending_certificates = self.services.expiring_certs.all().iter().map(to_api::expiring_certificate).collect();
+        Ok(DescribeClusterResponse { ending_certificates, ..described })
+    }
+
+    pub(super) async fn handle_list_nodes(
+        &self,
+        validated: Validated<ListNodesInput>,
+    ) -> Result<ListNodesResponse, Refusal> {
+        let (_, ListNodesInput { page, gone, allow_stale }) = validated.into_parts();
+        let view = self.services.view(allow_stale).await?;
+        let scope = &Services::cluster(&view)?.scope;
+        let listed = |row: &&Arc<ClusterNode>| gone == RemovedNodeFilter::Listed || to_api::is_member(row);
+        // Zero-pad the ids so that they sort numerically.
+        let rows: Vec<_> = view.members.nodes().filter(listed).map(|row| (format!("{:020}", row.id.0), row)).collect();
+        let named = rows.iter().map(|(id, row)| (id.as_str(), *row));
+        let (rows, next_page_token) = page.take(&self.services.handles, named)?;
+        Ok(ListNodesResponse { nodes: rows.into_iter().map(|row| to_api::node(scope, row)).collect(), next_page_token })
+    }
+
+    /// Changes a node's state. The plan is computed first, because rebalancing may start as soon as the change commits.
+    pub(super) async fn handle_change_node(
+        &self,
+        validated: Validated<NodeStateInput>,
+    ) -> Result<NodeStateResult, Refusal> {
+        let (permit, NodeStateInput { node, state, write_options }) = validated.into_parts();
+        let plan = self.services.nodes.plan(PlanScenario::State { node, state }).await;
+        let plan = plan.map_err(|error| errors::query_error(&error))?;
+        let kind = Kind::ChangeNode(ChangeNode { node: node.0, state: state.into() });
+        let changed = self.services.change(&permit, write_options, [0; 16], kind).await?;
+        let scope = &Services::cluster(&changed.view)?.scope;
+        let node = changed.view.members.node(node).map(|row| to_api::node(scope, row));
+        Ok(NodeStateResult { node, plan: Some(to_api::plan(&plan)), control_index: changed.index.0 })
+    }
+
+    pub(super) async fn handle_can_stop_node(
+        &self,
+        validated: Validated<NodeId>,
+    ) -> Result<CanStopNodeResponse, Refusal> {
+        let (_, node) = validated.into_parts();
+        require_member(&self.services.view_store.current(), node)?;
+        let status = self.services.nodes.status().await.map_err(|error| errors::query_error(&error))?;
+        let obstacles: Vec<String> = status.stop_blockers(node).iter().map(ToString::to_string).collect();
+        Ok(CanStopNodeResponse {
+            can_stop: obstacles.is_empty(),
+            obstacles,
+            summary: stop_summary::lines(&status, node),
+        })
+    }
+}

@@ -1,0 +1,163 @@
+//! Lists the dead letters in a bus's built-in dead-letter table.
+
+use bascule_api::admin::v1::{DeadLetter, ExhaustedRetryCondition, ListDeadLettersRequest, ListDeadLettersResponse};
+use bascule_api::reasons::Reason;
+use bascule_api::status::Refusal;
+use bascule_api::time::timestamp;
+use bascule_model::arn::Arn;
+use bascule_model::fault::{Fault, Kind as Noun};
+use bascule_model::uid::{GroupId, Sequence, Uid};
+use bascule_routing::payload_crypto::FrameBinding;
+use bascule_routing::view::View;
+use bascule_statemachine::ports::query::StoredDeadLetter;
+use bascule_statemachine::shard::stored::StoredMessage;
+
+use crate::errors;
+use crate::handlers::{ApiService, RequestHandler, request_fields};
+use crate::limits::DEAD_LETTERS_LIMIT_BYTES;
+use crate::page::Page;
+use crate::services::Services;
+use crate::stack::{Authorized, Incoming, Validated};
+
+struct ListDeadLettersInput {
+    page: Page,
+    bus: request_fields::NameOrArn,
+    rule: Option<Arn>,
+    omit_event: bool,
+}
+
+/// The position of a dead letter in its bus's listing.
+#[derive(Debug, Clone, Copy)]
+struct DeadLetterCursor {
+    group: GroupId,
+    sequence: Sequence,
+    target: Uid,
+}
+
+impl DeadLetterCursor {
+    const START: Self = Self { group: GroupId(0), sequence: Sequence(0), target: Uid(0) };
+
+    fn of(letter: &StoredDeadLetter) -> Self {
+        Self { group: letter.group, sequence: letter.sequence, target: letter.target }
+    }
+
+    fn write(self) -> String {
+        format!("{}.{}.{}", self.group.0, self.sequence.0, self.target.0)
+    }
+
+    fn read(text: &str) -> Option<Self> {
+        let mut parts = text.split('.').map(|part| part.parse::<u64>().ok());
+        let (group, sequence, target) = (parts.next()??, parts.next()??, parts.next()??);
+        Some(Self { group: GroupId(u32::try_from(group).ok()?), sequence: Sequence(sequence), target: Uid(target) })
+    }
+}
+
+fn check(permit: &Authorized, request: ListDeadLettersRequest) -> Result<ListDeadLettersInput, Refusal> {
+    let bus = request_fields::bus("EventBusName", &request.event_bus_name)?;
+    let rule = request_fields::arn("RuleArn", &request.rule_arn)?;
+    let page = Page::check(permit, request.page_size, request.page_token, &[&bus.name, &request.rule_arn])?;
+    Ok(ListDeadLettersInput { page, bus, rule, omit_event: request.omit_event })
+}
+
+fn attribute<'row>(row: &'row StoredMessage, name: &str) -> &'row str {
+    row.attributes().find(|(key, _)| *key == name).map_or("", |(_, value)| value)
+}
+
+impl ApiService {
+    async fn handle_list_dead_letters(
+        &self,
+        validated: Validated<ListDeadLettersInput>,
+    ) -> Result<ListDeadLettersResponse, Refusal> {
+        let (permit, ListDeadLettersInput { page, bus, rule, omit_event }) = validated.into_parts();
+        let view = self.services.view(false).await?;
+        let name = bus.local_name(&Services::cluster(&view)?.scope, permit.account(), Noun::Bus)?;
+        let bus = view.bus(permit.account(), name).ok_or_else(|| errors::fault(Fault::not_found(Noun::Bus, name)))?;
+        let after = page.after(&self.services.handles)?;
+        let refused = || {
+            Refusal::new(
+                Reason::PageTokenInvalid,
+                "the page token does not belong to this listing; start again without a token",
+            )
+        };
+        let mut behind = if after.is_empty() {
+            DeadLetterCursor::START
+        } else {
+            DeadLetterCursor::read(&after).ok_or_else(refused)?
+        };
+        let rule = rule.map(|arn| arn.to_string());
+        let (mut letters, mut bytes) = (Vec::new(), 0);
+        let first = behind.group;
+        for group in self.services.ask.groups().into_iter().filter(|group| *group >= first) {
+            if group > behind.group {
+                behind = DeadLetterCursor { group, ..DeadLetterCursor::START };
+            }
+            loop {
+                let place = (behind.sequence, behind.target);
+                let found = self.services.ask.dead_letters(group, bus.uid, place, page.size()).await;
+                let found = found.map_err(|error| errors::query_error(&error))?;
+                let full = found.len() == page.size();
+                for letter in found {
+                    if letters.len() == page.size() || bytes > DEAD_LETTERS_LIMIT_BYTES {
+                        let next_page_token = page.token(&self.services.handles, &behind.write());
+                        return Ok(ListDeadLettersResponse { dead_letters: letters, next_page_token });
+                    }
+                    behind = DeadLetterCursor::of(&letter);
+                    let row = letter.message;
+                    if rule.as_ref().is_none_or(|rule| rule == attribute(&row, "RULE_ARN")) {
+                        let shown = self.dead_letter_to_api(&view, letter.target, &row, omit_event).await?;
+                        bytes += shown.event.len();
+                        letters.push(shown);
+                    }
+                }
+                if !full {
+                    break;
+                }
+            }
+        }
+        Ok(ListDeadLettersResponse { dead_letters: letters, next_page_token: String::new() })
+    }
+
+    async fn dead_letter_to_api(
+        &self,
+        view: &View,
+        target: Uid,
+        row: &StoredMessage,
+        omit_event: bool,
+    ) -> Result<DeadLetter, Refusal> {
+        let event = match FrameBinding::of_message(row) {
+            Some(place) if !omit_event => match self.services.crypto.decrypt(view, place, row.frame()).await {
+                Ok(event) => String::from_utf8_lossy(&event.body).into_owned(),
+                // List it anyway, so that the caller learns that the event cannot be decrypted.
+                Err(error) if error.is_final() => String::new(),
+                Err(error) => return Err(errors::crypto_error(&error)),
+            },
+            _ => String::new(),
+        };
+        let condition = match attribute(row, "EXHAUSTED_RETRY_CONDITION") {
+            "MaximumRetryAttempts" => ExhaustedRetryCondition::MaximumRetryAttempts,
+            "MaximumEventAgeInSeconds" => ExhaustedRetryCondition::MaximumEventAgeInSeconds,
+            _ => ExhaustedRetryCondition::Unspecified,
+        };
+        let target_id = view.lane(target).map(|lane| lane.target.id.as_str().to_owned()).unwrap_or_default();
+        Ok(DeadLetter {
+            event_id: row.event_id().unwrap_or_default().to_string(),
+            rule_arn: attribute(row, "RULE_ARN").to_owned(),
+            target_arn: attribute(row, "TARGET_ARN").to_owned(),
+            error_code: attribute(row, "ERROR_CODE").to_owned(),
+            error_message: attribute(row, "ERROR_MESSAGE").to_owned(),
+            exhausted_retry_condition: condition.into(),
+            retry_attempts: attribute(row, "RETRY_ATTEMPTS").parse().unwrap_or_default(),
+            event,
+            dead_lettered_time: Some(timestamp(row.enqueued())),
+            target_id,
+        })
+    }
+}
+
+impl RequestHandler<ListDeadLettersRequest> for ApiService {
+    type Answer = ListDeadLettersResponse;
+
+    async fn handle(&self, request: Incoming<ListDeadLettersRequest>) -> Result<Self::Answer, Refusal> {
+        self.stack.run(request, check, |validated| self.handle_list_dead_letters(validated)).await
+    }
+}

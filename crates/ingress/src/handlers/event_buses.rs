@@ -1,0 +1,264 @@
+//! Creates, describes, updates, deletes and lists event buses.
+
+use std::sync::Arc;
+
+use bascule_api::status::Refusal;
+use bascule_api::time::timestamp;
+use bascule_api::v1::{
+    CreateEventBusRequest, CreateEventBusResponse, DeadLetterConfig, DeleteEventBusRequest, DeleteEventBusResponse,
+    DescribeEventBusRequest, DescribeEventBusResponse, EventBus, ListEventBusesRequest, ListEventBusesResponse,
+    LogConfig, LogLevel, PutPermissionRequest, PutPermissionResponse, RemovePermissionRequest,
+    RemovePermissionResponse, UpdateEventBusRequest, UpdateEventBusResponse, Warning,
+};
+use bascule_model::arn::Arn;
+use bascule_model::fault::{Fault, Kind as Noun};
+use bascule_model::id;
+use bascule_model::limits::{BUS_NAME_LIMIT_CHARS, DESCRIPTION_LIMIT_CHARS};
+use bascule_model::name::BusName;
+use bascule_routing::view::{Bus, View};
+use bascule_statemachine::codec;
+use bascule_statemachine::codec::control::{self, ByName, Kind, UpdateBus};
+
+use crate::errors;
+use crate::handlers::in_use::DeletedResource;
+use crate::handlers::reachability::{self, SendingRule};
+use crate::handlers::{ApiService, RequestHandler, permissions, request_fields, tags};
+use crate::page::Page;
+use crate::services::{Services, WriteOptions};
+use crate::stack::{Authorized, Incoming, Validated};
+
+struct BusChange<T> {
+    kind: T,
+    write_options: WriteOptions,
+}
+
+struct DescribeBusInput {
+    bus: request_fields::NameOrArn,
+    allow_stale: bool,
+}
+
+fn reject_log_config(config: Option<&LogConfig>) -> Result<(), Refusal> {
+    let level = config.map_or(LogLevel::Unspecified, LogConfig::level);
+    if matches!(level, LogLevel::Unspecified | LogLevel::Off) {
+        return Ok(());
+    }
+    Err(errors::field(
+        "LogConfig.Level",
+        "event bus logging is not supported; use a rule with a log target",
+        level.as_str_name(),
+    ))
+}
+
+fn check_create(_: &Authorized, request: CreateEventBusRequest) -> Result<BusChange<control::Bus>, Refusal> {
+    let name = BusName::parse_custom(&request.name).map_err(errors::fault)?;
+    if !request.event_source_name.is_empty() {
+        return Err(errors::field(
+            "EventSourceName",
+            "partner event sources are not supported",
+            &request.event_source_name,
+        ));
+    }
+    if name.is_default() {
+        return Err(errors::fault(Fault::already_exists(Noun::Bus, BusName::DEFAULT)));
+    }
+    Fault::check_max_chars("Description", &request.description, DESCRIPTION_LIMIT_CHARS).map_err(errors::fault)?;
+    request_fields::reject_kms_key(&request.kms_key_identifier)?;
+    reject_log_config(request.log_config.as_ref())?;
+    let dead_letter = request_fields::dead_letter(request.dead_letter_config.as_ref())?;
+    let kind = control::Bus {
+        name: name.as_str().to_owned(),
+        description: request.description,
+        key_identifier: String::new(),
+        dead_letter: request_fields::text(dead_letter.as_ref()),
+        data_key: None,
+        tags: tags::pairs(request.tags)?,
+    };
+    Ok(BusChange { kind, write_options: request_fields::write_options(request.request_id, request.validate_only)? })
+}
+
+fn check_update(_: &Authorized, request: UpdateEventBusRequest) -> Result<BusChange<UpdateBus>, Refusal> {
+    let name = if request.name.is_empty() { BusName::DEFAULT } else { &request.name };
+    let name = BusName::parse(name).map_err(errors::fault)?;
+    if let Some(description) = &request.description {
+        Fault::check_max_chars("Description", description, DESCRIPTION_LIMIT_CHARS).map_err(errors::fault)?;
+    }
+    request_fields::reject_kms_key(request.kms_key_identifier.as_deref().unwrap_or_default())?;
+    reject_log_config(request.log_config.as_ref())?;
+    let dead_letter = match &request.dead_letter_config {
+        None => None,
+        given => Some(request_fields::text(request_fields::dead_letter(given.as_ref())?.as_ref())),
+    };
+    let name = name.as_str().to_owned();
+    let kind = UpdateBus { name, description: request.description, key_identifier: None, dead_letter, data_key: None };
+    Ok(BusChange { kind, write_options: request_fields::write_options(request.request_id, request.validate_only)? })
+}
+
+fn check_delete(_: &Authorized, request: DeleteEventBusRequest) -> Result<BusChange<ByName>, Refusal> {
+    let name = BusName::parse(&request.name).map_err(errors::fault)?;
+    let kind = ByName { name: name.as_str().to_owned() };
+    Ok(BusChange { kind, write_options: request_fields::write_options(request.request_id, request.validate_only)? })
+}
+
+fn check_describe(_: &Authorized, request: DescribeEventBusRequest) -> Result<DescribeBusInput, Refusal> {
+    Ok(DescribeBusInput { bus: request_fields::bus("Name", &request.name)?, allow_stale: request.allow_stale })
+}
+
+fn check_list(permit: &Authorized, request: ListEventBusesRequest) -> Result<(Page, String, bool), Refusal> {
+    let prefix = request.name_prefix;
+    Fault::check_max_chars("NamePrefix", &prefix, BUS_NAME_LIMIT_CHARS).map_err(errors::fault)?;
+    let page = Page::check(permit, request.page_size, request.page_token, &[&prefix])?;
+    Ok((page, prefix, request.allow_stale))
+}
+
+fn to_api(view: &View, bus: &Bus) -> Result<EventBus, Refusal> {
+    let account = bus.account;
+    let scope = Services::cluster(view)?.scope.of_account(account);
+    let dead_letter = bus.settings.dead_letter.as_ref().map(|arn| DeadLetterConfig { arn: arn.to_string() });
+    Ok(EventBus {
+        name: bus.name.to_string(),
+        arn: Arn::bus(&scope, &bus.name).to_string(),
+        description: bus.settings.description.clone(),
+        kms_key_identifier: bus.settings.key_identifier.clone().unwrap_or_default(),
+        dead_letter_config: dead_letter,
+        log_config: None,
+        policy: bus.document.clone(),
+        creation_time: Some(timestamp(bus.created)),
+        last_modified_time: Some(timestamp(bus.changed)),
+    })
+}
+
+impl ApiService {
+    async fn create_bus(
+        &self,
+        validated: Validated<BusChange<control::Bus>>,
+    ) -> Result<CreateEventBusResponse, Refusal> {
+        let (permit, BusChange { mut kind, write_options }) = validated.into_parts();
+        let view = self.services.view_store.current();
+        reachability::check_dead_letters(&view, &kind.dead_letter)?;
+        let cluster = Services::cluster(&view)?.id;
+        // Hash the request before adding the data key, because a retry generates a different key.
+        let content = id::hash("content", &[&codec::encode(&kind)]);
+        let (name, dead_letter) = (kind.name.clone(), kind.dead_letter.clone());
+        kind.data_key =
+            Some(self.services.crypto.generate_data_key(cluster).await.map_err(|error| errors::crypto_error(&error))?);
+        let changed = self.services.change(&permit, write_options, content, Kind::CreateBus(kind)).await?;
+        let event_bus = changed.view.bus(permit.account(), &name).map(|bus| to_api(&changed.view, bus)).transpose()?;
+        let warnings = self.dead_letter_warnings(&permit, &changed.view, &name, &dead_letter)?;
+        Ok(CreateEventBusResponse { event_bus, warnings, control_index: changed.index.0 })
+    }
+
+    async fn update_bus(&self, validated: Validated<BusChange<UpdateBus>>) -> Result<UpdateEventBusResponse, Refusal> {
+        let (permit, BusChange { kind, write_options }) = validated.into_parts();
+        let (name, dead_letter) = (kind.name.clone(), kind.dead_letter.clone().unwrap_or_default());
+        reachability::check_dead_letters(&self.services.view_store.current(), &dead_letter)?;
+        let changed = self.services.change(&permit, write_options, [0; 16], Kind::UpdateBus(kind)).await?;
+        let event_bus = changed.view.bus(permit.account(), &name).map(|bus| to_api(&changed.view, bus)).transpose()?;
+        let warnings = self.dead_letter_warnings(&permit, &changed.view, &name, &dead_letter)?;
+        Ok(UpdateEventBusResponse { event_bus, warnings, control_index: changed.index.0 })
+    }
+
+    /// Returns warnings if the bus has a dead-letter queue that cannot currently be used.
+    fn dead_letter_warnings(
+        &self,
+        permit: &Authorized,
+        view: &View,
+        name: &str,
+        dead_letter: &str,
+    ) -> Result<Vec<Warning>, Refusal> {
+        let scope = Services::cluster(view)?.scope.of_account(permit.account());
+        let bus = Arn::bus(&scope, &BusName::parse(name).map_err(errors::fault)?);
+        Ok(SendingRule { rule: &bus, role: "", now: self.services.clock.wall() }.of_bus(view, name, dead_letter))
+    }
+
+    async fn delete_bus(&self, validated: Validated<BusChange<ByName>>) -> Result<DeleteEventBusResponse, Refusal> {
+        let (permit, BusChange { kind, write_options }) = validated.into_parts();
+        let view = self.services.view_store.current();
+        let name = BusName::parse(&kind.name).map_err(errors::fault)?;
+        let warnings = match view.bus(permit.account(), name.as_str()) {
+            Some(_) => {
+                let arn = Arn::bus(&Services::cluster(&view)?.scope.of_account(permit.account()), &name);
+                let deleted = DeletedResource::Target(arn.clone());
+                deleted.warnings(&view, &arn, "Event bus", name.as_str(), self.services.clock.wall()).await
+            }
+            // Deleting a bus that does not exist succeeds.
+            None => Vec::new(),
+        };
+        let changed = self.services.change(&permit, write_options, [0; 16], Kind::DeleteBus(kind)).await?;
+        Ok(DeleteEventBusResponse { warnings, control_index: changed.index.0 })
+    }
+
+    async fn describe_bus(&self, validated: Validated<DescribeBusInput>) -> Result<DescribeEventBusResponse, Refusal> {
+        let (permit, DescribeBusInput { bus, allow_stale }) = validated.into_parts();
+        let view = self.services.view(allow_stale).await?;
+        let name = bus.local_name(&Services::cluster(&view)?.scope, permit.account(), Noun::Bus)?;
+        let found = view.bus(permit.account(), name).ok_or_else(|| errors::fault(Fault::not_found(Noun::Bus, name)))?;
+        Ok(DescribeEventBusResponse { event_bus: Some(to_api(&view, found)?) })
+    }
+
+    async fn list_buses(&self, validated: Validated<(Page, String, bool)>) -> Result<ListEventBusesResponse, Refusal> {
+        let (permit, (page, prefix, allow_stale)) = validated.into_parts();
+        let view = self.services.view(allow_stale).await?;
+        let buses = view.buses(permit.account()).filter(|bus| bus.name.as_str().starts_with(&prefix));
+        let (buses, next_page_token) = page.take(&self.services.handles, buses.map(|bus| (bus.name.as_str(), bus)))?;
+        // Omit policies: a page of them could exceed the message size limit.
+        let shown = |bus| Ok(EventBus { policy: String::new(), ..to_api(&view, bus)? });
+        let event_buses = buses.into_iter().map(|bus: &Arc<Bus>| shown(bus)).collect::<Result<_, Refusal>>()?;
+        Ok(ListEventBusesResponse { event_buses, next_page_token })
+    }
+}
+
+impl RequestHandler<CreateEventBusRequest> for ApiService {
+    type Answer = CreateEventBusResponse;
+
+    async fn handle(&self, request: Incoming<CreateEventBusRequest>) -> Result<Self::Answer, Refusal> {
+        self.stack.run(request, check_create, |validated| self.create_bus(validated)).await
+    }
+}
+
+impl RequestHandler<DescribeEventBusRequest> for ApiService {
+    type Answer = DescribeEventBusResponse;
+
+    async fn handle(&self, request: Incoming<DescribeEventBusRequest>) -> Result<Self::Answer, Refusal> {
+        self.stack.run(request, check_describe, |validated| self.describe_bus(validated)).await
+    }
+}
+
+impl RequestHandler<UpdateEventBusRequest> for ApiService {
+    type Answer = UpdateEventBusResponse;
+
+    async fn handle(&self, request: Incoming<UpdateEventBusRequest>) -> Result<Self::Answer, Refusal> {
+        self.stack.run(request, check_update, |validated| self.update_bus(validated)).await
+    }
+}
+
+impl RequestHandler<DeleteEventBusRequest> for ApiService {
+    type Answer = DeleteEventBusResponse;
+
+    async fn handle(&self, request: Incoming<DeleteEventBusRequest>) -> Result<Self::Answer, Refusal> {
+        self.stack.run(request, check_delete, |validated| self.delete_bus(validated)).await
+    }
+}
+
+impl RequestHandler<ListEventBusesRequest> for ApiService {
+    type Answer = ListEventBusesResponse;
+
+    async fn handle(&self, request: Incoming<ListEventBusesRequest>) -> Result<Self::Answer, Refusal> {
+        self.stack.run(request, check_list, |validated| self.list_buses(validated)).await
+    }
+}
+
+impl RequestHandler<PutPermissionRequest> for ApiService {
+    type Answer = PutPermissionResponse;
+
+    async fn handle(&self, request: Incoming<PutPermissionRequest>) -> Result<Self::Answer, Refusal> {
+        self.stack.run(request, permissions::check_put, |validated| self.handle_put_permission(validated)).await
+    }
+}
+
+impl RequestHandler<RemovePermissionRequest> for ApiService {
+    type Answer = RemovePermissionResponse;
+
+    async fn handle(&self, request: Incoming<RemovePermissionRequest>) -> Result<Self::Answer, Refusal> {
+        self.stack.run(request, permissions::check_remove, |validated| self.handle_remove_permission(validated)).await
+    }
+}

@@ -1,0 +1,165 @@
+//! Handles PutEvents, and dispatches TailEvents and GetEvent to their modules.
+
+use bascule_api::reasons::Reason;
+use bascule_api::status::Refusal;
+use bascule_api::time;
+use bascule_api::v1::{
+    GetEventRequest, GetEventResponse, PutEventsRequest, PutEventsRequestEntry, PutEventsResponse,
+    PutEventsResultEntry, TailEventsRequest, TailEventsResponse,
+};
+use bascule_model::event::{Entry, check_call};
+use bascule_model::id::EventId;
+use bascule_model::uid::ControlIndex;
+use bascule_routing::error::EntryError;
+use bascule_routing::put::PutMode;
+
+use crate::errors;
+use crate::handlers::{ApiService, RequestHandler, get_event, request_fields, tail};
+use crate::stack::{Authorized, Incoming, ResponseStream, Validated};
+
+/// A validated PutEvents request.
+struct PutEventsInput {
+    /// How many entries the call has.
+    count: usize,
+    /// The entries that the caller may publish. `places` holds their positions in the request.
+    entries: Vec<Entry>,
+    places: Vec<usize>,
+    at_least: ControlIndex,
+    mode: PutMode,
+}
+
+/// Validates the request. Denied entries are neither inspected nor counted, so their content cannot affect the
+/// response.
+fn check(permit: &Authorized, request: PutEventsRequest) -> Result<PutEventsInput, Refusal> {
+    let mode = if request.validate_only { PutMode::ValidateOnly } else { PutMode::Write };
+    let (count, at_least) = (request.entries.len(), ControlIndex(request.min_control_index));
+    let mut put = PutEventsInput { count, places: Vec::new(), entries: Vec::new(), at_least, mode };
+    if count > 0 && (0..count).all(|at| permit.denial(at).is_some()) {
+        return Ok(put);
+    }
+    request_fields::request_id(request.request_id)?;
+    for (at, entry) in request.entries.into_iter().enumerate().filter(|(at, _)| permit.denial(*at).is_none()) {
+        put.places.push(at);
+        put.entries.push(entry_of(at, entry)?);
+    }
+    check_call(&put.entries).map_err(errors::fault)?;
+    Ok(put)
+}
+
+fn entry_of(at: usize, entry: PutEventsRequestEntry) -> Result<Entry, Refusal> {
+    let some = |text: String| (!text.is_empty()).then_some(text);
+    let time = match &entry.time {
+        None => None,
+        Some(stamp) => Some(time::millis(stamp).ok_or_else(|| {
+            errors::field(
+                &format!("entries[{at}].time"),
+                "it must be a valid time in 1970 or later",
+                &stamp.seconds.to_string(),
+            )
+        })?),
+    };
+    Ok(Entry {
+        source: entry.source,
+        detail_type: entry.detail_type,
+        detail: entry.detail,
+        resources: entry.resources,
+        time,
+        bus: some(entry.event_bus_name),
+        trace_header: some(entry.trace_header),
+    })
+}
+
+impl PutEventsInput {
+    /// Keeps only the entries whose position satisfies the predicate.
+    fn keep(&mut self, wanted: impl Fn(usize) -> bool) {
+        let (entries, places) = (std::mem::take(&mut self.entries), std::mem::take(&mut self.places));
+        let kept = entries.into_iter().zip(places).filter(|(_, at)| wanted(*at));
+        (self.entries, self.places) = kept.unzip();
+    }
+}
+
+impl ApiService {
+    async fn put_events(&self, validated: Validated<PutEventsInput>) -> Result<PutEventsResponse, Refusal> {
+        let (mut permit, mut put) = validated.into_parts();
+        if put.at_least.0 > 0 {
+            // Authorize again with a view that includes the change that the caller is waiting for.
+            permit = permit.renewed(put.at_least).await?;
+            put.keep(|at| permit.denial(at).is_none());
+        }
+        let refused = |at| permit.denial(at).map(|refusal| failed(refusal.reason, refusal.message.clone()));
+        let mut entries: Vec<PutEventsResultEntry> = (0..put.count).map(|at| refused(at).unwrap_or_default()).collect();
+        let mut control_index = 0;
+        if put.mode == PutMode::Write {
+            self.apply_rate_limits(&permit, &mut put, &mut entries);
+        }
+        if !put.entries.is_empty() {
+            let outcome = self.services.put.put(permit.caller_account(), &put.entries, put.at_least, put.mode).await;
+            let outcome = outcome.map_err(errors::put)?;
+            control_index = outcome.index.0;
+            for (at, result) in put.places.into_iter().zip(outcome.entries) {
+                if let Some(place) = entries.get_mut(at) {
+                    *place = to_api(result, put.mode);
+                }
+            }
+        }
+        let failed = entries.iter().filter(|entry| !entry.error_code.is_empty()).count();
+        Ok(PutEventsResponse { failed_entry_count: u32::try_from(failed).unwrap_or(u32::MAX), entries, control_index })
+    }
+}
+
+impl ApiService {
+    /// Removes entries that exceed their bus's rate limit and marks them as failed in `results`.
+    fn apply_rate_limits(&self, permit: &Authorized, put: &mut PutEventsInput, results: &mut [PutEventsResultEntry]) {
+        let (entries, places) = (std::mem::take(&mut put.entries), std::mem::take(&mut put.places));
+        for (entry, at) in entries.into_iter().zip(places) {
+            match self.stack.check_bus_rate(permit.entry_arn(at), 1) {
+                Ok(()) => {
+                    put.entries.push(entry);
+                    put.places.push(at);
+                }
+                Err(refusal) => {
+                    if let Some(place) = results.get_mut(at) {
+                        *place = failed(refusal.reason, refusal.message);
+                    }
+                }
+            }
+        }
+    }
+}
+
+fn failed(reason: Reason, error_message: String) -> PutEventsResultEntry {
+    PutEventsResultEntry { error_code: reason.name().to_owned(), error_message, ..PutEventsResultEntry::default() }
+}
+
+fn to_api(result: Result<EventId, EntryError>, mode: PutMode) -> PutEventsResultEntry {
+    match result {
+        Ok(_) if mode == PutMode::ValidateOnly => PutEventsResultEntry::default(),
+        Ok(id) => PutEventsResultEntry { event_id: id.to_string(), ..PutEventsResultEntry::default() },
+        Err(error) => failed(errors::entry(&error), error.to_string()),
+    }
+}
+
+impl RequestHandler<PutEventsRequest> for ApiService {
+    type Answer = PutEventsResponse;
+
+    async fn handle(&self, request: Incoming<PutEventsRequest>) -> Result<Self::Answer, Refusal> {
+        self.stack.run(request, check, |validated| self.put_events(validated)).await
+    }
+}
+
+impl RequestHandler<TailEventsRequest> for ApiService {
+    type Answer = ResponseStream<TailEventsResponse>;
+
+    async fn handle(&self, request: Incoming<TailEventsRequest>) -> Result<Self::Answer, Refusal> {
+        let handle = |held, asked| tail::responses(self.clone(), held, asked);
+        self.stack.server_stream(request, tail::check, handle)
+    }
+}
+
+impl RequestHandler<GetEventRequest> for ApiService {
+    type Answer = GetEventResponse;
+
+    async fn handle(&self, request: Incoming<GetEventRequest>) -> Result<Self::Answer, Refusal> {
+        self.stack.run(request, get_event::check, |validated| self.get_event(validated)).await
+    }
+}

@@ -1,0 +1,92 @@
+//! Handles the IAM API: users, access keys, roles, managed policies and the organization.
+//!
+//! In: validated `bascule.iam.v1` requests.
+//! Out: responses built from the view's IAM index or from a proposal's result.
+//! Never: evaluating policies (the `policy` crate does that), or checking attachments and quotas (the state machine
+//! does that).
+
+mod access_keys;
+mod grants;
+mod iam_fields;
+mod organizations;
+mod policies;
+mod roles;
+mod users;
+
+use bascule_api::status::Refusal;
+use bascule_model::name::AccountId;
+use bascule_policy::Policy;
+use bascule_statemachine::codec::control::Kind;
+use bascule_statemachine::ports::propose::ProposeError;
+
+use crate::errors;
+use crate::handlers::ApiService;
+use crate::services::{ChangeResult, Services, WriteOptions};
+use crate::stack::{Authorized, Validated};
+
+/// The feature level at which all nodes read ARNs with fewer than six parts, such as `arn:aws:sqs`.
+const SHORT_ARNS_LEVEL: u32 = 1;
+
+/// A change to a named resource in the caller's account.
+struct IamChange {
+    /// The resource's name or id.
+    name: String,
+    kind: Kind,
+    /// Hash that identifies a retry when the command contains generated values. If all zeros, the command itself
+    /// identifies it.
+    content: [u8; 16],
+    write_options: WriteOptions,
+}
+
+/// The result of a change or dry run.
+struct IamChangeResult {
+    account: AccountId,
+    name: String,
+    changed: ChangeResult,
+}
+
+impl IamChangeResult {
+    const fn index(&self) -> u64 {
+        self.changed.index.0
+    }
+}
+
+impl IamChange {
+    const fn new(name: String, kind: Kind, write_options: WriteOptions) -> Self {
+        Self { name, kind, content: [0; 16], write_options }
+    }
+}
+
+impl ApiService {
+    async fn apply_iam_change(&self, validated: Validated<IamChange>) -> Result<IamChangeResult, Refusal> {
+        let (permit, change) = validated.into_parts();
+        self.apply_iam_change_as(&permit, change).await
+    }
+
+    /// Rejects a policy that older nodes cannot parse while the cluster may still have such nodes. They would treat it
+    /// as denying everything.
+    fn check_policy_level(&self, kind: &Kind) -> Result<(), Refusal> {
+        let document = match kind {
+            Kind::PutInlinePolicy(put) => &put.document,
+            Kind::CreatePolicy(create) => &create.document,
+            Kind::CreatePolicyVersion(create) => &create.document,
+            _ => return Ok(()),
+        };
+        let level = Services::cluster(&self.services.view_store.current())?.level;
+        if level >= SHORT_ARNS_LEVEL || !Policy::has_short_arn(document) {
+            return Ok(());
+        }
+        Err(errors::proposal_error(&ProposeError::FeatureNotReady {
+            level,
+            needed: SHORT_ARNS_LEVEL,
+            older: Vec::new(),
+        }))
+    }
+
+    async fn apply_iam_change_as(&self, permit: &Authorized, change: IamChange) -> Result<IamChangeResult, Refusal> {
+        let IamChange { name, kind, content, write_options } = change;
+        self.check_policy_level(&kind)?;
+        let changed = self.services.change(permit, write_options, content, kind).await?;
+        Ok(IamChangeResult { account: permit.account(), name, changed })
+    }
+}

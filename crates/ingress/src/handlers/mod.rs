@@ -1,0 +1,61 @@
+//! Request handlers, one module for each area of the API.
+//!
+//! In: validated requests.
+//! Out: responses built from the view or from a proposal's result.
+//! Never: handling a request that has bypassed the middleware stack.
+
+mod certificates;
+mod cluster;
+mod connections;
+mod dead_letters;
+mod deliveries;
+mod event_buses;
+mod events;
+mod get_event;
+mod iam;
+mod in_use;
+mod permissions;
+mod queue_settings;
+mod queues;
+mod quotas;
+mod reachability;
+mod receipts;
+mod request_fields;
+pub(crate) mod resources;
+mod rules;
+mod sessions;
+mod settlements;
+mod simulation;
+mod subscribe;
+mod tags;
+mod tail;
+mod targets;
+
+use std::sync::Arc;
+
+use bascule_api::status::Refusal;
+
+use crate::services::Services;
+use crate::stack::{Incoming, Stack};
+
+/// The state shared by all request handlers.
+#[derive(Clone)]
+pub(crate) struct ApiService {
+    stack: Arc<Stack>,
+    services: Services,
+}
+
+/// Handles one request type, independently of the transport.
+pub(crate) trait RequestHandler<Q> {
+    /// The response type.
+    type Answer;
+
+    /// Passes the request through the middleware stack and executes it.
+    fn handle(&self, request: Incoming<Q>) -> impl Future<Output = Result<Self::Answer, Refusal>> + Send;
+}
+
+impl ApiService {
+    pub(crate) fn new(stack: &Arc<Stack>, services: &Services) -> Self {
+        Self { stack: Arc::clone(stack), services: services.clone() }
+    }
+}

@@ -1,0 +1,491 @@
+//! Built-in queues: create, delete, describe, list, and receive.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bascule_api::status::Refusal;
+use bascule_api::time::timestamp;
+use bascule_api::v1::{
+    CreateQueueRequest, CreateQueueResponse, DeleteQueuePolicyRequest, DeleteQueuePolicyResponse, DeleteQueueRequest,
+    DeleteQueueResponse, DescribeQueueRequest, DescribeQueueResponse, ListQueuesRequest, ListQueuesResponse,
+    PurgeQueueRequest, PurgeQueueResponse, PutQueuePolicyRequest, PutQueuePolicyResponse, Queue, QueueMessage,
+    ReceiveMessageRequest, ReceiveMessageResponse, RedrivePolicy, SubscribeRequest, SubscribeResponse,
+    UpdateQueueRequest, UpdateQueueResponse,
+};
+use bascule_model::arn::Arn;
+use bascule_model::fault::{Fault, Kind as Noun};
+use bascule_model::limits::{QUEUE_NAME_LIMIT_CHARS, VISIBILITY_LIMIT_SECONDS};
+use bascule_model::name::QueueName;
+use bascule_model::queue::{self, Redrive};
+use bascule_model::time::Millis;
+use bascule_model::uid::{GroupId, Uid};
+use bascule_routing::error::PayloadCryptoError;
+use bascule_routing::payload_crypto::FrameBinding;
+use bascule_routing::view::{self, View};
+use bascule_statemachine::codec::control::{self, ByName, Kind};
+use bascule_statemachine::codec::shard::{self, Settlement};
+use bascule_statemachine::ports::query::QueueSize;
+use bascule_statemachine::shard::reply::LeasedMessage;
+
+use crate::errors;
+use crate::handlers::in_use::DeletedResource;
+use crate::handlers::{ApiService, RequestHandler, permissions, queue_settings, receipts, request_fields, subscribe};
+use crate::limits::{RECEIVE_LIMIT_BYTES, RECEIVE_LIMIT_MESSAGES, RECEIVE_PAUSE_MS, RECEIVE_WAIT_LIMIT_SECONDS};
+use crate::page::Page;
+use crate::services::{Services, WriteOptions};
+use crate::stack::{Authorized, Incoming, RequestStream, ResponseStream, Validated};
+
+/// The SQS message attribute that carries an event's trace header
+/// (<https://docs.aws.amazon.com/AWSSimpleQueueService/latest/APIReference/API_ReceiveMessage.html>).
+const TRACE_HEADER: &str = "AWSTraceHeader";
+
+struct CreateQueueInput {
+    kind: control::Queue,
+    write_options: WriteOptions,
+}
+
+struct DeleteQueueInput {
+    queue: request_fields::NameOrArn,
+    write_options: WriteOptions,
+}
+
+struct ReceiveInput {
+    queue: request_fields::NameOrArn,
+    limit: u32,
+    visibility_s: Option<u32>,
+    wait_s: u32,
+}
+
+fn check_create(_: &Authorized, request: CreateQueueRequest) -> Result<CreateQueueInput, Refusal> {
+    let mut queue = queue::Queue::new(QueueName::parse(&request.name).map_err(errors::fault)?);
+    queue.visibility_s = request.visibility_timeout_seconds.unwrap_or(queue.visibility_s);
+    queue.retention_s = request.message_retention_seconds.unwrap_or(queue.retention_s);
+    queue.redrive = request.redrive_policy.map(redrive_of).transpose()?;
+    (queue.max_messages, queue.max_bytes) = (request.max_messages, request.max_bytes);
+    queue.check().map_err(errors::fault)?;
+    request_fields::reject_kms_key(&request.kms_key_identifier)?;
+    let kind = control::Queue {
+        name: queue.name.as_str().to_owned(),
+        visibility_ms: u64::from(queue.visibility_s) * 1_000,
+        retention_ms: u64::from(queue.retention_s) * 1_000,
+        redrive_to: request_fields::text(queue.redrive.as_ref().map(|redrive| &redrive.to)),
+        redrive_after: queue.redrive.as_ref().map_or(0, |redrive| redrive.after),
+        max_messages: queue.max_messages,
+        max_bytes: queue.max_bytes,
+    };
+    Ok(CreateQueueInput {
+        kind,
+        write_options: request_fields::write_options(request.request_id, request.validate_only)?,
+    })
+}
+
+fn redrive_of(given: RedrivePolicy) -> Result<Redrive, Refusal> {
+    let to = Arn::parse("RedrivePolicy.deadLetterTargetArn", &given.dead_letter_target_arn).map_err(errors::fault)?;
+    Ok(Redrive { to, after: given.max_receive_count })
+}
+
+fn check_purge(_: &Authorized, request: PurgeQueueRequest) -> Result<(request_fields::NameOrArn, bool), Refusal> {
+    request_fields::request_id(request.request_id)?;
+    Ok((request_fields::queue("QueueName", &request.queue_name)?, request.validate_only))
+}
+
+fn check_delete(_: &Authorized, request: DeleteQueueRequest) -> Result<DeleteQueueInput, Refusal> {
+    let queue = request_fields::queue("QueueName", &request.queue_name)?;
+    Ok(DeleteQueueInput {
+        queue,
+        write_options: request_fields::write_options(request.request_id, request.validate_only)?,
+    })
+}
+
+fn check_describe(_: &Authorized, request: DescribeQueueRequest) -> Result<(request_fields::NameOrArn, bool), Refusal> {
+    Ok((request_fields::queue("QueueName", &request.queue_name)?, request.allow_stale))
+}
+
+fn check_list(permit: &Authorized, request: ListQueuesRequest) -> Result<(Page, String, bool), Refusal> {
+    let prefix = request.name_prefix;
+    Fault::check_max_chars("NamePrefix", &prefix, QUEUE_NAME_LIMIT_CHARS).map_err(errors::fault)?;
+    let page = Page::check(permit, request.page_size, request.page_token, &[&prefix])?;
+    Ok((page, prefix, request.allow_stale))
+}
+
+pub(super) fn at_most(field: &str, value: u32, max: u32) -> Result<u32, Refusal> {
+    if value <= max {
+        Ok(value)
+    } else {
+        Err(errors::field(field, format!("it must be 0 to {max}"), &value.to_string()))
+    }
+}
+
+fn check_receive(_: &Authorized, request: ReceiveMessageRequest) -> Result<ReceiveInput, Refusal> {
+    let queue = request_fields::queue("QueueName", &request.queue_name)?;
+    let limit = at_most("MaxMessages", request.max_messages, RECEIVE_LIMIT_MESSAGES)?.max(1);
+    let visibility = request.visibility_timeout;
+    let visibility_s =
+        visibility.map(|asked| at_most("VisibilityTimeout", asked, VISIBILITY_LIMIT_SECONDS)).transpose()?;
+    let wait_s = at_most("WaitSeconds", request.wait_seconds, RECEIVE_WAIT_LIMIT_SECONDS)?;
+    Ok(ReceiveInput { queue, limit, visibility_s, wait_s })
+}
+
+pub(super) fn to_api(view: &View, queue: &view::Queue) -> Result<Queue, Refusal> {
+    let scope = Services::cluster(view)?.scope.of_account(queue.account);
+    let settings = &queue.settings;
+    let redrive = |redrive: &Redrive| RedrivePolicy {
+        dead_letter_target_arn: redrive.to.to_string(),
+        max_receive_count: redrive.after,
+    };
+    Ok(Queue {
+        redrive_policy: settings.redrive.as_ref().map(redrive),
+        arn: Arn::queue(&scope, &settings.name).to_string(),
+        visibility_timeout_seconds: settings.visibility_s,
+        message_retention_seconds: settings.retention_s,
+        name: settings.name.to_string(),
+        kms_key_identifier: String::new(),
+        creation_time: Some(timestamp(queue.created)),
+        policy: queue.document.clone(),
+        max_messages: settings.max_messages,
+        max_bytes: settings.max_bytes,
+    })
+}
+
+/// Returns the queue's redrive settings, or `None` if it has none or its dead-letter queue no longer exists.
+pub(super) fn redrive(view: &View, queue: Uid) -> Option<shard::Redrive> {
+    let queue = view.queue_by_uid(queue)?;
+    let settings = queue.settings.redrive.as_ref()?;
+    let to = view.queue_of(&settings.to)?;
+    let source = to_api(view, queue).ok()?.arn;
+    Some(shard::Redrive { queue: to.uid.0, after: settings.after, source })
+}
+
+impl ApiService {
+    /// Looks up the queue named in a request.
+    pub(super) fn find_queue(
+        view: &View,
+        permit: &Authorized,
+        queue: &request_fields::NameOrArn,
+    ) -> Result<Arc<view::Queue>, Refusal> {
+        let name = queue.local_name(&Services::cluster(view)?.scope, permit.account(), Noun::Queue)?;
+        let queue = view.queue(permit.account(), name);
+        queue.cloned().ok_or_else(|| errors::fault(Fault::not_found(Noun::Queue, name)))
+    }
+
+    async fn handle_create_queue(
+        &self,
+        validated: Validated<CreateQueueInput>,
+    ) -> Result<CreateQueueResponse, Refusal> {
+        let (permit, CreateQueueInput { kind, write_options }) = validated.into_parts();
+        let view = self.services.view_store.current();
+        // If the queue already exists, the state machine checks that the settings are identical.
+        if !kind.redrive_to.is_empty() && view.queue(permit.account(), &kind.name).is_none() {
+            let scope = Services::cluster(&view)?.scope.of_account(permit.account());
+            let field = "RedrivePolicy.deadLetterTargetArn";
+            let to = Arn::parse(field, &kind.redrive_to).map_err(errors::fault)?;
+            let what = "The dead-letter queue must be in the same account and region: its ARN";
+            scope.check_local(field, what, &to).map_err(errors::fault)?;
+            if to.scope().as_ref() != Some(&scope) || view.queue_of(&to).is_none() {
+                let reason = "it must be an existing queue in the same account";
+                return Err(errors::field(field, reason, &kind.redrive_to));
+            }
+        }
+        let name = kind.name.clone();
+        let changed = self.services.change(&permit, write_options, [0; 16], Kind::CreateQueue(kind)).await?;
+        let queue = changed.view.queue(permit.account(), &name);
+        let queue = queue.map(|queue| to_api(&changed.view, queue)).transpose()?;
+        Ok(CreateQueueResponse { queue, control_index: changed.index.0 })
+    }
+
+    async fn handle_delete_queue(
+        &self,
+        validated: Validated<DeleteQueueInput>,
+    ) -> Result<DeleteQueueResponse, Refusal> {
+        let (permit, DeleteQueueInput { queue, write_options }) = validated.into_parts();
+        let view = self.services.view_store.current();
+        let scope = &Services::cluster(&view)?.scope;
+        let name = QueueName::parse(queue.local_name(scope, permit.account(), Noun::Queue)?).map_err(errors::fault)?;
+        let arn = Arn::queue(&scope.of_account(permit.account()), &name);
+        let deleted = DeletedResource::Target(arn.clone());
+        let warnings = deleted.warnings(&view, &arn, "Queue", name.as_str(), self.services.clock.wall()).await;
+        let kind = Kind::DeleteQueue(ByName { name: name.as_str().to_owned() });
+        let changed = self.services.change(&permit, write_options, [0; 16], kind).await?;
+        Ok(DeleteQueueResponse { warnings, control_index: changed.index.0 })
+    }
+
+    async fn handle_purge_queue(
+        &self,
+        validated: Validated<(request_fields::NameOrArn, bool)>,
+    ) -> Result<PurgeQueueResponse, Refusal> {
+        let (permit, (queue, validate_only)) = validated.into_parts();
+        let view = self.services.view_store.current();
+        let queue = Self::find_queue(&view, &permit, &queue)?.uid;
+        let mut deleted_message_count = 0;
+        for group in self.services.ask.groups().into_iter().filter(|_| !validate_only) {
+            let mut mark = None;
+            loop {
+                let purged = self.services.ask.purge(group, queue, mark).await;
+                let (deleted, more) = purged.map_err(|error| errors::query_error(&error))?;
+                deleted_message_count += deleted;
+                if more.is_none() {
+                    break;
+                }
+                mark = more;
+            }
+        }
+        Ok(PurgeQueueResponse { deleted_message_count, control_index: view.index.0 })
+    }
+
+    async fn handle_describe_queue(
+        &self,
+        validated: Validated<(request_fields::NameOrArn, bool)>,
+    ) -> Result<DescribeQueueResponse, Refusal> {
+        let (permit, (queue, allow_stale)) = validated.into_parts();
+        let view = self.services.view(allow_stale).await?;
+        let queue = Self::find_queue(&view, &permit, &queue)?;
+        let mut answer =
+            DescribeQueueResponse { queue: Some(to_api(&view, &queue)?), ..DescribeQueueResponse::default() };
+        let (mut oldest_ms, mut sizes) = (u64::MAX, Vec::new());
+        for group in self.services.ask.groups() {
+            let depth = self.services.ask.depth(group, queue.uid).await.map_err(|error| errors::query_error(&error))?;
+            answer.visible_message_count += depth.visible;
+            answer.in_flight_message_count += depth.in_flight;
+            answer.counts_are_lower_bounds |= depth.more;
+            sizes.push(depth.size);
+            if depth.oldest_ms > 0 {
+                oldest_ms = oldest_ms.min(depth.oldest_ms);
+            }
+        }
+        if oldest_ms != u64::MAX {
+            answer.oldest_message_age_seconds = self.services.clock.wall().since(Millis(oldest_ms)) / 1_000;
+        }
+        // Totals are available only if every group reports its size.
+        if let Some(sizes) = sizes.into_iter().collect::<Option<Vec<QueueSize>>>() {
+            answer.message_count = Some(sizes.iter().map(|size| size.messages).sum());
+            answer.message_bytes = Some(sizes.iter().map(|size| size.bytes).sum());
+        }
+        Ok(answer)
+    }
+
+    async fn handle_list_queues(
+        &self,
+        validated: Validated<(Page, String, bool)>,
+    ) -> Result<ListQueuesResponse, Refusal> {
+        let (permit, (page, prefix, allow_stale)) = validated.into_parts();
+        let view = self.services.view(allow_stale).await?;
+        let rows = view.queues(permit.account()).filter_map(|queue| {
+            let name = queue.settings.name.as_str();
+            name.starts_with(&prefix).then_some((name, queue))
+        });
+        let (rows, next_page_token) = page.take(&self.services.handles, rows)?;
+        let shown = |queue| Ok(Queue { policy: String::new(), ..to_api(&view, queue)? });
+        let queues = rows.into_iter().map(|queue: &Arc<view::Queue>| shown(queue)).collect::<Result<_, Refusal>>()?;
+        Ok(ListQueuesResponse { queues, next_page_token })
+    }
+
+    async fn receive(&self, validated: Validated<ReceiveInput>) -> Result<ReceiveMessageResponse, Refusal> {
+        let (permit, ReceiveInput { queue, limit, visibility_s, wait_s }) = validated.into_parts();
+        let view = self.services.view_store.current();
+        let queue = Self::find_queue(&view, &permit, &queue)?;
+        let uid = queue.uid;
+        let own_ms = u64::from(queue.settings.visibility_s) * 1_000;
+        let visibility_ms = visibility_s.map_or(own_ms, |seconds| u64::from(seconds) * 1_000);
+        let began = self.services.clock.boot();
+        let mut retired = Box::pin(permit.draining());
+        loop {
+            let hinted = !self.services.ask.groups_with_messages(uid).await.is_empty();
+            let messages = self.receive_now(&view, uid, limit, visibility_ms).await?;
+            let waited_ms = self.services.clock.boot().since(began);
+            let left_ms = u64::from(wait_s * 1_000).saturating_sub(waited_ms);
+            if !messages.is_empty() || left_ms == 0 {
+                return Ok(ReceiveMessageResponse { messages });
+            }
+            if hinted {
+                // Nothing was received despite the hint: the group's clock may lag, or another consumer was faster.
+                // Pause to avoid a busy loop.
+                tokio::time::sleep(Duration::from_millis(RECEIVE_PAUSE_MS.min(left_ms))).await;
+            }
+            tokio::select! {
+                () = self.services.ask.visible(uid, left_ms) => {}
+                () = self.stack.drained() => return Ok(ReceiveMessageResponse { messages }),
+                () = &mut retired => return Ok(ReceiveMessageResponse { messages }),
+            }
+            // The permission may have been revoked while waiting.
+            permit.reauthorize()?;
+        }
+    }
+
+    async fn receive_now(
+        &self,
+        view: &View,
+        queue: Uid,
+        limit: u32,
+        visibility_ms: u64,
+    ) -> Result<Vec<QueueMessage>, Refusal> {
+        let mut messages = Vec::new();
+        let mut bytes = 0;
+        let redrive = redrive(view, queue);
+        for group in self.services.ask.groups_with_messages(queue).await {
+            let left = limit - u32::try_from(messages.len()).unwrap_or(limit).min(limit);
+            // Each group applies its own byte limit, so query another only while the response is still small.
+            if left == 0 || bytes > RECEIVE_LIMIT_BYTES / 3 {
+                break;
+            }
+            let received = self.services.ask.receive(group, queue, left, visibility_ms, redrive.clone()).await;
+            let received = match received {
+                Ok(received) => received,
+                // Return the messages already received. The rest stay in the queue.
+                Err(_) if !messages.is_empty() => break,
+                Err(error) => return Err(errors::query_error(&error)),
+            };
+            for (at, message) in received.iter().enumerate() {
+                match self.decrypt_message(view, group, message).await {
+                    Ok(message) => {
+                        bytes += message.as_ref().map_or(0, |message| message.body.len());
+                        messages.extend(message);
+                    }
+                    Err(refusal) => {
+                        self.return_to_queue(group, &received[at..], 0).await;
+                        return if messages.is_empty() { Err(refusal) } else { Ok(messages) };
+                    }
+                }
+            }
+        }
+        Ok(messages)
+    }
+
+    /// Returns received messages that cannot be decrypted yet to the queue, to be visible after `visible_in_ms`. The
+    /// receive does not count towards the redrive limit, because no consumer saw them.
+    pub(super) async fn return_to_queue(&self, group: GroupId, received: &[LeasedMessage], visible_in_ms: u64) {
+        let settlements = received.iter().map(|received| Settlement {
+            receipt: Some(received.receipt),
+            visible_in_ms: Some(visible_in_ms),
+            unseen: true,
+        });
+        if let Err(error) = self.services.ask.settle(group, settlements.collect()).await {
+            tracing::warn!(%group, %error, "cannot return undecrypted messages to the queue; they will reappear after their visibility timeout");
+        }
+    }
+
+    /// Decrypts a message for its consumer. Returns `None` if it is permanently unreadable; it then stays in the queue.
+    pub(super) async fn decrypt_message(
+        &self,
+        view: &View,
+        group: GroupId,
+        received: &LeasedMessage,
+    ) -> Result<Option<QueueMessage>, Refusal> {
+        let message = &received.message;
+        let Some(place) = FrameBinding::of_message(message) else {
+            tracing::error!(%group, sequence = received.receipt.sequence, "skipping a queue message written by a newer version; upgrade this node to read it");
+            return Ok(None);
+        };
+        let payload = match self.services.crypto.decrypt(view, place, message.frame()).await {
+            Ok(payload) => payload,
+            Err(error @ PayloadCryptoError::Payload(_)) => {
+                tracing::error!(%group, sequence = received.receipt.sequence, %error, "skipping a queue message written by a newer version; upgrade this node to read it");
+                return Ok(None);
+            }
+            Err(error) if error.is_final() => {
+                tracing::error!(%group, sequence = received.receipt.sequence, %error, "skipping a queue message that cannot be decrypted");
+                return Ok(None);
+            }
+            Err(error) => return Err(errors::crypto_error(&error)),
+        };
+        let id = message.delivery_id().unwrap_or_default();
+        let own = message.attributes().map(|(name, value)| (name.to_owned(), value.to_owned()));
+        let trace = Some(payload.trace_header).filter(|header| !header.is_empty());
+        Ok(Some(QueueMessage {
+            message_id: id.to_string(),
+            receipt_handle: receipts::write(&self.services.handles, group, &received.receipt),
+            body: String::from_utf8_lossy(&payload.body).into_owned(),
+            receive_count: message.receive_count(),
+            sent_time: Some(timestamp(message.enqueued())),
+            first_received_time: Some(timestamp(message.first_received())),
+            attributes: own.chain(trace.map(|header| (TRACE_HEADER.to_owned(), header))).collect(),
+        }))
+    }
+}
+
+impl RequestHandler<CreateQueueRequest> for ApiService {
+    type Answer = CreateQueueResponse;
+
+    async fn handle(&self, request: Incoming<CreateQueueRequest>) -> Result<Self::Answer, Refusal> {
+        self.stack.run(request, check_create, |validated| self.handle_create_queue(validated)).await
+    }
+}
+
+impl RequestHandler<UpdateQueueRequest> for ApiService {
+    type Answer = UpdateQueueResponse;
+
+    async fn handle(&self, request: Incoming<UpdateQueueRequest>) -> Result<Self::Answer, Refusal> {
+        self.stack.run(request, queue_settings::check, |validated| self.handle_update_queue(validated)).await
+    }
+}
+
+impl RequestHandler<DeleteQueueRequest> for ApiService {
+    type Answer = DeleteQueueResponse;
+
+    async fn handle(&self, request: Incoming<DeleteQueueRequest>) -> Result<Self::Answer, Refusal> {
+        self.stack.run(request, check_delete, |validated| self.handle_delete_queue(validated)).await
+    }
+}
+
+impl RequestHandler<PurgeQueueRequest> for ApiService {
+    type Answer = PurgeQueueResponse;
+
+    async fn handle(&self, request: Incoming<PurgeQueueRequest>) -> Result<Self::Answer, Refusal> {
+        self.stack.run(request, check_purge, |validated| self.handle_purge_queue(validated)).await
+    }
+}
+
+impl RequestHandler<DescribeQueueRequest> for ApiService {
+    type Answer = DescribeQueueResponse;
+
+    async fn handle(&self, request: Incoming<DescribeQueueRequest>) -> Result<Self::Answer, Refusal> {
+        self.stack.run(request, check_describe, |validated| self.handle_describe_queue(validated)).await
+    }
+}
+
+impl RequestHandler<ListQueuesRequest> for ApiService {
+    type Answer = ListQueuesResponse;
+
+    async fn handle(&self, request: Incoming<ListQueuesRequest>) -> Result<Self::Answer, Refusal> {
+        self.stack.run(request, check_list, |validated| self.handle_list_queues(validated)).await
+    }
+}
+
+impl RequestHandler<PutQueuePolicyRequest> for ApiService {
+    type Answer = PutQueuePolicyResponse;
+
+    async fn handle(&self, request: Incoming<PutQueuePolicyRequest>) -> Result<Self::Answer, Refusal> {
+        let work = async |validated| {
+            let (queue, changed) = self.change_queue_policy(validated).await?;
+            Ok(PutQueuePolicyResponse { queue, control_index: changed.index.0, warnings: changed.warnings })
+        };
+        self.stack.run(request, permissions::check_put_queue, work).await
+    }
+}
+
+impl RequestHandler<DeleteQueuePolicyRequest> for ApiService {
+    type Answer = DeleteQueuePolicyResponse;
+
+    async fn handle(&self, request: Incoming<DeleteQueuePolicyRequest>) -> Result<Self::Answer, Refusal> {
+        let work = async |validated| {
+            let (queue, changed) = self.change_queue_policy(validated).await?;
+            Ok(DeleteQueuePolicyResponse { queue, control_index: changed.index.0 })
+        };
+        self.stack.run(request, permissions::check_delete_queue, work).await
+    }
+}
+
+impl RequestHandler<ReceiveMessageRequest> for ApiService {
+    type Answer = ReceiveMessageResponse;
+
+    async fn handle(&self, request: Incoming<ReceiveMessageRequest>) -> Result<Self::Answer, Refusal> {
+        self.stack.run(request, check_receive, |validated| self.receive(validated)).await
+    }
+}
+
+impl RequestHandler<RequestStream<SubscribeRequest>> for ApiService {
+    type Answer = ResponseStream<SubscribeResponse>;
+
+    async fn handle(&self, request: Incoming<RequestStream<SubscribeRequest>>) -> Result<Self::Answer, Refusal> {
+        self.stack.stream(request, |opening| subscribe::responses(self.clone(), opening))
+    }
+}

@@ -1,0 +1,78 @@
+//! API destinations: HTTPS endpoints that rules call through a connection.
+
+use bascule_api::fields::Fields;
+use bascule_api::status::Refusal;
+use bascule_api::v1::{
+    ApiDestination, ApiDestinationState, CreateApiDestinationRequest, CreateApiDestinationResponse,
+    DeleteApiDestinationRequest, DeleteApiDestinationResponse, DescribeApiDestinationRequest,
+    DescribeApiDestinationResponse, HttpMethod, ListApiDestinationsRequest, ListApiDestinationsResponse,
+    UpdateApiDestinationRequest, UpdateApiDestinationResponse, Warning,
+};
+use bascule_model::arn::Arn;
+use bascule_model::destination;
+use bascule_model::limits::{DESTINATION_RATE_DEFAULT_PER_SECOND, Quotas};
+use bascule_model::name::{AccountId, DestinationName};
+use bascule_model::time::Millis;
+use bascule_routing::view::{Resource, View};
+
+use crate::errors;
+use crate::handlers::in_use::DeletedResource;
+use crate::handlers::resources::{ResourceDefinition, handlers};
+
+/// The resource kind for API destinations.
+pub(crate) struct ApiDestinations;
+
+impl ResourceDefinition for ApiDestinations {
+    type Create = CreateApiDestinationRequest;
+    type Shown = ApiDestination;
+
+    const KIND: &'static str = "api-destination";
+    const NOUN: &'static str = "api destination";
+    const REFERENCES: &'static [&'static str] = &["connection_arn"];
+
+    fn check(resource: &mut CreateApiDestinationRequest) -> Result<(), Refusal> {
+        if resource.http_method() == HttpMethod::Unspecified {
+            return Err(errors::field("HttpMethod", "a value is required", ""));
+        }
+        if resource.invocation_rate_limit_per_second == 0 {
+            resource.invocation_rate_limit_per_second = DESTINATION_RATE_DEFAULT_PER_SECOND;
+        }
+        destination::check_endpoint(&resource.invocation_endpoint).map_err(errors::fault)
+    }
+
+    fn check_update(update: &Fields) -> Result<(), Refusal> {
+        let update: UpdateApiDestinationRequest = update.message();
+        match update.invocation_rate_limit_per_second {
+            Some(0) => Err(errors::field("InvocationRateLimitPerSecond", "it must be at least 1", "0")),
+            _ => Ok(()),
+        }
+    }
+
+    fn limit(quotas: &Quotas) -> u32 {
+        quotas.account_destinations
+    }
+
+    fn complete(shown: &mut ApiDestination, resource: &Resource, view: &View) {
+        // Look up by uid, so that a new connection with the same name does not match.
+        let connection = resource.reference("connection").and_then(|uid| view.connection_by_uid(uid));
+        let active = connection.is_some_and(|connection| connection.authorized);
+        shown.set_state(if active { ApiDestinationState::Active } else { ApiDestinationState::Inactive });
+    }
+
+    async fn usage_warnings(view: &View, account: AccountId, name: &str, now: Millis) -> Vec<Warning> {
+        let Some((cluster, name)) = view.cluster.as_ref().zip(DestinationName::parse(name).ok()) else {
+            return Vec::new();
+        };
+        let arn = Arn::destination(&cluster.scope.of_account(account), &name);
+        DeletedResource::Target(arn.clone()).warnings(view, &arn, "API destination", name.as_str(), now).await
+    }
+}
+
+handlers! {
+    ApiDestinations:
+        CreateApiDestination CreateApiDestinationRequest CreateApiDestinationResponse,
+        DescribeApiDestination DescribeApiDestinationRequest DescribeApiDestinationResponse,
+        UpdateApiDestination UpdateApiDestinationRequest UpdateApiDestinationResponse,
+        DeleteApiDestination DeleteApiDestinationRequest DeleteApiDestinationResponse,
+        ListApiDestinations ListApiDestinationsRequest ListApiDestinationsResponse
+}

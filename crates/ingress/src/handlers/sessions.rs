@@ -1,0 +1,177 @@
+//! Handles AssumeRole and GetCallerIdentity.
+//!
+//! Source: `API_AssumeRole`, `id_roles_terms-and-concepts` on chaining, `id_session-tags`.
+
+use std::collections::BTreeMap;
+
+use bascule_api::iam::v1::{
+    AssumeRoleRequest, AssumeRoleResponse, GetCallerIdentityRequest, GetCallerIdentityResponse,
+};
+use bascule_api::reasons::Reason;
+use bascule_api::status::Refusal;
+use bascule_api::time::timestamp;
+use bascule_keyring::limits::SESSION_TOKEN_LIMIT_BYTES;
+use bascule_model::fault::Fault;
+use bascule_model::tag;
+use bascule_model::time::Millis;
+use bascule_policy::{DocumentKind, Policy};
+
+use crate::handlers::{ApiService, RequestHandler};
+use crate::limits::{
+    EXTERNAL_ID_LIMIT_CHARS, SESSION_CHAINED_LIMIT_SECONDS, SESSION_DEFAULT_SECONDS, SESSION_LIMIT_SECONDS,
+    SESSION_MIN_SECONDS, SESSION_NAME_LIMIT_CHARS,
+};
+use crate::stack::{Authorized, Claims, Incoming, Validated};
+use crate::{errors, warnings};
+
+/// A validated AssumeRole request.
+struct AssumeRoleInput {
+    role: String,
+    name: String,
+    seconds: u32,
+    policy: String,
+    source_identity: String,
+    tags: BTreeMap<String, String>,
+}
+
+fn check(permit: &Authorized, request: AssumeRoleRequest) -> Result<AssumeRoleInput, Refusal> {
+    check_session_name("RoleSessionName", &request.role_session_name)?;
+    let before = permit.principal().session();
+    let source_identity = match before.map_or("", |claims| &claims.source_identity) {
+        "" => request.source_identity,
+        // Once set, the source identity stays the same along a role chain.
+        first if request.source_identity.is_empty() || request.source_identity == first => first.to_owned(),
+        first => {
+            let reason = format!("the current session's source identity is `{first}` and cannot be changed");
+            return Err(errors::field("SourceIdentity", reason, &request.source_identity));
+        }
+    };
+    if !source_identity.is_empty() {
+        check_session_name("SourceIdentity", &source_identity)?;
+    }
+    let chars = request.external_id.chars().count();
+    let fine = |byte: u8| byte.is_ascii_alphanumeric() || b"_+=,.@:/-".contains(&byte);
+    if chars > EXTERNAL_ID_LIMIT_CHARS || chars == 1 || !request.external_id.bytes().all(fine) {
+        let reason = format!("it must be empty or 2 to {EXTERNAL_ID_LIMIT_CHARS} characters from `A-Za-z0-9_+=,.@:/-`");
+        return Err(errors::field("ExternalId", reason, &request.external_id));
+    }
+    if !request.policy.is_empty() {
+        let read = Policy::parse(DocumentKind::Session, "the session's", &request.policy);
+        read.map_err(|why| errors::policy("Policy", &why))?;
+    }
+    tag::check(request.tags.iter().map(|(key, value)| (key.as_str(), value.as_str()))).map_err(errors::fault)?;
+    let seconds = seconds(request.duration_seconds, before.is_some())?;
+    Ok(AssumeRoleInput {
+        role: request.role_arn,
+        name: request.role_session_name,
+        seconds,
+        policy: request.policy,
+        source_identity,
+        tags: request.tags.into_iter().collect(),
+    })
+}
+
+/// Validates the requested session duration. The role's own maximum is checked later.
+fn seconds(asked: u32, chained: bool) -> Result<u32, Refusal> {
+    let asked = if asked == 0 { SESSION_DEFAULT_SECONDS } else { asked };
+    let most = if chained { SESSION_CHAINED_LIMIT_SECONDS } else { SESSION_LIMIT_SECONDS };
+    if (SESSION_MIN_SECONDS..=most).contains(&asked) {
+        return Ok(asked);
+    }
+    let of = if chained { " when assuming a role from another role's session" } else { "" };
+    let reason = format!("it must be {SESSION_MIN_SECONDS} to {most}{of}");
+    Err(errors::field("DurationSeconds", reason, &asked.to_string()))
+}
+
+/// Checks that `text` is 2 to 64 characters from `A-Za-z0-9_+=,.@-`.
+fn check_session_name(field: &str, text: &str) -> Result<(), Refusal> {
+    let fine = |byte: u8| byte.is_ascii_alphanumeric() || b"_+=,.@-".contains(&byte);
+    if (2..=SESSION_NAME_LIMIT_CHARS).contains(&text.len()) && text.bytes().all(fine) {
+        return Ok(());
+    }
+    Err(errors::field(
+        field,
+        format!("it must be 2 to {SESSION_NAME_LIMIT_CHARS} characters from `A-Za-z0-9_+=,.@-`"),
+        text,
+    ))
+}
+
+impl ApiService {
+    async fn assume(&self, validated: Validated<AssumeRoleInput>) -> Result<AssumeRoleResponse, Refusal> {
+        let (permit, wanted) = validated.into_parts();
+        let view = self.services.view_store.current();
+        // The role existed during authorization, so if it is missing it has just been deleted.
+        let gone = || Refusal::new(Reason::AccessDenied, "the role no longer exists");
+        let role = view.iam.role_of(&wanted.role).ok_or_else(gone)?;
+        if wanted.seconds > role.max_session_s {
+            let reason = format!("the role's sessions last at most {} seconds", role.max_session_s);
+            return Err(errors::field("DurationSeconds", reason, &wanted.seconds.to_string()));
+        }
+        let issued = self.services.clock.wall();
+        let expires_ms = issued.0.saturating_add(u64::from(wanted.seconds) * 1_000);
+        let claims = Claims {
+            role: wanted.role,
+            role_uid: role.uid.0,
+            name: wanted.name,
+            issued_ms: issued.0,
+            expires_ms,
+            tags: wanted.tags,
+            policy: wanted.policy,
+            source_identity: wanted.source_identity,
+        };
+        let warnings = warnings::of(&claims.policy, &view);
+        let (session_token, bytes) =
+            claims.encrypt(&self.services.sessions, permit.principal().identity()).map_err(|why| {
+                tracing::warn!(%why, "cannot create a session token");
+                errors::fault(Fault::limit("bytes of a session token", u64::MAX, SESSION_TOKEN_LIMIT_BYTES as u64))
+            })?;
+        let partition = role.arn.split(':').nth(1).unwrap_or("aws");
+        let percent = bytes.saturating_mul(100).div_ceil(SESSION_TOKEN_LIMIT_BYTES);
+        Ok(AssumeRoleResponse {
+            session_token,
+            assumed_role_arn: format!(
+                "arn:{partition}:sts::{}:assumed-role/{}/{}",
+                role.account, role.name, claims.name
+            ),
+            assumed_role_id: format!("{:016x}:{}", role.uid.0, claims.name),
+            expiration: Some(timestamp(Millis(claims.expires_ms))),
+            packed_policy_size_percent: u32::try_from(percent).unwrap_or(u32::MAX),
+            warnings,
+        })
+    }
+
+    async fn handle_get_caller_identity(&self, validated: Validated<()>) -> Result<GetCallerIdentityResponse, Refusal> {
+        let (permit, ()) = validated.into_parts();
+        let identity = permit.principal().identity().to_string();
+        Ok(match permit.resolved_caller() {
+            Ok(caller) => GetCallerIdentityResponse {
+                account: permit.caller_account().to_string(),
+                arn: caller.arn().to_owned(),
+                user_id: caller.id().to_owned(),
+                identity,
+                problem: String::new(),
+            },
+            Err(unknown) => GetCallerIdentityResponse {
+                identity,
+                problem: unknown.to_string(),
+                ..GetCallerIdentityResponse::default()
+            },
+        })
+    }
+}
+
+impl RequestHandler<AssumeRoleRequest> for ApiService {
+    type Answer = AssumeRoleResponse;
+
+    async fn handle(&self, request: Incoming<AssumeRoleRequest>) -> Result<Self::Answer, Refusal> {
+        self.stack.run(request, check, |validated| self.assume(validated)).await
+    }
+}
+
+impl RequestHandler<GetCallerIdentityRequest> for ApiService {
+    type Answer = GetCallerIdentityResponse;
+
+    async fn handle(&self, request: Incoming<GetCallerIdentityRequest>) -> Result<Self::Answer, Refusal> {
+        self.stack.run(request, |_, _| Ok(()), |validated| self.handle_get_caller_identity(validated)).await
+    }
+}

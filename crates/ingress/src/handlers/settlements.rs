@@ -1,0 +1,173 @@
+//! Deletes received messages or changes their visibility timeout.
+
+use std::collections::BTreeMap;
+
+use bascule_api::reasons::Reason;
+use bascule_api::status::Refusal;
+use bascule_api::v1::{
+    ChangeMessageVisibilityRequest, ChangeMessageVisibilityResponse, DeleteMessageRequest, DeleteMessageResponse,
+    DeleteMessageResult,
+};
+use bascule_model::limits::VISIBILITY_LIMIT_SECONDS;
+use bascule_model::uid::{GroupId, Uid};
+use bascule_statemachine::codec::shard::Settlement;
+use bascule_statemachine::shard::reply::SettleResult;
+
+use crate::errors;
+use crate::handlers::queues::at_most;
+use crate::handlers::{ApiService, RequestHandler, receipts, request_fields};
+use crate::limits::DELETE_LIMIT_RECEIPTS;
+use crate::stack::{Authorized, Incoming, Validated};
+
+struct SettleInput {
+    queue: request_fields::NameOrArn,
+    handles: Vec<String>,
+    visible_in_ms: Option<u64>,
+    validate_only: bool,
+}
+
+/// A receipt handle with its result.
+pub(super) type ReceiptResult = (String, Result<SettleResult, Refusal>);
+
+/// Settlements by shard group, each with its position in the request.
+pub(super) type Settlements = BTreeMap<GroupId, Vec<(usize, Settlement)>>;
+
+fn check_delete_message(_: &Authorized, request: DeleteMessageRequest) -> Result<SettleInput, Refusal> {
+    request_fields::request_id(request.request_id)?;
+    let handles = request.receipt_handles;
+    if handles.is_empty() || handles.len() > DELETE_LIMIT_RECEIPTS {
+        let reason = format!("the number of handles must be between 1 and {DELETE_LIMIT_RECEIPTS}");
+        return Err(errors::field("ReceiptHandles", reason, &handles.len().to_string()));
+    }
+    // Two results for one handle would be ambiguous.
+    if let Some(twice) = handles.iter().enumerate().find(|(at, handle)| handles[..*at].contains(handle)) {
+        return Err(errors::field(
+            &format!("ReceiptHandles[{}]", twice.0),
+            "the handle is listed more than once",
+            twice.1,
+        ));
+    }
+    let queue = request_fields::queue("QueueName", &request.queue_name)?;
+    Ok(SettleInput { queue, handles, visible_in_ms: None, validate_only: request.validate_only })
+}
+
+fn check_change(_: &Authorized, request: ChangeMessageVisibilityRequest) -> Result<SettleInput, Refusal> {
+    request_fields::request_id(request.request_id)?;
+    let seconds = at_most("VisibilityTimeout", request.visibility_timeout, VISIBILITY_LIMIT_SECONDS)?;
+    let queue = request_fields::queue("QueueName", &request.queue_name)?;
+    let visible_in_ms = Some(u64::from(seconds) * 1_000);
+    Ok(SettleInput {
+        queue,
+        handles: vec![request.receipt_handle],
+        visible_in_ms,
+        validate_only: request.validate_only,
+    })
+}
+
+impl ApiService {
+    /// Returns the result for each handle in request order, and the index of the view used.
+    async fn settle(&self, validated: Validated<SettleInput>) -> Result<(Vec<ReceiptResult>, u64), Refusal> {
+        let (permit, SettleInput { queue, handles, visible_in_ms, validate_only }) = validated.into_parts();
+        let view = self.services.view_store.current();
+        let uid = Self::find_queue(&view, &permit, &queue)?.uid;
+        let (mut results, of_group) = self.group_receipts(uid, handles, visible_in_ms);
+        if !validate_only {
+            self.apply_settlements(&mut results, of_group).await;
+        }
+        Ok((results, view.index.0))
+    }
+
+    /// Verifies the handles locally and groups the valid ones by shard group.
+    pub(super) fn group_receipts(
+        &self,
+        uid: Uid,
+        handles: Vec<String>,
+        visible_in_ms: Option<u64>,
+    ) -> (Vec<ReceiptResult>, Settlements) {
+        let mut results = Vec::with_capacity(handles.len());
+        let mut of_group = Settlements::new();
+        for (at, handle) in handles.into_iter().enumerate() {
+            let result = receipts::read(&self.services.handles, uid, &handle).map(|(group, receipt)| {
+                let settlement = Settlement { receipt: Some(receipt), visible_in_ms, unseen: false };
+                of_group.entry(group).or_default().push((at, settlement));
+                SettleResult::Gone
+            });
+            results.push((handle, result));
+        }
+        (results, of_group)
+    }
+
+    /// Sends the settlements to their groups and writes the outcomes into `results`.
+    pub(super) async fn apply_settlements(&self, results: &mut [ReceiptResult], of_group: Settlements) {
+        for (group, settlements) in of_group {
+            let (places, settlements): (Vec<_>, Vec<_>) = settlements.into_iter().unzip();
+            let settled = self.services.ask.settle(group, settlements).await;
+            for (nth, at) in places.into_iter().enumerate() {
+                let result = match &settled {
+                    Ok(settled) => settled.get(nth).copied().ok_or_else(|| {
+                        errors::internal("the shard group returned fewer results than there are receipt handles")
+                    }),
+                    Err(error) => Err(errors::query_error(error)),
+                };
+                if let Some((_, place)) = results.get_mut(at) {
+                    *place = result;
+                }
+            }
+        }
+    }
+
+    async fn delete_messages(&self, validated: Validated<SettleInput>) -> Result<DeleteMessageResponse, Refusal> {
+        let (results, control_index) = self.settle(validated).await?;
+        let results = results.into_iter().map(|(receipt_handle, result)| {
+            let refusal = match result {
+                // Deleting an already deleted message succeeds.
+                Ok(SettleResult::Deleted | SettleResult::Gone | SettleResult::Moved) => None,
+                Ok(SettleResult::Stale) => Some(stale()),
+                Err(refusal) => Some(refusal),
+            };
+            let (error_code, error_message) =
+                refusal.map(|refusal| (refusal.reason.name().to_owned(), refusal.message)).unwrap_or_default();
+            DeleteMessageResult { receipt_handle, error_code, error_message }
+        });
+        let results: Vec<_> = results.collect();
+        let failed = results.iter().filter(|result| !result.error_code.is_empty()).count();
+        let failed_entry_count = u32::try_from(failed).unwrap_or(u32::MAX);
+        Ok(DeleteMessageResponse { failed_entry_count, results, control_index })
+    }
+
+    async fn change_visibility(
+        &self,
+        validated: Validated<SettleInput>,
+    ) -> Result<ChangeMessageVisibilityResponse, Refusal> {
+        let validate_only = validated.input().validate_only;
+        let (results, control_index) = self.settle(validated).await?;
+        match results.into_iter().next() {
+            Some((_, Err(refusal))) => Err(refusal),
+            Some((_, Ok(SettleResult::Stale | SettleResult::Gone))) if !validate_only => Err(stale()),
+            _ => Ok(ChangeMessageVisibilityResponse { control_index }),
+        }
+    }
+}
+
+pub(super) fn stale() -> Refusal {
+    Refusal::new(
+        Reason::ReceiptHandleStale,
+        "the receipt handle is stale: the message has been received again or is no longer in the queue",
+    )
+}
+
+impl RequestHandler<DeleteMessageRequest> for ApiService {
+    type Answer = DeleteMessageResponse;
+
+    async fn handle(&self, request: Incoming<DeleteMessageRequest>) -> Result<Self::Answer, Refusal> {
+        self.stack.run(request, check_delete_message, |validated| self.delete_messages(validated)).await
+    }
+}
+
+impl RequestHandler<ChangeMessageVisibilityRequest> for ApiService {
+    type Answer = ChangeMessageVisibilityResponse;
+
+    async fn handle(&self, request: Incoming<ChangeMessageVisibilityRequest>) -> Result<Self::Answer, Refusal> {
+        self.stack.run(request, check_change, |validated| self.change_visibility(validated)).await
+    }
+}

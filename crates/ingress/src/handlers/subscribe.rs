@@ -1,0 +1,360 @@
+//! Runs Subscribe streams by executing the decisions of [`flow`], using the same shard queries as ReceiveMessage and
+//! DeleteMessage.
+//!
+//! In: an opened stream of requests.
+//! Out: messages, each consuming one credit; results for receipt handles; stream state changes.
+//! Never: buffering messages for a client, busy polling, or spawning a task. The stream runs only when the connection
+//! can send. If the client disconnects, its messages reappear after the visibility timeout.
+
+mod flow;
+mod requests;
+
+use std::time::Duration;
+
+use futures_util::{Stream, stream};
+use tokio::sync::watch;
+
+use bascule_api::reasons::Reason;
+use bascule_api::status::Refusal;
+use bascule_api::v1::subscribe_response::Event;
+use bascule_api::v1::{
+    QueueMessage, SettledReceipt, SubscribeMessages, SubscribeRequest, SubscribeResponse, SubscribeSettled,
+    SubscribeState, SubscriptionState as State,
+};
+use bascule_model::fault::{Fault, Kind as Noun};
+use bascule_model::uid::{ControlIndex, GroupId, Uid};
+use bascule_routing::view::View;
+use bascule_statemachine::ports::query::LeaderQueryError;
+use bascule_statemachine::shard::reply::{LeasedMessage, SettleResult};
+
+use crate::errors;
+use crate::handlers::subscribe::flow::{FlowAction, FlowControl, PollResult};
+use crate::handlers::subscribe::requests::{SubscribeAction, SubscribeInput};
+use crate::handlers::{ApiService, queues, settlements};
+use crate::limits::{STREAM_RETRY_MS, SUBSCRIBE_LIMIT_CREDITS, SUBSCRIBE_REDELIVERY_MS, SUBSCRIBE_START_LIMIT_MS};
+use crate::stack::{OpenStream, OpeningStream, shutting_down};
+
+/// Returns the response stream of one subscription.
+pub(super) fn responses(
+    service: ApiService,
+    opening: OpeningStream<SubscribeRequest>,
+) -> impl Stream<Item = Result<SubscribeResponse, Refusal>> + Send {
+    stream::try_unfold(SubscriptionPhase::Opening(Box::new((service, opening))), |phase| async {
+        let mut subscription = match phase {
+            SubscriptionPhase::Opening(opening) => Box::new(Subscription::begin(opening.0, opening.1).await?),
+            SubscriptionPhase::Started(subscription) => subscription,
+        };
+        match subscription.next().await {
+            Ok(Some(event)) => {
+                Ok(Some((SubscribeResponse { event: Some(event) }, SubscriptionPhase::Started(subscription))))
+            }
+            Ok(None) => Ok(None),
+            Err(refusal) => Err(attach_request_id(refusal, &subscription.request_id)),
+        }
+    })
+}
+
+enum SubscriptionPhase {
+    Opening(Box<(ApiService, OpeningStream<SubscribeRequest>)>),
+    Started(Box<Subscription>),
+}
+
+struct Subscription {
+    service: ApiService,
+    opened: OpenStream<SubscribeRequest>,
+    request_id: String,
+    queue: Uid,
+    name: String,
+    visibility_ms: u64,
+    flow: FlowControl,
+    changes: watch::Receiver<ControlIndex>,
+    /// The next response to send. Each step produces at most one.
+    event: Option<Event>,
+    /// The error that ends the stream after the last response is sent.
+    end: Option<Refusal>,
+}
+
+fn attach_request_id(refusal: Refusal, request_id: &str) -> Refusal {
+    if request_id.is_empty() { refusal } else { refusal.with_request_id(request_id) }
+}
+
+fn draining() -> Refusal {
+    shutting_down().with_retry_after(Duration::from_millis(STREAM_RETRY_MS))
+}
+
+impl Subscription {
+    /// Waits for the start request and looks up its queue.
+    async fn begin(service: ApiService, opening: OpeningStream<SubscribeRequest>) -> Result<Self, Refusal> {
+        let limit = Duration::from_millis(SUBSCRIBE_START_LIMIT_MS);
+        let first = tokio::select! {
+            first = opening.first(limit, requests::first) => first?,
+            () = service.stack.drained() => return Err(draining()),
+        };
+        let nothing = || requests::no_start(&format!("nothing within {SUBSCRIBE_START_LIMIT_MS} ms"));
+        let (opened, start) = first.ok_or_else(nothing)?;
+        let SubscribeInput { queue, credits, visibility_ms, request_id } = start;
+        // Subscribe before the lookup, so that a later deletion is not missed.
+        let changes = service.services.view_store.changes();
+        let view = service.services.view_store.current();
+        let found = ApiService::find_queue(&view, opened.permit(), &queue)
+            .map_err(|refusal| attach_request_id(refusal, &request_id))?;
+        let own_ms = u64::from(found.settings.visibility_s) * 1_000;
+        Ok(Self {
+            queue: found.uid,
+            name: queue.name,
+            visibility_ms: visibility_ms.unwrap_or(own_ms),
+            flow: FlowControl::new(credits),
+            event: None,
+            end: None,
+            service,
+            opened,
+            request_id,
+            changes,
+        })
+    }
+
+    /// Returns the next response, or `None` once the client has closed the stream.
+    async fn next(&mut self) -> Result<Option<Event>, Refusal> {
+        loop {
+            if let Some(event) = self.event.take() {
+                return Ok(Some(event));
+            }
+            if let Some(refusal) = self.end.take() {
+                return Err(refusal);
+            }
+            if !self.step().await? {
+                return Ok(None);
+            }
+        }
+    }
+
+    /// Performs one step. Returns `false` when the stream is finished.
+    async fn step(&mut self) -> Result<bool, Refusal> {
+        self.opened.recheck()?;
+        if self.service.stack.is_draining() {
+            self.finish(State::Draining, draining());
+            return Ok(true);
+        }
+        let view = self.service.services.view_store.current();
+        if view.queue_by_uid(self.queue).is_none() {
+            self.gone();
+            return Ok(true);
+        }
+        // Process the client's requests before sending more.
+        let request = tokio::select! {
+            biased;
+            request = self.opened.next(requests::later) => Some(request?),
+            () = std::future::ready(()) => None,
+        };
+        match request {
+            Some(Some(request)) => {
+                self.handle_request(request).await?;
+                return Ok(true);
+            }
+            Some(None) => return Ok(false),
+            None => {}
+        }
+        match self.flow.next(self.service.services.clock.boot()) {
+            FlowAction::Poll { limit } => self.poll_queue(&view, limit).await,
+            FlowAction::Report(state) => self.report_state(state),
+            FlowAction::Wait { ms } => return self.wait(ms, true).await,
+            FlowAction::Pause { ms } => return self.wait(ms, false).await,
+        }
+        Ok(true)
+    }
+
+    fn report_state(&mut self, state: State) {
+        self.event =
+            Some(Event::State(SubscribeState { state: state.into(), reason: state_description(state).to_owned() }));
+    }
+
+    fn finish(&mut self, state: State, refusal: Refusal) {
+        self.report_state(state);
+        self.end = Some(refusal);
+    }
+
+    fn gone(&mut self) {
+        self.finish(State::QueueGone, errors::fault(Fault::not_found(Noun::Queue, self.name.as_str())));
+    }
+
+    /// Waits up to `ms` for a request, a view change, shutdown or, if `for_queue` is set, a visible message. Returns
+    /// `false` if the client closed its side.
+    async fn wait(&mut self, ms: u64, for_queue: bool) -> Result<bool, Refusal> {
+        let Self { service, opened, changes, queue, .. } = self;
+        let passed = async {
+            match for_queue {
+                true => service.services.ask.visible(*queue, ms).await,
+                false => tokio::time::sleep(Duration::from_millis(ms)).await,
+            }
+        };
+        let request = tokio::select! {
+            request = opened.next(requests::later) => Some(request?),
+            () = passed => {
+                self.flow.woken();
+                None
+            }
+            () = service.stack.drained() => None,
+            Ok(()) = changes.changed() => None,
+        };
+        match request {
+            Some(Some(request)) => self.handle_request(request).await?,
+            Some(None) => return Ok(false),
+            None => {}
+        }
+        Ok(true)
+    }
+
+    async fn handle_request(&mut self, request: SubscribeAction) -> Result<(), Refusal> {
+        match request {
+            SubscribeAction::Credit(more) => self.flow.credit(more).map_err(|over| {
+                let reason = format!("the total of unused credits must be at most {SUBSCRIBE_LIMIT_CREDITS}");
+                let refusal = errors::field("Credit.Credits", reason, &over.value.to_string());
+                refusal.with_metadata("limit", SUBSCRIBE_LIMIT_CREDITS.to_string())
+            })?,
+            SubscribeAction::Settle { handles, visible_in_ms } => {
+                let (mut outcomes, of_group) = self.service.group_receipts(self.queue, handles, visible_in_ms);
+                self.service.apply_settlements(&mut outcomes, of_group).await;
+                let results = outcomes.into_iter().map(|outcomes| settled(outcomes, visible_in_ms)).collect();
+                self.event = Some(Event::Settled(SubscribeSettled { results }));
+            }
+        }
+        Ok(())
+    }
+
+    /// Polls the groups that may have messages until one returns some.
+    async fn poll_queue(&mut self, view: &View, limit: u32) {
+        let redrive = queues::redrive(view, self.queue);
+        let mut polled = PollResult::Nothing;
+        for group in self.service.services.ask.groups_with_messages(self.queue).await {
+            let asking =
+                self.service.services.ask.receive(group, self.queue, limit, self.visibility_ms, redrive.clone());
+            match asking.await {
+                Ok(received) if received.is_empty() => {}
+                Ok(received) => return self.send_messages(view, group, received).await,
+                Err(LeaderQueryError::NoQueue) => return self.gone(),
+                Err(error) => {
+                    polled = self.failed(errors::query_error(&error));
+                    continue;
+                }
+            }
+            if polled == PollResult::Nothing {
+                polled = PollResult::NothingYet;
+            }
+        }
+        self.flow.record_poll(polled, self.service.services.clock.boot());
+    }
+
+    /// Handles a failed poll. A permanent error ends the stream.
+    fn failed(&mut self, refusal: Refusal) -> PollResult {
+        match state_of(refusal.reason) {
+            Some(state) => PollResult::Failed(state),
+            None => {
+                self.end = Some(refusal);
+                PollResult::Nothing
+            }
+        }
+    }
+
+    /// Decrypts received messages for the next response. After a temporary failure the rest are returned to the queue.
+    /// Permanently unreadable messages are skipped.
+    async fn send_messages(&mut self, view: &View, group: GroupId, received: Vec<LeasedMessage>) {
+        let mut messages: Vec<QueueMessage> = Vec::with_capacity(received.len());
+        let mut polled = PollResult::NothingYet;
+        for (at, message) in received.iter().enumerate() {
+            match self.service.decrypt_message(view, group, message).await {
+                Ok(message) => messages.extend(message),
+                Err(refusal) => {
+                    self.service.return_to_queue(group, &received[at..], SUBSCRIBE_REDELIVERY_MS).await;
+                    polled = self.failed(refusal);
+                    break;
+                }
+            }
+        }
+        let now = self.service.services.clock.boot();
+        if !messages.is_empty() {
+            let count = u32::try_from(messages.len()).unwrap_or(u32::MAX);
+            self.event = Some(Event::Messages(SubscribeMessages { messages }));
+            self.flow.record_poll(PollResult::Messages(count), now);
+            if polled == PollResult::NothingYet {
+                return;
+            }
+        }
+        self.flow.record_poll(polled, now);
+    }
+}
+
+/// Maps a temporary error to a stream state. Returns `None` for a permanent error.
+const fn state_of(reason: Reason) -> Option<State> {
+    match reason {
+        Reason::KeyUnavailable => Some(State::KeyUnavailable),
+        Reason::Overloaded => Some(State::Overloaded),
+        // If the outcome is unknown, any messages that were received reappear after their visibility timeout.
+        Reason::NoLeader | Reason::OutcomeUnknown => Some(State::NoLeader),
+        _ => None,
+    }
+}
+
+fn settled((receipt_handle, result): settlements::ReceiptResult, visible_in_ms: Option<u64>) -> SettledReceipt {
+    let refusal = match (result, visible_in_ms) {
+        (Err(refusal), _) => Some(refusal),
+        // Acknowledging a deleted message succeeds, but changing its visibility fails.
+        (Ok(SettleResult::Stale), _) | (Ok(SettleResult::Gone), Some(_)) => Some(settlements::stale()),
+        (Ok(SettleResult::Deleted | SettleResult::Moved | SettleResult::Gone), _) => None,
+    };
+    let (error_code, error_message) =
+        refusal.map(|refusal| (refusal.reason.name().to_owned(), refusal.message)).unwrap_or_default();
+    SettledReceipt { receipt_handle, error_code, error_message }
+}
+
+/// Returns a human-readable description of a state.
+const fn state_description(state: State) -> &'static str {
+    match state {
+        State::Unspecified => "",
+        State::Active => "messages are delivered as they arrive",
+        State::WaitingForMessages => "the queue has no visible messages",
+        State::WaitingForCredit => "no credits are left; send more to receive messages",
+        State::KeyUnavailable => "the queue's encryption key is unavailable; retrying",
+        State::NoLeader => "the leader of a shard group is not responding; retrying",
+        State::Overloaded => "the node is overloaded; retrying",
+        State::Draining => "the node is shutting down",
+        State::QueueGone => "the queue was deleted",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn receipts_are_answered() {
+        let outcomes = |result| ("handle".to_owned(), result);
+        let refused = || Err(Refusal::new(Reason::ReceiptHandleInvalid, "none of this queue"));
+        for (result, visible_in_ms, code) in [
+            (Ok(SettleResult::Deleted), None, ""),
+            (Ok(SettleResult::Gone), None, ""),
+            (Ok(SettleResult::Moved), Some(0), ""),
+            (Ok(SettleResult::Gone), Some(0), "RECEIPT_HANDLE_STALE"),
+            (Ok(SettleResult::Stale), None, "RECEIPT_HANDLE_STALE"),
+            (Ok(SettleResult::Stale), Some(5), "RECEIPT_HANDLE_STALE"),
+            (refused(), None, "RECEIPT_HANDLE_INVALID"),
+            (refused(), Some(0), "RECEIPT_HANDLE_INVALID"),
+        ] {
+            let reported = settled(outcomes(result), visible_in_ms);
+            assert_eq!((reported.receipt_handle.as_str(), reported.error_code.as_str()), ("handle", code));
+            assert_eq!(reported.error_message.is_empty(), code.is_empty());
+        }
+    }
+
+    #[test]
+    fn failures_are_states_or_ends() {
+        for reason in Reason::ALL.iter().copied() {
+            let expected = match reason {
+                Reason::KeyUnavailable => Some(State::KeyUnavailable),
+                Reason::NoLeader | Reason::OutcomeUnknown => Some(State::NoLeader),
+                Reason::Overloaded => Some(State::Overloaded),
+                _ => None,
+            };
+            assert_eq!(state_of(reason), expected, "{reason:?}");
+        }
+    }
+}

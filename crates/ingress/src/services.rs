@@ -1,0 +1,148 @@
+//! Bundles the services that request handlers depend on.
+
+use std::sync::Arc;
+
+use bascule_keyring::mac::HandleKeys;
+use bascule_keyring::session::SessionKeys;
+use bascule_model::ambient::Clock;
+use bascule_model::fault::Fault;
+use bascule_model::uid::ControlIndex;
+use bascule_routing::payload_crypto::PayloadCrypto;
+use bascule_routing::put::EventPublisher;
+use bascule_routing::view::View;
+use bascule_routing::view_store::ViewStore;
+use bascule_statemachine::codec::control::{Command, Kind};
+use bascule_statemachine::control::reply::{CommandSuccess, Outcome};
+use bascule_statemachine::control::topology::Cluster;
+use bascule_statemachine::ports::cluster::Cluster as Nodes;
+use bascule_statemachine::ports::propose::{ControlChange, Propose};
+use bascule_statemachine::ports::query::LeaderQueries;
+
+use bascule_api::reasons::Reason;
+use bascule_api::status::Refusal;
+use bascule_api::v1::PolicyWarning;
+
+use crate::cert_expiry::ExpiryTracker;
+use crate::limits::CONFLICTS_LIMIT_COUNT;
+use crate::stack::Authorized;
+use crate::{errors, warnings};
+
+/// The services and ports available to handlers.
+#[derive(Clone)]
+pub struct Services {
+    /// Provides the current view.
+    pub view_store: Arc<ViewStore>,
+    /// Publishes events.
+    pub put: Arc<EventPublisher>,
+    /// Encrypts and decrypts payloads.
+    pub crypto: Arc<PayloadCrypto>,
+    /// Proposes commands to the Raft groups.
+    pub propose: Arc<dyn Propose>,
+    /// Sends queries to group leaders.
+    pub ask: Arc<dyn LeaderQueries>,
+    /// Keys that sign receipt handles and page tokens.
+    pub handles: Arc<HandleKeys>,
+    /// Keys that encrypt session tokens.
+    pub sessions: Arc<SessionKeys>,
+    /// The clock.
+    pub clock: Arc<dyn Clock>,
+    /// Reports the status of nodes and groups.
+    pub nodes: Arc<dyn Nodes>,
+    /// SHA-256 of the CA certificate that verifies peers, if this node has one.
+    pub authority: Option<[u8; 32]>,
+    /// Tracks certificates that expire soon.
+    pub expiring_certs: Arc<ExpiryTracker>,
+}
+
+/// Options common to all write requests.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct WriteOptions {
+    /// Idempotency key: requests with the same id within a day are applied once. May be empty.
+    pub(crate) request_id: String,
+    /// Whether this is a dry run.
+    pub(crate) validate_only: bool,
+    /// If nonzero, the change is rejected unless the resource was last modified at this control index.
+    pub(crate) if_changed_at: u64,
+}
+
+/// The result of a change. After a dry run, `view` does not include the change.
+pub(crate) struct ChangeResult {
+    pub(crate) done: CommandSuccess,
+    pub(crate) index: ControlIndex,
+    pub(crate) view: Arc<View>,
+    /// Warnings about parts of the stored policy that have no effect.
+    pub(crate) warnings: Vec<PolicyWarning>,
+}
+
+impl Services {
+    /// Returns a view that includes everything committed before the call, or the local view if `allow_stale` is set.
+    pub(crate) async fn view(&self, allow_stale: bool) -> Result<Arc<View>, Refusal> {
+        if allow_stale {
+            return Ok(self.view_store.current());
+        }
+        let index = self.ask.barrier().await.map_err(|error| errors::query_error(&error))?;
+        self.view_store.reached(index).await.ok_or_else(errors::stale)
+    }
+
+    /// The cluster of a view.
+    pub(crate) fn cluster(view: &View) -> Result<&Cluster, Refusal> {
+        let missing = || Refusal::new(Reason::NoLeader, "the cluster is not initialized");
+        view.cluster.as_deref().ok_or_else(missing)
+    }
+
+    /// Proposes a change and waits until the local view includes it. A dry run only validates it against the current
+    /// state.
+    ///
+    /// `content` distinguishes a retry from a different request with the same id. If it is all zeros, the command
+    /// itself is compared.
+    pub(crate) async fn change(
+        &self,
+        permit: &Authorized,
+        write_options: WriteOptions,
+        content: [u8; 16],
+        kind: Kind,
+    ) -> Result<ChangeResult, Refusal> {
+        let content = if content == [0; 16] { bytes::Bytes::new() } else { bytes::Bytes::copy_from_slice(&content) };
+        let mut command = Command {
+            account: permit.account().number(),
+            request_id: write_options.request_id,
+            content,
+            if_changed_at: write_options.if_changed_at,
+            epochs: Some(permit.epochs()),
+            kind: Some(kind),
+        };
+        let mut refused = 0;
+        let reply = loop {
+            let change = ControlChange { command: command.clone(), record: bytes::Bytes::new(), only_in_term: None };
+            let reply = match write_options.validate_only {
+                true => self.propose.dry_run(change).await,
+                false => self.propose.control(change).await,
+            };
+            let reply = reply.map_err(|error| errors::proposal_error(&error))?;
+            let Outcome::Refused(Fault::Conflict { index }) = reply.outcome else { break reply };
+            refused += 1;
+            if refused == CONFLICTS_LIMIT_COUNT {
+                let message = "the policies that apply to this request keep changing: nothing was written, try again";
+                return Err(Refusal::new(Reason::ConcurrentModification, message));
+            }
+            // Policies changed after authorization, so authorize again.
+            command.epochs = Some(permit.epochs_after(index).await?);
+        };
+        let done = match reply.outcome {
+            Outcome::Done(done) => done,
+            Outcome::Refused(fault) => return Err(errors::fault(fault)),
+            Outcome::Dropped => {
+                return Err(Refusal::new(Reason::NoLeader, "the leader changed: nothing was written, try again"));
+            }
+        };
+        let told = |view: &View| command.kind.as_ref().map_or_else(Vec::new, |kind| warnings::of_command(kind, view));
+        if write_options.validate_only {
+            let view = self.view_store.current();
+            return Ok(ChangeResult { done, index: view.index, warnings: told(&view), view });
+        }
+        // The change is committed even if the local view does not catch up. The caller can pass the index to later
+        // reads.
+        let view = self.view_store.reached(reply.index).await.unwrap_or_else(|| self.view_store.current());
+        Ok(ChangeResult { done, index: reply.index, warnings: told(&view), view })
+    }
+}

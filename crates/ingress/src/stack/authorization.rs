@@ -1,0 +1,279 @@
+//! Authorizes requests with `routing::authorizer`, using one view for the whole request.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use bascule_api::iam::v1::ContextEntry;
+use bascule_api::reasons::Reason;
+use bascule_api::status::Refusal;
+use bascule_model::ambient::Clock;
+use bascule_model::arn::Scope;
+use bascule_model::name::AccountId;
+use bascule_model::time::Millis;
+use bascule_model::uid::ControlIndex;
+use bascule_pki::server::ServerTls;
+use bascule_policy::explain::Explanation;
+use bascule_policy::request::{ContextPair, Tag, Value, Values};
+use bascule_routing::authorizer::cross_account::ForeignPrincipal;
+use bascule_routing::authorizer::{self, AuthzDenial, AuthzRequest, Caller, ResourceRef, UnknownPrincipal};
+use bascule_routing::freshness::StaleViewError;
+use bascule_routing::view::View;
+use bascule_routing::view_store::ViewStore;
+use bascule_statemachine::codec::control::Epochs;
+
+use crate::operation::Operation;
+use crate::stack::access::{Access, Accesses, ConditionKeyValue, RequestScope, ResourceLookup};
+use crate::stack::authenticated::{Authenticated, AuthenticatedPrincipal};
+
+/// Authorizes requests against the current view and time.
+pub(super) struct RequestAuthorizer {
+    view_store: Arc<ViewStore>,
+    tls: Arc<ServerTls>,
+    clock: Arc<dyn Clock>,
+    /// The configured scope, used until the cluster is initialized.
+    scope: Scope,
+}
+
+impl RequestAuthorizer {
+    pub(super) fn new(scope: Scope, view_store: Arc<ViewStore>, tls: Arc<ServerTls>, clock: Arc<dyn Clock>) -> Self {
+        Self { view_store, tls, clock, scope }
+    }
+
+    /// Returns the TLS configuration that verifies client certificates.
+    pub(super) fn tls(&self) -> &ServerTls {
+        &self.tls
+    }
+
+    pub(super) fn now(&self) -> Millis {
+        self.clock.wall()
+    }
+
+    /// Resolves the caller against the current view.
+    ///
+    /// # Errors
+    /// Fails with [`Reason::StaleView`] if the view is too old, since it could still contain revoked permissions.
+    pub(super) fn snapshot(&self, authenticated: &Authenticated) -> Result<AuthzSnapshot, Refusal> {
+        // Operators need the status most when there is no majority, so the last known view authorizes this one call.
+        if authenticated.call().operation() != Operation::DescribeCluster {
+            self.check_freshness()?;
+        }
+        Ok(AuthzSnapshot::of(
+            self.view_store.current(),
+            authenticated.principal(),
+            authenticated.call().from(),
+            self.clock.wall(),
+            &self.scope,
+        ))
+    }
+
+    fn check_freshness(&self) -> Result<(), Refusal> {
+        let refused = |stale: StaleViewError| Refusal::new(Reason::StaleView, stale.to_string());
+        self.view_store.freshness().check(self.clock.boot()).map_err(refused)
+    }
+
+    /// Resolves the caller once the view has reached `index`. Uses the current view if the wait times out.
+    ///
+    /// # Errors
+    /// Fails like [`RequestAuthorizer::snapshot`].
+    pub(super) async fn snapshot_after(
+        &self,
+        authenticated: &Authenticated,
+        index: ControlIndex,
+    ) -> Result<AuthzSnapshot, Refusal> {
+        let view = self.view_store.reached(index).await.unwrap_or_else(|| self.view_store.current());
+        self.check_freshness()?;
+        Ok(AuthzSnapshot::of(
+            view,
+            authenticated.principal(),
+            authenticated.call().from(),
+            self.clock.wall(),
+            &self.scope,
+        ))
+    }
+}
+
+/// A caller resolved against one view.
+pub(super) struct AuthzSnapshot {
+    view: Arc<View>,
+    caller: Result<Caller, UnknownPrincipal>,
+    scope: Scope,
+    /// The session's source identity, if any.
+    source_identity: String,
+    from: Option<IpAddr>,
+    now: Millis,
+}
+
+impl AuthzSnapshot {
+    pub(super) fn of(
+        view: Arc<View>,
+        principal: &AuthenticatedPrincipal,
+        from: Option<IpAddr>,
+        now: Millis,
+        scope: &Scope,
+    ) -> Self {
+        let caller = principal.resolve(&view.iam);
+        let scope = view.cluster.as_ref().map_or(scope, |cluster| &cluster.scope);
+        let account = caller.as_ref().ok().and_then(Caller::account).unwrap_or(scope.account());
+        let source_identity = principal.session().map_or("", |claims| &claims.source_identity).to_owned();
+        Self { scope: scope.of_account(account), caller, source_identity, from, now, view }
+    }
+
+    /// Returns the context for resolving resource names.
+    pub(super) fn request_scope(&self) -> RequestScope {
+        let user = self.caller.as_ref().ok().and_then(Caller::user_name).unwrap_or_default();
+        request_scope(&self.view, &self.scope).of_source(&self.source_identity).of_user(user)
+    }
+
+    /// Returns the caller's account. For an unknown caller, who is denied everything, this is the cluster's account.
+    pub(super) const fn account(&self) -> AccountId {
+        self.scope.account()
+    }
+
+    /// Returns the caller, or the reason why no principal matches.
+    pub(super) fn into_caller(self) -> Result<Caller, UnknownPrincipal> {
+        self.caller
+    }
+
+    /// Returns the caller's ARN, if the caller is a known principal.
+    pub(super) fn arn(&self) -> Option<&str> {
+        self.caller.as_ref().ok().map(Caller::arn)
+    }
+
+    /// Returns the policy epochs that the decision on these permissions depends on.
+    pub(super) fn epochs(&self, accesses: &Accesses) -> Epochs {
+        let owners = accesses.iter().map(|access| access.resource.owner);
+        authorizer::epochs(&self.view.iam, owners.chain([self.account()]))
+    }
+
+    /// Checks one permission.
+    ///
+    /// # Errors
+    /// Fails with [`AuthzDenial`] if the caller is unknown or not allowed.
+    pub(super) fn authorize(&self, access: &Access) -> Result<(), AuthzDenial> {
+        let caller = self.caller.as_ref().map_err(|unknown| {
+            let why = unknown.to_string();
+            AuthzDenial { public_reason: why.clone(), why }
+        })?;
+        let (tags, lists) = (set(access), lists(access));
+        let keys = keys(access, &lists);
+        let question = AuthzRequest {
+            action: access.action,
+            arn: &access.resource.arn,
+            owner: access.resource.owner,
+            on: access.resource.lookup.on(),
+            tags: &tags,
+            keys: &keys,
+            from: self.from,
+            now: self.now,
+        };
+        authorizer::authorize(&self.view, caller, &question)
+    }
+}
+
+fn request_scope(view: &View, scope: &Scope) -> RequestScope {
+    let organization = view.iam.organization();
+    let management = organization.map(|all| all.management);
+    let cluster = || view.cluster.as_ref().map(|cluster| cluster.scope.account());
+    let management = management.or_else(cluster).unwrap_or(scope.account());
+    RequestScope::new(scope.clone(), management).of_cluster(view.cluster.as_ref().map(|cluster| cluster.id))
+}
+
+/// The principal of a simulation.
+#[derive(Clone, Copy)]
+pub enum SimulatedPrincipal<'a> {
+    /// A principal in the account that runs the simulation.
+    Own(&'a Caller),
+    /// A principal in another account, accessing a resource of the account that runs the simulation.
+    Outsider(&'a ForeignPrincipal),
+}
+
+/// The principal and request context of a simulation.
+pub struct PolicySimulation<'a> {
+    /// The view whose policies are evaluated.
+    pub view: &'a View,
+    /// The simulated principal.
+    pub who: SimulatedPrincipal<'a>,
+    /// The account that runs the simulation.
+    pub account: AccountId,
+    /// The time of the simulated request.
+    pub now: Millis,
+    /// The request's condition keys. A key listed twice cannot be evaluated.
+    pub keys: &'a [ContextEntry],
+}
+
+/// The prefix of condition keys for request tags.
+const TAG: &str = "aws:RequestTag/";
+
+impl<'a> PolicySimulation<'a> {
+    /// Evaluates one action on one ARN. `tell` converts the explanation into the result.
+    ///
+    /// # Errors
+    /// Fails with [`Reason::NoLeader`] if the cluster is not initialized.
+    pub fn decide<T>(
+        &self,
+        action: &str,
+        arn: &str,
+        tell: impl FnOnce(&Explanation<'_>, Result<String, AuthzDenial>) -> T,
+    ) -> Result<T, Refusal> {
+        let missing = || Refusal::new(Reason::NoLeader, "the cluster is not initialized");
+        let cluster = self.view.cluster.as_deref().ok_or_else(missing)?;
+        let named = request_scope(self.view, &cluster.scope.of_account(self.account)).simulated(arn);
+        // Pass request tags as tags, not as plain keys, so that `aws:TagKeys` is derived from them.
+        let tag = |entry: &ContextEntry| entry.key.get(..TAG.len()).is_some_and(|key| key.eq_ignore_ascii_case(TAG));
+        let (tagged, others): (Vec<_>, Vec<_>) = self.keys.iter().partition(|entry| tag(entry));
+        let value = |entry: &'a ContextEntry| entry.values.first().map_or("", String::as_str);
+        let tags: Vec<Tag<'_>> = tagged.into_iter().map(|entry| (&entry.key[TAG.len()..], value(entry))).collect();
+        let lists: Vec<Vec<&str>> =
+            others.iter().map(|entry| entry.values.iter().map(String::as_str).collect()).collect();
+        let keys = others.iter().zip(&lists).map(|(entry, list)| (entry.key.as_str(), Values::Many(list)));
+        let keys: Vec<ContextPair<'_>> = keys.collect();
+        let question = AuthzRequest {
+            action,
+            arn: &named.arn,
+            owner: named.owner,
+            on: named.lookup.on(),
+            tags: &tags,
+            keys: &keys,
+            from: None,
+            now: self.now,
+        };
+        Ok(match self.who {
+            SimulatedPrincipal::Own(caller) => authorizer::explain_decision(self.view, caller, &question, tell),
+            SimulatedPrincipal::Outsider(outsider) => outsider.explain_decision(self.view, &question, tell),
+        })
+    }
+}
+
+impl ResourceLookup {
+    fn on(&self) -> ResourceRef<'_> {
+        match self {
+            Self::Elsewhere => ResourceRef::Nothing,
+            Self::Bus(bus) => ResourceRef::Bus(bus),
+            Self::Rule { bus, rule } => ResourceRef::Rule { bus, rule },
+            Self::Queue(queue) => ResourceRef::Queue(queue),
+            Self::Resource { kind, name } => ResourceRef::Resource { kind, name },
+            Self::Role { name } => ResourceRef::Role(name),
+            Self::User { name } => ResourceRef::User(name),
+            // Tags of managed policies are not evaluated.
+            Self::Policy(_) => ResourceRef::Nothing,
+        }
+    }
+}
+
+fn set(access: &Access) -> Vec<Tag<'_>> {
+    access.tags.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect()
+}
+
+/// Returns the list values of the condition keys, in key order.
+fn lists(access: &Access) -> Vec<Vec<&str>> {
+    access.keys.iter().map(|(_, given)| given.texts().iter().map(String::as_str).collect()).collect()
+}
+
+fn keys<'a>(access: &'a Access, lists: &'a [Vec<&'a str>]) -> Vec<ContextPair<'a>> {
+    let values = |given: &'a ConditionKeyValue, list: &'a [&'a str]| match given {
+        ConditionKeyValue::Text(text) => Values::One(Value::Text(text)),
+        ConditionKeyValue::Texts(_) => Values::Many(list),
+        ConditionKeyValue::Bool(value) => Values::One(Value::Bool(*value)),
+    };
+    access.keys.iter().zip(lists).map(|((key, given), list)| (*key, values(given, list))).collect()
+}

@@ -1,0 +1,220 @@
+//! Third stage: checks each permission that a request needs, before the request is validated.
+
+use std::sync::Arc;
+
+use bascule_api::reasons::Reason;
+use bascule_api::status::Refusal;
+use bascule_model::arn::Arn;
+use bascule_model::name::AccountId;
+use bascule_model::uid::ControlIndex;
+use bascule_pki::server::ServerTls;
+use bascule_routing::authorizer::{Caller, UnknownPrincipal};
+use bascule_statemachine::codec::control::Epochs;
+
+use crate::operation::Operation;
+use crate::stack::access::{Access, Accesses, DenialScope, NamedResource, RequiresPermissions, pass_role_access};
+use crate::stack::authenticated::{Authenticated, AuthenticatedPrincipal};
+use crate::stack::authorization::{AuthzSnapshot, RequestAuthorizer};
+
+/// An authorized call. In a batch, some entries may still be denied.
+pub struct Authorized {
+    authenticated: Authenticated,
+    authority: Arc<RequestAuthorizer>,
+    /// The account in which the caller acts.
+    account: AccountId,
+    own_account: AccountId,
+    caller: Result<Caller, UnknownPrincipal>,
+    accesses: Accesses,
+    epochs: Epochs,
+    /// The denial, if any, for each batch entry. Empty for all-or-nothing requests.
+    entries: Vec<Option<Refusal>>,
+}
+
+impl Authorized {
+    /// Checks all permissions of a request. In a batch, a denial affects only its own entry.
+    ///
+    /// # Errors
+    /// Fails with [`Reason::AccessDenied`] if the request is denied as a whole.
+    pub(super) fn authorize<Q: RequiresPermissions>(
+        authenticated: Authenticated,
+        request: &Q,
+        authority: &Arc<RequestAuthorizer>,
+    ) -> Result<Self, Refusal> {
+        let snapshot = authority.snapshot(&authenticated)?;
+        let accesses = request.accesses(&snapshot.request_scope());
+        let entries = check_all(&authenticated, &accesses, &snapshot)?;
+        Ok(Self {
+            account: accesses.first.resource.owner,
+            own_account: snapshot.account(),
+            epochs: snapshot.epochs(&accesses),
+            caller: snapshot.into_caller(),
+            authority: Arc::clone(authority),
+            authenticated,
+            accesses,
+            entries,
+        })
+    }
+
+    /// Authenticates and authorizes a long-lived stream again.
+    ///
+    /// # Errors
+    /// Fails if the caller is no longer authenticated or authorized.
+    pub(super) fn recheck(&self, tls: &ServerTls) -> Result<(), Refusal> {
+        self.authenticated.recheck(tls, self.authority.now())?;
+        check_all(&self.authenticated, &self.accesses, &self.authority.snapshot(&self.authenticated)?).map(drop)
+    }
+
+    /// Authorizes a later request on the same stream.
+    ///
+    /// # Errors
+    /// Fails with [`Reason::AccessDenied`] if the caller lacks the permission.
+    pub(super) fn authorize_next(&self, access: &Access) -> Result<(), Refusal> {
+        check_access(&self.authenticated, access, &self.authority.snapshot(&self.authenticated)?)
+    }
+
+    /// Checks that the caller may pass the rule's role to a target.
+    ///
+    /// # Errors
+    /// Fails with [`Reason::AccessDenied`] if the caller lacks `iam:PassRole`.
+    pub(crate) fn may_pass(&self, role: &str, rule: &Arn) -> Result<(), Refusal> {
+        let snapshot = self.authority.snapshot(&self.authenticated)?;
+        check_access(&self.authenticated, &pass_role_access(role, rule, &snapshot.request_scope()), &snapshot)
+    }
+
+    /// Authenticates and authorizes a long-polling call again.
+    ///
+    /// # Errors
+    /// Fails if the caller is no longer authenticated or authorized.
+    pub(crate) fn reauthorize(&self) -> Result<(), Refusal> {
+        self.recheck(self.authority.tls())
+    }
+
+    /// Authorizes again once the view has reached `index`, updating which entries are denied.
+    ///
+    /// # Errors
+    /// Fails with [`Reason::AccessDenied`] if the request is now denied.
+    pub(crate) async fn renewed(mut self, index: ControlIndex) -> Result<Self, Refusal> {
+        let snapshot = self.authority.snapshot_after(&self.authenticated, index).await?;
+        self.entries = check_all(&self.authenticated, &self.accesses, &snapshot)?;
+        self.epochs = snapshot.epochs(&self.accesses);
+        Ok(self)
+    }
+
+    /// Whether this node accepts client certificates issued by the cluster CA.
+    pub(crate) fn covers_own_authority(&self) -> bool {
+        self.authority.tls().trusts_revoking_authority()
+    }
+
+    /// Authorizes again once the view has reached `index`, and returns the new policy epochs.
+    ///
+    /// # Errors
+    /// Fails with [`Reason::AccessDenied`] if the request is now denied.
+    pub(crate) async fn epochs_after(&self, index: ControlIndex) -> Result<Epochs, Refusal> {
+        let snapshot = self.authority.snapshot_after(&self.authenticated, index).await?;
+        check_all(&self.authenticated, &self.accesses, &snapshot)?;
+        Ok(snapshot.epochs(&self.accesses))
+    }
+
+    /// Returns the policy epochs that this permit is based on.
+    pub(crate) fn epochs(&self) -> Epochs {
+        self.epochs.clone()
+    }
+
+    /// Returns the resource that the stream was opened for.
+    pub(super) const fn opened_on(&self) -> &NamedResource {
+        &self.accesses.first.resource
+    }
+
+    /// Returns the account that the request operates in: the resource's owner, or the caller's account if there is no
+    /// specific resource.
+    #[must_use]
+    pub const fn account(&self) -> AccountId {
+        self.account
+    }
+
+    /// The caller's own account.
+    #[must_use]
+    pub const fn caller_account(&self) -> AccountId {
+        self.own_account
+    }
+
+    /// Returns the calling user or role session.
+    ///
+    /// # Errors
+    /// Fails with [`Reason::AccessDenied`] if the caller matches no principal.
+    pub fn caller(&self) -> Result<&Caller, Refusal> {
+        self.resolved_caller().map_err(|unknown| Refusal::new(Reason::AccessDenied, unknown.to_string()))
+    }
+
+    /// Returns the caller, or the reason why no principal matches. The latter happens only in operations that need no
+    /// permission.
+    ///
+    /// # Errors
+    /// Fails with [`UnknownPrincipal`] if the caller matches no principal.
+    pub const fn resolved_caller(&self) -> Result<&Caller, &UnknownPrincipal> {
+        self.caller.as_ref()
+    }
+
+    /// Returns the authenticated certificate identity and session.
+    #[must_use]
+    pub const fn principal(&self) -> &AuthenticatedPrincipal {
+        self.authenticated.principal()
+    }
+
+    /// Returns the operation being called.
+    #[must_use]
+    pub const fn operation(&self) -> Operation {
+        self.authenticated.call().operation()
+    }
+
+    /// Returns the resource ARN of the entry at this position.
+    #[must_use]
+    pub fn entry_arn(&self, entry: usize) -> &str {
+        self.accesses.iter().nth(entry).map_or("", |access| &access.resource.arn)
+    }
+
+    /// Resolves when the connection starts draining, so that waiting handlers can return early.
+    pub fn draining(&self) -> impl Future<Output = ()> + Send + use<> {
+        self.authenticated.call().draining()
+    }
+
+    /// Returns the denial for the entry at this position. A denied entry must not be processed.
+    #[must_use]
+    pub fn denial(&self, entry: usize) -> Option<&Refusal> {
+        self.entries.get(entry)?.as_ref()
+    }
+}
+
+fn check_all(
+    authenticated: &Authenticated,
+    accesses: &Accesses,
+    snapshot: &AuthzSnapshot,
+) -> Result<Vec<Option<Refusal>>, Refusal> {
+    let mut each = accesses.iter().map(|access| check_access(authenticated, access, snapshot));
+    match accesses.denial_scope {
+        DenialScope::WholeRequest => each.try_for_each(|allowed| allowed).map(|()| Vec::new()),
+        DenialScope::PerEntry => Ok(each.map(Result::err).collect()),
+        DenialScope::Nothing => Ok(Vec::new()),
+    }
+}
+
+fn check_access(authenticated: &Authenticated, access: &Access, snapshot: &AuthzSnapshot) -> Result<(), Refusal> {
+    let Err(refused) = snapshot.authorize(access) else { return Ok(()) };
+    let operation = authenticated.call().operation().name();
+    let (action, resource, why) = (access.action, access.resource.arn.as_str(), refused.why.as_str());
+    let principal = match snapshot.arn() {
+        Some(arn) => arn.to_owned(),
+        None => authenticated.principal().to_string(),
+    };
+    tracing::info!(principal, operation, action, resource, why, "access denied");
+    Err(refusal(&principal, operation, access, &refused.public_reason))
+}
+
+/// Builds the access-denied error. Naming the action and resource is safe, because both come from the request.
+pub(super) fn refusal(principal: &str, operation: &str, access: &Access, why: &str) -> Refusal {
+    let (action, resource) = (access.action, access.resource.arn.as_str());
+    let message = format!("`{principal}` may not {action} on `{resource}`: {why}");
+    let refusal = Refusal::new(Reason::AccessDenied, message);
+    let refusal = refusal.with_metadata("principal", principal).with_metadata("operation", operation);
+    refusal.with_metadata("action", action).with_metadata("resource", resource)
+}

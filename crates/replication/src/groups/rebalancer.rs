@@ -1,0 +1,243 @@
+//! Rebalances groups: the control leader plans assignments, and each group's leader moves its group toward its
+//! assignment.
+//!
+//! [`crate::placement`] computes the plans and steps. This module proposes and executes them one at a time.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::watch;
+
+use bascule_model::uid::{GroupId, NodeId, name_nodes};
+use bascule_statemachine::codec::control::{Assign, ChangeNode, Command, Kind, NodeState};
+use bascule_statemachine::control::reply::Outcome;
+use bascule_statemachine::control::topology::{self, ClusterNode};
+use bascule_statemachine::ports::cluster::{Assignment, MembershipAction};
+use bascule_statemachine::ports::propose::{ControlChange, ProposeError};
+
+use crate::group::Group;
+use crate::groups::Groups;
+use crate::limits::{REBALANCE_INTERVAL_MS, REPLICAS_COUNT, STEP_LIMIT_MS};
+use crate::machine::Machine;
+use crate::placement::{self, CurrentMembership, PlacementNode};
+use crate::raft::Peer;
+
+/// The nodes and group assignments stored in the control group.
+pub(super) struct Topology {
+    /// Control index of the last change to nodes or assignments.
+    pub(super) at: u64,
+    /// The cluster's feature level.
+    pub(super) level: u32,
+    /// The account that the cluster belongs to.
+    pub(super) account: u64,
+    /// All nodes, including removed ones, sorted by id.
+    pub(super) nodes: Vec<ClusterNode>,
+    /// The desired replicas of each group, sorted by group id.
+    pub(super) assignments: Vec<Assignment>,
+}
+
+impl Topology {
+    fn in_state(&self, state: NodeState) -> impl Iterator<Item = &ClusterNode> {
+        self.nodes.iter().filter(move |row| row.state == state)
+    }
+
+    /// Returns a group's desired assignment. Joining nodes are learners of the control group until they catch up.
+    fn desired_assignment(&self, group: GroupId) -> Option<Assignment> {
+        let mut wanted = self.assignments.iter().find(|assignment| assignment.group == group).cloned()?;
+        if group == GroupId::CONTROL {
+            wanted.learners.extend(self.in_state(NodeState::Joining).map(|row| row.id));
+        }
+        Some(wanted)
+    }
+
+    /// Returns a node's address and zone for a membership entry.
+    fn peer(&self, node: NodeId) -> Option<Peer> {
+        let row = self.nodes.iter().find(|row| row.id == node)?;
+        let address = row.facts.address.clone();
+        Some(Peer { address, zone: row.zone.clone() })
+    }
+}
+
+impl Groups {
+    /// Reads nodes and assignments from the local rows.
+    pub(super) fn topology(&self) -> Result<Topology, ProposeError> {
+        let group = GroupId::CONTROL;
+        let rows = self.tables.view(group).map_err(|error| ProposeError::Unknown { group, why: error.to_string() })?;
+        let broken =
+            |error: bascule_statemachine::control::Error| ProposeError::Unknown { group, why: error.to_string() };
+        let cluster = topology::cluster(&*rows).map_err(broken)?;
+        let (at, level, account) =
+            cluster.map_or((0, 0, 0), |cluster| (cluster.placement.0, cluster.level, cluster.scope.account().number()));
+        let nodes = topology::nodes(&*rows).map_err(broken)?;
+        Ok(Topology { at, level, account, nodes, assignments: topology::assignments(&*rows).map_err(broken)? })
+    }
+
+    /// The shard groups, ascending.
+    pub(super) fn shard_ids(&self) -> Vec<GroupId> {
+        self.shards.keys().copied().collect()
+    }
+
+    async fn rebalance(&self) {
+        let topology = match self.topology() {
+            Ok(topology) => topology,
+            Err(error) => return tracing::warn!(%error, "cannot read nodes and group assignments"),
+        };
+        self.advance_upgrade(&topology).await;
+        if self.control.group.lease_term().is_some() {
+            self.replan(&topology).await;
+        }
+        self.step(GroupId::CONTROL, &self.control.group, &topology).await;
+        for (id, shard) in &self.shards {
+            self.step(*id, &shard.group, &topology).await;
+        }
+    }
+
+    /// Activates joining nodes that have caught up, removes leaving nodes that have no replicas, and updates the
+    /// assignments.
+    async fn replan(&self, topology: &Topology) {
+        let replicas = self.control.group.replicas();
+        let caught_up = |id: u64| replicas.iter().any(|replica| replica.node.0 == id && replica.caught_up);
+        for row in topology.in_state(NodeState::Joining).filter(|row| caught_up(row.id.0)) {
+            self.change_node(topology, row, NodeState::Active).await;
+        }
+        for row in topology.in_state(NodeState::Leaving) {
+            let node = row.id;
+            let named = topology.assignments.iter().any(|assignment| assignment.includes(node));
+            if !named && !self.has_replicas(node) {
+                self.change_node(topology, row, NodeState::Gone).await;
+            }
+        }
+        let nodes: Vec<PlacementNode> = topology.nodes.iter().map(PlacementNode::of).collect();
+        let plan = placement::plan(&nodes, &self.shard_ids(), &topology.assignments, REPLICAS_COUNT);
+        if plan.assignments.is_empty() {
+            return;
+        }
+        tracing::info!(groups = plan.assignments.len(), steps = plan.steps.len(), "reassigning groups to nodes");
+        let assignments = plan.assignments.iter().map(Assignment::to_wire).collect();
+        self.propose_as_cluster(topology, topology.at, Kind::Assign(Assign { assignments })).await;
+    }
+
+    /// Whether `node` may still have a replica: a leader reports one, or some group has no known leader.
+    fn has_replicas(&self, node: NodeId) -> bool {
+        let mut unheard: BTreeSet<u32> = self.states().iter().map(|state| state.group).collect();
+        let ours = self.states();
+        let known = self.known.all();
+        let states = known.values().flat_map(|heard| heard.groups.iter()).chain(&ours);
+        for state in states.filter(|state| state.leads) {
+            if state.replicas.iter().any(|replica| replica.node == node.0) {
+                return true;
+            }
+            unheard.remove(&state.group);
+        }
+        !unheard.is_empty()
+    }
+
+    async fn change_node(&self, topology: &Topology, row: &ClusterNode, to: NodeState) {
+        let state = format!("{to:?}").to_lowercase();
+        tracing::info!(peer = row.id.0, state, "changing node state");
+        self.propose_as_cluster(
+            topology,
+            row.changed_at.0,
+            Kind::ChangeNode(ChangeNode { node: row.id.0, state: to.into() }),
+        )
+        .await;
+    }
+
+    /// Proposes a command on behalf of the cluster, valid only in this leader's term.
+    async fn propose_as_cluster(&self, topology: &Topology, if_changed_at: u64, kind: Kind) {
+        let command = Command { account: topology.account, if_changed_at, kind: Some(kind), ..Command::default() };
+        let only_in_term = self.control.group.lease_term();
+        let change = ControlChange { command, record: bytes::Bytes::new(), only_in_term };
+        match self.change_locally(change).await {
+            Ok(reply) => match reply.outcome {
+                Outcome::Done(_) | Outcome::Dropped => {}
+                // Nodes or assignments changed concurrently. The next round uses the new state.
+                Outcome::Refused(fault) => tracing::info!(%fault, "node or assignment change was rejected; will retry"),
+            },
+            Err(error) => tracing::info!(%error, "node or assignment change failed; will retry"),
+        }
+    }
+
+    /// Executes the group's next rebalancing step, if this node is its leader.
+    async fn step<M: Machine>(&self, id: GroupId, group: &Group<M>, topology: &Topology) {
+        let holds = group.lease_term().is_some();
+        let leader = if holds { Some(self.node) } else { group.leader().filter(|leader| *leader != self.node) };
+        self.offers.lock().observe(id, leader, self.clock.boot());
+        if !holds {
+            return;
+        }
+        if let Some(to) = self.leader_with_space(group) {
+            // This node would reject new events that another leader could accept.
+            if self.offers.lock().try_transfer(id, to, self.clock.boot()) {
+                tracing::info!(group = %id, to = to.0, "this node's disk is nearly full; transferring leadership to another node");
+                // If the transfer fails, a later round retries it.
+                let _ = group.hand_over(to).await;
+            }
+            return;
+        }
+        let Some(wanted) = topology.desired_assignment(id) else { return };
+        let members = group.members();
+        let now = CurrentMembership { configs: members.voters, learners: members.learners, leader: Some(self.node) };
+        let caught_up: BTreeSet<NodeId> =
+            group.replicas().into_iter().filter(|replica| replica.caught_up).map(|replica| replica.node).collect();
+        let Some(action) = placement::next_step(&now, &wanted, &caught_up) else { return };
+        if let MembershipAction::TransferLeader(to) = action
+            && (self.should_not_lead(to) || !self.offers.lock().try_transfer(id, to, self.clock.boot()))
+        {
+            return;
+        }
+        tracing::info!(group = %id, step = describe(&action), "starting rebalancing step");
+        let limit = Duration::from_millis(STEP_LIMIT_MS);
+        match tokio::time::timeout(limit, self.act(group, &action, topology)).await {
+            Ok(Ok(())) => {}
+            Ok(Err(error)) => {
+                tracing::info!(group = %id, step = describe(&action), %error, "rebalancing step failed; will retry")
+            }
+            Err(_) => {
+                tracing::warn!(group = %id, step = describe(&action), limit_ms = STEP_LIMIT_MS, "rebalancing step timed out; will retry")
+            }
+        }
+    }
+
+    async fn act<M: Machine>(
+        &self,
+        group: &Group<M>,
+        action: &MembershipAction,
+        topology: &Topology,
+    ) -> Result<(), ProposeError> {
+        match action {
+            MembershipAction::AddLearner(node) => {
+                group.add_learner(*node, topology.peer(*node).unwrap_or_default()).await
+            }
+            MembershipAction::ChangeVoters(voters) => group.set_voters(voters).await,
+            MembershipAction::RemoveLearner(node) => group.remove_learner(*node).await,
+            MembershipAction::TransferLeader(node) => group.hand_over(*node).await,
+        }
+    }
+}
+
+/// An action in words, for the log.
+fn describe(action: &MembershipAction) -> String {
+    match action {
+        MembershipAction::AddLearner(node) => format!("add node {} as a learner", node.0),
+        MembershipAction::ChangeVoters(voters) => {
+            format!("change the voters to {}", name_nodes(voters.iter().map(|node| node.0)))
+        }
+        MembershipAction::RemoveLearner(node) => format!("remove the learner on node {}", node.0),
+        MembershipAction::TransferLeader(node) => format!("transfer leadership to node {}", node.0),
+    }
+}
+
+/// Runs the rebalancer twice a second until the node stops.
+pub(super) async fn run(groups: Arc<Groups>, mut stopped: watch::Receiver<bool>) {
+    let mut ticks = tokio::time::interval(Duration::from_millis(REBALANCE_INTERVAL_MS));
+    ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    loop {
+        tokio::select! {
+            biased;
+            _ = ticks.tick() => groups.rebalance().await,
+            _ = stopped.changed() => return,
+        }
+    }
+}

@@ -1,0 +1,156 @@
+//! Stores the latest heartbeat data of each peer: address, clock, group states and disk space.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use parking_lot::Mutex;
+
+use bascule_api::peer::v1::{DiskSpace, GreetAnswer, GreetRequest, GroupState};
+use bascule_model::time::{BootMillis, Millis};
+use bascule_model::uid::{GroupId, NodeId};
+use bascule_statemachine::ports::disk_space::{DataDisk, DiskPressure};
+
+use crate::clocks::ClockReading;
+
+/// The latest heartbeat data of one peer.
+#[derive(Debug, Clone, PartialEq)]
+pub struct PeerInfo {
+    /// The peer's advertised address.
+    pub address: String,
+    /// Its build.
+    pub build: String,
+    /// Its clock.
+    pub clock: ClockReading,
+    /// When the peer's process started, by its own clock. Zero if not reported.
+    pub began: Millis,
+    /// Its groups.
+    pub groups: Vec<GroupState>,
+    /// The highest feature level that its build supports; 0 for a build without levels.
+    pub highest_level: u32,
+    /// The peer's disk space, if reported.
+    pub space: Option<DataDisk>,
+}
+
+/// The heartbeat data of all peers. Bounded by the number of members.
+#[derive(Default)]
+pub(crate) struct PeerTable(Mutex<BTreeMap<NodeId, PeerInfo>>);
+
+impl PeerTable {
+    /// Stores the data from a heartbeat request or response.
+    pub(crate) fn record(&self, node: NodeId, heard: PeerInfo) {
+        self.0.lock().insert(node, heard);
+    }
+
+    /// Removes nodes that are not members.
+    pub(crate) fn retain(&self, is_member: impl Fn(NodeId) -> bool) {
+        self.0.lock().retain(|node, _| is_member(*node));
+    }
+
+    /// Returns a node's advertised address.
+    pub(crate) fn address(&self, node: NodeId) -> Option<String> {
+        self.0.lock().get(&node).map(|heard| heard.address.clone())
+    }
+
+    /// Returns the node that reported leading the group within `limit_ms`. The highest term wins.
+    pub(crate) fn leader(&self, group: GroupId, now: BootMillis, limit_ms: u64) -> Option<NodeId> {
+        let known = self.0.lock();
+        let of_late = known.iter().filter(|(_, heard)| now.since(heard.clock.boot) <= limit_ms);
+        let claims = of_late.filter_map(|(node, heard)| {
+            let leads = heard.groups.iter().find(|state| state.group == group.0 && state.leads)?;
+            Some((leads.term, *node))
+        });
+        claims.max().map(|(_, node)| node)
+    }
+
+    /// Returns the disk space of all nodes that reported it within `limit_ms`.
+    pub(crate) fn spaces(&self, now: BootMillis, limit_ms: u64) -> BTreeMap<NodeId, DataDisk> {
+        let known = self.0.lock();
+        let of_late = known.iter().filter(|(_, heard)| now.since(heard.clock.boot) <= limit_ms);
+        of_late.filter_map(|(node, heard)| Some((*node, heard.space?))).collect()
+    }
+
+    /// Returns one node's disk space, if reported within `limit_ms`.
+    pub(crate) fn space(&self, node: NodeId, now: BootMillis, limit_ms: u64) -> Option<DataDisk> {
+        let known = self.0.lock();
+        known.get(&node).filter(|heard| now.since(heard.clock.boot) <= limit_ms)?.space
+    }
+
+    /// Returns a group's voters as reported by its latest leader.
+    pub(crate) fn voters(&self, group: GroupId) -> BTreeSet<NodeId> {
+        let known = self.0.lock();
+        let states = known.values().flat_map(|heard| &heard.groups);
+        let leader = states.filter(|state| state.group == group.0 && state.leads).max_by_key(|state| state.term);
+        let replicas = leader.map(|state| &state.replicas[..]).unwrap_or_default();
+        replicas.iter().filter(|replica| replica.votes).map(|replica| NodeId(replica.node)).collect()
+    }
+
+    /// Returns the data of all peers.
+    pub(crate) fn all(&self) -> BTreeMap<NodeId, PeerInfo> {
+        self.0.lock().clone()
+    }
+}
+
+impl PeerInfo {
+    /// Builds the data from a heartbeat request received at `now`.
+    pub(crate) fn from_request(request: &GreetRequest, now: BootMillis) -> Self {
+        Self {
+            address: request.address.clone(),
+            build: request.build.clone(),
+            clock: ClockReading { wall: Millis(request.clock_ms), boot: now },
+            began: Millis(request.began_ms),
+            groups: request.groups.clone(),
+            highest_level: request.highest_level,
+            space: request.disk.as_ref().map(read_space),
+        }
+    }
+
+    /// Builds the data from a heartbeat response. Assumes that the peer read its clock halfway through the call.
+    pub(crate) fn from_response(answer: GreetAnswer, began: BootMillis, ended: BootMillis) -> Self {
+        let boot = BootMillis(began.0 + ended.since(began) / 2);
+        let clock = ClockReading { wall: Millis(answer.clock_ms), boot };
+        let began = Millis(answer.began_ms);
+        let (highest_level, space) = (answer.highest_level, answer.disk.as_ref().map(read_space));
+        let GreetAnswer { address, build, groups, .. } = answer;
+        Self { address, build, clock, began, groups, highest_level, space }
+    }
+}
+
+/// Converts disk space to its wire format.
+pub(crate) fn write_space(space: DataDisk) -> DiskSpace {
+    let DataDisk { free_bytes, total_bytes, refuse_below_bytes, stage } = space;
+    DiskSpace { free_bytes, total_bytes, refuse_below_bytes, stage: stage.number() }
+}
+
+fn read_space(disk: &DiskSpace) -> DataDisk {
+    let DiskSpace { free_bytes, total_bytes, refuse_below_bytes, stage } = *disk;
+    DataDisk { free_bytes, total_bytes, refuse_below_bytes, stage: DiskPressure::of_number(stage) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_later_lead_that_was_heard_of_late_counts() {
+        let known = PeerTable::default();
+        let heard = |at, group, term, leads| PeerInfo {
+            address: String::new(),
+            build: String::new(),
+            clock: ClockReading { wall: Millis(0), boot: BootMillis(at) },
+            began: Millis(0),
+            groups: vec![GroupState { group, term, leads, ..GroupState::default() }],
+            highest_level: 0,
+            space: None,
+        };
+        let check = |now, expected: Option<u64>| {
+            assert_eq!(known.leader(GroupId(7), BootMillis(now), 1_000), expected.map(NodeId), "at {now}");
+        };
+        check(0, None);
+        known.record(NodeId(1), heard(0, 7, 3, true));
+        known.record(NodeId(2), heard(500, 7, 2, true));
+        known.record(NodeId(3), heard(500, 7, 9, false));
+        known.record(NodeId(4), heard(500, 8, 9, true));
+        check(900, Some(1));
+        check(1_200, Some(2));
+        check(1_600, None);
+    }
+}

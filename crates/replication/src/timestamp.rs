@@ -1,0 +1,141 @@
+//! Computes group time, which a leader writes into its entries and uses to decide what is due.
+//!
+//! Group time is the wall clock, clamped to within two seconds of the cluster median. Without a median, it gains at
+//! most two seconds on the boot clock per term, which limits how much a wrong clock affects leases and retention. It
+//! never goes back or stops: while the clock is behind the last timestamp, group time advances at half speed. After a
+//! clock is set back, something due in one minute is therefore due in two.
+
+use bascule_model::time::{BootMillis, Millis};
+
+use crate::limits::STAMP_AHEAD_LIMIT_MS;
+
+/// The time reference available to a leader.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum TimeReference {
+    /// Only the local clock, because this node is the only voter.
+    Alone,
+    /// The median of a majority's clocks.
+    Median(Millis),
+    /// Too few clocks are known now.
+    Unknown,
+}
+
+/// Generates one group's timestamps on this node.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Timestamper {
+    /// The first stamp of the term being led, with the boot clock at that time.
+    began: Option<(u64, Millis, BootMillis)>,
+    /// The last timestamp taken from a clock, and its boot time. Group time advances from there at half speed or
+    /// faster.
+    last: (Millis, BootMillis),
+}
+
+impl Timestamper {
+    /// Starts from the last stored timestamp.
+    pub(crate) const fn after(last: Millis, boot: BootMillis) -> Self {
+        Self { began: None, last: (last, boot) }
+    }
+
+    /// Returns the timestamp for the next entry of `term`.
+    pub(crate) fn stamp(&mut self, term: u64, wall: Millis, boot: BootMillis, agreed: TimeReference) -> Millis {
+        let least = self.last.0.plus(boot.since(self.last.1) / 2);
+        let now = match (self.began, agreed) {
+            // Always prefer the median, because the local clock can be changed during a term.
+            (_, TimeReference::Median(median)) => {
+                let earliest = Millis(median.0.saturating_sub(STAMP_AHEAD_LIMIT_MS));
+                let now = wall.clamp(earliest, median.plus(STAMP_AHEAD_LIMIT_MS));
+                self.began = Some((term, now.max(least), boot));
+                now
+            }
+            (Some((began_in, stamp, at)), _) if began_in == term => {
+                wall.min(stamp.plus(boot.since(at)).plus(STAMP_AHEAD_LIMIT_MS))
+            }
+            (_, TimeReference::Alone) => {
+                // First timestamp of the term: a single node can only trust its own clock.
+                self.began = Some((term, wall.max(least), boot));
+                wall
+            }
+            (_, TimeReference::Unknown) => {
+                // Distrust the wall clock until a median is known. Group time may lag, but must not jump ahead.
+                self.began = Some((term, least, boot));
+                least
+            }
+        };
+        if now >= least {
+            self.last = (now, boot);
+        }
+        now.max(least)
+    }
+
+    /// Accounts for timestamps written by other leaders.
+    pub(crate) fn observe(&mut self, last: Millis, boot: BootMillis) {
+        if last > self.last.0.plus(boot.since(self.last.1) / 2) {
+            self.last = (last, boot);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn stamps_never_go_back_and_never_run_ahead() {
+        let mut stamper = Timestamper::after(Millis(1_000), BootMillis(10));
+        // Term, wall clock, boot clock → stamp.
+        for (term, wall, boot, expected) in [
+            (1, 500, 10, 1_000),
+            (1, 1_500, 20, 1_500),
+            (1, 9_000_000, 30, 1_000 + 20 + 2_000),
+            (1, 400, 40, 3_020 + 5),
+            (1, 9_000_000, 5_010, 1_000 + 5_000 + 2_000),
+            (2, 9_000_000, 5_020, 9_000_000),
+            (2, 10_000_000, 6_020, 9_000_000 + 1_000 + 2_000),
+        ] {
+            let stamp = stamper.stamp(term, Millis(wall), BootMillis(boot), TimeReference::Alone);
+            assert_eq!(stamp, Millis(expected), "{term} {wall} {boot}");
+        }
+    }
+
+    #[test]
+    fn a_quorum_says_what_time_it_is() {
+        let mut stamper = Timestamper::after(Millis(1_000), BootMillis(10));
+        let median = |at| TimeReference::Median(Millis(at));
+        // Term, wall clock, boot clock, time reference → timestamp.
+        for (term, wall, boot, agreed, expected) in [
+            // Without a median, the wall clock is ignored at first, then capped by the boot clock.
+            (1, 9_000_000, 10, TimeReference::Unknown, 1_000),
+            (1, 9_000_000, 510, TimeReference::Unknown, 1_000 + 500 + 2_000),
+            (1, 9_000_000, 600, median(8_999_900), 9_000_000),
+            // A clock that jumps ahead advances group time by at most two seconds.
+            (1, 99_000_000, 700, median(9_000_100), 9_002_100),
+            (1, 99_000_000, 800, TimeReference::Unknown, 9_002_100 + 100 + 2_000),
+            // A slow clock delays group time by at most two seconds, and never moves it back.
+            (2, 50, 900, median(9_010_000), 9_008_000),
+            (2, 9_011_000, 1_000, median(9_010_100), 9_011_000),
+            // The majority's clocks were ahead and are corrected, so time advances at half speed.
+            (2, 5_011_100, 1_100, median(5_011_100), 9_011_050),
+            (2, 5_012_000, 2_000, median(5_012_000), 9_011_500),
+        ] {
+            let stamp = stamper.stamp(term, Millis(wall), BootMillis(boot), agreed);
+            assert_eq!(stamp, Millis(expected), "{term} {wall} {boot} {agreed:?}");
+        }
+        stamper.observe(Millis(9_500_000), BootMillis(2_000));
+        assert_eq!(stamper.stamp(3, Millis(9_100_000), BootMillis(2_000), TimeReference::Unknown), Millis(9_500_000));
+    }
+
+    #[test]
+    fn a_clock_that_is_set_back_makes_nothing_wait_for_it() {
+        let mut stamper = Timestamper::after(Millis(0), BootMillis(0));
+        let hour_ms = 3_600_000;
+        assert_eq!(stamper.stamp(1, Millis(2 * hour_ms), BootMillis(0), TimeReference::Alone), Millis(2 * hour_ms));
+        // The result does not depend on how often the time is read.
+        for boot in 1..=60_000 {
+            let stamp = stamper.stamp(1, Millis(hour_ms + boot), BootMillis(boot), TimeReference::Alone);
+            assert_eq!(stamp, Millis(2 * hour_ms + boot / 2));
+        }
+        let caught_up = 2 * hour_ms + 10;
+        let stamp = stamper.stamp(1, Millis(hour_ms + caught_up), BootMillis(caught_up), TimeReference::Alone);
+        assert_eq!(stamp, Millis(hour_ms + caught_up));
+    }
+}

@@ -1,0 +1,346 @@
+//! Decides whether a rule may invoke its target.
+//!
+//! In: a view, a target's lane, the action that the target kind requires, and optionally the event.
+//! Out: success, or a human-readable reason for the denial.
+//! Never: allowing delivery to another account's resource unless that resource grants it.
+//!
+//! With a role, its session is authorized like any other caller. Without one, the events service acts as itself. It may
+//! then invoke targets in the rule's account unless explicitly denied, because the target's creator had that
+//! permission. In other accounts the resource policy must allow it.
+
+use std::sync::Arc;
+
+use serde::Deserialize;
+
+use bascule_model::arn::Arn;
+use bascule_model::name::AccountId;
+use bascule_model::time::Millis;
+use bascule_policy::decision::{Denial, Layer};
+use bascule_policy::explain::{EvaluatedStatement, StatementResult, UnmetReason, explain};
+use bascule_policy::request::{ContextPair, Value, Values};
+use bascule_policy::statement::Effect;
+use bascule_policy::{Decision, Layers, Request, decide};
+
+use crate::authorizer::{
+    AuthzDenial, AuthzRequest, Caller, EVENTS_SERVICE, NOT_ADMITTED, OrgPosition, ResourceRef, admits, org_position,
+    refused, with_request,
+};
+use crate::iam_index::IamIndex;
+use crate::view::{self, Lane, View};
+
+/// The action of delivering to a queue.
+pub const SEND_MESSAGE: &str = "sqs:SendMessage";
+/// The action of delivering to an event bus. Its requests carry the event's source and detail type.
+pub const PUT_EVENTS: &str = "events:PutEvents";
+/// The action of delivering to a target that has no AWS service with an action of its own.
+pub const INVOKE_TARGET: &str = "bascule:InvokeTarget";
+
+/// Which events may be delivered to a target.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum DeliveryPermission {
+    /// Every event.
+    AllEvents,
+    /// A policy depends on the event, so each event must be authorized separately.
+    PerEvent,
+    /// No event, for this reason.
+    Never(AuthzDenial),
+}
+
+/// The event fields that policies can test when an event is forwarded to another bus.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+pub struct EventAttributes {
+    /// `events:source`.
+    pub source: String,
+    /// `events:detail-type`.
+    #[serde(rename = "detail-type")]
+    pub detail_type: String,
+}
+
+impl EventAttributes {
+    /// Extracts the fields from an event's JSON text.
+    #[must_use]
+    pub fn of(event: &str) -> Option<Self> {
+        serde_json::from_str(event).ok()
+    }
+}
+
+/// The inputs to a lane's authorization, other than the time. A decision stays valid while they are unchanged.
+#[derive(Debug, Clone)]
+pub struct AuthzInputs {
+    /// The lane at the time of the decision, compared by pointer because an update keeps the uid.
+    lane: Arc<Lane>,
+    /// The rule's role.
+    role: Option<Arn>,
+    /// The epochs of the rule's account, which owns the role, and of the target's account.
+    accounts: [(AccountId, u64); 2],
+    organization: u64,
+}
+
+impl AuthzInputs {
+    /// Captures the inputs for one of the rule's lanes.
+    #[must_use]
+    pub fn of(view: &View, rule: &view::Rule, lane: &Arc<Lane>) -> Self {
+        let own = rule.account;
+        let other = lane.target.arn.account().unwrap_or(own);
+        Self {
+            lane: Arc::clone(lane),
+            role: rule.settings.role.clone(),
+            accounts: [own, other].map(|account| (account, view.iam.epoch(account))),
+            organization: view.iam.organization_epoch(),
+        }
+    }
+
+    /// Whether the inputs are unchanged in this view.
+    #[must_use]
+    pub fn is_current(&self, view: &View, rule: &view::Rule, lane: &Arc<Lane>) -> bool {
+        let same = Arc::ptr_eq(&self.lane, lane) && self.role == rule.settings.role;
+        let stands = |(account, epoch): &(AccountId, u64)| view.iam.epoch(*account) == *epoch;
+        same && self.accounts.iter().all(stands) && view.iam.organization_epoch() == self.organization
+    }
+}
+
+/// Returns which events may currently be delivered to the lane's target with `action`.
+#[must_use]
+pub fn permission(view: &View, lane: &Lane, action: &str, now: Millis) -> DeliveryPermission {
+    permission_of(
+        SourceRule::of(view, lane).and_then(|rule| rule.authorize_target(view, (action, &lane.target.arn), None, now)),
+    )
+}
+
+fn permission_of(asked: Result<(), TargetDenial>) -> DeliveryPermission {
+    match asked {
+        Ok(()) => DeliveryPermission::AllEvents,
+        Err(TargetDenial { refused, of_every_event: true }) => DeliveryPermission::Never(refused),
+        Err(TargetDenial { of_every_event: false, .. }) => DeliveryPermission::PerEvent,
+    }
+}
+
+/// Authorizes delivering one event to the lane's target, or all events if `about` is `None`.
+///
+/// # Errors
+/// Fails if the delivery is denied.
+pub fn authorize_delivery(
+    view: &View,
+    lane: &Lane,
+    action: &str,
+    about: Option<&EventAttributes>,
+    now: Millis,
+) -> Result<(), AuthzDenial> {
+    let rule = SourceRule::of(view, lane).map_err(|no| no.refused)?;
+    rule.authorize_target(view, (action, &lane.target.arn), about, now).map_err(|no| no.refused)
+}
+
+/// Authorizes sending the lane's dead letters to `queue`. They are always sent as the service, not with the target's
+/// role.
+///
+/// # Errors
+/// Fails if the service may not send to the queue.
+pub fn authorize_dead_letter(view: &View, lane: &Lane, queue: &Arn, now: Millis) -> Result<(), AuthzDenial> {
+    let rule = SourceRule { role: None, ..SourceRule::of(view, lane).map_err(|no| no.refused)? };
+    rule.authorize_target(view, (SEND_MESSAGE, queue), None, now).map_err(|no| no.refused)
+}
+
+/// Checks that the events service may assume `role` for a rule, which need not exist yet.
+///
+/// # Errors
+/// Fails if the role cannot be assumed.
+pub fn assumable(view: &View, rule: &Arn, role: &Arn, now: Millis) -> Result<(), AuthzDenial> {
+    let rule = SourceRule::new(view, rule, Some(role.to_string()));
+    rule.principal(view, now).map(drop).map_err(|no| no.refused)
+}
+
+/// Like [`permission`], for a target that need not exist yet. Without a `role`, the events service acts as itself.
+#[must_use]
+pub fn preview_permission(
+    view: &View,
+    rule: &Arn,
+    role: Option<&str>,
+    (action, target): (&str, &Arn),
+    now: Millis,
+) -> DeliveryPermission {
+    let rule = SourceRule::new(view, rule, role.filter(|role| !role.is_empty()).map(str::to_owned));
+    permission_of(rule.authorize_target(view, (action, target), None, now))
+}
+
+/// ARN of the rule that a target belongs to.
+#[must_use]
+pub fn rule_arn(view: &View, lane: &Lane) -> Option<Arn> {
+    let (rule, bus) = (view.rule(lane.rule)?, view.bus_by_uid(lane.bus)?);
+    let account = bus.account;
+    Some(Arn::rule(&view.cluster.as_ref()?.scope.of_account(account), &bus.name, &rule.name))
+}
+
+/// The role in which the lane's target is invoked: its own, else its rule's.
+fn role_of(view: &View, lane: &Lane) -> Option<String> {
+    let of_rule = || view.rule(lane.rule)?.settings.role.as_ref();
+    lane.target.role.as_ref().or_else(of_rule).map(ToString::to_string)
+}
+
+/// The rule on whose behalf a target is invoked.
+struct SourceRule {
+    arn: String,
+    /// Account of its bus.
+    account: AccountId,
+    /// The account's position in the organization.
+    place: Option<OrgPosition>,
+    role: Option<String>,
+}
+
+/// A denial, and whether it applies to every event.
+struct TargetDenial {
+    refused: AuthzDenial,
+    of_every_event: bool,
+}
+
+impl TargetDenial {
+    fn of_every_event(why: String) -> Self {
+        Self { refused: AuthzDenial { public_reason: why.clone(), why }, of_every_event: true }
+    }
+}
+
+impl SourceRule {
+    fn of(view: &View, lane: &Lane) -> Result<Self, TargetDenial> {
+        let gone = || TargetDenial::of_every_event("the rule no longer exists".to_owned());
+        let arn = rule_arn(view, lane).ok_or_else(gone)?;
+        Ok(Self::new(view, &arn, role_of(view, lane)))
+    }
+
+    fn new(view: &View, arn: &Arn, role: Option<String>) -> Self {
+        let account = arn.account().unwrap_or_default();
+        Self { arn: arn.to_string(), account, place: org_position(&view.iam, account), role }
+    }
+
+    /// Returns the `aws:Source…` condition keys, with which policies can allow one rule, account or organization.
+    fn source(&self) -> Vec<ContextPair<'_>> {
+        let text = |text| Values::One(Value::Text(text));
+        let mut keys = Vec::with_capacity(7);
+        keys.push(("aws:SourceArn", text(self.arn.as_str())));
+        keys.push(("aws:SourceAccount", Values::One(Value::Account(self.account))));
+        if let Some(place) = &self.place {
+            keys.push(("aws:SourceOrgID", text(place.organization.as_str())));
+            keys.push(("aws:SourceOrgPaths", text(place.path.as_str())));
+        }
+        keys
+    }
+
+    /// Returns the principal that invokes the rule's targets.
+    fn principal(&self, view: &View, now: Millis) -> Result<Caller, TargetDenial> {
+        is_open(&view.iam, self.account)?;
+        let Some(role) = &self.role else { return Ok(Caller::events()) };
+        // Do not reveal whether another account's role exists.
+        if Arn::parse("RoleArn", role).ok().and_then(|arn| arn.account()) != Some(self.account) {
+            return Err(TargetDenial::of_every_event(format!("the role `{role}` is not in the rule's account")));
+        }
+        Caller::for_delivery(view, role, &self.source(), now)
+            .map_err(|refused| TargetDenial { refused, of_every_event: true })
+    }
+
+    fn authorize_target(
+        &self,
+        view: &View,
+        (action, target): (&str, &Arn),
+        about: Option<&EventAttributes>,
+        now: Millis,
+    ) -> Result<(), TargetDenial> {
+        let caller = self.principal(view, now)?;
+        let no_target = || TargetDenial::of_every_event(format!("`{target}` is not a valid target ARN"));
+        let owner = target.scope().ok_or_else(no_target)?.account();
+        is_open(&view.iam, owner).map_err(|mut no| {
+            // Do not reveal that another account is closed.
+            if owner != self.account {
+                no.refused.public_reason = format!("`{target}`: {NOT_ADMITTED}");
+            }
+            no
+        })?;
+        let mut keys = self.source();
+        if action == PUT_EVENTS {
+            keys.push(("events:eventBusInvocation", Values::One(Value::Bool(true))));
+            keys.extend(of_event(about));
+        }
+        let arn = target.canonical().to_string();
+        // Queues and buses have policies of their own.
+        let here = view.account_here(target).is_some();
+        let (queue, bus) = (target.queue_name().ok().flatten(), target.bus_name().ok().flatten());
+        let on = match (&queue, &bus) {
+            (Some(name), _) if here => ResourceRef::Queue(name.as_str()),
+            (_, Some(name)) if here => ResourceRef::Bus(name.as_str()),
+            _ => ResourceRef::Nothing,
+        };
+        let question = AuthzRequest { action, arn: &arn, owner, on, tags: &[], keys: &keys, from: None, now };
+        with_request(view, &caller, &question, |request, layers| match decide(request, layers) {
+            Decision::Allowed(_) => Ok(()),
+            Decision::Denied(denial) if self.role.is_none() && owner == self.account && is_implicit_only(&denial) => {
+                Ok(())
+            }
+            Decision::Denied(denial) => Err(self.to_denial(&question, request, layers, &denial)),
+        })
+    }
+
+    fn to_denial(
+        &self,
+        question: &AuthzRequest<'_>,
+        request: &Request<'_>,
+        layers: &Layers<'_>,
+        denial: &Denial<'_>,
+    ) -> TargetDenial {
+        // Within the rule's own account, the full reason is shown.
+        let AuthzDenial { public_reason, why } =
+            refused(denial, question.owner == self.account || admits(request, layers));
+        let who = match &self.role {
+            Some(role) => format!("the role `{role}`"),
+            None => format!("`{EVENTS_SERVICE}`"),
+        };
+        let about = format!("{who} may not {} on `{}`", question.action, question.arn);
+        let refused =
+            AuthzDenial { public_reason: format!("{about}: {public_reason}"), why: format!("{about}: {why}") };
+        TargetDenial { refused, of_every_event: applies_to_all_events(denial, || explain(request, layers).statements) }
+    }
+}
+
+/// Whether the only reason for the denial is that no resource policy allows the request.
+const fn is_implicit_only(denial: &Denial<'_>) -> bool {
+    matches!(denial, Denial::Implicit { layer: Layer::Resource, level: None })
+}
+
+/// Whether a denial made without an event would apply to every event.
+fn applies_to_all_events<'a>(denial: &Denial<'_>, statements: impl FnOnce() -> Vec<EvaluatedStatement<'a>>) -> bool {
+    match *denial {
+        Denial::Explicit(_) | Denial::Unusable { .. } => true,
+        Denial::Indeterminate(_) => false,
+        Denial::Implicit { layer, level } => {
+            let might =
+                |one: &EvaluatedStatement<'_>| one.source.layer == layer && one.level == level && might_allow(one);
+            !statements().iter().any(might)
+        }
+    }
+}
+
+fn might_allow(one: &EvaluatedStatement<'_>) -> bool {
+    let statement = one.source.policy.statements().get(one.source.statement);
+    let allows = statement.is_some_and(|statement| statement.effect() == Effect::Allow);
+    allows
+        && match &one.outcome {
+            StatementResult::Indeterminate => true,
+            StatementResult::Conditions(unmet) => unmet.iter().all(|unmet| unmet.why == UnmetReason::Indeterminate),
+            StatementResult::Applies | StatementResult::OtherPrincipals | StatementResult::OtherResources => false,
+        }
+}
+
+/// Returns the event's condition keys. Without an event each key is listed twice, so that conditions on it cannot be
+/// evaluated and never allow too much.
+fn of_event(about: Option<&EventAttributes>) -> Vec<ContextPair<'_>> {
+    let (source, detail_type, times) =
+        about.map_or(("", "", 2), |about| (about.source.as_str(), about.detail_type.as_str(), 1));
+    let text = |text| Values::One(Value::Text(text));
+    [("events:source", text(source)), ("events:detail-type", text(detail_type))].repeat(times)
+}
+
+fn is_open(iam: &IamIndex, account: AccountId) -> Result<(), TargetDenial> {
+    match iam.account(account) {
+        Some(of) if of.closed => Err(TargetDenial::of_every_event(format!("the account `{account}` is closed"))),
+        _ => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests;

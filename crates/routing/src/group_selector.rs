@@ -1,0 +1,74 @@
+//! Selects the shard group for an event: by hash slot if it has a key, otherwise the first group with capacity.
+//!
+//! Each append to a group has a fixed cost, so one group's batch is filled before the next is used.
+
+use bascule_model::id;
+use bascule_model::name::AccountId;
+use bascule_model::uid::{GroupId, Uid};
+use bascule_statemachine::ports::propose::LedGroup;
+
+/// Pending bytes in a group before the next group is used, equal to one full log entry.
+const FILLED_BYTES: usize = 1_048_576;
+
+/// Number of hash slots. It must never change.
+const SLOTS_COUNT: u16 = 1_024;
+
+/// Selects a group with capacity for `bytes`. Returns `None` if this node leads no group or all are full.
+pub(crate) fn pick(led: &[LedGroup], bytes: usize) -> Option<GroupId> {
+    let unfilled = led.iter().find(|led| led.waiting_bytes + bytes <= FILLED_BYTES);
+    let emptiest = || led.iter().min_by_key(|led| (led.waiting_bytes, led.group));
+    let found = unfilled.or_else(emptiest)?;
+    (found.waiting_bytes + bytes <= found.limit_bytes).then_some(found.group)
+}
+
+/// Returns the group for a key. The 1,024 hash slots are assigned to groups round-robin.
+pub(crate) fn group_for_key(groups: &[GroupId], account: AccountId, bus: Uid, key: &[u8]) -> Option<GroupId> {
+    let [high, low, ..] = id::hash("slot", &[&account.number().to_be_bytes(), &bus.0.to_be_bytes(), key]);
+    let slot = usize::from(u16::from_be_bytes([high, low]) % SLOTS_COUNT);
+    groups.get(slot.checked_rem(groups.len())?).copied()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_is_bound_stays_and_spreads() {
+        let groups: Vec<_> = (1..=12).map(GroupId).collect();
+        let of = |key: u64| group_for_key(&groups, AccountId::default(), Uid(7), &key.to_be_bytes()).unwrap();
+        assert_eq!(of(5), of(5));
+        let mut counts = [0; 13];
+        (0..12_000).for_each(|key| counts[of(key).0 as usize] += 1);
+        assert!(counts[1..].iter().all(|count| (800..1_200).contains(count)), "{counts:?}");
+        assert_eq!(group_for_key(&[], AccountId::default(), Uid(7), b""), None);
+    }
+
+    #[test]
+    fn one_group_is_filled_before_the_next() {
+        let led = |waiting: &[usize]| -> Vec<LedGroup> {
+            let groups = waiting.iter().zip(1..);
+            let limit_bytes = 4 * FILLED_BYTES;
+            groups
+                .map(|(waiting_bytes, id)| LedGroup {
+                    group: GroupId(id),
+                    term: 1,
+                    waiting_bytes: *waiting_bytes,
+                    limit_bytes,
+                })
+                .collect()
+        };
+        let full = FILLED_BYTES;
+        for (waiting, bytes, group) in [
+            (&[][..], 1, None),
+            (&[0, 0, 0], 1, Some(1)),
+            (&[full - 1, 0], 1, Some(1)),
+            (&[full, 0], 1, Some(2)),
+            (&[2 * full, full, 3 * full], 1, Some(2)),
+            (&[4 * full, 4 * full], 1, None),
+            (&[0, 0], 2 * full, Some(1)),
+            (&[0, 0], 4 * full + 1, None),
+        ] {
+            assert_eq!(pick(&led(waiting), bytes), group.map(GroupId), "{waiting:?} {bytes}");
+        }
+    }
+}

@@ -1,0 +1,231 @@
+//! Encrypts and decrypts payloads and access key secrets with the buses' data keys, which are unwrapped on first use.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use tokio::sync::oneshot;
+
+use bascule_keyring::context::{FrameContext, RecordKind};
+use bascule_keyring::data_keys::{DataKey, DataKeys};
+use bascule_keyring::encryptor::FrameEncryptor;
+use bascule_keyring::error::DecryptError;
+use bascule_keyring::frame;
+use bascule_keyring::provider::{KeyContext, KeyProvider, KeyPurpose, WrappedKey};
+use bascule_keyring::secret::KeyId;
+use bascule_model::ambient::{Clock, Entropy, Spawn, TaskKind};
+use bascule_model::id::{self, ClusterId, EventId};
+use bascule_model::name::AccountId;
+use bascule_model::uid::Uid;
+use bascule_statemachine::codec::payload::Payload;
+use bascule_statemachine::codec::shard::{Stamp, stamp_hash};
+use bascule_statemachine::codec::{self, control as wire};
+use bascule_statemachine::shard::stored::{BodyKind, StoredEvent, StoredMessage};
+
+use crate::error::PayloadCryptoError;
+use crate::view::View;
+
+/// The associated data that binds an encrypted frame to its record, in addition to the cluster id.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct FrameBinding {
+    /// The bus, or the owner of the record.
+    pub bus: Uid,
+    /// The event id, or an id derived for the record.
+    pub event: EventId,
+    /// The kind of record.
+    pub kind: RecordKind,
+    /// Hash of the event's match stamp; zeros if there is none.
+    pub stamp_hash: [u8; 16],
+}
+
+impl FrameBinding {
+    /// The encryption context of an event's payload.
+    #[must_use]
+    pub fn of_event(event: &StoredEvent) -> Self {
+        Self::of_stamp(event.bus, event.id, &event.stamp)
+    }
+
+    /// Returns the binding for an event with this stamp.
+    #[must_use]
+    pub fn of_stamp(bus: Uid, event: EventId, stamp: &Stamp) -> Self {
+        Self { bus, event, kind: RecordKind::Event, stamp_hash: stamp_hash(stamp) }
+    }
+
+    /// Returns the binding of a message body, or `None` if the row is malformed or from a newer build.
+    #[must_use]
+    pub fn of_message(message: &StoredMessage) -> Option<Self> {
+        let kind = match message.body_kind()? {
+            BodyKind::Event => RecordKind::Event,
+            BodyKind::Input => RecordKind::Input,
+        };
+        Some(Self { bus: message.bus(), event: message.event_id()?, kind, stamp_hash: message.stamp_hash()? })
+    }
+
+    /// Binds an access key's secret to its account, user and id, so that it cannot be moved to another row.
+    #[must_use]
+    pub fn of_access_key(account: AccountId, user: Uid, key: &str) -> Self {
+        let event = EventId(id::hash("access key", &[&account.number().to_be_bytes(), key.as_bytes()]));
+        Self { bus: user, event, kind: RecordKind::AccessKey, stamp_hash: [0; 16] }
+    }
+
+    fn context(self, cluster: ClusterId) -> FrameContext {
+        let Self { bus, event, kind, stamp_hash } = self;
+        FrameContext { cluster, bus, event, kind, stamp_hash }
+    }
+}
+
+/// A node's cipher, key provider and cache of data keys.
+pub struct PayloadCrypto {
+    sealer: FrameEncryptor,
+    keys: DataKeys,
+    provider: Arc<dyn KeyProvider>,
+    clock: Arc<dyn Clock>,
+    entropy: Arc<dyn Entropy>,
+    spawn: Arc<dyn Spawn>,
+}
+
+impl PayloadCrypto {
+    /// Creates an instance with an empty key cache.
+    #[must_use]
+    pub fn new(
+        sealer: FrameEncryptor,
+        provider: Arc<dyn KeyProvider>,
+        clock: Arc<dyn Clock>,
+        entropy: Arc<dyn Entropy>,
+        spawn: Arc<dyn Spawn>,
+    ) -> Arc<Self> {
+        Arc::new(Self { sealer, keys: DataKeys::default(), provider, clock, entropy, spawn })
+    }
+
+    /// Generates and wraps a data key, for a new bus or a key rotation.
+    ///
+    /// # Errors
+    /// Fails if randomness or the key provider is unavailable.
+    pub async fn generate_data_key(self: &Arc<Self>, cluster: ClusterId) -> Result<wire::DataKey, PayloadCryptoError> {
+        let key = DataKey::generate(&*self.entropy).map_err(|error| PayloadCryptoError::Encrypt(error.to_string()))?;
+        let key = Arc::new(key);
+        let context = key_context(cluster, key.id());
+        let (provider, held) = (Arc::clone(&self.provider), Arc::clone(&key));
+        let wrapped = self.run_blocking(move || provider.wrap(&context, held.secret())).await;
+        let wrapped = wrapped.map_err(|why| PayloadCryptoError::Key { key: key.id(), why })?;
+        self.keys.cache(Arc::clone(&key), self.clock.boot());
+        let key_id = Bytes::copy_from_slice(key.id().as_bytes());
+        Ok(wire::DataKey { key_id, wrapped: Bytes::copy_from_slice(wrapped.as_bytes()) })
+    }
+
+    /// Clears the key cache. Keys are unwrapped again on their next use.
+    pub fn clear_keys(&self) {
+        self.keys.clear();
+    }
+
+    /// Fills `bytes` with cryptographically secure randomness.
+    ///
+    /// # Errors
+    /// Fails if no randomness is available.
+    pub fn fill_random(&self, bytes: &mut [u8]) -> Result<(), PayloadCryptoError> {
+        self.entropy.fill(bytes).map_err(|error| PayloadCryptoError::Encrypt(error.to_string()))
+    }
+
+    /// Returns the unwrapped data key with this id.
+    ///
+    /// # Errors
+    /// Fails if the key is unknown or cannot be unwrapped.
+    pub async fn key(self: &Arc<Self>, view: &View, id: KeyId) -> Result<Arc<DataKey>, PayloadCryptoError> {
+        if let Some(key) = self.keys.get(id) {
+            return Ok(key);
+        }
+        let cluster = view.cluster.as_ref().ok_or(PayloadCryptoError::NoKey)?.id;
+        let wrapped = view.data_key(id).ok_or(PayloadCryptoError::NoKey)?;
+        let wrapped = WrappedKey::new(wrapped.to_vec()).ok_or(PayloadCryptoError::NoKey)?;
+        let context = key_context(cluster, id);
+        let crypto = Arc::clone(self);
+        let opened =
+            self.run_blocking(move || crypto.keys.insert(&*crypto.provider, &context, &wrapped, crypto.clock.boot()));
+        opened.await.map_err(|why| PayloadCryptoError::Key { key: id, why })
+    }
+
+    /// Encrypts a payload with `key`, bound to its record.
+    ///
+    /// # Errors
+    /// Fails if the key is unavailable or encryption fails. Nothing may be stored then.
+    pub async fn encrypt(
+        self: &Arc<Self>,
+        view: &View,
+        key: KeyId,
+        binding: FrameBinding,
+        payload: &Payload,
+    ) -> Result<Bytes, PayloadCryptoError> {
+        self.encrypt_bytes(view, key, binding, &codec::encode(payload)).await
+    }
+
+    /// Encrypts raw bytes with `key`, bound to their record.
+    ///
+    /// # Errors
+    /// Fails like [`PayloadCrypto::encrypt`].
+    pub async fn encrypt_bytes(
+        self: &Arc<Self>,
+        view: &View,
+        key: KeyId,
+        binding: FrameBinding,
+        bytes: &[u8],
+    ) -> Result<Bytes, PayloadCryptoError> {
+        let cluster = view.cluster.as_ref().ok_or(PayloadCryptoError::NoKey)?.id;
+        let key = self.key(view, key).await?;
+        let sealed = self.sealer.encrypt(bytes, &binding.context(cluster), &[key]);
+        sealed.map_err(|error| PayloadCryptoError::Encrypt(error.to_string()))
+    }
+
+    /// Decrypts a frame and decodes its payload.
+    ///
+    /// # Errors
+    /// Fails if the frame cannot be decrypted or decoded. Only [`DecryptError::Unauthentic`] is permanent.
+    pub async fn decrypt(
+        self: &Arc<Self>,
+        view: &View,
+        binding: FrameBinding,
+        sealed: &[u8],
+    ) -> Result<Payload, PayloadCryptoError> {
+        Ok(codec::decode(&self.decrypt_bytes(view, binding, sealed).await?)?)
+    }
+
+    /// Decrypts a frame of raw bytes.
+    ///
+    /// # Errors
+    /// Fails like [`PayloadCrypto::decrypt`].
+    pub async fn decrypt_bytes(
+        self: &Arc<Self>,
+        view: &View,
+        binding: FrameBinding,
+        sealed: &[u8],
+    ) -> Result<Bytes, PayloadCryptoError> {
+        let cluster = view.cluster.as_ref().ok_or(PayloadCryptoError::NoKey)?.id;
+        let context = binding.context(cluster);
+        let open = || frame::decrypt(sealed, &context, |id| self.keys.get(id));
+        let opened = match open() {
+            Err(DecryptError::KeyUnavailable { key }) => {
+                self.key(view, key).await?;
+                open()?
+            }
+            other => other?,
+        };
+        Ok(Bytes::copy_from_slice(&opened))
+    }
+
+    /// Runs blocking work on another thread.
+    async fn run_blocking<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> Result<T, bascule_keyring::error::Error> + Send + 'static,
+    ) -> Result<T, String> {
+        let (send, done) = oneshot::channel();
+        self.spawn.block(TaskKind::Call, Box::new(move || drop(send.send(work()))));
+        match done.await {
+            Ok(result) => result.map_err(|error| error.to_string()),
+            Err(_) => Err("the key provider's thread exited unexpectedly".to_owned()),
+        }
+    }
+}
+
+/// The owner is zero because data keys are wrapped before their bus has a uid. The random key id binds the wrapped key,
+/// and each frame's associated data binds the bus.
+fn key_context(cluster: ClusterId, key: KeyId) -> KeyContext {
+    KeyContext { cluster, owner: Uid(0), key, purpose: KeyPurpose::Data }
+}

@@ -1,0 +1,153 @@
+//! Holds the current view, and builds the next one from control group effects on a background thread.
+
+use std::mem;
+use std::sync::Arc;
+use std::time::Duration;
+
+use arc_swap::ArcSwap;
+use parking_lot::{Condvar, Mutex};
+use tokio::sync::watch;
+
+use bascule_model::ambient::{Spawn, TaskKind};
+use bascule_model::uid::{ControlIndex, Uid};
+use bascule_pattern::matcher::{Merge, MergeResult};
+use bascule_statemachine::control::state::{Effect, State};
+use bascule_statemachine::ports::views::Views;
+
+use crate::freshness::Freshness;
+use crate::limits::VIEW_WAIT_LIMIT_MS;
+use crate::view::View;
+
+#[derive(Default)]
+struct PendingViewUpdates {
+    rebuilt: Option<(ControlIndex, State)>,
+    /// Pending effects. Apply never waits here; the size is bounded by the control group's in-flight entries, because
+    /// the builder keeps up.
+    effects: Vec<Effect>,
+    /// Completed matcher merges.
+    merged: Vec<(Uid, MergeResult)>,
+    index: ControlIndex,
+    stopped: bool,
+}
+
+/// Publishes the current view. Readers load it once per call and never wait for the builder.
+pub struct ViewStore {
+    root: ArcSwap<View>,
+    reached: watch::Sender<ControlIndex>,
+    waiting: Mutex<PendingViewUpdates>,
+    wake: Condvar,
+    freshness: Freshness,
+}
+
+impl ViewStore {
+    /// Starts the builder thread with an empty view.
+    #[must_use]
+    pub fn start(spawn: Arc<dyn Spawn>) -> Arc<Self> {
+        let view_store = Arc::new(Self {
+            root: ArcSwap::default(),
+            reached: watch::Sender::default(),
+            waiting: Mutex::default(),
+            wake: Condvar::new(),
+            freshness: Freshness::default(),
+        });
+        let (building, merging) = (Arc::clone(&view_store), Arc::clone(&spawn));
+        spawn.block(TaskKind::Leading, Box::new(move || building.build(&*merging)));
+        view_store
+    }
+
+    /// Returns the current view.
+    #[must_use]
+    pub fn current(&self) -> Arc<View> {
+        self.root.load_full()
+    }
+
+    /// Waits for the view to reach `index`, and returns `None` on timeout. An index from an earlier incarnation counts
+    /// as reached.
+    pub async fn reached(&self, index: ControlIndex) -> Option<Arc<View>> {
+        self.reached_within(index, VIEW_WAIT_LIMIT_MS).await
+    }
+
+    /// As [`ViewStore::reached`], within `limit_ms` milliseconds.
+    pub async fn reached_within(&self, index: ControlIndex, limit_ms: u64) -> Option<Arc<View>> {
+        let mut reached = self.reached.subscribe();
+        let waiting = reached.wait_for(|at| *at >= index);
+        match tokio::time::timeout(Duration::from_millis(limit_ms), waiting).await {
+            Ok(Ok(_)) => Some(self.current()),
+            _ => None,
+        }
+    }
+
+    /// Returns the view's freshness tracker.
+    #[must_use]
+    pub const fn freshness(&self) -> &Freshness {
+        &self.freshness
+    }
+
+    /// Subscribes to view changes.
+    #[must_use]
+    pub fn changes(&self) -> watch::Receiver<ControlIndex> {
+        self.reached.subscribe()
+    }
+
+    /// Stops the builder thread.
+    pub fn stop(&self) {
+        self.waiting.lock().stopped = true;
+        self.wake.notify_all();
+    }
+
+    fn build(self: &Arc<Self>, spawn: &dyn Spawn) {
+        loop {
+            let (rebuilt, effects, merged, index) = {
+                let mut waiting = self.waiting.lock();
+                let is_idle = |waiting: &mut PendingViewUpdates| {
+                    let news = waiting.rebuilt.is_some() || waiting.index > *self.reached.borrow();
+                    !news && waiting.merged.is_empty() && !waiting.stopped
+                };
+                self.wake.wait_while(&mut waiting, is_idle);
+                if waiting.stopped {
+                    return;
+                }
+                let waiting = &mut *waiting;
+                let (effects, merged) = (mem::take(&mut waiting.effects), mem::take(&mut waiting.merged));
+                (waiting.rebuilt.take(), effects, merged, waiting.index)
+            };
+            let mut next = match rebuilt {
+                Some((index, state)) => View::of(index, state),
+                None => View::clone(&self.root.load()),
+            };
+            next.apply_effects(effects);
+            merged.into_iter().for_each(|(bus, merged)| next.merged(bus, merged));
+            next.index = index;
+            let merges = next.merges();
+            self.root.store(Arc::new(next));
+            self.reached.send_replace(index);
+            for (bus, merge) in merges {
+                let view_store = Arc::clone(self);
+                spawn.block(TaskKind::Maintenance, Box::new(move || view_store.merge(bus, merge)));
+            }
+        }
+    }
+
+    fn merge(&self, bus: Uid, merge: Merge) {
+        let merged = merge.run();
+        self.waiting.lock().merged.push((bus, merged));
+        self.wake.notify_all();
+    }
+}
+
+impl Views for ViewStore {
+    fn rebuild(&self, index: ControlIndex, state: State) {
+        let mut waiting = self.waiting.lock();
+        waiting.effects.clear();
+        waiting.rebuilt = Some((index, state));
+        waiting.index = index;
+        self.wake.notify_all();
+    }
+
+    fn applied(&self, index: ControlIndex, effects: Vec<Effect>) {
+        let mut waiting = self.waiting.lock();
+        waiting.effects.extend(effects);
+        waiting.index = index;
+        self.wake.notify_all();
+    }
+}

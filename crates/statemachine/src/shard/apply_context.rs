@@ -1,0 +1,359 @@
+//! The context of one shard entry being applied, and the only code that marks a delivery as finished.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops;
+
+use bytes::Bytes;
+use prost::Message;
+
+use bascule_model::id::{ArrivalId, DeliveryId};
+use bascule_model::uid::Uid;
+
+use crate::codec;
+use crate::codec::shard::{
+    CountRow, Event, EventRow, ExceptionRow, FinalStatus, LaneRow, MessageRow, MetaRow, OutcomeRow, RefRow, SizeRow,
+    Stamp, TombstoneRow, stamp_hash,
+};
+use crate::key::{Key, Range};
+use crate::limits::{OUTCOME_KEPT_MS, OUTCOME_SWEEP_LIMIT_ROWS, OUTCOMES_LIMIT_ROWS};
+use crate::overlay::Overlay;
+use crate::ports::tables::Read;
+use crate::shard::reply::Effect;
+use crate::shard::{Error, event_rows, read, rows};
+use crate::table_ids::Table;
+
+/// The stored status of a delivery.
+pub(super) enum StoredDelivery {
+    /// Finished, or never pending.
+    Ended,
+    /// Pending, and holding back the watermark.
+    Open(EventRow),
+    /// Pending, and stored as a reference.
+    Referenced(EventRow, RefRow),
+}
+
+/// The data about a detached lane that appends need.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct DetachedTarget {
+    pub(super) target: u64,
+    /// Control index at which the target was created.
+    pub(super) minted: u64,
+}
+
+struct FinishedTargets {
+    targets: Vec<u64>,
+    changed: bool,
+}
+
+/// Wraps the overlay, and caches rows that are read once per entry and written back at its end.
+pub(super) struct ShardApplyContext<'entry, 'rows> {
+    overlay: &'entry mut Overlay<'rows>,
+    pub(super) meta: MetaRow,
+    counts: BTreeMap<u64, CountRow>,
+    done: BTreeMap<u64, FinishedTargets>,
+    /// The range of sequence numbers whose finished targets are all loaded into `done`.
+    done_read: ops::Range<u64>,
+    tombstoned: BTreeMap<u64, bool>,
+    /// Queues whose messages are not counted.
+    uncounted: BTreeSet<u64>,
+    lanes: Option<BTreeMap<u64, Vec<DetachedTarget>>>,
+    effects: BTreeSet<Effect>,
+    /// Whether to delete old outcome rows at the end of the entry.
+    pub(super) sweeps: bool,
+}
+
+impl<'entry, 'rows> ShardApplyContext<'entry, 'rows> {
+    pub(super) fn open(overlay: &'entry mut Overlay<'rows>, time_ms: u64) -> Result<Self, Error> {
+        let mut meta = read::meta(overlay)?;
+        // INVARIANT SH-3: group time never goes back, regardless of the entry's timestamp.
+        meta.time_ms = meta.time_ms.max(time_ms);
+        Ok(Self {
+            overlay,
+            meta,
+            counts: BTreeMap::new(),
+            done: BTreeMap::new(),
+            done_read: 0..0,
+            tombstoned: BTreeMap::new(),
+            uncounted: BTreeSet::new(),
+            lanes: None,
+            effects: BTreeSet::new(),
+            sweeps: false,
+        })
+    }
+
+    /// Writes the cached rows and returns the effects.
+    pub(super) fn close(mut self) -> Result<Vec<Effect>, Error> {
+        if self.sweeps {
+            self.sweep()?;
+        }
+        for (uid, row) in &self.counts {
+            self.overlay.put(rows::count(*uid), codec::encode(row));
+        }
+        for (sequence, done) in self.done {
+            if done.changed {
+                self.overlay.put(rows::exception(sequence), codec::encode(&ExceptionRow { done: done.targets }));
+            }
+        }
+        self.overlay.put(rows::meta(), codec::encode(&self.meta));
+        Ok(self.effects.into_iter().collect())
+    }
+
+    pub(super) fn fetch<M: Message + Default>(&self, key: &Key) -> Result<Option<M>, Error> {
+        rows::fetch(self.overlay, key)
+    }
+
+    pub(super) fn put(&mut self, key: Key, row: &impl Message) {
+        self.overlay.put(key, codec::encode(row));
+    }
+
+    /// Writes an index row with an empty value.
+    pub(super) fn mark(&mut self, key: Key) {
+        self.overlay.put(key, Bytes::new());
+    }
+
+    pub(super) fn delete(&mut self, key: Key) {
+        self.overlay.delete(key);
+    }
+
+    pub(super) fn scan(&self, range: &Range, limit_rows: usize) -> Result<Vec<(Key, Bytes)>, Error> {
+        Ok(self.overlay.scan(range, limit_rows)?)
+    }
+
+    pub(super) fn effect(&mut self, effect: Effect) {
+        self.effects.insert(effect);
+    }
+
+    /// Whether a queue or bus was deleted. By SH-5, no new rows are stored for it.
+    pub(super) fn has_tombstone(&mut self, uid: u64) -> Result<bool, Error> {
+        if let Some(known) = self.tombstoned.get(&uid) {
+            return Ok(*known);
+        }
+        let tombstoned = self.fetch::<TombstoneRow>(&rows::tombstone(uid))?.is_some();
+        self.tombstoned.insert(uid, tombstoned);
+        Ok(tombstoned)
+    }
+
+    pub(super) fn cache_tombstone(&mut self, uid: u64) {
+        self.tombstoned.insert(uid, true);
+    }
+
+    pub(super) fn count(&mut self, uid: u64) -> Result<&mut CountRow, Error> {
+        if !self.counts.contains_key(&uid) {
+            let row = self.fetch(&rows::count(uid))?.unwrap_or_default();
+            self.counts.insert(uid, row);
+        }
+        Ok(self.counts.entry(uid).or_default())
+    }
+
+    /// Returns a queue's size if it is tracked. Creates no row for an untracked queue.
+    pub(super) fn size(&mut self, queue: u64) -> Result<Option<&mut SizeRow>, Error> {
+        if self.uncounted.contains(&queue) {
+            return Ok(None);
+        }
+        if !self.counts.contains_key(&queue) {
+            let row: Option<CountRow> = self.fetch(&rows::count(queue))?;
+            let Some(row) = row.filter(|row| row.size.is_some()) else {
+                self.uncounted.insert(queue);
+                return Ok(None);
+            };
+            self.counts.insert(queue, row);
+        }
+        Ok(self.counts.get_mut(&queue).and_then(|row| row.size.as_mut()))
+    }
+
+    /// Sets a queue's size and starts tracking it.
+    pub(super) fn set_size(&mut self, queue: u64, size: SizeRow) -> Result<(), Error> {
+        self.uncounted.remove(&queue);
+        self.count(queue)?.size = Some(size);
+        Ok(())
+    }
+
+    /// Returns the detached lanes of `rule`. The table is read at most once per entry, and not at all if it is empty.
+    pub(super) fn lanes_of(&mut self, rule: u64) -> Result<&[DetachedTarget], Error> {
+        if self.meta.lanes == 0 {
+            return Ok(&[]);
+        }
+        if self.lanes.is_none() {
+            let limit_rows = usize::try_from(self.meta.lanes).unwrap_or(usize::MAX);
+            let mut lanes: BTreeMap<u64, Vec<DetachedTarget>> = BTreeMap::new();
+            for (key, bytes) in self.scan(&Range::all(Table::Lanes, []), limit_rows)? {
+                let row: LaneRow = codec::decode(&bytes)?;
+                lanes
+                    .entry(row.rule)
+                    .or_default()
+                    .push(DetachedTarget { target: rows::number(&key, 0)?, minted: row.minted });
+            }
+            self.lanes = Some(lanes);
+        }
+        Ok(self.lanes.as_ref().and_then(|lanes| lanes.get(&rule)).map_or(&[], Vec::as_slice))
+    }
+
+    pub(super) fn forget_lanes(&mut self) {
+        self.lanes = None;
+    }
+
+    // INVARIANT SH-1: a delivery finishes at most once. It is pending if it has a reference, or if its event is stored
+    // at or above the watermark and the target is neither finished nor direct.
+    pub(super) fn delivery_status(&mut self, sequence: u64, target: u64) -> Result<StoredDelivery, Error> {
+        // INVARIANT SH-2: an event without a row has no references.
+        let Some(event) = self.fetch::<EventRow>(&rows::event(sequence))? else {
+            return Ok(StoredDelivery::Ended);
+        };
+        if event.owners > 0
+            && let Some(reference) = self.fetch(&rows::reference(target, sequence))?
+        {
+            return Ok(StoredDelivery::Referenced(event, reference));
+        }
+        let ended = sequence < self.meta.watermark
+            || is_direct(stamp(&event)?, target)
+            || self.done(sequence)?.targets.binary_search(&target).is_ok();
+        Ok(if ended { StoredDelivery::Ended } else { StoredDelivery::Open(event) })
+    }
+
+    /// Finishes a delivery and returns its event. Returns `None` and changes nothing if it was already finished.
+    pub(super) fn end(&mut self, sequence: u64, target: u64, end: &OutcomeRow) -> Result<Option<EventRow>, Error> {
+        let event = match self.delivery_status(sequence, target)? {
+            StoredDelivery::Ended => return Ok(None),
+            StoredDelivery::Open(event) => event,
+            StoredDelivery::Referenced(mut event, _) => {
+                self.delete(rows::reference(target, sequence));
+                // INVARIANT SH-2: the owner count shrinks with each deleted reference.
+                let owners = event.owners.checked_sub(1);
+                event.owners = owners.ok_or(Error::Inconsistent { table: Table::Events, invariant: "SH-2" })?;
+                if event.owners == 0 && sequence < self.meta.watermark {
+                    event_rows::delete(self, sequence, &event);
+                } else {
+                    self.put(rows::event(sequence), &event);
+                }
+                event
+            }
+        };
+        if sequence >= self.meta.watermark {
+            let done = self.done(sequence)?;
+            if let Err(position) = done.targets.binary_search(&target) {
+                done.targets.insert(position, target);
+                done.changed = true;
+            }
+        }
+        self.count_outcome(sequence, target, end)?;
+        Ok(Some(event))
+    }
+
+    /// Counts an outcome, and stores it as a row unless the delivery succeeded.
+    pub(super) fn count_outcome(&mut self, sequence: u64, target: u64, end: &OutcomeRow) -> Result<(), Error> {
+        let count = self.count(target)?;
+        match end.terminal() {
+            FinalStatus::Delivered => count.delivered += 1,
+            FinalStatus::DeadLettered => count.dead_lettered += 1,
+            FinalStatus::Cancelled => count.cancelled += 1,
+            FinalStatus::Undecryptable => count.undecryptable += 1,
+            FinalStatus::Expired => count.expired += 1,
+            FinalStatus::Unspecified => return Err(Error::NewerBuild),
+        }
+        if end.terminal() != FinalStatus::Delivered {
+            self.put(rows::outcome(sequence, target), end);
+            // INVARIANT SH-6: by SH-1 this row is new, so the count grows by one.
+            self.meta.outcomes += 1;
+            self.sweeps = true;
+        }
+        self.effect(Effect::Ended { target: Uid(target) });
+        Ok(())
+    }
+
+    /// Builds an outcome row at the current group time.
+    pub(super) fn outcome(&self, terminal: FinalStatus, reason: &str) -> OutcomeRow {
+        OutcomeRow { terminal: terminal as i32, reason: reason.to_owned(), at_ms: self.meta.time_ms }
+    }
+
+    /// Builds a message with the event's frame at the current group time.
+    pub(super) fn message(&self, event: &Event, target: u64) -> Result<MessageRow, Error> {
+        let inconsistent = Error::Inconsistent { table: Table::Events, invariant: "SH-7" };
+        let arrival = ArrivalId::from_slice(&event.arrival_id).ok_or_else(|| inconsistent.clone())?;
+        let stamp = event.stamp.as_ref().ok_or(inconsistent)?;
+        Ok(MessageRow {
+            event_id: event.event_id.clone(),
+            delivery_id: Bytes::copy_from_slice(&DeliveryId::of(arrival, Uid(target)).0),
+            bus: event.bus,
+            stamp_hash: Bytes::copy_from_slice(&stamp_hash(stamp)),
+            frame: event.frame.clone(),
+            enqueued_ms: self.meta.time_ms,
+            due_ms: self.meta.time_ms,
+            received: 0,
+            first_received_ms: 0,
+            attributes: Vec::new(),
+            kind: codec::shard::KIND_EVENT,
+        })
+    }
+
+    /// Stores a message in a queue. The queue must not have a tombstone.
+    pub(super) fn put_message(&mut self, queue: u64, sequence: u64, target: u64, row: &MessageRow) {
+        // INVARIANT SH-4: a message has exactly one `Visible` row, at its due time.
+        self.put(rows::message(queue, sequence, target), row);
+        self.overlay.put(rows::visible(queue, row.due_ms, sequence, target), Bytes::new());
+        self.effect(Effect::MessagesVisible { queue: Uid(queue), at_ms: row.due_ms });
+    }
+
+    /// Prefetches the finished targets of these events, up to `limit_rows`. Most have none, so one scan is cheaper than
+    /// point reads.
+    pub(super) fn read_done(&mut self, sequences: ops::Range<u64>, limit_rows: usize) -> Result<(), Error> {
+        let (from, to) = (Some(sequences.start), Some(sequences.end));
+        let found = self.scan(&Range { from, to, ..Range::all(Table::Exceptions, []) }, limit_rows)?;
+        let whole = found.len() < limit_rows;
+        let mut end = sequences.start;
+        for (key, bytes) in found {
+            let sequence = rows::number(&key, 0)?;
+            let row: ExceptionRow = codec::decode(&bytes)?;
+            self.done.entry(sequence).or_insert(FinishedTargets { targets: row.done, changed: false });
+            end = sequence + 1;
+        }
+        self.done_read = sequences.start..if whole { sequences.end } else { end };
+        Ok(())
+    }
+
+    /// Deletes up to `limit_rows` rows of finished targets below the watermark.
+    pub(super) fn drop_done(&mut self, from: u64, limit_rows: usize) -> Result<(), Error> {
+        let below = Range { from: Some(from), to: Some(self.meta.watermark), ..Range::all(Table::Exceptions, []) };
+        for (key, _) in self.scan(&below, limit_rows)? {
+            self.delete(key);
+        }
+        let watermark = self.meta.watermark;
+        self.done.retain(|sequence, _| *sequence >= watermark);
+        Ok(())
+    }
+
+    fn done(&mut self, sequence: u64) -> Result<&mut FinishedTargets, Error> {
+        if !self.done.contains_key(&sequence) && !self.done_read.contains(&sequence) {
+            let row: ExceptionRow = self.fetch(&rows::exception(sequence))?.unwrap_or_default();
+            self.done.insert(sequence, FinishedTargets { targets: row.done, changed: false });
+        }
+        Ok(self.done.entry(sequence).or_insert(FinishedTargets { targets: Vec::new(), changed: false }))
+    }
+
+    /// Deletes outcome rows over the limit, and some expired ones. Rows are ordered by event, so an expired row can
+    /// stay behind a newer outcome for a while. The limit still holds.
+    fn sweep(&mut self) -> Result<(), Error> {
+        let over = self.meta.outcomes.saturating_sub(OUTCOMES_LIMIT_ROWS);
+        let over = usize::try_from(over).unwrap_or(usize::MAX);
+        let first = self.scan(&Range::all(Table::Outcomes, []), over.max(OUTCOME_SWEEP_LIMIT_ROWS))?;
+        for (position, (key, bytes)) in first.into_iter().enumerate() {
+            let row: OutcomeRow = codec::decode(&bytes)?;
+            if position < over || row.at_ms.saturating_add(OUTCOME_KEPT_MS) <= self.meta.time_ms {
+                self.delete(key);
+                self.meta.outcomes -= 1;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Returns an event's match stamp.
+pub(super) fn stamp(row: &EventRow) -> Result<&Stamp, Error> {
+    let stamp = row.event.as_ref().and_then(|event| event.stamp.as_ref());
+    // INVARIANT SH-7: every stored event has a match stamp.
+    stamp.ok_or(Error::Inconsistent { table: Table::Events, invariant: "SH-7" })
+}
+
+/// Whether the target's message was made when the event was appended.
+pub(super) fn is_direct(stamp: &Stamp, target: u64) -> bool {
+    stamp.direct.binary_search_by_key(&target, |direct| direct.target).is_ok()
+}

@@ -1,0 +1,100 @@
+//! Validates an entry's commands before they change any rows.
+
+use crate::codec::shard::{Append, Command, DetachReason, Entry, Event, FinalStatus, Kind, Settle, Stamp};
+use crate::limits::{
+    CHECKPOINT_OUTCOMES_LIMIT_ROWS, DETACH_PENDING_LIMIT_ROWS, EXPIRE_LIMIT_ROWS, RECEIVE_LIMIT_ROWS,
+    SETTLE_LIMIT_ROWS, STAMP_UIDS_LIMIT_COUNT, TOKEN_LIMIT_MS,
+};
+use crate::shard::Error;
+use crate::shard::reply::ShardRejection;
+
+/// Returns the commands, failing if any has a kind or value unknown to this build. Skipping it would make replicas
+/// diverge.
+pub(super) fn known(entry: &Entry) -> Result<Vec<&Kind>, Error> {
+    entry.commands.iter().map(|command| kind(command).ok_or(Error::NewerBuild)).collect()
+}
+
+/// Returns the command's kind if this build knows it and all its enum values.
+pub(super) fn kind(command: &Command) -> Option<&Kind> {
+    command.kind.as_ref().filter(|kind| match kind {
+        Kind::Checkpoint(checkpoint) => checkpoint.outcomes.iter().all(|outcome| {
+            FinalStatus::try_from(outcome.terminal).is_ok_and(|terminal| terminal != FinalStatus::Unspecified)
+        }),
+        Kind::Detach(detach) => DetachReason::try_from(detach.why).is_ok_and(|why| why != DetachReason::Unspecified),
+        _ => true,
+    })
+}
+
+/// Returns why a command is invalid, if it is. This is a reply rather than an error, which would permanently stop every
+/// replica.
+pub(super) fn refusal(kind: &Kind) -> Option<ShardRejection> {
+    let uid = |uid: u64| (uid == 0).then_some(ShardRejection::NoUid);
+    let most = |count: usize, limit: usize| (count > limit).then_some(ShardRejection::TooMany);
+    match kind {
+        Kind::Append(append) => of_append(append),
+        Kind::Checkpoint(checkpoint) => most(checkpoint.outcomes.len(), CHECKPOINT_OUTCOMES_LIMIT_ROWS),
+        Kind::Detach(detach) => {
+            uid(detach.target).or(uid(detach.rule)).or(most(detach.pending.len(), DETACH_PENDING_LIMIT_ROWS))
+        }
+        Kind::Attach(attach) => uid(attach.target),
+        Kind::DeadLetter(letter) => uid(letter.target),
+        Kind::Enqueue(enqueue) => uid(enqueue.target).or(uid(enqueue.queue)),
+        Kind::Receive(receive) => {
+            let redrive = receive.redrive.as_ref();
+            let redrive = redrive.and_then(|redrive| uid(redrive.queue).or(uid(u64::from(redrive.after))));
+            uid(receive.queue)
+                .or(redrive)
+                .or(most(usize::try_from(receive.limit).unwrap_or(usize::MAX), RECEIVE_LIMIT_ROWS))
+        }
+        Kind::Settle(settle) => of_settle(settle),
+        Kind::Tombstone(tombstone) => uid(tombstone.uid),
+        Kind::Measure(measure) => uid(measure.queue),
+        Kind::Expire(expire) => uid(expire.uid).or(most(expire.items.len(), EXPIRE_LIMIT_ROWS)),
+    }
+}
+
+fn of_append(append: &Append) -> Option<ShardRejection> {
+    if let Some(token) = &append.token {
+        if append.events.len() > 1 || token.kept_ms > TOKEN_LIMIT_MS {
+            return Some(ShardRejection::TooMany);
+        }
+        if [&token.mac, &token.content, &token.event_id].iter().any(|field| field.len() != 16) {
+            return Some(ShardRejection::Incomplete);
+        }
+        if !matches!(token.replaces.len(), 0 | 16) {
+            return Some(ShardRejection::Incomplete);
+        }
+        if token.bus == 0 {
+            return Some(ShardRejection::NoUid);
+        }
+    }
+    append.events.iter().find_map(|event| match &event.stamp {
+        None => Some(ShardRejection::Incomplete),
+        Some(stamp) => of_event(event).or_else(|| of_stamp(stamp)),
+    })
+}
+
+fn of_event(event: &Event) -> Option<ShardRejection> {
+    if event.event_id.len() != 16 || event.arrival_id.len() != 16 {
+        return Some(ShardRejection::Incomplete);
+    }
+    (event.bus == 0).then_some(ShardRejection::NoUid)
+}
+
+fn of_stamp(stamp: &Stamp) -> Option<ShardRejection> {
+    if stamp.rules.len() > STAMP_UIDS_LIMIT_COUNT || stamp.direct.len() > STAMP_UIDS_LIMIT_COUNT {
+        return Some(ShardRejection::TooMany);
+    }
+    if stamp.rules.first() == Some(&0) || stamp.direct.iter().any(|direct| direct.target == 0 || direct.queue == 0) {
+        return Some(ShardRejection::NoUid);
+    }
+    let ascend = stamp.rules.is_sorted_by(|a, b| a < b) && stamp.direct.is_sorted_by(|a, b| a.target < b.target);
+    (!ascend).then_some(ShardRejection::Unsorted)
+}
+
+fn of_settle(settle: &Settle) -> Option<ShardRejection> {
+    if settle.settlements.len() > SETTLE_LIMIT_ROWS {
+        return Some(ShardRejection::TooMany);
+    }
+    settle.settlements.iter().any(|settlement| settlement.receipt.is_none()).then_some(ShardRejection::Incomplete)
+}

@@ -1,0 +1,56 @@
+//! Authorizes target invocations by passing each kind's action to `routing`.
+
+use bascule_model::arn::Arn;
+use bascule_model::time::Millis;
+use bascule_routing::authorizer::AuthzDenial;
+use bascule_routing::authorizer::target_authz::{self, DeliveryPermission, EventAttributes};
+use bascule_routing::view::{Lane, View};
+
+use crate::kinds;
+
+/// Returns which events may currently be delivered to the lane's target.
+#[must_use]
+pub fn permission(view: &View, lane: &Lane, now: Millis) -> DeliveryPermission {
+    match kinds::of(&lane.target.arn) {
+        Some(kind) => target_authz::permission(view, lane, kind.action(), now),
+        None => DeliveryPermission::Never(unknown(&lane.target.arn)),
+    }
+}
+
+/// Authorizes delivering one event to the lane's target, or all events if `about` is `None`.
+///
+/// # Errors
+/// Fails if the delivery is denied or the target kind is unknown.
+pub fn authorize_delivery(
+    view: &View,
+    lane: &Lane,
+    about: Option<&EventAttributes>,
+    now: Millis,
+) -> Result<(), AuthzDenial> {
+    let kind = kinds::of(&lane.target.arn).ok_or_else(|| unknown(&lane.target.arn))?;
+    target_authz::authorize_delivery(view, lane, kind.action(), about, now)
+}
+
+/// Like [`permission`], for a target that need not exist yet. Without a `role`, the events service acts as itself.
+#[must_use]
+pub fn preview_permission(
+    view: &View,
+    rule: &Arn,
+    role: Option<&str>,
+    target: &Arn,
+    now: Millis,
+) -> DeliveryPermission {
+    match kinds::of(target) {
+        Some(kind) => target_authz::preview_permission(view, rule, role, (kind.action(), target), now),
+        None => DeliveryPermission::Never(unknown(target)),
+    }
+}
+
+/// Returns the denial for an unknown target kind, which a node with a newer build may have stored.
+fn unknown(arn: &Arn) -> AuthzDenial {
+    let why = format!(
+        "this node's build does not support the target type of `{arn}`: install the build that the other \
+             nodes run"
+    );
+    AuthzDenial { public_reason: why.clone(), why }
+}

@@ -1,0 +1,101 @@
+//! The outcome of a delivery attempt, with the error details for a dead letter.
+
+use std::fmt::Display;
+
+use bascule_model::arn::Arn;
+use bascule_model::uid::ControlIndex;
+use bascule_routing::view::View;
+
+use crate::code::DeadLetterCode;
+
+/// The outcome of a delivery attempt.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum AttemptOutcome {
+    /// The target accepted the event.
+    Accepted,
+    /// The attempt completed the delivery with its own command, or the delivery was already complete.
+    Settled,
+    /// The attempt failed and can be retried.
+    Failed {
+        /// The error code that a dead letter would have.
+        code: DeadLetterCode,
+        /// The error message.
+        message: String,
+        /// The delay that the target requested before retrying this delivery.
+        retry_after_ms: Option<u64>,
+        /// The pause that the target requested for all deliveries.
+        quiet_ms: u64,
+    },
+    /// A temporary problem on this node prevented the attempt, which is not counted.
+    Postponed {
+        /// The error message.
+        message: String,
+    },
+    /// The attempt failed permanently.
+    Refused {
+        /// The error code of the dead letter.
+        code: DeadLetterCode,
+        /// The error message.
+        message: String,
+    },
+    /// A policy currently denies the delivery, so no attempt was made.
+    Forbidden {
+        /// Whether the denial covers the whole lane.
+        scope: DeliveryScope,
+        /// The index of the view that denied it.
+        index: ControlIndex,
+        /// The reason for the denial.
+        message: String,
+    },
+    /// The target was removed.
+    Cancelled,
+    /// The event's encrypted frame failed authentication.
+    Undecryptable,
+    /// The bus's key cannot be used now.
+    NoKey {
+        /// The key provider's error.
+        message: String,
+    },
+}
+
+/// Whether something applies to a whole lane or to individual deliveries.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum DeliveryScope {
+    /// All current and future deliveries to the target.
+    Lane,
+    /// Single deliveries.
+    Single,
+}
+
+impl AttemptOutcome {
+    /// A retryable failure with no delay requested by the target.
+    #[must_use]
+    pub const fn failed(code: DeadLetterCode, message: String) -> Self {
+        Self::Failed { code, message, retry_after_ms: None, quiet_ms: 0 }
+    }
+
+    /// A permanent failure because the target or something it needs does not exist.
+    #[must_use]
+    pub fn missing(what: &str) -> Self {
+        Self::Refused { code: DeadLetterCode::NoResource, message: format!("{what} does not exist") }
+    }
+
+    /// The resource that a target's ARN names was not found. Says so if the cause is the ARN's region.
+    #[must_use]
+    pub fn missing_target(view: &View, arn: &Arn, what: &str) -> Self {
+        match (arn.scope(), &view.cluster) {
+            (Some(scope), Some(cluster)) if scope.region() != cluster.scope.region() => {
+                let (given, own) = (scope.region(), cluster.scope.region());
+                let message = format!("the target's ARN says {given}, but this cluster is in {own}. Correct the ARN");
+                Self::Refused { code: DeadLetterCode::NoResource, message }
+            }
+            _ => Self::missing(what),
+        }
+    }
+
+    /// A temporary problem on this node. The cause is only logged, because users can read dead letters.
+    pub fn internal(why: impl Display) -> Self {
+        tracing::warn!(%why, "delivery attempt postponed because of a problem on this node");
+        Self::Postponed { message: "internal error; see the node's log".to_owned() }
+    }
+}

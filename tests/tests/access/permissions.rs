@@ -1,0 +1,416 @@
+//! Tests that each operation needs exactly its documented permissions.
+//!
+//! In: a daemon, an operator who creates the fixtures, and a user `probe` whose only policy changes for each check.
+//! Out: proof that each request is denied with no policy, with a statement for a sibling resource, or with an explicit
+//! deny, and succeeds with exactly its permissions. Each denial names the action and resource.
+//! Never: an operation without a row; `the_table_has_a_row_for_every_operation` checks this against the API.
+//!
+//! Rows are ordered so that each can succeed. A denied call must have no effect: the control index must not advance,
+//! and later rows would notice received or deleted messages.
+
+mod access_keys;
+mod accounts;
+mod buses;
+mod destinations;
+mod nodes;
+mod policies;
+mod queues;
+mod roles;
+mod rules;
+mod sessions;
+mod settling;
+mod units;
+mod users;
+
+use std::collections::BTreeSet;
+
+use anyhow::{Context as _, bail, ensure};
+use bascule_api::iam::v1::{DeleteUserPolicyRequest, PutUserPolicyRequest, TagUserRequest};
+use bascule_api::status::Refusal;
+use bascule_api::v1::PutEventsResponse;
+use bascule_tests::Outcome;
+use bascule_tests::client::reason;
+use bascule_tests::daemon::{Daemon, Options};
+use bascule_tests::principals::{ACCOUNT, TestPrincipals, document};
+use bascule_tests::wait::WAIT_TIMEOUT;
+use bytes::Bytes;
+use prost::Message;
+use tonic::client::Grpc;
+use tonic::codegen::http::uri::PathAndQuery;
+use tonic::codegen::tokio_stream::{self, StreamExt as _};
+use tonic::transport::Channel;
+use tonic::{Code, Request, Status};
+
+use super::{operations, raw};
+
+/// The calling user. No row modifies it.
+const PROBE: &str = "probe";
+/// The one policy of that user.
+const POLICY: &str = "of-the-moment";
+/// Maximum attempts to run a denied call without a concurrent background change.
+const MARKED_LIMIT_TIMES: u32 = 50;
+/// The denial reason for a user without permissions.
+const NOTHING: &str = "no identity policy allows it";
+
+/// Effect, action and resource.
+type Statement = (&'static str, &'static str, String);
+
+/// A request and the permissions that it needs.
+struct Row {
+    /// `package.Service/Method`.
+    method: &'static str,
+    message: Bytes,
+    /// The action and full ARN of each required permission, in order.
+    asks: Vec<(&'static str, String)>,
+    shape: DenialForm,
+    /// Checks the response that an authorized caller gets.
+    good: fn(&Bytes) -> Outcome,
+    /// The error that even an authorized caller gets, if a single daemon cannot perform the operation.
+    refused_for: Option<&'static str>,
+}
+
+/// How a denial is reported.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum DenialForm {
+    /// As the call's status.
+    Call,
+    /// As the first status or response of a stream that the client keeps open.
+    Open,
+    /// In the response's only entry.
+    Entry,
+}
+
+/// The details of a denial.
+struct ObservedDenial {
+    /// The action and resource from the status metadata. Entries have none.
+    named: Option<(String, String)>,
+    message: String,
+}
+
+/// Builds a row whose denial is the call's status and for which any response is a success. Resources are
+/// `service:resource` or `*`.
+fn row(method: &'static str, request: &impl Message, asks: &[(&'static str, &str)]) -> Row {
+    let asks = asks.iter().map(|(action, resource)| (*action, full(resource))).collect();
+    Row {
+        method,
+        message: request.encode_to_vec().into(),
+        asks,
+        shape: DenialForm::Call,
+        good: |_| Ok(()),
+        refused_for: None,
+    }
+}
+
+impl Row {
+    /// Adds a check of the successful response.
+    fn good(mut self, good: fn(&Bytes) -> Outcome) -> Self {
+        self.good = good;
+        self
+    }
+
+    /// Expects this error reason even for an authorized caller.
+    const fn then_refused(mut self, reason: &'static str) -> Self {
+        self.refused_for = Some(reason);
+        self
+    }
+
+    const fn shaped(mut self, shape: DenialForm) -> Self {
+        self.shape = shape;
+        self
+    }
+}
+
+/// `service:resource` as an ARN of the daemon's account.
+fn full(resource: &str) -> String {
+    match resource.split_once(':') {
+        Some(("arn", _)) | None => resource.to_owned(),
+        Some((service @ ("iam" | "organizations"), rest)) => format!("arn:aws:{service}::{ACCOUNT}:{rest}"),
+        Some((service, rest)) => format!("arn:aws:{service}:us-east-1:{ACCOUNT}:{rest}"),
+    }
+}
+
+fn text(text: &str) -> String {
+    text.to_owned()
+}
+
+/// Escapes `*` in an ARN so that a policy matches it literally.
+fn literally(arn: &str) -> String {
+    if arn == "*" { text(arn) } else { arn.replace('*', "${*}") }
+}
+
+/// Returns a similar but different resource. For `*`, returns one specific resource.
+fn sibling(arn: &str) -> String {
+    if arn == "*" { full("events:event-bus/default") } else { format!("{}x", literally(arn)) }
+}
+
+/// Returns statements that allow all of a row's permissions. `instead` replaces the resource of one of them.
+fn statements(row: &Row, instead: Option<(usize, &str)>) -> Vec<Statement> {
+    let each = row.asks.iter().enumerate().map(|(at, (action, arn))| match instead {
+        Some((other, resource)) if other == at => ("Allow", *action, text(resource)),
+        _ => ("Allow", *action, literally(arn)),
+    });
+    each.collect()
+}
+
+/// Opens a stream and returns its first response. Keeps the request side open, because a half-closed stream may get no
+/// response.
+async fn open(channel: &Channel, method: &str, message: Bytes) -> Result<Bytes, Status> {
+    let mut grpc = Grpc::new(channel.clone());
+    grpc.ready().await.map_err(|error| Status::unavailable(error.to_string()))?;
+    let path = PathAndQuery::try_from(format!("/{method}")).map_err(|_| Status::invalid_argument("no path"))?;
+    let requests = Request::new(tokio_stream::once(message).chain(tokio_stream::pending()));
+    let mut answers = grpc.streaming(requests, path, raw::RawBytesCodec).await?.into_inner();
+    let first = tokio::time::timeout(WAIT_TIMEOUT, answers.message()).await;
+    first
+        .map_err(|_| Status::deadline_exceeded("no answer"))??
+        .ok_or_else(|| Status::internal("an end without an answer"))
+}
+
+/// The calling user, and the operator who sets its policy.
+struct Probe<'a> {
+    principals: &'a TestPrincipals,
+    channel: Channel,
+    arn: String,
+}
+
+impl<'a> Probe<'a> {
+    async fn of(principals: &'a TestPrincipals) -> Outcome<Self> {
+        let context = principals.user_by(principals.operator(), PROBE, "").await?;
+        Ok(Self { principals, channel: raw::channel(&context, true).await?, arn: full("iam:user/probe") })
+    }
+
+    /// Runs all rows without a policy, then tests each in turn. Each is thus denied both before and after its resources
+    /// are created, which shows that denials do not reveal existence.
+    async fn walk(&self, rows: &[Row]) -> Outcome {
+        for row in rows {
+            self.without(row).await.with_context(|| format!("{} first", row.method))?;
+        }
+        for row in rows {
+            self.pass(row).await.with_context(|| format!("{}, which asks for {:?}", row.method, row.asks))?;
+        }
+        Ok(())
+    }
+
+    async fn without(&self, row: &Row) -> Outcome {
+        let told = self.refused(row).await.context("without a policy")?;
+        self.names(&told, &row.asks[0], NOTHING).context("without a policy")
+    }
+
+    /// Runs all checks on one row.
+    async fn pass(&self, row: &Row) -> Outcome {
+        self.without(row).await?;
+        for (at, ask) in row.asks.iter().enumerate() {
+            let beside = sibling(&ask.1);
+            let about = || format!("with {} on `{beside}`", ask.0);
+            self.allow(&statements(row, Some((at, &beside)))).await?;
+            let told = self.refused(row).await.with_context(about)?;
+            self.names(&told, ask, NOTHING).with_context(about)?;
+        }
+        for ask in &row.asks {
+            let mut denied = statements(row, None);
+            denied.push(("Deny", ask.0, literally(&ask.1)));
+            let because = format!("denied by statement `Sid{}` of identity policy `{POLICY}`", row.asks.len());
+            self.allow(&denied).await?;
+            let told = self.refused(row).await.with_context(|| format!("where {ask:?} is denied"))?;
+            self.names(&told, ask, &because).with_context(|| format!("where {ask:?} is denied"))?;
+        }
+        self.allow(&statements(row, None)).await?;
+        match (self.call(row).await, row.refused_for) {
+            (Err(status), Some(why)) => ensure!(reason(&status) == why, "{}: {status:?}", reason(&status)),
+            (Ok(answer), None) => (row.good)(&answer)?,
+            (Err(status), None) => bail!("{}: {status:?}", reason(&status)),
+            (Ok(_), Some(why)) => bail!("it was done, and not refused for {why}"),
+        }
+        self.disallow().await
+    }
+
+    async fn allow(&self, statements: &[Statement]) -> Outcome {
+        let each: Vec<_> = statements.iter().map(|(effect, action, on)| (*effect, *action, on.as_str())).collect();
+        let request = PutUserPolicyRequest {
+            user_name: text(PROBE),
+            policy_name: text(POLICY),
+            policy_document: document(&each),
+            ..PutUserPolicyRequest::default()
+        };
+        self.principals.operator().session().users().put_user_policy(request).await?;
+        Ok(())
+    }
+
+    async fn disallow(&self) -> Outcome {
+        let request = DeleteUserPolicyRequest {
+            user_name: text(PROBE),
+            policy_name: text(POLICY),
+            ..DeleteUserPolicyRequest::default()
+        };
+        self.principals.operator().session().users().delete_user_policy(request).await?;
+        Ok(())
+    }
+
+    /// Makes a harmless change and returns its control index.
+    async fn mark(&self) -> Outcome<u64> {
+        let tags = [(text("marked"), text("again"))].into();
+        let request = TagUserRequest { user_name: text(PROBE), tags, ..TagUserRequest::default() };
+        Ok(self.principals.operator().session().users().tag_user(request).await?.into_inner().control_index)
+    }
+
+    /// Returns the row's denial, and checks that it changed nothing: marker changes before and after it must have
+    /// consecutive indexes. Retries, because the daemon's background cleanup may come in between.
+    async fn refused(&self, row: &Row) -> Outcome<ObservedDenial> {
+        for _ in 0..MARKED_LIMIT_TIMES {
+            let before = self.mark().await?;
+            let told = self.denial(row).await?;
+            if self.mark().await? == before + 1 {
+                return Ok(told);
+            }
+        }
+        bail!("something is changed each time that it is refused")
+    }
+
+    async fn call(&self, row: &Row) -> Result<Bytes, Status> {
+        match row.shape {
+            DenialForm::Open => open(&self.channel, row.method, row.message.clone()).await,
+            DenialForm::Call | DenialForm::Entry => raw::call(&self.channel, row.method, row.message.clone()).await,
+        }
+    }
+
+    /// Sends the row's request and returns its denial.
+    async fn denial(&self, row: &Row) -> Outcome<ObservedDenial> {
+        match (self.call(row).await, row.shape) {
+            (Ok(answer), DenialForm::Entry) => {
+                let answer = PutEventsResponse::decode(answer)?;
+                ensure!(answer.failed_entry_count == 1 && answer.entries.len() == 1, "{answer:?}");
+                ensure!(answer.control_index == 0, "who may put nothing is told of the control index: {answer:?}");
+                let entry = &answer.entries[0];
+                ensure!(entry.error_code == "ACCESS_DENIED" && entry.event_id.is_empty(), "{entry:?}");
+                Ok(ObservedDenial { named: None, message: entry.error_message.clone() })
+            }
+            (Ok(_), _) => bail!("it was done"),
+            (Err(status), _) => {
+                ensure!(reason(&status) == "ACCESS_DENIED", "refused, but not as it should be: {status:?}");
+                ensure!(status.code() == Code::PermissionDenied, "{status:?}");
+                let refusal = Refusal::from_status(&status)?;
+                let told = |key| refusal.metadata.get(key).cloned().unwrap_or_default();
+                ensure!(told("principal") == self.arn, "{status:?}");
+                ensure!(row.method.ends_with(&format!("/{}", told("operation"))), "{status:?}");
+                Ok(ObservedDenial { named: Some((told("action"), told("resource"))), message: refusal.message })
+            }
+        }
+    }
+
+    /// Checks that a denial names the caller, action, resource and reason.
+    fn names(&self, told: &ObservedDenial, (action, arn): &(&'static str, String), why: &str) -> Outcome {
+        if let Some((named, on)) = &told.named {
+            ensure!((named.as_str(), on) == (*action, arn), "it names {named} on `{on}`");
+        }
+        let message = format!("`{}` may not {action} on `{arn}`: {why}", self.arn);
+        ensure!(told.message == message, "it says `{}` and not `{message}`", told.message);
+        Ok(())
+    }
+}
+
+fn buses_and_rules(owed: &str) -> Vec<Row> {
+    [buses::create_rows(owed), rules::rows(), buses::delete_rows()].into_iter().flatten().collect()
+}
+
+fn queues_and_quotas(receipt: &str) -> Vec<Row> {
+    [queues::rows(receipt), queues::quotas()].into_iter().flatten().collect()
+}
+
+fn principals_and_policies(key: &str) -> Vec<Row> {
+    [users::rows(), access_keys::rows(key), roles::rows(), policies::rows()].into_iter().flatten().collect()
+}
+
+fn organization_and_sessions(tree: &units::Tree) -> Vec<Row> {
+    [sessions::rows(), units::create_rows(tree), accounts::rows(tree), units::delete_rows(tree)]
+        .into_iter()
+        .flatten()
+        .collect()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn bus_and_rule_permissions() -> Outcome {
+    let daemon = Daemon::start(&Options::default())?;
+    let principals = TestPrincipals::of(&daemon).await?;
+    let owed = buses::set_up(principals.operator()).await?;
+    rules::set_up(principals.operator()).await?;
+    Probe::of(&principals).await?.walk(&buses_and_rules(&owed)).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn destination_and_connection_permissions() -> Outcome {
+    let daemon = Daemon::start(&Options::default())?;
+    let principals = TestPrincipals::of(&daemon).await?;
+    let connection = destinations::set_up(principals.operator()).await?;
+    Probe::of(&principals).await?.walk(&destinations::rows(&connection)).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn queue_and_quota_permissions() -> Outcome {
+    let daemon = Daemon::start(&Options::default())?;
+    let principals = TestPrincipals::of(&daemon).await?;
+    let receipt = queues::set_up(principals.operator()).await?;
+    Probe::of(&principals).await?.walk(&queues_and_quotas(&receipt)).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn principal_and_policy_permissions() -> Outcome {
+    let daemon = Daemon::start(&Options::default())?;
+    let principals = TestPrincipals::of(&daemon).await?;
+    let key = access_keys::set_up(principals.operator()).await?;
+    Probe::of(&principals).await?.walk(&principals_and_policies(&key)).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn organization_and_session_permissions() -> Outcome {
+    let daemon = Daemon::start(&Options::default())?;
+    let principals = TestPrincipals::of(&daemon).await?;
+    let tree = units::set_up(principals.operator()).await?;
+    sessions::set_up(principals.operator()).await?;
+    Probe::of(&principals).await?.walk(&organization_and_sessions(&tree)).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn node_and_join_token_permissions() -> Outcome {
+    let daemon = Daemon::start(&Options::default())?;
+    let principals = TestPrincipals::of(&daemon).await?;
+    let cluster = nodes::set_up(principals.operator()).await?;
+    Probe::of(&principals).await?.walk(&nodes::rows(&cluster)).await
+}
+
+/// Returns all rows, with placeholders for generated ids.
+fn table() -> Vec<Row> {
+    let families = [
+        buses_and_rules(""),
+        destinations::rows(""),
+        queues_and_quotas(""),
+        principals_and_policies(""),
+        organization_and_sessions(&units::Tree::default()),
+        nodes::rows(""),
+    ];
+    families.into_iter().flatten().collect()
+}
+
+#[test]
+fn the_table_has_a_row_for_every_operation() {
+    let rows: BTreeSet<String> = table().iter().map(|row| text(row.method)).collect();
+    let mut contract = operations::methods();
+    assert!(contract.remove(operations::FREE), "{} is no operation", operations::FREE);
+    let missing: Vec<_> = contract.difference(&rows).collect();
+    let unknown: Vec<_> = rows.difference(&contract).collect();
+    assert!(missing.is_empty(), "operations without a row of their rights: {missing:?}");
+    assert!(unknown.is_empty(), "rows of no operation: {unknown:?}");
+}
+
+#[test]
+fn rows_are_of_single_resources() {
+    for row in table() {
+        assert!(!row.asks.is_empty(), "{} asks for nothing", row.method);
+        for (action, arn) in &row.asks {
+            assert!(!action.contains(['*', '?']), "{}: {action}", row.method);
+            assert!(arn == "*" || arn.starts_with("arn:aws:") && !arn.contains(['?', '$']), "{}: {arn}", row.method);
+            // Only the operations that list a bus's rules use an ARN that ends in `*`.
+            let lists = ["events:ListRules", "events:ListRuleNamesByTarget"].contains(action);
+            assert!(arn == "*" || !arn.contains('*') || lists && arn.ends_with("/*"), "{}: {arn}", row.method);
+        }
+    }
+}

@@ -1,0 +1,79 @@
+//! Adds and removes nodes under load: no retried put fails, and a removed node cannot return.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, ensure};
+use bascule_tests::Outcome;
+use bascule_tests::command;
+use bascule_tests::load::Load;
+use bascule_tests::nodes::{FORM_LIMIT, Nodes, Plan};
+use bascule_tests::wait;
+
+/// The exit code of a daemon that must not be restarted unchanged.
+const EXIT_NO_RESTART: i32 = 78;
+/// Maximum gap between acknowledgements during leadership transfers. Allows for a busy machine, but not for an
+/// election.
+const SILENCE_LIMIT: Duration = Duration::from_secs(2);
+/// How long a removed node may take to notice its removal and exit.
+const END_LIMIT: Duration = Duration::from_secs(30);
+
+/// Every group has three voters, in three zones.
+async fn ensure_zone_spread(nodes: &Nodes, asked: u64) -> Outcome {
+    let status = nodes.status(asked).await?;
+    for group in &status.groups {
+        let voters = group.replicas.iter().filter(|replica| replica.votes);
+        let mut zones = voters.map(|replica| nodes.zone(replica.node_id)).collect::<Outcome<Vec<&str>>>()?;
+        zones.sort_unstable();
+        ensure!(zones == ["zone-1", "zone-2", "zone-3"], "`{}` votes in {zones:?}", group.name);
+    }
+    Ok(())
+}
+
+/// Removes a node through the CLI and waits until it has left the cluster and exited.
+async fn remove(nodes: &mut Nodes, number: u64, left: &[u64]) -> Outcome {
+    let asked = nodes.node(left[0])?;
+    let shown = command::run_json(asked, &["cluster", "remove", &number.to_string()])?;
+    ensure!(shown["State"] == "ACTIVE", "it was removed without `--yes`: {shown}");
+    command::run_json(asked, &["cluster", "remove", &number.to_string(), "--yes"])?;
+    nodes.whole_among(left, FORM_LIMIT).await?;
+    let removed = nodes.node_mut(number)?;
+    wait::until("the removed node ends", END_LIMIT, async || Ok((!removed.is_running()?).then_some(()))).await?;
+    let status = removed.await_exit()?;
+    ensure!(status.code() == Some(EXIT_NO_RESTART), "the removed node ended with {status}");
+    ensure_removal_logged(nodes, number)
+}
+
+fn ensure_removal_logged(nodes: &Nodes, number: u64) -> Outcome {
+    let log = nodes.node(number)?.log_tail();
+    ensure!(log.contains("this node was removed from the cluster"), "the removed node does not say so:\n{log}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn three_nodes_become_five_and_three_again_under_load() -> Outcome {
+    let mut plan = Plan::zones(3);
+    plan.zones.extend(["zone-1", "zone-2"].map(str::to_owned));
+    plan.groups = 5;
+    let mut nodes = Nodes::begin(&plan, 3).await?;
+    let load = Load::start(&nodes, nodes.planned_contexts()?).await?;
+    load.await_progress("by three nodes").await?;
+    let began = Instant::now();
+    for number in [4, 5] {
+        nodes.admit(number).await?;
+    }
+    nodes.whole_among(&[1, 2, 3, 4, 5], FORM_LIMIT).await?;
+    load.await_progress("by five nodes").await?;
+    for (number, left) in [(1, [2, 3, 4, 5].as_slice()), (2, &[3, 4, 5])] {
+        remove(&mut nodes, number, left).await?;
+        load.await_progress(&format!("without node {number}")).await?;
+    }
+    let silence = load.longest_gap(began);
+    ensure_zone_spread(&nodes, 3).await?;
+    // A removed node is rejected again after a restart, regardless of its certificate.
+    let again = nodes.node_mut(1)?.start_again().err().context("a removed node serves")?;
+    ensure!(format!("{again:#}").contains(&EXIT_NO_RESTART.to_string()), "{again:#}");
+    ensure_removal_logged(&nodes, 1)?;
+    load.end(&nodes.client(3).await?).await?.ensure_acknowledged()?;
+    ensure!(silence < SILENCE_LIMIT, "nothing was acknowledged for {silence:?}");
+    Ok(())
+}

@@ -1,0 +1,46 @@
+//! Deliberate bugs that the simulation must detect, implemented in its wrappers and never in production code.
+
+/// An injected fault.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(crate) enum InjectedBug {
+    /// No fault: production behaviour.
+    #[default]
+    Nothing,
+    /// The log reports records as durable before they are synced.
+    AckBeforeSync,
+    /// The network fabricates followers' acknowledgements.
+    AckBeforeQuorum,
+    /// A restart loses the node's vote.
+    LostVote,
+    /// A restart keeps the rows, but not their applied position.
+    DoubleApply,
+    /// A linearizable read is served from local state.
+    StaleRead,
+    /// Checkpoints forget which deliveries above the watermark are done.
+    DroppedException,
+}
+
+/// All injected faults.
+pub(crate) const INJECTED_BUGS: [InjectedBug; 6] = [
+    InjectedBug::AckBeforeSync,
+    InjectedBug::AckBeforeQuorum,
+    InjectedBug::LostVote,
+    InjectedBug::DoubleApply,
+    InjectedBug::StaleRead,
+    InjectedBug::DroppedException,
+];
+
+impl InjectedBug {
+    /// Returns a description of the fault.
+    pub(crate) const fn description(self) -> &'static str {
+        match self {
+            Self::Nothing => "nothing",
+            Self::AckBeforeSync => "a log acknowledges before it is synced",
+            Self::AckBeforeQuorum => "the network acknowledges in followers' names",
+            Self::LostVote => "a restart forgets votes",
+            Self::DoubleApply => "a restart applies entries twice",
+            Self::StaleRead => "a read is answered from what is there",
+            Self::DroppedException => "checkpoints forget their exceptions",
+        }
+    }
+}
