@@ -93,6 +93,8 @@ fn every_command_exists_and_the_reference_is_current() -> Outcome {
         let shell = pages::blocks(page, "sh").into_iter().flat_map(str::lines);
         lines.extend(shell.chain(pages::inline_code(page)).map(|line| (name.as_str(), line)));
     }
+    // The magic bytes of the key file, not a command.
+    lines.retain(|line| *line != ("code", "bascule keys"));
     let (mut problems, mut checked) = (Vec::new(), 0);
     for (name, line) in lines {
         // A message's placeholder can stand for any words.
