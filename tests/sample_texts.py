@@ -20,7 +20,7 @@ def texts(source):
         text = " ".join(re.sub(r"^ *//[/!]?", "", found[1], flags=re.M).split())
         yield "help" if is_help else "comment", found.start(), f"{text}\n    {found[2].strip()}"
     for found in MESSAGE.finditer(source):
-        if " " in found[1]:
+        if re.search(r"\w \w", found[1]):
             yield "message", found.start(), re.sub(r"\\\n\s*", "", found[1])
 
 
