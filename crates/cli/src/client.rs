@@ -1,4 +1,8 @@
 //! Connects to the cluster on first use and makes API calls for the commands.
+//!
+//! In: a context, an optional session token, and requests.
+//! Out: responses, or errors that name the failed call.
+//! Never: repeats a put whose outcome is unknown.
 
 use std::error::Error as _;
 use std::future::Future;

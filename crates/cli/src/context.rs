@@ -130,6 +130,10 @@ pub fn read(path: &Path) -> Result<ContextSettings, Error> {
 pub fn load(settings: &ContextSettings) -> Result<Vec<Context>, Error> {
     let public = |what, path| inputs::pem(what, path, &inputs::bytes(what, path, PEM_FILE_MAX_BYTES)?);
     let ca = public("CA file", &settings.ca)?.into_bytes();
+    if ca.is_empty() {
+        let source = std::io::Error::new(std::io::ErrorKind::InvalidData, "the file contains no PEM certificate");
+        return Err(Error::Unreadable { what: "CA file", path: settings.ca.clone(), source });
+    }
     let cert = public("certificate file", &settings.certificate)?.into_bytes();
     let key = inputs::private("key file", &settings.key, PEM_FILE_MAX_BYTES)?;
     let key = inputs::pem("key file", &settings.key, &key)?.into_bytes();

@@ -1,4 +1,8 @@
 //! Parses PutEvents entries from JSON and groups them into batches within the request limits.
+//!
+//! In: JSON entries from a file or stdin.
+//! Out: batches of entries, with their positions in the input.
+//! Never: calls the cluster.
 
 use std::path::{Path, PathBuf};
 

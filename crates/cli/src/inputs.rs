@@ -1,4 +1,8 @@
 //! Reads documents, PEM files and secrets from files or stdin, with size limits.
+//!
+//! In: arguments that hold a value or name a file or stdin.
+//! Out: decoded text, or an error that names the source.
+//! Never: quotes a secret in an error.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read};

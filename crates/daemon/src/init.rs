@@ -1,4 +1,8 @@
 //! `basculed init` creates the files of a new cluster, and `basculed renew` reissues its certificates.
+//!
+//! In: the node's settings.
+//! Out: the data folder, root key, certificates and context file.
+//! Never: overwrites an existing data folder or root key.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

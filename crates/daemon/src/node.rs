@@ -144,14 +144,13 @@ impl BaseServices {
         let panicked =
             |_| StartError::Stopped { group: GroupId::CONTROL, why: "it panicked during startup".to_owned() };
         let groups = started.map_err(panicked)??;
-        let leader_queries = LocalQueries::new(leader_queries::QueryPorts {
+        let leader_queries: Arc<dyn LeaderQueries> = LocalQueries::new(leader_queries::QueryPorts {
             leadership: Arc::clone(&leads),
             tables: Arc::clone(&databases.tables) as _,
             propose: bootstrap.injected_fault.wrap_proposer(Arc::clone(&groups) as _),
             viewer: Arc::clone(&view_store),
             clock: Arc::clone(&air.clock),
         });
-        let leader_queries: Arc<dyn LeaderQueries> = leader_queries;
         groups.set_query_handler(&leader_queries);
         let ask: Arc<dyn LeaderQueries> = LeaderRouter::new(leader_queries, Arc::clone(&groups));
         serve_peers(&mut peer_setup, settings, bootstrap, (&groups, &view_store), air, runtimes);

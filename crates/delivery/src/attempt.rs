@@ -65,10 +65,8 @@ async fn deliver(
     // Do not decrypt the payload for a target that may not receive it.
     let permission = authorization::permission(&view, &lane, context.clock.wall());
     if let DeliveryPermission::Never(refused) = permission {
-        return (
-            kind,
-            AttemptOutcome::Forbidden { scope: DeliveryScope::Lane, index: view.index, message: refused.public_reason },
-        );
+        let message = refused.public_reason;
+        return (kind, AttemptOutcome::Forbidden { scope: DeliveryScope::Lane, index: view.index, message });
     }
     let bytes = event.frame.len() * 2;
     let permits = u32::try_from(bytes.min(PAYLOADS_LIMIT_BYTES)).unwrap_or(u32::MAX);
@@ -76,8 +74,8 @@ async fn deliver(
         return (kind, AttemptOutcome::internal("the node is shutting down"));
     };
     drop(loading);
-    let place = FrameBinding::of_event(&event);
-    let payload = match context.crypto.decrypt(&view, place, &event.frame).await {
+    let binding = FrameBinding::of_event(&event);
+    let payload = match context.crypto.decrypt(&view, binding, &event.frame).await {
         Ok(payload) => payload,
         Err(error) if error.is_final() => return (kind, AttemptOutcome::Undecryptable),
         Err(error @ (PayloadCryptoError::Key { .. } | PayloadCryptoError::NoKey)) => {
@@ -105,14 +103,11 @@ async fn deliver(
     }
     if !context.may_attempt(group, term) {
         // Decrypting and transforming can be slow, so another node may lead the group by now.
-        return (
-            kind,
-            AttemptOutcome::Postponed { message: "a majority has not confirmed this node's leadership".to_owned() },
-        );
+        let message = "a majority has not confirmed this node's leadership".to_owned();
+        return (kind, AttemptOutcome::Postponed { message });
     }
     let (target, sequence) = (start.target, start.sequence);
-    let order =
-        Invocation { group, term, target, sequence, view, delivery, binding: place, hops, payload, http: &http };
+    let order = Invocation { group, term, target, sequence, view, delivery, binding, hops, payload, http: &http };
     recorded(context.callers.call(&lane.target, order).await)
 }
 

@@ -505,7 +505,8 @@ async fn changed_files_are_noticed_once_they_stand() {
     // A truncated list is reported once and not retried immediately.
     std::fs::write(at("crl"), &list[..list.len() / 2]).unwrap();
     assert!(!server.refresh().unwrap(), "it moves");
-    assert!(matches!(server.refresh(), Err(Error::BadPem { .. } | Error::Empty { .. })));
+    let Err(Error::File { path, source }) = server.refresh() else { panic!("expected a file error") };
+    assert!(path == at("crl") && source.to_string().starts_with("line 1: this PEM block has no matching END line"));
     assert!(!server.refresh().unwrap() && server.generation() == 1);
     assert!(server.recheck(&peer).is_ok());
     std::fs::write(at("crl"), &list).unwrap();

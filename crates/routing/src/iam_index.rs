@@ -1,6 +1,10 @@
 //! The view's index of the organization, its principals and their policies, which are compiled once per change.
 //!
 //! An unreadable policy denies everything, because it might have contained a denial.
+//!
+//! In: organization and IAM rows of the control state.
+//! Out: accounts, principals and compiled policies for the authorizer.
+//! Never: decides a request.
 
 use std::sync::Arc;
 

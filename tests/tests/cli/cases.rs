@@ -84,7 +84,7 @@ const CASES: &[(&str, &str, bool, &str)] = &[
     ("policy-deny-typo.json", "bascule policy lint $F -o json", true, "ACTION_UNKNOWN"),
 ];
 
-/// The daemon of the test starts with this file as `delivery.roots`.
+/// A node must start with this file as `delivery.roots`.
 const ROOTS: &str = "pem-latin1-text.pem";
 
 /// Runs a script in a folder that is also its home. Returns whether it succeeded, and its output.
@@ -108,7 +108,14 @@ fn every_listed_file_has_the_expected_result() -> Outcome {
         let Some((file, _)) = row.split_once('\t') else { continue };
         ensure!(file == ROOTS || CASES.iter().any(|case| case.0 == file), "add `{file}` to CASES");
     }
-    let daemon = Daemon::start(&Options::default().set(&format!("delivery.roots={}", cases.join(ROOTS).display())))?;
+    let (daemon, home) = (Daemon::start(&Options::default())?, tempfile::tempdir()?);
+    // `basculed dev` chooses its own `delivery.roots`, so this case needs a configured node.
+    let config = home.path().join("config.toml");
+    fs::copy(cases.join("config.toml"), &config)?;
+    let (initialized, output) = shell(&daemon, home.path(), "basculed init --config config.toml")?;
+    ensure!(initialized, "{output}");
+    let roots = format!("delivery.roots={}", cases.join(ROOTS).display());
+    Daemon::start(&Options::default().config(&config).home(home.path()).set(&roots))?.end()?;
     let mut failures = Vec::new();
     for (file, script, succeeds, expected) in CASES {
         let folder = tempfile::tempdir()?;
@@ -120,6 +127,57 @@ fn every_listed_file_has_the_expected_result() -> Outcome {
         }
     }
     ensure!(failures.is_empty(), "{}", failures.join("\n"));
+    Ok(())
+}
+
+#[test]
+fn a_context_skips_an_endpoint_that_is_down() -> Outcome {
+    let (daemon, folder) = (Daemon::start(&Options::default())?, tempfile::tempdir()?);
+    // Bound but not listening: connections are refused, and no other test can take the port.
+    let down = tokio::net::TcpSocket::new_v4()?;
+    down.bind(([127, 0, 0, 1], 0).into())?;
+    let script = format!(
+        r#"bascule context add c --endpoint https://{} --endpoint $ENDPOINT \
+               --ca "$PKI/authority.pem" --certificate "$PKI/operator.pem" --key "$PKI/operator.key"
+           bascule --context c event put --source a --detail-type b --detail {{}}
+           bascule --context c bus list"#,
+        down.local_addr()?
+    );
+    let (succeeded, output) = shell(&daemon, folder.path(), &script)?;
+    ensure!(succeeded && output.contains("default"), "{output}");
+    Ok(())
+}
+
+#[test]
+fn a_node_trusts_every_ca_of_a_concatenated_bundle() -> Outcome {
+    let (mut first, mut second) = (Daemon::start(&Options::default())?, Daemon::start(&Options::default())?);
+    let (mut bundle, mut operators) = (String::new(), Vec::new());
+    for issuer in [&mut first, &mut second] {
+        issuer.terminate()?;
+        // Without a final newline, one block's END and the next block's BEGIN share a line.
+        bundle.push_str(fs::read_to_string(issuer.pki().join("authority.pem"))?.trim_end());
+        let operator = bascule_pki::inventory::parse_pem(&fs::read_to_string(issuer.pki().join("operator.pem"))?)?;
+        operators.extend(operator.into_iter().take(1).flat_map(|certificate| certificate.uris));
+    }
+    let folder = tempfile::tempdir()?;
+    fs::write(folder.path().join("bundle.pem"), bundle)?;
+    let options = Options::default()
+        .set(&format!("tls.authorities={}/bundle.pem", folder.path().display()))
+        .set(&format!("tls.certificate={}/server.pem", first.pki().display()))
+        .set(&format!("tls.key={}/server.key", first.pki().display()))
+        .set(&format!("tls.operators={}", operators.join(",")));
+    let daemon = Daemon::start(&options)?;
+    for pki in [first.pki(), second.pki()] {
+        let (address, pki) = (daemon.grpc()?, pki.display());
+        let context = format!(
+            "endpoint = 'https://{address}'\nca = 'bundle.pem'\n\
+             certificate = '{pki}/operator.pem'\nkey = '{pki}/operator.key'\n"
+        );
+        let path = folder.path().join("context.toml");
+        fs::write(&path, context)?;
+        let done = Command::new(Program::Command.find()?).arg("--context").arg(path).args(["bus", "list"]).output()?;
+        ensure!(done.status.success(), "{pki}: {}", String::from_utf8_lossy(&done.stderr));
+    }
     Ok(())
 }
 
@@ -147,6 +205,11 @@ fn files_pipes_and_contexts_work_from_a_shell() -> Outcome {
             "add b --endpoint $SILENT,$SILENT; bascule --context b --timeout 1 bus list",
             false,
             "any of the context's 2 endpoints",
+        ),
+        (
+            r#"cp -rp "$PKI" p; PKI=p; : > p/authority.pem; add e --endpoint $ENDPOINT; bascule --context e bus list"#,
+            false,
+            "the file contains no PEM certificate",
         ),
         ("add c --endpoint $ENDPOINT --role r; bascule --context c bus list", false, "AssumeRole"),
         (

@@ -101,8 +101,13 @@ async fn changes_deletions_and_failures_are_told() -> Outcome {
     ensure!(said.errors.contains("line 5: unknown key `EventPatern`"), "{}", said.errors);
     ensure!(said.errors.contains("did you mean `EventPattern`?"), "{}", said.errors);
     terminal.expect_exit(&format!("plan {at} --detailed-exitcode"), 1)?;
+    // An invalid pattern is refused before anything is sent.
+    let invalid = typo.replace("EventPatern", "EventPattern") + "    - Name: s\n      EventPattern: {source: a}\n";
+    fs::write(dir.join("bus.yaml"), &invalid)?;
+    let said = terminal.expect_exit(&format!("apply {at}"), 2)?;
+    ensure!(said.errors.contains("line 7: `EventPattern`"), "{}", said.errors);
     // One valid rule and one that the cluster rejects: the earlier steps are still reported.
-    let half = typo.replace("EventPatern", "EventPattern") + "    - Name: s\n      EventPattern: {source: a}\n";
+    let half = invalid.replace("EventPattern: {source: a}", "ScheduleExpression: never");
     fs::write(dir.join("bus.yaml"), &half)?;
     let plan = terminal.expect_exit(&format!("plan {at}"), 3)?;
     ensure!(plan.output.contains("refused") && plan.output.contains("planned"), "{}", plan.output);
@@ -111,7 +116,7 @@ async fn changes_deletions_and_failures_are_told() -> Outcome {
     ensure!(applied.output.contains("done") && applied.output.contains("refused"), "{}", applied.output);
     fs::write(
         dir.join("bus.yaml"),
-        half.replace("{source: a}", "{source: [a]}").replace("[a]}\n    - Name: s", "[b]}\n    - Name: s"),
+        invalid.replace("{source: a}", "{source: [a]}").replace("[a]}\n    - Name: s", "[b]}\n    - Name: s"),
     )?;
     let plan = terminal.expect_exit(&format!("plan {at} -o jsonl"), 0)?.output;
     ensure!(

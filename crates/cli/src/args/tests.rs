@@ -74,7 +74,7 @@ fn right_lines_are_understood() {
         ("dead-letter list --bus orders --omit-event", "omit_event: true"),
         ("delivery describe --rule paid --target q", "target: \"q\""),
         ("context add dev --file c.toml --use", "in_use: true"),
-        ("context add dev --endpoint e --ca a --certificate c --key k", "endpoint: Some(\"e\")"),
+        ("context add dev --endpoint e --ca a --certificate c --key k", "endpoint: [\"e\"]"),
         ("pattern test --bus orders --event - --all", "bus: Some(\"orders\")"),
         ("pattern test --pattern {} --events a.jsonl --events -", "files: [\"a.jsonl\", \"-\"]"),
         ("pattern lint --pattern @p.json --least warning", "least: Warning"),

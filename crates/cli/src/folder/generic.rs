@@ -88,8 +88,12 @@ impl ResourceType {
         let encode = |all| json::encode(request, Style { times: Times::Text, zeros: all, empty: all });
         let (full, sparse) = (encode(true), encode(false));
         let fields = self.keys().filter_map(|(key, presence)| {
-            let object = if presence == Presence::Required { &full } else { &sparse };
-            Some((key, object.get(key)?.clone()))
+            let value = match presence {
+                // The encoder omits empty strings, but a file without a required key cannot be read back.
+                Presence::Required => full.get(key).cloned().unwrap_or_else(|| Value::Text(String::new())),
+                Presence::Optional => sparse.get(key)?.clone(),
+            };
+            Some((key, value))
         });
         Definition { kind: self, name: name.to_owned(), fields: fields.collect() }
     }

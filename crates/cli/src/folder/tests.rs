@@ -87,7 +87,7 @@ fn mistakes_are_named_with_line_and_suggestion() {
             "EventBus:\n  Name: a\n  Rules:\n    - {Name: r, State: ON}\n",
             "line 4: `State`: found `ON`, expected one of ENABLED, DISABLED",
         ),
-        ("Queues:\n  - Name: a\n  - Name: a\n", "line 3: the queue `a` is there twice"),
+        ("Queues:\n  - Name: a\n  - Name: a\n", "line 3: the queue `a` is defined twice"),
         ("Queues: [\n", "line "),
         ("---\nQueues: []\n---\nEventBus:\n  Name: a\n  Description:\n", "fine"),
         ("EventBus: {Name: a, Tags: , Rules: [{Name: r, State: disabled, Targets: }]}\nApiDestinations:", "fine"),
@@ -246,18 +246,15 @@ fn parts_read_back_as_the_same_bytes_and_empty_ones_stay() {
 #[test]
 fn mistakes_in_parts_are_named_with_line_and_value() {
     let rows = [
-        (
-            "Users:\n- {UserName: a}\n- UserNam: b\n",
-            "line 3: `UserNam`: there is no such member, did you mean `UserName`?",
-        ),
+        ("Users:\n- {UserName: a}\n- UserNam: b\n", "line 3: `UserNam`: unknown field, did you mean `UserName`?"),
         ("Users:\n- Description: a\n", "line 2: `UserName` is missing | add `UserName`"),
         (
             "Quotas:\n  QueuesPerAccount: many\n",
-            "line 2: `QueuesPerAccount`: \"many\" is not allowed, give a whole number from 0 to",
+            "line 2: `QueuesPerAccount`: \"many\" is not allowed, expected a whole number from 0 to",
         ),
         (
             "Accounts:\n- Id: 000000000002\n  State: SHUT\n",
-            "line 3: `State`: \"SHUT\" is not allowed, give ACTIVE or CLOSED",
+            "line 3: `State`: \"SHUT\" is not allowed, expected ACTIVE or CLOSED",
         ),
         ("Users: [{UserName: a}, {UserName: a}]\n", "line 1: the user `a` is defined twice"),
         (

@@ -1,4 +1,8 @@
 //! Reads YAML 1.2 into a tree whose nodes remember their line, so that every later error can name it.
+//!
+//! In: YAML text.
+//! Out: one tree per document, or a problem with its line.
+//! Never: reads a file.
 
 use std::collections::{BTreeMap, BTreeSet};
 

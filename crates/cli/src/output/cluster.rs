@@ -441,6 +441,12 @@ mod tests {
                 step(2, PlanAction::TransferLeader, &[1]),
             ],
         };
-        assert_eq!(plan_lines(&plan), ["control: 4 follows, then 1, 2, 4 vote, then 3 goes", "shard-2: 1 leads"]);
+        assert_eq!(
+            plan_lines(&plan),
+            [
+                "control: add learner 4, then set voters to 1, 2, 4, then remove learner 3",
+                "shard-2: transfer leadership to 1"
+            ]
+        );
     }
 }

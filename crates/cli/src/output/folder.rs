@@ -61,11 +61,8 @@ pub fn steps(plan: &ApplyPlan, statuses: &[StepResult], warnings: &[Vec<String>]
     // Print warnings as separate lines, because a table would truncate them.
     for (at, step) in plan.steps.iter().enumerate() {
         for text in warnings_of(at) {
-            view.add(OutputBlock::Line(warning::line(&format!(
-                "{} `{}`: {text}",
-                step.thing.kind(),
-                step.thing.name()
-            ))));
+            let text = format!("{} `{}`: {text}", step.thing.kind(), step.thing.name());
+            view.add(OutputBlock::Line(warning::line(&text)));
         }
     }
     let count = |action: StepAction| plan.steps.iter().filter(|step| step.action == action).count();

@@ -41,7 +41,7 @@ async fn contexts_are_kept_used_and_struck_out() {
     let home = folder.path();
     let at = home.display().to_string();
     for name in ["ca.pem", "c.pem", "k.pem"] {
-        fs::write(home.join(name), "hunter2").unwrap();
+        fs::write(home.join(name), "-----BEGIN CERTIFICATE-----\nhunter2=\n-----END CERTIFICATE-----\n").unwrap();
         fs::set_permissions(home.join(name), fs::Permissions::from_mode(0o600)).unwrap();
     }
     let text = "endpoint = \"https://localhost:6470\"\nca = \"ca.pem\"\ncertificate = \"c.pem\"\nkey = \"k.pem\"\n";

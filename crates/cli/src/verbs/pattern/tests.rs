@@ -80,13 +80,13 @@ async fn findings_are_rows_and_an_exit_code() {
         (
             "pattern lint --pattern {\"source\":[{\"prefix\":\"\"}]}",
             1,
-            "SEVERITY  CODE                PATH  FINDING\nwarning   MATCHES_EVERYTHING  -     every event of the bus matches;",
+            "SEVERITY  CODE                PATH  FINDING\nwarning   MATCHES_EVERYTHING  -     the pattern matches every event on the bus;",
         ),
         ("pattern lint --pattern {\"source\":[{\"prefix\":\"\"}]} --least error", 0, "no problems found\n"),
         (
             "pattern lint --pattern {\"account\":[1]} -o jsonl",
             1,
-            "{\"Severity\":\"error\",\"Code\":\"MATCHES_NOTHING\",\"Message\":\"no event of a bus can match;",
+            "{\"Severity\":\"error\",\"Code\":\"MATCHES_NOTHING\",\"Message\":\"the pattern cannot match any event on a bus;",
         ),
         ("pattern lint --pattern {\"a\":1}", 2, "error: the pattern is invalid: \"a\" must be an object or an array"),
         ("pattern lint --pattern @/nowhere", 2, "error: cannot read the file `/nowhere`"),

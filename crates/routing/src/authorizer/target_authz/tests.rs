@@ -14,6 +14,7 @@ use bascule_statemachine::control::state::{self, Row, State};
 use super::*;
 use crate::authz_cache::AuthzCache;
 
+mod cache;
 mod foreseen;
 
 const OWN: &str = "000000000011";
@@ -239,7 +240,7 @@ fn check(name: &str, expected: &str, change: impl FnOnce(&mut TargetAuthzFixture
 #[test]
 fn a_role_is_asked_as_any_session() {
     check("all is well", "every", |_| {});
-    check("no role", "the role `arn:aws:iam::000000000011:role/team/carry` is not there", |w| w.trust.clear());
+    check("no role", "the role `arn:aws:iam::000000000011:role/team/carry` does not exist", |w| w.trust.clear());
     check("another path", "does not exist", |w| w.roles.0 = "arn:aws:iam::000000000011:role/carry");
     check("another account's", "is not in the rule's account", |w| w.roles.0 = "arn:aws:iam::000000000022:role/carry");
     let trust =
@@ -570,48 +571,4 @@ fn a_role_can_be_asked_about_before_it_is_given() {
         let refused = assumable(&view, &rule, &role(arn), NOW).unwrap_err();
         assert!(refused.public_reason.contains(part), "{refused:?}");
     }
-}
-
-#[test]
-fn a_footing_holds_until_something_moves() {
-    let view = TargetAuthzFixture::new().view();
-    let of = |view: &View| (view.rule(Uid(6)).unwrap().clone(), view.lane(Uid(7)).unwrap().clone());
-    let (rule, lane) = of(&view);
-    let inputs = AuthzInputs::of(&view, &rule, &lane);
-    assert!(inputs.is_current(&view, &rule, &lane));
-    let mut moved = view.clone();
-    let own = view.iam.account(AccountId::parse(OWN).unwrap()).unwrap();
-    let (parent, attached) = (own.parent.clone(), own.attached.iter().map(ToString::to_string).collect());
-    let row = AccountRow { epoch: 9, number: own.id.number(), parent, attached, ..AccountRow::default() };
-    moved.apply_effect(state::Effect::Upsert(Box::new(Row::Account(row))));
-    assert!(!inputs.is_current(&moved, &rule, &lane));
-    // Decisions are cached for a second, or until their inputs change.
-    let authz_cache = AuthzCache::default();
-    let may = |view: &View, now: u64| {
-        let (rule, lane) = of(view);
-        authz_cache.is_allowed(view, &rule, &lane, Millis(NOW.0 + now))
-    };
-    let gone = {
-        let mut gone = view.clone();
-        gone.apply_effect(state::Effect::Delete { kind: Kind::Role, uid: Uid(80) });
-        gone
-    };
-    assert!(may(&view, 0) && may(&gone, 999), "nothing that it looks at has moved");
-    assert!(!may(&gone, 1_000), "conditions may be about the time");
-    assert!(!may(&view, 1_999) && may(&view, 2_000));
-    let mut moved_and_gone = moved.clone();
-    moved_and_gone.apply_effect(state::Effect::Delete { kind: Kind::Role, uid: Uid(80) });
-    assert!(!may(&moved_and_gone, 2_001) && may(&view, 2_002), "an epoch moved");
-    // A denied queue target is stamped as a normal delivery, not a direct one.
-    for (allowed, rules, direct) in [(true, vec![], vec![4]), (false, vec![6], vec![])] {
-        let stamp = crate::stamp::of_rule(&view, &rule, |_, _| allowed).unwrap();
-        let queues: Vec<u64> = stamp.direct.iter().map(|direct| direct.queue).collect();
-        assert_eq!((stamp.rules, queues), (rules, direct));
-    }
-    // Changing the rule's role or replacing the target invalidates the decision.
-    let mut other = TargetAuthzFixture::new();
-    other.roles = ("", ROLE);
-    let other = other.view();
-    let (rule, lane) = of(&other);
-    assert!(!inputs.is_current(&other, &rule, &lane));
 }
