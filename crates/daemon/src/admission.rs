@@ -18,7 +18,7 @@ use bascule_model::ambient::{Clock, Entropy, PortFuture, Spawn, TaskKind};
 use bascule_model::uid::NodeId;
 use bascule_pki::token;
 use bascule_replication::groups::Groups;
-use bascule_replication::transport::FORMAT;
+use bascule_replication::limits::FORMAT;
 use bascule_replication::transport::admission::{Admission, JoinRefusal};
 use bascule_routing::view_store::ViewStore;
 use bascule_statemachine::codec::control::{AdmitNode, Command, Kind, NodeFacts};

@@ -24,7 +24,7 @@ use bascule_pki::request::certificate_request;
 use bascule_pki::secret::{PrivateKey, write_private};
 use bascule_pki::token::Token;
 use bascule_pki::{TlsSource, inventory, node};
-use bascule_replication::transport::FORMAT;
+use bascule_replication::limits::FORMAT;
 use bascule_replication::transport::joining::{self, Error as Refusal};
 use bascule_statemachine::level;
 

@@ -66,7 +66,13 @@ fn filter(level: Level) -> Targets {
         Level::DEBUG => Level::WARN,
         _ => Level::ERROR,
     };
-    Targets::new().with_default(others).with_target("openraft", raft).with_target("bascule", level)
+    // This module logs only errors that it also returns, such as for a peer's message that arrives during a clean stop.
+    let raft_calls = if raft == Level::ERROR { LevelFilter::OFF } else { raft.into() };
+    Targets::new()
+        .with_default(others)
+        .with_target("openraft", raft)
+        .with_target("openraft::raft::raft_inner", raft_calls)
+        .with_target("bascule", level)
 }
 
 /// The first panic of this process, for the last line of its log.

@@ -103,7 +103,8 @@ pub const LEADER_STABLE_MS: u64 = 2_000;
 pub const KEPT_AT_START_LIMIT_ENTRIES: u64 = 10_000;
 /// Number of voters per shard group, given enough nodes.
 pub const REPLICAS_COUNT: usize = 3;
-/// The format version of logs, tables, commands and peer RPCs in this build.
+/// The format version of logs, tables, commands and peer RPCs in this build. Nodes with different versions reject
+/// each other.
 pub const FORMAT: u32 = 1;
 /// Interval for polling a group that has no leader.
 pub const LEADER_POLL_MS: u64 = 25;

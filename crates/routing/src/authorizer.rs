@@ -5,10 +5,6 @@
 //! Never: granting access despite an unreadable policy, or revealing another account's policies.
 //!
 //! Ingress uses it for API callers, and delivery for the roles of targets.
-//!
-//! In: a view, a principal and a request.
-//! Out: the decision, with one reason for the caller and one for the log.
-//! Never: exposing policy text that belongs to another account.
 
 pub mod cross_account;
 pub mod target_authz;

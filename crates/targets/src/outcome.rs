@@ -99,3 +99,40 @@ impl AttemptOutcome {
         Self::Postponed { message: "internal error; see the node's log".to_owned() }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use bascule_model::arn::Scope;
+    use bascule_model::id::ClusterId;
+    use bascule_model::limits::Quotas;
+    use bascule_model::name::AccountId;
+    use bascule_statemachine::control::topology::Cluster;
+
+    use super::*;
+
+    /// `PutTargets` rejects an ARN of another region, but earlier versions stored it.
+    #[test]
+    fn a_stored_target_in_another_region_is_explained() {
+        let mut view = View::default();
+        view.cluster = Some(Arc::new(Cluster {
+            id: ClusterId([1; 16]),
+            scope: Scope::new("aws", "us-east-1", AccountId::parse("000000000000").unwrap()).unwrap(),
+            groups: Vec::new(),
+            quotas: Quotas::default(),
+            time_ms: 0,
+            placement: ControlIndex(0),
+            level: 0,
+            level_build: String::new(),
+        }));
+        for (region, message) in [
+            ("eu-west-1", "the target's ARN says eu-west-1, but this cluster is in us-east-1. Correct the ARN"),
+            ("us-east-1", "queue `q` does not exist"),
+        ] {
+            let arn = Arn::parse("Arn", &format!("arn:aws:sqs:{region}:000000000000:q")).unwrap();
+            let expected = AttemptOutcome::Refused { code: DeadLetterCode::NoResource, message: message.to_owned() };
+            assert_eq!(AttemptOutcome::missing_target(&view, &arn, "queue `q`"), expected);
+        }
+    }
+}

@@ -136,7 +136,7 @@ async fn a_simulation_holds_up_nobody() -> Outcome {
         async move { session.authorization().simulate_principal_policy(wish).await }
     };
     let Err(status) = simulate(wish(9, 8)).await else { anyhow::bail!("72 decisions were taken at once") };
-    ensure!(reason(&status) == "VALIDATION_FAILED" && status.message().contains("1 to 64"), "{status:?}");
+    ensure!(reason(&status) == "VALIDATION_FAILED" && status.message().contains("between 1 and 64"), "{status:?}");
     let mut running = tokio::task::JoinSet::new();
     (0..3).for_each(|_| drop(running.spawn(simulate(wish(8, 8)))));
     let mut worst = Duration::ZERO;

@@ -7,7 +7,7 @@ use bascule_tests::Outcome;
 use bascule_tests::client::{entry, target};
 use bascule_tests::command;
 use bascule_tests::nodes::{FORM_LIMIT, Nodes, Plan};
-use bascule_tests::wait::WAIT_TIMEOUT;
+use bascule_tests::wait::{WAIT_TIMEOUT, until};
 
 /// Events that stay in a queue throughout the test.
 const EVENTS: usize = 30;
@@ -34,7 +34,10 @@ async fn a_node_whose_disk_was_wiped_is_replaced() -> Outcome {
     ensure!(refused.contains("`bascule cluster replace`"), "it does not say what to do: {refused}");
 
     let asked = nodes.node(1)?;
-    let said = command::run(asked, &["cluster", "replace", "2"])?;
+    let said = until("the groups of node 2 have new leaders", WAIT_TIMEOUT, async || {
+        Ok(Some(command::run(asked, &["cluster", "replace", "2"])?).filter(|said| !said.output.contains("STANDING")))
+    })
+    .await?;
     ensure!(said.code == Some(1) && said.output.contains("NEEDED"), "{said:?}");
     let path = asked.context_path();
     // The command blocks until the new node joins, so run it in the background.

@@ -57,7 +57,10 @@ async fn a_disk_that_fills_up_takes_no_events_until_it_has_room_again() -> Outco
     ensure!(status["Disks"][0]["Stage"] == "REFUSING", "{status}");
     ensure!(status["Wrong"].to_string().contains("rejects new events"), "{status}");
     let log = fs::read_to_string(daemon.log_path())?;
-    ensure!(log.contains("new events are refused") && log.contains("disk-full.md"), "the log does not say so");
+    ensure!(
+        log.contains("new events are refused") && log.contains("troubleshooting.md#disk-full"),
+        "the log does not say so"
+    );
     // Deliveries, reads and deletes keep working.
     receiver.behave("/status/503/hook", "/ok")?;
     client.settled("", "hook", WAIT_TIMEOUT).await?;

@@ -277,7 +277,12 @@ async fn what_cannot_be_is_refused_with_field_limit_and_value() -> Outcome {
         ("too much", vec![begun(), Some(credit(401))], "VALIDATION_FAILED", &["Credit.Credits", "1000", "1001"]),
         ("no more", vec![begun(), Some(credit(0))], "VALIDATION_FAILED", &["Credit.Credits", "1 to 1000"]),
         ("nothing", vec![begun(), None], "VALIDATION_FAILED", &["Action"]),
-        ("no handles", vec![begun(), Some(ack(vec![]))], "VALIDATION_FAILED", &["Ack.ReceiptHandles", "1 to 100"]),
+        (
+            "no handles",
+            vec![begun(), Some(ack(vec![]))],
+            "VALIDATION_FAILED",
+            &["Ack.ReceiptHandles", "between 1 and 100"],
+        ),
         ("many handles", vec![begun(), Some(ack(many))], "VALIDATION_FAILED", &["Ack.ReceiptHandles", "100", "101"]),
     ];
     for (what, actions, reason, words) in rows {

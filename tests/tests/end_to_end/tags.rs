@@ -115,7 +115,7 @@ async fn tags_that_cannot_be_are_refused() -> Outcome {
     let many: Vec<(&str, &str)> = many.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect();
     let queue = "arn:aws:sqs:us-east-1:000000000000:q";
     for (request, code, told) in [
-        (set(BUS, &[]), "VALIDATION_FAILED", "1 to 50"),
+        (set(BUS, &[]), "VALIDATION_FAILED", "between 1 and 50"),
         (set(BUS, &many), "VALIDATION_FAILED", "at most 50"),
         (set(BUS, &[("aws:x", "")]), "VALIDATION_FAILED", "aws:"),
         (set(BUS, &[("", "v")]), "VALIDATION_FAILED", "Tags.Key"),

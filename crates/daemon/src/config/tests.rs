@@ -60,7 +60,7 @@ fn what_is_wrong_is_told_with_its_line() {
     );
     check(
         &node("[tls]\ncrls = \"a.pem\""),
-        &["b.toml:5: `tls.crls` must be a list of texts; found a value without `[` and `]`"],
+        &["b.toml:5: `tls.crls` must be a list of strings; found a value without `[` and `]`"],
     );
     check(&node("[tls]\ncrls = [1]"), &["b.toml:5: `tls.crls` must be a list of non-empty strings"]);
     check(&node("[tls]\nnames = []"), &["b.toml:5: `tls.names` must contain at least one name"]);
@@ -76,7 +76,7 @@ fn everything_wrong_is_told_at_once() {
     check(
         text,
         &[
-            "b.toml:2: `node.region` must be a text that is not empty; found a number without quotes",
+            "b.toml:2: `node.region` must be a non-empty string; found a number without quotes",
             "b.toml:3: unknown key `zoen` in `[node]`; did you mean `zone`?",
             "b.toml:5: `limits.calls` must be a whole number from 1 to 1000000; found `0`",
             "b.toml:6: unknown section `[nowhere]`",

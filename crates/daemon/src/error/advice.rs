@@ -143,7 +143,7 @@ mod tests {
             (file(ErrorKind::PermissionDenied), ["server.pem` could not be read", "Give the user"]),
             (socket(ErrorKind::AddrInUse), ["cannot listen on `127.0.0.1:6470` (`listen.grpc`)", "ss -ltnp"]),
             (socket(ErrorKind::AddrNotAvailable), ["`127.0.0.1:6470`", "belongs to this machine"]),
-            (disk("IO error: No space left on device"), ["No space left", "disk-full.md"]),
+            (disk("IO error: No space left on device"), ["No space left", "troubleshooting.md#disk-full"]),
             (disk("IO error: Input/output error"), ["Input/output error", "kernel log"]),
             (Error::InUse { folder: "/data".into() }, ["`/data` is in use", "Stop the other process"]),
         ] {

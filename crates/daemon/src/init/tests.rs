@@ -316,7 +316,7 @@ fn what_cannot_be_issued_is_refused_and_leaves_nothing() {
         (name("node/1"), DAY, "is reserved for nodes"),
         (dns(""), DAY, "empty or too long"),
         (dns("*.test"), DAY, "wildcard"),
-        (dns("App.test"), DAY, "lower case"),
+        (dns("App.test"), DAY, "lower-case"),
         (dns("10.0.0.1"), DAY, "an address"),
         (dns("localhost"), DAY, "one label"),
         (name("app"), 0, "between 1s and 365d"),

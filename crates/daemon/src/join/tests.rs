@@ -244,6 +244,7 @@ fn a_node_gets_everything_but_an_operator() {
         "data/identity",
         "data/keys",
         "data/lock",
+        "data/peers",
         "keys/root.key",
         "pki/authority.key",
         "pki/authority.pem",
@@ -297,7 +298,7 @@ fn what_does_not_fit_is_refused_and_leaves_nothing() {
     let member = TestMember::new(|_| {});
     let good = member.good_token();
     check(&member, &[], None, "bascule1.AAAA", "is incomplete", EXIT_CONFIG);
-    check(&member, &[], None, &member.token(6, &[&member.address]), "lets nobody in", EXIT_CONFIG);
+    check(&member, &[], None, &member.token(6, &[&member.address]), "the join token is invalid", EXIT_CONFIG);
     check(&member, &[], Some(9), &good, "`node.id` is `9`, but the cluster requires `3`", EXIT_CONFIG);
     check(&member, &["node.region=eu-west-1"], None, &good, "`node.region` is `eu-west-1`", EXIT_CONFIG);
     check(&member, &["listen.peer=127.0.0.1:0"], None, &good, "`peers.address` must be set", EXIT_CONFIG);
@@ -335,9 +336,10 @@ fn what_does_not_fit_is_refused_and_leaves_nothing() {
 
 #[test]
 fn what_could_not_be_written_is_told_with_what_was() {
-    let (member, machine) = (TestMember::new(|_| {}), TestHost::new());
-    // Put a file where the key directory should be.
-    fs::write(machine.at("keys"), b"").unwrap();
+    let machine = TestHost::new();
+    // Put a file where the key directory should be, after the preflight check has passed.
+    let keys = machine.at("keys");
+    let member = TestMember::new(move |_| fs::write(&keys, b"").unwrap());
     let error = try_join(&machine, &[], None, &member.good_token()).unwrap_err();
     let Error::HalfJoined { made, .. } = &error else { panic!("{error}") };
     assert_eq!(made, &[machine.at("data")]);

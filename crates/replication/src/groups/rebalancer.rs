@@ -144,11 +144,11 @@ impl Groups {
         .await;
     }
 
-    /// Proposes a command on behalf of the cluster, valid only in this leader's term.
+    /// Proposes a command on behalf of the cluster, valid only in this leader's term. Does nothing without a lease.
     async fn propose_as_cluster(&self, topology: &Topology, if_changed_at: u64, kind: Kind) {
         let command = Command { account: topology.account, if_changed_at, kind: Some(kind), ..Command::default() };
-        let only_in_term = self.control.group.lease_term();
-        let change = ControlChange { command, record: bytes::Bytes::new(), only_in_term };
+        let Some(term) = self.control.group.lease_term() else { return };
+        let change = ControlChange { command, record: bytes::Bytes::new(), only_in_term: Some(term) };
         match self.change_locally(change).await {
             Ok(reply) => match reply.outcome {
                 Outcome::Done(_) | Outcome::Dropped => {}

@@ -108,13 +108,14 @@ impl Groups {
     pub(super) async fn advance_upgrade(&self, topology: &Topology) {
         let upgrade = self.upgrade_status(topology);
         let is_due = upgrade.raises_at.is_some_and(|at| at <= self.clock.wall());
-        if !is_due || !upgrade.silent.is_empty() || self.control.group.lease_term().is_none() {
+        if !is_due || !upgrade.silent.is_empty() {
             return;
         }
+        let Some(term) = self.control.group.lease_term() else { return };
         let raise =
             RaiseLevel { level: upgrade.next, build: self.advertised.build.to_owned(), placement_at: topology.at };
         let command = Command { account: topology.account, kind: Some(Kind::RaiseLevel(raise)), ..Command::default() };
-        let change = ControlChange { command, record: bytes::Bytes::new(), only_in_term: self.control.group.term() };
+        let change = ControlChange { command, record: bytes::Bytes::new(), only_in_term: Some(term) };
         match self.change_locally(change).await.map(|reply| reply.outcome) {
             Ok(Outcome::Done(_)) => tracing::info!(
                 feature_level = upgrade.next,

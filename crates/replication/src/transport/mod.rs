@@ -20,8 +20,5 @@ mod server;
 pub mod service;
 mod wire;
 
-/// The format version of logs, tables and commands in this build. Nodes with different versions reject each other.
-pub const FORMAT: u32 = 1;
-
 #[cfg(test)]
 mod tests;

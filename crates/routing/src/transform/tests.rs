@@ -80,7 +80,7 @@ fn what_no_event_can_make_right_is_refused_at_once() {
         (r#"<state> is in <state>"#, "Invalid InputTemplate for target t : "),
         (r#"{"a": <state>"#, "Invalid InputTemplate for target t : "),
         (r#"{"a": "<state>}"#, "Invalid InputTemplate for target t : "),
-        (r#""\<state>""#, "stands before <state>"),
+        (r#""\<state>""#, "is not allowed before <state>"),
         (r#"{"a":<state>}{"b":1}"#, "only if all of them are strings"),
         ("1 2", "only if all of them are strings"),
     ] {

@@ -175,7 +175,7 @@ mod tests {
         for fine in [ack(many(1)), ack(many(100)), nack(0), nack(43_200), extend(0), extend(43_200), credit(1)] {
             check(fine, None);
         }
-        check(ack(many(0)), Some(("Ack.ReceiptHandles", "1 to 100")));
+        check(ack(many(0)), Some(("Ack.ReceiptHandles", "between 1 and 100")));
         check(ack(many(101)), Some(("Ack.ReceiptHandles", "101")));
         check(ack(vec!["a".to_owned(), "b".to_owned(), "a".to_owned()]), Some(("Ack.ReceiptHandles[2]", "once")));
         check(ack(vec!["x".repeat(1_025)]), Some(("Ack.ReceiptHandles[0]", "1025")));

@@ -117,7 +117,7 @@ fn an_identity_is_one_users() {
             ),
             (
                 of_another_kind(wire::IdentityKind::Uri, "spiffe://d/z"),
-                "Identities `spiffe://d/z` is refused: it must be a URI in visible ASCII, and not a SPIFFE id",
+                "Identities `spiffe://d/z` is refused: it must be a URI of visible ASCII that is no SPIFFE id",
             ),
             (
                 of_another_kind(wire::IdentityKind::Unspecified, "z"),
@@ -156,10 +156,7 @@ fn users_have_access_keys() {
             (access_key("U", u, 1), "user `U` does not exist"),
             // The secret is bound to a different user uid.
             (access_key("u", v, 1), "user `u` was changed by another call"),
-            (
-                with(|key| key.id.clear()),
-                "AccessKeyId `` is refused: it must have 16 to 128 characters from `A-Za-z0-9_`",
-            ),
+            (with(|key| key.id.clear()), "AccessKeyId `` is refused: it must be 16 to 128 of `A-Za-z0-9_`"),
             (with(|key| key.sealed.clear()), "SecretAccessKey `` is refused: it must be there, sealed"),
             (access_key("u", u, 1), ""),
             (access_key("u", u, 1), "access key `AKIA0000000000000001` already exists"),

@@ -212,7 +212,7 @@ mod tests {
     #[test]
     fn a_full_queue_says_what_it_takes() {
         for (limits, expected) in
-            [((5, 0), "takes 5 messages"), ((0, 9), "takes 9 bytes"), ((5, 9), "5 messages or 9 bytes")]
+            [((5, 0), "limit is 5 messages"), ((0, 9), "limit is 9 bytes"), ((5, 9), "5 messages or 9 bytes")]
         {
             let AttemptOutcome::Failed { code, message, .. } = full(&queue(limits.0, limits.1)) else {
                 panic!("{limits:?}")
