@@ -230,7 +230,7 @@ impl<'a> CertIssuer<'a> {
                 let next_certificate = staging_path(&certificate);
                 data_dir::stage(&next_certificate, certificate_pem.as_bytes())
                     .map_err(file("written", &next_certificate))?;
-                fs::rename(&next, &key).map_err(file("replaced", &key))?;
+                data_dir::rename_staged(&next, &key).map_err(file("replaced", &key))?;
                 data_dir::commit_staged(&next_certificate, &certificate).map_err(file("replaced", &certificate))
             }
         }

@@ -314,8 +314,22 @@ pub fn stage(next: &Path, bytes: &[u8]) -> std::io::Result<()> {
 /// # Errors
 /// Fails if the rename or the sync fails. A failed rename leaves the old file in place.
 pub fn commit_staged(next: &Path, path: &Path) -> std::io::Result<()> {
-    fs::rename(next, path)?;
+    rename_staged(next, path)?;
     sync_parent(path)
+}
+
+/// Renames a staged file to `path`. If root wrote it, it is first given to the folder's owner, because a daemon that
+/// runs as that user could not read it otherwise.
+///
+/// # Errors
+/// Fails if the owner cannot be changed or the rename fails. The old file then stays in place.
+pub fn rename_staged(next: &Path, path: &Path) -> std::io::Result<()> {
+    use std::os::unix::fs::{MetadataExt, lchown};
+    let folder = fs::metadata(next.with_file_name("."))?;
+    if rustix::process::geteuid().is_root() && folder.uid() != 0 {
+        lchown(next, Some(folder.uid()), Some(folder.gid()))?;
+    }
+    fs::rename(next, path)
 }
 
 fn sync_parent(path: &Path) -> std::io::Result<()> {
@@ -328,6 +342,18 @@ fn sync_parent(path: &Path) -> std::io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_replaced_file_belongs_to_the_owner_of_its_folder() {
+        use std::os::unix::fs::{MetadataExt, chown};
+        let folder = tempfile::tempdir().unwrap();
+        if rustix::process::geteuid().is_root() {
+            chown(folder.path(), Some(65_534), Some(65_534)).unwrap();
+        }
+        let path = folder.path().join("revoked.pem");
+        replace(&path, &folder.path().join("next"), b"list").unwrap();
+        assert_eq!(fs::metadata(path).unwrap().uid(), fs::metadata(folder.path()).unwrap().uid());
+    }
 
     fn identity(begun: InitState) -> NodeIdentity {
         let scope = Scope::new("aws", "us-east-1", AccountId::default()).unwrap();

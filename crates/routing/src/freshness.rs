@@ -21,12 +21,13 @@ use crate::view_store::ViewStore;
 /// The view is too old to be used for authorization.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "this node has not reached a majority of the cluster for {age_ms} ms (limit {STALENESS_LIMIT_MS} ms); \
-     check that the other nodes are running and reachable"
+    "this node has not reached a majority of the cluster {}; check that the other nodes are running and reachable",
+    .age_ms.map_or_else(|| "since it started".to_owned(), |ms| format!("for {ms} ms (limit {STALENESS_LIMIT_MS} ms)"))
 )]
 pub struct StaleViewError {
     /// Time since the last confirmation.
-    pub age_ms: u64,
+    /// `None` if the view was never confirmed.
+    pub age_ms: Option<u64>,
 }
 
 /// The freshness of a node's view. The view is stale until its first confirmation.
@@ -43,10 +44,10 @@ impl Freshness {
     /// Fails with [`StaleViewError`] if the last confirmation is too old.
     pub fn check(&self, now: BootMillis) -> Result<(), StaleViewError> {
         let age_ms = match self.since.load(Ordering::Acquire) {
-            0 => now.0.max(STALENESS_LIMIT_MS + 1),
+            0 => return Err(StaleViewError { age_ms: None }),
             since => now.since(BootMillis(since - 1)),
         };
-        if age_ms > STALENESS_LIMIT_MS { Err(StaleViewError { age_ms }) } else { Ok(()) }
+        if age_ms > STALENESS_LIMIT_MS { Err(StaleViewError { age_ms: Some(age_ms) }) } else { Ok(()) }
     }
 
     /// Records that the view has reached the read index requested at `began`.
@@ -105,10 +106,11 @@ mod tests {
     fn a_view_is_as_fresh_as_the_start_of_its_confirmation() {
         let freshness = Freshness::default();
         assert!(freshness.check(BootMillis(0)).is_err() && freshness.check(BootMillis(50_000)).is_err());
+        assert!(freshness.check(BootMillis(50_000)).unwrap_err().to_string().contains("since it started"));
         freshness.confirmed(BootMillis(0));
         assert_eq!(freshness.check(BootMillis(STALENESS_LIMIT_MS)), Ok(()));
         let age_ms = STALENESS_LIMIT_MS + 1;
-        assert_eq!(freshness.check(BootMillis(age_ms)), Err(StaleViewError { age_ms }));
+        assert_eq!(freshness.check(BootMillis(age_ms)), Err(StaleViewError { age_ms: Some(age_ms) }));
         freshness.confirmed(BootMillis(5_000));
         // A late, older confirmation does not reduce freshness.
         freshness.confirmed(BootMillis(3_000));

@@ -188,7 +188,7 @@ async fn a_target_that_is_not_there_yet_is_written_with_a_warning() -> Outcome {
 
     // For another account, a missing queue and a denied one give the same warning.
     let far = put(&client, target("f", "arn:aws:sqs:us-east-1:111111111111:inbox")).await?;
-    only(&far.warnings, "ACCESS_DENIED", &["no resource policy allows it"]);
+    only(&far.warnings, "ACCESS_DENIED", &["no resource policy allows it", "wait, up to their maximum age"]);
     Ok(())
 }
 

@@ -26,7 +26,7 @@ pub mod upgrade;
 const CLEANUP_NOTICE: [&str; 4] = [
     "once the node is removed, the other nodes reject its certificate and close its connections within seconds",
     "its machine still holds the cluster's root key and CA key, and removing a node does not rotate them:",
-    "  1. stop basculed on that machine, and destroy its data folder, its `keys.root` and its `tls.folder`",
+    "  1. destroy the removed node's data folder, `keys.root` and `tls.folder`, but not those of its replacement",
     "  2. if the keys may have been copied, see docs/troubleshooting.md#node-removed",
 ];
 

@@ -355,7 +355,7 @@ impl GroupDeliveryState {
             RetryDecision::Dead { attempts, exhausted } => {
                 let (code, message, undecryptable) = match attempted {
                     AttemptOutcome::Undecryptable => {
-                        (DeadLetterCode::InternalError, "the event's frame is not what was sealed".to_owned(), true)
+                        (DeadLetterCode::InternalError, "the stored event cannot be decrypted".to_owned(), true)
                     }
                     _ => (code, message, false),
                 };

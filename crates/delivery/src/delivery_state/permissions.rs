@@ -68,7 +68,7 @@ impl LaneState {
 
     /// Returns why a policy denies this delivery, if one does.
     pub(super) fn refusal(&self, pending: &PendingDelivery) -> Option<&str> {
-        let alone = || self.last_refusal.as_deref().unwrap_or("no policy allows its event");
+        let alone = || self.last_refusal.as_deref().unwrap_or("no policy allows this event");
         self.forbidden.as_deref().or_else(|| pending.refused.then(alone))
     }
 

@@ -39,27 +39,32 @@ impl SendingRule<'_> {
         let role = if target.role.is_empty() { self.role } else { &target.role };
         let dead_letters = (!target.dead_letter.is_empty()).then(|| {
             let what = format!("Dead letters of target `{}` go to the bus's dead-letter table", target.id);
-            self.warning(view, &target.id, &target.dead_letter, "", &what)
+            self.warning(view, &target.id, &target.dead_letter, "", [&what, &what])
         });
         let what = format!("Events for target `{}` become dead letters", target.id);
-        let own = self.warning(view, &target.id, &target.arn, role, &what);
+        let denied = format!("Events for target `{}` wait, up to their maximum age,", target.id);
+        let own = self.warning(view, &target.id, &target.arn, role, [&what, &denied]);
         own.into_iter().chain(dead_letters.flatten()).collect()
     }
 
     /// Returns warnings if a bus's dead-letter queue cannot currently be used.
     pub(super) fn of_bus(&self, view: &View, bus: &str, dead_letter: &str) -> Vec<Warning> {
         let what = "Dead letters go to the bus's dead-letter table";
-        self.warning(view, bus, dead_letter, "", what).into_iter().collect()
+        self.warning(view, bus, dead_letter, "", [what, what]).into_iter().collect()
     }
 
-    /// Checks one ARN. `meanwhile` describes what happens until the problem is fixed.
-    fn warning(&self, view: &View, subject: &str, arn: &str, role: &str, meanwhile: &str) -> Option<Warning> {
+    /// Checks one ARN. `effects` says what happens while the resource is unusable, and while access to it is denied.
+    fn warning(&self, view: &View, subject: &str, arn: &str, role: &str, effects: [&str; 2]) -> Option<Warning> {
+        let [if_unusable, if_denied] = effects;
         let resource = Arn::parse("Arn", arn).ok()?;
         let warning = |code: Reason, why: String, cure: &str| Warning {
             warning_code: code.name().to_owned(),
             subject: subject.to_owned(),
             resource_arn: arn.to_owned(),
-            warning_message: format!("{why}. {meanwhile} until {cure}."),
+            warning_message: format!(
+                "{why}. {} until {cure}.",
+                if code == Reason::AccessDenied { if_denied } else { if_unusable }
+            ),
         };
         // Do not reveal whether another account's resource exists. A missing one is reported as access denied.
         let own = resource.account() == self.rule.account();

@@ -44,7 +44,7 @@ fn folder(folder: &DataDirReadings) -> CheckResult {
         DataDirState::Invalid(why) => CheckResult::fail(
             CHECK,
             why,
-            "see docs/troubleshooting.md#node-does-not-start; never run `init` on a node that had data",
+            "see docs/troubleshooting.md#data-folder-lost; never run `init` on a node that had data",
         ),
         DataDirState::Initialized { cluster } => {
             let user = match folder.holder {

@@ -24,7 +24,7 @@ pub fn port(check: Check, port: &PortReadings, holder: Option<LockHolder>) -> Ch
             Some(Err(why)) => CheckResult::warn(
                 check,
                 format!("{address} is in use, but the readiness check failed: {why}"),
-                "wait if the node is starting; otherwise see its log and docs/troubleshooting.md#node-does-not-start",
+                "wait if the node is starting; otherwise see its log and docs/troubleshooting.md",
             ),
         },
         BindResult::InUse if holder.is_none() => CheckResult::skipped(
