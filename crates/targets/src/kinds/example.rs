@@ -11,6 +11,8 @@ use crate::kind::{Invocation, Invoker, TargetKind, TargetPorts, own_name};
 use crate::limits::HTTP_RESPONSE_LIMIT_BYTES;
 use crate::outcome::AttemptOutcome;
 
+const LABEL: &str = "host";
+
 pub(super) struct Host;
 
 impl TargetKind for Host {
@@ -19,7 +21,7 @@ impl TargetKind for Host {
     }
 
     fn label(&self) -> &'static str {
-        "host"
+        LABEL
     }
 
     fn invoker(&self, ports: &Arc<TargetPorts>) -> Box<dyn Invoker> {
@@ -32,7 +34,7 @@ struct Posts(Arc<TargetPorts>);
 impl Invoker for Posts {
     fn call<'a>(&'a self, target: &'a Target, invocation: Invocation<'a>) -> PortFuture<'a, AttemptOutcome> {
         Box::pin(async move {
-            let host = own_name(&target.arn, "host").unwrap_or_default();
+            let host = own_name(&target.arn, LABEL).unwrap_or_default();
             let request = http::Request::post(format!("https://{host}/")).body(Full::new(invocation.payload.body));
             let Ok(request) = request else {
                 return AttemptOutcome::Refused {
