@@ -105,7 +105,7 @@ pub const ACTIONS: &[ActionGroup] = &[
             "ListRuleNamesByTarget",
         ],
     ),
-    group("events", &[BUS, RULE], &["TagResource", "UntagResource", "ListTagsForResource"]),
+    group("events", &[BUS, RULE, DESTINATION], &["TagResource", "UntagResource", "ListTagsForResource"]),
     group("events", &[DESTINATION, CONNECTION], &["CreateApiDestination", "UpdateApiDestination"]),
     group("events", &[DESTINATION], &["DescribeApiDestination", "DeleteApiDestination", "InvokeApiDestination"]),
     group(
