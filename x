@@ -5,7 +5,7 @@ caller_folder=$PWD caller_path=$PATH
 cd "$(dirname "$0")"
 
 # Debian 12 packages that builds and tests need.
-PACKAGES="build-essential pkg-config git ca-certificates libclang1-14 libclang-common-14-dev clang-14 lld-14 xz-utils"
+PACKAGES="build-essential pkg-config git ca-certificates libclang1-14 libclang-common-14-dev clang-14 lld-14 xz-utils openssl python3-venv"
 
 say() { printf 'x: %s\n' "$*" >&2; }
 
@@ -18,6 +18,9 @@ help() {
 ./x fix              fix formatting and lints where a tool can
 ./x test [-p CRATE]  set up, build and run all tests; last line: N passed, N failed, N skipped
 ./x test --long      also long fuzzing, power cuts (as root) and injected faults
+./x aws [ARGS]       run only the boto3 and AWS CLI tests; ARGS go to pytest; --update-docs writes docs/compatibility.md
+./x aws-sdk [js] [rust]
+                     check the AWS SDKs for JavaScript (needs Node.js 20) and Rust against a dev node
 ./x released-client  run the Rust client examples of the last release against the current daemon
 ./x demo             put 1,000 events, kill the daemon in the middle, and account for every delivery
 ./x demo --zones 3   the same with three nodes under load; one is killed, one zone is cut off
@@ -32,6 +35,8 @@ help() {
 ./x bench [NAME]     measure a release build against a peer or the machine's limit
 ./x bench cluster [--rounds N] [--only PD1,PD3] [--kills N] [--pauses N] [--help]
                      compare three nodes with three NATS JetStream nodes
+./x bench aws [--events N] [--processes N] [--timeout SECONDS]
+                     put 100,000 events from 16 processes with boto3, then with gRPC
 ./x sample SEED      print 100 random comments, errors and help texts for a readability check
 ./x cargo ARGS       run cargo in CI's environment; BASCULE_INCREMENTAL=1 makes rebuilds faster and uses more disk
 
@@ -177,10 +182,38 @@ install_programs() {
     esac
 }
 
+# Sets BASCULE_AWS_PYTHON to a Python that has tests/aws/requirements.txt. Needs build_env.
+python_env() {
+    [ -z "${BASCULE_AWS_PYTHON:-}" ] || return 0
+    venv="$cache/python-$( { python3 -V; cat tests/aws/requirements.txt; } | sha256sum | cut -c1-16)"
+    locked_function create_venv
+    export BASCULE_AWS_PYTHON="$venv/bin/python"
+}
+
+create_venv() {
+    [ ! -e "$venv/complete" ] || [ ! -x "$venv/bin/python" ] || return 0
+    say "installing boto3, the AWS CLI and ruff into $venv"
+    python3 -m venv --clear "$venv" &&
+        "$venv/bin/python" -m pip install --quiet --disable-pip-version-check --only-binary :all: -r tests/aws/requirements.txt || {
+        say "cannot install tests/aws/requirements.txt. It needs Python 3.11 or later and access to PyPI"
+        exit 1
+    }
+    : >"$venv/complete"
+}
+
+ruff() {
+    python_env
+    "$BASCULE_AWS_PYTHON" -m ruff "$@" --no-cache tests/aws
+}
+
 check() {
     say "scripts"
     sh -n x
     sh -n .ci/run
+    sh -n tests/aws/sdk/run
+    say "Python"
+    ruff format --check
+    ruff check
     say "formatting"
     cargo fmt --all --check
     say "lints (the first build takes minutes: RocksDB is compiled once)"
@@ -344,6 +377,13 @@ simulation() {
 }
 
 bench() {
+    if [ "${1:-}" = aws ]; then
+        shift
+        python_env
+        make_run_folder
+        programs release
+        run_and_exit "$BASCULE_AWS_PYTHON" -B tests/aws/load.py "$@"
+    fi
     if [ "${1:-}" = cluster ]; then
         shift
         bench_cluster "$@"
@@ -489,9 +529,11 @@ tests() {
         shift
         export BASCULE_LONG=1
         [ "$(id -u)" = 0 ] || say "POWER CUTS WILL BE SKIPPED: mounting takes root"
+        python_env
         programs planted
         ;;
     "" | *bascule-tests*)
+        python_env
         programs
         ;;
     esac
@@ -551,6 +593,8 @@ fix)
     build_env
     cargo clippy --workspace --all-targets --locked -j2 --fix --allow-dirty --allow-staged
     cargo fmt --all
+    ruff format
+    ruff check --fix
     ;;
 demo)
     setup
@@ -564,6 +608,21 @@ test)
     setup
     build_env
     tests "$@"
+    ;;
+aws)
+    setup
+    build_env
+    python_env
+    make_run_folder
+    programs
+    run_and_exit env -C tests/aws "$BASCULE_AWS_PYTHON" -B -m pytest "$@"
+    ;;
+aws-sdk)
+    setup
+    build_env
+    make_run_folder
+    programs
+    run_and_exit tests/aws/sdk/run "$BASCULED" "$@"
     ;;
 released-client)
     setup

@@ -12,7 +12,9 @@ const PACKAGES: [&str; 3] = ["bascule/v1", "bascule/admin/v1", "bascule/iam/v1"]
 const PEER: &str = "bascule/peer/v1";
 
 /// Messages that contain secrets or user content. `src/redact.rs` implements their `Debug`.
-const REDACTED: [&str; 8] = [
+const REDACTED: [&str; 10] = [
+    ".bascule.v1.SendMessageEntry",
+    ".bascule.v1.MessageAttribute",
     ".bascule.v1.Secret",
     ".bascule.v1.PutEventsRequestEntry",
     ".bascule.v1.TestEventPatternRequest",

@@ -287,6 +287,7 @@ impl Client {
             max_messages: RECEIVE_MESSAGES,
             visibility_timeout: hidden_s,
             wait_seconds: RECEIVE_WAIT_SECONDS,
+            ..Default::default()
         };
         Ok(self.session.queues().receive_message(request).await?.into_inner().messages)
     }

@@ -9,6 +9,7 @@ mod end_to_end {
     mod admin;
     mod batches;
     mod corruption;
+    mod dead_letters;
     mod events;
     mod exit_messages;
     mod full_disk;
@@ -25,6 +26,7 @@ mod end_to_end {
     mod roles;
     mod rules;
     mod schedules;
+    mod send_message;
     mod subscribe;
     mod tags;
     mod tail;

@@ -24,6 +24,7 @@ use crate::client::wire::{Connection, SessionToken};
 use crate::error::Error;
 use crate::iam::v1::access_keys_client::AccessKeysClient;
 use crate::iam::v1::authorization_client::AuthorizationClient;
+use crate::iam::v1::oidc_providers_client::OidcProvidersClient;
 use crate::iam::v1::organizations_client::OrganizationsClient;
 use crate::iam::v1::policies_client::PoliciesClient;
 use crate::iam::v1::roles_client::RolesClient;
@@ -181,6 +182,8 @@ stubs! {
     users UsersClient;
     /// Access keys of users.
     access_keys AccessKeysClient;
+    /// OpenID Connect providers.
+    oidc_providers OidcProvidersClient;
     /// Roles.
     roles RolesClient;
     /// Managed policies.

@@ -5,7 +5,9 @@ use std::fmt;
 use crate::admin::v1::{CreateJoinTokenResponse, DeadLetter};
 use crate::iam::v1::{AssumeRoleRequest, AssumeRoleResponse};
 use crate::peer::v1::{JoinAnswer, JoinRequest};
-use crate::v1::{PutEventsRequestEntry, QueueMessage, Secret, TestEventPatternRequest};
+use crate::v1::{
+    MessageAttribute, PutEventsRequestEntry, QueueMessage, Secret, SendMessageEntry, TestEventPatternRequest,
+};
 
 /// Prints a string's length instead of its content.
 struct RedactedLength(usize);
@@ -125,6 +127,21 @@ impl fmt::Debug for DeadLetter {
             .field("event", &RedactedLength(self.event.len()))
             .field("dead_lettered_time", &self.dead_lettered_time)
             .finish()
+    }
+}
+
+impl fmt::Debug for SendMessageEntry {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("SendMessageEntry")
+            .field("body", &RedactedLength(self.body.len()))
+            .field("delay_seconds", &self.delay_seconds)
+            .finish_non_exhaustive()
+    }
+}
+
+impl fmt::Debug for MessageAttribute {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("MessageAttribute").field("data_type", &self.data_type).finish_non_exhaustive()
     }
 }
 

@@ -71,6 +71,11 @@ const OPERATIONS: &[(&str, &[(&str, bool)])] = &[
             ("UpdateQueue", true),
             ("DeleteQueue", true),
             ("PurgeQueue", true),
+            ("SendMessage", true),
+            ("GetQueueArn", false),
+            ("TagQueue", true),
+            ("UntagQueue", true),
+            ("ListQueueTags", false),
             ("DescribeQueue", false),
             ("ListQueues", false),
             ("PutQueuePolicy", true),
@@ -83,7 +88,7 @@ const OPERATIONS: &[(&str, &[(&str, bool)])] = &[
             ("Subscribe", false),
         ],
     ),
-    ("bascule.admin.v1.DeadLetters", &[("ListDeadLetters", false)]),
+    ("bascule.admin.v1.DeadLetters", &[("ListDeadLetters", false), ("RedriveDeadLetters", true)]),
     ("bascule.admin.v1.Deliveries", &[("DescribeDelivery", false)]),
     (
         "bascule.admin.v1.Cluster",
@@ -153,6 +158,8 @@ const OPERATIONS: &[(&str, &[(&str, bool)])] = &[
             ("DeletePolicy", true),
             ("CreatePolicyVersion", true),
             ("DeletePolicyVersion", true),
+            ("TagPolicy", true),
+            ("UntagPolicy", true),
             ("SetDefaultPolicyVersion", true),
         ],
     ),
@@ -177,6 +184,16 @@ const OPERATIONS: &[(&str, &[(&str, bool)])] = &[
             ("DeleteControlPolicy", true),
             ("AttachControlPolicy", true),
             ("DetachControlPolicy", true),
+        ],
+    ),
+    (
+        "bascule.iam.v1.OidcProviders",
+        &[
+            ("CreateOidcProvider", true),
+            ("DescribeOidcProvider", false),
+            ("UpdateOidcProvider", true),
+            ("DeleteOidcProvider", true),
+            ("ListOidcProviders", false),
         ],
     ),
     ("bascule.iam.v1.Sessions", &[("AssumeRole", false), ("GetCallerIdentity", false)]),
@@ -303,7 +320,7 @@ fn every_write_verb_is_declared_as_a_write() {
 #[test]
 fn every_list_has_pages() {
     // Tag lists are not paginated, as in EventBridge: a resource has at most 50 tags.
-    let listed = |name: &&String| name.split('.').any(|part| part.starts_with("List") && !part.starts_with("ListTags"));
+    let listed = |name: &&String| name.split('.').any(|part| part.starts_with("List") && !part.contains("Tags"));
     for message in fields().keys().filter(listed) {
         if let Some(stem) = message.strip_suffix("Request") {
             check(message, "page_size", 14, "Optional Uint32");

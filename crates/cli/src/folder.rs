@@ -46,6 +46,8 @@ pub mod values;
 
 /// The first line of exported files. It marks them as safe for a later export to replace or remove.
 const FILE_HEADER: &str = "# Written by `bascule export`.\n";
+/// The same for imported files. An import never replaces the files of an export.
+const IMPORT_HEADER: &str = "# Written by `bascule import`.\n";
 /// The subfolder with one file per bus.
 const BUSES: &str = "buses";
 /// Files for the sections that the caller may lack permission to read.
@@ -272,6 +274,19 @@ impl Setup {
     /// # Errors
     /// Fails if a file cannot be written. Fails before writing anything if `over` forbids replacing an existing file.
     pub fn write(&self, dir: &Path, over: OverwriteMode) -> Result<Vec<PathBuf>, Error> {
+        self.write_with_header(dir, over, FILE_HEADER)
+    }
+
+    /// Writes the files and removes obsolete files of earlier imports. Returns the paths written.
+    ///
+    /// # Errors
+    /// Fails if a file cannot be written. Fails before writing anything if a file that no import wrote is in the way.
+    pub fn write_import(&self, dir: &Path) -> Result<Vec<PathBuf>, Error> {
+        self.write_with_header(dir, OverwriteMode::OwnFiles, IMPORT_HEADER)
+    }
+
+    fn write_with_header(&self, dir: &Path, over: OverwriteMode, header: &str) -> Result<Vec<PathBuf>, Error> {
+        let is_export = header == FILE_HEADER;
         let unwritable = |path: &Path| {
             let path = path.to_owned();
             move |source| Error::Unwritable { what: "file", path, source }
@@ -283,16 +298,21 @@ impl Setup {
         before.extend(files.keys().map(|within| dir.join(within)).filter(|path| path.exists()));
         let is_ours = |path: &Path| {
             inputs::text("file", path, FOLDER_FILE_MAX_BYTES)
-                .is_ok_and(|text| text.lines().next() == FILE_HEADER.lines().next())
+                .is_ok_and(|text| text.lines().next() == header.lines().next())
         };
         let is_written = |path: &Path| path.strip_prefix(dir).is_ok_and(|within| files.contains_key(within));
         if let Some(path) =
             before.iter().find(|path| over == OverwriteMode::OwnFiles && is_written(path) && !is_ours(path))
         {
-            let problem = format!("`{}` was not written by an export; `--overwrite` replaces it", path.display());
+            let problem = match is_export {
+                true => format!("`{}` was not written by an export; `--overwrite` replaces it", path.display()),
+                false => {
+                    format!("`{}` was not written by an import; move it, or choose another folder", path.display())
+                }
+            };
             return Err(Error::Argument { flag: "DIR", problem });
         }
-        let is_lacking = |path: &Path| path.strip_prefix(dir).is_ok_and(|within| self.lacks(within));
+        let is_lacking = |path: &Path| path.strip_prefix(dir).is_ok_and(|within| is_export && self.lacks(within));
         for path in before.iter().filter(|path| !is_written(path) && !is_lacking(path) && is_ours(path)) {
             fs::remove_file(path).map_err(unwritable(path))?;
         }
@@ -300,7 +320,9 @@ impl Setup {
         for (within, text) in files {
             let path = dir.join(within);
             let next = path.with_extension("yaml.next");
-            fs::write(&next, text).and_then(|()| fs::rename(&next, &path)).map_err(unwritable(&path))?;
+            fs::write(&next, text.replacen(FILE_HEADER, header, 1))
+                .and_then(|()| fs::rename(&next, &path))
+                .map_err(unwritable(&path))?;
             written.push(path);
         }
         Ok(written)

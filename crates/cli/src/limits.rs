@@ -17,6 +17,12 @@ pub const FOLDER_HIDDEN_MAX_COUNT: usize = 100_000;
 pub const YAML_MAX_DEPTH: usize = 64;
 /// Most memory that the nodes of a YAML file may take, with aliases expanded.
 pub const YAML_TREE_MAX_BYTES: usize = 64 * 1024 * 1024;
+/// Maximum size of the parsed input of an import, and of the values that its templates compute.
+pub const IMPORT_MAX_BYTES: usize = 256 * 1024 * 1024;
+/// Maximum depth of nested values and references in a template.
+pub const IMPORT_MAX_DEPTH: usize = 64;
+/// Maximum length of a name that an import generates. It fits every resource type.
+pub const IMPORT_NAME_MAX_BYTES: usize = 64;
 /// Longest wait for a connection to one of several endpoints.
 pub const ENDPOINT_CONNECT_MAX_MS: u64 = 3_000;
 /// Maximum size of a file with certificates or a key.

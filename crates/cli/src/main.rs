@@ -32,6 +32,7 @@ mod entropy;
 mod error;
 mod explain;
 mod folder;
+mod import;
 mod inputs;
 mod limits;
 mod output;

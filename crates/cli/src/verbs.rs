@@ -30,8 +30,10 @@ pub mod delivery;
 pub mod destination;
 pub mod event;
 pub mod folder;
+pub mod import;
 pub mod key;
 pub mod node;
+pub mod oidc_provider;
 pub mod org;
 pub mod pairs;
 pub mod pattern;
@@ -172,7 +174,7 @@ pub enum Noun {
     /// Manage connections, which hold the credentials for API destinations.
     #[command(subcommand)]
     Connection(connection::Verb),
-    /// Manage tags on buses, rules and API destinations.
+    /// Manage tags on buses, rules, queues, managed policies and API destinations.
     #[command(subcommand)]
     Tag(tag::Verb),
     /// Show and change per-account quotas.
@@ -202,6 +204,9 @@ pub enum Noun {
     /// Manage roles, which users and rules assume temporarily.
     #[command(subcommand)]
     Role(role::Verb),
+    /// Manage the OpenID Connect issuers whose tokens can assume roles.
+    #[command(subcommand)]
+    OidcProvider(oidc_provider::Verb),
     /// Create and update managed policies, and lint policy documents.
     #[command(subcommand)]
     Policy(policy::Verb),
@@ -235,6 +240,9 @@ pub enum Noun {
     Apply(folder::Apply),
     /// Export the cluster's resources to a folder of YAML files, without secrets.
     Export(folder::Export),
+    /// Convert definitions from AWS to a folder for `plan` and `apply`.
+    #[command(subcommand)]
+    Import(import::Verb),
     /// Print a shell completion script.
     Completion(shell::Completion),
     /// Print a man page, or write all of them.
@@ -291,6 +299,7 @@ async fn dispatch(noun: Noun, ctx: &mut CliContext) -> Result<CliOutcome, Error>
         Noun::Bus(verb) => Box::pin(bus::run(verb, ctx)).await,
         Noun::Rule(verb) => Box::pin(rule::run(verb, ctx)).await,
         Noun::Target(verb) => Box::pin(target::run(verb, ctx)).await,
+        Noun::OidcProvider(verb) => Box::pin(oidc_provider::run(verb, ctx)).await,
         Noun::Destination(verb) => Box::pin(destination::run(verb, ctx)).await,
         Noun::Connection(verb) => Box::pin(connection::run(verb, ctx)).await,
         Noun::Tag(verb) => Box::pin(tag::run(verb, ctx)).await,
@@ -313,6 +322,7 @@ async fn dispatch(noun: Noun, ctx: &mut CliContext) -> Result<CliOutcome, Error>
         Noun::Plan(it) => Box::pin(folder::show(it, ctx)).await,
         Noun::Apply(it) => Box::pin(folder::apply(it, ctx)).await,
         Noun::Export(it) => Box::pin(folder::export(it, ctx)).await,
+        Noun::Import(verb) => Box::pin(import::run(verb, ctx)).await,
         Noun::Completion(it) => Ok(shell::completion(&it)),
         Noun::Man(it) => shell::man(&it),
         Noun::Version => Ok(version::run()),

@@ -204,6 +204,13 @@ pub struct Dev {
     /// The listen address for health checks and metrics [default: 127.0.0.1:6472].
     #[arg(long, value_name = "ADDRESS:PORT")]
     pub admin: Option<SocketAddr>,
+    /// The HTTPS listen address for AWS SDKs and tools [default: 127.0.0.1:6471; a free port if that is in use or the
+    /// gRPC port is changed].
+    #[arg(long, value_name = "ADDRESS:PORT")]
+    pub aws: Option<SocketAddr>,
+    /// Accept made-up AWS credentials and `POST /_bascule/reset`. Any local user can then act as the administrator.
+    #[arg(long)]
+    pub emulator: bool,
     /// Override a setting; takes precedence over the environment. Can be repeated.
     #[arg(long, value_name = "SECTION.KEY=VALUE")]
     pub set: Vec<String>,

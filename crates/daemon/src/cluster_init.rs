@@ -33,7 +33,7 @@ use crate::limits::{QUORUM_LOG_INTERVAL_MS, QUORUM_POLL_MS, VIEW_LIMIT_MS};
 use crate::system::Env;
 
 /// The names of the first user, its policy and its account.
-const ADMINISTRATOR: &str = "administrator";
+pub(crate) const ADMINISTRATOR: &str = "administrator";
 const ADMINISTRATOR_POLICY: &str = "BasculeAdministrator";
 const MANAGEMENT: &str = "management";
 

@@ -1,15 +1,24 @@
 //! `basculed dev`: runs one node on loopback with generated keys and certificates, in a temporary or persistent
 //! directory.
+//!
+//! In: the flags of `basculed dev`.
+//! Out: a running node, and the files that clients need to reach it.
+//! Never: an API or admin listener outside loopback.
+
+mod aws_env;
 
 use std::fs;
 use std::io::Write;
-use std::net::SocketAddr;
+use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use bascule_aws::DevAccess;
 use bascule_model::ambient::{Clock, Entropy};
 
 use crate::certificates::{self, AUTHORITY, CertIssuer, RECEIVER, WriteMode};
+use crate::cluster_init::ADMINISTRATOR;
+use crate::config::settings::ListenConfig;
 use crate::config::{self, ConfigSources, Settings};
 use crate::data_dir::{self, DataDir};
 use crate::databases::LossPolicy;
@@ -25,9 +34,11 @@ const PKI: &str = "pki";
 const CONTEXT: &str = "context.toml";
 /// Holds the gRPC and admin addresses in use, for `issue --dev` and `revoke --dev`.
 const ADDRESSES: &str = "addresses";
+const DEFAULT_GRPC_PORT: u16 = 6470;
+const DEFAULT_AWS_PORT: u16 = 6471;
 
 /// The options of `basculed dev`.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub struct DevOptions {
     /// A persistent directory. If `None`, a temporary one is created and removed on exit.
     pub folder: Option<PathBuf>,
@@ -35,6 +46,10 @@ pub struct DevOptions {
     pub grpc: Option<SocketAddr>,
     /// Address of the admin listener.
     pub admin: Option<SocketAddr>,
+    /// The address of the AWS endpoint.
+    pub aws: Option<SocketAddr>,
+    /// Whether to accept made-up AWS credentials and the reset call.
+    pub emulator: bool,
     /// Setting overrides, as `section.key=value`.
     pub set: Vec<String>,
 }
@@ -53,17 +68,30 @@ pub fn dev(options: DevOptions, variables: Vec<(String, String)>, injected_fault
         }
         None => DevDirectory::temporary()?,
     };
-    let sources = sources(&home.path, &options, variables);
-    let settings = config::read(&sources)?;
-    for address in [settings.listen.grpc, settings.listen.admin] {
+    let mut sources = sources(&home.path, &options, variables);
+    let listen = config::read(&sources)?.listen;
+    let aws = listen.aws.unwrap_or_else(|| default_aws_address(listen));
+    sources.defaults.push(("listen.aws", aws.to_string()));
+    let mut settings = config::read(&sources)?;
+    for address in [listen.grpc, listen.admin, aws] {
         if !address.ip().is_loopback() {
             return Err(Error::NotLoopback { address });
         }
     }
     let folder = open(&home.path, &settings)?;
-    let path = home.path.clone();
-    let bound = Box::new(move |addresses: &run::BoundAddresses| print_next_steps(&path, addresses));
+    let secret = aws_env::secret(&home.path)?;
+    settings.dev_access = Some(DevAccess { administrator: ADMINISTRATOR, secret, emulator: options.emulator });
+    let (path, region) = (home.path.clone(), folder.identity()?.scope.region().to_owned());
+    let bound = Box::new(move |addresses: &run::BoundAddresses| print_next_steps(&path, &region, addresses));
     run::run(RunOptions { settings, sources, folder, loss: LossPolicy::Refuse, injected_fault, bound: Some(bound) })
+}
+
+/// Takes port 6471 only next to the default gRPC port, so that several nodes can run without an `--aws` flag.
+fn default_aws_address(listen: ListenConfig) -> SocketAddr {
+    let usual = SocketAddr::new(listen.grpc.ip(), DEFAULT_AWS_PORT);
+    let is_assigned = listen.admin == usual || listen.peer == Some(usual);
+    let is_usual = listen.grpc.port() == DEFAULT_GRPC_PORT && usual.ip().is_loopback() && !is_assigned;
+    if is_usual && TcpListener::bind(usual).is_ok() { usual } else { SocketAddr::new(usual.ip(), 0) }
 }
 
 /// Opens the data folder, initializing it if needed, and issues certificates for this run.
@@ -87,7 +115,7 @@ fn open(home: &Path, settings: &Settings) -> Result<DataDir, Error> {
 /// Returns the configuration of a `dev` directory, for commands such as `issue --dev`.
 #[must_use]
 pub fn sources_for(home: &Path, set: Vec<String>, variables: Vec<(String, String)>) -> ConfigSources {
-    let mut sources = sources(home, &DevOptions { folder: None, grpc: None, admin: None, set }, variables);
+    let mut sources = sources(home, &DevOptions { set, ..DevOptions::default() }, variables);
     if let Some([_, admin]) = last_addresses(home) {
         sources.defaults.push(("listen.admin", admin.to_string()));
     }
@@ -123,6 +151,7 @@ fn sources(home: &Path, options: &DevOptions, variables: Vec<(String, String)>) 
     ];
     let mut flags = options.set.clone();
     flags.extend(options.grpc.map(|address| format!("listen.grpc={address}")));
+    flags.extend(options.aws.map(|address| format!("listen.aws={address}")));
     flags.extend(options.admin.map(|address| format!("listen.admin={address}")));
     ConfigSources {
         defaults: defaults.map(|(key, value)| (key, value.to_owned())).to_vec(),
@@ -141,9 +170,11 @@ fn sources(home: &Path, options: &DevOptions, variables: Vec<(String, String)>) 
 }
 
 /// Writes the context file and prints the next steps.
-fn print_next_steps(home: &Path, addresses: &run::BoundAddresses) -> Result<(), Error> {
+fn print_next_steps(home: &Path, region: &str, addresses: &run::BoundAddresses) -> Result<(), Error> {
     let path = home.join(ADDRESSES);
     fs::write(&path, format!("{} {}\n", addresses.grpc, addresses.admin)).map_err(file("written", &path))?;
+    let write_env = |aws| aws_env::write(home, &format!("https://{aws}"), region, &home.join(PKI).join(AUTHORITY));
+    let aws_steps = addresses.aws.map(write_env).transpose()?.unwrap_or_default();
     let context = home.join(CONTEXT);
     let endpoint = certificates::endpoint(&addresses.grpc.ip().to_string(), addresses.grpc.port());
     let text = certificates::context(&endpoint, &format!("{PKI}/"));
@@ -151,7 +182,7 @@ fn print_next_steps(home: &Path, addresses: &run::BoundAddresses) -> Result<(), 
     data_dir::replace(&context, &next, text.as_bytes()).map_err(file("written", &context))?;
     let (context, receiver) = (context.display(), home.join(PKI).join(RECEIVER));
     let words = format!(
-        "\nBascule is running in development mode. In another shell:\n\n  export BASCULE_CONTEXT={context}\n  bascule bus list\n\nMetrics: http://{}/metrics\nLocal HTTPS receivers can use the certificate {} and its key.\n\n",
+        "\nBascule is running in development mode. In another shell:\n\n  export BASCULE_CONTEXT={context}\n  bascule bus list\n\n{aws_steps}Metrics: http://{}/metrics\nLocal HTTPS receivers can use the certificate {} and its key.\n\n",
         addresses.admin,
         receiver.display()
     );

@@ -104,8 +104,8 @@ fn dispatch(arguments: Arguments) -> Result<(), Error> {
     match arguments.verb {
         Some(Verb::Init(configured)) => init(configured),
         Some(Verb::Join(args)) => join(args),
-        Some(Verb::Dev(Dev { data, grpc, admin, set })) => {
-            dev::dev(DevOptions { folder: data, grpc, admin, set }, variables()?, read_injected_fault()?)
+        Some(Verb::Dev(Dev { data, grpc, admin, aws, emulator, set })) => {
+            dev::dev(DevOptions { folder: data, grpc, admin, aws, emulator, set }, variables()?, read_injected_fault()?)
         }
         Some(Verb::Check(configured)) => {
             config::read(&sources(configured)?)?;

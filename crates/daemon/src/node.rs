@@ -27,6 +27,7 @@ use bascule_routing::freshness;
 use bascule_routing::put::EventPublisher;
 use bascule_routing::view_store::ViewStore;
 use bascule_statemachine::ports::query::LeaderQueries;
+use bascule_targets::http::Http;
 
 use crate::admission::JoinHandler;
 use crate::base_services::BaseServices;
@@ -53,6 +54,8 @@ pub struct RunningNode {
     services: BaseServices,
     /// The bound gRPC address.
     pub grpc: SocketAddr,
+    /// The bound address of the AWS endpoint, if enabled.
+    pub aws: Option<SocketAddr>,
     /// The cluster-wide revocation status.
     pub revocations: Arc<RevocationStatus>,
     ingress: ServiceHandle,
@@ -199,11 +202,13 @@ impl RunningNode {
         let enforcer = enforce_revocations(settings, bootstrap, &services, env, runtimes);
         watch_disk_space(settings, databases, &services, env, meter, runtimes);
         let open_api = async || {
-            let address = settings.listen.grpc;
-            let failed = |source| Error::Socket { key: "listen.grpc", address, source };
-            let socket = TcpListener::bind(address).await.map_err(failed)?;
-            let bound = socket.local_addr().map_err(failed)?;
-            Ok::<_, Error>((bound, serve_api(settings, bootstrap, &services, socket, env, meter, runtimes)))
+            let (grpc_socket, grpc) = bind("listen.grpc", settings.listen.grpc).await?;
+            let (aws_socket, aws) = match settings.listen.aws {
+                Some(address) => Some(bind("listen.aws", address).await?).unzip(),
+                None => (None, None),
+            };
+            let sockets = (grpc_socket, aws_socket);
+            Ok::<_, Error>((grpc, aws, serve_api(settings, bootstrap, &services, sockets, env, meter, runtimes)))
         };
         let mut early_api = None;
         let confirmed = {
@@ -228,13 +233,13 @@ impl RunningNode {
         let recorder = peer_addresses::keep_current(folder.path().to_owned(), Arc::downgrade(&services.view_store));
         runtimes.tasks().spawn(TaskKind::Maintenance, Box::pin(recorder));
         let freshness = start_freshness_checks(bootstrap, &services, env, runtimes);
-        let (grpc, ingress) = match early_api {
+        let (grpc, aws, ingress) = match early_api {
             Some(api) => api,
             None => open_api().await?,
         };
         let delivery = start_delivery(settings, bootstrap, databases, &services, env, meter, runtimes);
         let revocations = Arc::clone(&enforcer.status);
-        Ok(Self { services, grpc, revocations, ingress, delivery, freshness })
+        Ok(Self { services, grpc, aws, revocations, ingress, delivery, freshness })
     }
 
     /// Returns the groups and the view, for readiness checks.
@@ -415,11 +420,18 @@ fn start_delivery(
     ServiceHandle::start(&*runtimes.permanent_tasks(), TaskKind::Leading, |stop| service.run(stop))
 }
 
+async fn bind(key: &'static str, address: SocketAddr) -> Result<(TcpListener, SocketAddr), Error> {
+    let failed = |source| Error::Socket { key, address, source };
+    let socket = TcpListener::bind(address).await.map_err(failed)?;
+    let bound = socket.local_addr().map_err(failed)?;
+    Ok((socket, bound))
+}
+
 fn serve_api(
     settings: &Settings,
     bootstrap: &Bootstrap,
     services: &BaseServices,
-    socket: TcpListener,
+    (grpc_socket, aws_socket): (TcpListener, Option<TcpListener>),
     env: &Env,
     meter: &Meter,
     runtimes: &Runtimes,
@@ -454,11 +466,11 @@ fn serve_api(
         Arc::clone(&env.clock),
         meter,
     ));
-    let options = grpc::ListenerOptions {
+    let listener = |socket| grpc::ListenerOptions {
         socket,
         tls: Arc::clone(&bootstrap.tls),
-        stack,
-        services: rooms,
+        stack: Arc::clone(&stack),
+        services: rooms.clone(),
         connections_limit: settings.limits.connections,
         bounds: ConnectionLimits {
             address_limit_connections: settings.limits.address_connections,
@@ -467,10 +479,28 @@ fn serve_api(
         spawn: runtimes.tasks(),
         meter: meter.clone(),
     };
-    let listening = |stop| async move {
-        if let Err(error) = grpc::serve(options, stop).await {
-            tracing::error!(error = &error as &dyn std::error::Error, "the gRPC listener failed");
-        }
+    let endpoint = || bascule_aws::EndpointOptions {
+        region: bootstrap.identity.scope.region().to_owned(),
+        http: Http::new(Arc::clone(&bootstrap.outbound), bootstrap.egress.clone(), runtimes.tasks()),
+        entropy: Arc::clone(&env.entropy),
+        dev: settings.dev_access.clone(),
     };
-    ServiceHandle::start(&*runtimes.tasks(), TaskKind::Listener, listening)
+    let aws = aws_socket.map(|socket| (listener(socket), endpoint()));
+    ServiceHandle::start(&*runtimes.tasks(), TaskKind::Listener, |stop| run_listeners(listener(grpc_socket), aws, stop))
+}
+
+async fn run_listeners(
+    options: grpc::ListenerOptions,
+    aws: Option<(grpc::ListenerOptions, bascule_aws::EndpointOptions)>,
+    stop: watch::Receiver<bool>,
+) {
+    let https = async {
+        if let Some((listener, endpoint)) = aws {
+            bascule_aws::serve(listener, endpoint, stop.clone()).await;
+        }
+        Ok(())
+    };
+    if let Err(error) = tokio::try_join!(grpc::serve(options, stop.clone()), https) {
+        tracing::error!(error = &error as &dyn std::error::Error, "the gRPC listener failed");
+    }
 }

@@ -61,6 +61,8 @@ pub type OnBound = Box<dyn FnOnce(&BoundAddresses) -> Result<(), Error>>;
 pub struct BoundAddresses {
     /// The address of the gRPC API.
     pub grpc: SocketAddr,
+    /// The address of the AWS endpoint, if enabled.
+    pub aws: Option<SocketAddr>,
     /// The address for health checks and metrics.
     pub admin: SocketAddr,
 }
@@ -103,7 +105,8 @@ fn run_with_restarts(mut options: RunOptions, env: &Env, levels: &LogLevelHandle
         }
         if let Some(addresses) = state.addresses {
             // Reuse the bound ports so that clients and peers can reconnect even if port 0 was configured.
-            let ListenConfig { grpc, peer, admin } = &mut options.settings.listen;
+            let ListenConfig { grpc, aws, peer, admin } = &mut options.settings.listen;
+            *aws = addresses.aws;
             (*grpc, *admin, *peer) = (addresses.grpc, addresses.admin, state.peer.or(*peer));
             // `--accept-loss` applies only to the first start.
             options.loss = LossPolicy::Refuse;
@@ -219,7 +222,7 @@ impl NodeRun<'_> {
                 }
             }
         };
-        let addresses = BoundAddresses { grpc: started.running_node.grpc, admin };
+        let addresses = BoundAddresses { grpc: started.running_node.grpc, aws: started.running_node.aws, admin };
         let services = started.running_node.services();
         let _ = context.revocations.set(Arc::clone(&started.running_node.revocations));
         (state.addresses, state.peer) = (Some(addresses), services.peer.as_ref().map(|(address, _)| *address));
@@ -326,13 +329,14 @@ impl NodeRun<'_> {
     /// Prints the ready line, the only output on stdout.
     fn print_ready(&self, addresses: &BoundAddresses) {
         let data = serde_json::Value::String(self.options.settings.node.data.display().to_string());
-        let BoundAddresses { grpc, admin } = addresses;
-        let line = format!("{{\"event\":\"ready\",\"grpc\":\"{grpc}\",\"admin\":\"{admin}\",\"data\":{data}}}");
+        let BoundAddresses { grpc, aws, admin } = addresses;
+        let aws = aws.map(|aws| format!(",\"aws\":\"{aws}\"")).unwrap_or_default();
+        let line = format!("{{\"event\":\"ready\",\"grpc\":\"{grpc}\",\"admin\":\"{admin}\",\"data\":{data}{aws}}}");
         let mut out = std::io::stdout().lock();
         if let Err(error) = writeln!(out, "{line}").and_then(|()| out.flush()) {
             tracing::warn!(%error, "cannot write to stdout");
         }
-        tracing::info!(grpc = %addresses.grpc, admin = %addresses.admin, "ready");
+        tracing::info!(grpc = %addresses.grpc, admin = %addresses.admin, aws = addresses.aws.map(tracing::field::display), "ready");
     }
 
     /// Handles reloads until a stop signal arrives or a critical task exits.

@@ -337,6 +337,10 @@ pub(crate) fn queue_depth(rows: &dyn Read, queue: Uid, now: Millis) -> Result<De
     for (due_ms, ..) in messages.into_iter().take(COUNT_LIMIT_ROWS) {
         if due_ms <= now.0 { depth.visible += 1 } else { depth.in_flight += 1 }
     }
+    if depth.in_flight > 0 {
+        depth.delayed =
+            read::delayed(rows, queue, now.0, usize::try_from(depth.in_flight).unwrap_or(COUNT_LIMIT_ROWS))?;
+    }
     // The oldest message may be in flight and beyond those counted, but it usually has the lowest sequence number. Dead
     // letters arrive out of order, so also use the first due time: for a message never received, that is its arrival
     // time.

@@ -98,3 +98,6 @@ pub const SCHEDULER_RETRY_LIMIT_MS: u64 = 60_000;
 pub const BACKLOG_INTERVAL_MS: u64 = 5_000;
 /// The pause is at least this many times as long as the last sample took, which limits sampling to 2 % of one core.
 pub const BACKLOG_PAUSE_FACTOR: u64 = 50;
+
+/// How long the first run of a `rate` rule waits, so that targets added right after the rule get it.
+pub const FIRST_RUN_DELAY_MS: u64 = 2_000;

@@ -24,7 +24,9 @@ use bascule_statemachine::control::index_of;
 use bascule_statemachine::ports::propose::ControlChange;
 
 use crate::context::DeliveryContext;
-use crate::limits::{SCHEDULER_INTERVAL_MS, SCHEDULER_LIMIT_RULES, SCHEDULER_RETRY_LIMIT_MS, VIEW_LIMIT_MS};
+use crate::limits::{
+    FIRST_RUN_DELAY_MS, SCHEDULER_INTERVAL_MS, SCHEDULER_LIMIT_RULES, SCHEDULER_RETRY_LIMIT_MS, VIEW_LIMIT_MS,
+};
 
 /// A rule that is due, with its due time.
 pub(crate) struct DueRule {
@@ -62,6 +64,13 @@ impl ScheduleCache {
             let known = self.0.entry(rule.uid.0).or_insert_with(fresh);
             if known.of != of {
                 *known = fresh();
+            }
+            if let Some(at) = schedule.pending_first_run(now, rule.fired, anchor)
+                && now.since(at) >= FIRST_RUN_DELAY_MS
+                && known.again <= boot
+            {
+                due.push(DueRule { bus: Arc::clone(bus), rule: Arc::clone(rule), at });
+                continue;
             }
             if known.next.is_none_or(|next| next > now) || known.again > boot {
                 continue;

@@ -214,3 +214,11 @@ pub(crate) const fn entry(error: &EntryError) -> Reason {
         EntryError::Internal(_) => Reason::Internal,
     }
 }
+
+/// Maps a failed write that fails the whole call.
+pub(crate) fn write_error(error: &EntryError) -> Refusal {
+    match error {
+        EntryError::Internal(why) => internal(why),
+        _ => Refusal::new(entry(error), error.to_string()),
+    }
+}

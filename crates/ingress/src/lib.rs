@@ -14,6 +14,7 @@ pub mod listener;
 pub mod operation;
 mod page;
 pub mod services;
+pub mod signed;
 pub mod stack;
 mod stored_reasons;
 mod warnings;

@@ -67,6 +67,8 @@ pub const RECEIVE_WAIT_LIMIT_SECONDS: u32 = 20;
 pub const RECEIVE_PAUSE_MS: u64 = 100;
 /// Maximum messages per receive.
 pub const RECEIVE_LIMIT_MESSAGES: u32 = 10;
+/// Concurrent ReceiveMessage calls on one node. They are mostly idle, so they do not count towards `limits.calls`.
+pub const NODE_LIMIT_RECEIVES: usize = 10_000;
 /// Maximum receipt handles per DeleteMessage request.
 pub const DELETE_LIMIT_RECEIPTS: usize = 10;
 /// Maximum length of a receipt handle.
@@ -117,7 +119,8 @@ pub const TAIL_SCAN_LIMIT_BYTES: usize = 64 * 1_024;
 pub const TAIL_CHECK_INTERVAL_MS: u64 = 10_000;
 
 /// Maximum attempts for a change that conflicts with concurrent changes.
-pub const CONFLICTS_LIMIT_COUNT: u32 = 3;
+/// Parallel permission changes in one account succeed one per round, and Terraform makes ten at a time.
+pub const CONFLICTS_LIMIT_COUNT: u32 = 32;
 
 /// How far in the future a session's issue time may be. Covers clock skew between nodes, with a margin.
 pub const SESSION_AHEAD_LIMIT_MS: u64 = 300_000;
@@ -125,6 +128,8 @@ pub const SESSION_AHEAD_LIMIT_MS: u64 = 300_000;
 pub const SESSION_MIN_SECONDS: u32 = 900;
 /// Maximum session duration (`API_AssumeRole`).
 pub const SESSION_LIMIT_SECONDS: u32 = 43_200;
+/// Maximum lifetime of credentials from GetSessionToken.
+pub const USER_SESSION_LIMIT_SECONDS: u32 = 129_600;
 /// Maximum length of a session name or source identity.
 pub const SESSION_NAME_LIMIT_CHARS: usize = 64;
 /// Maximum length of an external id.
@@ -193,3 +198,26 @@ pub const MAJORITY_CACHE_MS: u64 = 500;
 pub const STATUS_MAJORITY_LIMIT_MS: u64 = 2_000;
 /// How long after its last error a target without pending events still counts as failing.
 pub const FAILING_TARGET_WINDOW_MS: u64 = 5 * 60 * 1_000;
+
+/// Size of one queue message, and of all messages of one SendMessage call.
+pub const MESSAGE_LIMIT_BYTES: u32 = 1_048_576;
+/// The lowest message size limit that a queue can have.
+pub const MESSAGE_LIMIT_MIN_BYTES: u32 = 1_024;
+/// Attributes of one queue message.
+pub const MESSAGE_ATTRIBUTES_LIMIT_COUNT: usize = 10;
+/// Length of the name or type of a message attribute.
+pub const MESSAGE_ATTRIBUTE_NAME_LIMIT_BYTES: usize = 256;
+/// Dead letters that one RedriveDeadLetters call examines.
+pub const REDRIVE_LIMIT_LETTERS: usize = 32;
+/// Event IDs in one RedriveDeadLetters call.
+pub const REDRIVE_LIMIT_IDS: usize = 100;
+/// Upcoming runs that DescribeRule returns.
+pub const NEXT_RUNS_COUNT: usize = 5;
+/// OIDC providers of one account.
+pub const OIDC_PROVIDERS_LIMIT_COUNT: u32 = 100;
+/// Client IDs of one OIDC provider.
+pub const OIDC_CLIENT_IDS_LIMIT_COUNT: usize = 100;
+/// Length of an OIDC provider's name or client ID.
+pub const OIDC_NAME_LIMIT_BYTES: usize = 255;
+/// Size of the key set stored with an OIDC provider.
+pub const OIDC_STORED_KEYS_LIMIT_BYTES: usize = 16 * 1_024;

@@ -74,6 +74,11 @@ operations! {
     UpdateQueue "sqs:SetQueueAttributes" changes;
     DeleteQueue "sqs:DeleteQueue" changes;
     PurgeQueue "sqs:PurgeQueue" changes;
+    SendMessage "sqs:SendMessage" changes;
+    GetQueueArn "sqs:GetQueueUrl" reads;
+    TagQueue "sqs:TagQueue" changes;
+    UntagQueue "sqs:UntagQueue" changes;
+    ListQueueTags "sqs:ListQueueTags" reads;
     DescribeQueue "sqs:GetQueueAttributes" reads;
     ListQueues "sqs:ListQueues" reads;
     PutQueuePolicy "sqs:SetQueueAttributes" changes;
@@ -86,6 +91,7 @@ operations! {
     UntagResource "events:UntagResource" changes;
     ListTagsForResource "events:ListTagsForResource" reads;
     ListDeadLetters "bascule:ListDeadLetters" reads;
+    RedriveDeadLetters "bascule:RedriveDeadLetters" changes;
     DescribeDelivery "bascule:DescribeDelivery" reads;
     DescribeQuotas "bascule:DescribeQuotas" reads;
     UpdateQuotas "bascule:UpdateQuotas" changes;
@@ -138,6 +144,13 @@ operations! {
     DeletePolicy "iam:DeletePolicy" changes;
     CreatePolicyVersion "iam:CreatePolicyVersion" changes;
     DeletePolicyVersion "iam:DeletePolicyVersion" changes;
+    TagPolicy "iam:TagPolicy" changes;
+    UntagPolicy "iam:UntagPolicy" changes;
+    CreateOidcProvider "iam:CreateOpenIDConnectProvider" changes;
+    DescribeOidcProvider "iam:GetOpenIDConnectProvider" reads;
+    UpdateOidcProvider "iam:UpdateOpenIDConnectProvider" changes;
+    DeleteOidcProvider "iam:DeleteOpenIDConnectProvider" changes;
+    ListOidcProviders "iam:ListOpenIDConnectProviders" reads;
     SetDefaultPolicyVersion "iam:SetDefaultPolicyVersion" changes;
     DescribeOrganization "organizations:DescribeOrganization" reads;
     CreateOrganizationalUnit "organizations:CreateOrganizationalUnit" changes;

@@ -15,7 +15,7 @@ use bascule_statemachine::codec::control::{Command, Kind};
 use bascule_statemachine::control::reply::{CommandSuccess, Outcome};
 use bascule_statemachine::control::topology::Cluster;
 use bascule_statemachine::ports::cluster::Cluster as Nodes;
-use bascule_statemachine::ports::propose::{ControlChange, Propose};
+use bascule_statemachine::ports::propose::{ControlChange, Propose, ProposeError};
 use bascule_statemachine::ports::query::LeaderQueries;
 
 use bascule_api::reasons::Reason;
@@ -144,5 +144,14 @@ impl Services {
         // reads.
         let view = self.view_store.reached(reply.index).await.unwrap_or_else(|| self.view_store.current());
         Ok(ChangeResult { done, index: reply.index, warnings: told(&view), view })
+    }
+
+    /// Fails with FEATURE_NOT_READY while the cluster is below feature level `needed`.
+    pub(crate) fn require_level(view: &View, needed: u32) -> Result<(), Refusal> {
+        let level = Self::cluster(view)?.level;
+        if level >= needed {
+            return Ok(());
+        }
+        Err(errors::proposal_error(&ProposeError::FeatureNotReady { level, needed, older: Vec::new() }))
     }
 }

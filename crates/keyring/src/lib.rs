@@ -19,6 +19,7 @@ mod nonce;
 pub mod provider;
 pub mod secret;
 pub mod session;
+pub mod signature;
 mod subkeys;
 #[cfg(test)]
 mod testing;

@@ -237,3 +237,6 @@ impl Default for Quotas {
         }
     }
 }
+
+/// Longest delay of a queue message.
+pub const MESSAGE_DELAY_LIMIT_SECONDS: u32 = 900;

@@ -80,6 +80,26 @@ impl Schedule {
             }
         }
     }
+
+    /// Whether it has a wrapping range or `L-n`, which builds below feature level 1 cannot parse.
+    #[must_use]
+    pub fn uses_extended_syntax(&self) -> bool {
+        matches!(self, Self::Cron(cron) if cron.uses_extended_syntax())
+    }
+
+    /// Returns `anchor` if this is a rate whose first run, at `anchor` itself, has not `fired` yet.
+    ///
+    /// That run is skipped once it is a minute late, so that an upgrade does not fire rules that were created long before.
+    #[must_use]
+    pub fn pending_first_run(&self, now: Millis, fired: Millis, anchor: Millis) -> Option<Millis> {
+        (matches!(self, Self::Rate(_)) && fired < anchor && now.since(anchor) < MINUTE_MS).then_some(anchor)
+    }
+
+    /// Returns the runs that are still to come at `now`, in order.
+    pub fn upcoming(&self, now: Millis, fired: Millis, anchor: Millis) -> impl Iterator<Item = Millis> {
+        let first = self.pending_first_run(now, fired, anchor).or_else(|| self.next_after(now, anchor));
+        std::iter::successors(first, move |run| self.next_after(*run, anchor))
+    }
 }
 
 fn read_rate(text: &str) -> Result<u64, String> {

@@ -78,6 +78,14 @@ impl Pattern {
         parse::pattern(text)
     }
 
+    /// Parses the pattern of an existing rule. Version 0.1 accepted `$or` with an object, as an ordinary field name.
+    ///
+    /// # Errors
+    /// As [`Pattern::parse`].
+    pub fn parse_stored(text: &str) -> Result<Self, Invalid> {
+        parse::stored_pattern(text)
+    }
+
     /// The byte offset of the mistake in an invalid pattern. `None` if the pattern is valid, or too complex as a whole.
     #[must_use]
     pub fn error_offset(text: &str) -> Option<usize> {

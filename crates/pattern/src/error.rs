@@ -172,6 +172,9 @@ pub enum Invalid {
     /// `$or` has fewer than two objects.
     #[error("There must have at least 2 Objects for $or relationship.")]
     OrCount,
+    /// `$or` with an object instead of an array.
+    #[error("It must be an Array followed with $or.")]
+    OrNotArray,
     /// `$or` has a member that is not an object.
     #[error("Only JSON Objects are allowed in array of $or relationship")]
     OrMember,

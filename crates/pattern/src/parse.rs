@@ -34,6 +34,11 @@ pub fn pattern(text: &str) -> Result<Pattern, Invalid> {
     pattern_with_replaced(text).map(|(pattern, _)| pattern)
 }
 
+/// See [`Pattern::parse_stored`].
+pub fn stored_pattern(text: &str) -> Result<Pattern, Invalid> {
+    read(&mut Parser { allow_or_field: true, ..Parser::new(text) }).map(|(pattern, _)| pattern)
+}
+
 /// Parses a pattern and also returns the paths whose condition was replaced by a later one.
 pub fn pattern_with_replaced(text: &str) -> Result<(Pattern, Vec<Path>), Invalid> {
     read(&mut Parser::new(text))
@@ -67,6 +72,8 @@ struct Parser<'t> {
     reader: Reader<'t>,
     /// Where the reader was before the latest token.
     token_offset: usize,
+    /// Whether `$or` with an object is an ordinary field name.
+    allow_or_field: bool,
     path: Path,
     depth: usize,
     /// Estimated memory of all live alternatives.
@@ -93,6 +100,7 @@ impl<'t> Parser<'t> {
         Self {
             reader: Reader::new(text),
             token_offset: 0,
+            allow_or_field: false,
             path: Path::new(),
             depth: 0,
             taken_bytes: 0,
@@ -123,6 +131,9 @@ impl<'t> Parser<'t> {
                 self.taken_bytes -= alternatives.bytes;
                 alternatives = next;
                 continue;
+            }
+            if key == OR && value == Token::ObjectStart && !self.allow_or_field {
+                return Err(Invalid::OrNotArray);
             }
             let above = self.path.len();
             self.path.extend(key.split(|byte| *byte == b'.').map(Text::from));

@@ -141,3 +141,11 @@ proptest! {
         prop_assert_eq!(verdict(&format!("{{{key}:[{{\"anything-but\":{value}}}]}}"), &format!("{{{key}:{value}}}")), "no");
     }
 }
+
+#[test]
+fn or_with_an_object_is_valid_only_in_stored_rules() {
+    use crate::Pattern;
+    let text = r#"{"detail":{"$or":{"a":[1]}}}"#;
+    assert_eq!(Pattern::parse(text).unwrap_err().to_string(), "It must be an Array followed with $or.");
+    assert_eq!(Pattern::parse_stored(text).unwrap(), Pattern::parse(r#"{"detail.$or.a":[1]}"#).unwrap());
+}

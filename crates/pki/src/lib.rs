@@ -16,6 +16,7 @@ mod leaf;
 pub mod limits;
 mod material;
 pub mod node;
+mod optional_client;
 pub mod peer;
 pub mod peering;
 pub mod pem;

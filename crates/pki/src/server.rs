@@ -1,4 +1,4 @@
-//! Server-side TLS. Client certificates are mandatory, and each handshake uses the latest configuration.
+//! Server-side TLS. Client certificates are mandatory except for HTTPS. Each handshake uses the latest configuration.
 
 use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -18,6 +18,7 @@ use crate::error::{Error, HandshakeRejection, handshake};
 use crate::inventory::{self, CertInfo};
 use crate::leaf::CallerVerifier;
 use crate::material::{ClockAdapter, TlsMaterial, TlsSource, alpn, now_unix_s, provider};
+use crate::optional_client::OptionalClient;
 use crate::peer::TlsPeer;
 use crate::peering::PeerConfigs;
 use crate::revoked::{DenyList, RevocationVerifier, RevokedSerials};
@@ -47,6 +48,8 @@ pub(crate) enum Audience {
 /// One generation of the TLS configuration. No session state is carried over from earlier generations.
 pub(crate) struct LoadedServerTls {
     pub(crate) config: Arc<ServerConfig>,
+    /// For HTTP/1.1 with an optional client certificate.
+    https: Arc<ServerConfig>,
     /// The extra configurations of a peer listener.
     pub(crate) peering: Option<PeerConfigs>,
     verifier: Arc<dyn ClientCertVerifier>,
@@ -56,6 +59,8 @@ pub(crate) struct LoadedServerTls {
     roots_until_unix_s: (i64, i64),
     pub(crate) generation: u64,
 }
+
+type SelectConfig = fn(&LoadedServerTls) -> &Arc<ServerConfig>;
 
 impl ServerTls {
     /// Loads the TLS material and checks that the key matches the leaf and the chain is currently valid. Performs
@@ -143,7 +148,25 @@ impl ServerTls {
     /// # Errors
     /// Fails with [`Error::Refused`], [`Error::HandshakeTimeout`], or [`Error::Handshake`] if the connection breaks.
     pub async fn accept(&self, tcp: TcpStream, limit: Duration) -> Result<(TlsStream, TlsPeer), Error> {
-        match tokio::time::timeout(limit, Box::pin(self.server_handshake(tcp))).await {
+        let (stream, peer) = self.accept_with(tcp, limit, |loaded| &loaded.config).await?;
+        Ok((stream, peer.ok_or(Error::Refused(HandshakeRejection::NoCertificate))?))
+    }
+
+    /// Like [`ServerTls::accept`], but for HTTP/1.1, and the client need not send a certificate.
+    ///
+    /// # Errors
+    /// Fails like [`ServerTls::accept`]. A certificate that is sent must be valid.
+    pub async fn accept_https(&self, tcp: TcpStream, limit: Duration) -> Result<(TlsStream, Option<TlsPeer>), Error> {
+        self.accept_with(tcp, limit, |loaded| &loaded.https).await
+    }
+
+    async fn accept_with(
+        &self,
+        tcp: TcpStream,
+        limit: Duration,
+        config: SelectConfig,
+    ) -> Result<(TlsStream, Option<TlsPeer>), Error> {
+        match tokio::time::timeout(limit, Box::pin(self.server_handshake(tcp, config))).await {
             Ok(done) => done,
             Err(_) => Err(Error::HandshakeTimeout { limit_ms: limit.as_millis() }),
         }
@@ -211,15 +234,19 @@ impl ServerTls {
         }
     }
 
-    async fn server_handshake(&self, tcp: TcpStream) -> Result<(TlsStream, TlsPeer), Error> {
+    async fn server_handshake(
+        &self,
+        tcp: TcpStream,
+        config: SelectConfig,
+    ) -> Result<(TlsStream, Option<TlsPeer>), Error> {
         let hello = LazyConfigAcceptor::new(Acceptor::default(), tcp).await.map_err(handshake)?;
         // Load the configuration after the ClientHello, so that a slow client cannot pin an old one.
         let loaded = self.current.load_full();
-        let stream = hello.into_stream(Arc::clone(&loaded.config)).await.map_err(handshake)?;
-        let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
-        let peer = TlsPeer::from_chain(chain, loaded.generation)?;
+        let stream = hello.into_stream(Arc::clone(config(&loaded))).await.map_err(handshake)?;
+        let chain = stream.get_ref().1.peer_certificates().filter(|chain| !chain.is_empty());
+        let peer = chain.map(|chain| TlsPeer::from_chain(chain, loaded.generation)).transpose()?;
         // Apply any reload that happened during the handshake.
-        self.recheck(&peer)?;
+        peer.iter().try_for_each(|peer| self.recheck(peer))?;
         Ok((TlsStream(Box::new(stream.into())), peer))
     }
 }
@@ -261,7 +288,13 @@ impl LoadedServerTls {
         };
         let builder = versioned(versions, clock)?.with_client_cert_verifier(Arc::clone(&verifier));
         let config = without_resumption(builder.with_single_cert(chain, key).map_err(key_pair_error)?, protocols);
-        Ok(Self { config, peering, verifier, denied, leaf, crls_until_unix_s, roots_until_unix_s, generation })
+        let optional =
+            versioned(versions, clock)?.with_client_cert_verifier(Arc::new(OptionalClient(Arc::clone(&verifier))));
+        let https = without_resumption(
+            optional.with_cert_resolver(Arc::clone(&config.cert_resolver)),
+            vec![b"http/1.1".to_vec()],
+        );
+        Ok(Self { config, https, peering, verifier, denied, leaf, crls_until_unix_s, roots_until_unix_s, generation })
     }
 }
 

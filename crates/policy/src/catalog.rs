@@ -26,6 +26,7 @@ const QUEUE: &ResourceType = &ResourceType { head: "sqs:REGION:ACCOUNT", forms: 
 const LOG_GROUP: &ResourceType = &ResourceType { head: "logs:REGION:ACCOUNT", forms: &["log-group:TEXT"] };
 const USER: &ResourceType = &ResourceType { head: "iam::ACCOUNT", forms: &["user/PATH"] };
 const ROLE: &ResourceType = &ResourceType { head: "iam::ACCOUNT", forms: &["role/PATH"] };
+const OIDC_PROVIDER: &ResourceType = &ResourceType { head: "iam::ACCOUNT", forms: &["oidc-provider/TEXT"] };
 const POLICY: &ResourceType = &ResourceType { head: "iam::OWNER", forms: &["policy/PATH"] };
 const ROOT: &ResourceType = &ResourceType { head: "organizations::ACCOUNT", forms: &["root/ID"] };
 const UNIT: &ResourceType = &ResourceType { head: "organizations::ACCOUNT", forms: &["ou/ID"] };
@@ -45,6 +46,7 @@ pub const RESOURCES: &[&ResourceType] = &[
     LOG_GROUP,
     USER,
     ROLE,
+    OIDC_PROVIDER,
     POLICY,
     ROOT,
     UNIT,
@@ -124,6 +126,10 @@ pub const ACTIONS: &[ActionGroup] = &[
             "GetQueueAttributes",
             "SetQueueAttributes",
             "SendMessage",
+            "GetQueueUrl",
+            "TagQueue",
+            "UntagQueue",
+            "ListQueueTags",
             "ReceiveMessage",
             "DeleteMessage",
             "ChangeMessageVisibility",
@@ -131,7 +137,7 @@ pub const ACTIONS: &[ActionGroup] = &[
     ),
     group("sqs", &[], &["ListQueues"]),
     group("logs", &[LOG_GROUP], &["PutLogEvents"]),
-    group("bascule", &[BUS], &["TailEvents", "GetEvent", "ListDeadLetters"]),
+    group("bascule", &[BUS], &["TailEvents", "GetEvent", "ListDeadLetters", "RedriveDeadLetters"]),
     group("bascule", &[RULE], &["DescribeDelivery"]),
     group("bascule", &[TARGET], &["InvokeTarget"]),
     group("bascule", &[], &["DescribeQuotas", "UpdateQuotas"]),
@@ -155,6 +161,17 @@ pub const ACTIONS: &[ActionGroup] = &[
     group("bascule", &[USER], &["SetUserIdentities"]),
     group("bascule", &[ROLE], &["RevokeRoleSessions"]),
     group("bascule", &[ACCOUNT], &["ReopenAccount"]),
+    group(
+        "iam",
+        &[OIDC_PROVIDER],
+        &[
+            "CreateOpenIDConnectProvider",
+            "GetOpenIDConnectProvider",
+            "UpdateOpenIDConnectProvider",
+            "DeleteOpenIDConnectProvider",
+        ],
+    ),
+    group("iam", &[], &["ListOpenIDConnectProviders"]),
     group(
         "iam",
         &[USER],
@@ -206,6 +223,8 @@ pub const ACTIONS: &[ActionGroup] = &[
             "DeletePolicy",
             "CreatePolicyVersion",
             "DeletePolicyVersion",
+            "TagPolicy",
+            "UntagPolicy",
             "SetDefaultPolicyVersion",
         ],
     ),
@@ -222,7 +241,7 @@ pub const ACTIONS: &[ActionGroup] = &[
         &[],
         &["DescribeOrganization", "ListOrganizationalUnits", "ListAccounts", "CreatePolicy", "ListPolicies"],
     ),
-    group("sts", &[ROLE], &["AssumeRole", "TagSession", "SetSourceIdentity"]),
+    group("sts", &[ROLE], &["AssumeRole", "AssumeRoleWithWebIdentity", "TagSession", "SetSourceIdentity"]),
     group("sts", &[], &["GetCallerIdentity"]),
 ];
 
@@ -237,6 +256,7 @@ pub const KEYS: &[&str] = &[
     "aws:SourceOrgID",
     "aws:SourceOrgPaths",
     "aws:ViaAWSService",
+    "bascule:OmitEvent",
     "events:TargetArn",
     "events:creatorAccount",
     "events:detail-type",

@@ -61,7 +61,8 @@ fn evaluate<'a>(request: &Request<'_>, layers: &Layers<'a>) -> Result<Grant<'a>,
         request: MeteredRequest::of(request, layers.boundary.is_some()),
         request_hashes: RequestHashes::of(request),
     };
-    let is_service = matches!(request.principal.kind, PrincipalKind::Service { .. });
+    // Federated callers are decided like services: they have no account and no policies.
+    let is_service = matches!(request.principal.kind, PrincipalKind::Service { .. } | PrincipalKind::Federated { .. });
     // Service control policies do not apply to service principals.
     let scps = if is_service { &[][..] } else { layers.scps };
     // Evaluate every layer first, because an explicit deny overrides all allows.

@@ -65,7 +65,7 @@ impl RequestHashes {
             PrincipalKind::Root { .. } => [None, None],
             PrincipalKind::User { arn, .. } => [Some(arn), None],
             PrincipalKind::Session { role_arn, session_arn, .. } => [Some(role_arn), Some(session_arn)],
-            PrincipalKind::Service { name } => [Some(name), None],
+            PrincipalKind::Service { name } | PrincipalKind::Federated { provider_arn: name } => [Some(name), None],
         };
         let text = |text: &str| hash_text(NAMED, text);
         let account = who.account.map(|account| hash_number(account.number()));
@@ -95,7 +95,9 @@ fn principal_hash(pattern: &PrincipalPattern) -> u64 {
     match pattern {
         PrincipalPattern::Any => ANYBODY,
         PrincipalPattern::Account(account) => hash_number(account.number()),
-        PrincipalPattern::Arn(text) | PrincipalPattern::Service(text) => hash_text(NAMED, text),
+        PrincipalPattern::Arn(text) | PrincipalPattern::Service(text) | PrincipalPattern::Federated(text) => {
+            hash_text(NAMED, text)
+        }
     }
 }
 

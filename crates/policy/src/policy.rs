@@ -207,7 +207,8 @@ fn match_principal(pattern: &PrincipalPattern, request: &Request<'_>) -> Option<
             let direct = (**own == *session_arn).then_some(PrincipalMatch::Direct);
             direct.or((**own == *role_arn).then_some(PrincipalMatch::Role))
         }
-        (PrincipalPattern::Service(own), PrincipalKind::Service { name }) => {
+        (PrincipalPattern::Service(own), PrincipalKind::Service { name })
+        | (PrincipalPattern::Federated(own), PrincipalKind::Federated { provider_arn: name }) => {
             (**own == *name).then_some(PrincipalMatch::Direct)
         }
         _ => None,
@@ -226,6 +227,9 @@ fn is_exempt(items: &[PrincipalPattern], request: &Request<'_>) -> bool {
             PrincipalKind::Root { .. } => account(),
             PrincipalKind::User { arn, .. } => account() && has(arn),
             PrincipalKind::Session { role_arn, session_arn, .. } => account() && has(role_arn) && has(session_arn),
+            PrincipalKind::Federated { provider_arn } => {
+                items.iter().any(|item| matches!(item, PrincipalPattern::Federated(own) if **own == *provider_arn))
+            }
             PrincipalKind::Service { name } => {
                 items.iter().any(|item| matches!(item, PrincipalPattern::Service(own) if **own == *name))
             }

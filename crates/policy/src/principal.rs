@@ -14,6 +14,8 @@ pub enum PrincipalPattern {
     Arn(Box<str>),
     /// A service, for example `events.amazonaws.com`.
     Service(Box<str>),
+    /// An OpenID Connect provider, by its ARN.
+    Federated(Box<str>),
 }
 
 /// Reads an entry of `Principal.AWS`: `*`, twelve digits, or the ARN of an account's root, a user, a role or a role session.
@@ -50,4 +52,18 @@ pub fn read_service(text: &str) -> Result<PrincipalPattern, String> {
         return Err("it must be a service such as `events.amazonaws.com`, without wildcards".to_owned());
     }
     Ok(PrincipalPattern::Service(text.into()))
+}
+
+/// Parses an entry of `Principal.Federated`.
+pub fn read_federated(text: &str) -> Result<PrincipalPattern, String> {
+    let is_provider = |arn: Arn| {
+        arn.service() == "iam"
+            && arn.region().is_empty()
+            && arn.account().is_some()
+            && arn.resource().starts_with("oidc-provider/")
+    };
+    if text.contains(['*', '?', '$']) || !Arn::parse("Principal", text).is_ok_and(is_provider) {
+        return Err("it must be the ARN of an OpenID Connect provider, without wildcards".to_owned());
+    }
+    Ok(PrincipalPattern::Federated(text.into()))
 }

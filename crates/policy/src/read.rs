@@ -222,7 +222,7 @@ impl StatementParser {
         if negated && effect == Effect::Allow {
             return Err(path.not_allowed(element, "an `Allow` statement, where it would grant access to everyone else"));
         }
-        let items = principal_map(node, &path.field(name))?;
+        let items = principal_map(node, &path.field(name), self.kind)?;
         if self.kind == DocumentKind::Rcp && (negated || *items != [PrincipalPattern::Any]) {
             return Err(path
                 .field(name)
@@ -255,7 +255,11 @@ fn effect(node: &JsonNode, path: &DocumentPath<'_>) -> Result<Effect, InvalidPol
     }
 }
 
-fn principal_map(node: &JsonNode, path: &DocumentPath<'_>) -> Result<Box<[PrincipalPattern]>, InvalidPolicy> {
+fn principal_map(
+    node: &JsonNode,
+    path: &DocumentPath<'_>,
+    document: DocumentKind,
+) -> Result<Box<[PrincipalPattern]>, InvalidPolicy> {
     if let JsonNode::Text(text) = node {
         return match &**text {
             "*" => Ok(Box::new([PrincipalPattern::Any])),
@@ -272,6 +276,10 @@ fn principal_map(node: &JsonNode, path: &DocumentPath<'_>) -> Result<Box<[Princi
         let read = match &**kind {
             "AWS" => principal::read_principal,
             "Service" => principal::read_service,
+            "Federated" if document == DocumentKind::Trust => principal::read_federated,
+            other if document == DocumentKind::Trust => {
+                return Err(path.unknown(other, "`AWS`, `Federated`, `Service`"));
+            }
             other => return Err(path.unknown(other, PRINCIPAL_TYPES)),
         };
         let patterns = items(node, &path.field(kind), |node, path| {

@@ -74,6 +74,11 @@ pub enum PrincipalKind<'a> {
         /// For example `events.amazonaws.com`.
         name: &'a str,
     },
+    /// The holder of a token from an OpenID Connect provider.
+    Federated {
+        /// `arn:aws:iam::ACCOUNT:oidc-provider/HOST/PATH`.
+        provider_arn: &'a str,
+    },
 }
 
 impl<'a> PrincipalKind<'a> {
@@ -83,7 +88,7 @@ impl<'a> PrincipalKind<'a> {
         match *self {
             Self::Root { arn } | Self::User { arn, .. } => Some(arn),
             Self::Session { role_arn, .. } => Some(role_arn),
-            Self::Service { .. } => None,
+            Self::Service { .. } | Self::Federated { .. } => None,
         }
     }
 
@@ -93,7 +98,7 @@ impl<'a> PrincipalKind<'a> {
             Self::Root { .. } => Some("Account"),
             Self::User { .. } => Some("User"),
             Self::Session { .. } => Some("AssumedRole"),
-            Self::Service { .. } => None,
+            Self::Service { .. } | Self::Federated { .. } => None,
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Generates, encrypts and looks up access keys. This build does not verify signatures with them yet.
+//! Generates, encrypts and looks up access keys.
 //!
 //! Secrets are encrypted with the data key of the account's default bus. Every account has that bus and cannot delete
 //! it, so the secrets share that key's rotation or loss.
@@ -54,6 +54,17 @@ impl fmt::Debug for DecryptedAccessKey {
     }
 }
 
+/// Generates a key id with this prefix, and a secret.
+///
+/// # Errors
+/// Fails if randomness is unavailable.
+pub fn random_key(crypto: &PayloadCrypto, prefix: &str) -> Result<(String, Secret), PayloadCryptoError> {
+    let (mut id, mut secret) = ([0; ID_BYTES], [0; SECRET_BYTES]);
+    crypto.fill_random(&mut id)?;
+    crypto.fill_random(&mut secret)?;
+    Ok((format!("{prefix}{}", encode(&id, ID_ALPHABET)), Secret::new(encode(&secret, SECRET_ALPHABET))))
+}
+
 /// Generates a key for a user and encrypts its secret.
 ///
 /// # Errors
@@ -63,12 +74,8 @@ pub async fn generate(
     view: &View,
     user: &User,
 ) -> Result<GeneratedAccessKey, PayloadCryptoError> {
-    let (mut id, mut secret) = ([0; ID_BYTES], [0; SECRET_BYTES]);
-    crypto.fill_random(&mut id)?;
-    crypto.fill_random(&mut secret)?;
-    let text = format!("{}{}", AccessKeyId::PREFIX, encode(&id, ID_ALPHABET));
+    let (text, secret) = random_key(crypto, AccessKeyId::PREFIX)?;
     let id = AccessKeyId::parse(&text).map_err(|error| PayloadCryptoError::Encrypt(error.to_string()))?;
-    let secret = Secret::new(encode(&secret, SECRET_ALPHABET));
     let key = view.bus(user.account, BusName::DEFAULT).ok_or(PayloadCryptoError::NoKey)?.key;
     let binding = FrameBinding::of_access_key(user.account, user.uid, id.as_str());
     let sealed = crypto.encrypt_bytes(view, key, binding, secret.reveal().as_bytes()).await?;
@@ -85,7 +92,13 @@ pub async fn decrypt(
     view: &View,
     id: &str,
 ) -> Result<Option<DecryptedAccessKey>, PayloadCryptoError> {
-    let Some((user, key)) = view.iam.access_key(id) else { return Ok(None) };
+    let Some((user, key)) = view.iam.access_key(id) else {
+        // Decrypt some other key, so that an unknown id does the same work as a known one.
+        if let Some((user, key)) = view.iam.any_access_key() {
+            drop(secret(crypto, view, user, key).await);
+        }
+        return Ok(None);
+    };
     let secret = secret(crypto, view, user, key).await?;
     Ok(Some(DecryptedAccessKey { account: user.account, user: Arc::clone(user), secret, active: key.active }))
 }

@@ -7,7 +7,9 @@
 //! Ingress uses it for API callers, and delivery for the roles of targets.
 
 pub mod cross_account;
+mod resolved_resource;
 pub mod target_authz;
+pub mod web_identity;
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -24,10 +26,11 @@ use bascule_policy::request::{ContextPair, OrgMembership, Principal, PrincipalKi
 use bascule_policy::{DocumentKind, Layers, Policy, Request, decide};
 use bascule_statemachine::codec::control::{AccountEpoch, Epochs};
 
+use crate::authorizer::resolved_resource::ResolvedResource;
 use crate::builtin_policies;
 use crate::iam_index::{Grants, IamIndex, Role, User};
 use crate::stored_fields::compile_policy;
-use crate::view::{self, Bus, Rule, View};
+use crate::view::View;
 
 /// The service principal that invokes targets.
 pub const EVENTS_SERVICE: &str = "events.amazonaws.com";
@@ -62,6 +65,7 @@ enum CallerKind {
     User { arn: String, name: String },
     Session { role_arn: String, session_arn: String, issued: Millis },
     Service { name: &'static str },
+    Federated { provider_arn: String },
 }
 
 /// An account's position in the organization.
@@ -86,6 +90,9 @@ pub enum UnknownPrincipal {
     /// The session was revoked.
     #[error("the session was revoked: assume the role again")]
     Revoked,
+    /// The access key was deactivated or deleted.
+    #[error("the access key is inactive or deleted")]
+    InactiveKey,
 }
 
 /// The attributes of a role session, fixed when it was issued.
@@ -144,6 +151,8 @@ pub enum ResourceRef<'a> {
     },
     /// A queue of the owner.
     Queue(&'a str),
+    /// A managed policy, by ARN.
+    Policy(&'a str),
     /// A generic resource, such as an API destination.
     Resource {
         /// Its kind, as in its ARN.
@@ -315,7 +324,7 @@ impl Caller {
     #[must_use]
     pub fn arn(&self) -> &str {
         match &self.who {
-            CallerKind::User { arn, .. } => arn,
+            CallerKind::User { arn, .. } | CallerKind::Federated { provider_arn: arn } => arn,
             CallerKind::Session { session_arn, .. } => session_arn,
             CallerKind::Service { name } => name,
         }
@@ -326,7 +335,7 @@ impl Caller {
     pub fn user_name(&self) -> Option<&str> {
         match &self.who {
             CallerKind::User { name, .. } => Some(name),
-            CallerKind::Session { .. } | CallerKind::Service { .. } => None,
+            CallerKind::Session { .. } | CallerKind::Service { .. } | CallerKind::Federated { .. } => None,
         }
     }
 
@@ -343,6 +352,7 @@ impl Caller {
                 PrincipalKind::Session { role_arn, session_arn, issued: *issued }
             }
             CallerKind::Service { name } => PrincipalKind::Service { name },
+            CallerKind::Federated { provider_arn } => PrincipalKind::Federated { provider_arn },
         }
     }
 }
@@ -479,7 +489,8 @@ fn is_by_name(question: &AuthzRequest<'_>, kind: &str, name: &str) -> bool {
 
 /// Whether trust policies govern this action.
 fn is_trust_action(action: &str) -> bool {
-    [ASSUME_ROLE, "sts:TagSession", "sts:SetSourceIdentity"].iter().any(|of| of.eq_ignore_ascii_case(action))
+    let actions = [ASSUME_ROLE, web_identity::ACTION, "sts:TagSession", "sts:SetSourceIdentity"];
+    actions.iter().any(|of| of.eq_ignore_ascii_case(action))
 }
 
 fn org_position(iam: &IamIndex, account: AccountId) -> Option<OrgPosition> {
@@ -495,91 +506,4 @@ impl OrgPosition {
 
 fn borrowed(tags: &[(String, String)]) -> Vec<Tag<'_>> {
     tags.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect()
-}
-
-/// The resource as found in the view.
-enum ResolvedResource<'a> {
-    Nothing,
-    Bus(&'a Bus),
-    /// An existing or new rule on an existing bus.
-    Rule(&'a Bus, Option<&'a Rule>),
-    Queue(Option<&'a Arc<Policy>>),
-    Resource(&'a view::Resource),
-    Role(&'a Role),
-    User(&'a User),
-}
-
-impl<'a> ResolvedResource<'a> {
-    fn of(question: &AuthzRequest<'_>, view: &'a View) -> Self {
-        let owner = question.owner;
-        match question.on {
-            ResourceRef::Nothing => Self::Nothing,
-            ResourceRef::Bus(name) => view.bus(owner, name).map_or(Self::Nothing, |bus| Self::Bus(bus)),
-            ResourceRef::Rule { bus, rule } => {
-                let Some(bus) = view.bus(owner, bus) else { return Self::Nothing };
-                Self::Rule(bus, bus.rules.get(rule).map(|rule| &**rule))
-            }
-            ResourceRef::Queue(name) => {
-                let queue = view.queue(owner, name);
-                queue.map_or(Self::Nothing, |queue| Self::Queue(queue.policy.as_ref()))
-            }
-            ResourceRef::Resource { kind, name } => {
-                view.resource(kind, owner, name).map_or(Self::Nothing, |resource| Self::Resource(resource))
-            }
-            ResourceRef::Role(name) => {
-                let role = view.iam.role(owner, name);
-                let role = role.filter(|role| role.arn == question.arn || is_by_name(question, "role", name));
-                role.map_or(Self::Nothing, |role| Self::Role(role))
-            }
-            ResourceRef::User(name) => {
-                let user = view.iam.user(owner, name);
-                let user = user.filter(|user| user.arn == question.arn || is_by_name(question, "user", name));
-                user.map_or(Self::Nothing, |user| Self::User(user))
-            }
-        }
-    }
-
-    /// Returns the resource policies. A rule uses its bus's policy.
-    fn policies(&self) -> Vec<Arc<Policy>> {
-        let policy = match self {
-            Self::Nothing | Self::User(_) => None,
-            Self::Bus(bus) | Self::Rule(bus, _) => bus.policy.as_ref(),
-            Self::Queue(policy) => *policy,
-            Self::Resource(resource) => resource.policy.as_ref(),
-            Self::Role(role) => Some(&role.trust),
-        };
-        policy.cloned().into_iter().collect()
-    }
-
-    /// Returns the full ARN of a user or role, including its path.
-    fn arn(&self) -> Option<&'a str> {
-        match self {
-            Self::Role(role) => Some(&role.arn),
-            Self::User(user) => Some(&user.arn),
-            _ => None,
-        }
-    }
-
-    fn tags(&self) -> Vec<Tag<'a>> {
-        let pairs = match self {
-            Self::Nothing | Self::Queue(_) => return Vec::new(),
-            Self::Resource(resource) => &resource.tags,
-            Self::Bus(bus) => &bus.tags,
-            Self::Rule(_, None) => return Vec::new(),
-            Self::Rule(_, Some(rule)) => &rule.tags,
-            Self::Role(role) => &role.grants.tags,
-            Self::User(user) => &user.grants.tags,
-        };
-        pairs.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect()
-    }
-
-    /// Returns the creator key of a rule. For a new rule it is the caller's account.
-    fn creator(&self, question: &AuthzRequest<'_>, caller: &Caller) -> Option<ContextPair<'static>> {
-        let creator = match self {
-            Self::Rule(_, Some(rule)) => rule.creator,
-            _ if question.action.eq_ignore_ascii_case("events:PutRule") => caller.account?,
-            _ => return None,
-        };
-        Some((CREATOR, Values::One(Value::Account(creator))))
-    }
 }

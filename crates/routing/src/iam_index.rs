@@ -134,6 +134,11 @@ impl IamIndex {
         Some((user, user.access_keys.iter().find(|key| key.id == id)?))
     }
 
+    /// Returns an arbitrary access key, if there is one.
+    pub(crate) fn any_access_key(&self) -> Option<(&Arc<User>, &AccessKey)> {
+        self.access_key(self.access_keys.iter().next()?.0)
+    }
+
     /// Looks up a stored managed policy. Built-in policies are not included.
     #[must_use]
     pub fn policy(&self, arn: &PolicyArn) -> Option<&Arc<ManagedPolicy>> {

@@ -23,6 +23,7 @@ pub mod membership;
 pub mod payload_crypto;
 pub mod persistent;
 pub mod put;
+pub mod queue_space;
 pub mod revocations;
 pub mod rule_matcher;
 pub mod stamp;

@@ -43,3 +43,8 @@ pub const SCRATCH_POOL_LIMIT_COUNT: usize = 64;
 const _: () = assert!(FRESHNESS_INTERVAL_MS * 5 <= STALENESS_LIMIT_MS);
 // Every accepted event must be matchable, and the envelope adds one nesting level.
 const _: () = assert!(DETAIL_LIMIT_LEVELS < JSON_LIMIT_DEPTH);
+
+/// Interval between recounts of a size-limited queue that is receiving messages.
+pub const QUEUE_COUNT_INTERVAL_MS: u64 = 1_000;
+/// Interval between recounts of a full queue.
+pub const QUEUE_FULL_RECOUNT_MS: u64 = 250;

@@ -56,6 +56,7 @@ impl FrameBinding {
         let kind = match message.body_kind()? {
             BodyKind::Event => RecordKind::Event,
             BodyKind::Input => RecordKind::Input,
+            BodyKind::Sent => RecordKind::Message,
         };
         Some(Self { bus: message.bus(), event: message.event_id()?, kind, stamp_hash: message.stamp_hash()? })
     }

@@ -1,5 +1,11 @@
 //! Publishes events: envelope → match → encrypt → select a group → propose. Events that match nothing are acknowledged
 //! without being stored.
+//!
+//! In: authorized events, queue messages and dead letters to deliver again.
+//! Out: commands for a shard group.
+//! Never: an unencrypted payload in a command.
+
+mod direct;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,6 +32,7 @@ use crate::error::{EntryError, Error, PayloadCryptoError};
 use crate::event_tail::{AcceptedEvent, TailRegistry};
 use crate::limits::{PUT_LEADER_LIMIT_MS, PUT_OVERHEAD_LIMIT_BYTES, PUT_RETRY_MS, SCHEDULE_TOKEN_KEPT_MS};
 use crate::payload_crypto::{FrameBinding, PayloadCrypto};
+use crate::queue_space::QueueSpaces;
 use crate::rule_matcher::ScratchPool;
 use crate::stamp::MatchInput;
 use crate::view::{Bus, Lane, Rule, View};
@@ -62,6 +69,7 @@ pub struct EventPublisher {
     tails: Arc<TailRegistry>,
     authz_cache: AuthzCache,
     scratches: ScratchPool,
+    queue_spaces: QueueSpaces,
 }
 
 /// An event on its way from one bus to another.
@@ -140,6 +148,7 @@ impl EventPublisher {
             entries,
             delivery_attempts: delivery_attempts_counter(meter),
             tails: Arc::default(),
+            queue_spaces: QueueSpaces::default(),
             authz_cache: AuthzCache::default(),
             scratches: ScratchPool::default(),
         }
@@ -224,7 +233,8 @@ impl EventPublisher {
         let Some(stamp) = stamp else {
             return Ok(PreparedEntry { id, event: None, seen });
         };
-        let payload = Payload { body, trace_header: entry.trace_header.clone().unwrap_or_default() };
+        let payload =
+            Payload { body, trace_header: entry.trace_header.clone().unwrap_or_default(), attributes: Vec::new() };
         let event = self.encrypt(view, bus, stamp, (id, id.arrival()), &payload).await?;
         Ok(PreparedEntry { id, event: Some(event), seen })
     }
@@ -348,16 +358,26 @@ impl EventPublisher {
         let bytes: usize = events.iter().map(|event| event.frame.len() + 256).sum();
         debug_assert!(bytes < 2 * 1_048_576 + PUT_OVERHEAD_LIMIT_BYTES);
         let append = Append { events, token: None };
+        self.write_to_any_group(bytes, origin, |group| self.propose(group, append.clone())).await.map(drop)
+    }
+
+    /// Tries `write` on one group after another, for as long as it certainly wrote nothing.
+    async fn write_to_any_group<T, F: Future<Output = Result<T, EntryError>>>(
+        &self,
+        bytes: usize,
+        origin: EventOrigin,
+        write: impl Fn(GroupId) -> F,
+    ) -> Result<T, EntryError> {
         let (began, mut passed) = (self.clock.boot(), Vec::new());
         loop {
             let group = self.candidate(&passed, bytes, origin);
             let refused = match group {
-                Ok(group) => match self.propose(group, append.clone()).await {
+                Ok(group) => match write(group).await {
                     Err(EntryError::NoLeader) => {
                         passed.push(group);
                         continue;
                     }
-                    done => return done.map(drop),
+                    done => return done,
                 },
                 Err(refused) => refused,
             };

@@ -87,5 +87,6 @@ fn direct(view: &View, lane: &Lane) -> Option<u64> {
     if lane.target.input != Input::Event {
         return None;
     }
-    view.queue_of(&lane.target.arn).filter(|queue| !queue.has_limit()).map(|queue| queue.uid.0)
+    // Only the delivery path applies a delay.
+    view.queue_of(&lane.target.arn).filter(|queue| !queue.has_limit() && queue.delay_s == 0).map(|queue| queue.uid.0)
 }

@@ -166,8 +166,16 @@ pub fn parameters(given: &HttpParameters, event: &str) -> Result<HttpParameters,
             None => Err(TransformError::Parameter(value.clone())),
         }
     };
+    // Not for path values: an empty segment would address another resource, as in `DELETE /orders/`.
+    let or_empty = |value: &String| match one(value) {
+        Err(TransformError::Parameter(_)) => Ok(String::new()),
+        other => other,
+    };
     let pairs = |pairs: &[(String, String)]| {
-        pairs.iter().map(|(name, value)| Ok((name.clone(), one(value)?))).collect::<Result<Vec<_>, TransformError>>()
+        pairs
+            .iter()
+            .map(|(name, value)| Ok((name.clone(), or_empty(value)?)))
+            .collect::<Result<Vec<_>, TransformError>>()
     };
     Ok(HttpParameters {
         path_values: given.path_values.iter().map(one).collect::<Result<_, _>>()?,

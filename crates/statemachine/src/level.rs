@@ -8,6 +8,8 @@
 //! | 0 | everything that builds without levels do |
 //! | 1 | `RaiseLevel` itself, and all commands and fields for which [`Kind::needs_level`] returns 1 |
 
+use bascule_model::schedule::Schedule;
+
 use crate::codec::control::Kind;
 
 /// The highest level that this build supports. It also supports all lower levels, for rolling upgrades.
@@ -16,7 +18,7 @@ pub const HIGHEST: u32 = 1;
 impl Kind {
     /// The level that the cluster must have before this command is proposed.
     #[must_use]
-    pub const fn needs_level(&self) -> u32 {
+    pub fn needs_level(&self) -> u32 {
         match self {
             // The proposer has already checked that every node supports this command.
             Self::RaiseLevel(_) => 0,
@@ -25,7 +27,14 @@ impl Kind {
             Self::RevokeCertificates(_) => 1,
             Self::UpdateQueue(_) => 1,
             Self::PutResource(_) | Self::DeleteResource(_) => 1,
-            Self::CreateQueue(queue) if queue.has_limit() => 1,
+            Self::CreateQueue(queue) if queue.has_limit() || !queue.tags.is_empty() => 1,
+            Self::CreateQueue(queue) if (queue.delay_s, queue.receive_wait_s, queue.max_message_bytes) != (0, 0, 0) => {
+                1
+            }
+            Self::CreatePolicy(policy) if !policy.tags.is_empty() => 1,
+            Self::TagPolicy(_) => 1,
+            // An older leader would never fire the rule.
+            Self::PutRule(rule) if Schedule::parse(&rule.schedule).is_ok_and(|it| it.uses_extended_syntax()) => 1,
             _ => 0,
         }
     }

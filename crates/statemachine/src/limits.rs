@@ -81,3 +81,6 @@ const _: () = assert!(TOMBSTONE_LIMIT_ROWS.is_multiple_of(2));
 const _: () = assert!(RECEIVE_LIMIT_BYTES * 2 <= RESPONSE_LIMIT_BYTES);
 const _: () = assert!(DEAD_LETTER_PAGE_LIMIT_BYTES + COMMANDS_LIMIT_BYTES <= RESPONSE_LIMIT_BYTES);
 const _: () = assert!(SETTLE_LIMIT_ROWS >= RECEIVE_LIMIT_ROWS);
+
+/// Messages that one command sends to a queue.
+pub const SEND_LIMIT_ROWS: usize = 10;

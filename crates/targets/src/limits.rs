@@ -22,10 +22,6 @@ pub const TOKENS_LIMIT_COUNT: usize = 3_000;
 pub const LOOKUPS_LIMIT_COUNT: usize = 16;
 /// Maximum concurrent DNS lookups of the same name.
 pub const LOOKUPS_OF_NAME_LIMIT_COUNT: usize = 4;
-/// Interval between recounts of a size-limited queue that is receiving messages.
-pub const QUEUE_COUNT_INTERVAL_MS: u64 = 1_000;
-/// Interval between recounts of a full queue.
-pub const QUEUE_FULL_RECOUNT_MS: u64 = 250;
 /// How long an attempt waits for a queue count before it is postponed.
 pub const QUEUE_SPACE_WAIT_LIMIT_MS: u64 = 5_000;
 /// Maximum number of times that an event is forwarded between buses in one region

@@ -244,6 +244,7 @@ async fn receive(nodes: &Endpoints, recorder: &LoadRecorder) -> Result<(), Error
         max_messages: 10,
         visibility_timeout: Some(HIDDEN_SECONDS),
         wait_seconds: 1,
+        ..Default::default()
     };
     let receive = |session: Session, request| async move { session.queues().receive_message(request).await };
     let messages = nodes.call(Repeat::Freely, request, receive).await?.messages;

@@ -10,7 +10,7 @@ use prost_types::FileDescriptorSet;
 const PACKAGES: [&str; 3] = ["bascule.v1", "bascule.admin.v1", "bascule.iam.v1"];
 
 /// Every operation, `package.Service` and its methods.
-const OPERATIONS: [(&str, &[&str]); 20] = [
+const OPERATIONS: [(&str, &[&str]); 21] = [
     ("bascule.v1.Events", &["PutEvents", "TailEvents", "GetEvent"]),
     (
         "bascule.v1.EventBuses",
@@ -57,6 +57,11 @@ const OPERATIONS: [(&str, &[&str]); 20] = [
             "UpdateQueue",
             "DeleteQueue",
             "PurgeQueue",
+            "SendMessage",
+            "GetQueueArn",
+            "TagQueue",
+            "UntagQueue",
+            "ListQueueTags",
             "DescribeQueue",
             "ListQueues",
             "PutQueuePolicy",
@@ -67,7 +72,7 @@ const OPERATIONS: [(&str, &[&str]); 20] = [
             "Subscribe",
         ],
     ),
-    ("bascule.admin.v1.DeadLetters", &["ListDeadLetters"]),
+    ("bascule.admin.v1.DeadLetters", &["ListDeadLetters", "RedriveDeadLetters"]),
     ("bascule.admin.v1.Deliveries", &["DescribeDelivery"]),
     ("bascule.admin.v1.Quotas", &["DescribeQuotas", "UpdateQuotas"]),
     ("bascule.admin.v1.Certificates", &["RevokeCertificate", "ListRevokedCertificates"]),
@@ -106,6 +111,16 @@ const OPERATIONS: [(&str, &[&str]); 20] = [
             "UntagUser",
         ],
     ),
+    (
+        "bascule.iam.v1.OidcProviders",
+        &[
+            "CreateOidcProvider",
+            "DescribeOidcProvider",
+            "UpdateOidcProvider",
+            "DeleteOidcProvider",
+            "ListOidcProviders",
+        ],
+    ),
     ("bascule.iam.v1.AccessKeys", &["CreateAccessKey", "ListAccessKeys", "UpdateAccessKey", "DeleteAccessKey"]),
     (
         "bascule.iam.v1.Roles",
@@ -134,6 +149,8 @@ const OPERATIONS: [(&str, &[&str]); 20] = [
             "DeletePolicy",
             "CreatePolicyVersion",
             "DeletePolicyVersion",
+            "TagPolicy",
+            "UntagPolicy",
             "SetDefaultPolicyVersion",
         ],
     ),

@@ -10,6 +10,7 @@
 
 mod access_keys;
 mod accounts;
+mod aws_parity;
 mod buses;
 mod destinations;
 mod nodes;
@@ -317,7 +318,10 @@ fn queues_and_quotas(receipt: &str) -> Vec<Row> {
 }
 
 fn principals_and_policies(key: &str) -> Vec<Row> {
-    [users::rows(), access_keys::rows(key), roles::rows(), policies::rows()].into_iter().flatten().collect()
+    [users::rows(), access_keys::rows(key), roles::rows(), policies::rows(), aws_parity::rows()]
+        .into_iter()
+        .flatten()
+        .collect()
 }
 
 fn organization_and_sessions(tree: &units::Tree) -> Vec<Row> {

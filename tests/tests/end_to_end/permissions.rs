@@ -151,7 +151,7 @@ async fn policies_about_anything_else_are_refused() -> Outcome {
     }
     for (document, outcome) in [
         (String::new(), is("VALIDATION_FAILED", "Policy", "")),
-        (policy("sqs:*", "*"), is("POLICY_INVALID", "Policy", "Statement[0].Resource")),
+        (policy("sqs:*", "arn:aws:sqs:*:*:other"), is("POLICY_INVALID", "Policy", "Statement[0].Resource")),
         (policy("events:PutEvents", QUEUE), is("POLICY_INVALID", "Policy", "Statement[0].Action")),
     ] {
         let request = PutQueuePolicyRequest { queue_name: text("inbox"), policy: document, ..Default::default() };

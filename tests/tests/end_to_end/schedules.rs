@@ -6,6 +6,7 @@ use anyhow::{Context as _, ensure};
 use bascule_api::v1::{DescribeRuleRequest, PutRuleRequest, RuleState};
 use bascule_tests::Outcome;
 use bascule_tests::client::{Client, reason, target};
+use bascule_tests::command::run_json;
 use bascule_tests::daemon::{Daemon, Options};
 use bascule_tests::wait::until;
 
@@ -82,5 +83,22 @@ async fn schedules_are_shown_and_bad_ones_refused() -> Outcome {
             status.message()
         );
     }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_rate_fires_when_enabled_and_shows_its_next_runs() -> Outcome {
+    let daemon = Daemon::start(&Options::default())?;
+    let client = Client::operator(&daemon).await?;
+    let arn = client.queue("daily").await?;
+    let disabled = PutRuleRequest { state: RuleState::Disabled.into(), ..rule("daily", "rate(1 day)") };
+    client.session().rules().put_rule(disabled).await?;
+    client.targets("", "daily", vec![target("t", &arn)]).await?;
+    let runs =
+        || run_json(&daemon, &["rule", "describe", "daily"]).map(|rule| rule["NextRunTimes"].as_array().map(Vec::len));
+    assert_eq!(runs()?, None);
+    run_json(&daemon, &["rule", "enable", "daily"])?;
+    assert_eq!(client.drain_at_least("daily", 1).await?.len(), 1);
+    assert_eq!(runs()?, Some(5));
     Ok(())
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use anyhow::{Context as _, ensure};
 use bascule_api::admin::v1::{DescribeQuotasRequest, UpdateQuotasRequest};
+use bascule_api::iam::v1::{CreatePolicyRequest, GetPolicyRequest};
 use bascule_api::v1::{
     CreateEventBusRequest, DescribeApiDestinationRequest, ListTagsForResourceRequest, PutRuleRequest,
     TagResourceRequest, UntagResourceRequest, UpdateApiDestinationRequest,
@@ -171,5 +172,23 @@ async fn quotas_are_said_set_and_kept() -> Outcome {
         let Err(status) = client.session().quotas().update_quotas(bad).await else { anyhow::bail!("{told}: taken") };
         ensure!(status.message().contains(told), "{told}: {}", status.message());
     }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn policies_see_the_tags_of_managed_policies() -> Outcome {
+    let daemon = Daemon::start(&Options::default())?;
+    let principals = TestPrincipals::of(&daemon).await?;
+    let document = r#"{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"iam:GetPolicy","Resource":"*",
+        "Condition":{"StringEquals":{"aws:ResourceTag/team":"a"}}}]}"#;
+    let mut reader = principals.user("reader", document).await?.session().policies();
+    let create =
+        CreatePolicyRequest { policy_name: "P".to_owned(), policy_document: document.to_owned(), ..Default::default() };
+    let policy_arn =
+        principals.operator().session().policies().create_policy(create).await?.into_inner().policy.unwrap().arn;
+    let get = GetPolicyRequest { policy_arn, allow_stale: false };
+    assert_eq!(reader.get_policy(get.clone()).await.unwrap_err().code(), tonic::Code::PermissionDenied);
+    bascule_tests::command::run_json(&daemon, &["tag", "set", &get.policy_arn, "--tag", "team=a"])?;
+    assert_eq!(reader.get_policy(get).await?.into_inner().policy.unwrap().tags["team"], "a");
     Ok(())
 }

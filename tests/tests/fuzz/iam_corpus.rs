@@ -131,6 +131,7 @@ pub fn of_policies() -> Vec<Kind> {
             path: text("/team/"),
             description: text("ours"),
             document: text(DOCUMENT),
+            ..Default::default()
         }),
         Kind::DeletePolicy(policy()),
         Kind::CreatePolicyVersion(control::CreatePolicyVersion {

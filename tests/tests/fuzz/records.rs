@@ -51,7 +51,13 @@ fn shard_corpus() -> Vec<Vec<u8>> {
             attributes: vec![attribute],
             ..Default::default()
         }),
-        shard::Kind::Enqueue(shard::Enqueue { sequence: 9, target: 12, queue: 5, frame: Bytes::from_static(&[1; 99]) }),
+        shard::Kind::Enqueue(shard::Enqueue {
+            sequence: 9,
+            target: 12,
+            queue: 5,
+            delay_s: 0,
+            frame: Bytes::from_static(&[1; 99]),
+        }),
         shard::Kind::Receive(shard::Receive { queue: 5, limit: 10, visibility_ms: 30_000, redrive: None }),
         shard::Kind::Settle(shard::Settle {
             settlements: vec![shard::Settlement { receipt: Some(receipt), visible_in_ms: Some(0), unseen: true }],
@@ -112,6 +118,7 @@ fn control_corpus() -> Vec<Vec<u8>> {
             redrive_after: 5,
             max_messages: 1 << 40,
             max_bytes: 1 << 50,
+            ..Default::default()
         }),
         control::Kind::UpdateQueue(control::UpdateQueue {
             name: "q".to_owned(),

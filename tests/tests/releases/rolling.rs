@@ -119,6 +119,7 @@ async fn three_nodes_are_upgraded_under_load_and_one_goes_back_meanwhile() -> Ou
     let queue = format!("one-old-{first}");
     let (code, said) = limit_queue(&nodes, first, &queue)?;
     ensure!(code == Some(REFUSED) && said.to_string().contains("FEATURE_NOT_READY"), "a new command was taken: {said}");
+    new_features_wait(&nodes, first, &queue)?;
     let (code, said) = cluster(&nodes, first, &released.bascule, &["resume", &second.to_string()])?;
     ensure!(code == Some(0), "node {second} does not lead again: {said}");
     replace(&mut nodes, second, &today).await?;
@@ -136,4 +137,21 @@ async fn three_nodes_are_upgraded_under_load_and_one_goes_back_meanwhile() -> Ou
         ensure!(nodes.node_mut(number)?.is_running()?, "node {number} has stopped");
     }
     load.end(&nodes.client(first).await?).await?.ensure_acknowledged()
+}
+
+/// Checks that nothing which the released build cannot read is accepted before the upgrade is finished.
+fn new_features_wait(nodes: &Nodes, number: u64, queue: &str) -> Outcome {
+    for words in [
+        &["queue", "send", queue, "--body", "x"][..],
+        &["queue", "create", "delayed", "--delay", "1"],
+        &["queue", "create", "tagged", "--tag", "a=b"],
+        &["user", "create", "bounded", "--boundary", "arn:aws:iam::aws:policy/AmazonSQSFullAccess"],
+        &["dead-letter", "redrive", "--all"],
+        &["rule", "put", "night", "--schedule", "cron(0 20-2 * * ? *)"],
+        &["oidc-provider", "create", "id.example", "--client-id", "app"],
+    ] {
+        let (_, output) = run(nodes, number, &Program::Command.find()?, words)?;
+        ensure!(output.to_string().contains("FEATURE_NOT_READY"), "{words:?}: {output}");
+    }
+    Ok(())
 }

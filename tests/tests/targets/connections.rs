@@ -106,6 +106,16 @@ async fn oauth_tokens_are_asked_for_kept_and_asked_for_again_when_refused() -> O
     let last = receiver.at("/ok")?.pop().context("no request")?;
     ensure!(last.event_id == id && last.headers["authorization"] != token, "the refused token was used again");
     ensure!(receiver.at("/token")?.len() >= 2, "no token was asked for");
+    for (status, renews) in [(407, true), (403, false)] {
+        let (tokens, calls) = (receiver.at("/token")?.len(), receiver.at("/ok")?.len());
+        receiver.behave("/ok", &format!("/status/{status}"))?;
+        client.put_one(entry("test.connection", "t", "{}")).await?;
+        until("the refusal", WAIT_TIMEOUT, async || Ok((receiver.at("/ok")?.len() > calls).then_some(()))).await?;
+        receiver.behave("/ok", "/ok")?;
+        client.put_one(entry("test.connection", "t", "{}")).await?;
+        client.settled("", "hook", WAIT_TIMEOUT).await?;
+        assert_eq!(receiver.at("/token")?.len() > tokens, renews, "{status}");
+    }
     Ok(())
 }
 

@@ -42,8 +42,14 @@ async fn parameters_are_put_where_they_belong_and_the_connection_wins() -> Outco
     let arn = client.destination_over("d", &receiver.url("/ok/*/x/*?own=1"), &connection).await?;
     client.rule("", "r", r#"{"source":["test.parameters"]}"#).await?;
     let http_parameters = HttpParameters {
-        header_parameters: pairs(&[("X-Both", "target"), ("X-Own", "target")]),
-        query_string_parameters: pairs(&[("both", "target"), ("q", "a&b=c")]),
+        header_parameters: pairs(&[
+            ("X-Both", "target"),
+            ("X-Own", "target"),
+            ("X-Gone", "$.detail.gone"),
+            ("User-Agent", "shop/1"),
+            ("Content-Type", "text/plain"),
+        ]),
+        query_string_parameters: pairs(&[("both", "target"), ("q", "a&b=c"), ("r", "$.detail.gone")]),
         path_parameter_values: vec!["a/b".to_owned(), "ü".to_owned()],
     };
     client.targets("", "r", vec![Target { http_parameters: Some(http_parameters), ..target("t", &arn) }]).await?;
@@ -51,7 +57,9 @@ async fn parameters_are_put_where_they_belong_and_the_connection_wins() -> Outco
     client.settled("", "r", WAIT_TIMEOUT).await?;
     let record = receiver.records()?.pop().context("no request")?;
     assert_eq!(record.path, "/ok/a%2Fb/x/%C3%BC");
-    assert_eq!(record.query, "own=1&q=a%26b%3Dc&both=c%20n");
+    assert_eq!(record.query, "own=1&q=a%26b%3Dc&r=&both=c%20n");
+    assert_eq!((&*record.headers["x-gone"], &*record.headers["content-type"]), ("", "text/plain"));
+    assert!(record.headers["user-agent"].starts_with("bascule/"));
     assert_eq!((record.headers["x-both"].as_str(), record.headers["x-own"].as_str()), ("connection", "target"));
     // The signature covers the final body.
     assert_eq!((record.signature, record.event_id), (SignatureCheck::Valid, id));

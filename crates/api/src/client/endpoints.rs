@@ -401,12 +401,13 @@ impl PutResults {
     /// Builds a request with the entries that remain to be sent.
     fn remaining_request(&self, request: &PutEventsRequest) -> PutEventsRequest {
         let entries = self.open.iter().filter_map(|at| request.entries.get(*at).cloned()).collect();
-        let PutEventsRequest { min_control_index, request_id, validate_only, .. } = request;
+        let PutEventsRequest { min_control_index, request_id, validate_only, authorize_all, .. } = request;
         PutEventsRequest {
             entries,
             min_control_index: *min_control_index,
             request_id: request_id.clone(),
             validate_only: *validate_only,
+            authorize_all: *authorize_all,
         }
     }
 

@@ -1,6 +1,8 @@
 //! Converts API messages to JSON values.
 
 use bascule_model::time::Millis;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use prost_reflect::{DynamicMessage, EnumDescriptor, FieldDescriptor, Kind, MapKey, ReflectMessage, Value as Field};
 
 use super::names::{self, JsonMember, JsonMembers};
@@ -76,7 +78,7 @@ fn field(path: &[FieldDescriptor], message: &DynamicMessage, style: Style) -> Op
         return message.has_field(first).then(|| field(rest, message.get_field(first).as_message()?, style))?;
     }
     let is_set = message.has_field(first);
-    let is_number = !matches!(first.kind(), Kind::Message(_) | Kind::Enum(_) | Kind::String);
+    let is_number = !matches!(first.kind(), Kind::Message(_) | Kind::Enum(_) | Kind::String | Kind::Bytes);
     let zero = style.zeros && is_number && !first.supports_presence() && !first.is_list();
     let empty = style.empty && (first.is_list() || first.is_map());
     if !is_set && !zero && !empty {
@@ -129,6 +131,7 @@ fn single(value: &Field, kind: &Kind, style: Style) -> Option<Value> {
         (Field::U64(number), _) => Value::Unsigned(*number),
         (Field::I32(number), _) => Value::Signed(i64::from(*number)),
         (Field::I64(number), _) => Value::Signed(*number),
+        (Field::Bytes(bytes), _) => Value::Text(STANDARD.encode(bytes)),
         (Field::String(text), _) => Value::Text(text.clone()),
         (Field::EnumNumber(number), Kind::Enum(of)) => Value::Text(name_of(*number, of)?),
         (Field::Message(message), _) => match message.descriptor().full_name() {

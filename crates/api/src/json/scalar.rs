@@ -3,6 +3,8 @@
 use std::fmt;
 
 use bascule_model::time::Millis;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use prost_reflect::{Kind, Value as Field};
 use serde::de::{Deserializer, Error, Visitor};
 
@@ -42,7 +44,7 @@ pub(super) fn read<'de, D: Deserializer<'de>>(kind: &Kind, from: D) -> Result<Fi
     let found = match kind {
         Kind::Bool => from.deserialize_bool(single),
         // Read YAML's unquoted `OFF` or `007` as a string where a string is expected.
-        Kind::Enum(_) | Kind::String => from.deserialize_string(single),
+        Kind::Enum(_) | Kind::String | Kind::Bytes => from.deserialize_string(single),
         _ => from.deserialize_any(single),
     }?;
     convert(kind, &found).ok_or_else(|| refused(&found, &allowed))
@@ -57,6 +59,7 @@ fn convert(kind: &Kind, found: &JsonScalar) -> Option<Field> {
     };
     match (kind, found) {
         (Kind::Bool, JsonScalar::Bool(value)) => Some(Field::Bool(*value)),
+        (Kind::Bytes, JsonScalar::Text(text)) => STANDARD.decode(text).ok().map(|bytes| Field::Bytes(bytes.into())),
         (Kind::String, JsonScalar::Text(text)) => Some(Field::String(text.clone())),
         (Kind::Uint32 | Kind::Fixed32, JsonScalar::Unsigned(number)) => u32::try_from(*number).ok().map(Field::U32),
         (Kind::Uint64 | Kind::Fixed64, JsonScalar::Unsigned(number)) => Some(Field::U64(*number)),
@@ -105,6 +108,7 @@ impl fmt::Display for AllowedValues<'_> {
                 let names: Vec<&str> = names::values(of).iter().map(|(_, name)| name.as_str()).collect();
                 write!(f, "{}", names.join(" or "))
             }
+            Kind::Bytes => f.write_str("Base64 text"),
             _ => f.write_str("text"),
         }
     }

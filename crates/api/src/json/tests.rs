@@ -198,3 +198,14 @@ fn input_is_bounded() {
     let error = read::<crate::v1::RemoveTargetsRequest>(&many).unwrap_err();
     assert!(error.contains("the document has more than 1000000 values"), "{error}");
 }
+
+#[test]
+fn bytes_are_base64() {
+    use crate::v1::MessageAttribute;
+
+    let attribute: MessageAttribute = read(r#"{"BinaryValue":"/wA="}"#).unwrap();
+    assert_eq!(attribute.binary_value[..], [0xff, 0]);
+    assert_eq!(text(&attribute, Style::ANSWER), r#"{"BinaryValue":"/wA="}"#);
+    assert_eq!(text(&MessageAttribute::default(), Style::EXACT), "{}");
+    assert!(read::<MessageAttribute>(r#"{"BinaryValue":"!"}"#).unwrap_err().contains("Base64"));
+}

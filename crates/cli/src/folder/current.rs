@@ -150,7 +150,7 @@ fn bus(bus: v1::EventBus, rules: Vec<RuleDocument>, tags: BTreeMap<String, Strin
     bus.normalized()
 }
 
-fn queue(queue: v1::Queue) -> QueueDocument {
+pub(super) fn queue(queue: v1::Queue) -> QueueDocument {
     let queue = QueueDocument {
         name: queue.name,
         visibility_timeout: Some(queue.visibility_timeout_seconds),
@@ -159,6 +159,9 @@ fn queue(queue: v1::Queue) -> QueueDocument {
             dead_letter_target_arn: it.dead_letter_target_arn,
             max_receive_count: it.max_receive_count,
         }),
+        delay_seconds: Some(queue.delay_seconds),
+        receive_message_wait_time_seconds: Some(queue.receive_wait_seconds),
+        maximum_message_size: Some(queue.max_message_bytes),
         max_messages: Some(queue.max_messages),
         max_bytes: Some(queue.max_bytes),
         kms_key_identifier: queue.kms_key_identifier,

@@ -19,6 +19,7 @@ use crate::verbs::target::file::TargetDocument as Target;
 /// The service's defaults.
 pub const VISIBILITY_TIMEOUT_SECONDS: u32 = 30;
 pub const MESSAGE_RETENTION_SECONDS: u32 = 345_600;
+const MAXIMUM_MESSAGE_BYTES: u32 = 1_048_576;
 
 /// One YAML document of a resource file.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -151,6 +152,15 @@ pub struct QueueDocument {
     /// How long a message is kept, in seconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message_retention_period: Option<u32>,
+    /// How long a new message is hidden.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub delay_seconds: Option<u32>,
+    /// How long an SQS client waits for messages by default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub receive_message_wait_time_seconds: Option<u32>,
+    /// The largest message that `SendMessage` accepts, in bytes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub maximum_message_size: Option<u32>,
     /// Moves messages to a dead-letter queue after too many receives.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub redrive_policy: Option<RedriveDocument>,
@@ -330,6 +340,9 @@ impl QueueDocument {
     pub fn normalized(mut self) -> Self {
         self.visibility_timeout.take_if(|seconds| *seconds == VISIBILITY_TIMEOUT_SECONDS);
         self.message_retention_period.take_if(|seconds| *seconds == MESSAGE_RETENTION_SECONDS);
+        self.delay_seconds.take_if(|seconds| *seconds == 0);
+        self.receive_message_wait_time_seconds.take_if(|seconds| *seconds == 0);
+        self.maximum_message_size.take_if(|bytes| matches!(*bytes, 0 | MAXIMUM_MESSAGE_BYTES));
         self.max_messages.take_if(|limit| *limit == 0);
         self.max_bytes.take_if(|limit| *limit == 0);
         self

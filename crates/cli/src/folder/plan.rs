@@ -167,7 +167,17 @@ pub struct PlanOptions {
 }
 
 /// The fields that can be updated on an existing queue.
-const QUEUE_SETTINGS: [&str; 5] = ["VisibilityTimeout", "MessageRetentionPeriod", "MaxMessages", "MaxBytes", POLICY];
+const QUEUE_SETTINGS: [&str; 9] = [
+    "VisibilityTimeout",
+    "MessageRetentionPeriod",
+    "DelaySeconds",
+    "ReceiveMessageWaitTimeSeconds",
+    "MaximumMessageSize",
+    "RedrivePolicy",
+    "MaxMessages",
+    "MaxBytes",
+    POLICY,
+];
 
 /// The steps from `live` to `wanted`.
 ///

@@ -126,6 +126,7 @@ impl FileResource for User {
 
     fn normalise(&mut self) {
         self.arn.clear();
+        self.user_id.clear();
         (self.creation_time, self.last_modified_time) = (None, None);
         clear_default_path(&mut self.path);
         sort(&mut self.identities);
@@ -150,6 +151,7 @@ impl FileResource for Role {
 
     fn normalise(&mut self) {
         self.arn.clear();
+        self.role_id.clear();
         (self.creation_time, self.last_modified_time, self.sessions_revoked_before_time) = (None, None, None);
         clear_default_path(&mut self.path);
         if self.max_session_duration_seconds == MAX_SESSION_SECONDS {

@@ -150,7 +150,7 @@ async fn execute_resource(step: &ApplyStep, mode: ApplyMode, client: &ApiClient)
         (StepResource::Queue(it), StepAction::Delete) => warnings = call.delete_queue(it).await?,
         (StepResource::Queue(it), StepAction::Create) => call.create_queue(it).await?,
         (StepResource::Queue(it), StepAction::Update) if step.changes.iter().any(|field| field != POLICY) => {
-            call.update_queue(it).await?;
+            call.update_queue(it, &step.changes).await?;
         }
         (StepResource::Bus(it), StepAction::Create) => warnings = call.create_bus(it).await?,
         (StepResource::Bus(it), StepAction::Update) => {
@@ -233,20 +233,23 @@ impl StepCall<'_> {
             name: it.name.clone(),
             visibility_timeout_seconds: it.visibility_timeout,
             message_retention_seconds: it.message_retention_period,
-            redrive_policy: it.redrive_policy.as_ref().map(|it| RedrivePolicy {
-                dead_letter_target_arn: it.dead_letter_target_arn.clone(),
-                max_receive_count: it.max_receive_count,
-            }),
+            redrive_policy: redrive_policy(it),
+            delay_seconds: it.delay_seconds.unwrap_or_default(),
+            receive_wait_seconds: it.receive_message_wait_time_seconds.unwrap_or_default(),
+            max_message_bytes: it.maximum_message_size.unwrap_or_default(),
+            tags: BTreeMap::new(),
             max_messages: it.max_messages.unwrap_or_default(),
             max_bytes: it.max_bytes.unwrap_or_default(),
             kms_key_identifier: it.kms_key_identifier.clone(),
             request_id: self.request_id,
             validate_only: self.validate_only,
         };
-        write_call!(*self.client, queues.create_queue, request).await.map(drop)
+        let stored = write_call!(*self.client, queues.create_queue, request).await?.queue;
+        stored.filter(|_| !self.validate_only).map_or(Ok(()), |stored| check_stored(it, &current::queue(stored)))
     }
 
-    async fn update_queue(self, it: &QueueDocument) -> Result<(), Error> {
+    async fn update_queue(self, it: &QueueDocument, changes: &[String]) -> Result<(), Error> {
+        let changed = |field: &str| changes.iter().any(|it| it == field);
         let request = UpdateQueueRequest {
             queue_name: it.name.clone(),
             // Omitted settings are reset to their defaults.
@@ -254,10 +257,17 @@ impl StepCall<'_> {
             message_retention_seconds: Some(it.message_retention_period.unwrap_or(MESSAGE_RETENTION_SECONDS)),
             max_messages: Some(it.max_messages.unwrap_or_default()),
             max_bytes: Some(it.max_bytes.unwrap_or_default()),
+            // These need feature level 1, so they are sent only when they change.
+            delay_seconds: changed("DelaySeconds").then(|| it.delay_seconds.unwrap_or_default()),
+            receive_wait_seconds: changed("ReceiveMessageWaitTimeSeconds")
+                .then(|| it.receive_message_wait_time_seconds.unwrap_or_default()),
+            max_message_bytes: changed("MaximumMessageSize").then(|| it.maximum_message_size.unwrap_or_default()),
+            redrive_policy: changed("RedrivePolicy").then(|| redrive_policy(it).unwrap_or_default()),
             request_id: self.request_id,
             validate_only: self.validate_only,
         };
-        write_call!(*self.client, queues.update_queue, request).await.map(drop)
+        let stored = write_call!(*self.client, queues.update_queue, request).await?.queue;
+        stored.filter(|_| !self.validate_only).map_or(Ok(()), |stored| check_stored(it, &current::queue(stored)))
     }
 
     async fn delete_queue(self, it: &QueueDocument) -> Result<Vec<Warning>, Error> {
@@ -355,4 +365,27 @@ impl StepCall<'_> {
 fn log(log: &LogDocument) -> LogConfig {
     let detail = log.include_detail.map_or(LogDetail::Unspecified, |word| word.0);
     LogConfig { level: log.level.0.into(), include_detail: detail.into() }
+}
+
+fn redrive_policy(queue: &QueueDocument) -> Option<RedrivePolicy> {
+    let it = queue.redrive_policy.as_ref()?;
+    Some(RedrivePolicy {
+        dead_letter_target_arn: it.dead_letter_target_arn.clone(),
+        max_receive_count: it.max_receive_count,
+    })
+}
+
+/// An older node ignores the request fields that it does not know, and reports success.
+fn check_stored(wanted: &QueueDocument, stored: &QueueDocument) -> Result<(), Error> {
+    let newer = |it: &QueueDocument| {
+        (it.delay_seconds, it.receive_message_wait_time_seconds, it.maximum_message_size, redrive_policy(it))
+    };
+    if newer(wanted) == newer(stored) {
+        return Ok(());
+    }
+    let message = format!(
+        "the node ignored the delay, wait time, message size or redrive policy of queue `{}`; upgrade the cluster",
+        wanted.name
+    );
+    Err(Error::EntryFailed { code: "FEATURE_NOT_READY".to_owned(), message })
 }

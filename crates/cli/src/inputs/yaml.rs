@@ -90,8 +90,30 @@ impl Node {
 /// # Errors
 /// Invalid syntax, an unknown tag, a repeated key, or a tree that is too large.
 pub fn documents(text: &str) -> Result<Vec<Node>, Problem> {
+    parse(text, tagged)
+}
+
+/// Like [`documents`], and expands CloudFormation's tags: `!Sub x` becomes `{Fn::Sub: x}`.
+///
+/// # Errors
+/// As [`documents`].
+pub fn template_documents(text: &str) -> Result<Vec<Node>, Problem> {
+    parse(text, |node, tag| {
+        let name = tag.map(Tag::original).unwrap_or_default();
+        let key = match name.strip_prefix('!') {
+            Some(name @ ("Ref" | "Condition")) => name.to_owned(),
+            Some(name) if !name.starts_with('!') => format!("Fn::{name}"),
+            _ => return tagged(node, tag),
+        };
+        Ok(Node { line: node.line, key: String::new(), value: Value::Map(vec![Node { key, ..node }]) })
+    })
+}
+
+type ApplyTag = fn(Node, Option<&Tag>) -> Result<Node, Problem>;
+
+fn parse(text: &str, apply_tag: ApplyTag) -> Result<Vec<Node>, Problem> {
     let parser = Parser::new_from_str(text.trim_end_matches('\u{1a}'));
-    let mut builder = Builder { parser, anchors: BTreeMap::new(), used_bytes: 0 };
+    let mut builder = Builder { parser, apply_tag, anchors: BTreeMap::new(), used_bytes: 0 };
     let mut documents = builder.nodes(0)?;
     documents.retain(|node| !node.is_null());
     Ok(documents)
@@ -99,6 +121,7 @@ pub fn documents(text: &str) -> Result<Vec<Node>, Problem> {
 
 struct Builder<'a> {
     parser: Parser<'a, StrInput<'a>>,
+    apply_tag: ApplyTag,
     anchors: BTreeMap<usize, Node>,
     used_bytes: usize,
 }
@@ -128,7 +151,7 @@ impl Builder<'_> {
                 }
                 _ => continue,
             };
-            let node = tagged(Node { line, key: String::new(), value }, event.tag())?;
+            let node = (self.apply_tag)(Node { line, key: String::new(), value }, event.tag())?;
             if let Some(anchor) = event.anchor_id() {
                 self.charge_copy(&node, depth)?;
                 self.anchors.insert(anchor, node.clone());
@@ -176,7 +199,7 @@ fn tagged(node: Node, tag: Option<&Tag>) -> Result<Node, Problem> {
             Ok(Node { line, key: String::new(), value: Value::Map(vec![entry]) })
         }
         _ => Err(Problem::new(node.line, format!("the YAML tag `{name}` is not supported")).with_hint(
-            "write the value itself: CloudFormation functions are not evaluated; put text that starts with `!` in quotes",
+            "convert CloudFormation templates with `bascule import aws`; put text that starts with `!` in quotes",
         )),
     }
 }

@@ -1,4 +1,10 @@
 //! `bascule dead-letter list`: events in a bus's own dead-letter table.
+//!
+//! In: a bus, and filters.
+//! Out: its dead letters, or how many were redriven.
+//! Never: messages of dead-letter queues.
+
+mod redrive;
 
 use bascule_api::admin::v1::{DeadLetter, ListDeadLettersRequest};
 use clap::{Args, Subcommand};
@@ -14,6 +20,8 @@ use crate::verbs::{CliContext, CliOutcome};
 pub enum Verb {
     /// List the dead letters of a bus, oldest first; use `-o json` to see the event bodies
     List(List),
+    /// Deliver dead letters again, each to the target that failed.
+    Redrive(redrive::RedriveArgs),
 }
 
 /// Which dead letters to list.
@@ -38,7 +46,13 @@ pub struct List {
 /// # Errors
 /// Fails if the input is invalid or an API call fails.
 pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
-    let Verb::List(list) = verb;
+    match verb {
+        Verb::List(args) => list(args, ctx).await,
+        Verb::Redrive(args) => redrive::run(args, ctx).await,
+    }
+}
+
+async fn list(list: List, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     let client = ctx.connector.connect().await?;
     // Tables do not show event bodies, so do not fetch them.
     let omit_event = list.omit_event || ctx.format.is_human_readable();

@@ -14,8 +14,8 @@ use crate::quote;
 use crate::verbs::{CliContext, CliOutcome, ReadArgs, WriteArgs, change_message, required_field, written_resource};
 
 /// The text shown after the help.
-pub const AFTER_HELP: &str = "Access keys are for programs that sign requests instead of using a client certificate. This version does not \
-     accept signed requests yet. A user can have two keys, so that you can roll out a new key before disabling \
+pub const AFTER_HELP: &str = "Access keys are for programs that sign requests instead of using a client certificate. They work on the \
+     AWS endpoint. A user can have two keys, so that you can roll out a new key before disabling \
      and deleting the old one.";
 
 /// The subcommands for access keys.

@@ -174,7 +174,7 @@ async fn rules(bus: &str, test: &Test, ctx: &mut CliContext) -> Result<CliOutcom
         if rule.event_pattern.is_empty() {
             return PatternTestResult::NoPattern;
         }
-        match Pattern::parse(&rule.event_pattern).map(|pattern| explain(&pattern, &event)) {
+        match Pattern::parse_stored(&rule.event_pattern).map(|pattern| explain(&pattern, &event)) {
             Ok(Ok(None)) => PatternTestResult::Match,
             Ok(Ok(Some(why))) => PatternTestResult::NoMatch(why),
             Ok(Err(error)) => PatternTestResult::Failed(error.to_string()),

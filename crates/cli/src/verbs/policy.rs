@@ -152,6 +152,7 @@ async fn create(create: Create, ctx: &mut CliContext) -> Result<CliOutcome, Erro
             path: create.path,
             description: create.description,
             policy_document: document,
+            tags: Default::default()
         })
     );
     let made =

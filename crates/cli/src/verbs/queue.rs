@@ -15,11 +15,13 @@ use crate::error::Error;
 use crate::limits::PAGE_MAX_COUNT;
 use crate::output::queue;
 use crate::output::record::Record;
+use crate::verbs::pairs::parse_pairs;
 use crate::verbs::{CliContext, CliOutcome, ReadArgs, WriteArgs, change_message, required_field, written_resource};
 
 pub mod messages;
 pub mod policy;
 pub mod printer;
+pub mod send;
 pub mod subscribe;
 
 /// The subcommands for queues.
@@ -37,6 +39,8 @@ pub enum Verb {
     Delete(Delete),
     /// Delete all messages in a queue, including in-flight ones
     Purge(messages::Purge),
+    /// Send a message directly to a queue.
+    Send(send::SendArgs),
     /// Receive messages and hide them until their visibility timeout expires
     Receive(messages::Receive),
     /// Print a queue's messages as they arrive, until Ctrl-C
@@ -88,6 +92,18 @@ pub struct Create {
     /// Maximum total size of messages, such as `500MiB` [default: unlimited]
     #[arg(long, value_name = "SIZE", value_parser = bytes, default_value = "0", hide_default_value = true)]
     max_bytes: u64,
+    /// How long new messages stay hidden, 0 to 900 seconds.
+    #[arg(long, value_name = "SECONDS")]
+    delay: Option<u32>,
+    /// How long an SQS client waits for messages unless it says otherwise, 0 to 20 seconds.
+    #[arg(long, value_name = "SECONDS")]
+    receive_wait: Option<u32>,
+    /// The largest message that can be sent directly, 1024 to 1048576 bytes.
+    #[arg(long, value_name = "BYTES")]
+    max_message_bytes: Option<u32>,
+    /// A tag. Can be repeated.
+    #[arg(long = "tag", value_name = "KEY=VALUE")]
+    tags: Vec<String>,
     /// Key that wraps the queue's data key [default: the cluster's key]
     #[arg(long, value_name = "KEY", default_value = "", hide_default_value = true)]
     kms_key_identifier: String,
@@ -98,7 +114,8 @@ pub struct Create {
 /// The queue settings to update.
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("change").required(true).multiple(true)
-    .args(["visibility_timeout", "message_retention", "max_messages", "max_bytes"]))]
+    .args(["visibility_timeout", "message_retention", "max_messages", "max_bytes"])
+    .args(["delay", "receive_wait", "max_message_bytes", "redrive_arn", "no_redrive"]))]
 pub struct Update {
     /// Name or ARN
     name: String,
@@ -114,6 +131,24 @@ pub struct Update {
     /// Maximum total size of messages, such as `500MiB`, or 0 for unlimited; existing messages are kept
     #[arg(long, value_name = "SIZE", value_parser = bytes)]
     max_bytes: Option<u64>,
+    /// How long new messages stay hidden, 0 to 900 seconds.
+    #[arg(long, value_name = "SECONDS")]
+    delay: Option<u32>,
+    /// How long an SQS client waits for messages unless it says otherwise, 0 to 20 seconds.
+    #[arg(long, value_name = "SECONDS")]
+    receive_wait: Option<u32>,
+    /// The largest message that can be sent directly, 1024 to 1048576 bytes.
+    #[arg(long, value_name = "BYTES")]
+    max_message_bytes: Option<u32>,
+    /// The queue that gets messages which were received too often.
+    #[arg(long, value_name = "ARN", requires = "max_receive_count")]
+    redrive_arn: Option<String>,
+    /// How often a message can be received before it moves there, 1 to 1000.
+    #[arg(long, value_name = "COUNT", requires = "redrive_arn")]
+    max_receive_count: Option<u32>,
+    /// Remove the redrive policy.
+    #[arg(long, conflicts_with = "redrive_arn")]
+    no_redrive: bool,
     #[command(flatten)]
     writing: WriteArgs,
 }
@@ -180,6 +215,7 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
             Ok(CliOutcome::changed(text, Record::new(), response.control_index).with_warnings(&response.warnings))
         }
         Verb::Purge(purge) => messages::purge(purge, ctx).await,
+        Verb::Send(args) => send::send(args, ctx).await,
         Verb::Receive(receive) => messages::receive(receive, ctx).await,
         Verb::Subscribe(subscribe) => subscribe::subscribe(subscribe, ctx).await,
         Verb::DeleteMessage(delete) => messages::delete(delete, ctx).await,
@@ -200,6 +236,10 @@ async fn create(create: Create, ctx: &mut CliContext) -> Result<CliOutcome, Erro
         }),
         max_messages: create.max_messages,
         max_bytes: create.max_bytes,
+        delay_seconds: create.delay.unwrap_or_default(),
+        receive_wait_seconds: create.receive_wait.unwrap_or_default(),
+        max_message_bytes: create.max_message_bytes.unwrap_or_default(),
+        tags: parse_pairs("--tag", &create.tags)?,
         kms_key_identifier: create.kms_key_identifier,
         request_id: client.request_id(create.writing.request_id.as_ref())?,
         validate_only: create.writing.validate_only,
@@ -219,6 +259,13 @@ async fn update(update: Update, ctx: &mut CliContext) -> Result<CliOutcome, Erro
         message_retention_seconds: update.message_retention,
         max_messages: update.max_messages,
         max_bytes: update.max_bytes,
+        delay_seconds: update.delay,
+        receive_wait_seconds: update.receive_wait,
+        max_message_bytes: update.max_message_bytes,
+        redrive_policy: (update.no_redrive || update.redrive_arn.is_some()).then(|| RedrivePolicy {
+            dead_letter_target_arn: update.redrive_arn.unwrap_or_default(),
+            max_receive_count: update.max_receive_count.unwrap_or_default(),
+        }),
         request_id: client.request_id(update.writing.request_id.as_ref())?,
         validate_only: update.writing.validate_only,
     };

@@ -137,8 +137,8 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
                 allow_stale: describe.reading.allow_stale,
             };
             let response = read_call!(client, rules.describe_rule, request).await?;
-            let found = required_field(response.rule, "DescribeRule", "rule")?;
-            Ok(CliOutcome::done(CommandOutput::one(Record::of(&found))))
+            required_field(response.rule.as_ref(), "DescribeRule", "rule")?;
+            Ok(CliOutcome::done(CommandOutput::one(Record::of(&response))))
         }
         Verb::Enable(it) => {
             let client = ctx.connector.connect().await?;

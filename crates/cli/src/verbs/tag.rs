@@ -1,9 +1,13 @@
 //! `bascule tag`: list, set, remove the tags of a bus, rule or API destination.
 
-use bascule_api::v1::{ListTagsForResourceRequest, TagResourceRequest, UntagResourceRequest};
+use bascule_api::iam::v1::{GetPolicyRequest, TagPolicyRequest, UntagPolicyRequest};
+use bascule_api::v1::{
+    ListQueueTagsRequest, ListTagsForResourceRequest, TagQueueRequest, TagResourceRequest, UntagQueueRequest,
+    UntagResourceRequest,
+};
 use clap::{Args, Subcommand};
 
-use crate::client::{read_call, write_call};
+use crate::client::{read_call, send_change};
 use crate::error::Error;
 use crate::output::CommandOutput;
 use crate::output::record::{Record, RecordValue};
@@ -24,7 +28,7 @@ pub enum Verb {
 /// The resource whose tags are listed.
 #[derive(Debug, Args)]
 pub struct List {
-    /// ARN of the bus, rule or API destination
+    /// The ARN of a bus, rule, queue, managed policy or API destination.
     arn: String,
     #[command(flatten)]
     reading: ReadArgs,
@@ -33,7 +37,7 @@ pub struct List {
 /// The tags to set.
 #[derive(Debug, Args)]
 pub struct Set {
-    /// ARN of the bus, rule or API destination
+    /// The ARN of a bus, rule, queue, managed policy or API destination.
     arn: String,
     /// Tag; may be repeated
     #[arg(long = "tag", value_name = "KEY=VALUE", required = true)]
@@ -45,7 +49,7 @@ pub struct Set {
 /// The tags to remove.
 #[derive(Debug, Args)]
 pub struct Remove {
-    /// ARN of the bus, rule or API destination
+    /// The ARN of a bus, rule, queue, managed policy or API destination.
     arn: String,
     /// Key of a tag; may be repeated
     #[arg(long = "key", value_name = "KEY", required = true)]
@@ -60,45 +64,82 @@ pub struct Remove {
 /// Fails if the input is invalid or an API call fails.
 pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     match verb {
-        Verb::List(list) => {
-            let client = ctx.connector.connect().await?;
-            let request = ListTagsForResourceRequest { resource_arn: list.arn, allow_stale: list.reading.allow_stale };
-            let response = read_call!(client, tags.list_tags_for_resource, request).await?;
-            let tag = |(key, value): (&String, &String)| Record::new().text("Key", key).text("Value", value);
-            let records = response.tags.iter().map(tag).collect();
-            Ok(CliOutcome::done(CommandOutput::list(
-                "Tags",
-                records,
-                &[("KEY", "Key"), ("VALUE", "Value")],
-                &[],
-                "no tags",
-            )))
-        }
-        Verb::Set(set) => {
-            let tags = parse_pairs("--tag", &set.tags)?;
-            let client = ctx.connector.connect().await?;
-            let request = TagResourceRequest {
-                resource_arn: set.arn.clone(),
-                tags,
-                request_id: client.request_id(set.writing.request_id.as_ref())?,
-                validate_only: set.writing.validate_only,
-            };
-            let response = write_call!(client, tags.tag_resource, request).await?;
-            let text = change_message(&set.writing, "resource", &set.arn, "tagged");
-            Ok(CliOutcome::changed(text, Record::new(), response.control_index))
-        }
-        Verb::Remove(remove) => {
-            let client = ctx.connector.connect().await?;
-            let request = UntagResourceRequest {
-                resource_arn: remove.arn.clone(),
-                tag_keys: remove.keys.clone(),
-                request_id: client.request_id(remove.writing.request_id.as_ref())?,
-                validate_only: remove.writing.validate_only,
-            };
-            let response = write_call!(client, tags.untag_resource, request).await?;
-            let json = Record::new().items("TagKeys", remove.keys.iter().cloned().map(RecordValue::Text).collect());
-            let text = change_message(&remove.writing, "resource", &remove.arn, "untagged");
-            Ok(CliOutcome::changed(text, json, response.control_index))
-        }
+        Verb::List(args) => list(args, ctx).await,
+        Verb::Set(args) => set(args, ctx).await,
+        Verb::Remove(args) => remove(args, ctx).await,
     }
+}
+
+/// Returns the service of an ARN. Each service has its own tag operations.
+fn service(arn: &str) -> &str {
+    arn.split(':').nth(2).unwrap_or_default()
+}
+
+async fn list(List { arn, reading }: List, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    let client = ctx.connector.connect().await?;
+    let allow_stale = reading.allow_stale;
+    let tags = match service(&arn) {
+        "sqs" => {
+            let request = ListQueueTagsRequest { queue_name: arn, allow_stale };
+            read_call!(client, queues.list_queue_tags, request).await?.tags
+        }
+        "iam" => {
+            let request = GetPolicyRequest { policy_arn: arn, allow_stale };
+            read_call!(client, policies.get_policy, request).await?.policy.unwrap_or_default().tags
+        }
+        _ => {
+            let request = ListTagsForResourceRequest { resource_arn: arn, allow_stale };
+            read_call!(client, tags.list_tags_for_resource, request).await?.tags
+        }
+    };
+    let records = tags.iter().map(|(key, value)| Record::new().text("Key", key).text("Value", value)).collect();
+    Ok(CliOutcome::done(CommandOutput::list("Tags", records, &[("KEY", "Key"), ("VALUE", "Value")], &[], "no tags")))
+}
+
+async fn set(Set { arn, tags, writing }: Set, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    let tags = parse_pairs("--tag", &tags)?;
+    let client = ctx.connector.connect().await?;
+    let control_index = match service(&arn) {
+        "sqs" => {
+            send_change!(client, writing, queues.tag_queue(TagQueueRequest { queue_name: arn.clone(), tags }))
+                .control_index
+        }
+        "iam" => {
+            send_change!(client, writing, policies.tag_policy(TagPolicyRequest { policy_arn: arn.clone(), tags }))
+                .control_index
+        }
+        _ => {
+            send_change!(client, writing, tags.tag_resource(TagResourceRequest { resource_arn: arn.clone(), tags }))
+                .control_index
+        }
+    };
+    Ok(CliOutcome::changed(change_message(&writing, "resource", &arn, "tagged"), Record::new(), control_index))
+}
+
+async fn remove(Remove { arn, keys: tag_keys, writing }: Remove, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    let client = ctx.connector.connect().await?;
+    let json = Record::new().items("TagKeys", tag_keys.iter().cloned().map(RecordValue::Text).collect());
+    let control_index = match service(&arn) {
+        "sqs" => {
+            send_change!(client, writing, queues.untag_queue(UntagQueueRequest { queue_name: arn.clone(), tag_keys }))
+                .control_index
+        }
+        "iam" => {
+            send_change!(
+                client,
+                writing,
+                policies.untag_policy(UntagPolicyRequest { policy_arn: arn.clone(), tag_keys })
+            )
+            .control_index
+        }
+        _ => {
+            send_change!(
+                client,
+                writing,
+                tags.untag_resource(UntagResourceRequest { resource_arn: arn.clone(), tag_keys })
+            )
+            .control_index
+        }
+    };
+    Ok(CliOutcome::changed(change_message(&writing, "resource", &arn, "untagged"), json, control_index))
 }

@@ -50,6 +50,10 @@ pub const KEYS: &[ConfigKey] = &[
         .about("The number of shard groups that `init` creates. Cannot be changed later."),
     ConfigKey::new("listen.grpc", Address, Value("127.0.0.1:6470"))
         .about("The listen address of the gRPC API, which always uses mutual TLS. Port 0 picks a free port."),
+    ConfigKey::new("listen.aws", Address, Unset).about(
+        "The listen address of the HTTPS endpoint for AWS SDKs and tools, usually on port 6471. It uses the same \
+         server certificate as gRPC. If unset, the endpoint is off.",
+    ),
     ConfigKey::new("listen.peer", Address, Value("127.0.0.1:6473")).about(
         "The listen address for peers and joining nodes. Peers authenticate with certificates from the \
          cluster CA. `basculed dev` opens this listener only if the key is set.",
@@ -123,13 +127,13 @@ pub const KEYS: &[ConfigKey] = &[
     ConfigKey::new("limits.connections", Count(1, 1_000_000), Value(CONNECTIONS_DEFAULT_COUNT))
         .unit("connections")
         .about(
-            "The maximum number of concurrent gRPC connections. Further connections wait in the kernel's accept \
+            "The maximum number of connections to each API listener. Further connections wait in the kernel's accept \
              queue.",
         ),
     ConfigKey::new("limits.address_connections", Count(1, 1_000_000), Value(ADDRESS_CONNECTIONS_DEFAULT_COUNT))
         .unit("connections")
         .about(
-            "The maximum number of concurrent gRPC connections from one IPv4 address or IPv6 /64 network. \
+            "The maximum number of connections to each API listener from one IPv4 address or IPv6 /64 network. \
              Further connections are closed immediately. Raise this if many clients connect through one \
              proxy.",
         ),

@@ -27,6 +27,8 @@ use crate::space;
 pub struct Settings {
     /// `[node]`.
     pub node: NodeConfig,
+    /// Development credentials for the AWS endpoint. Only `basculed dev` sets them; there is no configuration key.
+    pub dev_access: Option<bascule_aws::DevAccess>,
     /// `[listen]`.
     pub listen: ListenConfig,
     /// `[peers]`.
@@ -71,6 +73,8 @@ pub struct NodeConfig {
 pub struct ListenConfig {
     /// The address of the gRPC API.
     pub grpc: SocketAddr,
+    /// The address of the AWS endpoint, if enabled.
+    pub aws: Option<SocketAddr>,
     /// The address for peers. `None` in `dev` unless set explicitly.
     pub peer: Option<SocketAddr>,
     /// The address for health checks and metrics.
@@ -197,6 +201,7 @@ pub fn build(values: LayeredValues) -> Result<Settings, InvalidConfig> {
     }
     match (node, reading.values.problems()) {
         (Some(node), problems) if problems.is_empty() => Ok(Settings {
+            dev_access: None,
             node,
             listen,
             peers,
@@ -260,7 +265,7 @@ impl SettingsReader {
             );
             self.values.problem(source, text);
         }
-        ListenConfig { grpc: grpc.0, peer, admin }
+        ListenConfig { grpc: grpc.0, aws: self.maybe_address("listen.aws"), peer, admin }
     }
 
     fn peers(&mut self, listen: Option<SocketAddr>) -> PeersConfig {

@@ -241,7 +241,8 @@ fn the_example_is_accepted_and_says_every_key_with_its_default() {
 
 /// Returns the `key = value` of a commented-out line in the example.
 fn commented(line: &str) -> Option<&str> {
-    line.strip_prefix("# ").filter(|rest| rest.contains(" = \"/") || rest.starts_with("address = "))
+    line.strip_prefix("# ")
+        .filter(|rest| rest.contains(" = \"/") || rest.starts_with("address = ") || rest.starts_with("aws = "))
 }
 
 #[test]

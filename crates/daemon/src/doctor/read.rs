@@ -46,7 +46,7 @@ fn node(settings: &Settings, env: &Env) -> NodeReadings {
         trust: trust::read(settings, env),
         peers: peers::read(settings, env),
         ports,
-        connections: settings.limits.connections as u64,
+        connections: settings.limits.connections as u64 * (1 + u64::from(settings.listen.aws.is_some())),
         election_min_ms: settings.timing.election_min_ms,
         folder,
     }

@@ -78,7 +78,7 @@ pub struct NodeReadings {
     pub peers: PeerReadings,
     /// The gRPC and admin ports.
     pub ports: [PortReadings; 2],
-    /// `limits.connections`.
+    /// `limits.connections`, summed over the API listeners.
     pub connections: u64,
     /// `raft.election_min_ms`.
     pub election_min_ms: u64,

@@ -161,6 +161,8 @@ fn every_due_time_fires_whatever_leaders_do() {
         let rules = ["rate(7 minutes)", "cron(0 0 L * ? *)", "cron(0/20 9-17 ? * MON-FRI *)", "cron(30 3 29 2 ? *)"]
             .map(|schedule| (world.rule(&format!("r{}", schedule.len()), schedule, RuleState::Enabled), schedule));
         let began = world.now;
+        world.now = began.plus(FIRST_RUN_DELAY_MS);
+        world.tick(None);
         while world.now < Millis::parse("2028-03-03T00:00:00Z").unwrap() {
             // Advance by less than one schedule interval, and sometimes not at all.
             world.now = world.now.plus(random(&mut random_value) % (5 * MINUTE_MS));
@@ -170,6 +172,7 @@ fn every_due_time_fires_whatever_leaders_do() {
         world.tick(None);
         for (uid, schedule) in rules {
             let (schedule, mut expected, mut at) = (Schedule::parse(schedule).unwrap(), Vec::new(), began);
+            expected.extend(matches!(schedule, Schedule::Rate(_)).then(|| began.rfc3339_seconds()));
             while let Some(next) = schedule.next_after(at, began).filter(|next| *next <= world.now) {
                 expected.push(next.rfc3339_seconds());
                 at = next;

@@ -59,7 +59,7 @@ fn check(permit: &Authorized, request: ListDeadLettersRequest) -> Result<ListDea
     Ok(ListDeadLettersInput { page, bus, rule, omit_event: request.omit_event })
 }
 
-fn attribute<'row>(row: &'row StoredMessage, name: &str) -> &'row str {
+pub(super) fn attribute<'row>(row: &'row StoredMessage, name: &str) -> &'row str {
     row.attributes().find(|(key, _)| *key == name).map_or("", |(_, value)| value)
 }
 

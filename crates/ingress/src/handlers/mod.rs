@@ -14,16 +14,20 @@ mod events;
 mod get_event;
 mod iam;
 mod in_use;
+mod long_polls;
 mod permissions;
 mod queue_settings;
+mod queue_tags;
 mod queues;
 mod quotas;
 mod reachability;
 mod receipts;
+mod redrive;
 mod request_fields;
 pub(crate) mod resources;
 mod rules;
-mod sessions;
+mod send_message;
+pub(crate) mod sessions;
 mod settlements;
 mod simulation;
 mod subscribe;
@@ -40,13 +44,14 @@ use crate::stack::{Incoming, Stack};
 
 /// The state shared by all request handlers.
 #[derive(Clone)]
-pub(crate) struct ApiService {
+pub struct ApiService {
     stack: Arc<Stack>,
     services: Services,
+    long_polls: Arc<long_polls::LongPolls>,
 }
 
 /// Handles one request type, independently of the transport.
-pub(crate) trait RequestHandler<Q> {
+pub trait RequestHandler<Q> {
     /// The response type.
     type Answer;
 
@@ -56,6 +61,6 @@ pub(crate) trait RequestHandler<Q> {
 
 impl ApiService {
     pub(crate) fn new(stack: &Arc<Stack>, services: &Services) -> Self {
-        Self { stack: Arc::clone(stack), services: services.clone() }
+        Self { stack: Arc::clone(stack), services: services.clone(), long_polls: Arc::default() }
     }
 }

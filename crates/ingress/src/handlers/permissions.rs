@@ -137,7 +137,7 @@ impl PolicyResource {
                 Some(rule) if !rule.is_empty() && !rule.contains('/') => Ok(()),
                 _ => Err("it must be the ARN of this bus or one of its rules"),
             },
-            Self::Queue { arn } if arn == resource => Ok(()),
+            Self::Queue { arn } if covers(resource, arn) => Ok(()),
             Self::Queue { .. } => Err("it must be the ARN of this queue"),
         }
     }
@@ -487,6 +487,19 @@ impl ApiService {
         let queue = queue.map(|queue| super::queues::to_api(&changed.view, queue)).transpose()?;
         Ok((queue, changed))
     }
+}
+
+/// Whether `pattern` is `*`, or a complete ARN that matches `arn` with `*` as a wildcard within its fields.
+fn covers(pattern: &str, arn: &str) -> bool {
+    let matches = |(pattern, text): (&str, &str)| {
+        let mut pieces = pattern.split('*');
+        let rest = text.strip_prefix(pieces.next().unwrap_or_default());
+        let Some(last) = pieces.next_back() else { return pattern == text };
+        let rest = rest.and_then(|rest| rest.strip_suffix(last));
+        rest.and_then(|rest| pieces.try_fold(rest, |rest, piece| Some(rest.split_once(piece)?.1))).is_some()
+    };
+    pattern == "*"
+        || pattern.split(':').count() == arn.split(':').count() && pattern.split(':').zip(arn.split(':')).all(matches)
 }
 
 #[cfg(test)]

@@ -1,22 +1,26 @@
 //! Updates a queue's timeouts and size limits.
 
 use bascule_api::status::Refusal;
-use bascule_api::v1::{UpdateQueueRequest, UpdateQueueResponse};
+use bascule_api::v1::{RedrivePolicy, UpdateQueueRequest, UpdateQueueResponse};
+use bascule_model::arn::Arn;
 use bascule_model::fault::Kind as Noun;
+use bascule_model::limits::MESSAGE_DELAY_LIMIT_SECONDS;
 use bascule_model::name::QueueName;
 use bascule_model::queue::Queue;
+use bascule_routing::view::View;
 use bascule_statemachine::codec::control::{Kind, UpdateQueue};
 
 use crate::errors;
 use crate::handlers::{ApiService, queues, request_fields};
+use crate::limits::{MESSAGE_LIMIT_BYTES, MESSAGE_LIMIT_MIN_BYTES, RECEIVE_WAIT_LIMIT_SECONDS};
 use crate::services::{Services, WriteOptions};
 use crate::stack::{Authorized, Validated};
 
 /// A validated UpdateQueue request.
 pub(super) struct UpdateQueueInput {
-    queue: request_fields::NameOrArn,
-    settings: UpdateQueue,
-    write_options: WriteOptions,
+    pub(super) queue: request_fields::NameOrArn,
+    pub(super) settings: UpdateQueue,
+    pub(super) write_options: WriteOptions,
 }
 
 pub(super) fn check(_: &Authorized, request: UpdateQueueRequest) -> Result<UpdateQueueInput, Refusal> {
@@ -28,13 +32,18 @@ pub(super) fn check(_: &Authorized, request: UpdateQueueRequest) -> Result<Updat
         message_retention_seconds.is_some(),
         max_messages.is_some(),
         max_bytes.is_some(),
+        request.delay_seconds.is_some(),
+        request.receive_wait_seconds.is_some(),
+        request.max_message_bytes.is_some(),
+        request.redrive_policy.is_some(),
     ];
     if !given.contains(&true) {
-        let reason = "one of VisibilityTimeout, MessageRetentionPeriod, MaxMessages and MaxBytes must be given";
+        let reason = "at least one setting, such as VisibilityTimeout, must be given";
         return Err(errors::field("QueueAttributes", reason, ""));
     }
-    // Validate the new values on a placeholder queue. The real queue is looked up later.
-    let mut validated = Queue::new(QueueName::parse("any").map_err(errors::fault)?);
+    let mut validated = Queue::new(QueueName::parse(&queue.name).map_err(errors::fault)?);
+    let redrive = request.redrive_policy.clone().filter(|policy| *policy != RedrivePolicy::default());
+    validated.redrive = redrive.map(queues::redrive_of).transpose()?;
     validated.visibility_s = visibility_timeout_seconds.unwrap_or(validated.visibility_s);
     validated.retention_s = message_retention_seconds.unwrap_or(validated.retention_s);
     (validated.max_messages, validated.max_bytes) = (max_messages.unwrap_or_default(), max_bytes.unwrap_or_default());
@@ -46,12 +55,48 @@ pub(super) fn check(_: &Authorized, request: UpdateQueueRequest) -> Result<Updat
         retention_ms: message_retention_seconds.map(millis),
         max_messages,
         max_bytes,
+        delay_s: request.delay_seconds.map(delay).transpose()?,
+        receive_wait_s: request.receive_wait_seconds.map(receive_wait).transpose()?,
+        max_message_bytes: request.max_message_bytes.map(max_message_bytes).transpose()?,
+        redrive_after: validated.redrive.map_or(0, |redrive| redrive.after),
+        redrive_to: request.redrive_policy.map(|policy| policy.dead_letter_target_arn),
+        ..UpdateQueue::default()
     };
     Ok(UpdateQueueInput {
         queue,
         settings,
         write_options: request_fields::write_options(request.request_id, request.validate_only)?,
     })
+}
+
+pub(super) fn delay(seconds: u32) -> Result<u32, Refusal> {
+    queues::at_most("DelaySeconds", seconds, MESSAGE_DELAY_LIMIT_SECONDS)
+}
+
+pub(super) fn receive_wait(seconds: u32) -> Result<u32, Refusal> {
+    queues::at_most("ReceiveWaitSeconds", seconds, RECEIVE_WAIT_LIMIT_SECONDS)
+}
+
+pub(super) fn max_message_bytes(bytes: u32) -> Result<u32, Refusal> {
+    if bytes == 0 || (MESSAGE_LIMIT_MIN_BYTES..=MESSAGE_LIMIT_BYTES).contains(&bytes) {
+        return Ok(bytes);
+    }
+    let reason = format!("it must be {MESSAGE_LIMIT_MIN_BYTES} to {MESSAGE_LIMIT_BYTES}");
+    Err(errors::field("MaxMessageBytes", reason, &bytes.to_string()))
+}
+
+/// Checks that a redrive policy names an existing queue in the same account and region.
+pub(super) fn check_dead_letter_queue(view: &View, permit: &Authorized, arn: &str) -> Result<(), Refusal> {
+    let scope = Services::cluster(view)?.scope.of_account(permit.account());
+    let field = "RedrivePolicy.deadLetterTargetArn";
+    let to = Arn::parse(field, arn).map_err(errors::fault)?;
+    let what = "The dead-letter queue must be in the same account and region: its ARN";
+    scope.check_local(field, what, &to).map_err(errors::fault)?;
+    if to.scope().as_ref() != Some(&scope) || view.queue_of(&to).is_none() {
+        let reason = "it must be an existing queue in the same account";
+        return Err(errors::field(field, reason, arn));
+    }
+    Ok(())
 }
 
 impl ApiService {
@@ -62,6 +107,9 @@ impl ApiService {
         let (permit, UpdateQueueInput { queue, settings, write_options }) = validated.into_parts();
         let view = self.services.view_store.current();
         let name = queue.local_name(&Services::cluster(&view)?.scope, permit.account(), Noun::Queue)?.to_owned();
+        if let Some(arn) = settings.redrive_to.as_deref().filter(|arn| !arn.is_empty()) {
+            check_dead_letter_queue(&view, &permit, arn)?;
+        }
         let kind = Kind::UpdateQueue(UpdateQueue { name: name.clone(), ..settings });
         let changed = self.services.change(&permit, write_options, [0; 16], kind).await?;
         let queue = changed.view.queue(permit.account(), &name);

@@ -7,10 +7,10 @@ use bascule_api::status::Refusal;
 use bascule_api::time::timestamp;
 use bascule_api::v1::{
     CreateQueueRequest, CreateQueueResponse, DeleteQueuePolicyRequest, DeleteQueuePolicyResponse, DeleteQueueRequest,
-    DeleteQueueResponse, DescribeQueueRequest, DescribeQueueResponse, ListQueuesRequest, ListQueuesResponse,
-    PurgeQueueRequest, PurgeQueueResponse, PutQueuePolicyRequest, PutQueuePolicyResponse, Queue, QueueMessage,
-    ReceiveMessageRequest, ReceiveMessageResponse, RedrivePolicy, SubscribeRequest, SubscribeResponse,
-    UpdateQueueRequest, UpdateQueueResponse,
+    DeleteQueueResponse, DescribeQueueRequest, DescribeQueueResponse, GetQueueArnRequest, GetQueueArnResponse,
+    ListQueuesRequest, ListQueuesResponse, PurgeQueueRequest, PurgeQueueResponse, PutQueuePolicyRequest,
+    PutQueuePolicyResponse, Queue, QueueMessage, ReceiveMessageRequest, ReceiveMessageResponse, RedrivePolicy,
+    SubscribeRequest, SubscribeResponse, UpdateQueueRequest, UpdateQueueResponse,
 };
 use bascule_model::arn::Arn;
 use bascule_model::fault::{Fault, Kind as Noun};
@@ -29,7 +29,9 @@ use bascule_statemachine::shard::reply::LeasedMessage;
 
 use crate::errors;
 use crate::handlers::in_use::DeletedResource;
-use crate::handlers::{ApiService, RequestHandler, permissions, queue_settings, receipts, request_fields, subscribe};
+use crate::handlers::{
+    ApiService, RequestHandler, permissions, queue_settings, receipts, request_fields, send_message, subscribe, tags,
+};
 use crate::limits::{RECEIVE_LIMIT_BYTES, RECEIVE_LIMIT_MESSAGES, RECEIVE_PAUSE_MS, RECEIVE_WAIT_LIMIT_SECONDS};
 use crate::page::Page;
 use crate::services::{Services, WriteOptions};
@@ -53,7 +55,8 @@ struct ReceiveInput {
     queue: request_fields::NameOrArn,
     limit: u32,
     visibility_s: Option<u32>,
-    wait_s: u32,
+    /// `None` for the queue's default.
+    wait_s: Option<u32>,
 }
 
 fn check_create(_: &Authorized, request: CreateQueueRequest) -> Result<CreateQueueInput, Refusal> {
@@ -72,6 +75,10 @@ fn check_create(_: &Authorized, request: CreateQueueRequest) -> Result<CreateQue
         redrive_after: queue.redrive.as_ref().map_or(0, |redrive| redrive.after),
         max_messages: queue.max_messages,
         max_bytes: queue.max_bytes,
+        delay_s: queue_settings::delay(request.delay_seconds)?,
+        receive_wait_s: queue_settings::receive_wait(request.receive_wait_seconds)?,
+        max_message_bytes: queue_settings::max_message_bytes(request.max_message_bytes)?,
+        tags: tags::pairs(request.tags)?,
     };
     Ok(CreateQueueInput {
         kind,
@@ -79,7 +86,7 @@ fn check_create(_: &Authorized, request: CreateQueueRequest) -> Result<CreateQue
     })
 }
 
-fn redrive_of(given: RedrivePolicy) -> Result<Redrive, Refusal> {
+pub(super) fn redrive_of(given: RedrivePolicy) -> Result<Redrive, Refusal> {
     let to = Arn::parse("RedrivePolicy.deadLetterTargetArn", &given.dead_letter_target_arn).map_err(errors::fault)?;
     Ok(Redrive { to, after: given.max_receive_count })
 }
@@ -123,7 +130,7 @@ fn check_receive(_: &Authorized, request: ReceiveMessageRequest) -> Result<Recei
     let visibility_s =
         visibility.map(|asked| at_most("VisibilityTimeout", asked, VISIBILITY_LIMIT_SECONDS)).transpose()?;
     let wait_s = at_most("WaitSeconds", request.wait_seconds, RECEIVE_WAIT_LIMIT_SECONDS)?;
-    Ok(ReceiveInput { queue, limit, visibility_s, wait_s })
+    Ok(ReceiveInput { queue, limit, visibility_s, wait_s: (!request.use_queue_wait).then_some(wait_s) })
 }
 
 pub(super) fn to_api(view: &View, queue: &view::Queue) -> Result<Queue, Refusal> {
@@ -144,6 +151,9 @@ pub(super) fn to_api(view: &View, queue: &view::Queue) -> Result<Queue, Refusal>
         policy: queue.document.clone(),
         max_messages: settings.max_messages,
         max_bytes: settings.max_bytes,
+        delay_seconds: queue.delay_s,
+        receive_wait_seconds: queue.receive_wait_s,
+        max_message_bytes: queue.max_message_bytes,
     })
 }
 
@@ -176,15 +186,7 @@ impl ApiService {
         let view = self.services.view_store.current();
         // If the queue already exists, the state machine checks that the settings are identical.
         if !kind.redrive_to.is_empty() && view.queue(permit.account(), &kind.name).is_none() {
-            let scope = Services::cluster(&view)?.scope.of_account(permit.account());
-            let field = "RedrivePolicy.deadLetterTargetArn";
-            let to = Arn::parse(field, &kind.redrive_to).map_err(errors::fault)?;
-            let what = "The dead-letter queue must be in the same account and region: its ARN";
-            scope.check_local(field, what, &to).map_err(errors::fault)?;
-            if to.scope().as_ref() != Some(&scope) || view.queue_of(&to).is_none() {
-                let reason = "it must be an existing queue in the same account";
-                return Err(errors::field(field, reason, &kind.redrive_to));
-            }
+            queue_settings::check_dead_letter_queue(&view, &permit, &kind.redrive_to)?;
         }
         let name = kind.name.clone();
         let changed = self.services.change(&permit, write_options, [0; 16], Kind::CreateQueue(kind)).await?;
@@ -245,7 +247,8 @@ impl ApiService {
         for group in self.services.ask.groups() {
             let depth = self.services.ask.depth(group, queue.uid).await.map_err(|error| errors::query_error(&error))?;
             answer.visible_message_count += depth.visible;
-            answer.in_flight_message_count += depth.in_flight;
+            answer.in_flight_message_count += depth.in_flight.saturating_sub(depth.delayed);
+            answer.delayed_message_count += depth.delayed;
             answer.counts_are_lower_bounds |= depth.more;
             sizes.push(depth.size);
             if depth.oldest_ms > 0 {
@@ -286,29 +289,35 @@ impl ApiService {
         let uid = queue.uid;
         let own_ms = u64::from(queue.settings.visibility_s) * 1_000;
         let visibility_ms = visibility_s.map_or(own_ms, |seconds| u64::from(seconds) * 1_000);
+        let wait_ms = u64::from(wait_s.unwrap_or(queue.receive_wait_s)) * 1_000;
         let began = self.services.clock.boot();
+        let left_ms = || wait_ms.saturating_sub(self.services.clock.boot().since(began));
+        let mut messages = self.receive_now(&view, uid, limit, visibility_ms).await?;
         let mut retired = Box::pin(permit.draining());
-        loop {
-            let hinted = !self.services.ask.groups_with_messages(uid).await.is_empty();
-            let messages = self.receive_now(&view, uid, limit, visibility_ms).await?;
-            let waited_ms = self.services.clock.boot().since(began);
-            let left_ms = u64::from(wait_s * 1_000).saturating_sub(waited_ms);
-            if !messages.is_empty() || left_ms == 0 {
-                return Ok(ReceiveMessageResponse { messages });
-            }
-            if hinted {
-                // Nothing was received despite the hint: the group's clock may lag, or another consumer was faster.
-                // Pause to avoid a busy loop.
-                tokio::time::sleep(Duration::from_millis(RECEIVE_PAUSE_MS.min(left_ms))).await;
-            }
+        let poll = self.long_polls.join(uid);
+        let mut turn = None;
+        while messages.is_empty() && left_ms() > 0 {
+            let visible = async {
+                if turn.is_none() {
+                    turn = Some(poll.turn().await);
+                } else {
+                    // Another consumer was faster, or the leader's clock is behind. Pause to avoid a busy loop.
+                    tokio::time::sleep(Duration::from_millis(RECEIVE_PAUSE_MS)).await;
+                }
+                self.services.ask.visible(uid, left_ms()).await;
+            };
             tokio::select! {
-                () = self.services.ask.visible(uid, left_ms) => {}
-                () = self.stack.drained() => return Ok(ReceiveMessageResponse { messages }),
-                () = &mut retired => return Ok(ReceiveMessageResponse { messages }),
+                _ = tokio::time::timeout(Duration::from_millis(left_ms()), visible) => {}
+                () = self.stack.drained() => break,
+                () = &mut retired => break,
             }
-            // The permission may have been revoked while waiting.
+            // The permission may have been revoked during the wait.
             permit.reauthorize()?;
+            if turn.is_some() {
+                messages = self.receive_now(&self.services.view_store.current(), uid, limit, visibility_ms).await?;
+            }
         }
+        Ok(ReceiveMessageResponse { messages })
     }
 
     async fn receive_now(
@@ -337,7 +346,9 @@ impl ApiService {
             for (at, message) in received.iter().enumerate() {
                 match self.decrypt_message(view, group, message).await {
                     Ok(message) => {
-                        bytes += message.as_ref().map_or(0, |message| message.body.len());
+                        bytes += message
+                            .as_ref()
+                            .map_or(0, |message| send_message::size(&message.body, &message.message_attributes));
                         messages.extend(message);
                     }
                     Err(refusal) => {
@@ -390,9 +401,12 @@ impl ApiService {
         let id = message.delivery_id().unwrap_or_default();
         let own = message.attributes().map(|(name, value)| (name.to_owned(), value.to_owned()));
         let trace = Some(payload.trace_header).filter(|header| !header.is_empty());
+        // Older nodes cannot read a handle that includes the time.
+        let received_at = (Services::cluster(view)?.level >= 1).then(|| self.services.clock.wall());
         Ok(Some(QueueMessage {
+            message_attributes: send_message::attributes_to_api(payload.attributes),
             message_id: id.to_string(),
-            receipt_handle: receipts::write(&self.services.handles, group, &received.receipt),
+            receipt_handle: receipts::write(&self.services.handles, group, &received.receipt, received_at),
             body: String::from_utf8_lossy(&payload.body).into_owned(),
             receive_count: message.receive_count(),
             sent_time: Some(timestamp(message.enqueued())),
@@ -487,5 +501,22 @@ impl RequestHandler<RequestStream<SubscribeRequest>> for ApiService {
 
     async fn handle(&self, request: Incoming<RequestStream<SubscribeRequest>>) -> Result<Self::Answer, Refusal> {
         self.stack.stream(request, |opening| subscribe::responses(self.clone(), opening))
+    }
+}
+
+impl RequestHandler<GetQueueArnRequest> for ApiService {
+    type Answer = GetQueueArnResponse;
+
+    async fn handle(&self, request: Incoming<GetQueueArnRequest>) -> Result<Self::Answer, Refusal> {
+        let check = |_: &Authorized, request: GetQueueArnRequest| {
+            Ok((request_fields::queue("QueueName", &request.queue_name)?, request.allow_stale))
+        };
+        let work = async |validated: Validated<(request_fields::NameOrArn, bool)>| {
+            let (permit, (queue, allow_stale)) = validated.into_parts();
+            let view = self.services.view(allow_stale).await?;
+            let queue = Self::find_queue(&view, &permit, &queue)?;
+            Ok(GetQueueArnResponse { arn: to_api(&view, &queue)?.arn })
+        };
+        self.stack.run(request, check, work).await
     }
 }

@@ -7,23 +7,28 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
 use bascule_keyring::mac::{HandleKeys, HandleKind, MAC_BYTES};
+use bascule_model::limits::VISIBILITY_LIMIT_SECONDS;
+use bascule_model::time::Millis;
 use bascule_model::uid::{GroupId, Uid};
 use bascule_statemachine::codec::shard::Receipt;
 
 use crate::limits::RECEIPT_LIMIT_CHARS;
 
 const FORMAT: u8 = 1;
+/// Adds the time of the receive. Since feature level 1.
+const TIMED_FORMAT: u8 = 2;
 const CLEAR_BYTES: usize = 1 + 4 + 8 + 8 + 8 + 4;
 
 /// Encodes a receipt as a handle.
-pub(super) fn write(keys: &HandleKeys, group: GroupId, receipt: &Receipt) -> String {
+pub(super) fn write(keys: &HandleKeys, group: GroupId, receipt: &Receipt, received_at: Option<Millis>) -> String {
     let mut bytes = Vec::with_capacity(CLEAR_BYTES + MAC_BYTES);
-    bytes.push(FORMAT);
+    bytes.push(if received_at.is_some() { TIMED_FORMAT } else { FORMAT });
     bytes.extend_from_slice(&group.0.to_be_bytes());
     bytes.extend_from_slice(&receipt.queue.to_be_bytes());
     bytes.extend_from_slice(&receipt.sequence.to_be_bytes());
     bytes.extend_from_slice(&receipt.target.to_be_bytes());
     bytes.extend_from_slice(&receipt.received.to_be_bytes());
+    bytes.extend(received_at.into_iter().flat_map(|time| time.0.to_be_bytes()));
     let mac = keys.sign(HandleKind::Receipt, &bytes);
     bytes.extend_from_slice(&mac);
     URL_SAFE_NO_PAD.encode(bytes)
@@ -33,14 +38,16 @@ pub(super) fn write(keys: &HandleKeys, group: GroupId, receipt: &Receipt) -> Str
 ///
 /// # Errors
 /// Fails with [`Reason::ReceiptHandleInvalid`] if this cluster did not issue the handle for this queue.
-pub(super) fn read(keys: &HandleKeys, queue: Uid, handle: &str) -> Result<(GroupId, Receipt), Refusal> {
+pub(super) fn read(keys: &HandleKeys, queue: Uid, handle: &str) -> Result<(GroupId, Receipt, Option<Millis>), Refusal> {
     let refused = || Refusal::new(Reason::ReceiptHandleInvalid, "the receipt handle is not valid for this queue");
     if handle.len() > RECEIPT_LIMIT_CHARS {
         return Err(refused());
     }
     let bytes = URL_SAFE_NO_PAD.decode(handle).map_err(|_| refused())?;
     let (clear, mac) = bytes.split_last_chunk::<MAC_BYTES>().ok_or_else(refused)?;
-    if clear.len() != CLEAR_BYTES || clear[0] != FORMAT || !keys.verify(HandleKind::Receipt, clear, mac) {
+    let timed = clear.len() == CLEAR_BYTES + 8 && clear[0] == TIMED_FORMAT;
+    let known = timed || clear.len() == CLEAR_BYTES && clear[0] == FORMAT;
+    if !known || !keys.verify(HandleKind::Receipt, clear, mac) {
         return Err(refused());
     }
     let mut rest = &clear[1..];
@@ -56,7 +63,13 @@ pub(super) fn read(keys: &HandleKeys, queue: Uid, handle: &str) -> Result<(Group
     if Uid(of) != queue {
         return Err(refused());
     }
-    Ok((group, Receipt { queue: of, sequence, target, received }))
+    Ok((group, Receipt { queue: of, sequence, target, received }, timed.then(|| Millis(take(8)))))
+}
+
+/// Shortens a visibility timeout so that it expires at most 12 hours after the message was received.
+pub(super) fn cap_visibility(timeout_ms: u64, received_at: Option<Millis>, now: Millis) -> u64 {
+    let hidden_ms = received_at.map_or(0, |time| now.since(time));
+    timeout_ms.min((u64::from(VISIBILITY_LIMIT_SECONDS) * 1_000).saturating_sub(hidden_ms))
 }
 
 #[cfg(test)]
@@ -66,11 +79,22 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_message_is_hidden_for_at_most_twelve_hours() {
+        const HOUR: u64 = 3_600_000;
+        for (timeout, elapsed, expected) in [(12, 0, 12), (1, 5, 1), (12, 5, 7), (1, 12, 0), (1, 20, 0)] {
+            assert_eq!(cap_visibility(timeout * HOUR, Some(Millis(9)), Millis(9 + elapsed * HOUR)), expected * HOUR);
+        }
+        assert_eq!(cap_visibility(HOUR, None, Millis(99 * HOUR)), HOUR);
+    }
+
+    #[test]
     fn handles_read_back_and_no_other_does() {
         let keys = HandleKeys::new(&Secret::new([1; 32]), None);
         let receipt = Receipt { queue: 9, sequence: u64::MAX, target: 1 << 48, received: u32::MAX };
-        let handle = write(&keys, GroupId(3), &receipt);
-        assert_eq!(read(&keys, Uid(9), &handle).unwrap(), (GroupId(3), receipt));
+        let untimed = write(&keys, GroupId(3), &receipt, None);
+        assert_eq!(read(&keys, Uid(9), &untimed).unwrap(), (GroupId(3), receipt, None));
+        let handle = write(&keys, GroupId(3), &receipt, Some(Millis(7)));
+        assert_eq!(read(&keys, Uid(9), &handle).unwrap(), (GroupId(3), receipt, Some(Millis(7))));
         let other = HandleKeys::new(&Secret::new([2; 32]), None);
         assert!(read(&other, Uid(9), &handle).is_err());
         assert!(read(&keys, Uid(8), &handle).is_err());

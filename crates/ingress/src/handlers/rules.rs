@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bascule_api::status::Refusal;
+use bascule_api::time::timestamp;
 use bascule_api::v1::{
     DeleteRuleRequest, DeleteRuleResponse, DescribeRuleRequest, DescribeRuleResponse, DisableRuleRequest,
     DisableRuleResponse, EnableRuleRequest, EnableRuleResponse, ListRulesRequest, ListRulesResponse, PutRuleRequest,
@@ -21,7 +22,7 @@ use bascule_statemachine::codec::control::{self, Kind};
 
 use crate::errors;
 use crate::handlers::{ApiService, RequestHandler, request_fields, tags, targets};
-use crate::limits::{PATTERN_LIMIT_BYTES, TEST_EVENT_LIMIT_BYTES};
+use crate::limits::{NEXT_RUNS_COUNT, PATTERN_LIMIT_BYTES, TEST_EVENT_LIMIT_BYTES};
 use crate::page::Page;
 use crate::services::{ChangeResult, Services, WriteOptions};
 use crate::stack::{Authorized, Incoming, Validated};
@@ -207,7 +208,11 @@ impl ApiService {
         let bus = view.bus(permit.account(), bus).ok_or_else(|| errors::fault(Fault::not_found(Noun::Bus, bus)))?;
         let rule = bus.rules.get(name.as_str());
         let rule = rule.ok_or_else(|| errors::fault(Fault::not_found(Noun::Rule, name.as_str())))?;
-        Ok(DescribeRuleResponse { rule: Some(to_api(&view, bus, rule)?) })
+        let schedule = rule.schedule.iter().filter(|_| rule.settings.state != rule::RuleState::Disabled);
+        let runs =
+            schedule.flat_map(|schedule| schedule.upcoming(self.services.clock.wall(), rule.fired, rule.anchored));
+        let next_run_times = runs.take(NEXT_RUNS_COUNT).map(timestamp).collect();
+        Ok(DescribeRuleResponse { rule: Some(to_api(&view, bus, rule)?), next_run_times })
     }
 
     async fn list(&self, validated: Validated<ListRulesInput>) -> Result<ListRulesResponse, Refusal> {

@@ -15,6 +15,7 @@ use bascule_model::fault::Fault;
 use bascule_model::tag;
 use bascule_model::time::Millis;
 use bascule_policy::{DocumentKind, Policy};
+use bascule_routing::iam_index::Role;
 
 use crate::handlers::{ApiService, RequestHandler};
 use crate::limits::{
@@ -35,8 +36,12 @@ struct AssumeRoleInput {
 }
 
 fn check(permit: &Authorized, request: AssumeRoleRequest) -> Result<AssumeRoleInput, Refusal> {
+    validate(permit.principal().session(), request)
+}
+
+/// `before` is the session of the caller, if it has one.
+fn validate(before: Option<&Claims>, request: AssumeRoleRequest) -> Result<AssumeRoleInput, Refusal> {
     check_session_name("RoleSessionName", &request.role_session_name)?;
-    let before = permit.principal().session();
     let source_identity = match before.map_or("", |claims| &claims.source_identity) {
         "" => request.source_identity,
         // Once set, the source identity stays the same along a role chain.
@@ -96,44 +101,58 @@ fn check_session_name(field: &str, text: &str) -> Result<(), Refusal> {
     ))
 }
 
+/// Validates the request of an authorized caller that has no session yet, and returns the new session.
+pub(crate) fn first_session(role: &Role, request: AssumeRoleRequest, now: Millis) -> Result<Claims, Refusal> {
+    new_session(role, validate(None, request)?, now)
+}
+
+fn new_session(role: &Role, input: AssumeRoleInput, now: Millis) -> Result<Claims, Refusal> {
+    if input.seconds > role.max_session_s {
+        let reason = format!("the role's sessions last at most {} seconds", role.max_session_s);
+        return Err(errors::field("DurationSeconds", reason, &input.seconds.to_string()));
+    }
+    Ok(Claims {
+        role: input.role,
+        role_uid: role.uid.0,
+        name: input.name,
+        issued_ms: now.0,
+        expires_ms: now.plus(u64::from(input.seconds) * 1_000).0,
+        tags: input.tags,
+        policy: input.policy,
+        source_identity: input.source_identity,
+    })
+}
+
 impl ApiService {
-    async fn assume(&self, validated: Validated<AssumeRoleInput>) -> Result<AssumeRoleResponse, Refusal> {
-        let (permit, wanted) = validated.into_parts();
+    /// Runs AssumeRole, but returns the session instead of a token that is bound to a certificate.
+    pub(crate) async fn role_session(&self, request: Incoming<AssumeRoleRequest>) -> Result<Claims, Refusal> {
+        self.stack
+            .run(request, check, |validated| std::future::ready(self.start_session(validated.into_parts().1)))
+            .await
+    }
+
+    fn start_session(&self, input: AssumeRoleInput) -> Result<Claims, Refusal> {
         let view = self.services.view_store.current();
         // The role existed during authorization, so if it is missing it has just been deleted.
         let gone = || Refusal::new(Reason::AccessDenied, "the role no longer exists");
-        let role = view.iam.role_of(&wanted.role).ok_or_else(gone)?;
-        if wanted.seconds > role.max_session_s {
-            let reason = format!("the role's sessions last at most {} seconds", role.max_session_s);
-            return Err(errors::field("DurationSeconds", reason, &wanted.seconds.to_string()));
-        }
-        let issued = self.services.clock.wall();
-        let expires_ms = issued.0.saturating_add(u64::from(wanted.seconds) * 1_000);
-        let claims = Claims {
-            role: wanted.role,
-            role_uid: role.uid.0,
-            name: wanted.name,
-            issued_ms: issued.0,
-            expires_ms,
-            tags: wanted.tags,
-            policy: wanted.policy,
-            source_identity: wanted.source_identity,
-        };
-        let warnings = warnings::of(&claims.policy, &view);
-        let (session_token, bytes) =
-            claims.encrypt(&self.services.sessions, permit.principal().identity()).map_err(|why| {
-                tracing::warn!(%why, "cannot create a session token");
-                errors::fault(Fault::limit("bytes of a session token", u64::MAX, SESSION_TOKEN_LIMIT_BYTES as u64))
-            })?;
-        let partition = role.arn.split(':').nth(1).unwrap_or("aws");
+        new_session(view.iam.role_of(&input.role).ok_or_else(gone)?, input, self.services.clock.wall())
+    }
+
+    async fn assume(&self, validated: Validated<AssumeRoleInput>) -> Result<AssumeRoleResponse, Refusal> {
+        let (permit, input) = validated.into_parts();
+        let no_certificate = || errors::internal("a bearer token was requested without a client certificate");
+        let identity = permit.principal().identity().ok_or_else(no_certificate)?;
+        let claims = self.start_session(input)?;
+        let warnings = warnings::of(&claims.policy, &self.services.view_store.current());
+        let (session_token, bytes) = claims.encrypt(&self.services.sessions, identity).map_err(|why| {
+            tracing::warn!(%why, "cannot create a session token");
+            errors::fault(Fault::limit("bytes of a session token", u64::MAX, SESSION_TOKEN_LIMIT_BYTES as u64))
+        })?;
         let percent = bytes.saturating_mul(100).div_ceil(SESSION_TOKEN_LIMIT_BYTES);
         Ok(AssumeRoleResponse {
             session_token,
-            assumed_role_arn: format!(
-                "arn:{partition}:sts::{}:assumed-role/{}/{}",
-                role.account, role.name, claims.name
-            ),
-            assumed_role_id: format!("{:016x}:{}", role.uid.0, claims.name),
+            assumed_role_arn: claims.arn(),
+            assumed_role_id: claims.id(),
             expiration: Some(timestamp(Millis(claims.expires_ms))),
             packed_policy_size_percent: u32::try_from(percent).unwrap_or(u32::MAX),
             warnings,
@@ -142,7 +161,7 @@ impl ApiService {
 
     async fn handle_get_caller_identity(&self, validated: Validated<()>) -> Result<GetCallerIdentityResponse, Refusal> {
         let (permit, ()) = validated.into_parts();
-        let identity = permit.principal().identity().to_string();
+        let identity = permit.principal().to_string();
         Ok(match permit.resolved_caller() {
             Ok(caller) => GetCallerIdentityResponse {
                 account: permit.caller_account().to_string(),

@@ -87,11 +87,18 @@ impl ApiService {
         let mut results = Vec::with_capacity(handles.len());
         let mut of_group = Settlements::new();
         for (at, handle) in handles.into_iter().enumerate() {
-            let result = receipts::read(&self.services.handles, uid, &handle).map(|(group, receipt)| {
-                let settlement = Settlement { receipt: Some(receipt), visible_in_ms, unseen: false };
-                of_group.entry(group).or_default().push((at, settlement));
-                SettleResult::Gone
-            });
+            let result =
+                receipts::read(&self.services.handles, uid, &handle).and_then(|(group, receipt, received_at)| {
+                    let capped =
+                        visible_in_ms.map(|ms| receipts::cap_visibility(ms, received_at, self.services.clock.wall()));
+                    if capped == Some(0) && visible_in_ms != capped {
+                        let message = "the message was received over 12 hours ago and cannot stay hidden";
+                        return Err(Refusal::new(Reason::ReceiptHandleStale, message));
+                    }
+                    let settlement = Settlement { receipt: Some(receipt), visible_in_ms: capped, unseen: false };
+                    of_group.entry(group).or_default().push((at, settlement));
+                    Ok(SettleResult::Gone)
+                });
             results.push((handle, result));
         }
         (results, of_group)

@@ -87,9 +87,9 @@ fn check_tag(_: &Authorized, request: TagResourceRequest) -> Result<TagChange, R
     Ok(TagChange { resource, set: pairs(request.tags)?, remove: Vec::new(), write_options })
 }
 
-fn check_untag(_: &Authorized, request: UntagResourceRequest) -> Result<TagChange, Refusal> {
-    let resource = TaggedResource::parse(&request.resource_arn)?;
-    let count = request.tag_keys.len();
+/// Validates the keys of tags to remove.
+pub(super) fn check_keys(keys: &[String]) -> Result<(), Refusal> {
+    let count = keys.len();
     if count == 0 || count > TAGS_LIMIT_COUNT {
         return Err(errors::field(
             "TagKeys",
@@ -97,7 +97,12 @@ fn check_untag(_: &Authorized, request: UntagResourceRequest) -> Result<TagChang
             &count.to_string(),
         ));
     }
-    request.tag_keys.iter().try_for_each(|key| tag::check_key(key)).map_err(errors::fault)?;
+    keys.iter().try_for_each(|key| tag::check_key(key)).map_err(errors::fault)
+}
+
+fn check_untag(_: &Authorized, request: UntagResourceRequest) -> Result<TagChange, Refusal> {
+    let resource = TaggedResource::parse(&request.resource_arn)?;
+    check_keys(&request.tag_keys)?;
     let write_options = request_fields::write_options(request.request_id, request.validate_only)?;
     Ok(TagChange { resource, set: Vec::new(), remove: request.tag_keys, write_options })
 }

@@ -26,6 +26,7 @@ use crate::limits::{
 };
 use crate::listener::abort::AbortSignal;
 use crate::listener::drain::DrainSignal;
+use crate::stack::ClientInfo;
 
 /// Limits on connections per address and on connection age.
 #[derive(Debug, Clone, Copy)]
@@ -69,7 +70,7 @@ pub(super) struct ClientSlot {
 
 /// The state of an established connection, shared with the periodic check.
 pub(super) struct LiveConnection {
-    pub(super) peer: Arc<TlsPeer>,
+    pub(super) peer: Option<Arc<TlsPeer>>,
     pub(super) abort: AbortSignal,
     pub(super) drain: DrainSignal,
     /// When the current incomplete preface, header block or control frame began, in milliseconds since boot; 0 if there
@@ -150,7 +151,7 @@ impl ConnectionTracker {
     }
 
     fn check_connection(&self, live: &LiveConnection, tls: &ServerTls) {
-        let known = tls.recheck(&live.peer);
+        let known = live.peer.iter().try_for_each(|peer| tls.recheck(peer));
         match live.next_action(known.is_ok(), self.clock.boot()) {
             ConnectionAction::Keep => {}
             ConnectionAction::Drain => live.drain.trigger(),
@@ -167,6 +168,11 @@ impl ConnectionTracker {
 }
 
 impl LiveConnection {
+    pub(super) fn client(&self, from: IpAddr) -> ClientInfo {
+        let Self { peer, abort, drain, .. } = self;
+        ClientInfo { peer: peer.clone(), signer: None, from: Some(from), abort: abort.clone(), drain: drain.clone() }
+    }
+
     fn next_action(&self, known: bool, now: BootMillis) -> ConnectionAction {
         let unfinished_ms = self.unfinished_ms.load(Ordering::Relaxed);
         if !known {
@@ -185,10 +191,11 @@ impl LiveConnection {
 
 impl ClientSlot {
     /// Registers the connection after its handshake.
-    pub(super) fn establish(&mut self, peer: Arc<TlsPeer>) -> Arc<LiveConnection> {
+    pub(super) fn establish(&mut self, peer: Option<Arc<TlsPeer>>) -> Arc<LiveConnection> {
         let ConnectionTracker { bounds, clock, open, .. } = &*self.connections;
         let (now, wall_ms) = (clock.boot(), clock.wall().0);
-        let left_ms = u64::try_from(peer.not_after_unix_s).unwrap_or(0).saturating_mul(1_000).saturating_sub(wall_ms);
+        let not_after_s = peer.as_ref().map_or(i64::MAX, |peer| peer.not_after_unix_s);
+        let left_ms = u64::try_from(not_after_s).unwrap_or(0).saturating_mul(1_000).saturating_sub(wall_ms);
         let mut open = open.lock();
         let key = open.next;
         open.next += 1;
@@ -235,7 +242,7 @@ fn drain_after_ms(left_ms: u64, age_limit_ms: u64, key: u64) -> u64 {
 
 /// Returns the key for per-address limits. IPv6 is grouped by /64, because one client usually controls the whole
 /// network.
-fn network(address: IpAddr) -> IpAddr {
+pub fn network(address: IpAddr) -> IpAddr {
     match address.to_canonical() {
         IpAddr::V6(six) => IpAddr::V6((six.to_bits() & !u128::from(u64::MAX)).into()),
         four => four,

@@ -9,11 +9,12 @@ mod connections;
 mod drain;
 mod frame_monitor;
 pub mod grpc;
+pub mod https;
 mod request;
 mod services;
 mod tls_connection;
 mod transport_errors;
 
 pub(crate) use abort::AbortSignal;
-pub use connections::ConnectionLimits;
+pub use connections::{ConnectionLimits, network};
 pub(crate) use drain::DrainSignal;

@@ -128,6 +128,11 @@ services! {
         update_queue UpdateQueueRequest UpdateQueueResponse;
         delete_queue DeleteQueueRequest DeleteQueueResponse;
         purge_queue PurgeQueueRequest PurgeQueueResponse;
+        send_message SendMessageRequest SendMessageResponse;
+        get_queue_arn GetQueueArnRequest GetQueueArnResponse;
+        tag_queue TagQueueRequest TagQueueResponse;
+        untag_queue UntagQueueRequest UntagQueueResponse;
+        list_queue_tags ListQueueTagsRequest ListQueueTagsResponse;
         describe_queue DescribeQueueRequest DescribeQueueResponse;
         list_queues ListQueuesRequest ListQueuesResponse;
         put_queue_policy PutQueuePolicyRequest PutQueuePolicyResponse;
@@ -153,6 +158,7 @@ services! {
     }
     admin::dead_letters_server::DeadLetters DeadLettersServer {
         list_dead_letters ListDeadLettersRequest ListDeadLettersResponse;
+        redrive_dead_letters RedriveDeadLettersRequest RedriveDeadLettersResponse;
     }
     admin::deliveries_server::Deliveries DeliveriesServer {
         describe_delivery DescribeDeliveryRequest DescribeDeliveryResponse;
@@ -193,6 +199,13 @@ services! {
         tag_user TagUserRequest TagUserResponse;
         untag_user UntagUserRequest UntagUserResponse;
     }
+    iam::oidc_providers_server::OidcProviders OidcProvidersServer {
+        create_oidc_provider CreateOidcProviderRequest CreateOidcProviderResponse;
+        describe_oidc_provider DescribeOidcProviderRequest DescribeOidcProviderResponse;
+        update_oidc_provider UpdateOidcProviderRequest UpdateOidcProviderResponse;
+        delete_oidc_provider DeleteOidcProviderRequest DeleteOidcProviderResponse;
+        list_oidc_providers ListOidcProvidersRequest ListOidcProvidersResponse;
+    }
     iam::access_keys_server::AccessKeys AccessKeysServer {
         create_access_key CreateAccessKeyRequest CreateAccessKeyResponse;
         list_access_keys ListAccessKeysRequest ListAccessKeysResponse;
@@ -221,6 +234,8 @@ services! {
         delete_policy DeletePolicyRequest DeletePolicyResponse;
         create_policy_version CreatePolicyVersionRequest CreatePolicyVersionResponse;
         delete_policy_version DeletePolicyVersionRequest DeletePolicyVersionResponse;
+        tag_policy TagPolicyRequest TagPolicyResponse;
+        untag_policy UntagPolicyRequest UntagPolicyResponse;
         set_default_policy_version SetDefaultPolicyVersionRequest SetDefaultPolicyVersionResponse;
     }
     iam::organizations_server::Organizations OrganizationsServer {

@@ -41,7 +41,7 @@ impl ClientTlsConnection {
         connections: Arc<ConnectionTracker>,
     ) -> (Self, oneshot::Receiver<()>) {
         let (gone, end) = oneshot::channel();
-        let live = slot.establish(peer);
+        let live = slot.establish(Some(peer));
         let pace = FrameMonitor::new(connections.now());
         (Self { stream, from, pace, live, connections, _slot: slot, _gone: gone }, end)
     }
@@ -70,8 +70,7 @@ impl Connected for ClientTlsConnection {
     type ConnectInfo = ClientInfo;
 
     fn connect_info(&self) -> ClientInfo {
-        let LiveConnection { peer, abort, drain, .. } = &*self.live;
-        ClientInfo { peer: Arc::clone(peer), from: Some(self.from), abort: abort.clone(), drain: drain.clone() }
+        self.live.client(self.from)
     }
 }
 

@@ -1,7 +1,8 @@
-//! Second stage: authenticates the caller by client certificate and optional session token, and rejects certificates
-//! revoked since the handshake.
+//! Second stage: identifies the caller by a verified request signature, or by client certificate and optional session
+//! token. Rejects certificates revoked since the handshake.
 
 use std::fmt;
+use std::sync::Arc;
 
 use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
@@ -14,46 +15,68 @@ use bascule_routing::authorizer::{Caller, UnknownPrincipal};
 use bascule_routing::iam_index::IamIndex;
 
 use crate::stack::call::Call;
+use crate::stack::incoming::ClientInfo;
 use crate::stack::session::{Claims, SessionTokenError};
+use crate::stack::signer::Signer;
 
 /// An authenticated caller.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct AuthenticatedPrincipal {
-    identity: Identity,
-    /// The session that the call comes with.
-    session: Option<Claims>,
+pub struct AuthenticatedPrincipal(Credential);
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum Credential {
+    Certificate { identity: Identity, session: Option<Claims> },
+    Signature(Arc<Signer>),
 }
 
 impl AuthenticatedPrincipal {
-    #[cfg(test)]
     pub(super) const fn of(identity: Identity) -> Self {
-        Self { identity, session: None }
+        Self(Credential::Certificate { identity, session: None })
+    }
+
+    pub(crate) fn signed(signer: &Arc<Signer>) -> Self {
+        Self(Credential::Signature(Arc::clone(signer)))
+    }
+
+    pub(crate) fn of_client(client: &ClientInfo) -> Option<Self> {
+        certificate_identity(client).ok().map(Self::of)
     }
 
     /// Resolves the caller to a user or role session.
-    pub(super) fn resolve(&self, iam: &IamIndex) -> Result<Caller, UnknownPrincipal> {
-        match &self.session {
-            Some(claims) => Caller::of_session(iam, &claims.session()),
-            None => Caller::of_identity(iam, &self.identity),
+    pub(crate) fn resolve(&self, iam: &IamIndex) -> Result<Caller, UnknownPrincipal> {
+        match &self.0 {
+            Credential::Certificate { session: Some(claims), .. } => Caller::of_session(iam, &claims.session()),
+            Credential::Certificate { identity, session: None } => Caller::of_identity(iam, identity),
+            Credential::Signature(signer) => signer.resolve(iam),
         }
     }
 
     /// Returns the caller's role session, if any.
     #[must_use]
-    pub const fn session(&self) -> Option<&Claims> {
-        self.session.as_ref()
+    pub fn session(&self) -> Option<&Claims> {
+        match &self.0 {
+            Credential::Certificate { session, .. } => session.as_ref(),
+            Credential::Signature(signer) => signer.role_session(),
+        }
     }
 
-    /// Returns the identity in the client certificate.
+    /// Returns the identity in the client certificate, unless the request is signed.
     #[must_use]
-    pub const fn identity(&self) -> &Identity {
-        &self.identity
+    pub const fn identity(&self) -> Option<&Identity> {
+        match &self.0 {
+            Credential::Certificate { identity, .. } => Some(identity),
+            Credential::Signature(_) => None,
+        }
     }
 }
 
+/// Shows the same text for a caller and all sessions that derive from it.
 impl fmt::Display for AuthenticatedPrincipal {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.identity.fmt(out)
+        match &self.0 {
+            Credential::Certificate { identity, .. } => identity.fmt(out),
+            Credential::Signature(signer) => signer.origin.fmt(out),
+        }
     }
 }
 
@@ -74,20 +97,16 @@ impl Authenticated {
         sessions: &SessionKeys,
         now: Millis,
     ) -> Result<Self, Refusal> {
-        tls.recheck(call.peer()).map_err(|why| reject_certificate(&call, &why))?;
-        let named = call.peer().identities().map_err(|why| reject_certificate(&call, &why))?;
-        let kind = match &named {
-            PeerIdentity::Spiffe(_) => IdentityKind::Spiffe,
-            PeerIdentity::Dns(_) => IdentityKind::Dns,
-            PeerIdentity::Uri(_) => IdentityKind::Uri,
-        };
-        let identity = Identity::new(kind, named.as_str());
-        let identity = identity.map_err(|why| reject_certificate(&call, &why))?;
+        recheck_client(&call, tls, now)?;
+        if let Some(signer) = &call.client().signer {
+            return Ok(Self { principal: AuthenticatedPrincipal::signed(signer), call });
+        }
+        let identity = certificate_identity(call.client()).map_err(|why| reject_certificate(&call, &why))?;
         // An invalid token fails the call. There is no fallback to the certificate's own user.
         let open = |token: &[u8]| Claims::decrypt(sessions, &identity, token, now);
         let session = call.token().and_then(|token| token.map(open).transpose());
         let session = session.map_err(|why| reject_session(&call, why))?;
-        let principal = AuthenticatedPrincipal { identity, session };
+        let principal = AuthenticatedPrincipal(Credential::Certificate { identity, session });
         Ok(Self { call, principal })
     }
 
@@ -96,8 +115,8 @@ impl Authenticated {
     /// # Errors
     /// Fails with [`Reason::Unauthenticated`] if the certificate or session is no longer valid.
     pub(super) fn recheck(&self, tls: &ServerTls, now: Millis) -> Result<(), Refusal> {
-        tls.recheck(self.call.peer()).map_err(|why| reject_certificate(&self.call, &why))?;
-        let session = self.principal.session.as_ref().map_or(Ok(()), |claims| claims.check_validity(now));
+        recheck_client(&self.call, tls, now)?;
+        let session = self.principal.session().map_or(Ok(()), |claims| claims.check_validity(now));
         session.map_err(|why| reject_session(&self.call, why))
     }
 
@@ -108,6 +127,22 @@ impl Authenticated {
     pub(super) const fn call(&self) -> &Call {
         &self.call
     }
+}
+
+fn recheck_client(call: &Call, tls: &ServerTls, now: Millis) -> Result<(), Refusal> {
+    let ClientInfo { peer, signer, .. } = call.client();
+    peer.iter().try_for_each(|peer| tls.recheck(peer)).map_err(|why| reject_certificate(call, &why))?;
+    signer.iter().try_for_each(|signer| signer.check_validity(now))
+}
+
+fn certificate_identity(client: &ClientInfo) -> Result<Identity, String> {
+    let named = client.peer.as_ref().ok_or("no client certificate")?.identities().map_err(|why| why.to_string())?;
+    let kind = match &named {
+        PeerIdentity::Spiffe(_) => IdentityKind::Spiffe,
+        PeerIdentity::Dns(_) => IdentityKind::Dns,
+        PeerIdentity::Uri(_) => IdentityKind::Uri,
+    };
+    Identity::new(kind, named.as_str()).map_err(|why| why.to_string())
 }
 
 fn reject_certificate(call: &Call, why: &dyn fmt::Display) -> Refusal {

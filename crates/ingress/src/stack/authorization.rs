@@ -254,8 +254,7 @@ impl ResourceLookup {
             Self::Resource { kind, name } => ResourceRef::Resource { kind, name },
             Self::Role { name } => ResourceRef::Role(name),
             Self::User { name } => ResourceRef::User(name),
-            // Tags of managed policies are not evaluated.
-            Self::Policy(_) => ResourceRef::Nothing,
+            Self::Policy(arn) => ResourceRef::Policy(arn),
         }
     }
 }

@@ -2,13 +2,11 @@
 //! flow-controlled and rechecked while open.
 
 use std::net::IpAddr;
-use std::sync::Arc;
 use std::time::Duration;
 
 use bascule_api::limits::ATTEMPT_DEADLINE_MAX_MS;
 use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
-use bascule_pki::peer::TlsPeer;
 
 use crate::operation::Operation;
 use crate::stack::incoming::{ClientInfo, Incoming};
@@ -58,8 +56,8 @@ impl Call {
         self.operation
     }
 
-    pub(super) const fn peer(&self) -> &Arc<TlsPeer> {
-        &self.caller.peer
+    pub(super) const fn client(&self) -> &ClientInfo {
+        &self.caller
     }
 
     /// The token of a session, if the call has one.

@@ -12,17 +12,40 @@ use bascule_pki::peer::TlsPeer;
 
 use crate::listener::{AbortSignal, DrainSignal};
 use crate::stack::session::SessionTokenError;
+use crate::stack::signer::Signer;
 
 /// The client at the other end of a connection.
 #[derive(Debug, Clone)]
 pub struct ClientInfo {
-    pub(crate) peer: Arc<TlsPeer>,
+    /// The client certificate. Only the HTTPS listener accepts clients without one.
+    pub(crate) peer: Option<Arc<TlsPeer>>,
+    /// Who signed the current request. It takes precedence over the certificate.
+    pub(crate) signer: Option<Arc<Signer>>,
     /// The client's IP address, if known.
     pub(crate) from: Option<IpAddr>,
     /// Aborts the connection immediately.
     pub(crate) abort: AbortSignal,
     /// Closes the connection after its calls finish.
     pub(crate) drain: DrainSignal,
+}
+
+impl ClientInfo {
+    /// Returns the client's IP address, if known.
+    #[must_use]
+    pub const fn address(&self) -> Option<IpAddr> {
+        self.from
+    }
+
+    /// Whether the client presented a valid certificate.
+    #[must_use]
+    pub const fn has_certificate(&self) -> bool {
+        self.peer.is_some()
+    }
+
+    /// Completes when the connection should close after its current request.
+    pub fn draining(&self) -> impl Future<Output = ()> + Send + use<> {
+        self.drain.triggered()
+    }
 }
 
 /// A request with its metadata.

@@ -18,6 +18,7 @@ mod incoming;
 mod majority;
 mod rate_limits;
 mod session;
+mod signer;
 mod stalled_streams;
 mod stream_slots;
 mod streams;
@@ -40,7 +41,7 @@ use bascule_pki::server::ServerTls;
 use bascule_routing::view_store::ViewStore;
 use bascule_statemachine::ports::cluster::Cluster;
 
-use crate::limits::{BUSY_RETRY_MS, SIMULATIONS_LIMIT_COUNT};
+use crate::limits::{BUSY_RETRY_MS, NODE_LIMIT_RECEIVES, SIMULATIONS_LIMIT_COUNT};
 use crate::operation::Operation;
 use crate::stack::authorization::RequestAuthorizer;
 use crate::stack::majority::MajorityCheck;
@@ -56,6 +57,7 @@ pub use authorized::Authorized;
 pub use call::Call;
 pub use incoming::{ClientInfo, Incoming, RequestStream, ResponseStream};
 pub use session::{Claims, SessionTokenError};
+pub(crate) use signer::{Signer, Subject};
 pub use streams::{OpenStream, OpeningStream, StreamPermit};
 pub use validated::Validated;
 
@@ -83,6 +85,7 @@ pub struct Stack {
     callers: KeyedRateLimiter<String>,
     buses: KeyedRateLimiter<String>,
     open: Semaphore,
+    receives: Semaphore,
     slots: Arc<StreamSlots>,
     stalls: Arc<StallDetector>,
     draining: watch::Sender<bool>,
@@ -131,6 +134,7 @@ impl Stack {
             tls,
             sessions,
             clock,
+            receives: Semaphore::new(NODE_LIMIT_RECEIVES),
             simulations: Semaphore::new(SIMULATIONS_LIMIT_COUNT),
             callers: KeyedRateLimiter::new(settings.principal_calls_per_second),
             buses: KeyedRateLimiter::new(settings.bus_events_per_second),
@@ -198,12 +202,15 @@ impl Stack {
         Authenticated::authenticate(call, &self.tls, &self.sessions, self.clock.wall())
     }
 
-    /// Applies the per-caller rate limit. It is keyed by certificate, because a caller can create many sessions, and
+    /// Applies the per-caller rate limit. All sessions of a caller share it, because a caller can create many. It
     /// runs before authorization, because denials cost CPU too.
     fn check_caller_rate(&self, authenticated: &Authenticated) -> Result<(), Refusal> {
-        let identity = authenticated.principal().identity().to_string();
-        let taken = self.callers.take(identity.clone(), 1, self.clock.boot());
-        taken.map_err(|wait| throttled("calls of one principal in a second", &identity, wait))
+        self.check_rate(&authenticated.principal().to_string())
+    }
+
+    pub(crate) fn check_rate(&self, caller: &str) -> Result<(), Refusal> {
+        let taken = self.callers.take(caller.to_owned(), 1, self.clock.boot());
+        taken.map_err(|wait| throttled("calls of one principal in a second", caller, wait))
     }
 
     /// Applies the rate limit of the bus with this ARN.
@@ -231,7 +238,8 @@ impl Stack {
         if *self.draining.borrow() {
             return Err(shutting_down());
         }
-        let Ok(_open) = self.open.try_acquire() else {
+        let slots = if operation == Operation::ReceiveMessage { &self.receives } else { &self.open };
+        let Ok(_open) = slots.try_acquire() else {
             let retry = Duration::from_millis(BUSY_RETRY_MS);
             return Err(Refusal::new(Reason::Overloaded, "this node is handling too many calls; try again shortly")
                 .with_retry_after(retry));

@@ -15,7 +15,7 @@ use bascule_routing::authorizer::Session;
 use crate::limits::SESSION_AHEAD_LIMIT_MS;
 
 /// The contents of a session token.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Claims {
     /// ARN of the role.
@@ -54,6 +54,18 @@ pub enum SessionTokenError {
 }
 
 impl Claims {
+    /// The ARN of the session, which omits the role's path.
+    pub(crate) fn arn(&self) -> String {
+        let part = |index| self.role.split(':').nth(index).unwrap_or_default();
+        let role_name = self.role.rsplit('/').next().unwrap_or_default();
+        format!("arn:{}:sts::{}:assumed-role/{role_name}/{}", part(1), part(4), self.name)
+    }
+
+    /// The unique id of the role, and the session name.
+    pub(crate) fn id(&self) -> String {
+        format!("{:016x}:{}", self.role_uid, self.name)
+    }
+
     /// Encrypts the claims into a token bound to `bearer`. Returns the token and its size before Base64 encoding.
     ///
     /// # Errors

@@ -260,7 +260,8 @@ impl Stack {
         if *self.draining.borrow() {
             return Err(shutting_down());
         }
-        let (end, connection) = (Box::pin(tokio::time::sleep(call.limit())), Arc::as_ptr(call.peer()).addr());
+        let connection = call.client().peer.as_ref().map_or(0, |peer| Arc::as_ptr(peer).addr());
+        let end = Box::pin(tokio::time::sleep(call.limit()));
         let authenticated = self.authenticate(call)?;
         self.check_caller_rate(&authenticated)?;
         Ok(AuthenticatedStream { authenticated, end, connection })

@@ -36,6 +36,8 @@ enum Days {
     OfMonth(CronValues),
     /// `L`: the last day of the month.
     Last,
+    /// `L-2`: two days before the last day.
+    BeforeLast(i8),
     /// `LW`: the last weekday (Monday to Friday) of the month.
     LastWorking,
     /// `3W`: the weekday nearest to the 3rd, within the same month.
@@ -108,6 +110,15 @@ impl Cron {
         }
     }
 
+    pub(super) const fn uses_extended_syntax(&self) -> bool {
+        let days = match &self.days {
+            Days::OfMonth(days) | Days::OfWeek(days) => days.wraps,
+            Days::BeforeLast(_) => true,
+            _ => false,
+        };
+        days || self.minutes.wraps || self.hours.wraps || self.months.wraps
+    }
+
     fn is_due_on(&self, date: Date) -> bool {
         let is = |value: i16, set: &CronValues| u16::try_from(value).is_ok_and(|value| set.has(value));
         is(date.year(), &self.years) && is(i16::from(date.month()), &self.months) && self.days.have(date)
@@ -121,6 +132,7 @@ impl Days {
         match self {
             Self::OfMonth(days) => days.has(u16::from(day.unsigned_abs())),
             Self::Last => day == last,
+            Self::BeforeLast(days) => day == last - days,
             Self::LastWorking => is_nearest_working(date, last),
             Self::NearestWorking(to) => *to <= last && is_nearest_working(date, *to),
             Self::OfWeek(days) => days.has(weekday),
@@ -147,6 +159,12 @@ fn is_nearest_working(date: Date, to: i8) -> bool {
 }
 
 fn of_month(text: &str) -> Result<Days, String> {
+    if let Some(days) = text.strip_prefix("L-") {
+        let days = DAYS.value(days).ok().filter(|days| *days < DAYS.most);
+        return days
+            .map(|days| Days::BeforeLast(small(days)))
+            .ok_or_else(|| format!("`{text}` must be `L-1` to `L-30`"));
+    }
     match text {
         "L" => Ok(Days::Last),
         "LW" => Ok(Days::LastWorking),

@@ -14,6 +14,8 @@ pub(super) struct CronField {
 pub(super) struct CronValues {
     least: u16,
     bits: Vec<bool>,
+    /// Whether a range wraps around the end of the field.
+    pub(super) wraps: bool,
 }
 
 impl CronValues {
@@ -41,7 +43,8 @@ impl CronField {
 
     /// Parses a list such as `a,b-c,d/e,*`.
     pub(super) fn set(&self, text: &str) -> Result<CronValues, String> {
-        let mut set = CronValues { least: self.least, bits: vec![false; usize::from(self.most - self.least) + 1] };
+        let mut set =
+            CronValues { least: self.least, wraps: false, bits: vec![false; usize::from(self.most - self.least) + 1] };
         for item in text.split(',') {
             let (span, step) = match item.split_once('/') {
                 Some((span, step)) => (span, Some(self.step(step)?)),
@@ -54,11 +57,15 @@ impl CronField {
                 None if step.is_some() => (self.value(span)?, self.most),
                 None => (self.value(span)?, self.value(span)?),
             };
-            if from > to {
+            // Every field but the year is cyclic, so its ranges may wrap around: `20-2`, `SAT-TUE`.
+            if from > to && self.name == "year" {
                 return Err(format!("the range `{span}` for {} ends before it begins", self.name));
             }
+            set.wraps |= from > to;
+            let count = self.most - self.least + 1;
+            let to = if from > to { to + count } else { to };
             for value in (from..=to).step_by(usize::from(step.unwrap_or(1))) {
-                if let Some(bit) = set.bits.get_mut(usize::from(value - self.least)) {
+                if let Some(bit) = set.bits.get_mut(usize::from((value - self.least) % count)) {
                     *bit = true;
                 }
             }

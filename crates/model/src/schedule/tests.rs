@@ -30,7 +30,17 @@ fn calendars_are_due() {
         // According to the AWS guide, 1/10 means minutes 1, 11, 21 and so on.
         ("cron(1/10 * * * ? *)", "2026-11-26T10:51", "2026-11-26T11:01"),
         ("cron(0/5 8-17 ? * MON-FRI *)", "2026-11-27T17:55", "2026-11-30T08:00"),
-        ("cron(0/30 20-2 ? * MON-FRI *)", "", ""),
+        // Ranges wrap around, and each field is evaluated on its own. 6 June 2025 is a Friday.
+        ("cron(0/30 21-1 ? * MON-FRI *)", "2025-06-06T22:15", "2025-06-06T22:30"),
+        ("cron(0/30 21-1 ? * MON-FRI *)", "2025-06-06T23:30", "2025-06-09T00:00"),
+        ("cron(0/30 21-1 ? * MON-FRI *)", "2025-06-09T01:30", "2025-06-09T21:00"),
+        ("cron(0 22-5/3 * * ? *)", "2025-06-06T22:00", "2025-06-07T01:00"),
+        ("cron(10 9 ? * SAT-TUE *)", "2025-06-07T09:10", "2025-06-08T09:10"),
+        ("cron(10 9 ? * SAT-TUE *)", "2025-06-10T09:10", "2025-06-14T09:10"),
+        ("cron(0 0 1 NOV-FEB ? *)", "2025-02-01T00:00", "2025-11-01T00:00"),
+        ("cron(15 22 L-2 * ? *)", "2025-06-01T00:00", "2025-06-28T22:15"),
+        ("cron(15 22 L-2 * ? *)", "2025-06-28T22:15", "2025-07-29T22:15"),
+        ("cron(0 0 L-30 * ? *)", "2025-01-02T00:00", "2025-03-01T00:00"),
         // Last days of months, leap years.
         ("cron(0 0 L * ? *)", "2026-02-01T00:00", "2026-02-28T00:00"),
         ("cron(0 0 L * ? *)", "2028-02-01T00:00", "2028-02-29T00:00"),
@@ -63,10 +73,6 @@ fn calendars_are_due() {
         ("cron(59 23 31 12 ? 2199)", "2199-12-31T23:59", ""),
         ("cron(0 0 1 1 ? 2026/4)", "2026-01-01T00:00", "2030-01-01T00:00"),
     ] {
-        if after.is_empty() {
-            assert!(Schedule::parse(expression).is_err(), "{expression}");
-            continue;
-        }
         assert_eq!(next(expression, after).unwrap_or_default(), due, "{expression} after {after}");
     }
 }
@@ -156,17 +162,27 @@ fn what_is_no_schedule_is_refused() {
         ("cron(* * * * ? 2200)", "year"),
         ("cron(*/0 * * * ? *)", "not a valid step"),
         ("cron(, * * * ? *)", "minutes"),
-        ("cron(5-1 * * * ? *)", "ends before it begins"),
+        ("cron(* * * * ? 2030-2026)", "ends before it begins"),
         ("cron(+5 * * * ? *)", "minutes"),
         ("cron(? * * * ? *)", "minutes"),
         ("cron(L * * * ? *)", "minutes"),
         ("cron(* * W * ? *)", "day-of-month"),
         ("cron(* * 40W * ? *)", "day-of-month"),
-        ("cron(* * L-3 * ? *)", "day-of-month"),
+        ("cron(* * L-31 * ? *)", "`L-1` to `L-30`"),
         ("cron(* * ? * 3#6 *)", "`#6`"),
         ("cron(* * ? * #1 *)", "day-of-week"),
     ] {
         let told = Schedule::parse(expression).unwrap_err().to_string();
         assert!(told.contains(why), "{expression}: {told}");
     }
+}
+
+#[test]
+fn a_rate_first_runs_at_its_anchor() {
+    let rate = Schedule::parse("rate(5 minutes)").unwrap();
+    let runs =
+        |now, fired| rate.upcoming(Millis(now), Millis(fired), Millis(20)).take(2).map(|run| run.0).collect::<Vec<_>>();
+    assert_eq!(runs(20, 0), [20, 300_020]);
+    assert_eq!(runs(3_000, 20), [300_020, 600_020]);
+    assert_eq!(runs(60_020, 0), [300_020, 600_020]);
 }

@@ -16,7 +16,7 @@ fn finding_codes(pattern: &str) -> Vec<String> {
 
 #[test]
 fn what_people_get_wrong_is_found() {
-    let rows: [(&str, &[&str]); 42] = [
+    let rows: [(&str, &[&str]); 41] = [
         (r#"{"source":["shop"],"detail-type":["Order"],"detail":{"state":["paid",{"prefix":"re"}]}}"#, &[]),
         (r#"{"source":["shop"],"detail":{"a":[{"exists":false}],"b":["x",{"exists":false}]}}"#, &[]),
         // Conditions that never match.
@@ -24,7 +24,6 @@ fn what_people_get_wrong_is_found() {
         (r#"{"detailType":["x"],"source":["s"]}"#, &["MATCHES_NOTHING", "FIELD_IMPOSSIBLE detailType"]),
         (r#"{"detail-type":{"state":["x"]}}"#, &["MATCHES_NOTHING", "FIELD_IMPOSSIBLE detail-type.state"]),
         (r#"{"source":{"prefix":["x"]}}"#, &["MATCHES_NOTHING", "FIELD_IMPOSSIBLE source.prefix"]),
-        (r#"{"$or":{"source":["x"]}}"#, &["MATCHES_NOTHING", "FIELD_IMPOSSIBLE $or.source"]),
         (r#"{"detail":["x"]}"#, &["MATCHES_NOTHING", "FIELD_IMPOSSIBLE detail"]),
         (r#"{"detail":[{"exists":true}]}"#, &["MATCHES_NOTHING", "FIELD_IMPOSSIBLE detail"]),
         (r#"{"source":[5,"shop"]}"#, &["VALUE_IMPOSSIBLE source"]),

@@ -18,6 +18,7 @@ impl Linter<'_> {
                 self.value(key, &path);
                 if trimmed(key).is_none()
                     && !key::is_builtin(key)
+                    && !is_token_claim(key)
                     && !KEYS.iter().any(|own| own.eq_ignore_ascii_case(key))
                 {
                     let message = match suggest_key(key) {
@@ -61,4 +62,9 @@ fn suggest_key(key: &str) -> Option<&'static str> {
     let all = KEYS.iter().copied().chain(keys_of_every_request());
     let far = all.filter_map(|own| Some((distance(own, key, 1)?, own)));
     far.min_by_key(|(far, _)| *far).map(|(_, own)| own)
+}
+
+/// Whether the key is `PROVIDER:sub` or `PROVIDER:aud`, which web identity requests have.
+fn is_token_claim(key: &str) -> bool {
+    key.ends_with(":sub") || key.ends_with(":aud")
 }

@@ -374,6 +374,8 @@ pub struct ManagedPolicy {
     pub changed: Millis,
     /// The compiled default version.
     pub(crate) compiled: Arc<Policy>,
+    /// Its tags.
+    pub tags: BTreeMap<String, String>,
 }
 
 impl ManagedPolicy {
@@ -394,6 +396,7 @@ impl ManagedPolicy {
             default_version: row.in_force,
             attachments: row.attachments,
             bounded: row.bounded,
+            tags: tags(row.tags),
             created: Millis(row.created_ms),
             changed: Millis(row.changed_ms),
             compiled,

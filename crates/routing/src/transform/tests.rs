@@ -152,6 +152,8 @@ fn http_parameters_are_taken_from_the_event() {
     assert_eq!(filled.path_values, ["i-0123456789", "$x"]);
     assert_eq!((filled.headers, filled.query), (pair("1.10"), pair("a \"quote\"")));
     let missing = HttpParameters { headers: pair("$.detail.missing"), ..HttpParameters::default() };
+    assert_eq!(parameters(&missing, EVENT_TEXT).unwrap().headers, pair(""));
+    let missing = HttpParameters { path_values: vec!["$.detail.missing".to_owned()], ..missing };
     assert_eq!(parameters(&missing, EVENT_TEXT), Err(TransformError::Parameter("$.detail.missing".to_owned())));
     let bad = HttpParameters { query: pair("$.a b"), ..HttpParameters::default() };
     assert!(check_parameters(&bad).unwrap_err().to_string().contains("HttpParameters.n"));

@@ -177,7 +177,7 @@ pub struct Lane {
 
 /// Compiles a pattern. An invalid pattern is logged once and matches nothing.
 fn compile(uid: Uid, pattern: &str) -> Option<Arc<Pattern>> {
-    match Pattern::parse(pattern) {
+    match Pattern::parse_stored(pattern) {
         Ok(pattern) => Some(Arc::new(pattern)),
         Err(why) => {
             tracing::error!(rule = %uid, %why, "the pattern of a rule does not compile, so it matches nothing");

@@ -1,5 +1,6 @@
 //! Queues, connections and tombstones in the view, converted from their stored rows.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bascule_model::arn::Arn;
@@ -11,7 +12,7 @@ use bascule_policy::Policy;
 use bascule_statemachine::codec::control::Auth;
 use bascule_statemachine::codec::control::rows::{ConnectionRow, DeletedRow, QueueRow};
 
-use crate::stored_fields::resource_policy;
+use crate::stored_fields::{resource_policy, tags};
 
 /// A queue.
 #[derive(Debug, Clone)]
@@ -28,6 +29,14 @@ pub struct Queue {
     pub policy: Option<Arc<Policy>>,
     /// When it was created.
     pub created: Millis,
+    /// How long new messages stay hidden.
+    pub delay_s: u32,
+    /// The default wait of a receive.
+    pub receive_wait_s: u32,
+    /// The largest message that can be sent directly; zero for the default.
+    pub max_message_bytes: u32,
+    /// Its tags.
+    pub tags: BTreeMap<String, String>,
 }
 
 impl Queue {
@@ -54,6 +63,10 @@ impl Queue {
             account: AccountId::from_number(row.account)?,
             settings,
             document: row.policy,
+            tags: tags(stored.tags),
+            delay_s: stored.delay_s,
+            receive_wait_s: stored.receive_wait_s,
+            max_message_bytes: stored.max_message_bytes,
             policy,
             created: Millis(row.created_ms),
         })

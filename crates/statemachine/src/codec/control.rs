@@ -29,7 +29,7 @@ pub use membership::{
 pub use organization::{AccountNumber, CreateAccount, CreateUnit, MoveAccount, Organize, RenameUnit, UnitId};
 pub use policies::{
     AttachControlPolicy, CreatePolicy, CreatePolicyVersion, PolicyKind, PolicyName, PolicyVersion, PutResourcePolicy,
-    ResourceKind, ResourceName,
+    ResourceKind, ResourceName, TagPolicy,
 };
 pub use principals::{
     AccessKeyName, AttachPolicy, CreateAccessKey, CreateRole, CreateUser, DeleteInlinePolicy, Identity, IdentityKind,

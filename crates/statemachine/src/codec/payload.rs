@@ -15,6 +15,9 @@ pub struct Payload {
     /// The event's trace header, or empty. Queues expose it as `AWSTraceHeader`.
     #[prost(string, tag = "2")]
     pub trace_header: String,
+    /// Attributes of a message that was sent directly to a queue. Since feature level 1.
+    #[prost(message, repeated, tag = "3")]
+    pub attributes: Vec<MessageAttribute>,
 }
 
 /// Prints only the size, so that payloads never reach a log.
@@ -24,6 +27,20 @@ impl fmt::Debug for Payload {
     }
 }
 
+/// A typed attribute of a queue message.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct MessageAttribute {
+    /// Its name.
+    #[prost(string, tag = "1")]
+    pub name: String,
+    /// `String`, `Number` or `Binary`, with an optional label.
+    #[prost(string, tag = "2")]
+    pub data_type: String,
+    /// The value; UTF-8 unless the type is `Binary`.
+    #[prost(bytes = "bytes", tag = "3")]
+    pub value: Bytes,
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -31,7 +48,8 @@ mod tests {
 
     #[test]
     fn a_payload_comes_back_and_shows_nothing() {
-        let payload = Payload { body: Bytes::from_static(b"{}"), trace_header: "Root=1-5e".to_owned() };
+        let payload =
+            Payload { body: Bytes::from_static(b"{}"), trace_header: "Root=1-5e".to_owned(), attributes: Vec::new() };
         assert_eq!(decode::<Payload>(&encode(&payload)), Ok(payload.clone()));
         assert_eq!(format!("{payload:?}"), "Payload(2 bytes)");
     }

@@ -236,6 +236,9 @@ pub struct Depth {
     /// The queue's total size, if tracked. Since feature level 1.
     #[prost(message, optional, tag = "20")]
     pub size: Option<QueueSize>,
+    /// Messages whose delay has not expired. They are also counted in `in_flight`. Since feature level 1.
+    #[prost(uint64, tag = "21")]
+    pub delayed: u64,
 }
 
 /// A queue's size in one group.

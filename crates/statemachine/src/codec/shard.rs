@@ -6,6 +6,7 @@
 
 mod removal;
 pub mod reply;
+mod send;
 mod size;
 mod token;
 
@@ -17,6 +18,7 @@ use bascule_model::id;
 use crate::codec;
 
 pub use removal::{Expire, Item, Tombstone, TombstoneRow};
+pub use send::{NewMessage, Redeliver, SendMessages};
 pub use size::{Measure, SizeRow};
 pub use token::{Token, TokenRow};
 
@@ -24,6 +26,8 @@ pub use token::{Token, TokenRow};
 pub const KIND_EVENT: u32 = 1;
 /// [`MessageRow::kind`]: the frame holds a transformed body.
 pub const KIND_BODY: u32 = 2;
+/// [`MessageRow::kind`]: the message was sent directly, and [`MessageRow::bus`] is the uid of its original queue.
+pub const KIND_SENT: u32 = 3;
 
 /// Hashes a match stamp. Encrypted frames are bound to this hash, so rows store it with the frame.
 #[must_use]
@@ -57,7 +61,7 @@ pub struct Commands {
 #[derive(Clone, PartialEq, Message)]
 pub struct Command {
     /// The command. Missing if a newer build wrote an unknown kind, which is an error.
-    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 20")]
+    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 20, 21, 22")]
     pub kind: Option<Kind>,
 }
 
@@ -97,6 +101,12 @@ pub enum Kind {
     /// Starts tracking a queue's size. Since feature level 1.
     #[prost(message, tag = "20")]
     Measure(Measure),
+    /// Stores messages in a queue. Since feature level 1.
+    #[prost(message, tag = "21")]
+    SendMessages(SendMessages),
+    /// Makes a dead letter pending again. Since feature level 1.
+    #[prost(message, tag = "22")]
+    Redeliver(Redeliver),
 }
 
 /// The match stamp: the rules and queues that an event matched when it was accepted.
@@ -405,6 +415,9 @@ pub struct Enqueue {
     /// The encrypted, transformed body.
     #[prost(bytes = "bytes", tag = "4")]
     pub frame: Bytes,
+    /// How long the message stays hidden. Since feature level 1.
+    #[prost(uint32, tag = "20")]
+    pub delay_s: u32,
 }
 
 /// Row of `Messages`.

@@ -129,11 +129,13 @@ pub(super) fn rule(row: &RuleRow) -> AuthFingerprint {
 
 /// Fingerprints a queue's policy.
 pub(super) fn queue(row: &QueueRow) -> AuthFingerprint {
-    let QueueRow { uid, account, policy, .. } = row.clone();
-    if policy.is_empty() {
+    let QueueRow { uid, account, policy, queue, .. } = row.clone();
+    let tags = queue.map(|queue| queue.tags).filter(|tags| !tags.is_empty());
+    let queue = tags.map(|tags| codec::control::Queue { tags, ..codec::control::Queue::default() });
+    if policy.is_empty() && queue.is_none() {
         return AuthFingerprint::new();
     }
-    one(EpochOwner::Account(account), &QueueRow { uid, account, policy, ..QueueRow::default() })
+    one(EpochOwner::Account(account), &QueueRow { uid, account, policy, queue, ..QueueRow::default() })
 }
 
 /// Fingerprints a resource's tags and policy. Empty if it has neither.
@@ -188,12 +190,12 @@ pub(super) fn user(row: &UserRow) -> AuthFingerprint {
 
 /// Fingerprints the default version of a policy that is in use. Control policies affect the organization's epoch.
 pub(super) fn policy(row: &PolicyRow) -> AuthFingerprint {
-    if row.attachments == 0 && row.bounded == 0 {
+    if row.attachments == 0 && row.bounded == 0 && row.tags.is_empty() {
         return AuthFingerprint::new();
     }
     let identity = row.kind == PolicyKind::Identity as i32;
     let owner = if identity { EpochOwner::Account(row.account) } else { EpochOwner::Organization };
     let in_force = row.versions.iter().find(|version| version.number == row.in_force);
     let description = in_force.map(|version| version.document.clone()).unwrap_or_default();
-    one(owner, &PolicyRow { uid: row.uid, description, ..PolicyRow::default() })
+    one(owner, &PolicyRow { uid: row.uid, description, tags: row.tags.clone(), ..PolicyRow::default() })
 }

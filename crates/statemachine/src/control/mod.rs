@@ -217,6 +217,7 @@ fn perform(ctx: &mut CommandContext<'_, '_>, kind: &Kind, initialised: bool) -> 
         Kind::DetachPolicy(detach) => principal::detach(ctx, detach),
         Kind::TagPrincipal(change) => principal::tag(ctx, change),
         Kind::CreatePolicy(create) => policy::create(ctx, create),
+        Kind::TagPolicy(change) => policy::change_tags(ctx, change),
         Kind::DeletePolicy(name) => policy::delete(ctx, name),
         Kind::CreatePolicyVersion(create) => policy::create_version(ctx, create),
         Kind::DeletePolicyVersion(delete) => policy::delete_version(ctx, delete),

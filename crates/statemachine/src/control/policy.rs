@@ -14,7 +14,7 @@ use crate::codec::control::rows::{PolicyRow, VersionRow};
 use crate::control::command_context::{CommandAbort, CommandContext, check_quota};
 use crate::control::reply::CommandSuccess;
 use crate::control::state::policy_key;
-use crate::control::{Error, account, document, organization};
+use crate::control::{Error, account, document, organization, tag};
 
 /// Returns the number that represents a policy kind in rows and keys.
 pub(super) const fn number(kind: policy::PolicyKind) -> i32 {
@@ -56,6 +56,7 @@ pub(super) fn create(
         next_version: 2,
         attachments: 0,
         bounded: 0,
+        tags: create.tags.clone(),
         created_ms: ctx.now_ms,
         changed_ms: ctx.now_ms,
         changed_at: ctx.index.0,
@@ -196,4 +197,13 @@ fn version_position(row: &PolicyRow, version: u32) -> Result<usize, CommandAbort
 
 fn version_name(row: &PolicyRow, version: u32) -> String {
     format!("{} v{version}", row.name)
+}
+
+pub(super) fn change_tags(
+    ctx: &mut CommandContext<'_, '_>,
+    change: &wire::TagPolicy,
+) -> Result<CommandSuccess, CommandAbort> {
+    let mut row = get_or_not_found(ctx, change.policy.as_ref())?;
+    row.tags = tag::merged(&row.tags, &change.set, &change.remove)?;
+    Ok(save(ctx, row))
 }

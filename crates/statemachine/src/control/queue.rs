@@ -6,12 +6,14 @@ use crate::codec::control as wire;
 use crate::codec::control::rows::{DeletedKind, QueueRow};
 use crate::control::command_context::{CommandAbort, CommandContext, check_quota, named_key};
 use crate::control::reply::CommandSuccess;
+use crate::control::tag;
 use crate::table_ids::Table;
 
 /// Creates a queue. As in SQS, this also succeeds if one exists with the same name and settings.
 pub(super) fn create(ctx: &mut CommandContext<'_, '_>, queue: &wire::Queue) -> Result<CommandSuccess, CommandAbort> {
     if let Some(old) = ctx.get::<QueueRow>(&named_key(Table::Queues, ctx.account, &queue.name))? {
-        if old.queue.as_ref() == Some(queue) {
+        // Tags are not compared, and the existing ones stay.
+        if old.queue.is_some_and(|old| wire::Queue { tags: queue.tags.clone(), ..old } == *queue) {
             return Ok(CommandSuccess::for_uid(old.uid));
         }
         return Err(Fault::already_exists(Kind::Queue, &queue.name).into());
@@ -43,6 +45,13 @@ pub(super) fn update(
     queue.retention_ms = update.retention_ms.unwrap_or(queue.retention_ms);
     queue.max_messages = update.max_messages.unwrap_or(queue.max_messages);
     queue.max_bytes = update.max_bytes.unwrap_or(queue.max_bytes);
+    queue.delay_s = update.delay_s.unwrap_or(queue.delay_s);
+    queue.receive_wait_s = update.receive_wait_s.unwrap_or(queue.receive_wait_s);
+    queue.max_message_bytes = update.max_message_bytes.unwrap_or(queue.max_message_bytes);
+    if let Some(to) = &update.redrive_to {
+        (queue.redrive_to, queue.redrive_after) = (to.clone(), update.redrive_after);
+    }
+    queue.tags = tag::merged(&queue.tags, &update.set_tags, &update.remove_tags)?;
     (row.queue, row.changed_at) = (Some(queue), ctx.index.0);
     let uid = row.uid;
     ctx.put(row);

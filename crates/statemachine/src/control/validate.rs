@@ -23,6 +23,7 @@ pub(crate) fn is_known(command: &Command) -> bool {
         Kind::AttachPolicy(attach) | Kind::DetachPolicy(attach) => principal(attach.principal.as_ref()),
         Kind::TagPrincipal(tag) => principal(tag.principal.as_ref()),
         Kind::CreatePolicy(create) => PolicyKind::try_from(create.kind).is_ok(),
+        Kind::TagPolicy(tag) => policy(tag.policy.as_ref()),
         Kind::DeletePolicy(name) => policy(Some(name)),
         Kind::CreatePolicyVersion(create) => policy(create.policy.as_ref()),
         Kind::DeletePolicyVersion(version) | Kind::SetDefaultPolicyVersion(version) => policy(version.policy.as_ref()),

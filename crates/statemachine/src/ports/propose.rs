@@ -28,7 +28,7 @@ pub enum ProposeError {
         leader: Option<NodeId>,
     },
     /// Not written: too many proposals are pending.
-    #[error("{group} is overloaded: {waiting_bytes} bytes are pending and the limit is {limit_bytes}")]
+    #[error("{group} {}", busy_reason(*waiting_bytes, *limit_bytes))]
     Busy {
         /// The group.
         group: GroupId,
@@ -167,4 +167,12 @@ pub struct ControlChange {
     pub record: bytes::Bytes,
     /// If set, the change is dropped in any other term.
     pub only_in_term: Option<u64>,
+}
+
+/// A leader reports a full disk to its peers as `Busy` with a limit of zero, which older builds can decode.
+fn busy_reason(waiting_bytes: usize, limit_bytes: usize) -> String {
+    match limit_bytes {
+        0 => "is not accepting writes: its leader's disk is nearly full. Free some space on that node".to_owned(),
+        _ => format!("is overloaded: {waiting_bytes} bytes are pending and the limit is {limit_bytes}"),
+    }
 }

@@ -69,6 +69,8 @@ pub struct Depth {
     pub more: bool,
     /// The total message count and bytes. Tracked for queues with a size limit.
     pub size: Option<QueueSize>,
+    /// Messages whose delay has not expired. They are also counted in `in_flight`.
+    pub delayed: u64,
 }
 
 /// A queue's size.

@@ -2,17 +2,18 @@
 
 use bascule_model::uid::{Sequence, Uid};
 
-use crate::codec::shard::{Append, Event, EventRow, FinalStatus, RefRow, Stamp};
+use crate::codec::shard::{Append, DeadLetterRow, Event, EventRow, FinalStatus, Redeliver, RefRow, Stamp};
 use crate::shard::apply_context::{ShardApplyContext, is_direct};
 use crate::shard::reply::{Effect, Reply};
 use crate::shard::{Error, event_rows, rows, size};
+use crate::table_ids::Table;
 
 /// Appends the events in order.
 pub(super) fn append(ctx: &mut ShardApplyContext<'_, '_>, append: &Append) -> Result<Reply, Error> {
     let before = ctx.meta.next_sequence;
     let mut sequences = Vec::with_capacity(append.events.len());
     for event in &append.events {
-        sequences.push(Sequence(append_event(ctx, event)?));
+        sequences.push(Sequence(append_event(ctx, event, &[])?));
     }
     if ctx.meta.next_sequence > before {
         let last = Sequence(ctx.meta.next_sequence - 1);
@@ -21,7 +22,7 @@ pub(super) fn append(ctx: &mut ShardApplyContext<'_, '_>, append: &Append) -> Re
     Ok(Reply::Appended(sequences))
 }
 
-fn append_event(ctx: &mut ShardApplyContext<'_, '_>, event: &Event) -> Result<u64, Error> {
+fn append_event(ctx: &mut ShardApplyContext<'_, '_>, event: &Event, skip: &[u64]) -> Result<u64, Error> {
     let Some(stamp) = &event.stamp else { return Ok(0) };
     if stamp.rules.is_empty() && stamp.direct.is_empty() {
         return Ok(0);
@@ -29,7 +30,7 @@ fn append_event(ctx: &mut ShardApplyContext<'_, '_>, event: &Event) -> Result<u6
     let sequence = ctx.meta.next_sequence;
     ctx.meta.next_sequence += 1;
     if !stamp.rules.is_empty() {
-        let owners = reference(ctx, sequence, stamp)?;
+        let owners = reference(ctx, sequence, stamp, skip)?;
         let row = EventRow { event: Some(event.clone()), accepted_ms: ctx.meta.time_ms, owners };
         event_rows::insert(ctx, sequence, &row);
     }
@@ -38,12 +39,12 @@ fn append_event(ctx: &mut ShardApplyContext<'_, '_>, event: &Event) -> Result<u6
 }
 
 // INVARIANT SH-8: while a lane is detached, each new event for its target gets a reference when it is applied.
-fn reference(ctx: &mut ShardApplyContext<'_, '_>, sequence: u64, stamp: &Stamp) -> Result<u32, Error> {
+fn reference(ctx: &mut ShardApplyContext<'_, '_>, sequence: u64, stamp: &Stamp, skip: &[u64]) -> Result<u32, Error> {
     let mut targets = Vec::new();
     for rule in &stamp.rules {
         let lanes = ctx.lanes_of(*rule)?.iter();
         let pending = lanes.filter(|lane| lane.minted <= stamp.control_index && !is_direct(stamp, lane.target));
-        targets.extend(pending.map(|lane| lane.target));
+        targets.extend(pending.map(|lane| lane.target).filter(|target| !skip.contains(target)));
     }
     let mut owners = 0;
     for target in targets {
@@ -76,4 +77,21 @@ fn direct(ctx: &mut ShardApplyContext<'_, '_>, sequence: u64, event: &Event, sta
         ctx.count_outcome(sequence, direct.target, &end)?;
     }
     Ok(())
+}
+
+/// Deletes a dead letter and appends its event in one step. Appends nothing if the dead letter is already gone.
+pub(super) fn redeliver(ctx: &mut ShardApplyContext<'_, '_>, redeliver: &Redeliver) -> Result<Reply, Error> {
+    let Some(event) = &redeliver.event else { return Ok(Reply::Appended(Vec::new())) };
+    let key = rows::dead_letter(event.bus, redeliver.sequence, redeliver.target);
+    if ctx.fetch::<DeadLetterRow>(&key)?.is_none() {
+        return Ok(Reply::Appended(Vec::new()));
+    }
+    ctx.delete(key);
+    // INVARIANT SH-6: the bus's count row holds the number of its dead letters.
+    let held = &mut ctx.count(event.bus)?.held;
+    *held = held.checked_sub(1).ok_or(Error::Inconsistent { table: Table::Counts, invariant: "SH-6" })?;
+    let sequence = Sequence(append_event(ctx, event, &redeliver.skip)?);
+    ctx.skip_targets(sequence.0, &redeliver.skip);
+    ctx.effect(Effect::Appended { first: sequence, last: sequence });
+    Ok(Reply::Appended(vec![sequence]))
 }

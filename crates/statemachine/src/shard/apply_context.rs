@@ -321,6 +321,11 @@ impl<'entry, 'rows> ShardApplyContext<'entry, 'rows> {
         Ok(())
     }
 
+    /// Marks targets of a new event as finished, without counting an outcome.
+    pub(super) fn skip_targets(&mut self, sequence: u64, targets: &[u64]) {
+        self.done.insert(sequence, FinishedTargets { targets: targets.to_vec(), changed: !targets.is_empty() });
+    }
+
     fn done(&mut self, sequence: u64) -> Result<&mut FinishedTargets, Error> {
         if !self.done.contains_key(&sequence) && !self.done_read.contains(&sequence) {
             let row: ExceptionRow = self.fetch(&rows::exception(sequence))?.unwrap_or_default();

@@ -6,7 +6,7 @@ use crate::codec::shard::{DeadLetter, DeadLetterRow, Enqueue, Event, FinalStatus
 use crate::limits::{BUS_DEAD_LETTERS_LIMIT_ROWS, REASON_LIMIT_BYTES};
 use crate::shard::apply_context::{ShardApplyContext, StoredDelivery};
 use crate::shard::reply::{Reply, StoredIn};
-use crate::shard::{Error, rows, size};
+use crate::shard::{Error, rows, send, size};
 use crate::table_ids::Table;
 
 /// Stores a dead letter in its queue. Without a queue, or if it was deleted, uses the bus's dead-letter table unless
@@ -50,8 +50,7 @@ pub(super) fn enqueue(ctx: &mut ShardApplyContext<'_, '_>, enqueue: &Enqueue) ->
     } else {
         let message = ctx.message(&event, enqueue.target)?;
         let message = MessageRow { frame: enqueue.frame.clone(), kind: KIND_BODY, ..message };
-        ctx.put_message(enqueue.queue, enqueue.sequence, enqueue.target, &message);
-        size::message_added(ctx, (enqueue.queue, enqueue.sequence, enqueue.target), &message)?;
+        send::store(ctx, (enqueue.queue, enqueue.sequence, enqueue.target), message, enqueue.delay_s)?;
         (StoredIn::Queue(Uid(enqueue.queue)), ctx.outcome(FinalStatus::Delivered, ""))
     };
     ctx.end(enqueue.sequence, enqueue.target, &end)?;

@@ -16,6 +16,7 @@ mod queue;
 pub mod read;
 pub mod reply;
 mod rows;
+mod send;
 mod size;
 pub mod stored;
 #[cfg(test)]
@@ -100,5 +101,7 @@ fn command(ctx: &mut ShardApplyContext<'_, '_>, kind: &Kind) -> Result<Reply, Er
         Kind::Tombstone(tombstone) => tombstone::add_tombstone(ctx, *tombstone),
         Kind::Expire(expire) => expire::expire(ctx, expire),
         Kind::Measure(measure) => size::measure(ctx, *measure),
+        Kind::SendMessages(send) => send::send(ctx, send),
+        Kind::Redeliver(redeliver) => append::redeliver(ctx, redeliver),
     }
 }

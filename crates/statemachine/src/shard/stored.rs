@@ -6,7 +6,7 @@ use bascule_model::id::{ArrivalId, DeliveryId, EventId};
 use bascule_model::time::Millis;
 use bascule_model::uid::{ControlIndex, Uid};
 
-use crate::codec::shard::{Event, EventRow, KIND_BODY, KIND_EVENT, MessageRow, Stamp};
+use crate::codec::shard::{Event, EventRow, KIND_BODY, KIND_EVENT, KIND_SENT, MessageRow, Stamp};
 
 /// An event in a shard group.
 #[derive(Debug, Clone, PartialEq)]
@@ -66,6 +66,8 @@ pub enum BodyKind {
     Event,
     /// The result of the target's input transformation.
     Input,
+    /// A message that was sent directly to a queue.
+    Sent,
 }
 
 /// A queue message or dead letter.
@@ -105,6 +107,7 @@ impl StoredMessage {
         match self.0.kind {
             KIND_EVENT => Some(BodyKind::Event),
             KIND_BODY => Some(BodyKind::Input),
+            KIND_SENT => Some(BodyKind::Sent),
             _ => None,
         }
     }

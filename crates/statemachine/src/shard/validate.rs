@@ -1,8 +1,8 @@
 //! Validates an entry's commands before they change any rows.
 
-use crate::codec::shard::{Append, Command, DetachReason, Entry, Event, FinalStatus, Kind, Settle, Stamp};
+use crate::codec::shard::{Append, Command, DetachReason, Entry, Event, FinalStatus, Kind, Redeliver, Settle, Stamp};
 use crate::limits::{
-    CHECKPOINT_OUTCOMES_LIMIT_ROWS, DETACH_PENDING_LIMIT_ROWS, EXPIRE_LIMIT_ROWS, RECEIVE_LIMIT_ROWS,
+    CHECKPOINT_OUTCOMES_LIMIT_ROWS, DETACH_PENDING_LIMIT_ROWS, EXPIRE_LIMIT_ROWS, RECEIVE_LIMIT_ROWS, SEND_LIMIT_ROWS,
     SETTLE_LIMIT_ROWS, STAMP_UIDS_LIMIT_COUNT, TOKEN_LIMIT_MS,
 };
 use crate::shard::Error;
@@ -49,6 +49,15 @@ pub(super) fn refusal(kind: &Kind) -> Option<ShardRejection> {
         Kind::Settle(settle) => of_settle(settle),
         Kind::Tombstone(tombstone) => uid(tombstone.uid),
         Kind::Measure(measure) => uid(measure.queue),
+        Kind::SendMessages(send) => {
+            let incomplete = send.messages.iter().any(|message| message.id.len() != 16);
+            uid(send.queue)
+                .or(most(send.messages.len(), SEND_LIMIT_ROWS))
+                .or(incomplete.then_some(ShardRejection::Incomplete))
+        }
+        Kind::Redeliver(redeliver) => {
+            most(redeliver.skip.len(), STAMP_UIDS_LIMIT_COUNT).or_else(|| of_redeliver(redeliver))
+        }
         Kind::Expire(expire) => uid(expire.uid).or(most(expire.items.len(), EXPIRE_LIMIT_ROWS)),
     }
 }
@@ -97,4 +106,16 @@ fn of_settle(settle: &Settle) -> Option<ShardRejection> {
         return Some(ShardRejection::TooMany);
     }
     settle.settlements.iter().any(|settlement| settlement.receipt.is_none()).then_some(ShardRejection::Incomplete)
+}
+
+fn of_redeliver(redeliver: &Redeliver) -> Option<ShardRejection> {
+    if !redeliver.skip.is_sorted_by(|a, b| a < b) {
+        return Some(ShardRejection::Unsorted);
+    }
+    match &redeliver.event {
+        Some(event @ Event { stamp: Some(stamp), .. }) if stamp.rules.len() == 1 && stamp.direct.is_empty() => {
+            of_event(event).or_else(|| of_stamp(stamp))
+        }
+        _ => Some(ShardRejection::Incomplete),
+    }
 }

@@ -161,7 +161,7 @@ impl DestinationInvoker {
             token: token.as_deref(),
         };
         let answer = self.ports.http.call(parts.request()?, HTTP_RESPONSE_LIMIT_BYTES).await?;
-        if answer.status == 401 && token.is_some() {
+        if matches!(answer.status, 401 | 407) && token.is_some() {
             self.tokens.forget(*connection_uid);
         }
         Ok(answer.to_outcome(self.ports.clock.wall()))

@@ -5,8 +5,6 @@
 //! Out: the message in the queue.
 //! Never: more messages than the queue's limit allows.
 
-mod space;
-
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,13 +17,14 @@ use bascule_model::target::Target;
 use bascule_model::uid::Uid;
 use bascule_routing::authorizer::target_authz::SEND_MESSAGE;
 use bascule_routing::payload_crypto::FrameBinding;
+use bascule_routing::queue_space::{QueueReservation, ReserveError, SizeSources};
 use bascule_routing::view::View;
-use bascule_statemachine::codec::control::NodeState;
 use bascule_statemachine::codec::shard::{Command, Enqueue, Kind};
+use bascule_statemachine::ports::query::QueueSize;
 use bascule_statemachine::shard::reply::Reply;
 
+use crate::code::DeadLetterCode;
 use crate::kind::{Invocation, Invoker, TargetKind, TargetObstacle, TargetPorts};
-use crate::kinds::queue::space::{QueueReservation, QueueSpaces};
 use crate::limits::QUEUE_SPACE_WAIT_LIMIT_MS;
 use crate::outcome::AttemptOutcome;
 
@@ -63,13 +62,12 @@ impl TargetKind for Queue {
     }
 
     fn invoker(&self, ports: &Arc<TargetPorts>) -> Box<dyn Invoker> {
-        Box::new(QueueInvoker { ports: Arc::clone(ports), spaces: QueueSpaces::default() })
+        Box::new(QueueInvoker { ports: Arc::clone(ports) })
     }
 }
 
 struct QueueInvoker {
     ports: Arc<TargetPorts>,
-    spaces: QueueSpaces,
 }
 
 impl Invoker for QueueInvoker {
@@ -78,7 +76,7 @@ impl Invoker for QueueInvoker {
     }
 
     fn forget_deleted(&self, view: &View) {
-        self.spaces.keep(|uid| limited(view, uid).is_some());
+        self.ports.put.queue_spaces().keep(|uid| limited(view, uid).is_some());
     }
 }
 
@@ -103,7 +101,8 @@ impl QueueInvoker {
             None => None,
         };
         let (sequence, target) = (invocation.sequence.0, invocation.target.0);
-        let enqueue = Enqueue { sequence, target, queue: queue.0, frame };
+        let delay_s = invocation.view.queue_by_uid(queue).map_or(0, |queue| queue.delay_s);
+        let enqueue = Enqueue { sequence, target, queue: queue.0, frame, delay_s };
         let command = Command { kind: Some(Kind::Enqueue(enqueue)) };
         match self.ports.propose.shard(invocation.group, Some(invocation.term), vec![command]).await {
             // The command completes the delivery, whatever its outcome.
@@ -122,11 +121,19 @@ impl QueueInvoker {
         queue: (Uid, &Settings),
         bytes: u64,
     ) -> Result<QueueReservation, AttemptOutcome> {
-        let nodes = view.members.nodes().filter(|node| node.state == NodeState::Active).count() as u64;
-        let reserved = self.spaces.reserve(&self.ports, queue, nodes, bytes);
+        let TargetPorts { tables, ask, propose, clock, put, .. } = &*self.ports;
+        let sources = SizeSources { tables: Some(&**tables), ask: &**ask, propose: &**propose, clock: &**clock };
+        let reserved = put.queue_spaces().reserve(&sources, queue, view, QueueSize { messages: 1, bytes });
         // The first count of a large queue is slow. Time out to release the event's memory; the count resumes on the
         // next attempt.
         let reserved = tokio::time::timeout(Duration::from_millis(QUEUE_SPACE_WAIT_LIMIT_MS), reserved).await;
-        reserved.unwrap_or_else(|_| Err(AttemptOutcome::internal("the messages of the queue are still being counted")))
+        match reserved {
+            Ok(Ok(reservation)) => Ok(reservation),
+            Ok(Err(ReserveError::Full(message))) => {
+                Err(AttemptOutcome::failed(DeadLetterCode::ResourceLimitExceeded, message))
+            }
+            Ok(Err(error)) => Err(AttemptOutcome::internal(error)),
+            Err(_) => Err(AttemptOutcome::internal("the messages of the queue are still being counted")),
+        }
     }
 }

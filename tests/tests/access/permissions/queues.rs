@@ -93,6 +93,7 @@ fn messages(receipt: &str) -> Vec<Row> {
                 max_messages: 1,
                 visibility_timeout: Some(HIDDEN_S),
                 wait_seconds: 10,
+                ..Default::default()
             },
             &[("sqs:ReceiveMessage", INBOX)],
         )

@@ -100,10 +100,12 @@ async fn call_everything(session: &Session) {
             list_api_destinations;
         connections: create_connection describe_connection update_connection delete_connection list_connections
             deauthorize_connection;
-        queues: create_queue update_queue delete_queue purge_queue describe_queue list_queues put_queue_policy delete_queue_policy
+        oidc_providers: create_oidc_provider describe_oidc_provider update_oidc_provider delete_oidc_provider list_oidc_providers;
+        queues: send_message get_queue_arn tag_queue untag_queue list_queue_tags
+            create_queue update_queue delete_queue purge_queue describe_queue list_queues put_queue_policy delete_queue_policy
             receive_message delete_message change_message_visibility;
         tags: tag_resource untag_resource list_tags_for_resource;
-        dead_letters: list_dead_letters;
+        dead_letters: list_dead_letters redrive_dead_letters;
         deliveries: describe_delivery;
         quotas: describe_quotas update_quotas;
         cluster: describe_cluster list_nodes create_join_token list_join_tokens delete_join_token drain_node resume_node
@@ -114,7 +116,7 @@ async fn call_everything(session: &Session) {
         access_keys: create_access_key list_access_keys update_access_key delete_access_key;
         roles: create_role get_role list_roles update_role update_assume_role_policy revoke_role_sessions delete_role
             put_role_policy delete_role_policy attach_role_policy detach_role_policy tag_role untag_role;
-        policies: create_policy get_policy list_policies delete_policy create_policy_version delete_policy_version
+        policies: create_policy get_policy list_policies delete_policy create_policy_version delete_policy_version tag_policy untag_policy
             set_default_policy_version;
         organizations: describe_organization create_organizational_unit update_organizational_unit delete_organizational_unit
             list_organizational_units create_account describe_account list_accounts move_account close_account reopen_account

@@ -32,7 +32,13 @@ pub(super) async fn put_policy(
         let request = send_change!(
             *client,
             *writing,
-            policies.create_policy(CreatePolicyRequest { policy_name, path, description, policy_document })
+            policies.create_policy(CreatePolicyRequest {
+                policy_name,
+                path,
+                description,
+                policy_document,
+                tags: Default::default()
+            })
         );
         return Ok(to_warnings(request.warnings));
     }

@@ -35,7 +35,8 @@ impl de::Error for Problem {
 }
 
 impl Node {
-    pub(super) fn scalar(&self) -> Option<&str> {
+    /// The text of a scalar, as it was written.
+    pub fn scalar(&self) -> Option<&str> {
         match &self.value {
             Value::Plain(text) | Value::Text(text) => Some(text),
             _ => None,

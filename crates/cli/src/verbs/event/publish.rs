@@ -182,6 +182,7 @@ async fn put(
     let request = PutEventsRequest {
         entries,
         min_control_index: plan.min_control_index,
+        authorize_all: false,
         request_id: client.request_id(None)?,
         validate_only: plan.validate_only,
     };
@@ -208,6 +209,7 @@ fn record(
             for entry in entries {
                 let status = match results.next() {
                     Some(result) if result.error_code.is_empty() => PublishResult::Accepted { id: result.event_id },
+                    Some(result) if is_unknown(&result.error_code) => PublishResult::Unknown,
                     Some(result) => failed(result.error_code, result.error_message, &entry.wire),
                     None => PublishResult::Unknown,
                 };
@@ -262,6 +264,11 @@ fn outcome(report: PublishReport, stop_error: Option<Error>) -> CliOutcome {
         None => Exit::Done,
     };
     CliOutcome { exit, stop_error, ..CliOutcome::done(report.view()) }
+}
+
+/// Whether an entry with this error code may have been stored anyway.
+fn is_unknown(code: &str) -> bool {
+    [Reason::OutcomeUnknown, Reason::DeadlineExceeded].iter().any(|reason| reason.name() == code)
 }
 
 #[cfg(test)]

@@ -117,6 +117,7 @@ pub async fn receive(receive: Receive, ctx: &mut CliContext) -> Result<CliOutcom
         max_messages: receive.max_messages,
         visibility_timeout: receive.visibility_timeout,
         wait_seconds: receive.wait,
+        use_queue_wait: false,
     };
     // Do not retry after a lost response: its messages reappear anyway, and a retry would hide more.
     let options =

@@ -13,6 +13,7 @@ use bascule_api::admin::v1::quotas_server::{Quotas, QuotasServer};
 use bascule_api::admin::v1::*;
 use bascule_api::iam::v1::access_keys_server::AccessKeysServer;
 use bascule_api::iam::v1::authorization_server::AuthorizationServer;
+use bascule_api::iam::v1::oidc_providers_server::OidcProvidersServer;
 use bascule_api::iam::v1::organizations_server::OrganizationsServer;
 use bascule_api::iam::v1::policies_server::PoliciesServer;
 use bascule_api::iam::v1::roles_server::RolesServer;
@@ -63,6 +64,7 @@ pub fn served(mut server: Server, fake: &MockCluster) -> Router {
         .add_service(DeadLettersServer::new(fake.clone()))
         .add_service(DeliveriesServer::new(fake.clone()))
         .add_service(UsersServer::new(fake.clone()))
+        .add_service(OidcProvidersServer::new(fake.clone()))
         .add_service(AccessKeysServer::new(fake.clone()))
         .add_service(RolesServer::new(fake.clone()))
         .add_service(PoliciesServer::new(fake.clone()))
@@ -262,6 +264,11 @@ answers! { Queues {
         Ok(Response::new(stream::followed(self.clone(), asked.into_inner())))
     }
 }:
+    send_message(SendMessageRequest) -> SendMessageResponse = |_| with!(SendMessageResponse results: vec![SendMessageResult { message_id: "m1".into(), ..Default::default() }]);
+    get_queue_arn(GetQueueArnRequest) -> GetQueueArnResponse = |_| with!(GetQueueArnResponse );
+    tag_queue(TagQueueRequest) -> TagQueueResponse = |_| with!(TagQueueResponse control_index: 7);
+    untag_queue(UntagQueueRequest) -> UntagQueueResponse = |_| with!(UntagQueueResponse control_index: 7);
+    list_queue_tags(ListQueueTagsRequest) -> ListQueueTagsResponse = |_| with!(ListQueueTagsResponse );
     purge_queue(PurgeQueueRequest) -> PurgeQueueResponse = |it| gone("queue", &it.queue_name, PurgeQueueResponse { deleted_message_count: 3, control_index: 7 });
     create_queue(CreateQueueRequest) -> CreateQueueResponse = |it| with!(CreateQueueResponse queue: (!it.validate_only).then(|| queue(it.name)));
     update_queue(UpdateQueueRequest) -> UpdateQueueResponse = |it| with!(UpdateQueueResponse queue: (!it.validate_only).then(|| queue(it.queue_name)));
@@ -312,6 +319,7 @@ answers! { Quotas:
 }
 
 answers! { DeadLetters:
+    redrive_dead_letters(RedriveDeadLettersRequest) -> RedriveDeadLettersResponse = |_| with!(RedriveDeadLettersResponse redriven_count: 2);
     list_dead_letters(ListDeadLettersRequest) -> ListDeadLettersResponse = |it| {
         let (dead_letters, next_page_token) = page(&it.page_token, |id| DeadLetter { event_id: id.into(), ..Default::default() });
         Ok(ListDeadLettersResponse { dead_letters, next_page_token })

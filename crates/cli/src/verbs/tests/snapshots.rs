@@ -19,7 +19,7 @@ mod iam;
 mod nodes;
 
 /// For each command, a successful invocation and its most likely mistake.
-const LINES: [(&str, &str); 53] = [
+const LINES: [(&str, &str); 55] = [
     ("bus create orders --description d", "bus create"),
     ("bus list", "bus list orders"),
     ("bus describe orders", "bus describe hidden"),
@@ -39,6 +39,8 @@ const LINES: [(&str, &str); 53] = [
         "destination create d --connection-arn c --endpoint https://a/ --method POST",
         "destination create d --method SEND",
     ),
+    ("queue send q --body hello", "queue send q"),
+    ("dead-letter redrive --all", "dead-letter redrive"),
     ("destination list", "destination list d"),
     ("destination describe d", "destination describe"),
     ("destination update d --endpoint https://b/", "destination update d"),

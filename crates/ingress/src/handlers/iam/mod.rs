@@ -16,7 +16,7 @@ mod users;
 use bascule_api::status::Refusal;
 use bascule_model::name::AccountId;
 use bascule_policy::Policy;
-use bascule_statemachine::codec::control::Kind;
+use bascule_statemachine::codec::control::{CreateRole, Kind, UpdateRole};
 use bascule_statemachine::ports::propose::ProposeError;
 
 use crate::errors;
@@ -66,7 +66,15 @@ impl ApiService {
     /// Rejects a policy that older nodes cannot parse while the cluster may still have such nodes. They would treat it
     /// as denying everything.
     fn check_policy_level(&self, kind: &Kind) -> Result<(), Refusal> {
+        if names_level_1_builtin(kind) {
+            Services::require_level(&self.services.view_store.current(), 1)?;
+        }
         let document = match kind {
+            Kind::CreateRole(CreateRole { trust, .. }) | Kind::UpdateRole(UpdateRole { trust: Some(trust), .. })
+                if names_federated(trust) =>
+            {
+                return Services::require_level(&self.services.view_store.current(), 1);
+            }
             Kind::PutInlinePolicy(put) => &put.document,
             Kind::CreatePolicy(create) => &create.document,
             Kind::CreatePolicyVersion(create) => &create.document,
@@ -89,4 +97,27 @@ impl ApiService {
         let changed = self.services.change(permit, write_options, content, kind).await?;
         Ok(IamChangeResult { account: permit.account(), name, changed })
     }
+}
+
+/// Whether a trust policy has a `Federated` principal.
+fn names_federated(trust: &str) -> bool {
+    let document: serde_json::Value = serde_json::from_str(trust).unwrap_or_default();
+    let statements = &document["Statement"];
+    let statements = statements.as_array().map_or(std::slice::from_ref(statements), Vec::as_slice);
+    statements
+        .iter()
+        .any(|statement| ["Principal", "NotPrincipal"].iter().any(|key| statement[key].get("Federated").is_some()))
+}
+
+/// Whether a command attaches one of the `Amazon…` built-in policies, or sets it as a boundary. Older nodes lack them.
+fn names_level_1_builtin(kind: &Kind) -> bool {
+    let arn = match kind {
+        Kind::AttachPolicy(attach) => Some(&attach.policy),
+        Kind::CreateRole(role) => Some(&role.boundary),
+        Kind::CreateUser(user) => Some(&user.boundary),
+        Kind::UpdateRole(role) => role.boundary.as_ref(),
+        Kind::UpdateUser(user) => user.boundary.as_ref(),
+        _ => None,
+    };
+    arn.is_some_and(|arn| arn.contains(":iam::aws:policy/Amazon"))
 }

@@ -6,7 +6,8 @@ use bascule_api::iam::v1::{
     CreatePolicyRequest, CreatePolicyResponse, CreatePolicyVersionRequest, CreatePolicyVersionResponse,
     DeletePolicyRequest, DeletePolicyResponse, DeletePolicyVersionRequest, DeletePolicyVersionResponse,
     GetPolicyRequest, GetPolicyResponse, ListPoliciesRequest, ListPoliciesResponse, Policy, PolicyScope, PolicyVersion,
-    SetDefaultPolicyVersionRequest, SetDefaultPolicyVersionResponse,
+    SetDefaultPolicyVersionRequest, SetDefaultPolicyVersionResponse, TagPolicyRequest, TagPolicyResponse,
+    UntagPolicyRequest, UntagPolicyResponse,
 };
 use bascule_api::status::Refusal;
 use bascule_api::time::timestamp;
@@ -22,7 +23,7 @@ use bascule_statemachine::codec::control::{self, CreatePolicy, CreatePolicyVersi
 
 use crate::errors;
 use crate::handlers::iam::{IamChange, iam_fields};
-use crate::handlers::{ApiService, RequestHandler, request_fields as asked};
+use crate::handlers::{ApiService, RequestHandler, request_fields as asked, tags};
 use crate::page::Page;
 use crate::services::{ChangeResult, Services, WriteOptions};
 use crate::stack::{Authorized, Incoming, Validated};
@@ -83,8 +84,30 @@ fn check_create(_: &Authorized, request: CreatePolicyRequest) -> Result<IamChang
         path: iam_fields::path(request.path)?,
         description: request.description,
         document: request.policy_document,
+        tags: tags::pairs(request.tags)?,
     });
     Ok(IamChange::new(name, kind, asked::write_options(request.request_id, request.validate_only)?))
+}
+
+fn check_tag(_: &Authorized, request: TagPolicyRequest) -> Result<PolicyChange, Refusal> {
+    let arn = editable_arn(&request.policy_arn)?;
+    let kind = Kind::TagPolicy(control::TagPolicy {
+        policy: Some(command_name(&arn)),
+        set: tags::pairs(request.tags)?,
+        remove: Vec::new(),
+    });
+    Ok(PolicyChange { arn, kind, write_options: asked::write_options(request.request_id, request.validate_only)? })
+}
+
+fn check_untag(_: &Authorized, request: UntagPolicyRequest) -> Result<PolicyChange, Refusal> {
+    let arn = editable_arn(&request.policy_arn)?;
+    tags::check_keys(&request.tag_keys)?;
+    let kind = Kind::TagPolicy(control::TagPolicy {
+        policy: Some(command_name(&arn)),
+        set: Vec::new(),
+        remove: request.tag_keys,
+    });
+    Ok(PolicyChange { arn, kind, write_options: asked::write_options(request.request_id, request.validate_only)? })
 }
 
 fn check_get(_: &Authorized, request: GetPolicyRequest) -> Result<(PolicyArn, bool), Refusal> {
@@ -154,6 +177,7 @@ fn to_api(managed: &ManagedPolicy) -> Policy {
         attachment_count: managed.attachments,
         permissions_boundary_usage_count: managed.bounded,
         shipped: false,
+        tags: managed.tags.clone(),
         creation_time: Some(timestamp(managed.created)),
         last_modified_time: Some(timestamp(managed.changed)),
     }
@@ -355,6 +379,26 @@ impl RequestHandler<SetDefaultPolicyVersionRequest> for ApiService {
             Ok(SetDefaultPolicyVersionResponse { control_index: self.handle_change_policy(validated).await? })
         };
         self.stack.run(request, check_set_default, work).await
+    }
+}
+
+impl RequestHandler<TagPolicyRequest> for ApiService {
+    type Answer = TagPolicyResponse;
+
+    async fn handle(&self, request: Incoming<TagPolicyRequest>) -> Result<Self::Answer, Refusal> {
+        let control_index =
+            self.stack.run(request, check_tag, |validated| self.handle_change_policy(validated)).await?;
+        Ok(TagPolicyResponse { control_index })
+    }
+}
+
+impl RequestHandler<UntagPolicyRequest> for ApiService {
+    type Answer = UntagPolicyResponse;
+
+    async fn handle(&self, request: Incoming<UntagPolicyRequest>) -> Result<Self::Answer, Refusal> {
+        let control_index =
+            self.stack.run(request, check_untag, |validated| self.handle_change_policy(validated)).await?;
+        Ok(UntagPolicyResponse { control_index })
     }
 }
 

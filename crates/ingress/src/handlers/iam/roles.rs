@@ -149,6 +149,7 @@ fn to_api(role: &iam_index::Role) -> Role {
     Role {
         role_name: role.name.clone(),
         arn: role.arn.clone(),
+        role_id: format!("{:016x}", role.uid.0),
         path: role.path.clone(),
         description: role.description.clone(),
         assume_role_policy_document: role.trust_document.clone(),

@@ -121,6 +121,7 @@ fn to_api(user: &iam_index::User) -> User {
     User {
         user_name: user.name.clone(),
         arn: user.arn.clone(),
+        user_id: format!("{:016x}", user.uid.0),
         path: user.path.clone(),
         description: user.description.clone(),
         identities: user.identities.iter().map(identity_to_api).collect(),

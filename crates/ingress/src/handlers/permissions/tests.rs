@@ -55,8 +55,8 @@ fn a_policy_is_about_its_resource_and_what_may_be_done_with_it() {
         (&queue, json!("SQS:*"), json!(QUEUE), None),
         (&queue, json!("*"), json!(QUEUE), Some("Statement.Action")),
         (&queue, put(), json!(QUEUE), Some("Statement.Action")),
-        (&queue, json!("sqs:*"), json!("*"), Some("Statement.Resource")),
-        (&queue, json!("sqs:*"), json!(format!("{QUEUE}*")), Some("Statement.Resource")),
+        (&queue, json!("sqs:*"), json!("*"), None),
+        (&queue, json!("sqs:*"), json!(format!("{QUEUE}x*")), Some("Statement.Resource")),
     ] {
         let text = document(&statement(action, resource));
         assert_eq!(refused(place, &text).as_deref(), at, "{text}");
@@ -173,4 +173,15 @@ fn what_the_shorthand_makes_is_a_policy_and_replaces_its_like() {
     assert!(stored.document["Id"] == "mine" && stored.document["Version"] == "2008-10-17");
     assert!(stored.remove("other"));
     assert_eq!(stored.write(), "");
+}
+
+#[test]
+fn a_queue_policy_may_name_its_queue_with_wildcards() {
+    let arn = "arn:aws:sqs:us-east-1:000000000001:orders";
+    for pattern in ["*", arn, "arn:aws:sqs:*:*:orders", "arn:*:sqs:us-*:*:o*d*s"] {
+        assert!(super::covers(pattern, arn), "{pattern}");
+    }
+    for pattern in ["", "arn:aws:sqs:*", "arn:aws:sqs:*:*:order", "arn:aws:sqs:*:*:orders*s", "arn:aws:sqs:*:*:*x*"] {
+        assert!(!super::covers(pattern, arn), "{pattern}");
+    }
 }

@@ -5,6 +5,7 @@
 //! Never: per-kind field mapping. Requests, stored resources and responses use the same field names.
 
 mod api_destination;
+mod oidc_provider;
 
 use bascule_api::fields::{self, Fields};
 use bascule_api::json::ContractMessage;
@@ -52,6 +53,16 @@ pub(crate) trait ResourceDefinition: 'static {
     const NOUN: &'static str;
     /// Fields that hold the ARN of a required resource.
     const REFERENCES: &'static [&'static str] = &[];
+    /// Whether its ARN is `arn:P:iam::A:KIND/NAME` instead.
+    const IS_IAM: bool = false;
+
+    /// Validates a name. The default allows 1 to 64 characters from `.-_A-Za-z0-9`.
+    ///
+    /// # Errors
+    /// Fails if the name is invalid.
+    fn check_name(name: &str) -> Result<(), Refusal> {
+        DestinationName::parse(name).map(drop).map_err(errors::fault)
+    }
 
     /// Sets defaults and checks everything but name, description, tags and references.
     ///
@@ -102,9 +113,10 @@ pub(crate) struct ListResourcesInput {
     allow_stale: bool,
 }
 
-/// Validates the `name` field: 1 to 64 characters from `.-_A-Za-z0-9`.
-fn name(fields: &Fields) -> Result<String, Refusal> {
-    DestinationName::parse(&fields.text("name")).map(|name| name.as_str().to_owned()).map_err(errors::fault)
+fn name<K: ResourceDefinition>(fields: &Fields) -> Result<String, Refusal> {
+    let name = fields.text("name");
+    K::check_name(&name)?;
+    Ok(name)
 }
 
 /// Parses an ARN into a resource key, ignoring the UUID that AWS appends to the name.
@@ -131,9 +143,9 @@ fn member(field: &str) -> String {
     field.split('_').map(capital).collect()
 }
 
-fn change_of<M: ContractMessage>(request: &M) -> Result<ResourceChange, Refusal> {
+fn change_of<K: ResourceDefinition, M: ContractMessage>(request: &M) -> Result<ResourceChange, Refusal> {
     let mut fields = Fields::of(request);
-    let name = name(&fields)?;
+    let name = name::<K>(&fields)?;
     Fault::check_max_chars("Description", &fields.text("description"), DESCRIPTION_LIMIT_CHARS)
         .map_err(errors::fault)?;
     let write_options = request_fields::write_options(fields.text("request_id"), fields.flag("validate_only"))?;
@@ -158,7 +170,7 @@ pub(crate) fn check_create<K: ResourceDefinition>(
     _: &Authorized,
     request: K::Create,
 ) -> Result<ResourceChange, Refusal> {
-    let change = change_of(&request)?;
+    let change = change_of::<K, _>(&request)?;
     Ok(ResourceChange { fields: validate_resource::<K>(&change.fields)?, ..change })
 }
 
@@ -166,7 +178,7 @@ pub(crate) fn check_update<K: ResourceDefinition, M: ContractMessage>(
     _: &Authorized,
     request: M,
 ) -> Result<ResourceChange, Refusal> {
-    let change = change_of(&request)?;
+    let change = change_of::<K, _>(&request)?;
     K::check_update(&change.fields)?;
     for field in K::REFERENCES {
         let text = change.fields.text(field);
@@ -177,13 +189,19 @@ pub(crate) fn check_update<K: ResourceDefinition, M: ContractMessage>(
     Ok(change)
 }
 
-pub(crate) fn check_delete<M: ContractMessage>(_: &Authorized, request: M) -> Result<ResourceChange, Refusal> {
-    change_of(&request)
+pub(crate) fn check_delete<K: ResourceDefinition, M: ContractMessage>(
+    _: &Authorized,
+    request: M,
+) -> Result<ResourceChange, Refusal> {
+    change_of::<K, _>(&request)
 }
 
-pub(crate) fn check_describe<M: ContractMessage>(_: &Authorized, request: M) -> Result<(String, bool), Refusal> {
+pub(crate) fn check_describe<K: ResourceDefinition, M: ContractMessage>(
+    _: &Authorized,
+    request: M,
+) -> Result<(String, bool), Refusal> {
     let fields = Fields::of(&request);
-    Ok((name(&fields)?, fields.flag("allow_stale")))
+    Ok((name::<K>(&fields)?, fields.flag("allow_stale")))
 }
 
 pub(crate) fn check_list<K: ResourceDefinition, M: ContractMessage>(
@@ -217,8 +235,9 @@ fn missing<K: ResourceDefinition>(name: &str) -> Refusal {
     specialize_error::<K>(errors::fault(Fault::not_found(Noun::Resource, format!("{}/{name}", K::KIND))))
 }
 
-fn arn(scope: &Scope, kind: &str, name: &str) -> String {
-    format!("arn:{}:events:{}:{}:{kind}/{name}", scope.partition(), scope.region(), scope.account())
+fn arn<K: ResourceDefinition>(scope: &Scope, name: &str) -> String {
+    let (service, region) = if K::IS_IAM { ("iam", "") } else { ("events", scope.region()) };
+    format!("arn:{}:{service}:{region}:{}:{}/{name}", scope.partition(), scope.account(), K::KIND)
 }
 
 fn to_api<K: ResourceDefinition>(view: &View, resource: &Resource) -> Result<Fields, Refusal> {
@@ -227,7 +246,7 @@ fn to_api<K: ResourceDefinition>(view: &View, resource: &Resource) -> Result<Fie
     fields.take(&stored::<K>(resource)?);
     fields.set_texts("tags", &resource.tags);
     fields.set_text("policy", resource.document.clone());
-    fields.set_text("arn", arn(&scope, K::KIND, &resource.name));
+    fields.set_text("arn", arn::<K>(&scope, &resource.name));
     let mut shown: K::Shown = fields.message();
     K::complete(&mut shown, resource, view);
     let mut fields = Fields::of(&shown);
@@ -451,9 +470,9 @@ macro_rules! handlers {
         $list:ident $lists:ident $listed:ident
     ) => {
         $crate::handlers::resources::handlers!(@one $kind $create $creates $created check_create::<$kind> create_resource);
-        $crate::handlers::resources::handlers!(@one $kind $describe $describes $described check_describe describe_resource);
+        $crate::handlers::resources::handlers!(@one $kind $describe $describes $described check_describe::<$kind, _> describe_resource);
         $crate::handlers::resources::handlers!(@one $kind $update $updates $updated check_update::<$kind, _> update_resource);
-        $crate::handlers::resources::handlers!(@one $kind $delete $deletes $deleted check_delete delete_resource);
+        $crate::handlers::resources::handlers!(@one $kind $delete $deletes $deleted check_delete::<$kind, _> delete_resource);
         $crate::handlers::resources::handlers!(@one $kind $list $lists $listed check_list::<$kind, _> list_resources);
     };
     (@one $kind:ident $operation:ident $request:ident $answer:ident $check:ident$(::<$($of:tt),+>)? $work:ident) => {

@@ -39,7 +39,11 @@ impl RequiresPermissions for PutEventsRequest {
         // A larger request is rejected entirely, so further entries need no authorization.
         let asked = more.iter().take(PUT_EVENTS_LIMIT_ENTRIES - 1);
         let accesses = Accesses::one(put(first, request_scope)).and(asked.map(|entry| put(entry, request_scope)));
-        if self.entries.len() > PUT_EVENTS_LIMIT_ENTRIES { accesses } else { accesses.per_entry() }
+        if self.authorize_all || self.entries.len() > PUT_EVENTS_LIMIT_ENTRIES {
+            accesses
+        } else {
+            accesses.per_entry()
+        }
     }
 }
 

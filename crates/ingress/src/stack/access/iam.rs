@@ -11,8 +11,8 @@ use bascule_api::iam::v1::{
     DetachRolePolicyRequest, DetachUserPolicyRequest, GetPolicyRequest, GetRoleRequest, GetUserRequest,
     ListAccessKeysRequest, ListPoliciesRequest, ListRolesRequest, ListUsersRequest, PutRolePolicyRequest,
     PutUserPolicyRequest, RevokeRoleSessionsRequest, SetDefaultPolicyVersionRequest, SetUserIdentitiesRequest,
-    TagRoleRequest, TagUserRequest, UntagRoleRequest, UntagUserRequest, UpdateAccessKeyRequest,
-    UpdateAssumeRolePolicyRequest, UpdateRoleRequest, UpdateUserRequest,
+    TagPolicyRequest, TagRoleRequest, TagUserRequest, UntagPolicyRequest, UntagRoleRequest, UntagUserRequest,
+    UpdateAccessKeyRequest, UpdateAssumeRolePolicyRequest, UpdateRoleRequest, UpdateUserRequest,
 };
 use bascule_model::limits::{ARN_LIMIT_CHARS, TAGS_LIMIT_COUNT};
 use bascule_model::policy::PolicyArn;
@@ -43,9 +43,6 @@ requires_permission! {
     DeleteRoleRequest DeleteRole |request, asking| asking.role(&request.role_name);
     PutRolePolicyRequest PutRolePolicy |request, asking| asking.role(&request.role_name);
     DeleteRolePolicyRequest DeleteRolePolicy |request, asking| asking.role(&request.role_name);
-    CreatePolicyRequest CreatePolicy |request, asking| {
-        asking.new_principal("policy", &request.path, &request.policy_name)
-    };
     GetPolicyRequest GetPolicy |request, asking| asking.policy(&request.policy_arn);
     ListPoliciesRequest ListPolicies |_request, asking| asking.everything();
     DeletePolicyRequest DeletePolicy |request, asking| asking.policy(&request.policy_arn);
@@ -125,6 +122,16 @@ keyed! {
     UntagRoleRequest UntagRole
         |request, asking| asking.role(&request.role_name),
         |access| Accesses::one(access.with_tags(&keys(&request.tag_keys)));
+    CreatePolicyRequest CreatePolicy
+        |request, asking| asking.new_principal("policy", &request.path, &request.policy_name),
+        |access| {
+            let tagging = Access::tagging("iam:TagPolicy", &access.resource, &request.tags);
+            Accesses::one(access.with_tags(&request.tags)).and(tagging)
+        };
+    TagPolicyRequest TagPolicy |request, asking| asking.policy(&request.policy_arn),
+        |access| Accesses::one(access.with_tags(&request.tags));
+    UntagPolicyRequest UntagPolicy |request, asking| asking.policy(&request.policy_arn),
+        |access| Accesses::one(access.with_tags(&keys(&request.tag_keys)));
 }
 
 fn with_boundary(access: Access, boundary: &str) -> Access {
@@ -147,6 +154,6 @@ fn canonical_policy_arn(text: &str) -> String {
 }
 
 /// Converts keys to tags with empty values, which supplies `aws:TagKeys`.
-fn keys(keys: &[String]) -> BTreeMap<String, String> {
+pub(super) fn keys(keys: &[String]) -> BTreeMap<String, String> {
     keys.iter().take(TAGS_LIMIT_COUNT + 1).map(|key| (key.clone(), String::new())).collect()
 }

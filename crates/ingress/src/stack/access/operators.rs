@@ -3,14 +3,18 @@
 use bascule_api::admin::v1::{
     CanStopNodeRequest, CreateJoinTokenRequest, DeleteJoinTokenRequest, DescribeClusterRequest,
     DescribeDeliveryRequest, DescribeQuotasRequest, DrainNodeRequest, FinishUpgradeRequest, HoldUpgradeRequest,
-    ListDeadLettersRequest, ListJoinTokensRequest, ListNodesRequest, ListRevokedCertificatesRequest, RemoveNodeRequest,
-    ResumeNodeRequest, ResumeUpgradeRequest, RevokeCertificateRequest, UpdateQuotasRequest,
+    ListDeadLettersRequest, ListJoinTokensRequest, ListNodesRequest, ListRevokedCertificatesRequest,
+    RedriveDeadLettersRequest, RemoveNodeRequest, ResumeNodeRequest, ResumeUpgradeRequest, RevokeCertificateRequest,
+    UpdateQuotasRequest,
 };
 
-use crate::stack::access::requires_permission;
+use crate::operation::Operation;
+use crate::stack::access::{
+    Access, Accesses, ConditionKeyValue, NamedResource, RequestScope, RequiresPermissions, requires_permission,
+};
 
 requires_permission! {
-    ListDeadLettersRequest ListDeadLetters |request, asking| asking.bus(&request.event_bus_name);
+    RedriveDeadLettersRequest RedriveDeadLetters |request, asking| asking.bus(&request.event_bus_name);
     DescribeDeliveryRequest DescribeDelivery |request, asking| asking.rule(&request.event_bus_name, &request.rule);
     DescribeQuotasRequest DescribeQuotas |_request, asking| asking.everything();
     UpdateQuotasRequest UpdateQuotas |_request, asking| asking.cluster();
@@ -28,4 +32,17 @@ requires_permission! {
     ResumeUpgradeRequest ResumeUpgrade |_request, asking| asking.whole_cluster();
     RevokeCertificateRequest RevokeCertificate |_request, asking| asking.whole_cluster();
     ListRevokedCertificatesRequest ListRevokedCertificates |_request, asking| asking.whole_cluster();
+}
+
+impl RequiresPermissions for ListDeadLettersRequest {
+    const OPERATION: Operation = Operation::ListDeadLetters;
+
+    fn resource(&self, request_scope: &RequestScope) -> NamedResource {
+        request_scope.bus(&self.event_bus_name)
+    }
+
+    fn accesses(&self, request_scope: &RequestScope) -> Accesses {
+        let access = Access::of(Self::OPERATION, self.resource(request_scope));
+        Accesses::one(access.with("bascule:OmitEvent", ConditionKeyValue::Bool(self.omit_event)))
+    }
 }

@@ -3,15 +3,20 @@
 use bascule_api::v1::subscribe_request::Action;
 use bascule_api::v1::{
     ChangeMessageVisibilityRequest, CreateQueueRequest, DeleteMessageRequest, DeleteQueuePolicyRequest,
-    DeleteQueueRequest, DescribeQueueRequest, ListQueuesRequest, PurgeQueueRequest, PutQueuePolicyRequest,
-    ReceiveMessageRequest, SubscribeRequest, UpdateQueueRequest,
+    DeleteQueueRequest, DescribeQueueRequest, GetQueueArnRequest, ListQueueTagsRequest, ListQueuesRequest,
+    PurgeQueueRequest, PutQueuePolicyRequest, ReceiveMessageRequest, SendMessageRequest, SubscribeRequest,
+    TagQueueRequest, UntagQueueRequest, UpdateQueueRequest,
 };
 
 use crate::operation::Operation;
-use crate::stack::access::{Access, Accesses, NamedResource, RequestScope, RequiresPermissions, requires_permission};
+use crate::stack::access::{
+    Access, Accesses, NamedResource, RequestScope, RequiresPermissions, iam, requires_permission,
+};
 
 requires_permission! {
-    UpdateQueueRequest UpdateQueue |request, asking| asking.queue(&request.queue_name);
+    SendMessageRequest SendMessage |request, asking| asking.queue(&request.queue_name);
+    GetQueueArnRequest GetQueueArn |request, asking| asking.queue(&request.queue_name);
+    ListQueueTagsRequest ListQueueTags |request, asking| asking.queue(&request.queue_name);
     DeleteQueueRequest DeleteQueue |request, asking| asking.queue(&request.queue_name);
     PurgeQueueRequest PurgeQueue |request, asking| asking.queue(&request.queue_name);
     DescribeQueueRequest DescribeQueue |request, asking| asking.queue(&request.queue_name);
@@ -38,7 +43,10 @@ impl RequiresPermissions for CreateQueueRequest {
     /// A redrive policy also needs permission to send to the dead-letter queue.
     fn accesses(&self, request_scope: &RequestScope) -> Accesses {
         let redrive = self.redrive_policy.as_ref().map_or("", |policy| &policy.dead_letter_target_arn);
-        Accesses::one(Access::of(Self::OPERATION, self.resource(request_scope)))
+        let queue = self.resource(request_scope);
+        let tagging = Access::tagging("sqs:TagQueue", &queue, &self.tags);
+        Accesses::one(Access::of(Self::OPERATION, queue).with_tags(&self.tags))
+            .and(tagging)
             .and(Access::send_to_queue(redrive, request_scope))
     }
 }
@@ -57,5 +65,47 @@ impl StreamPermissions for SubscribeRequest {
             Some(Action::Start(_) | Action::Credit(_)) | None => Operation::Subscribe,
         };
         Access::of(operation, opened_on.clone())
+    }
+}
+
+impl RequiresPermissions for UpdateQueueRequest {
+    const OPERATION: Operation = Operation::UpdateQueue;
+
+    fn resource(&self, request_scope: &RequestScope) -> NamedResource {
+        request_scope.queue(&self.queue_name)
+    }
+
+    fn accesses(&self, request_scope: &RequestScope) -> Accesses {
+        let access = Access::of(Self::OPERATION, self.resource(request_scope));
+        let redrive = self.redrive_policy.as_ref().map_or("", |policy| &policy.dead_letter_target_arn);
+        // Checked for callers from other accounts too: the dead-letter queue always belongs to the queue's owner.
+        let send = (!redrive.is_empty()).then(|| Access::of(Operation::SendMessage, request_scope.queue(redrive)));
+        Accesses::one(access).and(send)
+    }
+}
+
+impl RequiresPermissions for TagQueueRequest {
+    const OPERATION: Operation = Operation::TagQueue;
+
+    fn resource(&self, request_scope: &RequestScope) -> NamedResource {
+        request_scope.queue(&self.queue_name)
+    }
+
+    fn accesses(&self, request_scope: &RequestScope) -> Accesses {
+        let access = Access::of(Self::OPERATION, self.resource(request_scope));
+        Accesses::one(access.with_tags(&self.tags))
+    }
+}
+
+impl RequiresPermissions for UntagQueueRequest {
+    const OPERATION: Operation = Operation::UntagQueue;
+
+    fn resource(&self, request_scope: &RequestScope) -> NamedResource {
+        request_scope.queue(&self.queue_name)
+    }
+
+    fn accesses(&self, request_scope: &RequestScope) -> Accesses {
+        let access = Access::of(Self::OPERATION, self.resource(request_scope));
+        Accesses::one(access.with_tags(&iam::keys(&self.tag_keys)))
     }
 }

@@ -254,6 +254,14 @@ impl RequestScope {
         NamedResource { lookup: ResourceLookup::Resource { kind: kind.to_owned(), name: text.to_owned() }, ..named }
     }
 
+    /// A generic IAM resource. Its name may contain `/` and `:`.
+    pub(super) fn iam_resource(&self, kind: &str, name: &str) -> NamedResource {
+        if !(1..=NAME_TEXT_LIMIT_CHARS).contains(&name.len()) || !name.bytes().all(|byte| byte.is_ascii_graphic()) {
+            return self.everything();
+        }
+        self.iam(kind, "/", name, ResourceLookup::Resource { kind: kind.to_owned(), name: name.to_owned() })
+    }
+
     /// A connection by its name.
     pub(super) fn connection(&self, text: &str) -> NamedResource {
         self.plain("events", "connection/", text)

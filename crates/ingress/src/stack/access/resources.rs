@@ -37,5 +37,9 @@ pub(crate) fn accesses<K: ResourceDefinition, Q: ContractMessage>(
 }
 
 fn named<K: ResourceDefinition>(fields: &Fields, request_scope: &RequestScope) -> NamedResource {
-    if fields.has("name") { request_scope.resource(K::KIND, &fields.text("name")) } else { request_scope.everything() }
+    match fields.has("name") {
+        true if K::IS_IAM => request_scope.iam_resource(K::KIND, &fields.text("name")),
+        true => request_scope.resource(K::KIND, &fields.text("name")),
+        false => request_scope.everything(),
+    }
 }

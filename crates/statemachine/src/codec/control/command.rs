@@ -9,8 +9,8 @@ use super::{
     CreatePolicyVersion, CreateRole, CreateUnit, CreateUser, DeleteInlinePolicy, Destination, Fired, Init, MoveAccount,
     Organize, PolicyName, PolicyVersion, PutInlinePolicy, PutResource, PutResourcePolicy, PutTargets, Queue,
     RaiseLevel, RemoveTargets, RenameUnit, ResourceKey, ResourceName, RevokeCertificates, Rule, RuleName,
-    SetIdentities, Tag, TagPrincipal, UnitId, UpdateAccessKey, UpdateBus, UpdateConnection, UpdateDestination,
-    UpdateQueue, UpdateQuotas, UpdateRole, UpdateUser,
+    SetIdentities, Tag, TagPolicy, TagPrincipal, UnitId, UpdateAccessKey, UpdateBus, UpdateConnection,
+    UpdateDestination, UpdateQueue, UpdateQuotas, UpdateRole, UpdateUser,
 };
 
 /// The payload of a control group log entry.
@@ -53,7 +53,7 @@ pub struct Command {
     /// The command. Missing if a newer build wrote an unknown kind, which is an error.
     #[prost(
         oneof = "Kind",
-        tags = "16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 52, 53, 54, 55, 56, 57, 58, 59, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 80, 81, 82, 83, 84, 85, 86, 87, 88, 95, 96, 97"
+        tags = "16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 52, 53, 54, 55, 56, 57, 58, 59, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 80, 81, 82, 83, 84, 85, 86, 87, 88, 95, 96, 97, 98"
     )]
     pub kind: Option<Kind>,
 }
@@ -284,6 +284,9 @@ pub enum Kind {
     /// Deletes a generic resource. Since feature level 1.
     #[prost(message, tag = "97")]
     DeleteResource(ResourceKey),
+    /// Changes the tags of a managed policy. Since feature level 1.
+    #[prost(message, tag = "98")]
+    TagPolicy(TagPolicy),
 }
 
 impl Kind {
@@ -358,6 +361,7 @@ impl Kind {
             Self::UpdateQueue(_) => 95,
             Self::PutResource(_) => 96,
             Self::DeleteResource(_) => 97,
+            Self::TagPolicy(_) => 98,
         }
     }
 }

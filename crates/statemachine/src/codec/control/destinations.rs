@@ -2,6 +2,8 @@
 
 use prost::Message;
 
+use super::Pair;
+
 /// A new API destination.
 #[derive(Clone, PartialEq, Message)]
 pub struct Destination {
@@ -72,6 +74,18 @@ pub struct Queue {
     /// Maximum total message bytes, or zero for no limit. Since feature level 1.
     #[prost(uint64, tag = "21")]
     pub max_bytes: u64,
+    /// How long new messages stay hidden. Since feature level 1.
+    #[prost(uint32, tag = "22")]
+    pub delay_s: u32,
+    /// The default wait of a receive. Since feature level 1.
+    #[prost(uint32, tag = "23")]
+    pub receive_wait_s: u32,
+    /// The largest message that can be sent directly; zero for the default. Since feature level 1.
+    #[prost(uint32, tag = "24")]
+    pub max_message_bytes: u32,
+    /// Tags, sorted by key. Since feature level 1.
+    #[prost(message, repeated, tag = "25")]
+    pub tags: Vec<Pair>,
 }
 
 /// Updates a queue. Absent fields are left unchanged. Since feature level 1.
@@ -92,6 +106,27 @@ pub struct UpdateQueue {
     /// Maximum total message bytes, or zero for no limit.
     #[prost(uint64, optional, tag = "5")]
     pub max_bytes: Option<u64>,
+    /// How long new messages stay hidden.
+    #[prost(uint32, optional, tag = "6")]
+    pub delay_s: Option<u32>,
+    /// The default wait of a receive.
+    #[prost(uint32, optional, tag = "7")]
+    pub receive_wait_s: Option<u32>,
+    /// The largest message that can be sent directly; zero for the default.
+    #[prost(uint32, optional, tag = "8")]
+    pub max_message_bytes: Option<u32>,
+    /// ARN of the dead-letter queue; empty removes the redrive policy.
+    #[prost(string, optional, tag = "9")]
+    pub redrive_to: Option<String>,
+    /// The receive limit that goes with `redrive_to`.
+    #[prost(uint32, tag = "10")]
+    pub redrive_after: u32,
+    /// Tags to add or replace.
+    #[prost(message, repeated, tag = "11")]
+    pub set_tags: Vec<Pair>,
+    /// Keys of tags to remove.
+    #[prost(string, repeated, tag = "12")]
+    pub remove_tags: Vec<String>,
 }
 
 impl Queue {

@@ -2,6 +2,8 @@
 
 use prost::{Enumeration, Message};
 
+use super::Pair;
+
 /// The stored form of `model::policy::PolicyKind`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Enumeration)]
 #[repr(i32)]
@@ -34,6 +36,9 @@ pub struct CreatePolicy {
     /// The document.
     #[prost(string, tag = "5")]
     pub document: String,
+    /// Tags, sorted by key. Since feature level 1.
+    #[prost(message, repeated, tag = "20")]
+    pub tags: Vec<Pair>,
 }
 
 /// A managed policy of the command's account.
@@ -118,4 +123,18 @@ pub struct PutResourcePolicy {
     /// The document.
     #[prost(string, tag = "2")]
     pub document: String,
+}
+
+/// Changes the tags of a managed policy. Since feature level 1.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct TagPolicy {
+    /// The policy.
+    #[prost(message, optional, tag = "1")]
+    pub policy: Option<PolicyName>,
+    /// Tags to add or replace.
+    #[prost(message, repeated, tag = "2")]
+    pub set: Vec<Pair>,
+    /// Keys of tags to remove.
+    #[prost(string, repeated, tag = "3")]
+    pub remove: Vec<String>,
 }

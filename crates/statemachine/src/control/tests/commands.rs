@@ -170,7 +170,14 @@ pub(super) use wire::PolicyKind::{Identity as OF_IDENTITIES, ResourceControl as 
 pub(super) fn policy(kind: wire::PolicyKind, name: &str, document: &str) -> Kind {
     let (name, document) = (name.to_owned(), document.to_owned());
     let path = "/".to_owned();
-    Kind::CreatePolicy(wire::CreatePolicy { kind: kind as i32, name, path, document, description: String::new() })
+    Kind::CreatePolicy(wire::CreatePolicy {
+        kind: kind as i32,
+        name,
+        path,
+        document,
+        description: String::new(),
+        ..Default::default()
+    })
 }
 
 pub(super) fn policy_name(kind: wire::PolicyKind, name: &str) -> wire::PolicyName {

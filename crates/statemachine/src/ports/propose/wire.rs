@@ -185,6 +185,7 @@ pub(crate) mod tests {
         let read = ProposeError::read(GROUP, &ProposeError::NoSpace { group: GROUP, shortage }.write());
         assert_eq!(read, ProposeError::Busy { group: GROUP, waiting_bytes: 0, limit_bytes: 0 });
         assert!(read.nothing_written());
+        assert!(read.to_string().contains("disk is nearly full"), "{read}");
     }
 
     #[test]

@@ -125,10 +125,10 @@ impl ForwardedQuery {
             }
             (
                 Self::Depth { .. },
-                QueryResponseKind::Depth(message::Depth { visible, in_flight, oldest_ms, more, size }),
+                QueryResponseKind::Depth(message::Depth { visible, in_flight, oldest_ms, more, size, delayed }),
             ) => {
                 let size = size.map(|message::QueueSize { messages, bytes }| QueueSize { messages, bytes });
-                QueryResponse::Depth(Depth { visible, in_flight, oldest_ms, more, size })
+                QueryResponse::Depth(Depth { visible, in_flight, oldest_ms, more, size, delayed })
             }
             (Self::Letters { group, after, limit_rows, .. }, QueryResponseKind::Letters(letters)) => {
                 letters_from_wire(*group, *after, *limit_rows, letters)?
@@ -155,11 +155,12 @@ pub fn write_response(answer: &Result<QueryResponse, LeaderQueryError>) -> Bytes
         Ok(QueryResponse::Groups(groups)) => {
             QueryResponseKind::Groups(message::GroupList { groups: groups.iter().map(|group| group.0).collect() })
         }
-        Ok(QueryResponse::Depth(Depth { visible, in_flight, oldest_ms, more, size })) => {
+        Ok(QueryResponse::Depth(Depth { visible, in_flight, oldest_ms, more, size, delayed })) => {
             QueryResponseKind::Depth(message::Depth {
                 size: size.map(|QueueSize { messages, bytes }| message::QueueSize { messages, bytes }),
                 visible: *visible,
                 in_flight: *in_flight,
+                delayed: *delayed,
                 oldest_ms: *oldest_ms,
                 more: *more,
             })

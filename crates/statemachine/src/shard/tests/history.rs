@@ -128,7 +128,7 @@ fn resolve(naive: &mut Naive, op: &Op) -> (Kind, String) {
                     StoredIn::Queue(Uid(*queue))
                 }
             };
-            let enqueue = Enqueue { sequence, target, queue: *queue, frame: Bytes::from_static(b"body") };
+            let enqueue = Enqueue { sequence, target, queue: *queue, delay_s: 0, frame: Bytes::from_static(b"body") };
             (Kind::Enqueue(enqueue), format!("{:?}", Reply::Stored(position)))
         }
         _ => resolve_queue(naive, op),

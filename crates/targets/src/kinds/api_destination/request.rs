@@ -70,7 +70,6 @@ impl RequestParts<'_> {
     pub(super) fn request(&self) -> Result<http::Request<Full<Bytes>>, InvalidHttpRequest> {
         let body = self.payload()?;
         let mut headers = HeaderMap::new();
-        headers.insert(USER_AGENT, HeaderValue::from_static(concat!("bascule/", env!("CARGO_PKG_VERSION"))));
         headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json; charset=utf-8"));
         for (name, value) in &self.parameters.headers {
             set(&mut headers, name, value)?;
@@ -78,6 +77,8 @@ impl RequestParts<'_> {
         for parameter in self.added(ParameterLocation::Header) {
             set(&mut headers, &parameter.name, parameter.value.reveal())?;
         }
+        // As in EventBridge, parameters cannot replace the user agent.
+        headers.insert(USER_AGENT, HeaderValue::from_static(concat!("bascule/", env!("CARGO_PKG_VERSION"))));
         self.authenticate(&mut headers)?;
         self.sign(&mut headers, &body)?;
         let mut request = http::Request::builder().method(self.destination.method.word()).uri(self.uri()?);

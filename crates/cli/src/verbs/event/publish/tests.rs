@@ -219,3 +219,16 @@ async fn entries_of_an_array_are_reported_by_number() {
     let (output, ..) = publish(&array, PLAN).await;
     assert!(output.contains("entries 11 to 20") && output.contains("from entry 21 on"), "{output}");
 }
+
+#[test]
+fn an_entry_that_may_be_stored_counts_as_unknown() {
+    for (code, exit) in
+        [("OUTCOME_UNKNOWN", Exit::Unknown), ("DEADLINE_EXCEEDED", Exit::Unknown), ("NO_LEADER", Exit::Negative)]
+    {
+        let result = bascule_api::v1::PutEventsResultEntry { error_code: code.to_owned(), ..Default::default() };
+        let response = PutEventsResponse { entries: vec![result], ..Default::default() };
+        let mut report = PublishReport::default();
+        record(&mut report, &[NumberedEntry { origin: 1.into(), wire: Default::default() }], Ok(response));
+        assert_eq!(outcome(report, None).exit, exit, "{code}");
+    }
+}

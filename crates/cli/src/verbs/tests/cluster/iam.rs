@@ -1,6 +1,7 @@
 //! Mock users, roles, policies and organization.
 
 use bascule_api::iam::v1::access_keys_server::AccessKeys;
+use bascule_api::iam::v1::oidc_providers_server::OidcProviders;
 use bascule_api::iam::v1::organizations_server::Organizations;
 use bascule_api::iam::v1::policies_server::Policies;
 use bascule_api::iam::v1::roles_server::Roles;
@@ -180,6 +181,8 @@ answers! { Policies:
         let made = (!it.validate_only).then(|| version("v3", it.set_as_default));
         document("policy_document", &it.policy_document, CreatePolicyVersionResponse { policy_version: made, control_index: 7, warnings: policy_warnings(&it.policy_document) })
     };
+    tag_policy(TagPolicyRequest) -> TagPolicyResponse = |_| with!(TagPolicyResponse control_index: 7);
+    untag_policy(UntagPolicyRequest) -> UntagPolicyResponse = |_| with!(UntagPolicyResponse control_index: 7);
     delete_policy_version(DeletePolicyVersionRequest) -> DeletePolicyVersionResponse = |_| with!(DeletePolicyVersionResponse control_index: 7);
     set_default_policy_version(SetDefaultPolicyVersionRequest) -> SetDefaultPolicyVersionResponse = |_| with!(SetDefaultPolicyVersionResponse control_index: 7);
 }
@@ -253,4 +256,16 @@ answers! { Organizations:
         "last" => Err(Refusal::new(Reason::InvalidState, "it is the last service control policy of `last`").to_status()),
         _ => with!(DetachControlPolicyResponse control_index: 7),
     };
+}
+
+fn provider(name: String) -> OidcProvider {
+    OidcProvider { name, client_ids: vec!["app".into()], ..Default::default() }
+}
+
+answers! { OidcProviders:
+    create_oidc_provider(CreateOidcProviderRequest) -> CreateOidcProviderResponse = |it| with!(CreateOidcProviderResponse oidc_provider: Some(provider(it.name)));
+    describe_oidc_provider(DescribeOidcProviderRequest) -> DescribeOidcProviderResponse = |it| with!(DescribeOidcProviderResponse oidc_provider: Some(provider(it.name)));
+    update_oidc_provider(UpdateOidcProviderRequest) -> UpdateOidcProviderResponse = |it| with!(UpdateOidcProviderResponse oidc_provider: Some(provider(it.name)));
+    delete_oidc_provider(DeleteOidcProviderRequest) -> DeleteOidcProviderResponse = |_| with!(DeleteOidcProviderResponse control_index: 7);
+    list_oidc_providers(ListOidcProvidersRequest) -> ListOidcProvidersResponse = |_| with!(ListOidcProvidersResponse oidc_providers: vec![provider("id.example".into())]);
 }

@@ -1,7 +1,12 @@
 //! Snapshot cases for the access control commands.
 
 /// For each command, a successful invocation and its most likely mistake.
-pub const LINES: [(&str, &str); 69] = [
+pub const LINES: [(&str, &str); 74] = [
+    ("oidc-provider create https://id.example --client-id app", "oidc-provider create"),
+    ("oidc-provider describe https://id.example", "oidc-provider describe"),
+    ("oidc-provider update https://id.example --client-id app", "oidc-provider update"),
+    ("oidc-provider delete https://id.example", "oidc-provider delete"),
+    ("oidc-provider list", "oidc-provider list x"),
     ("bus policy put orders --document DIR/policy.json", "bus policy put orders --document DIR/refused.json"),
     ("bus policy show open", "bus policy show orders"),
     ("bus policy delete orders", "bus policy delete gone"),

@@ -84,6 +84,7 @@ pub(super) fn check_create(
         PolicyKind::Identity | PolicyKind::ServiceControl => control::PolicyKind::ServiceControl,
     };
     let kind = Kind::CreatePolicy(CreatePolicy {
+        tags: Vec::new(),
         kind: kind.into(),
         name: name.as_str().to_owned(),
         path: NO_PATH.to_owned(),

@@ -1,5 +1,6 @@
 //! A sample request and its expected permissions for each operation.
 
+mod aws_parity;
 mod organizations;
 mod principals;
 mod sessions;
@@ -81,6 +82,7 @@ pub fn rows() -> Vec<Row> {
     rows.extend(principals::rows());
     rows.extend(organizations::rows());
     rows.extend(sessions::rows());
+    rows.extend(aws_parity::rows());
     rows
 }
 

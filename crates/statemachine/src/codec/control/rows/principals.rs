@@ -219,4 +219,7 @@ pub struct PolicyRow {
     /// Control index of the last change, excluding counter updates.
     #[prost(uint64, tag = "14")]
     pub changed_at: u64,
+    /// Tags, sorted by key. Since feature level 1.
+    #[prost(message, repeated, tag = "20")]
+    pub tags: Vec<Pair>,
 }

@@ -103,7 +103,14 @@ pub(crate) fn answers() -> Vec<(ForwardedQuery, QueryResponse)> {
         (depth, QueryResponse::Depth(Depth::default())),
         (
             depth,
-            QueryResponse::Depth(Depth { visible: MOST, in_flight: MOST, oldest_ms: MOST, more: true, size: None }),
+            QueryResponse::Depth(Depth {
+                visible: MOST,
+                in_flight: MOST,
+                delayed: MOST,
+                oldest_ms: MOST,
+                more: true,
+                size: None,
+            }),
         ),
         (
             depth,

@@ -9,25 +9,50 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use tokio::sync::{Mutex as AsyncMutex, OwnedRwLockReadGuard, RwLock};
 
+use bascule_model::ambient::Clock;
 use bascule_model::queue::Queue;
 use bascule_model::time::BootMillis;
 use bascule_model::uid::{GroupId, Uid};
+use bascule_statemachine::codec::control::NodeState;
 use bascule_statemachine::codec::shard::{Command, Kind, Measure};
-use bascule_statemachine::ports::query::QueueSize;
+use bascule_statemachine::ports::propose::Propose;
+use bascule_statemachine::ports::query::{LeaderQueries, QueueSize};
+use bascule_statemachine::ports::tables::Tables;
 use bascule_statemachine::shard::read;
 use bascule_statemachine::shard::reply::Reply;
 
-use crate::code::DeadLetterCode;
-use crate::kind::TargetPorts;
 use crate::limits::{QUEUE_COUNT_INTERVAL_MS, QUEUE_FULL_RECOUNT_MS};
-use crate::outcome::AttemptOutcome;
+use crate::view::View;
+
+/// The ports through which a queue is counted.
+pub struct SizeSources<'a> {
+    /// The local tables. Without them, every group's leader is queried.
+    pub tables: Option<&'a dyn Tables>,
+    /// Queries leaders.
+    pub ask: &'a dyn LeaderQueries,
+    /// Starts the first count.
+    pub propose: &'a dyn Propose,
+    /// Decides when a count is too old.
+    pub clock: &'a dyn Clock,
+}
+
+/// Why no space was reserved.
+#[derive(Debug, thiserror::Error)]
+pub enum ReserveError {
+    /// The queue has reached its limit.
+    #[error("{0}")]
+    Full(String),
+    /// The queue could not be counted.
+    #[error("{0}")]
+    Uncounted(String),
+}
 
 /// A reservation, held while a message is being stored.
-pub(super) type QueueReservation = OwnedRwLockReadGuard<()>;
+pub type QueueReservation = OwnedRwLockReadGuard<()>;
 
 /// The remaining capacity of each size-limited queue that this node delivers to.
 #[derive(Default)]
-pub(super) struct QueueSpaces(Mutex<BTreeMap<Uid, Arc<QueueCapacity>>>);
+pub struct QueueSpaces(Mutex<BTreeMap<Uid, Arc<QueueCapacity>>>);
 
 #[derive(Default)]
 struct QueueCapacity {
@@ -58,11 +83,11 @@ impl CapacityShare {
         Self { messages, bytes, counted: Some(now), full: false }
     }
 
-    /// Deducts one message and returns whether it fits.
-    fn take(&mut self, bytes: u64) -> bool {
-        let fits = self.messages > 0 && self.bytes >= bytes;
+    /// Deducts messages and returns whether they fit.
+    fn take(&mut self, QueueSize { messages, bytes }: QueueSize) -> bool {
+        let fits = self.messages >= messages && self.bytes >= bytes;
         if fits {
-            (self.messages, self.bytes) = (self.messages - 1, self.bytes - bytes);
+            (self.messages, self.bytes) = (self.messages - messages, self.bytes - bytes);
         }
         fits
     }
@@ -75,27 +100,32 @@ impl CapacityShare {
 }
 
 impl QueueSpaces {
-    /// Reserves space for one message of `bytes` bytes.
+    /// Reserves space for new messages.
     ///
     /// # Errors
-    /// Fails with the attempt's outcome if the queue is full or cannot be counted.
-    pub(super) async fn reserve(
+    /// Fails if the queue is full or cannot be counted.
+    pub async fn reserve(
         &self,
-        ports: &TargetPorts,
+        ports: &SizeSources<'_>,
         (uid, queue): (Uid, &Queue),
-        nodes: u64,
-        bytes: u64,
-    ) -> Result<QueueReservation, AttemptOutcome> {
+        view: &View,
+        needed: QueueSize,
+    ) -> Result<QueueReservation, ReserveError> {
+        let nodes = view.members.nodes().filter(|node| node.state == NodeState::Active).count() as u64;
         let space = Arc::clone(self.0.lock().entry(uid).or_default());
         let mut left = space.left.lock().await;
         let now = ports.clock.boot();
-        if left.is_old(now) || !left.full && !fits(*left, bytes) {
+        if left.is_old(now) || !left.full && !fits(*left, needed) {
             let nothing_on_its_way = space.storing.write().await;
-            let size = size(ports, uid).await.map_err(AttemptOutcome::internal)?;
+            let size = size(ports, uid).await.map_err(ReserveError::Uncounted)?;
             drop(nothing_on_its_way);
             *left = CapacityShare::share(queue, size, nodes, now);
+            // What fits into the queue must not fail forever because it exceeds one node's share.
+            if fits(CapacityShare::share(queue, size, 1, now), needed) {
+                (left.messages, left.bytes) = (left.messages.max(needed.messages), left.bytes.max(needed.bytes));
+            }
         }
-        if !left.take(bytes) {
+        if !left.take(needed) {
             left.full = true;
             return Err(full(queue));
         }
@@ -103,25 +133,25 @@ impl QueueSpaces {
     }
 
     /// Forgets queues that were deleted or no longer have a limit.
-    pub(super) fn keep(&self, has_limit: impl Fn(Uid) -> bool) {
+    pub fn keep(&self, has_limit: impl Fn(Uid) -> bool) {
         self.0.lock().retain(|uid, _| has_limit(*uid));
     }
 }
 
-fn fits(mut left: CapacityShare, bytes: u64) -> bool {
-    left.take(bytes)
+fn fits(mut left: CapacityShare, needed: QueueSize) -> bool {
+    left.take(needed)
 }
 
-fn full(queue: &Queue) -> AttemptOutcome {
+fn full(queue: &Queue) -> ReserveError {
     let limits = [("messages", queue.max_messages), ("bytes", queue.max_bytes)];
     let limits = limits.into_iter().filter(|(_, limit)| *limit > 0).map(|(what, limit)| format!("{limit} {what}"));
     let limits = limits.collect::<Vec<String>>().join(" or ");
     let message = format!("queue `{}` is full: its limit is {limits}", queue.name);
-    AttemptOutcome::failed(DeadLetterCode::ResourceLimitExceeded, message)
+    ReserveError::Full(message)
 }
 
 /// Returns the queue's total size across all groups.
-async fn size(ports: &TargetPorts, queue: Uid) -> Result<QueueSize, String> {
+async fn size(ports: &SizeSources<'_>, queue: Uid) -> Result<QueueSize, String> {
     let mut all = QueueSize::default();
     for group in ports.ask.groups() {
         // Local rows may be stale unless this node leads the group, for example if its replica has moved away.
@@ -141,14 +171,15 @@ async fn size(ports: &TargetPorts, queue: Uid) -> Result<QueueSize, String> {
 }
 
 /// Reads the size from the local tables.
-fn local_size(ports: &TargetPorts, group: GroupId, queue: Uid) -> Result<Option<QueueSize>, String> {
-    let rows = ports.tables.view(group).map_err(|error| error.to_string())?;
+fn local_size(ports: &SizeSources<'_>, group: GroupId, queue: Uid) -> Result<Option<QueueSize>, String> {
+    let Some(tables) = ports.tables else { return Ok(None) };
+    let rows = tables.view(group).map_err(|error| error.to_string())?;
     let size = read::counts(&*rows, queue).map_err(|error| error.to_string())?.size;
     Ok(size.filter(|size| size.whole).map(|size| QueueSize { messages: size.messages, bytes: size.bytes }))
 }
 
 /// Gets the size from the group's leader, starting a count if needed.
-async fn leader_size(ports: &TargetPorts, group: GroupId, queue: Uid) -> Result<QueueSize, String> {
+async fn leader_size(ports: &SizeSources<'_>, group: GroupId, queue: Uid) -> Result<QueueSize, String> {
     let depth = async || ports.ask.depth(group, queue).await.map_err(|error| error.to_string());
     if let Some(size) = depth().await?.size {
         return Ok(size);
@@ -193,7 +224,7 @@ mod tests {
         ] {
             let size = QueueSize { messages: held.0, bytes: held.1 };
             let mut left = CapacityShare::share(&queue(limits.0, limits.1), size, nodes, BootMillis(0));
-            let taken = (0..1_000).take_while(|_| left.take(10)).count();
+            let taken = (0..1_000).take_while(|_| left.take(QueueSize { messages: 1, bytes: 10 })).count();
             assert_eq!(taken, expected, "{limits:?} {held:?} {nodes}");
         }
     }
@@ -214,10 +245,7 @@ mod tests {
         for (limits, expected) in
             [((5, 0), "limit is 5 messages"), ((0, 9), "limit is 9 bytes"), ((5, 9), "5 messages or 9 bytes")]
         {
-            let AttemptOutcome::Failed { code, message, .. } = full(&queue(limits.0, limits.1)) else {
-                panic!("{limits:?}")
-            };
-            assert_eq!(code, DeadLetterCode::ResourceLimitExceeded);
+            let message = full(&queue(limits.0, limits.1)).to_string();
             assert!(message.starts_with("queue `q` is full") && message.ends_with(expected), "{message}");
         }
     }

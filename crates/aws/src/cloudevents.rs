@@ -1,0 +1,121 @@
+//! Accepts CloudEvents 1.0 at `POST /cloudevents[/BUS]` and publishes them with `PutEvents`.
+//!
+//! In: an authenticated request in the binary, structured or batched content mode.
+//! Out: one result for each event.
+//! Never: publishes part of a request that contains a malformed CloudEvent.
+
+mod binding;
+mod event;
+
+use http::header::{ALLOW, RETRY_AFTER};
+use http::{HeaderValue, Method, StatusCode};
+use percent_encoding::percent_decode_str;
+use serde_json::{Value, json};
+
+use bascule_api::reasons::Reason;
+use bascule_api::status::Refusal;
+use bascule_api::v1::{PutEventsRequest, PutEventsRequestEntry};
+use bascule_model::limits::PUT_EVENTS_LIMIT_ENTRIES;
+
+use crate::errors::AwsError;
+use crate::service::{Context, Request, Response, respond};
+
+/// An error, sent as RFC 9457 problem details.
+#[derive(Debug, Clone)]
+struct Problem {
+    status: StatusCode,
+    detail: String,
+}
+
+impl Problem {
+    fn new(status: StatusCode, detail: impl Into<String>) -> Self {
+        Self { status, detail: detail.into() }
+    }
+
+    fn invalid(detail: impl Into<String>) -> Self {
+        Self::new(StatusCode::BAD_REQUEST, detail)
+    }
+
+    fn into_response(self, results: &[Value]) -> Response {
+        let Self { status, detail } = self;
+        let title = status.canonical_reason();
+        let body = json!({"status": status.as_u16(), "title": title, "detail": detail, "results": results});
+        let mut response = respond("application/problem+json", body.to_string());
+        *response.status_mut() = status;
+        if status == StatusCode::METHOD_NOT_ALLOWED {
+            response.headers_mut().insert(ALLOW, HeaderValue::from_static("POST"));
+        } else if matches!(status, StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE) {
+            response.headers_mut().insert(RETRY_AFTER, HeaderValue::from_static("1"));
+        }
+        response
+    }
+}
+
+impl From<Refusal> for Problem {
+    fn from(refusal: Refusal) -> Self {
+        let status = match refusal.reason {
+            Reason::AccessDenied
+            | Reason::Unauthenticated
+            | Reason::CredentialsExpired
+            | Reason::EntrySourceReserved
+            | Reason::EntryDetailTypeReserved => StatusCode::FORBIDDEN,
+            Reason::ResourceNotFound => StatusCode::NOT_FOUND,
+            Reason::RequestTooLarge => StatusCode::PAYLOAD_TOO_LARGE,
+            Reason::Throttled | Reason::Overloaded => StatusCode::TOO_MANY_REQUESTS,
+            reason if reason.aws_error() == Reason::Internal.aws_error() => StatusCode::SERVICE_UNAVAILABLE,
+            _ => StatusCode::BAD_REQUEST,
+        };
+        Self::new(status, refusal.message)
+    }
+}
+
+pub(crate) async fn handle(context: &Context, request: &Request) -> Result<Response, AwsError> {
+    let outcomes = match entries(request) {
+        Ok(entries) => publish(context, &entries).await,
+        Err(problem) => return Ok(problem.into_response(&[])),
+    };
+    let result = |outcome: &Result<String, Problem>| match outcome {
+        Ok(id) => json!({"status": StatusCode::ACCEPTED.as_u16(), "eventId": id}),
+        Err(problem) => json!({"status": problem.status.as_u16(), "detail": problem.detail}),
+    };
+    let results: Vec<Value> = outcomes.iter().map(result).collect();
+    // The highest status wins, so that a sender that reads only the status retries whenever a retry could help.
+    if let Some(problem) = outcomes.into_iter().filter_map(Result::err).max_by_key(|problem| problem.status) {
+        return Ok(problem.into_response(&results));
+    }
+    let mut response = respond("application/json", json!({"results": results}).to_string());
+    *response.status_mut() = StatusCode::ACCEPTED;
+    Ok(response)
+}
+
+fn entries(request: &Request) -> Result<Vec<PutEventsRequestEntry>, Problem> {
+    if request.method != Method::POST {
+        return Err(Problem::new(StatusCode::METHOD_NOT_ALLOWED, "Send CloudEvents with POST."));
+    }
+    let bus = percent_decode_str(request.path.strip_prefix("/cloudevents/").unwrap_or_default()).decode_utf8_lossy();
+    let entry = |(index, event): (usize, event::CloudEvent)| {
+        event.into_entry(&bus, request).map_err(|why| binding::invalid_event(index, &why))
+    };
+    binding::read(request)?.into_iter().enumerate().map(entry).collect()
+}
+
+/// Returns an event ID or a problem for each entry. After a call fails as a whole, the remaining entries are not sent.
+async fn publish(context: &Context, entries: &[PutEventsRequestEntry]) -> Vec<Result<String, Problem>> {
+    let mut outcomes = Vec::with_capacity(entries.len());
+    for chunk in entries.chunks(PUT_EVENTS_LIMIT_ENTRIES) {
+        match context.call(PutEventsRequest { entries: chunk.to_vec(), ..PutEventsRequest::default() }).await {
+            Ok(response) => outcomes.extend(response.entries.into_iter().map(|entry| {
+                if entry.error_code.is_empty() {
+                    return Ok(entry.event_id);
+                }
+                let reason = Reason::from_name(&entry.error_code).unwrap_or(Reason::Internal);
+                Err(Refusal::new(reason, entry.error_message).into())
+            })),
+            Err(refusal) => {
+                outcomes.resize(entries.len(), Err(refusal.into()));
+                break;
+            }
+        }
+    }
+    outcomes
+}

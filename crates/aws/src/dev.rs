@@ -1,0 +1,85 @@
+//! Credentials that only `basculed dev` accepts: its administrator key and the keys of test accounts.
+//!
+//! In: a signature with a development key id.
+//! Out: the administrator of the requested account.
+//! Never: in use on a production node.
+
+pub(crate) mod reset;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bascule_api::iam::v1::{CreateAccountRequest, DescribeAccountRequest};
+use bascule_api::status::Refusal;
+use bascule_ingress::signed::{SignedApi, SignedCaller, invalid_credentials};
+use bascule_ingress::stack::ClientInfo;
+use bascule_model::connection::Secret;
+use bascule_model::name::AccountId;
+
+use crate::limits::CALL_LIMIT_MS;
+use crate::sigv4::Signature;
+
+/// The access key id of the administrator of `basculed dev`.
+pub const DEV_ACCESS_KEY_ID: &str = "BASCULEDEVELOPERKEY1";
+/// The administrator role that every new account gets.
+const ACCOUNT_ROLE: &str = "OrganizationAccountAccessRole";
+const DEADLINE: Duration = Duration::from_millis(CALL_LIMIT_MS);
+
+/// Enables development credentials. No configuration key sets it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DevAccess {
+    /// The name of the cluster's first administrator.
+    pub administrator: &'static str,
+    /// The secret access key for [`DEV_ACCESS_KEY_ID`] and for all test accounts.
+    pub secret: Secret,
+    /// Also accept made-up credentials, and the reset call.
+    pub emulator: bool,
+}
+
+impl DevAccess {
+    /// Whether this is a development key. Keys from IAM and STS never are, so a deleted key does not become an administrator.
+    pub(crate) fn handles(&self, key_id: &str) -> bool {
+        let looks_issued =
+            key_id.len() == 20 && matches!(key_id.get(..4), Some("AKIA" | "ASIA")) && !key_id.ends_with("EXAMPLE");
+        key_id == DEV_ACCESS_KEY_ID || AccountId::parse(key_id).is_ok() || (self.emulator && !looks_issued)
+    }
+
+    pub(crate) async fn authenticate(
+        &self,
+        api: &Arc<SignedApi>,
+        client: &ClientInfo,
+        signature: &Signature<'_>,
+    ) -> Result<SignedCaller, Refusal> {
+        if !self.emulator && !signature.verify(self.secret.reveal()) {
+            return Err(invalid_credentials());
+        }
+        self.administrator_of(api, client, AccountId::parse(signature.key_id).ok()).await
+    }
+
+    /// The administrator of an account, which is created on first use. `None` means the cluster's account.
+    async fn administrator_of(
+        &self,
+        api: &Arc<SignedApi>,
+        client: &ClientInfo,
+        account: Option<AccountId>,
+    ) -> Result<SignedCaller, Refusal> {
+        let administrator = api.impersonate_user(client, self.administrator)?;
+        let Some(account) = account.filter(|account| *account != administrator.scope().account()) else {
+            return Ok(administrator);
+        };
+        if api.view()?.iam.account(account).is_none() {
+            let create = CreateAccountRequest {
+                account_id: account.to_string(),
+                account_name: format!("test-{account}"),
+                role_name: ACCOUNT_ROLE.to_owned(),
+                ..Default::default()
+            };
+            if let Err(error) = administrator.call(create, DEADLINE).await {
+                // A concurrent request may have created it. This read also waits until the view has it.
+                let describe = DescribeAccountRequest { account_id: account.to_string(), allow_stale: false };
+                administrator.call(describe, DEADLINE).await.map_err(|_| error)?;
+            }
+        }
+        api.impersonate_role(client, account, ACCOUNT_ROLE)
+    }
+}

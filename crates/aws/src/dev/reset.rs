@@ -1,0 +1,142 @@
+//! The emulator's reset call, which deletes the resources of all accounts through the normal API.
+
+use std::sync::Arc;
+
+use http::Method;
+use http::header::ORIGIN;
+
+use bascule_api::iam::v1 as iam;
+use bascule_api::status::Refusal;
+use bascule_api::v1;
+use bascule_ingress::signed::{SignedApi, SignedCaller};
+use bascule_ingress::stack::ClientInfo;
+use bascule_model::name::BusName;
+use bascule_model::policy::PolicyKind;
+use bascule_routing::view::{Bus, View};
+
+use crate::dev::{ACCOUNT_ROLE, DEADLINE, DevAccess};
+use crate::errors::AwsError;
+use crate::service::{Request, Response, respond};
+use crate::sts::web_identity::PROVIDER_KIND;
+
+pub(crate) const PATH: &str = "/_bascule/reset";
+
+/// Sends a request whose other fields have their defaults, and returns on an error.
+macro_rules! call {
+    ($caller:ident, $package:ident::$request:ident { $($field:ident: $value:expr),+ $(,)? }) => {
+        $caller.call($package::$request { $($field: $value,)+ ..Default::default() }, DEADLINE).await?
+    };
+}
+
+pub(crate) async fn handle(
+    dev: Option<&DevAccess>,
+    api: &Arc<SignedApi>,
+    client: &ClientInfo,
+    request: &Request,
+) -> Result<Response, AwsError> {
+    let Some(dev) = dev.filter(|dev| dev.emulator) else {
+        return Err(AwsError::new(
+            404,
+            "UnknownOperationException",
+            "Reset is available only in `basculed dev --emulator`.",
+        ));
+    };
+    if request.method != Method::POST || request.headers.contains_key(ORIGIN) {
+        return Err(AwsError::new(
+            403,
+            "AccessDenied",
+            "Reset must be a POST request that does not come from a web page.",
+        ));
+    }
+    let view = api.view()?;
+    let open: Vec<_> = view.iam.accounts().filter(|account| !account.closed).map(|account| account.id).collect();
+    let mut administrators = Vec::new();
+    for account in open {
+        administrators.push(dev.administrator_of(api, client, Some(account)).await?);
+    }
+    // Targets can refer to resources of other accounts, so all buses go first.
+    for caller in &administrators {
+        for bus in view.buses(caller.scope().account()).collect::<Vec<_>>() {
+            reset_bus(caller, bus).await?;
+        }
+    }
+    let management = view.iam.organization().map(|organization| organization.management);
+    for caller in &administrators {
+        let kept_user = (management == Some(caller.scope().account())).then_some(dev.administrator);
+        delete_destinations(caller, &view).await?;
+        delete_iam(caller, &view, kept_user).await?;
+    }
+    tracing::info!("emulator reset");
+    Ok(respond("application/json", "{}\n"))
+}
+
+async fn reset_bus(caller: &SignedCaller, bus: &Bus) -> Result<(), Refusal> {
+    let name = || bus.name.to_string();
+    // The policy goes first, because it may deny the other calls.
+    if bus.policy.is_some() {
+        call!(caller, v1::RemovePermissionRequest { event_bus_name: name(), remove_all_permissions: true });
+    }
+    for rule in bus.rules.values().collect::<Vec<_>>() {
+        let rule_name = || rule.name.to_string();
+        for id in rule.targets.keys() {
+            call!(
+                caller,
+                v1::RemoveTargetsRequest { event_bus_name: name(), rule: rule_name(), ids: vec![id.clone()] }
+            );
+        }
+        call!(caller, v1::DeleteRuleRequest { event_bus_name: name(), name: rule_name() });
+    }
+    if name() != BusName::DEFAULT {
+        call!(caller, v1::DeleteEventBusRequest { name: name() });
+        return Ok(());
+    }
+    if !bus.tags.is_empty() {
+        let arn = bascule_model::arn::Arn::bus(caller.scope(), &bus.name).to_string();
+        call!(caller, v1::UntagResourceRequest { resource_arn: arn, tag_keys: bus.tags.keys().cloned().collect() });
+    }
+    let no_queue = Some(v1::DeadLetterConfig::default());
+    call!(caller, v1::UpdateEventBusRequest { description: Some(String::new()), dead_letter_config: no_queue });
+    Ok(())
+}
+
+async fn delete_destinations(caller: &SignedCaller, view: &View) -> Result<(), Refusal> {
+    let account = caller.scope().account();
+    for destination in view.resources("api-destination", account).collect::<Vec<_>>() {
+        call!(caller, v1::DeleteApiDestinationRequest { name: destination.name.clone() });
+    }
+    for connection in view.connections(account).collect::<Vec<_>>() {
+        call!(caller, v1::DeleteConnectionRequest { name: connection.name.to_string() });
+    }
+    for queue in view.queues(account).collect::<Vec<_>>() {
+        if queue.policy.is_some() {
+            call!(caller, v1::DeleteQueuePolicyRequest { queue_name: queue.settings.name.to_string() });
+        }
+        call!(caller, v1::DeleteQueueRequest { queue_name: queue.settings.name.to_string() });
+    }
+    Ok(())
+}
+
+/// Keeps the account's administrator: `kept_user` in the management account, the account role elsewhere.
+async fn delete_iam(caller: &SignedCaller, view: &View, kept_user: Option<&str>) -> Result<(), Refusal> {
+    let account = caller.scope().account();
+    for user in view.iam.users(account).collect::<Vec<_>>() {
+        for key in &user.access_keys {
+            call!(caller, iam::DeleteAccessKeyRequest { user_name: user.name.clone(), access_key_id: key.id.clone() });
+        }
+        if kept_user != Some(&user.name) {
+            call!(caller, iam::DeleteUserRequest { user_name: user.name.clone() });
+        }
+    }
+    for role in view.iam.roles(account).collect::<Vec<_>>() {
+        if kept_user.is_some() || role.name != ACCOUNT_ROLE {
+            call!(caller, iam::DeleteRoleRequest { role_name: role.name.clone() });
+        }
+    }
+    for policy in view.iam.policies(account, PolicyKind::Identity).collect::<Vec<_>>() {
+        call!(caller, iam::DeletePolicyRequest { policy_arn: policy.arn.to_string() });
+    }
+    for provider in view.resources(PROVIDER_KIND, account).collect::<Vec<_>>() {
+        call!(caller, iam::DeleteOidcProviderRequest { name: provider.name.clone() });
+    }
+    Ok(())
+}

@@ -1,0 +1,270 @@
+//! Authenticates each HTTP request and routes it to its service.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use http::header::{AUTHORIZATION, CONNECTION, ORIGIN};
+use http::uri::Authority;
+use http::{HeaderValue, Method};
+use opentelemetry::KeyValue;
+use opentelemetry::metrics::Counter;
+use parking_lot::Mutex;
+
+use bascule_ingress::listener::grpc::ListenerOptions;
+use bascule_ingress::signed::{SignedApi, SignedCaller};
+use bascule_ingress::stack::ClientInfo;
+use bascule_model::ambient::{Clock, Entropy};
+
+use crate::EndpointOptions;
+use crate::dev::{DevAccess, reset};
+use crate::errors::AwsError;
+use crate::limits::HOST_LIMIT_BYTES;
+use crate::memory::MemoryBudget;
+use crate::query::excerpt;
+use crate::replay::{self, ReplayCache, SignatureUse};
+use crate::service::{Context, Request, Response};
+use crate::sigv4::{self, Signature};
+use crate::sts::{self, web_identity::WebIdentities};
+
+/// The XML namespace of errors that occur before the service is known.
+const FAULT_NAMESPACE: &str = "http://webservices.amazon.com/AWSFault/2005-15-09";
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum AwsService {
+    Events,
+    Iam,
+    Sqs,
+    Sts,
+}
+
+impl AwsService {
+    const ALL: [Self; 4] = [Self::Events, Self::Iam, Self::Sqs, Self::Sts];
+
+    /// The name in a signature's scope.
+    const fn name(self) -> &'static str {
+        match self {
+            Self::Events => "events",
+            Self::Iam => "iam",
+            Self::Sqs => "sqs",
+            Self::Sts => "sts",
+        }
+    }
+
+    const fn namespace(self) -> &'static str {
+        match self {
+            Self::Events => FAULT_NAMESPACE,
+            Self::Iam => "https://iam.amazonaws.com/doc/2010-05-08/",
+            Self::Sqs => "http://queue.amazonaws.com/doc/2012-11-05/",
+            Self::Sts => sts::NAMESPACE,
+        }
+    }
+
+    /// The service that the path or `X-Amz-Target` names. In the query protocol only the signature names it.
+    fn addressed(request: &Request) -> Option<Self> {
+        if request.is_cloudevents() || request.target("AWSEvents").is_some() {
+            return Some(Self::Events);
+        }
+        request.target("AmazonSQS").map(|_| Self::Sqs)
+    }
+
+    fn signed(request: &Request, name: &str) -> Result<Self, AwsError> {
+        if let Some(service) = Self::addressed(request).filter(|service| service.name() != name) {
+            return Err(sigv4::invalid(format!(
+                "Credential should be scoped to correct service: '{}'.",
+                service.name()
+            )));
+        }
+        Self::ALL.into_iter().find(|service| service.name() == name).ok_or_else(|| {
+            let message = format!(
+                "The service '{}' is not supported. This endpoint serves events, iam, sqs and sts.",
+                excerpt(name)
+            );
+            AwsError::new(400, "UnknownOperationException", message).with_query_code("InvalidAction")
+        })
+    }
+}
+
+async fn route(service: AwsService, context: &Context, request: &Request) -> Result<Response, AwsError> {
+    match service {
+        AwsService::Events if request.is_cloudevents() => Box::pin(crate::cloudevents::handle(context, request)).await,
+        AwsService::Events => Box::pin(crate::events::handle(context, request)).await,
+        AwsService::Iam => Box::pin(crate::iam::handle(context, request)).await,
+        AwsService::Sqs => Box::pin(crate::sqs::handle(context, request)).await,
+        AwsService::Sts => Box::pin(sts::handle(context, request)).await,
+    }
+}
+
+/// The state that all connections share.
+pub(crate) struct Endpoint {
+    pub(crate) request_memory: MemoryBudget,
+    response_memory: MemoryBudget,
+    api: Arc<SignedApi>,
+    region: String,
+    dev: Option<DevAccess>,
+    web_identities: WebIdentities,
+    replays: Mutex<ReplayCache>,
+    clock: Arc<dyn Clock>,
+    entropy: Arc<dyn Entropy>,
+    requests: Counter<u64>,
+    dropped_events: Counter<u64>,
+}
+
+impl Endpoint {
+    pub(crate) fn new(listener: &ListenerOptions, options: EndpointOptions) -> Self {
+        let EndpointOptions { region, http, entropy, dev } = options;
+        let requests = listener.meter.u64_counter("bascule.aws.requests");
+        let requests = requests.with_description("Requests to the AWS endpoint, by service and outcome.").build();
+        for service in AwsService::ALL {
+            requests.add(0, &[KeyValue::new("service", service.name()), KeyValue::new("outcome", "OK")]);
+        }
+        let dropped_events = listener
+            .meter
+            .u64_counter("bascule.aws.dropped_events")
+            .with_description("Events that the AWS endpoint accepted and dropped because their bus does not exist.")
+            .build();
+        dropped_events.add(0, &[]);
+        let clock = Arc::clone(&listener.services.clock);
+        Self {
+            request_memory: MemoryBudget::default(),
+            response_memory: MemoryBudget::default(),
+            api: SignedApi::new(&listener.stack, &listener.services),
+            web_identities: WebIdentities::new(http, Arc::clone(&clock), Arc::clone(&listener.spawn)),
+            replays: Mutex::default(),
+            region,
+            dev,
+            clock,
+            entropy,
+            requests,
+            dropped_events,
+        }
+    }
+
+    pub(crate) async fn handle(&self, client: &ClientInfo, request: &Request) -> Response {
+        let result = self.dispatch(client, request).await;
+        result.unwrap_or_else(|error| self.reject(client, request, error))
+    }
+
+    /// Responds to a request that was not authenticated, and closes its connection to free the slot.
+    pub(crate) fn reject(&self, client: &ClientInfo, request: &Request, error: AwsError) -> Response {
+        let (request_id, from) = (self.request_id(), client.address().map(tracing::field::display));
+        tracing::info!(request_id, from, code = error.code, "rejected a request to the AWS endpoint");
+        let mut response = self.finish(None, request, &request_id, Err(error));
+        response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+        response
+    }
+
+    async fn dispatch(&self, client: &ClientInfo, request: &Request) -> Result<Response, AwsError> {
+        if request.method != Method::POST && !(request.method == Method::GET && request.is_query_protocol()) {
+            return Err(AwsError::new(405, "MethodNotAllowed", "The HTTP method is not supported. Use POST."));
+        }
+        let (base_url, request_id) = (base_url(request)?, self.request_id());
+        if request.path == reset::PATH {
+            let result = Box::pin(reset::handle(self.dev.as_ref(), &self.api, client, request)).await?;
+            return Ok(self.finish(None, request, &request_id, Ok(result)));
+        }
+        if let Some(params) = WebIdentities::parameters(request) {
+            let result = Box::pin(self.web_identities.assume_role(&self.api, client, params, &request_id)).await?;
+            return Ok(self.finish(Some(AwsService::Sts), request, &request_id, Ok(result)));
+        }
+        let (service, caller) = match request.headers.contains_key(AUTHORIZATION) {
+            true => self.authenticate_signature(client, request).await?,
+            false => self.authenticate_certificate(client, request)?,
+        };
+        let context = Context {
+            request_id,
+            scope: caller.scope().clone(),
+            base_url,
+            caller,
+            dropped_events: self.dropped_events.clone(),
+        };
+        let result = route(service, &context, request).await.and_then(|response| {
+            let (head, body) = response.into_parts();
+            Ok(Response::from_parts(head, self.response_memory.reserve(client.address()).attach(body)?))
+        });
+        Ok(self.finish(Some(service), request, &context.request_id, result))
+    }
+
+    async fn authenticate_signature(
+        &self,
+        client: &ClientInfo,
+        request: &Request,
+    ) -> Result<(AwsService, SignedCaller), AwsError> {
+        let (signature, now) = (Signature::parse(request)?, self.clock.wall());
+        let service = AwsService::signed(request, signature.service)?;
+        signature.check_scope(&self.region, now)?;
+        let Signature { key_id, session_token, signed_at, value, .. } = signature;
+        let caller = match self.dev.as_ref().filter(|dev| dev.handles(key_id)) {
+            Some(dev) => Box::pin(dev.authenticate(&self.api, client, &signature)).await?,
+            None => self.api.authenticate(client, key_id, session_token, |secret| signature.verify(secret)).await?,
+        };
+        if replay::is_protected(request) {
+            let current = SignatureUse::new(request, client.address(), now);
+            let recorded =
+                self.replays.lock().record((signed_at, value), (caller.scope().account(), caller.origin()), current);
+            if let Err(error) = recorded {
+                // After this delay, a legitimate client's retry has a new time and so a new signature.
+                tokio::time::sleep(Duration::from_secs(1)).await;
+                return Err(error);
+            }
+        }
+        Ok((service, caller))
+    }
+
+    fn authenticate_certificate(
+        &self,
+        client: &ClientInfo,
+        request: &Request,
+    ) -> Result<(AwsService, SignedCaller), AwsError> {
+        // A browser sends `Origin`, and would present an installed certificate on behalf of any web page.
+        if client.has_certificate()
+            && !request.headers.contains_key(ORIGIN)
+            && let Some(service) = AwsService::addressed(request)
+        {
+            return Ok((service, self.api.authenticate_certificate(client)?));
+        }
+        let message = "Missing Authentication Token. Sign the request with Signature Version 4 in the Authorization \
+                       header. Presigned URLs are not supported.";
+        Err(AwsError::new(400, "MissingAuthenticationTokenException", message)
+            .with_query_code("MissingAuthenticationToken"))
+    }
+
+    fn finish(
+        &self,
+        service: Option<AwsService>,
+        request: &Request,
+        request_id: &str,
+        result: Result<Response, AwsError>,
+    ) -> Response {
+        let outcome = match &result {
+            Ok(response) if response.status().is_success() => "OK",
+            Ok(_) => "Failed",
+            Err(error) => error.code,
+        };
+        let name = service.map_or("none", AwsService::name);
+        self.requests.add(1, &[KeyValue::new("service", name), KeyValue::new("outcome", outcome)]);
+        let namespace = service.map_or(FAULT_NAMESPACE, AwsService::namespace);
+        let mut response = result.unwrap_or_else(|error| error.render(request, namespace, request_id));
+        if let Ok(value) = HeaderValue::from_str(request_id) {
+            response.headers_mut().insert("x-amzn-requestid", value);
+        }
+        response
+    }
+
+    /// A random UUID.
+    fn request_id(&self) -> String {
+        let mut bytes = [0; 16];
+        if self.entropy.fill(&mut bytes).is_err() {
+            // The id only correlates logs, so the time is good enough.
+            bytes = u128::from(self.clock.wall().0).to_be_bytes();
+        }
+        (bytes[6], bytes[8]) = (bytes[6] & 0x0f | 0x40, bytes[8] & 0x3f | 0x80);
+        [0..4, 4..6, 6..8, 8..10, 10..16].map(|part| hex::encode(&bytes[part])).join("-")
+    }
+}
+
+fn base_url(request: &Request) -> Result<String, AwsError> {
+    let is_valid =
+        |host: &&str| host.len() <= HOST_LIMIT_BYTES && !host.contains('@') && host.parse::<Authority>().is_ok();
+    let invalid = || AwsError::new(400, "MalformedHttpRequestException", "The Host header is missing or invalid.");
+    Ok(format!("https://{}", request.header("host").filter(is_valid).ok_or_else(invalid)?))
+}

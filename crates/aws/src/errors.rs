@@ -1,0 +1,79 @@
+//! Errors of the AWS endpoint, and their JSON and XML forms.
+
+use http::{HeaderValue, StatusCode};
+
+use bascule_api::reasons::Reason;
+use bascule_api::status::Refusal;
+
+use crate::service::{Request, Response, respond};
+use crate::xml;
+
+/// An error as AWS clients see it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct AwsError {
+    pub(crate) status: u16,
+    /// `__type` in JSON, `Code` in XML.
+    pub(crate) code: &'static str,
+    pub(crate) message: String,
+    /// The code in the query protocol, where it differs. JSON 1.0 responses carry it in `x-amzn-query-error`.
+    pub(crate) query_code: Option<&'static str>,
+}
+
+impl AwsError {
+    pub(crate) fn new(status: u16, code: &'static str, message: impl Into<String>) -> Self {
+        Self { status, code, message: message.into(), query_code: None }
+    }
+
+    pub(crate) const fn with_query_code(mut self, code: &'static str) -> Self {
+        self.query_code = Some(code);
+        self
+    }
+}
+
+/// Uses EventBridge's error codes, with the query protocol's spelling of those that all services share.
+impl From<Refusal> for AwsError {
+    fn from(refusal: Refusal) -> Self {
+        let code = refusal.reason.aws_error();
+        let error = Self::new(if code == "InternalException" { 500 } else { 400 }, code, refusal.message);
+        match (refusal.reason, code) {
+            (Reason::AccessDenied, _) => error.with_query_code("AccessDenied"),
+            (Reason::Unauthenticated, _) => error.with_query_code("InvalidClientTokenId"),
+            (Reason::CredentialsExpired, _) => error.with_query_code("ExpiredToken"),
+            (_, "ValidationException") => error.with_query_code("ValidationError"),
+            (_, "ThrottlingException") => error.with_query_code("Throttling"),
+            (_, "InternalException") => error.with_query_code("InternalFailure"),
+            _ => error,
+        }
+    }
+}
+
+impl AwsError {
+    /// The response, in the protocol of the request. `namespace` is the XML namespace of the service.
+    pub(crate) fn render(&self, request: &Request, namespace: &str, request_id: &str) -> Response {
+        let (mut status, query_code) = (self.status, self.query_code.unwrap_or(self.code));
+        let is_sqs_json = request.target("AmazonSQS").is_some();
+        let mut response = if request.is_query_protocol() {
+            respond(xml::CONTENT_TYPE, xml::error(namespace, status, query_code, &self.message, request_id))
+        } else {
+            let content_type = if is_sqs_json { "application/x-amz-json-1.0" } else { "application/x-amz-json-1.1" };
+            respond(content_type, serde_json::json!({"__type": self.code, "message": self.message}).to_string())
+        };
+        let fault = if status < 500 { "Sender" } else { "Receiver" };
+        if is_sqs_json && let Ok(value) = HeaderValue::try_from(format!("{query_code};{fault}")) {
+            response.headers_mut().insert("x-amzn-query-error", value);
+        }
+        // EventBridge alone reports these with status 400.
+        let forbidden = [
+            "AccessDenied",
+            "ExpiredToken",
+            "InvalidClientTokenId",
+            "MissingAuthenticationToken",
+            "SignatureDoesNotMatch",
+        ];
+        if request.target("AWSEvents").is_none() && forbidden.contains(&query_code) {
+            status = 403;
+        }
+        *response.status_mut() = StatusCode::from_u16(status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+        response
+    }
+}

@@ -1,0 +1,53 @@
+//! The HTTPS endpoint for AWS SDKs and tools. It verifies signatures and translates AWS's wire formats to API requests.
+//!
+//! In: HTTPS requests from unauthenticated clients.
+//! Out: API calls as the authenticated caller; responses in AWS's formats.
+//! Never: a second implementation of an operation.
+
+mod cloudevents;
+mod connection;
+mod dev;
+mod dispatch;
+mod errors;
+mod events;
+mod iam;
+mod limits;
+mod memory;
+mod query;
+mod replay;
+mod service;
+mod sigv4;
+mod sqs;
+mod sts;
+mod xml;
+
+use std::sync::Arc;
+
+use tokio::sync::watch;
+
+use bascule_ingress::listener::grpc::ListenerOptions;
+use bascule_ingress::listener::https::{self, HttpHandler};
+use bascule_model::ambient::Entropy;
+use bascule_targets::http::Http;
+
+pub use dev::{DEV_ACCESS_KEY_ID, DevAccess};
+
+/// What the endpoint needs in addition to its listener.
+pub struct EndpointOptions {
+    /// The region that signatures must name.
+    pub region: String,
+    /// Downloads the keys of OpenID Connect issuers.
+    pub http: Http,
+    /// Generates request ids.
+    pub entropy: Arc<dyn Entropy>,
+    /// Set only by `basculed dev`.
+    pub dev: Option<DevAccess>,
+}
+
+/// Serves until `stop` is set, then returns when the requests in progress have finished.
+pub async fn serve(listener: ListenerOptions, options: EndpointOptions, stop: watch::Receiver<bool>) {
+    let endpoint = Arc::new(dispatch::Endpoint::new(&listener, options));
+    let handler: HttpHandler =
+        Box::new(move |stream, client| Box::pin(connection::serve(Arc::clone(&endpoint), stream, client)));
+    https::serve(listener, handler, stop).await;
+}

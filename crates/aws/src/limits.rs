@@ -1,0 +1,65 @@
+//! Limits of the AWS endpoint.
+
+/// Deadline of one API call. It exceeds the longest long poll.
+pub(crate) const CALL_LIMIT_MS: u64 = 30_000;
+/// Time for one HTTP request, from its headers until the response is ready. A request can make several API calls.
+pub(crate) const REQUEST_LIMIT_MS: u64 = 60_000;
+/// Time from the TLS handshake until the headers of the first request are complete.
+pub(crate) const FIRST_HEADERS_LIMIT_MS: u64 = 10_000;
+/// Time for an authenticated client to read a response and send the next headers. Load balancers often wait 60 s.
+pub(crate) const IDLE_LIMIT_MS: u64 = 65_000;
+/// Time for a client to read the last response on a connection.
+pub(crate) const CLOSE_LIMIT_MS: u64 = 2_000;
+/// Size of the request line and the headers.
+pub(crate) const HEADERS_LIMIT_BYTES: usize = 32 * 1_024;
+/// Length of the `Host` header: a DNS name and a port.
+pub(crate) const HOST_LIMIT_BYTES: usize = 260;
+/// Time for a request body to arrive.
+pub(crate) const BODY_LIMIT_MS: u64 = 10_000;
+/// Size of a request body. It fits a payload of 1 MiB that is fully percent-encoded.
+pub(crate) const BODY_LIMIT_BYTES: usize = 4 * 1_024 * 1_024;
+/// Bodies up to this size do not count towards [`BODIES_LIMIT_BYTES`], so large requests cannot block them.
+pub(crate) const SMALL_BODY_BYTES: usize = 32 * 1_024;
+/// Total size of the request bodies in memory, and separately of the responses that clients have not read yet.
+pub(crate) const BODIES_LIMIT_BYTES: usize = 256 * 1_024 * 1_024;
+/// The same for one client address.
+pub(crate) const ADDRESS_BODIES_LIMIT_BYTES: usize = 64 * 1_024 * 1_024;
+/// Difference between the time of a signature and the node's clock.
+pub(crate) const CLOCK_SKEW_LIMIT_MS: u64 = 300_000;
+/// Length of an access key id.
+pub(crate) const KEY_ID_LIMIT_BYTES: usize = 128;
+/// Signatures that a node remembers for replay protection.
+pub(crate) const REPLAY_LIMIT_SIGNATURES: usize = 500_000;
+/// The same for one account.
+pub(crate) const REPLAY_ACCOUNT_LIMIT_SIGNATURES: usize = 150_000;
+/// The same for one user or web identity, including its sessions.
+pub(crate) const REPLAY_ORIGIN_LIMIT_SIGNATURES: usize = 50_000;
+/// Time in which separate calls from one address may share a signature.
+pub(crate) const SAME_SIGNATURE_LIMIT_MS: u64 = 3_000;
+/// Length of a web identity token.
+pub(crate) const WEB_TOKEN_LIMIT_BYTES: usize = 20_000;
+/// Length of the subject of a web identity token.
+pub(crate) const WEB_SUBJECT_LIMIT_BYTES: usize = 255;
+/// How far the clock of a token issuer may be ahead.
+pub(crate) const ISSUER_AHEAD_LIMIT_MS: u64 = 60_000;
+/// Issuers whose keys are cached.
+pub(crate) const ISSUERS_LIMIT_COUNT: usize = 256;
+/// Keys of one issuer that are tried for one token.
+pub(crate) const ISSUER_KEYS_TRIED_LIMIT_COUNT: usize = 8;
+/// Size of an issuer's discovery document or key set.
+pub(crate) const ISSUER_DOCUMENT_LIMIT_BYTES: usize = 128 * 1_024;
+/// How long an issuer's keys are cached.
+pub(crate) const ISSUER_KEYS_LIMIT_MS: u64 = 300_000;
+/// Minimum time between two downloads from one issuer. Unauthenticated clients can trigger them.
+pub(crate) const ISSUER_FETCH_INTERVAL_MS: u64 = 5_000;
+
+/// Most JSON values in an EventBridge request. A parsed value takes far more memory than its text.
+pub(crate) const EVENTS_REQUEST_LIMIT_VALUES: usize = 20_000;
+/// Most constraint violations that one error lists.
+pub(crate) const VIOLATIONS_LIMIT_COUNT: usize = 10;
+/// Most characters of a rejected name or value that an EventBridge or CloudEvents error repeats.
+pub(crate) const EXCERPT_LIMIT_CHARS: usize = 300;
+/// Most events in a batch of CloudEvents.
+pub(crate) const CLOUDEVENTS_BATCH_LIMIT_EVENTS: usize = 100;
+/// Most attributes of one CloudEvent.
+pub(crate) const CLOUDEVENT_LIMIT_ATTRIBUTES: usize = 64;

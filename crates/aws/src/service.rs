@@ -1,0 +1,88 @@
+//! What the services of the AWS endpoint build on: the HTTP request, and calls to the API as the authenticated caller.
+//!
+//! A service is a module with `async fn handle(context: &Context, request: &Request) -> Result<Response, AwsError>`.
+//! The dispatcher verifies the signature first, and afterwards renders the error and adds the request id header.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use http::header::CONTENT_TYPE;
+use http::{HeaderMap, HeaderValue, Method};
+use opentelemetry::metrics::Counter;
+
+use bascule_api::status::Refusal;
+use bascule_ingress::signed::{ApiRequest, SignedCaller};
+use bascule_model::arn::Scope;
+
+use crate::limits::CALL_LIMIT_MS;
+
+/// A complete HTTP response.
+pub(crate) type Response = http::Response<Bytes>;
+
+/// A complete HTTP request. It has no `Debug`, because headers and body can hold secrets.
+pub(crate) struct Request {
+    pub(crate) method: Method,
+    /// Still percent-encoded.
+    pub(crate) path: String,
+    /// Without the `?` and still percent-encoded; empty if there is none.
+    pub(crate) query: String,
+    pub(crate) headers: HeaderMap,
+    pub(crate) body: Bytes,
+}
+
+impl Request {
+    /// The first value of a header, if it is ASCII text.
+    pub(crate) fn header(&self, name: &str) -> Option<&str> {
+        self.headers.get(name)?.to_str().ok()
+    }
+
+    /// The operation of a JSON request: `PutRule` for the prefix `AWSEvents` and `X-Amz-Target: AWSEvents.PutRule`.
+    pub(crate) fn target(&self, prefix: &str) -> Option<&str> {
+        self.header("x-amz-target")?.strip_prefix(prefix)?.strip_prefix('.')
+    }
+
+    pub(crate) fn is_cloudevents(&self) -> bool {
+        self.path == "/cloudevents" || self.path.starts_with("/cloudevents/")
+    }
+
+    /// Whether the request has form parameters and expects XML.
+    pub(crate) fn is_query_protocol(&self) -> bool {
+        !self.headers.contains_key("x-amz-target") && !self.is_cloudevents()
+    }
+
+    /// The encoded parameters of a query protocol request.
+    pub(crate) fn form(&self) -> &[u8] {
+        if self.body.is_empty() { self.query.as_bytes() } else { &self.body }
+    }
+}
+
+/// A response with status 200.
+pub(crate) fn respond(content_type: &'static str, body: impl Into<Bytes>) -> Response {
+    let mut response = Response::new(body.into());
+    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
+    response
+}
+
+/// The authenticated caller of one HTTP request.
+pub(crate) struct Context {
+    /// A UUID, also sent as `x-amzn-RequestId`.
+    pub(crate) request_id: String,
+    /// The cluster's partition and region, with the caller's account.
+    pub(crate) scope: Scope,
+    /// `https://HOST[:PORT]` as the client addressed this node, without a trailing slash.
+    pub(crate) base_url: String,
+    pub(crate) caller: SignedCaller,
+    pub(crate) dropped_events: Counter<u64>,
+}
+
+impl Context {
+    /// Counts an event that was accepted although its bus does not exist.
+    pub(crate) fn count_dropped_event(&self) {
+        self.dropped_events.add(1, &[]);
+    }
+
+    /// Runs any unary request of the gRPC API through the same authorization, validation and handler.
+    pub(crate) async fn call<Q: ApiRequest>(&self, request: Q) -> Result<Q::Response, Refusal> {
+        self.caller.call(request, Duration::from_millis(CALL_LIMIT_MS)).await
+    }
+}

@@ -1,0 +1,109 @@
+//! The `sqs` service: translates SQS requests, in JSON 1.0 or the query protocol, to calls on the built-in queues.
+//!
+//! In: requests with a verified signature.
+//! Out: API calls as the caller, and responses and errors in the request's protocol.
+//! Never: state of its own, or an authorization decision.
+
+mod attributes;
+mod batch;
+mod checksum;
+mod errors;
+mod protocol;
+mod queues;
+mod receipts;
+mod receive;
+mod send;
+
+use serde_json::Value;
+
+use bascule_model::arn::Arn;
+use bascule_model::name::{AccountId, QueueName};
+
+use crate::errors::AwsError;
+use crate::query::{self, Params, excerpt};
+use crate::service::{Context, Request, Response};
+use errors::Error;
+use protocol::Protocol;
+
+/// The result of an operation in its JSON form; null if the operation has no output.
+type Output = Result<Value, Error>;
+
+/// One SQS request.
+struct Call<'a> {
+    context: &'a Context,
+    request: &'a Request,
+    protocol: Protocol,
+    params: Params,
+}
+
+/// Handles a request that was signed for `sqs`.
+pub(crate) async fn handle(context: &Context, request: &Request) -> Result<Response, AwsError> {
+    let (protocol, action, params) = Protocol::parse(request).map_err(Error::from)?;
+    let output = dispatch(&action, Call { context, request, protocol, params }).await?;
+    Ok(protocol.respond(&action, output, &context.request_id))
+}
+
+async fn dispatch(action: &str, call: Call<'_>) -> Output {
+    match action {
+        "CreateQueue" => queues::create(call).await,
+        "DeleteQueue" => queues::delete(call).await,
+        "PurgeQueue" => queues::purge(call).await,
+        "GetQueueUrl" => queues::get_url(call).await,
+        "ListQueues" => queues::list(call).await,
+        "ListDeadLetterSourceQueues" => queues::list_sources(call).await,
+        "TagQueue" => queues::tag(call).await,
+        "UntagQueue" => queues::untag(call).await,
+        "ListQueueTags" => queues::list_tags(call).await,
+        "GetQueueAttributes" => attributes::get(call).await,
+        "SetQueueAttributes" => attributes::set(call).await,
+        "SendMessage" => send::one(call).await,
+        "SendMessageBatch" => send::batch(call).await,
+        "ReceiveMessage" => receive::receive(call).await,
+        "DeleteMessage" => receipts::delete(call).await,
+        "DeleteMessageBatch" => receipts::delete_batch(call).await,
+        "ChangeMessageVisibility" => receipts::change_visibility(call).await,
+        "ChangeMessageVisibilityBatch" => receipts::change_visibility_batch(call).await,
+        "AddPermission" | "RemovePermission" => {
+            Err(unsupported(action, "Set the queue's Policy attribute with SetQueueAttributes."))
+        }
+        "StartMessageMoveTask" | "CancelMessageMoveTask" | "ListMessageMoveTasks" => {
+            Err(unsupported(action, "To move messages, receive, send and delete them."))
+        }
+        _ => Err(Error::new("InvalidAction", format!("SQS has no operation `{}`.", excerpt(action)))),
+    }
+}
+
+fn unsupported(action: &str, advice: &str) -> Error {
+    Error::new("UnsupportedOperation", format!("Bascule does not support {action}. {advice}"))
+}
+
+impl Call<'_> {
+    /// Takes `QueueUrl` and returns the queue's ARN. The host is ignored, so a URL works on every node.
+    fn queue(&mut self) -> Result<String, Error> {
+        let url = match self.params.text("QueueUrl")? {
+            Some(url) => url,
+            // Older SDKs send the request to the queue's URL instead.
+            None if self.request.path != "/" => self.request.path.clone(),
+            None => return Err(query::missing("QueueUrl").into()),
+        };
+        let mut segments = url.trim_end_matches('/').rsplit('/');
+        let name = segments.next().unwrap_or_default();
+        self.queue_arn(segments.next(), name)
+    }
+
+    /// The ARN of a queue in the given account, or else in the caller's.
+    fn queue_arn(&self, account: Option<&str>, name: &str) -> Result<String, Error> {
+        let account = account.map_or(Ok(self.context.scope.account()), AccountId::parse).map_err(|_| {
+            let message = "The queue's address is invalid: it must end in /ACCOUNT/NAME, with a 12-digit account ID.";
+            Error::new("InvalidAddress", message)
+        })?;
+        let name = QueueName::parse(name).map_err(|_| Error::no_queue())?;
+        Ok(Arn::queue(&self.context.scope.of_account(account), &name).to_string())
+    }
+
+    fn queue_url(&self, arn: &str) -> String {
+        let mut parts = arn.rsplit(':');
+        let (name, account) = (parts.next().unwrap_or_default(), parts.next().unwrap_or_default());
+        format!("{}/{account}/{name}", self.context.base_url)
+    }
+}

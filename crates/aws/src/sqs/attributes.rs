@@ -1,0 +1,198 @@
+//! Converts between SQS queue attributes and queue settings: `GetQueueAttributes` and `SetQueueAttributes`.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Value, json};
+
+use bascule_api::status::Refusal;
+use bascule_api::v1::{
+    DeleteQueuePolicyRequest, DescribeQueueRequest, DescribeQueueResponse, PutQueuePolicyRequest, Queue, RedrivePolicy,
+    UpdateQueueRequest,
+};
+use bascule_ingress::limits::RECEIVE_WAIT_LIMIT_SECONDS;
+
+use super::errors::Error;
+use super::protocol::omit_empty;
+use super::{Call, Output};
+use crate::query::{Params, excerpt, invalid};
+use crate::service::Context;
+
+const MESSAGE_MIN_BYTES: u32 = 1_024;
+const MESSAGE_LIMIT_BYTES: u32 = 1_048_576;
+const REDRIVE_DEFAULT_RECEIVES: u32 = 10;
+
+const NO_FIFO: &str = "there are no FIFO queues";
+const CLUSTER_KEY: &str = "messages are always encrypted with the cluster's key";
+
+/// Attributes that cannot change: the name, the one accepted value, and the reason.
+const FIXED: [(&str, &str, &str); 8] = [
+    ("FifoQueue", "false", NO_FIFO),
+    ("ContentBasedDeduplication", "false", NO_FIFO),
+    ("DeduplicationScope", "", NO_FIFO),
+    ("FifoThroughputLimit", "", NO_FIFO),
+    ("SqsManagedSseEnabled", "true", CLUSTER_KEY),
+    ("KmsMasterKeyId", "", CLUSTER_KEY),
+    ("KmsDataKeyReusePeriodSeconds", "", CLUSTER_KEY),
+    ("RedriveAllowPolicy", "", "using a dead-letter queue requires the sqs:SendMessage permission on it instead"),
+];
+
+/// The attributes given in a request.
+#[derive(Default, PartialEq)]
+pub(super) struct Attributes {
+    /// Has no queue name yet. An empty redrive policy removes the current one.
+    pub(super) settings: UpdateQueueRequest,
+    /// An empty policy removes the current one.
+    pub(super) policy: Option<String>,
+}
+
+impl Attributes {
+    pub(super) fn take(call: &mut Call<'_>) -> Result<Self, Error> {
+        let mut map = call.protocol.map(&mut call.params, "Attributes")?;
+        let attributes = Self::parse(&mut map).map_err(Error::in_attributes)?;
+        for (name, value) in map.into_texts()? {
+            let (_, accepted, reason) =
+                FIXED.iter().find(|(fixed, ..)| *fixed == name).ok_or_else(|| unknown(&name))?;
+            if !value.eq_ignore_ascii_case(accepted) {
+                let message = format!("Bascule does not support {name} = `{}`: {reason}.", excerpt(&value));
+                return Err(Error::new("InvalidAttributeValue", message));
+            }
+        }
+        Ok(attributes)
+    }
+
+    fn parse(map: &mut Params) -> Result<Self, Refusal> {
+        let settings = UpdateQueueRequest {
+            visibility_timeout_seconds: map.number("VisibilityTimeout")?,
+            message_retention_seconds: map.number("MessageRetentionPeriod")?,
+            delay_seconds: map.number("DelaySeconds")?,
+            receive_wait_seconds: map.number_in("ReceiveMessageWaitTimeSeconds", 0, RECEIVE_WAIT_LIMIT_SECONDS)?,
+            max_message_bytes: map.number_in("MaximumMessageSize", MESSAGE_MIN_BYTES, MESSAGE_LIMIT_BYTES)?,
+            redrive_policy: map.text("RedrivePolicy")?.as_deref().map(parse_redrive).transpose()?,
+            ..Default::default()
+        };
+        Ok(Self { settings, policy: map.text("Policy")? })
+    }
+
+    /// The first given attribute that has another value in the queue.
+    pub(super) fn first_difference(&self, queue: &Queue) -> Option<&'static str> {
+        fn differs<T: PartialEq>(given: Option<T>, current: T) -> bool {
+            given.is_some_and(|given| given != current)
+        }
+        let given = &self.settings;
+        let parsed = |policy: &str| serde_json::from_str::<Value>(policy).ok();
+        let comparisons = [
+            ("VisibilityTimeout", differs(given.visibility_timeout_seconds, queue.visibility_timeout_seconds)),
+            ("MessageRetentionPeriod", differs(given.message_retention_seconds, queue.message_retention_seconds)),
+            ("DelaySeconds", differs(given.delay_seconds, queue.delay_seconds)),
+            ("ReceiveMessageWaitTimeSeconds", differs(given.receive_wait_seconds, queue.receive_wait_seconds)),
+            ("MaximumMessageSize", differs(given.max_message_bytes, max_message_bytes(queue))),
+            ("RedrivePolicy", differs(given.redrive_policy.clone(), queue.redrive_policy.clone().unwrap_or_default())),
+            ("Policy", differs(self.policy.as_deref().map(parsed), parsed(&queue.policy))),
+        ];
+        comparisons.into_iter().find_map(|(name, differs)| differs.then_some(name))
+    }
+}
+
+fn unknown(name: &str) -> Error {
+    Error::new("InvalidAttributeName", format!("Unknown Attribute {}.", excerpt(name)))
+}
+
+fn max_message_bytes(queue: &Queue) -> u32 {
+    if queue.max_message_bytes == 0 { MESSAGE_LIMIT_BYTES } else { queue.max_message_bytes }
+}
+
+fn parse_redrive(text: &str) -> Result<RedrivePolicy, Refusal> {
+    if text.is_empty() {
+        return Ok(RedrivePolicy::default());
+    }
+    let mut members =
+        Params::from_json(text.as_bytes()).map_err(|_| invalid("RedrivePolicy", "must be a JSON object"))?;
+    let dead_letter_target_arn = members.required("deadLetterTargetArn")?;
+    let max_receive_count = members.number("maxReceiveCount")?.unwrap_or(REDRIVE_DEFAULT_RECEIVES);
+    members.finish()?;
+    Ok(RedrivePolicy { dead_letter_target_arn, max_receive_count })
+}
+
+pub(super) async fn get(mut call: Call<'_>) -> Output {
+    let queue_name = call.queue()?;
+    let names = call.protocol.texts(&mut call.params, "AttributeNames")?;
+    call.params.finish()?;
+    let mut values = render(call.context.call(DescribeQueueRequest { queue_name, allow_stale: false }).await?);
+    let known = |name: &str| name == "All" || values.contains_key(name) || FIXED.iter().any(|row| row.0 == name);
+    if let Some(name) = names.iter().find(|name| !known(name)) {
+        return Err(unknown(name));
+    }
+    values.retain(|name, value| !value.is_empty() && names.iter().any(|wanted| wanted == "All" || wanted == name));
+    Ok(omit_empty(json!({ "Attributes": values })))
+}
+
+/// The attributes of a queue; those that are not set are empty.
+fn render(description: DescribeQueueResponse) -> BTreeMap<&'static str, String> {
+    let queue = description.queue.unwrap_or_default();
+    let redrive = queue.redrive_policy.as_ref().map(|policy| {
+        json!({ "deadLetterTargetArn": policy.dead_letter_target_arn, "maxReceiveCount": policy.max_receive_count })
+    });
+    BTreeMap::from([
+        ("ApproximateNumberOfMessages", description.visible_message_count.to_string()),
+        ("ApproximateNumberOfMessagesNotVisible", description.in_flight_message_count.to_string()),
+        ("ApproximateNumberOfMessagesDelayed", description.delayed_message_count.to_string()),
+        ("CreatedTimestamp", queue.creation_time.unwrap_or_default().seconds.to_string()),
+        // Queues do not record when they were changed.
+        ("LastModifiedTimestamp", String::new()),
+        ("VisibilityTimeout", queue.visibility_timeout_seconds.to_string()),
+        ("MessageRetentionPeriod", queue.message_retention_seconds.to_string()),
+        ("DelaySeconds", queue.delay_seconds.to_string()),
+        ("ReceiveMessageWaitTimeSeconds", queue.receive_wait_seconds.to_string()),
+        ("MaximumMessageSize", max_message_bytes(&queue).to_string()),
+        ("RedrivePolicy", redrive.map(|policy| policy.to_string()).unwrap_or_default()),
+        ("SqsManagedSseEnabled", true.to_string()),
+        ("Policy", queue.policy),
+        ("QueueArn", queue.arn),
+    ])
+}
+
+pub(super) async fn set(mut call: Call<'_>) -> Output {
+    let queue = call.queue()?;
+    let Attributes { settings, policy } = Attributes::take(&mut call)?;
+    call.params.finish()?;
+    update(call.context, &queue, settings, policy.as_deref()).await.map_err(Error::in_attributes)?;
+    Ok(Value::Null)
+}
+
+async fn update(
+    context: &Context,
+    queue: &str,
+    settings: UpdateQueueRequest,
+    policy: Option<&str>,
+) -> Result<(), Refusal> {
+    let has_settings = settings != UpdateQueueRequest::default();
+    let request = UpdateQueueRequest { queue_name: queue.to_owned(), ..settings };
+    match (has_settings, policy) {
+        (true, None) => context.call(request).await.map(drop),
+        (false, Some(policy)) => set_policy(context, queue, policy, false).await,
+        // Nothing changes, but the queue must exist and the caller needs the permission.
+        (false, None) => set_policy(context, queue, "", true).await,
+        // An invalid policy must not leave the settings changed. The policy goes last, because it may lock the caller out.
+        (true, Some(policy)) => {
+            set_policy(context, queue, policy, true).await?;
+            context.call(request).await?;
+            set_policy(context, queue, policy, false).await
+        }
+    }
+}
+
+/// Replaces the queue's policy, or removes it if `policy` is empty.
+pub(super) async fn set_policy(
+    context: &Context,
+    queue: &str,
+    policy: &str,
+    validate_only: bool,
+) -> Result<(), Refusal> {
+    let (queue_name, policy) = (queue.to_owned(), policy.to_owned());
+    if policy.is_empty() {
+        context.call(DeleteQueuePolicyRequest { queue_name, validate_only, ..Default::default() }).await?;
+    } else {
+        context.call(PutQueuePolicyRequest { queue_name, policy, validate_only, ..Default::default() }).await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,84 @@
+//! Maps the API's errors to SQS error codes.
+
+use bascule_api::reasons::Reason;
+use bascule_api::status::Refusal;
+
+use crate::errors::AwsError;
+use crate::query::MISSING;
+
+/// Errors that have another code in the query protocol. SDKs report that code for JSON requests too.
+const QUERY_CODES: [(&str, &str); 9] = [
+    ("BatchEntryIdsNotDistinct", "AWS.SimpleQueueService.BatchEntryIdsNotDistinct"),
+    ("BatchRequestTooLong", "AWS.SimpleQueueService.BatchRequestTooLong"),
+    ("EmptyBatchRequest", "AWS.SimpleQueueService.EmptyBatchRequest"),
+    ("InvalidBatchEntryId", "AWS.SimpleQueueService.InvalidBatchEntryId"),
+    ("MessageNotInflight", "AWS.SimpleQueueService.MessageNotInflight"),
+    ("QueueDoesNotExist", "AWS.SimpleQueueService.NonExistentQueue"),
+    ("QueueNameExists", "QueueAlreadyExists"),
+    ("TooManyEntriesInBatchRequest", "AWS.SimpleQueueService.TooManyEntriesInBatchRequest"),
+    ("UnsupportedOperation", "AWS.SimpleQueueService.UnsupportedOperation"),
+];
+
+/// An error with an SQS error code.
+#[derive(Debug)]
+pub(super) struct Error(AwsError);
+
+impl Error {
+    pub(super) fn new(code: &'static str, message: impl Into<String>) -> Self {
+        let status = match code {
+            "OverLimit" | "RequestThrottled" => 403,
+            "InvalidAddress" | "ReceiptHandleIsInvalid" => 404,
+            _ => 400,
+        };
+        let query_code = QUERY_CODES.iter().find(|(name, _)| *name == code).map_or(code, |(_, other)| *other);
+        Self(AwsError::new(status, code, message).with_query_code(query_code))
+    }
+
+    pub(super) fn no_queue() -> Self {
+        Self::new("QueueDoesNotExist", "The specified queue does not exist.")
+    }
+
+    /// The error of a call whose only unchecked inputs are queue attributes.
+    pub(super) fn in_attributes(refusal: Refusal) -> Self {
+        match refusal.reason {
+            Reason::ValidationFailed => Self::new("InvalidAttributeValue", refusal.message),
+            _ => refusal.into(),
+        }
+    }
+
+    /// The error of one entry in an API response.
+    pub(super) fn of_entry(reason: &str, message: &str) -> Self {
+        Refusal::new(Reason::from_name(reason).unwrap_or(Reason::Internal), message).into()
+    }
+
+    /// The API returned fewer results than the request had entries.
+    pub(super) fn no_result() -> Self {
+        Refusal::new(Reason::Internal, "The queue returned no result for this entry.").into()
+    }
+}
+
+impl From<Refusal> for Error {
+    fn from(refusal: Refusal) -> Self {
+        let code = match refusal.reason {
+            Reason::ResourceNotFound => return Self::no_queue(),
+            Reason::AccessDenied => return Self(AwsError { status: 403, ..refusal.into() }),
+            Reason::ValidationFailed if refusal.metadata.contains_key(MISSING) => "MissingParameter",
+            Reason::ResourceAlreadyExists => "QueueNameExists",
+            Reason::PolicyInvalid | Reason::PolicyTooLong => "InvalidAttributeValue",
+            Reason::ReceiptHandleInvalid => "ReceiptHandleIsInvalid",
+            Reason::ReceiptHandleStale => "MessageNotInflight",
+            Reason::LimitExceeded | Reason::InFlightLimitExceeded => "OverLimit",
+            Reason::Throttled | Reason::Overloaded | Reason::ConcurrentModification => "RequestThrottled",
+            Reason::FeatureNotReady | Reason::OperationDisabled => "UnsupportedOperation",
+            reason if reason.aws_entry_error() == "InvalidArgument" => "InvalidParameterValue",
+            _ => return Self(refusal.into()),
+        };
+        Self::new(code, refusal.message)
+    }
+}
+
+impl From<Error> for AwsError {
+    fn from(error: Error) -> Self {
+        error.0
+    }
+}

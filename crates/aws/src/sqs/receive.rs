@@ -1,0 +1,95 @@
+//! `ReceiveMessage`, and the selection of the attributes that it returns.
+
+use std::collections::BTreeMap;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use serde_json::{Map, Value, json};
+
+use bascule_api::time::millis;
+use bascule_api::v1::{MessageAttribute, QueueMessage, ReceiveMessageRequest};
+use bascule_ingress::limits::{RECEIVE_LIMIT_MESSAGES, RECEIVE_WAIT_LIMIT_SECONDS};
+
+use super::protocol::{Protocol, omit_empty};
+use super::{Call, Output, checksum};
+use crate::xml;
+
+pub(super) const TRACE_HEADER: &str = "AWSTraceHeader";
+
+pub(super) async fn receive(mut call: Call<'_>) -> Output {
+    let queue_name = call.queue()?;
+    let Call { context, protocol, mut params, .. } = call;
+    let mut system_names = protocol.texts(&mut params, "AttributeNames")?;
+    system_names.extend(protocol.texts(&mut params, "MessageSystemAttributeNames")?);
+    // Some SDKs use the plural in the query protocol too.
+    system_names.extend(params.texts("MessageSystemAttributeNames")?);
+    let patterns = protocol.texts(&mut params, "MessageAttributeNames")?;
+    let wait = params.number_in("WaitTimeSeconds", 0, RECEIVE_WAIT_LIMIT_SECONDS)?;
+    let request = ReceiveMessageRequest {
+        queue_name,
+        max_messages: params.number_in("MaxNumberOfMessages", 1, RECEIVE_LIMIT_MESSAGES)?.unwrap_or(1),
+        visibility_timeout: params.number("VisibilityTimeout")?,
+        wait_seconds: wait.unwrap_or_default(),
+        use_queue_wait: wait.is_none(),
+    };
+    params.finish()?;
+    let mut messages = context.call(request).await?.messages;
+    if protocol == Protocol::Query {
+        messages.iter_mut().for_each(replace_invalid_characters);
+    }
+    let messages: Vec<_> = messages.into_iter().map(|message| render(message, &system_names, &patterns)).collect();
+    Ok(omit_empty(Value::from_iter([("Messages", messages)])))
+}
+
+/// Rules and gRPC clients can enqueue text that XML cannot represent. The checksums must match what the client reads.
+fn replace_invalid_characters(message: &mut QueueMessage) {
+    let values = message.message_attributes.values_mut().map(|attribute| &mut attribute.string_value);
+    for text in values.chain(message.attributes.values_mut()).chain([&mut message.body]) {
+        *text = text.replace(|character| !xml::is_valid_char(character), "\u{FFFD}");
+    }
+}
+
+fn render(message: QueueMessage, system_names: &[String], patterns: &[String]) -> Value {
+    let time = |time: Option<_>| time.as_ref().and_then(millis).map_or(0, |time| time.0).to_string();
+    let mut system = BTreeMap::from([
+        ("SentTimestamp".to_owned(), time(message.sent_time)),
+        ("ApproximateFirstReceiveTimestamp".to_owned(), time(message.first_received_time)),
+        ("ApproximateReceiveCount".to_owned(), message.receive_count.to_string()),
+    ]);
+    let mut custom = message.message_attributes;
+    for (name, string_value) in message.attributes {
+        if name == TRACE_HEADER || name == "DeadLetterQueueSourceArn" {
+            system.insert(name, string_value);
+        } else if !string_value.is_empty() {
+            // EventBridge describes a dead letter (RULE_ARN, ERROR_CODE and so on) in ordinary message attributes.
+            let data_type = "String".to_owned();
+            custom.insert(name, MessageAttribute { data_type, string_value, binary_value: Vec::new() });
+        }
+    }
+    system.retain(|name, _| system_names.iter().any(|wanted| wanted == "All" || wanted == name));
+    custom.retain(|name, _| patterns.iter().any(|pattern| selects(pattern, name)));
+    let values: Map<_, _> = custom.iter().map(|(name, value)| (name.clone(), render_attribute(value))).collect();
+    omit_empty(json!({
+        "MessageId": message.message_id,
+        "ReceiptHandle": message.receipt_handle,
+        "MD5OfBody": checksum::md5(message.body.as_bytes()),
+        "Body": message.body,
+        "Attributes": system,
+        "MD5OfMessageAttributes": checksum::of_attributes(&custom),
+        "MessageAttributes": values,
+    }))
+}
+
+fn render_attribute(attribute: &MessageAttribute) -> Value {
+    if attribute.binary_value.is_empty() {
+        json!({ "DataType": attribute.data_type, "StringValue": attribute.string_value })
+    } else {
+        json!({ "DataType": attribute.data_type, "BinaryValue": STANDARD.encode(&attribute.binary_value) })
+    }
+}
+
+/// A pattern is a name, `PREFIX.*`, or `All`.
+fn selects(pattern: &str, name: &str) -> bool {
+    matches!(pattern, "All" | "*")
+        || pattern.strip_suffix(".*").map_or(pattern == name, |prefix| name.starts_with(prefix))
+}

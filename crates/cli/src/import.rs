@@ -1,0 +1,64 @@
+//! Converts AWS CLI output and CloudFormation templates to a folder for `plan` and `apply`.
+//!
+//! Both inputs become resources with CloudFormation's types and property names, which `convert` maps to the folder format.
+//!
+//! In: parsed input files, and options.
+//! Out: a setup, and a report of what was left out or changed.
+//! Never: calls AWS.
+
+use std::collections::BTreeMap;
+
+use bascule_model::arn::Scope;
+
+use crate::error::Error;
+use crate::folder::Setup;
+use crate::import::relocation::Relocation;
+use crate::import::report::ImportReport;
+use crate::import::sources::SourceDocument;
+
+mod cli_output;
+mod convert;
+mod relocation;
+pub mod report;
+mod resource;
+pub mod sources;
+mod template;
+
+/// What the input files do not say.
+#[derive(Debug)]
+pub struct ImportOptions {
+    /// The partition, region and account in the cluster.
+    pub destination: Scope,
+    /// The AWS account that the resources come from.
+    pub source_account: Option<String>,
+    /// The AWS region that the resources come from.
+    pub source_region: Option<String>,
+    /// The value of `AWS::StackName`.
+    pub stack_name: Option<String>,
+    /// Values of parameters, exports, dynamic references and attributes of unsupported resources.
+    pub parameters: BTreeMap<String, String>,
+}
+
+/// Converts the documents.
+///
+/// # Errors
+/// A document is invalid, or a value that is needed is missing.
+pub fn import(
+    documents: &[SourceDocument],
+    options: &ImportOptions,
+    report: &mut ImportReport,
+) -> Result<Setup, Error> {
+    let (templates, outputs): (Vec<_>, Vec<_>) = documents.iter().partition(|it| template::is_template(&it.node));
+    let mut resources = cli_output::resources(&outputs, report)?;
+    let relocation = Relocation::new(options, &resources)?;
+    resources.extend(template::resources(&templates, options, &relocation, report)?);
+    if resources.is_empty() {
+        let problem =
+            "found no resources; give a CloudFormation template, or AWS CLI output in JSON or YAML".to_owned();
+        return Err(Error::Argument { flag: "SOURCE", problem });
+    }
+    convert::setup(resources, &relocation, report)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,300 @@
+//! Maps AWS resources to the folder format, and reports every property that has no equivalent.
+//!
+//! In: resources with CloudFormation's types and property names.
+//! Out: a setup with the cluster's ARNs.
+//! Never: copies a connection's secret, or drops a `Deny` statement from a policy.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use bascule_model::arn::Arn;
+use bascule_model::name::{BusName, ConnectionName, DestinationName, QueueName, RuleName};
+use serde_json::{Map, Value, json};
+
+use crate::error::Error;
+use crate::folder::document::ResourceFile;
+use crate::folder::message::FileMessage;
+use crate::folder::resource::FileResource;
+use crate::folder::{Setup, parse, secret};
+use crate::import::relocation::Relocation;
+use crate::import::report::{DifferenceKind, ImportReport};
+use crate::import::resource::{
+    self, AwsResource, Converted, Obstacle, Properties, SourceLine, bus_name, check_resolved, invalid, last_segment,
+    name_property, to_list, to_text, unsupported,
+};
+use crate::output::escape_json_controls;
+
+mod connections;
+mod events;
+mod policies;
+mod queues;
+mod roles;
+
+type Conversion = fn(&mut Converter<'_>, &mut Properties) -> Converted<()>;
+
+/// The supported types, each after those that it refers to.
+const CONVERSIONS: [(&str, Conversion); 13] = [
+    (resource::ROLE, roles::role),
+    (resource::ROLE_POLICY, roles::inline_policy),
+    (resource::INLINE_POLICY, roles::inline_policy),
+    (resource::MANAGED_POLICY, roles::managed_policy),
+    (resource::QUEUE, queues::queue),
+    (resource::QUEUE_POLICY, queues::queue_policy),
+    (resource::QUEUE_INLINE_POLICY, queues::queue_policy),
+    (resource::CONNECTION, connections::connection),
+    (resource::DESTINATION, connections::destination),
+    (resource::LOG_GROUP, events::log_group),
+    (resource::BUS, events::bus),
+    (resource::BUS_POLICY, events::bus_policy),
+    (resource::RULE, events::rule),
+];
+
+/// Members of responses that AWS sets itself.
+const STATUS_MEMBERS: [&str; 22] = [
+    "Arn",
+    "ApiDestinationArn",
+    "ApiDestinationState",
+    "AttachmentCount",
+    "CreateDate",
+    "CreatedBy",
+    "CreatedTimestamp",
+    "CreationTime",
+    "DefaultVersionId",
+    "InstanceProfileList",
+    "IsAttachable",
+    "LastAuthorizedTime",
+    "LastModifiedTime",
+    "LastModifiedTimestamp",
+    "PermissionsBoundaryUsageCount",
+    "PolicyId",
+    "ResponseMetadata",
+    "RoleId",
+    "RoleLastUsed",
+    "SecretArn",
+    "StateReason",
+    "UpdateDate",
+];
+
+/// Whether a member is status rather than configuration.
+pub fn is_status(key: &str) -> bool {
+    STATUS_MEMBERS.contains(&key) || key.starts_with("Approximate")
+}
+
+struct Converter<'a> {
+    setup: Setup,
+    relocation: &'a Relocation,
+    report: &'a mut ImportReport,
+    /// Type and name of each resource in the input.
+    defined: BTreeMap<(String, String), SourceLine>,
+    /// Those of them that were left out. Whatever depends on them is left out too.
+    skipped: BTreeSet<(String, String)>,
+    /// The resource that is being converted, for the report.
+    subject: String,
+    origin: SourceLine,
+}
+
+/// Converts all resources.
+pub fn setup(
+    mut resources: Vec<AwsResource>,
+    relocation: &Relocation,
+    report: &mut ImportReport,
+) -> Result<Setup, Error> {
+    let mut defined = BTreeMap::new();
+    for resource in &resources {
+        if let Some(other) = identity(resource).and_then(|key| defined.insert(key, resource.origin.clone())) {
+            let (id, path) = (&resource.id, other.path.display());
+            return Err(resource
+                .origin
+                .error(format!("`{id}` has the same name as the resource in `{path}` line {}", other.line)));
+        }
+    }
+    let (setup, skipped, subject, origin) = Default::default();
+    let mut converter = Converter { setup, relocation, report, defined, skipped, subject, origin };
+    resources.sort_by_key(|resource| CONVERSIONS.iter().position(|(kind, _)| *kind == resource.kind));
+    for resource in resources {
+        let key = identity(&resource);
+        match converter.resource(resource) {
+            Ok(()) => {}
+            Err(Obstacle::Unsupported(reason)) => {
+                converter.skip(reason);
+                converter.skipped.extend(key);
+            }
+            Err(Obstacle::Invalid(reason)) => {
+                return Err(converter.origin.error(format!("`{}`: {reason}", converter.subject)));
+            }
+        }
+    }
+    roles::note_roles_without_policies(&mut converter);
+    let mut setup = converter.setup;
+    setup.buses = setup.buses.into_iter().map(|(name, bus)| (name, bus.normalized())).collect();
+    setup.roles.iter_mut().flatten().for_each(|(_, role)| role.normalise());
+    setup.policies.iter_mut().flatten().for_each(|(_, policy)| policy.normalise());
+    secret::assign_variable_names(&mut setup.connections);
+    Ok(setup)
+}
+
+fn identity(resource: &AwsResource) -> Option<(String, String)> {
+    let mut name = to_text("Name", &resource.properties[name_property(&resource.kind)?]).ok()?;
+    if resource.kind == resource::RULE {
+        let bus = resource
+            .properties
+            .get("EventBusName")
+            .filter(|it| !it.is_null())
+            .map_or(Some("default"), Value::as_str)?;
+        name = format!("{}/{name}", bus_name(bus));
+    }
+    Some((resource.kind.clone(), name))
+}
+
+/// The type and name of what an ARN refers to, if Bascule has that type.
+fn referenced(arn: &Arn) -> Option<(&'static str, &str)> {
+    match (arn.service(), arn.resource().split_once(['/', ':'])) {
+        ("sqs", None) => Some((resource::QUEUE, arn.resource())),
+        ("events", Some(("event-bus", name))) => Some((resource::BUS, name)),
+        ("events", Some(("connection", name))) => Some((resource::CONNECTION, name)),
+        ("events", Some(("api-destination", name))) => Some((resource::DESTINATION, name)),
+        ("logs", Some(("log-group", name))) => Some((resource::LOG_GROUP, name)),
+        ("iam", Some(("role", path))) => Some((resource::ROLE, last_segment(path))),
+        ("iam", Some(("policy", path))) => Some((resource::MANAGED_POLICY, last_segment(path))),
+        _ => None,
+    }
+}
+
+/// Names become parts of ARNs and file names, so they cannot wait for `plan`.
+fn check_names(file: &ResourceFile) -> Converted<()> {
+    let check = || {
+        if let Some(bus) = &file.event_bus {
+            BusName::parse(&bus.name)?;
+            bus.rules.iter().try_for_each(|it| RuleName::parse(&it.name).map(drop))?;
+        }
+        file.queues.iter().try_for_each(|it| QueueName::parse(&it.name).map(drop))?;
+        file.connections.iter().try_for_each(|it| ConnectionName::parse(&it.name).map(drop))?;
+        file.generic.iter().try_for_each(|it| DestinationName::parse(&it.name).map(drop))
+    };
+    check().or_else(|fault| invalid(fault.to_string()))
+}
+
+impl Converter<'_> {
+    fn resource(&mut self, resource: AwsResource) -> Converted<()> {
+        (self.subject, self.origin) = (resource.id, resource.origin);
+        let Some((_, convert)) = CONVERSIONS.iter().find(|(kind, _)| *kind == resource.kind) else {
+            return unsupported(format!("{} is not supported", resource.kind));
+        };
+        let mut properties = Properties::new("Properties", resource.properties)?;
+        convert(self, &mut properties)?;
+        self.skip_rest("", properties);
+        if let Some(name) = resource.generated_name {
+            self.note(format!("the template gives it no name; it is named `{name}`"));
+        }
+        Ok(())
+    }
+
+    fn skip(&mut self, message: impl Into<String>) {
+        self.report.add(DifferenceKind::Skipped, &self.origin, &self.subject, message);
+    }
+
+    fn note(&mut self, message: impl Into<String>) {
+        self.report.add(DifferenceKind::Note, &self.origin, &self.subject, message);
+    }
+
+    /// Reports the properties that no conversion took.
+    fn skip_rest(&mut self, prefix: &str, rest: Properties) {
+        let empty = [Value::Null, json!(""), json!([]), json!({})];
+        for (key, _) in rest.0.iter().filter(|(key, value)| !is_status(key) && !empty.contains(value)) {
+            let instead = if key.starts_with("Kms") { "; the cluster's own key encrypts the data" } else { "" };
+            self.skip(format!("{prefix}the property `{key}` is not supported{instead}"));
+        }
+    }
+
+    /// Leaves out an unsupported part, and keeps the rest of the resource.
+    fn part<T>(&mut self, what: &str, result: Converted<T>) -> Converted<Option<T>> {
+        if let Err(Obstacle::Unsupported(reason)) = &result {
+            self.skip(format!("{what}: {reason}"));
+            return Ok(None);
+        }
+        result.map(Some)
+    }
+
+    /// Adds a document of the folder format. The parser of `plan` checks it, so the result can always be read back.
+    fn add(&mut self, document: &Value) -> Converted<()> {
+        check_resolved(document)?;
+        let parsed = parse::documents(Path::new(""), &escape_json_controls(&document.to_string())).or_else(
+            |error| match error {
+                Error::Folder { problem, .. } => invalid(problem),
+                other => invalid(other.to_string()),
+            },
+        )?;
+        parsed.iter().try_for_each(|(file, _)| check_names(file))?;
+        let setup = &mut self.setup;
+        for (ResourceFile { event_bus, queues, connections, generic, roles, policies, .. }, _) in parsed {
+            if let Some(bus) = event_bus {
+                setup.buses.entry(bus.name.clone()).or_insert_with(|| bus.without_rules()).rules.extend(bus.rules);
+            }
+            setup.queues.extend(queues.into_iter().map(|it| (it.name.clone(), it.normalized())));
+            setup.connections.extend(connections.into_iter().map(|it| (it.name.clone(), it)));
+            generic.into_iter().for_each(|it| setup.generic.insert(it));
+            for FileMessage(role) in roles.into_iter().flatten() {
+                setup.roles.get_or_insert_default().insert(role.name(), role);
+            }
+            for FileMessage(policy) in policies.into_iter().flatten() {
+                setup.policies.get_or_insert_default().insert(policy.name(), policy);
+            }
+        }
+        Ok(())
+    }
+
+    /// Rewrites the ARN of something that the current resource needs, and checks that the cluster can have it.
+    fn dependency(&mut self, source_arn: &str) -> Converted<String> {
+        let text = self.relocation.arn(source_arn);
+        let arn = Arn::parse("Arn", &text).ok();
+        let Some((arn, (kind, name))) = arn.as_ref().and_then(|arn| Some((arn, referenced(arn)?))) else {
+            return match text.starts_with("arn:") {
+                true => unsupported(format!("Bascule has no equivalent of `{source_arn}`")),
+                false => invalid(format!("expected an ARN, found `{text}`")),
+            };
+        };
+        let (home, key) = (&self.relocation.destination, (kind.to_owned(), name.to_owned()));
+        if !["", home.region()].contains(&arn.region()) {
+            return unsupported(format!(
+                "`{source_arn}` is in another region; if it is the stack's own, give --source-region"
+            ));
+        }
+        if kind == resource::QUEUE && name.ends_with(".fifo") {
+            return unsupported(queues::NO_FIFO);
+        }
+        if arn.account() != Some(home.account()) {
+            self.note(format!(
+                "`{text}` is in another account; create that account, or give --source-account if it is the stack's own"
+            ));
+        } else if self.skipped.contains(&key) {
+            return unsupported(format!("it needs `{name}` ({kind}), which was skipped"));
+        } else if !self.defined.contains_key(&key)
+            && kind != resource::LOG_GROUP
+            && (kind, name) != (resource::BUS, "default")
+        {
+            self.note(format!(
+                "it needs `{name}` ({kind}), which is not in the input; add it, or create it before `apply`"
+            ));
+        }
+        Ok(text)
+    }
+
+    /// Takes `Tags`, a list of pairs or a mapping, without those that AWS adds itself.
+    fn tags(&mut self, properties: &mut Properties) -> Converted<Value> {
+        let mut tags = Map::new();
+        match properties.take("Tags") {
+            list @ Value::Array(_) => {
+                for tag in to_list(list)? {
+                    let mut tag = Properties::new("Tags", tag)?;
+                    tags.insert(tag.required("Key")?, tag.0.remove("Value").unwrap_or_else(|| json!("")));
+                }
+            }
+            mapping => tags = Properties::new("Tags", mapping)?.0,
+        }
+        let mut kept = Map::new();
+        for (key, value) in tags.into_iter().filter(|(key, _)| !key.starts_with("aws:")) {
+            kept.extend(self.part(&format!("tag `{key}`"), to_text(&key, &value))?.map(|text| (key, json!(text))));
+        }
+        Ok(Value::Object(kept))
+    }
+}

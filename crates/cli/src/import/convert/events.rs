@@ -1,0 +1,166 @@
+//! Converts buses, their policies, rules and targets.
+
+use std::collections::BTreeSet;
+
+use serde_json::{Value, json};
+
+use crate::import::convert::{Converter, policies};
+use crate::import::resource::{
+    BUS, Converted, Obstacle, Properties, bus_name, check_resolved, invalid, to_list, unsupported,
+};
+
+fn check_not_partner(bus: &str) -> Converted<()> {
+    if bus.starts_with("aws.partner/") { unsupported("partner event buses are not supported") } else { Ok(()) }
+}
+
+pub(super) fn bus(converter: &mut Converter<'_>, properties: &mut Properties) -> Converted<()> {
+    let name = properties.required("Name")?;
+    check_not_partner(&name)?;
+    properties.0.retain(|key, value| key != "LogConfig" || value["Level"] != "OFF");
+    let bus = json!({
+        "Name": name,
+        "Description": properties.take("Description"),
+        "DeadLetterConfig": dead_letter_config(converter, properties)?,
+        "Policy": policies::resource_policy(converter, None, properties.take("Policy"))?,
+        "Tags": converter.tags(properties)?,
+    });
+    converter.add(&json!({"EventBus": bus}))
+}
+
+/// Takes `EventBusName`. A folder holds rules and policies inside their bus, so a missing bus is added.
+fn enclosing_bus(converter: &mut Converter<'_>, properties: &mut Properties) -> Converted<String> {
+    let bus = converter.relocation.arn(properties.optional("EventBusName")?.as_deref().unwrap_or("default"));
+    let (name, home) = (bus_name(&bus).to_owned(), &converter.relocation.destination);
+    check_not_partner(&name)?;
+    if name != bus && !bus.contains(&format!(":{}:{}:", home.region(), home.account())) {
+        return unsupported(format!(
+            "its bus `{bus}` is in another account or region; if they are the stack's own, give --source-account and --source-region"
+        ));
+    }
+    if converter.skipped.contains(&(BUS.to_owned(), name.clone())) {
+        return unsupported(format!("its bus `{name}` was skipped"));
+    }
+    if !converter.setup.buses.contains_key(&name) {
+        converter.note(format!("its bus `{name}` is not in the input; `apply` gives that bus the default settings"));
+        converter.add(&json!({"EventBus": {"Name": name}}))?;
+    }
+    Ok(name)
+}
+
+pub(super) fn bus_policy(converter: &mut Converter<'_>, properties: &mut Properties) -> Converted<()> {
+    let name = enclosing_bus(converter, properties)?;
+    let mut statement = match properties.nested("Statement").map_err(Obstacle::fatal)? {
+        Some(statement) => Value::Object(statement.0),
+        None => {
+            let (region, account) = (&converter.relocation.source_region, &converter.relocation.source_account);
+            let principal = match properties.required("Principal")?.as_str() {
+                "*" => json!("*"),
+                other => json!({"AWS": format!("arn:aws:iam::{other}:root")}),
+            };
+            let bus = format!("arn:aws:events:{region}:{account}:event-bus/{name}");
+            json!({"Effect": "Allow", "Principal": principal, "Action": properties.required("Action")?, "Resource": bus})
+        }
+    };
+    if let Some(mut it) = properties.nested("Condition")? {
+        let (operator, key) = (it.required("Type")?, it.required("Key")?);
+        if statement.get("Condition").is_some() {
+            return invalid("it has a `Condition` both inside and outside of `Statement`; keep one of them");
+        }
+        statement["Condition"] = json!({ operator: { key: it.required("Value")? } });
+    }
+    statement["Sid"] = json!(properties.required("StatementId")?);
+    let before = converter.setup.buses.get(&name).and_then(|bus| bus.policy.clone());
+    let policy =
+        policies::resource_policy(converter, before, json!({"Version": "2012-10-17", "Statement": [statement]}))?;
+    converter.setup.buses.entry(name).and_modify(|bus| bus.policy = policy);
+    Ok(())
+}
+
+pub(super) fn rule(converter: &mut Converter<'_>, properties: &mut Properties) -> Converted<()> {
+    if let Some(service) = properties.optional("ManagedBy")? {
+        return unsupported(format!("the rule is managed by {service}"));
+    }
+    let mut rule = properties.extract(&["Name", "Description", "State", "ScheduleExpression"]);
+    rule["EventPattern"] = pattern(converter, properties.take("EventPattern"))?;
+    if rule["EventPattern"].is_null() && rule["ScheduleExpression"].is_null() {
+        return invalid("a rule needs `EventPattern` or `ScheduleExpression`");
+    }
+    rule["RoleArn"] = role_arn(converter, properties)?;
+    rule["Tags"] = converter.tags(properties)?;
+    let bus = enclosing_bus(converter, properties)?;
+    let (mut targets, mut ids) = (Vec::new(), BTreeSet::new());
+    for value in to_list(properties.take("Targets"))? {
+        let mut properties = Properties::new("Targets", value)?;
+        let id = properties.required("Id")?;
+        if !ids.insert(id.clone()) {
+            return invalid(format!("two targets have the ID `{id}`"));
+        }
+        let converted = target(converter, &id, properties, !rule["RoleArn"].is_null());
+        targets.extend(converter.part(&format!("target `{id}`"), converted)?);
+    }
+    if targets.is_empty() && !ids.is_empty() {
+        converter.note("no target is left, so the rule delivers nothing; add a queue or an API destination");
+    }
+    rule["Targets"] = json!(targets);
+    converter.add(&json!({"EventBus": {"Name": bus, "Rules": [rule]}}))
+}
+
+fn pattern(converter: &mut Converter<'_>, original: Value) -> Converted<Value> {
+    check_resolved(&original)?;
+    let parsed = original.as_str().and_then(|text| serde_json::from_str(text).ok()).unwrap_or_else(|| original.clone());
+    for source in
+        to_list(parsed["source"].clone())?.iter().filter_map(Value::as_str).filter(|it| it.starts_with("aws."))
+    {
+        converter.note(format!("it matches events from `{source}`, but AWS services do not send events to Bascule"));
+    }
+    let mut relocated = parsed.clone();
+    converter.relocation.pattern(&mut relocated);
+    if relocated == parsed {
+        return Ok(original);
+    }
+    converter.note("`account` or `region` in its pattern was rewritten for the cluster");
+    Ok(relocated)
+}
+
+fn target(
+    converter: &mut Converter<'_>,
+    id: &str,
+    mut properties: Properties,
+    rule_has_role: bool,
+) -> Converted<Value> {
+    let arn = converter.dependency(&properties.required("Arn")?)?;
+    let mut target = properties.extract(&["Input", "InputPath", "InputTransformer", "RetryPolicy", "HttpParameters"]);
+    check_resolved(&target)?;
+    target["RoleArn"] = role_arn(converter, &mut properties)?;
+    if arn.contains(":event-bus/") && target["RoleArn"].is_null() && !rule_has_role {
+        return unsupported("a target that is an event bus needs a `RoleArn`");
+    }
+    if arn.contains(":log-group:") {
+        converter
+            .note(format!("target `{id}` writes events in plain text on the delivering node, not to CloudWatch Logs"));
+    }
+    target["DeadLetterConfig"] = dead_letter_config(converter, &mut properties)?;
+    target["Id"] = json!(id);
+    target["Arn"] = json!(arn);
+    converter.skip_rest(&format!("target `{id}`: "), properties);
+    Ok(target)
+}
+
+fn role_arn(converter: &mut Converter<'_>, properties: &mut Properties) -> Converted<Value> {
+    Ok(json!(properties.optional("RoleArn")?.map(|arn| converter.dependency(&arn)).transpose()?))
+}
+
+fn dead_letter_config(converter: &mut Converter<'_>, properties: &mut Properties) -> Converted<Value> {
+    let Some(mut config) = properties.nested("DeadLetterConfig")? else { return Ok(Value::Null) };
+    let arn = config.required("Arn").and_then(|arn| converter.dependency(&arn));
+    Ok(converter.part("`DeadLetterConfig`", arn)?.map(|arn| json!({"Arn": arn})).unwrap_or_default())
+}
+
+/// A log group needs no definition: naming it in a target is enough.
+pub(super) fn log_group(_: &mut Converter<'_>, properties: &mut Properties) -> Converted<()> {
+    properties.take("LogGroupName");
+    properties
+        .0
+        .remove("KmsKeyId")
+        .map_or(Ok(()), |_| unsupported("it has a `KmsKeyId`, but log targets write plain text"))
+}

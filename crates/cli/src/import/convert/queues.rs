@@ -1,0 +1,55 @@
+//! Converts SQS queues and their policies.
+
+use serde_json::json;
+
+use crate::import::convert::{Converter, policies};
+use crate::import::resource::{Converted, Obstacle, Properties, last_segment, unsupported};
+
+pub(super) const NO_FIFO: &str = "FIFO queues are not supported";
+
+pub(super) fn queue(converter: &mut Converter<'_>, properties: &mut Properties) -> Converted<()> {
+    let name = properties.required("QueueName")?;
+    if properties.optional("FifoQueue")?.is_some_and(|it| it.eq_ignore_ascii_case("true")) || name.ends_with(".fifo") {
+        return unsupported(NO_FIFO);
+    }
+    // Queues are always encrypted.
+    properties.take("SqsManagedSseEnabled");
+    let mut queue = properties.extract(&[
+        "VisibilityTimeout",
+        "MessageRetentionPeriod",
+        "DelaySeconds",
+        "ReceiveMessageWaitTimeSeconds",
+        "MaximumMessageSize",
+    ]);
+    queue["Name"] = json!(name);
+    queue["Policy"] = json!(policies::resource_policy(converter, None, properties.take("Policy"))?);
+    if let Some(mut redrive) = properties.nested("RedrivePolicy")? {
+        let arn = redrive.required("deadLetterTargetArn").and_then(|arn| converter.dependency(&arn));
+        if let Some(arn) = converter.part("`RedrivePolicy`", arn)? {
+            // SQS's default.
+            let count = redrive.optional("maxReceiveCount")?.unwrap_or_else(|| "10".to_owned());
+            queue["RedrivePolicy"] = json!({"DeadLetterTargetArn": arn, "MaxReceiveCount": count});
+            converter.skip_rest("`RedrivePolicy`: ", redrive);
+        }
+    }
+    converter.add(&json!({"Queues": [queue]}))
+}
+
+pub(super) fn queue_policy(converter: &mut Converter<'_>, properties: &mut Properties) -> Converted<()> {
+    let document = json!(properties.nested("PolicyDocument").map_err(Obstacle::fatal)?.unwrap_or_default().0);
+    for url in policies::holders(converter, properties, ["Queues", "Queue"])? {
+        let name = last_segment(&url);
+        let Some(before) = converter.setup.queues.get(name).map(|queue| queue.policy.clone()) else {
+            converter.skip(format!("its queue `{name}` is not imported"));
+            continue;
+        };
+        if before.is_some() {
+            converter.note(format!(
+                "the queue `{name}` has several policies; they are combined, whereas SQS keeps only one"
+            ));
+        }
+        let policy = policies::resource_policy(converter, before, document.clone())?;
+        converter.setup.queues.entry(name.to_owned()).and_modify(|queue| queue.policy = policy);
+    }
+    Ok(())
+}

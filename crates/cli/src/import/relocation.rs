@@ -1,0 +1,105 @@
+//! Rewrites ARNs, policies and patterns from the AWS account and region to those of the cluster.
+
+use bascule_model::arn::{Arn, Scope};
+use serde_json::Value;
+
+use crate::error::Error;
+use crate::import::ImportOptions;
+use crate::import::resource::AwsResource;
+
+/// Where the resources come from, and where they go.
+pub struct Relocation {
+    pub source_account: String,
+    pub source_region: String,
+    pub destination: Scope,
+}
+
+impl Relocation {
+    /// Takes the source from the options, or else from the ARNs in the AWS CLI's output.
+    pub fn new(options: &ImportOptions, resources: &[AwsResource]) -> Result<Self, Error> {
+        let (mut account, mut region) = (options.source_account.clone(), options.source_region.clone());
+        for resource in resources {
+            let Some(Ok(arn)) = resource.properties["Arn"].as_str().map(|arn| Arn::parse("Arn", arn)) else { continue };
+            let owner = arn.account().map(|account| account.to_string()).unwrap_or_default();
+            for (what, known, found) in
+                [("account", &mut account, owner.as_str()), ("region", &mut region, arn.region())]
+            {
+                match known {
+                    _ if found.is_empty() => {}
+                    Some(known) if known != found => {
+                        let problem =
+                            format!("`{}` is in {what} {found}, not {known}; import one {what} at a time", resource.id);
+                        return Err(resource.origin.error(problem));
+                    }
+                    _ => *known = Some(found.to_owned()),
+                }
+            }
+        }
+        let destination = options.destination.clone();
+        Ok(Self {
+            source_account: account.unwrap_or_else(|| destination.account().to_string()),
+            source_region: region.unwrap_or_else(|| destination.region().to_owned()),
+            destination,
+        })
+    }
+
+    fn account(&self, text: &str) -> String {
+        if text == self.source_account { self.destination.account().to_string() } else { text.to_owned() }
+    }
+
+    fn region(&self, text: &str) -> String {
+        if text == self.source_region { self.destination.region() } else { text }.to_owned()
+    }
+
+    /// Rewrites an ARN of a service that Bascule has. It may contain wildcards. Any other text stays as it is.
+    pub fn arn(&self, text: &str) -> String {
+        let parts: Vec<&str> = text.splitn(6, ':').collect();
+        let ["arn", _, service @ ("events" | "sqs" | "logs" | "iam" | "sts" | "*"), region, account, resource] =
+            parts[..]
+        else {
+            return text.to_owned();
+        };
+        // Policies are evaluated against ARNs without AWS's generated suffixes.
+        let resource = match resource.split('/').collect::<Vec<_>>()[..] {
+            [kind @ ("connection" | "api-destination"), name, _] => format!("{kind}/{name}"),
+            _ if service == "logs" => resource.splitn(3, ':').take(2).collect::<Vec<_>>().join(":"),
+            _ => resource.to_owned(),
+        };
+        format!(
+            "arn:{}:{service}:{}:{}:{resource}",
+            self.destination.partition(),
+            self.region(region),
+            self.account(account)
+        )
+    }
+
+    /// Rewrites the ARNs, account IDs and regions in a policy.
+    pub fn policy(&self, policy: &mut Value) {
+        rewrite(policy, &|text| self.arn(&self.account(&self.region(text))));
+    }
+
+    /// Rewrites the fields that the cluster sets in an event. All others come from the producer, and stay.
+    pub fn pattern(&self, pattern: &mut Value) {
+        for (field, value) in pattern.as_object_mut().into_iter().flatten() {
+            match field.as_str() {
+                "account" => rewrite(value, &|text| self.account(text)),
+                "region" => rewrite(value, &|text| self.region(text)),
+                "$or" => value.as_array_mut().into_iter().flatten().for_each(|branch| self.pattern(branch)),
+                _ => {}
+            }
+        }
+    }
+}
+
+fn rewrite(value: &mut Value, change: &dyn Fn(&str) -> String) {
+    match value {
+        Value::String(text) => *text = change(text),
+        // YAML reads an unquoted account ID as a number.
+        Value::Number(number) if number.is_u64() && number.to_string().len() == 12 => {
+            *value = change(&number.to_string()).into()
+        }
+        Value::Array(items) => items.iter_mut().for_each(|item| rewrite(item, change)),
+        Value::Object(entries) => entries.values_mut().for_each(|entry| rewrite(entry, change)),
+        _ => {}
+    }
+}

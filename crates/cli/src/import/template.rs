@@ -1,0 +1,161 @@
+//! Turns CloudFormation and SAM templates into resources, with parameters, conditions and functions evaluated.
+//!
+//! In: templates and parameter values.
+//! Out: resources, with placeholders for the values that could not be computed.
+//! Never: uses the default of a `NoEcho` parameter.
+
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::json;
+
+use crate::error::Error;
+use crate::import::ImportOptions;
+use crate::import::relocation::Relocation;
+use crate::import::report::{DifferenceKind, ImportReport};
+use crate::import::resource::{AwsResource, Converted, Obstacle, invalid, name_property};
+use crate::import::sources::SourceDocument;
+use crate::inputs::yaml::{Node, Value};
+
+mod functions;
+mod references;
+mod sam;
+
+const TRANSFORMS: [&str; 2] = ["AWS::Serverless-2016-10-31", "AWS::LanguageExtensions"];
+
+/// What all templates of one import have in common.
+struct Deployment<'a> {
+    options: &'a ImportOptions,
+    relocation: &'a Relocation,
+    /// The outputs that are exported, by export name.
+    exports: BTreeMap<String, (&'a SourceDocument, &'a Node)>,
+    /// The names in `options.parameters` that a template asked for.
+    used_parameters: RefCell<BTreeSet<String>>,
+    used_bytes: Cell<usize>,
+}
+
+/// Evaluates the expressions of one template.
+#[derive(Clone, Copy)]
+struct TemplateEvaluator<'a> {
+    deployment: &'a Deployment<'a>,
+    template: &'a SourceDocument,
+    depth: usize,
+}
+
+pub fn is_template(node: &Node) -> bool {
+    node.get("Resources").is_some_and(|it| matches!(it.value, Value::Map(_)))
+}
+
+/// The resources whose conditions hold. A template can import what another one exports.
+pub fn resources(
+    templates: &[&SourceDocument],
+    options: &ImportOptions,
+    relocation: &Relocation,
+    report: &mut ImportReport,
+) -> Result<Vec<AwsResource>, Error> {
+    let mut deployment = Deployment {
+        options,
+        relocation,
+        exports: BTreeMap::new(),
+        used_parameters: RefCell::default(),
+        used_bytes: Cell::new(0),
+    };
+    for &template in templates {
+        check_transforms(template)?;
+        for output in template.node.items("Outputs") {
+            if let Some(name) = (TemplateEvaluator { deployment: &deployment, template, depth: 0 }).export_name(output)
+                && let Some(value) = output.get("Value")
+                && let Some((other, _)) = deployment.exports.insert(name.clone(), (template, value))
+            {
+                return Err(template
+                    .origin(output)
+                    .error(format!("`{name}` is also exported by `{}`", other.path.display())));
+            }
+        }
+    }
+    let mut resources = Vec::new();
+    for &template in templates {
+        let evaluator = TemplateEvaluator { deployment: &deployment, template, depth: 0 };
+        for node in template.node.items("Resources") {
+            match evaluator.expand(node) {
+                Ok(found) => resources.extend(found),
+                Err(Obstacle::Unsupported(reason)) => {
+                    report.add(DifferenceKind::Skipped, &template.origin(node), &node.key, reason)
+                }
+                Err(Obstacle::Invalid(reason)) => {
+                    return Err(template.origin(node).error(format!("`{}`: {reason}", node.key)));
+                }
+            }
+        }
+    }
+    let mut known = deployment.used_parameters.take();
+    known.extend(templates.iter().flat_map(|it| it.node.items("Parameters")).map(|it| it.key.clone()));
+    match options.parameters.keys().find(|name| !known.contains(*name)) {
+        Some(name) => Err(Error::Argument {
+            flag: "--parameter",
+            problem: format!("no template uses `{name}`; check its spelling"),
+        }),
+        None => Ok(resources),
+    }
+}
+
+/// A macro can change any part of a template, so the unprocessed text cannot be trusted.
+fn check_transforms(template: &SourceDocument) -> Result<(), Error> {
+    let transforms = template.node.get("Transform").into_iter();
+    let mut transforms =
+        transforms.flat_map(|it| if it.scalar().is_some() { std::slice::from_ref(it) } else { it.children() });
+    let unknown = transforms.find(|it| !it.scalar().is_some_and(|name| TRANSFORMS.contains(&name)));
+    match unknown.or_else(|| template.node.items("Resources").iter().find(|it| it.key.starts_with("Fn::"))) {
+        Some(node) => Err(template.origin(node).error(needs_processing(node.scalar().unwrap_or(&node.key)))),
+        None => Ok(()),
+    }
+}
+
+fn needs_processing(name: &str) -> String {
+    format!(
+        "`{name}` is not supported; import the output of `aws cloudformation get-template --template-stage Processed`"
+    )
+}
+
+impl TemplateEvaluator<'_> {
+    fn export_name(self, output: &Node) -> Option<String> {
+        let name = self.text(output.get("Export")?.get("Name")?).ok()?;
+        self.is_enabled(output).ok()?.then_some(name)
+    }
+
+    /// Whether the condition of a resource or output holds.
+    fn is_enabled(self, node: &Node) -> Converted<bool> {
+        node.get("Condition").map_or(Ok(true), |name| self.condition(name).map_err(Obstacle::fatal))
+    }
+
+    /// The resources that one entry of `Resources` stands for.
+    fn expand(self, node: &Node) -> Converted<Vec<AwsResource>> {
+        let Some(kind) = node.get("Type").and_then(Node::scalar) else { return invalid("`Type` is missing") };
+        if kind == "AWS::CDK::Metadata" || !self.is_enabled(node)? {
+            return Ok(Vec::new());
+        }
+        let properties = node.get("Properties").map_or_else(|| json!({}), |it| self.lazy(it));
+        let mut resources = vec![self.resource(kind, &node.key, node, properties)];
+        if matches!(kind, "AWS::Serverless::Function" | "AWS::Serverless::StateMachine") {
+            for event in node.get("Properties").into_iter().flat_map(|it| it.items("Events")) {
+                resources.extend(self.sam_event(&node.key, event)?);
+            }
+        }
+        Ok(resources)
+    }
+
+    fn resource(self, kind: &str, id: &str, node: &Node, mut properties: serde_json::Value) -> AwsResource {
+        let mut generated_name = None;
+        if let Some(key) = name_property(kind).filter(|key| properties.is_object() && properties[key].is_null()) {
+            generated_name = Some(self.generated_name(id));
+            properties[key] = json!(generated_name);
+        }
+        AwsResource {
+            kind: kind.to_owned(),
+            id: id.to_owned(),
+            origin: self.template.origin(node),
+            properties,
+            generated_name,
+        }
+    }
+}

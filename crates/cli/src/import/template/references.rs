@@ -1,0 +1,162 @@
+//! Resolves the names that a template refers to: parameters, resources, their attributes, and exports.
+
+use serde_json::{Value, json};
+
+use crate::import::resource::{
+    BUS, CONNECTION, Converted, DESTINATION, LOG_GROUP, MANAGED_POLICY, QUEUE, ROLE, RULE, bus_name, invalid,
+    name_property, to_text, unsupported,
+};
+use crate::import::template::TemplateEvaluator;
+use crate::inputs::yaml::Node;
+use crate::limits::IMPORT_NAME_MAX_BYTES;
+
+fn missing<T>(what: &str, name: &str) -> Converted<T> {
+    invalid(format!("the {what} `{name}` has no value; give it with --parameter '{name}=VALUE'"))
+}
+
+impl<'a> TemplateEvaluator<'a> {
+    pub(super) fn entry(self, section: &str, name: &str) -> Option<&'a Node> {
+        self.template.node.get(section)?.get(name)
+    }
+
+    /// The value from the command line.
+    fn supplied(self, name: &str) -> Converted<Option<&'a str>> {
+        let Some(value) = self.deployment.options.parameters.get(name) else { return Ok(None) };
+        self.deployment.used_parameters.borrow_mut().insert(name.to_owned());
+        self.charge(value.len()).map(|()| Some(value.as_str()))
+    }
+
+    /// CDK names each template after its stack.
+    fn stack_name(self) -> Option<&'a str> {
+        let from_file = || self.template.path.file_name()?.to_str()?.strip_suffix(".template.json")?.split('.').next();
+        self.deployment.options.stack_name.as_deref().or_else(from_file)
+    }
+
+    /// Unlike CloudFormation's random names, this is the same in every import.
+    pub(super) fn generated_name(self, id: &str) -> String {
+        let name = self.stack_name().map_or_else(|| id.to_owned(), |stack| format!("{stack}-{id}"));
+        if name.len() <= IMPORT_NAME_MAX_BYTES {
+            return name;
+        }
+        let hash = name.bytes().fold(0_u32, |hash, byte| hash.wrapping_mul(31).wrapping_add(byte.into()));
+        format!("{}{hash:08X}", &name[..name.floor_char_boundary(IMPORT_NAME_MAX_BYTES - 8)])
+    }
+
+    /// The value of `Name` or `Name.Attribute`.
+    pub(super) fn reference(self, name: &str) -> Converted<Value> {
+        if let Some(parameter) = self.entry("Parameters", name) {
+            return self.parameter(parameter);
+        }
+        if let Some(value) = self.supplied(name)? {
+            return Ok(json!(value));
+        }
+        let relocation = self.deployment.relocation;
+        match name {
+            "AWS::NoValue" => Ok(Value::Null),
+            "AWS::AccountId" => Ok(json!(relocation.source_account)),
+            "AWS::Region" => Ok(json!(relocation.source_region)),
+            "AWS::Partition" => Ok(json!(relocation.destination.partition())),
+            "AWS::URLSuffix" => Ok(json!("amazonaws.com")),
+            "AWS::StackName" => self
+                .stack_name()
+                .map_or_else(|| invalid("it uses the stack's name; give it with --stack-name"), |it| Ok(json!(it))),
+            _ if name.starts_with("AWS::") => missing("pseudo parameter", name),
+            _ => self.attribute(name).map(Value::String),
+        }
+    }
+
+    fn parameter(self, parameter: &Node) -> Converted<Value> {
+        let name = &parameter.key;
+        let field = |key| parameter.get(key).and_then(Node::scalar);
+        let kind = field("Type").unwrap_or_default();
+        let value = match (self.supplied(name)?, field("Default")) {
+            (Some(value), _) => value,
+            // These defaults are a path in Parameter Store, or a secret.
+            _ if kind.starts_with("AWS::SSM::Parameter::Value") => return missing("Parameter Store parameter", name),
+            _ if field("NoEcho").is_some_and(|it| it.eq_ignore_ascii_case("true")) => {
+                return missing("NoEcho parameter", name);
+            }
+            (None, Some(value)) => value,
+            (None, None) => return missing("parameter", name),
+        };
+        self.charge(value.len())?;
+        let is_list = kind.contains("List");
+        let items = if is_list { self.split(value, ",")?.into_iter().map(str::trim).collect() } else { vec![value] };
+        let allowed: Vec<_> = parameter.items("AllowedValues").iter().filter_map(Node::scalar).collect();
+        if !allowed.is_empty() && !items.iter().all(|item| allowed.contains(item)) {
+            return invalid(format!("the parameter `{name}` must be one of: {}", allowed.join(", ")));
+        }
+        // YAML reads an unquoted `True` as a boolean, which conditions compare as `true`.
+        let is_boolean = |it: &Node| it.scalar() == Some(value) && it.read::<bool>().is_ok();
+        if parameter.get("Default").into_iter().chain(parameter.items("AllowedValues")).any(is_boolean) && !is_list {
+            return Ok(json!(value.to_lowercase()));
+        }
+        Ok(if is_list { json!(items) } else { json!(value) })
+    }
+
+    fn attribute(self, path: &str) -> Converted<String> {
+        let (id, attribute) = path.split_once('.').unwrap_or((path, "Ref"));
+        let unknown = |kind: &str| {
+            unsupported(format!("`{path}` ({kind}) exists only in AWS; --parameter '{path}=VALUE' replaces it"))
+        };
+        let Some(resource) = self.entry("Resources", id) else {
+            return match self.is_sam_generated(id) {
+                true => unknown("generated by SAM"),
+                false => invalid(format!("`{id}` is neither a parameter nor a resource of the template")),
+            };
+        };
+        let kind = resource.get("Type").and_then(Node::scalar).unwrap_or_default();
+        let Some(name_key) = name_property(kind) else { return unknown(kind) };
+        if !self.is_enabled(resource)? {
+            return invalid(format!("it refers to `{id}`, whose condition is false"));
+        }
+        let property = |key: &str, default: &str| match resource
+            .get("Properties")
+            .and_then(|it| it.get(key))
+            .map(|it| self.lazy(it))
+        {
+            None | Some(Value::Null) => Ok(default.to_owned()),
+            Some(value) => to_text(key, &value),
+        };
+        let name = property(name_key, &self.generated_name(id))?;
+        let relocation = self.deployment.relocation;
+        let (partition, region, account) =
+            (relocation.destination.partition(), &relocation.source_region, &relocation.source_account);
+        let arn = |service: &str, prefix: &str| format!("arn:{partition}:{service}:{region}:{account}:{prefix}{name}");
+        let iam_arn =
+            |noun: &str| property("Path", "/").map(|path| format!("arn:{partition}:iam::{account}:{noun}{path}{name}"));
+        Ok(match (kind, attribute) {
+            (BUS, "Arn") => arn("events", "event-bus/"),
+            (RULE, "Arn" | "Ref") => match (bus_name(&property("EventBusName", "default")?), attribute) {
+                ("default", "Arn") => arn("events", "rule/"),
+                (bus, "Arn") => arn("events", &format!("rule/{bus}/")),
+                ("default", _) => name,
+                (bus, _) => format!("{bus}|{name}"),
+            },
+            (CONNECTION, "Arn" | "ArnForPolicy") => arn("events", "connection/"),
+            (DESTINATION, "Arn" | "ArnForPolicy") => arn("events", "api-destination/"),
+            (QUEUE, "Arn") => arn("sqs", ""),
+            (QUEUE, "Ref" | "QueueUrl") => format!("https://sqs.{region}.amazonaws.com/{account}/{name}"),
+            (LOG_GROUP, "Arn") => arn("logs", "log-group:") + ":*",
+            (ROLE, "Arn") => iam_arn("role")?,
+            (MANAGED_POLICY, "Ref" | "PolicyArn") => iam_arn("policy")?,
+            _ if attribute == "Ref" || attribute == name_key => name,
+            _ => return unknown(kind),
+        })
+    }
+
+    pub(super) fn import_value(self, name: &str) -> Converted<Value> {
+        match (self.supplied(name)?, self.deployment.exports.get(name)) {
+            (Some(value), _) => Ok(json!(value)),
+            (None, Some(&(template, node))) => Self { template, ..self }.value(node),
+            (None, None) => {
+                invalid(format!("no template exports `{name}`; add that template, or give --parameter '{name}=VALUE'"))
+            }
+        }
+    }
+
+    /// The value of `{{resolve:NAME}}`.
+    pub(super) fn dynamic_reference(self, name: &str) -> Converted<String> {
+        self.supplied(name)?.map_or_else(|| missing("dynamic reference", name), |value| Ok(value.to_owned()))
+    }
+}

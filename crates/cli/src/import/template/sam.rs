@@ -1,0 +1,62 @@
+//! Expands the event sources of SAM functions and state machines into rules.
+
+use serde_json::{Value, json};
+
+use crate::import::resource::{AwsResource, Converted, Obstacle, Properties, QUEUE, RULE};
+use crate::import::template::TemplateEvaluator;
+use crate::inputs::yaml::Node;
+
+impl TemplateEvaluator<'_> {
+    /// Whether SAM may add a resource with this logical ID, such as the role of a function.
+    pub(super) fn is_sam_generated(self, id: &str) -> bool {
+        let is_sam = |it: &&Node| {
+            it.get("Type").and_then(Node::scalar).is_some_and(|kind| kind.starts_with("AWS::Serverless::"))
+        };
+        self.template
+            .node
+            .items("Resources")
+            .iter()
+            .filter(is_sam)
+            .any(|it| id.starts_with(&it.key) || id.starts_with("Serverless"))
+    }
+
+    /// The rule for one entry of `Events`, and its dead-letter queue if SAM would create one.
+    pub(super) fn sam_event(self, function: &str, event: &Node) -> Converted<Vec<AwsResource>> {
+        let id = format!("{function}{}", event.key);
+        let kind = event.get("Type").and_then(Node::scalar).unwrap_or_default();
+        if !matches!(kind, "EventBridgeRule" | "CloudWatchEvent" | "Schedule") {
+            return Ok(vec![self.resource(&format!("SAM event source {kind}"), &id, event, json!({}))]);
+        }
+        let mut rule =
+            Properties::new("Properties", event.get("Properties").map(|it| self.lazy(it)).unwrap_or_default())?;
+        let mut resources = Vec::new();
+        let mut target = rule.extract(&["Input", "InputPath", "InputTransformer", "RetryPolicy", "DeadLetterConfig"]);
+        target["Id"] = rule.take("Target").get("Id").cloned().unwrap_or_else(|| json!("Target0"));
+        target["Arn"] = self.reference(&format!("{function}.Arn")).unwrap_or_else(Obstacle::into_placeholder);
+        if target["DeadLetterConfig"]["Type"] == "SQS" {
+            let queue = target["DeadLetterConfig"]["QueueLogicalId"]
+                .as_str()
+                .map_or_else(|| format!("{id}Queue"), str::to_owned);
+            let relocation = self.deployment.relocation;
+            let arn = format!(
+                "arn:aws:sqs:{}:{}:{}",
+                relocation.source_region,
+                relocation.source_account,
+                self.generated_name(&queue)
+            );
+            target["DeadLetterConfig"] = json!({"Arn": arn});
+            resources.push(self.resource(QUEUE, &queue, event, json!({})));
+        }
+        if rule.optional("Enabled")?.is_some_and(|it| it.eq_ignore_ascii_case("false")) {
+            rule.0.insert("State".to_owned(), json!("DISABLED"));
+        }
+        for (sam_key, key) in [("Pattern", "EventPattern"), ("Schedule", "ScheduleExpression"), ("RuleName", "Name")] {
+            if let Some(value) = rule.0.remove(sam_key) {
+                rule.0.insert(key.to_owned(), value);
+            }
+        }
+        rule.0.insert("Targets".to_owned(), json!([target]));
+        resources.push(self.resource(RULE, &id, event, Value::Object(rule.0)));
+        Ok(resources)
+    }
+}

@@ -1,0 +1,209 @@
+//! Tests of the conversion. tests/aws/test_import.py applies imported folders to a daemon.
+
+use bascule_model::name::AccountId;
+
+use super::*;
+
+/// The files and the report as one text, or the error.
+fn imported(files: &[(&str, &str)], parameters: &str) -> String {
+    let mut documents = Vec::new();
+    for (path, text) in files {
+        match sources::parse(text) {
+            Ok(nodes) => documents.extend(nodes.into_iter().map(|node| SourceDocument { path: path.into(), node })),
+            Err(problem) => return format!("error: {problem}"),
+        }
+    }
+    let options = ImportOptions {
+        destination: Scope::new("aws", "us-east-1", AccountId::from_number(1).unwrap()).unwrap(),
+        source_account: Some("111122223333".to_owned()),
+        source_region: Some("eu-west-1".to_owned()),
+        stack_name: None,
+        parameters: sources::parameters(parameters).unwrap(),
+    };
+    let mut report = ImportReport::default();
+    match import(&documents, &options, &mut report) {
+        Ok(setup) => {
+            let lines = report.0.iter().map(|it| format!("{}: {}: {}\n", it.kind.name(), it.subject, it.message));
+            setup.files().unwrap().into_values().chain(lines).collect()
+        }
+        Err(error) => format!("error: {error}"),
+    }
+}
+
+#[track_caller]
+fn check(result: &str, expected: &str) {
+    assert_eq!(result.starts_with("error: "), expected.starts_with("error: "), "expected {expected} in:\n{result}");
+    assert!(result.contains(expected.trim_start_matches("error: ")), "expected {expected} in:\n{result}");
+    assert!(!result.contains("hunter2"), "{result}");
+}
+
+const TEMPLATE: &str = "
+Parameters:
+  Version: {Type: String, Default: 1.10}
+  Flag: {Type: String, Default: True}
+  Stage: {Type: String, AllowedValues: [dev, prod]}
+  Secret: {Type: String, NoEcho: true, Default: hunter2}
+  Stored: {Type: 'AWS::SSM::Parameter::Value<String>', Default: /a}
+Mappings: {M: {eu-west-1: {k: [a, b]}}}
+Conditions:
+  Set: !Equals [!Ref Flag, true]
+  Never: !And [!Condition Set, !Or [!Not [!Condition Set], !Equals [a, b]]]
+  Loop: !Not [!Condition Loop]
+Resources:
+  Topic: {Type: AWS::SNS::Topic}
+  Queue: {Type: AWS::SQS::Queue}
+  Fifo: {Type: AWS::SQS::Queue, Properties: {FifoQueue: true}}
+  Absent: {Type: AWS::SQS::Queue, Condition: Never}
+";
+
+fn resource(kind: &str, properties: &str, parameters: &str) -> String {
+    imported(&[("t.yaml", &format!("{TEMPLATE}  It: {{Type: AWS::{kind}, Properties: {{{properties}}}}}"))], parameters)
+}
+
+fn evaluate(expression: &str, parameters: &str) -> String {
+    resource("Events::Rule", &format!("EventPattern: {{x: [{expression}]}}"), parameters)
+}
+
+#[test]
+fn functions_are_evaluated() {
+    for (expression, expected) in [
+        ("!Ref Version, null, 5, !Ref AWS::NoValue", r#"["1.10",null,5]"#),
+        ("!Sub ['${a}-${Queue.QueueName}-${!b}', {a: 007}]", r#"["007-Queue-${b}"]"#),
+        ("!Select [1, !Split [/, a/b]]", r#"["b"]"#),
+        ("!Join [+, !FindInMap [M, !Ref AWS::Region, k]]", r#"["a+b"]"#),
+        ("!FindInMap [M, a, k, {DefaultValue: d}]", r#"["d"]"#),
+        ("!If [Set, a, !Ref Stage], !If [Never, a, b]", r#"["a","b"]"#),
+        ("{Fn::Length: [a, b]}, {Fn::ToJsonString: [1]}", r#"[2,"[1]"]"#),
+        ("!Ref Topic", "skipped: It: `Topic` (AWS::SNS::Topic) exists only in AWS"),
+        ("!Ref Stage", "error: line 18: `It`: the parameter `Stage` has no value"),
+        ("!Ref Secret", "error: NoEcho parameter `Secret` has no value"),
+        ("!Ref Stored", "error: `Stored` has no value"),
+        ("!Ref Typo", "error: neither a parameter nor a resource"),
+        ("!Ref Absent", "error: whose condition is false"),
+        ("!Reff Queue", "error: `Fn::Reff` at line 18 is unknown"),
+        ("!ImportValue other", "error: no template exports `other`"),
+        ("'{{resolve:ssm:/a}}'", "error: --parameter 'ssm:/a=VALUE'"),
+        ("!Select [2, [a]]", "error: has no item 2"),
+        ("!If [Loop, a, b]", "error: refers to itself"),
+    ] {
+        check(&evaluate(expression, ""), expected);
+    }
+    check(&resource("SQS::Queue", "QueueName: !Sub '${It.Arn}'", ""), "error: refers to itself");
+    check(&imported(&[("t.yaml", &format!("Transform: Mine{TEMPLATE}"))], ""), "error: `Mine` is not supported");
+}
+
+#[test]
+fn parameters_have_several_forms() {
+    for (parameters, expected) in [
+        (r#"[{"ParameterKey":"Stage","ParameterValue":"dev"}]"#, r#"["dev"]"#),
+        (r#"{"Parameters":{"Stage":"dev"}}"#, r#"["dev"]"#),
+        (r#"["Stage=dev"]"#, r#"["dev"]"#),
+        ("Stage: test", "error: must be one of: dev, prod"),
+        ("Stag: dev", "error: no template uses `Stag`"),
+    ] {
+        check(&evaluate("!Ref Stage", parameters), expected);
+    }
+    check(&evaluate("!Sub '{{resolve:ssm:/${Version}}}', !Ref Topic", "ssm:/1.10: a\nTopic: b"), r#"["a","b"]"#);
+}
+
+#[test]
+fn invalid_names_are_refused() {
+    check(&resource("Events::EventBus", "Name: a b", ""), "error: `a b`");
+    check(&resource("Events::Rule", "EventBusName: a b, EventPattern: {a: [1]}", ""), "error: `a b`");
+    check(&resource("SQS::Queue", "QueueName: a b", ""), "error: `a b`");
+}
+
+#[test]
+fn expansion_is_limited() {
+    let queue =
+        |at: usize, name: &str| format!("  Q{at}: {{Type: AWS::SQS::Queue, Properties: {{QueueName: {name}}}}}\n");
+    let doubling: String = (0..20).map(|at| queue(at, &format!("!Sub '${{Q{0}}}${{Q{0}}}'", at + 1))).collect();
+    let template = format!("Resources:\n{doubling}{}", queue(20, &"x".repeat(100_000)));
+    check(&imported(&[("t.yaml", &template)], ""), "error: expand to more than");
+}
+
+#[test]
+fn targets_are_rewritten_or_reported() {
+    for (target, expected) in [
+        ("Arn: !GetAtt Queue.Arn", "arn:aws:sqs:us-east-1:000000000001:Queue"),
+        ("Arn: !GetAtt Queue.Arn, SqsParameters: {MessageGroupId: a}", "target `t`: the property `SqsParameters`"),
+        ("Arn: !GetAtt Fifo.Arn", "skipped: It: target `t`: it needs `Fifo`"),
+        ("Arn: !Ref Topic", "note: It: no target is left"),
+        ("Arn: !Ref Queue", "error: expected an ARN"),
+        ("Arn: 'arn:aws:lambda:eu-west-1:111122223333:function:f'", "target `t`: Bascule has no equivalent"),
+        ("Arn: 'arn:aws:sqs:eu-west-2:111122223333:q'", "is in another region"),
+        ("Arn: 'arn:aws:sqs:eu-west-1:444455556666:q'", "`arn:aws:sqs:us-east-1:444455556666:q` is in another account"),
+        ("Arn: 'arn:aws:events:eu-west-1:111122223333:api-destination/d/1-2'", "note: It: it needs `d` "),
+    ] {
+        check(
+            &resource("Events::Rule", &format!("ScheduleExpression: rate(1 day), Targets: [{{Id: t, {target}}}]"), ""),
+            expected,
+        );
+    }
+}
+
+#[test]
+fn a_deny_is_never_dropped() {
+    for (statement, expected) in [
+        ("Effect: Allow, Resource: !Ref Topic", "skipped: It: policy statement 1"),
+        ("Effect: Deny, Resource: !Ref Topic", "error: exists only in AWS"),
+        ("Effect: Deny, Resource: '*'", r#""Effect":"Deny","Principal":{"AWS":"000000000001"}"#),
+    ] {
+        let document = format!("{{Statement: [{{Action: 'sqs:*', Principal: {{AWS: 111122223333}}, {statement}}}]}}");
+        check(
+            &resource("SQS::QueuePolicy", &format!("Queues: [!Ref Topic, !Ref Queue], PolicyDocument: {document}"), ""),
+            expected,
+        );
+    }
+}
+
+fn rule(bus: &str) -> String {
+    format!(
+        r#"{{"Name":"paid","Arn":"arn:aws:events:eu-west-1:111122223333:rule/{bus}/paid","EventPattern":"{{\"a\":[1]}}"}}"#
+    )
+}
+
+const TARGETS: &str = r#"{"Targets":[{"Id":"t","Arn":"arn:aws:sqs:eu-west-1:111122223333:q"}]}"#;
+
+#[test]
+fn targets_find_their_rule() {
+    let rules = format!(r#"{{"Rules":[{},{}]}}"#, rule("a"), rule("b"));
+    let found = "note: b/paid: it needs `q`";
+    for (path, text, expected) in [
+        ("b/paid.targets.json", TARGETS, found),
+        ("a/b/paid/targets.json", TARGETS, found),
+        ("targets-b-paid.json", TARGETS, found),
+        ("x.json", &format!("{}\n{TARGETS}", rule("b")), found),
+        ("x.json", &TARGETS.replacen('{', r#"{"Rule":"paid","EventBusName":"b","#, 1), found),
+        ("b/paid.json", TARGETS, "skipped: a/paid: its targets are unknown"),
+        ("paid.json", TARGETS, "error: 2 resources match"),
+        ("x.json", &format!("{rules}{TARGETS}"), "error: 0 resources match"),
+    ] {
+        check(&imported(&[("rules.json", &rules), (path, text)], ""), expected);
+    }
+}
+
+#[test]
+fn other_cli_output_is_recognized() {
+    let details = r#"{"RoleDetailList":[{"RoleName":"r",
+        "AssumeRolePolicyDocument":{"Statement":{"Effect":"Allow","Action":"sts:AssumeRole","Principal":{"Service":"events.amazonaws.com"}}},
+        "RolePolicyList":[{"PolicyName":"p","PolicyDocument":{"Statement":
+            {"Effect":"Allow","Action":"events:*","Resource":"arn:aws:events:eu-west-1:111122223333:api-destination/d/*"}}}],
+        "AttachedManagedPolicies":[{"PolicyArn":"arn:aws:iam::aws:policy/ReadOnlyAccess"}]}]}"#;
+    for (text, expected) in [
+        (details, r#""arn:aws:events:us-east-1:000000000001:api-destination/d""#),
+        (details, "ReadOnlyAccess` is managed by AWS"),
+        (&details.replace("ReadOnlyAccess", "AWSDenyAll"), "skipped: r: Bascule has no equivalent"),
+        (r#"{"TemplateBody":"Resources:\n  Q: {Type: AWS::SQS::Queue}"}"#, "Name: Q"),
+        (r#"{"Archives":[{"ArchiveName":"old"}]}"#, "skipped: old: AWS::Events::Archive is not supported"),
+        (r#"{"Rules":[],"NextToken":"a"}"#, "one page of a longer list"),
+        (r#"{"QueueUrls":["https://localhost/1/q"]}"#, "skipped: q: add the output"),
+        (r#"{"name":"package"}"#, "skipped: file: this is neither"),
+        (&rule("a").replace("[1]", "[2]"), "error: has a different `EventPattern`"),
+        (&rule("b").replace("eu-west-1", "eu-west-2"), "error: import one region at a time"),
+        ("{}\n{\n\"a\":1,}", "error: line 3: invalid JSON"),
+        ("// rules\n{}", "error: JSON has no comments"),
+    ] {
+        check(&imported(&[("rule.json", &rule("a")), ("other.json", text)], ""), expected);
+    }
+}

@@ -1,0 +1,99 @@
+//! `bascule dead-letter redrive`: delivers dead letters again.
+
+use bascule_api::admin::v1::{RedriveDeadLettersRequest, RedriveDeadLettersResponse};
+use bascule_api::client::retry::Repeat;
+use clap::{ArgGroup, Args};
+
+use crate::client::CallOptions;
+use crate::error::{Error, Intent};
+use crate::explain::explain;
+use crate::output::record::Record;
+use crate::output::{CommandOutput, OutputBlock};
+use crate::verbs::{CliContext, CliOutcome};
+
+/// Arguments of `dead-letter redrive`.
+#[derive(Debug, Args)]
+#[command(group = ArgGroup::new("which").required(true).multiple(true).args(["ids", "reason", "rule_arn", "all"]))]
+pub struct RedriveArgs {
+    /// Only these events, at most 100.
+    #[arg(value_name = "EVENT_ID")]
+    ids: Vec<String>,
+    /// The bus's name or ARN.
+    #[arg(long, default_value = "default")]
+    bus: String,
+    /// Only dead letters with this error code, such as TIMEOUT.
+    #[arg(long, value_name = "CODE")]
+    reason: Option<String>,
+    /// Only dead letters of this rule.
+    #[arg(long, value_name = "ARN")]
+    rule_arn: Option<String>,
+    /// All dead letters of the bus.
+    #[arg(long)]
+    all: bool,
+    /// The target of the same rule that gets events whose own target was removed or has a new ARN.
+    #[arg(long, value_name = "ID")]
+    fallback_target: Option<String>,
+    /// Count the dead letters without delivering them.
+    #[arg(long)]
+    validate_only: bool,
+}
+
+pub(super) async fn run(args: RedriveArgs, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    let client = ctx.connector.connect().await?;
+    let mut request = RedriveDeadLettersRequest {
+        event_bus_name: args.bus,
+        event_ids: args.ids,
+        error_code: args.reason.unwrap_or_default().to_ascii_uppercase(),
+        rule_arn: args.rule_arn.unwrap_or_default(),
+        all: args.all,
+        fallback_target_id: args.fallback_target.unwrap_or_default(),
+        next_token: String::new(),
+        request_id: client.request_id(None)?,
+        validate_only: args.validate_only,
+    };
+    let intent = if args.validate_only { Intent::Read } else { Intent::Write };
+    let mut total = RedriveDeadLettersResponse::default();
+    let stop_error = loop {
+        let options =
+            CallOptions { function: "redrive_dead_letters", intent, repeat: Repeat::IfRefused, request_id: None };
+        let send = |request| {
+            let mut stub = client.session.dead_letters();
+            async move { stub.redrive_dead_letters(request).await }
+        };
+        let response = match client.call(options, request.clone(), send).await {
+            Ok(response) => response,
+            Err(error) if request.next_token.is_empty() => return Err(error),
+            Err(error) => break Some(error),
+        };
+        total.redriven_count += response.redriven_count;
+        total.missing_target_count += response.missing_target_count;
+        total.undecryptable_count += response.undecryptable_count;
+        if response.next_token.is_empty() {
+            break None;
+        }
+        request.next_token = response.next_token;
+    };
+    let outcome = report(&total, &request);
+    Ok(CliOutcome {
+        exit: stop_error.as_ref().map_or(outcome.exit, |error| explain(error).exit),
+        stop_error,
+        ..outcome
+    })
+}
+
+fn report(total: &RedriveDeadLettersResponse, request: &RedriveDeadLettersRequest) -> CliOutcome {
+    let done = if request.validate_only { "would be" } else { "will be" };
+    let text = format!("{} {done} delivered again", total.redriven_count);
+    let mut output = CommandOutput::line(text, Record::of(total).without(&["ControlIndex"]));
+    let (missing, undecryptable) = (total.missing_target_count as usize, total.undecryptable_count as usize);
+    let not_found = request.event_ids.len().saturating_sub(total.redriven_count as usize + missing + undecryptable);
+    let problems = [
+        (missing, "kept: the target no longer exists. Name another with `--fallback-target`"),
+        (undecryptable, "kept: the event cannot be decrypted"),
+        (not_found, "not found: check the event IDs with `bascule dead-letter list`"),
+    ];
+    for (count, why) in problems.into_iter().filter(|(count, _)| *count > 0) {
+        output.add(OutputBlock::Line(format!("{count} {why}")));
+    }
+    CliOutcome::of_entries(output, missing + undecryptable + not_found)
+}

@@ -1,0 +1,141 @@
+//! `bascule import aws`: converts AWS definitions to a folder for `plan` and `apply`.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use bascule_api::v1::ListEventBusesRequest;
+use bascule_model::arn::{Arn, Scope};
+use bascule_model::name::AccountId;
+use clap::{Args, Subcommand};
+
+use crate::client::read_call;
+use crate::error::Error;
+use crate::folder::report::with_summary;
+use crate::import::report::{DifferenceKind, ImportReport};
+use crate::import::{ImportOptions, import, sources};
+use crate::inputs::{self, Inputs};
+use crate::output::folder::exported;
+use crate::output::record::{Record, RecordValue};
+use crate::output::{CommandOutput, OutputBlock, escape_controls};
+use crate::verbs::{CliContext, CliOutcome, required_field};
+
+/// Where definitions come from.
+#[derive(Debug, Subcommand)]
+pub enum Verb {
+    /// Convert AWS CLI output, or CloudFormation, SAM and CDK templates, and list what is left out.
+    Aws(ImportAwsArgs),
+}
+
+/// The arguments of `import aws`.
+#[derive(Debug, Args)]
+pub struct ImportAwsArgs {
+    /// Templates, saved output of `aws events`, `aws sqs` and `aws iam`, or folders of them, such as cdk.out
+    #[arg(required = true, value_name = "SOURCE")]
+    sources: Vec<PathBuf>,
+    /// Folder to write; without it, only the report is printed
+    #[arg(long, value_name = "DIR")]
+    out: Option<PathBuf>,
+    /// Write into a folder that is not empty, and replace the files of an earlier import
+    #[arg(long, requires = "out")]
+    overwrite: bool,
+    /// Value of a template parameter, an export, or a reference such as Worker.Arn; can be repeated
+    #[arg(long, value_name = "NAME=VALUE")]
+    parameter: Vec<String>,
+    /// Parameter file, as for `aws cloudformation deploy`
+    #[arg(long, value_name = "FILE")]
+    parameters_file: Option<PathBuf>,
+    /// Value of AWS::StackName, and prefix of generated names
+    #[arg(long, value_name = "NAME")]
+    stack_name: Option<String>,
+    /// Account in the cluster; with --region, the cluster is not contacted [default: your account]
+    #[arg(long, value_name = "ID", requires = "region", value_parser = AccountId::parse)]
+    account: Option<AccountId>,
+    /// Region of the cluster [default: ask the cluster]
+    #[arg(long, requires = "account")]
+    region: Option<String>,
+    /// AWS account that a template was written for; its ARNs are rewritten
+    #[arg(long, value_name = "ID", value_parser = AccountId::parse)]
+    source_account: Option<AccountId>,
+    /// AWS region that a template was written for; its ARNs are rewritten
+    #[arg(long, value_name = "REGION")]
+    source_region: Option<String>,
+    /// Exit with 1 if anything was skipped
+    #[arg(long)]
+    strict: bool,
+}
+
+impl ImportAwsArgs {
+    fn parameters(&self, inputs: &mut Inputs) -> Result<BTreeMap<String, String>, Error> {
+        let mut parameters = BTreeMap::new();
+        if let Some(path) = &self.parameters_file {
+            let form = r#"write [{"ParameterKey":"Stage","ParameterValue":"prod"}] or {"Stage":"prod"}"#;
+            parameters = sources::parameters(&inputs.read_text("--parameters-file", path)?)
+                .map_err(|it| it.in_file(path, form))?;
+        }
+        for pair in &self.parameter {
+            let malformed = || Error::Argument { flag: "--parameter", problem: "expected NAME=VALUE".to_owned() };
+            let (name, value) = pair.split_once('=').ok_or_else(malformed)?;
+            parameters.insert(name.to_owned(), value.to_owned());
+        }
+        Ok(parameters)
+    }
+
+    async fn destination(&self, ctx: &mut CliContext) -> Result<Scope, Error> {
+        if let (Some(region), Some(account)) = (&self.region, self.account) {
+            return Scope::new("aws", region, account)
+                .map_err(|fault| Error::Argument { flag: "--region", problem: fault.to_string() });
+        }
+        let client = ctx.connector.connect().await?;
+        let buses =
+            read_call!(client, event_buses.list_event_buses, ListEventBusesRequest::default()).await?.event_buses;
+        required_field(buses.iter().find_map(|bus| Arn::parse("Arn", &bus.arn).ok()?.scope()), "ListEventBuses", "arn")
+    }
+}
+
+/// Runs an import. It changes nothing in the cluster.
+///
+/// # Errors
+/// The input is invalid or incomplete, or the folder cannot be written.
+pub async fn run(Verb::Aws(args): Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    let out = args.out.as_ref().map(inputs::expand_home);
+    if let Some(dir) =
+        out.as_ref().filter(|dir| !args.overwrite && dir.read_dir().is_ok_and(|mut it| it.next().is_some()))
+    {
+        let problem = format!("`{}` is not empty; choose another folder, or add --overwrite", dir.display());
+        return Err(Error::Argument { flag: "--out", problem });
+    }
+    let mut report = ImportReport::default();
+    let documents = sources::read(&args.sources, out.as_deref(), &mut report)?;
+    let options = ImportOptions {
+        parameters: args.parameters(&mut ctx.inputs)?,
+        destination: args.destination(ctx).await?,
+        source_account: args.source_account.map(|account| account.to_string()),
+        source_region: args.source_region,
+        stack_name: args.stack_name,
+    };
+    let setup = import(&documents, &options, &mut report)?;
+    let paths = out.as_ref().map(|dir| setup.write_import(dir)).transpose()?.unwrap_or_default();
+    let mut output = with_differences(with_summary(exported(&setup, &paths), &setup, &[]), &report);
+    output.add(OutputBlock::Line(match out {
+        _ if paths.is_empty() && args.out.is_some() => {
+            "nothing was written, because every resource was skipped".to_owned()
+        }
+        Some(dir) => format!("next, run `bascule plan {}`", dir.display()),
+        None => "nothing was written; add --out DIR to write the folder".to_owned(),
+    }));
+    let failed_count = report.0.iter().filter(|it| args.strict && it.kind == DifferenceKind::Skipped).count();
+    Ok(CliOutcome::of_entries(output, failed_count))
+}
+
+fn with_differences(mut output: CommandOutput, report: &ImportReport) -> CommandOutput {
+    let mut records = Vec::new();
+    for it in &report.0 {
+        let (kind, file, line) = (it.kind.name(), it.origin.path.to_string_lossy(), it.origin.line);
+        output
+            .add(OutputBlock::Line(escape_controls(&format!("{kind}: {file}:{line}: {}: {}", it.subject, it.message))));
+        let record = Record::new().text("Kind", kind).text("File", &file).number("Line", line);
+        records.push(RecordValue::Record(record.text("Resource", &it.subject).text("Message", &it.message)));
+    }
+    output.json = output.json.items("Differences", records);
+    output
+}

@@ -1,0 +1,65 @@
+//! `bascule queue send`: sends one message directly to a queue.
+
+use bascule_api::client::retry::Repeat;
+use bascule_api::v1::{MessageAttribute, SendMessageEntry, SendMessageRequest};
+use clap::Args;
+
+use crate::client::CallOptions;
+use crate::error::{Error, Intent};
+use crate::output::CommandOutput;
+use crate::output::record::Record;
+use crate::verbs::pairs::parse_pairs;
+use crate::verbs::{CliContext, CliOutcome, required_field};
+
+/// Arguments of `queue send`.
+#[derive(Debug, Args)]
+pub struct SendArgs {
+    /// The queue's name or ARN.
+    name: String,
+    /// The message: text, `@FILE`, or `-` for stdin.
+    #[arg(long, value_name = "TEXT")]
+    body: String,
+    /// A message attribute of type String. Can be repeated.
+    #[arg(long = "attribute", value_name = "NAME=VALUE")]
+    attributes: Vec<String>,
+    /// How long the message stays hidden, 0 to 900 seconds. The default is the queue's delay.
+    #[arg(long, value_name = "SECONDS")]
+    delay: Option<u32>,
+    /// Check the message without sending it.
+    #[arg(long)]
+    validate_only: bool,
+}
+
+/// Sends the message. A call with an unknown outcome is not repeated, because that could duplicate it.
+pub async fn send(args: SendArgs, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    let attribute = |(name, string_value)| {
+        (name, MessageAttribute { data_type: "String".to_owned(), string_value, binary_value: Vec::new() })
+    };
+    let entry = SendMessageEntry {
+        body: ctx.inputs.document("--body", &args.body)?,
+        delay_seconds: args.delay,
+        message_attributes: parse_pairs("--attribute", &args.attributes)?.into_iter().map(attribute).collect(),
+        trace_header: String::new(),
+    };
+    let client = ctx.connector.connect().await?;
+    let request = SendMessageRequest {
+        queue_name: args.name,
+        entries: vec![entry],
+        request_id: client.request_id(None)?,
+        validate_only: args.validate_only,
+    };
+    let intent = if args.validate_only { Intent::Read } else { Intent::Write };
+    let options = CallOptions { function: "send_message", intent, repeat: Repeat::IfRefused, request_id: None };
+    let send = |request| {
+        let mut stub = client.session.queues();
+        async move { stub.send_message(request).await }
+    };
+    let response = client.call(options, request, send).await?;
+    let result = required_field(response.results.first(), "SendMessage", "results")?;
+    let text = match response.failed_entry_count {
+        0 if args.validate_only => "the message would be sent".to_owned(),
+        0 => format!("message {} sent", result.message_id),
+        _ => format!("not sent: {}", result.error_message),
+    };
+    Ok(CliOutcome::of_entries(CommandOutput::line(text, Record::of(result)), response.failed_entry_count as usize))
+}

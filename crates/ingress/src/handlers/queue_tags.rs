@@ -1,0 +1,64 @@
+//! Sets, removes and lists the tags of queues.
+
+use bascule_api::status::Refusal;
+use bascule_api::v1::{
+    ListQueueTagsRequest, ListQueueTagsResponse, TagQueueRequest, TagQueueResponse, UntagQueueRequest,
+    UntagQueueResponse,
+};
+use bascule_statemachine::codec::control::UpdateQueue;
+
+use crate::handlers::queue_settings::UpdateQueueInput;
+use crate::handlers::{ApiService, RequestHandler, request_fields, tags};
+use crate::stack::{Authorized, Incoming, Validated};
+
+fn check_tag(_: &Authorized, request: TagQueueRequest) -> Result<UpdateQueueInput, Refusal> {
+    Ok(UpdateQueueInput {
+        queue: request_fields::queue("QueueName", &request.queue_name)?,
+        settings: UpdateQueue { set_tags: tags::pairs(request.tags)?, ..UpdateQueue::default() },
+        write_options: request_fields::write_options(request.request_id, request.validate_only)?,
+    })
+}
+
+impl RequestHandler<TagQueueRequest> for ApiService {
+    type Answer = TagQueueResponse;
+
+    async fn handle(&self, request: Incoming<TagQueueRequest>) -> Result<Self::Answer, Refusal> {
+        let updated = self.stack.run(request, check_tag, |validated| self.handle_update_queue(validated)).await?;
+        Ok(TagQueueResponse { control_index: updated.control_index })
+    }
+}
+
+fn check_untag(_: &Authorized, request: UntagQueueRequest) -> Result<UpdateQueueInput, Refusal> {
+    tags::check_keys(&request.tag_keys)?;
+    Ok(UpdateQueueInput {
+        queue: request_fields::queue("QueueName", &request.queue_name)?,
+        settings: UpdateQueue { remove_tags: request.tag_keys, ..UpdateQueue::default() },
+        write_options: request_fields::write_options(request.request_id, request.validate_only)?,
+    })
+}
+
+impl RequestHandler<UntagQueueRequest> for ApiService {
+    type Answer = UntagQueueResponse;
+
+    async fn handle(&self, request: Incoming<UntagQueueRequest>) -> Result<Self::Answer, Refusal> {
+        let updated = self.stack.run(request, check_untag, |validated| self.handle_update_queue(validated)).await?;
+        Ok(UntagQueueResponse { control_index: updated.control_index })
+    }
+}
+
+impl RequestHandler<ListQueueTagsRequest> for ApiService {
+    type Answer = ListQueueTagsResponse;
+
+    async fn handle(&self, request: Incoming<ListQueueTagsRequest>) -> Result<Self::Answer, Refusal> {
+        let check = |_: &Authorized, request: ListQueueTagsRequest| {
+            Ok((request_fields::queue("QueueName", &request.queue_name)?, request.allow_stale))
+        };
+        let work = async |validated: Validated<(request_fields::NameOrArn, bool)>| {
+            let (permit, (queue, allow_stale)) = validated.into_parts();
+            let view = self.services.view(allow_stale).await?;
+            let queue = Self::find_queue(&view, &permit, &queue)?;
+            Ok(ListQueueTagsResponse { tags: queue.tags.clone() })
+        };
+        self.stack.run(request, check, work).await
+    }
+}

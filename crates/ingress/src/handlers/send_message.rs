@@ -1,0 +1,176 @@
+//! Validates messages and sends them directly to a queue.
+
+use std::collections::BTreeMap;
+
+use bascule_api::reasons::Reason;
+use bascule_api::status::Refusal;
+use bascule_api::v1::{MessageAttribute, SendMessageEntry, SendMessageRequest, SendMessageResponse, SendMessageResult};
+use bascule_model::fault::{Fault, Kind as Noun};
+use bascule_model::id::DeliveryId;
+use bascule_model::limits::TRACE_HEADER_LIMIT_CHARS;
+use bascule_routing::queue_space::{ReserveError, SizeSources};
+use bascule_routing::view::{Queue, View};
+use bascule_statemachine::codec::payload::{self, Payload};
+use bascule_statemachine::codec::shard::NewMessage;
+use bascule_statemachine::limits::SEND_LIMIT_ROWS;
+use bascule_statemachine::ports::query::QueueSize;
+
+use crate::errors;
+use crate::handlers::{ApiService, RequestHandler, queue_settings, request_fields};
+use crate::limits::{MESSAGE_ATTRIBUTE_NAME_LIMIT_BYTES, MESSAGE_ATTRIBUTES_LIMIT_COUNT, MESSAGE_LIMIT_BYTES};
+use crate::services::Services;
+use crate::stack::{Authorized, Incoming, Validated};
+
+struct SendInput {
+    queue: request_fields::NameOrArn,
+    entries: Vec<SendMessageEntry>,
+    validate_only: bool,
+}
+
+/// Returns the size of a message as SQS counts it.
+pub(super) fn size(body: &str, attributes: &BTreeMap<String, MessageAttribute>) -> usize {
+    let sizes = attributes
+        .iter()
+        .map(|(name, it)| name.len() + it.data_type.len() + it.string_value.len() + it.binary_value.len());
+    body.len() + sizes.sum::<usize>()
+}
+
+fn check(_: &Authorized, request: SendMessageRequest) -> Result<SendInput, Refusal> {
+    let SendMessageRequest { queue_name, entries, request_id, validate_only } = request;
+    request_fields::request_id(request_id)?;
+    if !(1..=SEND_LIMIT_ROWS).contains(&entries.len()) {
+        return Err(errors::field(
+            "Entries",
+            format!("there must be 1 to {SEND_LIMIT_ROWS}"),
+            &entries.len().to_string(),
+        ));
+    }
+    let bytes: usize = entries.iter().map(|entry| size(&entry.body, &entry.message_attributes)).sum();
+    if bytes > MESSAGE_LIMIT_BYTES as usize {
+        let message = format!("the messages have {bytes} bytes in total; the limit is {MESSAGE_LIMIT_BYTES}");
+        return Err(Refusal::new(Reason::RequestTooLarge, message));
+    }
+    Ok(SendInput { queue: request_fields::queue("QueueName", &queue_name)?, entries, validate_only })
+}
+
+/// Returns the payload and the delay of a valid entry.
+fn check_entry(entry: SendMessageEntry, queue: &Queue) -> Result<(Payload, u32), Refusal> {
+    if entry.body.is_empty() {
+        return Err(errors::field("Body", "a value is required", ""));
+    }
+    let max_bytes = if queue.max_message_bytes == 0 { MESSAGE_LIMIT_BYTES } else { queue.max_message_bytes };
+    for (field, found, max, unit) in [
+        ("Body", size(&entry.body, &entry.message_attributes), max_bytes as usize, "bytes, including attributes"),
+        ("MessageAttributes", entry.message_attributes.len(), MESSAGE_ATTRIBUTES_LIMIT_COUNT, "attributes"),
+        ("TraceHeader", entry.trace_header.len(), TRACE_HEADER_LIMIT_CHARS, "bytes"),
+    ] {
+        if found > max {
+            return Err(errors::field(field, format!("the limit is {max} {unit}"), &found.to_string()));
+        }
+    }
+    let delay_s = queue_settings::delay(entry.delay_seconds.unwrap_or(queue.delay_s))?;
+    let attributes = entry.message_attributes.into_iter().map(check_attribute).collect::<Result<_, _>>()?;
+    Ok((Payload { body: entry.body.into(), trace_header: entry.trace_header, attributes }, delay_s))
+}
+
+fn check_attribute((name, attribute): (String, MessageAttribute)) -> Result<payload::MessageAttribute, Refusal> {
+    let invalid = |reason: &str| Err(errors::field("MessageAttributes", reason, &name));
+    let MessageAttribute { data_type, string_value: text, binary_value: binary } = attribute;
+    if name.len().max(data_type.len()) > MESSAGE_ATTRIBUTE_NAME_LIMIT_BYTES {
+        return invalid(&format!("name and type are limited to {MESSAGE_ATTRIBUTE_NAME_LIMIT_BYTES} bytes each"));
+    }
+    let is_word =
+        |word: &str| !word.is_empty() && word.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-".contains(&byte));
+    if !name.split('.').all(is_word) {
+        return invalid("a name consists of `A-Za-z0-9_-`, with single dots in between");
+    }
+    if ["aws.", "amazon."].iter().any(|prefix| name.to_ascii_lowercase().starts_with(prefix)) {
+        return invalid("names that start with `AWS.` or `Amazon.` are reserved");
+    }
+    let value = match data_type.split('.').next() {
+        Some("Number") if !text.parse().is_ok_and(f64::is_finite) => return invalid("the value is not a number"),
+        Some("String" | "Number") if !text.is_empty() && binary.is_empty() => text.into(),
+        Some("Binary") if text.is_empty() && !binary.is_empty() => binary.into(),
+        Some("String" | "Number" | "Binary") => return invalid("it needs one non-empty value that matches its type"),
+        _ => return invalid("the type must be `String`, `Number` or `Binary`"),
+    };
+    Ok(payload::MessageAttribute { name, data_type, value })
+}
+
+pub(super) fn attributes_to_api(stored: Vec<payload::MessageAttribute>) -> BTreeMap<String, MessageAttribute> {
+    let to_api = |payload::MessageAttribute { name, data_type, value }| {
+        let mut attribute = MessageAttribute { data_type, ..MessageAttribute::default() };
+        if attribute.data_type.starts_with("Binary") {
+            attribute.binary_value = value.into();
+        } else {
+            attribute.string_value = String::from_utf8_lossy(&value).into_owned();
+        }
+        (name, attribute)
+    };
+    stored.into_iter().map(to_api).collect()
+}
+
+impl ApiService {
+    async fn handle_send_message(&self, validated: Validated<SendInput>) -> Result<SendMessageResponse, Refusal> {
+        let (permit, SendInput { queue, entries, validate_only }) = validated.into_parts();
+        let mut view = self.services.view_store.current();
+        if Self::find_queue(&view, &permit, &queue).is_err() {
+            // The queue may have just been created through another node.
+            view = self.services.view(false).await?;
+            permit.reauthorize()?;
+        }
+        Services::require_level(&view, 1)?;
+        let queue = Self::find_queue(&view, &permit, &queue)?;
+        let mut response = SendMessageResponse { control_index: view.index.0, ..SendMessageResponse::default() };
+        let mut messages = Vec::new();
+        for entry in entries {
+            let mut result = SendMessageResult::default();
+            match check_entry(entry, &queue) {
+                Ok(_) if validate_only => {}
+                Ok((payload, delay_s)) => {
+                    let message = self.services.put.new_message(&view, &queue, &payload, delay_s).await;
+                    let message = message.map_err(|error| errors::write_error(&error))?;
+                    result.message_id = DeliveryId::from_slice(&message.id).unwrap_or_default().to_string();
+                    messages.push(message);
+                }
+                Err(refusal) => {
+                    response.failed_entry_count += 1;
+                    (result.error_code, result.error_message) = (refusal.reason.name().to_owned(), refusal.message);
+                }
+            }
+            response.results.push(result);
+        }
+        if !messages.is_empty() {
+            self.store_messages(&view, &queue, messages).await?;
+        }
+        Ok(response)
+    }
+
+    async fn store_messages(&self, view: &View, queue: &Queue, messages: Vec<NewMessage>) -> Result<(), Refusal> {
+        let Services { put, ask, propose, clock, .. } = &self.services;
+        let _reservation = if queue.has_limit() {
+            let sources = SizeSources { tables: None, ask: &**ask, propose: &**propose, clock: &**clock };
+            let bytes = messages.iter().map(|message| message.frame.len() as u64).sum();
+            let needed = QueueSize { messages: messages.len() as u64, bytes };
+            let reserved = put.queue_spaces().reserve(&sources, (queue.uid, &queue.settings), view, needed).await;
+            Some(reserved.map_err(|error| match error {
+                ReserveError::Full(message) => Refusal::new(Reason::LimitExceeded, message),
+                ReserveError::Uncounted(why) => {
+                    Refusal::new(Reason::NoLeader, format!("cannot check the queue's size limit: {why}"))
+                }
+            })?)
+        } else {
+            None
+        };
+        let stored = put.send(queue.uid, messages).await.map_err(|error| errors::write_error(&error))?;
+        if stored { Ok(()) } else { Err(errors::fault(Fault::not_found(Noun::Queue, queue.settings.name.as_str()))) }
+    }
+}
+
+impl RequestHandler<SendMessageRequest> for ApiService {
+    type Answer = SendMessageResponse;
+
+    async fn handle(&self, request: Incoming<SendMessageRequest>) -> Result<Self::Answer, Refusal> {
+        self.stack.run(request, check, |validated| self.handle_send_message(validated)).await
+    }
+}

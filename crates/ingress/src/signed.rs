@@ -1,0 +1,231 @@
+//! The API for callers that authenticate with a request signature. Their calls pass through the same stack as gRPC calls.
+//!
+//! In: a key id, an optional session token, and a function that verifies the signature.
+//! Out: a caller that can make API calls and get temporary credentials.
+//! Never: an error that reveals whether a key exists.
+
+mod temporary;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bascule_api::reasons::Reason;
+use bascule_api::status::Refusal;
+use bascule_model::ambient::PortFuture;
+use bascule_model::arn::Scope;
+use bascule_model::name::AccountId;
+use bascule_routing::access_keys;
+use bascule_routing::view::View;
+
+use crate::errors;
+use crate::handlers::{ApiService, RequestHandler};
+use crate::operation::Operation;
+use crate::services::Services;
+use crate::stack::{AuthenticatedPrincipal, Claims, ClientInfo, Incoming, RequiresPermissions, Signer, Stack, Subject};
+
+pub use temporary::{RoleCredentials, TemporaryCredentials};
+
+/// Verified in place of the secret of an unknown key, so that both cases do the same work. The result is discarded.
+const DECOY_SECRET: &str = "0000000000000000000000000000000000000000";
+
+/// A unary request of the API.
+pub trait ApiRequest: Sized + Send + 'static {
+    /// Its response.
+    type Response: Send;
+    /// Its operation.
+    const OPERATION: Operation;
+
+    /// Runs the handler. Use [`SignedCaller::call`].
+    fn run(api: &SignedApi, request: Incoming<Self>) -> PortFuture<'_, Result<Self::Response, Refusal>>;
+}
+
+impl<Q> ApiRequest for Q
+where
+    Q: RequiresPermissions + Send + 'static,
+    ApiService: RequestHandler<Q, Answer: Send>,
+{
+    type Response = <ApiService as RequestHandler<Q>>::Answer;
+    const OPERATION: Operation = <Q as RequiresPermissions>::OPERATION;
+
+    fn run(api: &SignedApi, request: Incoming<Self>) -> PortFuture<'_, Result<Self::Response, Refusal>> {
+        Box::pin(api.handlers.handle(request))
+    }
+}
+
+/// Authenticates the callers of the HTTPS listener.
+pub struct SignedApi {
+    handlers: ApiService,
+    stack: Arc<Stack>,
+    services: Services,
+}
+
+impl SignedApi {
+    /// Uses the node's stack, and so shares its limits with gRPC.
+    #[must_use]
+    pub fn new(stack: &Arc<Stack>, services: &Services) -> Arc<Self> {
+        Arc::new(Self {
+            handlers: ApiService::new(stack, services),
+            stack: Arc::clone(stack),
+            services: services.clone(),
+        })
+    }
+
+    /// The current view.
+    ///
+    /// # Errors
+    /// [`Reason::StaleView`], because a stale view may contain revoked keys.
+    pub fn view(&self) -> Result<Arc<View>, Refusal> {
+        let store = &self.services.view_store;
+        // The caller is not authenticated yet, so the message names no nodes.
+        let message = "This node cannot reach a majority of the cluster. Try another node, or try again later.";
+        store.freshness().check(self.services.clock.boot()).map_err(|_| Refusal::new(Reason::StaleView, message))?;
+        Ok(store.current())
+    }
+
+    /// Authenticates a signed request. `verify` says whether a secret access key produces the request's signature.
+    ///
+    /// # Errors
+    /// [`invalid_credentials`]. Only after a correct signature: [`Reason::CredentialsExpired`], or
+    /// [`Reason::AccessDenied`] for a revoked session or a closed account.
+    pub async fn authenticate(
+        self: &Arc<Self>,
+        client: &ClientInfo,
+        key_id: &str,
+        session_token: Option<&str>,
+        verify: impl FnOnce(&str) -> bool,
+    ) -> Result<SignedCaller, Refusal> {
+        let view = self.view()?;
+        let found = match session_token {
+            Some(token) => self.decrypt_token(key_id, token),
+            None => {
+                let key = access_keys::decrypt(&self.services.crypto, &view, key_id).await;
+                let key = key.map_err(|error| errors::crypto_error(&error))?.filter(|key| key.active);
+                let subject = Subject::AccessKey(key_id.to_owned());
+                key.map(|key| (Signer { subject, origin: key.user.arn.clone(), expires_ms: None }, key.secret))
+            }
+        };
+        let verified = verify(found.as_ref().map_or(DECOY_SECRET, |(_, secret)| secret.reveal()));
+        let (signer, _) = found.filter(|_| verified).ok_or_else(invalid_credentials)?;
+        signer.check_validity(self.services.clock.wall())?;
+        self.caller(&view, client, Some(signer))
+    }
+
+    /// Authenticates an unsigned request by the connection's client certificate.
+    ///
+    /// # Errors
+    /// [`Reason::Unauthenticated`], or [`Reason::AccessDenied`] if no user has the certificate's identity.
+    pub fn authenticate_certificate(self: &Arc<Self>, client: &ClientInfo) -> Result<SignedCaller, Refusal> {
+        self.caller(&*self.view()?, client, None)
+    }
+
+    /// Acts as a user of the cluster's account **without any credentials**. Only for `basculed dev`.
+    ///
+    /// # Errors
+    /// [`Reason::AccessDenied`] if the user does not exist.
+    pub fn impersonate_user(self: &Arc<Self>, client: &ClientInfo, name: &str) -> Result<SignedCaller, Refusal> {
+        let view = self.view()?;
+        let account = Services::cluster(&view)?.scope.account().number();
+        let subject = Subject::DevUser { account, name: name.to_owned() };
+        self.caller(&view, client, Some(Signer { subject, origin: name.to_owned(), expires_ms: None }))
+    }
+
+    /// Acts as a role **without any credentials**. Only for `basculed dev`.
+    ///
+    /// # Errors
+    /// [`Reason::AccessDenied`] if the role does not exist or its account is closed.
+    pub fn impersonate_role(
+        self: &Arc<Self>,
+        client: &ClientInfo,
+        account: AccountId,
+        name: &str,
+    ) -> Result<SignedCaller, Refusal> {
+        let view = self.view()?;
+        let missing = || Refusal::new(Reason::AccessDenied, format!("account {account} has no role `{name}`"));
+        let role = view.iam.role(account, name).ok_or_else(missing)?;
+        let subject = Subject::Role(Claims {
+            role: role.arn.clone(),
+            role_uid: role.uid.0,
+            name: "dev".to_owned(),
+            issued_ms: self.services.clock.wall().0,
+            expires_ms: u64::MAX,
+            ..Claims::default()
+        });
+        self.caller(&view, client, Some(Signer { subject, origin: role.arn.clone(), expires_ms: None }))
+    }
+
+    fn caller(
+        self: &Arc<Self>,
+        view: &View,
+        client: &ClientInfo,
+        signer: Option<Signer>,
+    ) -> Result<SignedCaller, Refusal> {
+        let signer = signer.map(Arc::new);
+        let principal = match &signer {
+            Some(signer) => AuthenticatedPrincipal::signed(signer),
+            None => AuthenticatedPrincipal::of_client(client).ok_or_else(invalid_credentials)?,
+        };
+        let resolved = principal.resolve(&view.iam);
+        let resolved = resolved.map_err(|error| Refusal::new(Reason::AccessDenied, error.to_string()))?;
+        let scope = Services::cluster(view)?.scope.of_account(resolved.account().ok_or_else(invalid_credentials)?);
+        Ok(SignedCaller { api: Arc::clone(self), client: ClientInfo { signer, ..client.clone() }, scope })
+    }
+}
+
+/// The one error for an unknown key, an inactive key, an invalid token and a wrong signature. It does not reveal which keys exist.
+#[must_use]
+pub fn invalid_credentials() -> Refusal {
+    let message = "The security token included in the request is invalid, or the signature does not match. \
+                   Check the access key ID, the secret access key and the session token.";
+    Refusal::new(Reason::Unauthenticated, message)
+}
+
+/// An authenticated caller. Each call is authorized separately.
+pub struct SignedCaller {
+    api: Arc<SignedApi>,
+    client: ClientInfo,
+    scope: Scope,
+}
+
+impl SignedCaller {
+    /// The cluster's partition and region, with the caller's account.
+    #[must_use]
+    pub const fn scope(&self) -> &Scope {
+        &self.scope
+    }
+
+    /// The user or web identity that the credentials derive from; empty for a client certificate.
+    #[must_use]
+    pub fn origin(&self) -> &str {
+        self.client.signer.as_ref().map_or("", |signer| &signer.origin)
+    }
+
+    /// Authorizes, validates and runs a request.
+    ///
+    /// # Errors
+    /// The same as over gRPC.
+    pub async fn call<Q: ApiRequest>(&self, request: Q, deadline: Duration) -> Result<Q::Response, Refusal> {
+        let action = Q::OPERATION.action();
+        let is_user_session = |signer: &Signer| signer.expires_ms.is_some() && signer.role_session().is_none();
+        // Otherwise a stolen session could create an access key that outlives it.
+        if action.starts_with("iam:") && self.client.signer.as_deref().is_some_and(is_user_session) {
+            let message =
+                format!("Credentials from GetSessionToken cannot call {action}. Use the access key or a role.");
+            return Err(Refusal::new(Reason::AccessDenied, message));
+        }
+        Q::run(&self.api, self.incoming(request, deadline)).await
+    }
+
+    /// Waits until this node's view includes every committed change, and returns its control index.
+    ///
+    /// # Errors
+    /// The node cannot reach a majority, or does not catch up within `deadline`.
+    pub async fn await_current_view(&self, deadline: Duration) -> Result<u64, Refusal> {
+        let view =
+            tokio::time::timeout(deadline, self.api.services.view(false)).await.map_err(|_| errors::stale())??;
+        Ok(view.index.0)
+    }
+
+    fn incoming<Q>(&self, request: Q, deadline: Duration) -> Incoming<Q> {
+        Incoming { caller: self.client.clone(), deadline: Ok(Some(deadline)), token: Ok(None), request }
+    }
+}

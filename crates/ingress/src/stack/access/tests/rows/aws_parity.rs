@@ -1,0 +1,105 @@
+//! The permissions for sending messages, redriving dead letters, tagging queues and policies, and OIDC providers.
+
+use bascule_api::admin::v1 as admin;
+use bascule_api::iam::v1 as iam;
+use bascule_api::v1;
+
+use super::{Row, full, row, text};
+
+const QUEUE: &str = "sqs:direct";
+const POLICY: &str = "iam:policy/Tagged";
+const PROVIDER: &str = "iam:oidc-provider/id.example:8443/a";
+
+pub fn rows() -> Vec<Row> {
+    [queues(), dead_letters(), policy_tags(), providers()].into_iter().flatten().collect()
+}
+
+fn queues() -> Vec<Row> {
+    vec![
+        row(
+            &v1::SendMessageRequest {
+                queue_name: text("direct"),
+                entries: vec![v1::SendMessageEntry { body: text("x"), ..Default::default() }],
+                ..Default::default()
+            },
+            &[("sqs:SendMessage", QUEUE)],
+        ),
+        row(
+            &v1::GetQueueArnRequest { queue_name: text("direct"), ..Default::default() },
+            &[("sqs:GetQueueUrl", QUEUE)],
+        ),
+        row(
+            &v1::TagQueueRequest {
+                queue_name: text("direct"),
+                tags: [(text("team"), text("a"))].into(),
+                ..Default::default()
+            },
+            &[("sqs:TagQueue", QUEUE)],
+        ),
+        row(
+            &v1::UntagQueueRequest { queue_name: text("direct"), tag_keys: vec![text("team")], ..Default::default() },
+            &[("sqs:UntagQueue", QUEUE)],
+        ),
+        row(
+            &v1::ListQueueTagsRequest { queue_name: text("direct"), ..Default::default() },
+            &[("sqs:ListQueueTags", QUEUE)],
+        ),
+    ]
+}
+
+fn dead_letters() -> Vec<Row> {
+    vec![row(
+        &admin::RedriveDeadLettersRequest { all: true, ..Default::default() },
+        &[("bascule:RedriveDeadLetters", "events:event-bus/default")],
+    )]
+}
+
+fn policy_tags() -> Vec<Row> {
+    vec![
+        row(
+            &iam::TagPolicyRequest {
+                policy_arn: full(POLICY),
+                tags: [(text("team"), text("a"))].into(),
+                ..Default::default()
+            },
+            &[("iam:TagPolicy", POLICY)],
+        ),
+        row(
+            &iam::UntagPolicyRequest { policy_arn: full(POLICY), tag_keys: vec![text("team")], ..Default::default() },
+            &[("iam:UntagPolicy", POLICY)],
+        ),
+    ]
+}
+
+fn providers() -> Vec<Row> {
+    vec![
+        row(
+            &iam::CreateOidcProviderRequest {
+                name: text("id.example:8443/a"),
+                client_ids: vec![text("app")],
+                ..Default::default()
+            },
+            &[("iam:CreateOpenIDConnectProvider", PROVIDER)],
+        ),
+        row(
+            &iam::DescribeOidcProviderRequest { name: text("id.example:8443/a"), ..Default::default() },
+            &[("iam:GetOpenIDConnectProvider", PROVIDER)],
+        ),
+        row(
+            &iam::UpdateOidcProviderRequest {
+                name: text("id.example:8443/a"),
+                client_ids: vec![text("app")],
+                ..Default::default()
+            },
+            &[("iam:UpdateOpenIDConnectProvider", PROVIDER)],
+        ),
+        row(
+            &iam::DeleteOidcProviderRequest { name: text("id.example:8443/a"), ..Default::default() },
+            &[("iam:DeleteOpenIDConnectProvider", PROVIDER)],
+        ),
+        row(
+            &iam::ListOidcProvidersRequest { page_size: 1, ..Default::default() },
+            &[("iam:ListOpenIDConnectProviders", "*")],
+        ),
+    ]
+}

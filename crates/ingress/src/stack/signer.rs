@@ -1,0 +1,68 @@
+//! The principal behind a verified request signature.
+
+use serde::{Deserialize, Serialize};
+
+use bascule_api::reasons::Reason;
+use bascule_api::status::Refusal;
+use bascule_model::name::AccountId;
+use bascule_model::time::Millis;
+use bascule_routing::authorizer::{Caller, UnknownPrincipal};
+use bascule_routing::iam_index::IamIndex;
+
+use crate::stack::session::Claims;
+
+/// Who signed a request. Temporary credentials carry it in their token, so all nodes must be able to read it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Signer {
+    pub(crate) subject: Subject,
+    /// The user or web identity that started the chain of sessions. Rate limits use it, so new sessions do not evade them.
+    pub(crate) origin: String,
+    /// Set for temporary credentials.
+    pub(crate) expires_ms: Option<u64>,
+}
+
+/// Whose permissions a signer has.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) enum Subject {
+    /// The user who owns this access key id, while the key is active.
+    AccessKey(String),
+    /// A role session.
+    Role(Claims),
+    /// The administrator of `basculed dev`, whose key is not stored in the cluster.
+    DevUser { account: u64, name: String },
+}
+
+impl Signer {
+    /// Looks the signer up for each decision, so that revocation also stops calls in progress.
+    pub(crate) fn resolve(&self, iam: &IamIndex) -> Result<Caller, UnknownPrincipal> {
+        let user = match &self.subject {
+            Subject::Role(claims) => return Caller::of_session(iam, &claims.session()),
+            Subject::AccessKey(id) => iam.access_key(id).filter(|(_, key)| key.active).map(|(user, _)| user),
+            Subject::DevUser { account, name } => {
+                AccountId::from_number(*account).and_then(|account| iam.user(account, name))
+            }
+        };
+        Caller::of_user(iam, user.ok_or(UnknownPrincipal::InactiveKey)?)
+    }
+
+    pub(crate) const fn role_session(&self) -> Option<&Claims> {
+        match &self.subject {
+            Subject::Role(claims) => Some(claims),
+            Subject::AccessKey(_) | Subject::DevUser { .. } => None,
+        }
+    }
+
+    /// Fails if temporary credentials are not valid at this time.
+    pub(crate) fn check_validity(&self, now: Millis) -> Result<(), Refusal> {
+        if let Some(expires_ms) = self.expires_ms.filter(|expires_ms| now.0 >= *expires_ms) {
+            let at = Millis(expires_ms).rfc3339_seconds();
+            let message =
+                format!("The security token included in the request expired at {at}. Request new credentials.");
+            return Err(Refusal::new(Reason::CredentialsExpired, message));
+        }
+        let session = self.role_session().map_or(Ok(()), |claims| claims.check_validity(now));
+        session.map_err(|error| Refusal::new(Reason::Unauthenticated, error.to_string()))
+    }
+}

@@ -1,0 +1,63 @@
+//! Hashes and signature checks for formats that others define: AWS Signature Version 4 and JSON Web Tokens.
+
+use aws_lc_rs::digest::{SHA256, digest};
+use aws_lc_rs::signature::{self, RsaPublicKeyComponents, UnparsedPublicKey};
+
+use crate::cipher;
+
+/// SHA-256, in lowercase hexadecimal.
+#[must_use]
+pub fn sha256_hex(bytes: &[u8]) -> String {
+    hex::encode(digest(&SHA256, bytes))
+}
+
+/// HMAC-SHA-256.
+#[must_use]
+pub fn hmac_sha256(key: &[u8], message: &[u8]) -> [u8; 32] {
+    cipher::hmac_sha256(key, &[message])
+}
+
+/// Compares in a time that does not depend on the contents.
+#[must_use]
+pub fn constant_time_eq(left: &[u8], right: &[u8]) -> bool {
+    cipher::equal(left, right)
+}
+
+/// The public key of a token issuer.
+#[derive(Debug, Clone)]
+pub enum PublicKey {
+    /// An RSA key of 2,048 to 8,192 bits.
+    Rsa {
+        /// Big-endian, without leading zeros.
+        modulus: Vec<u8>,
+        /// Big-endian, without leading zeros.
+        exponent: Vec<u8>,
+    },
+    /// An uncompressed point on P-256.
+    P256(Vec<u8>),
+    /// An uncompressed point on P-384.
+    P384(Vec<u8>),
+}
+
+impl PublicKey {
+    /// Checks a signature. `algorithm` is a name from RFC 7518; one that does not fit the key type fails.
+    #[must_use]
+    pub fn verify(&self, algorithm: &str, message: &[u8], signed: &[u8]) -> bool {
+        let rsa = |parameters, n, e| RsaPublicKeyComponents { n, e }.verify(parameters, message, signed).is_ok();
+        let ecdsa = |curve, point| UnparsedPublicKey::new(curve, point).verify(message, signed).is_ok();
+        match (algorithm, self) {
+            ("RS256", Self::Rsa { modulus, exponent }) => {
+                rsa(&signature::RSA_PKCS1_2048_8192_SHA256, modulus, exponent)
+            }
+            ("RS384", Self::Rsa { modulus, exponent }) => {
+                rsa(&signature::RSA_PKCS1_2048_8192_SHA384, modulus, exponent)
+            }
+            ("RS512", Self::Rsa { modulus, exponent }) => {
+                rsa(&signature::RSA_PKCS1_2048_8192_SHA512, modulus, exponent)
+            }
+            ("ES256", Self::P256(point)) => ecdsa(&signature::ECDSA_P256_SHA256_FIXED, point),
+            ("ES384", Self::P384(point)) => ecdsa(&signature::ECDSA_P384_SHA384_FIXED, point),
+            _ => false,
+        }
+    }
+}

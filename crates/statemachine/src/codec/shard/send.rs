@@ -1,0 +1,48 @@
+//! Commands that send messages directly to a queue and redeliver dead letters. Both need feature level 1.
+
+use bytes::Bytes;
+use prost::Message;
+
+use super::Event;
+
+/// Stores messages in a queue.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct SendMessages {
+    /// The queue's uid.
+    #[prost(uint64, tag = "1")]
+    pub queue: u64,
+    /// The messages, in order.
+    #[prost(message, repeated, tag = "2")]
+    pub messages: Vec<NewMessage>,
+}
+
+/// One message to store.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct NewMessage {
+    /// The message ID, 16 bytes.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub id: Bytes,
+    /// The encrypted payload.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub frame: Bytes,
+    /// How long it stays hidden.
+    #[prost(uint32, tag = "3")]
+    pub delay_s: u32,
+}
+
+/// Replaces a dead letter in a bus's table with a new pending event.
+#[derive(Clone, PartialEq, Message)]
+pub struct Redeliver {
+    /// The dead letter's sequence number.
+    #[prost(uint64, tag = "1")]
+    pub sequence: u64,
+    /// The uid of the dead letter's target.
+    #[prost(uint64, tag = "2")]
+    pub target: u64,
+    /// The event, with a match stamp that names one rule.
+    #[prost(message, optional, tag = "3")]
+    pub event: Option<Event>,
+    /// The uids of the rule's targets that must not get the event, ascending.
+    #[prost(uint64, repeated, tag = "4")]
+    pub skip: Vec<u64>,
+}

@@ -1,0 +1,55 @@
+//! Stores messages that were sent directly to a queue, and delays new messages.
+
+use bytes::Bytes;
+
+use bascule_model::uid::Sequence;
+
+use crate::codec::shard::{KIND_SENT, MessageRow, SendMessages};
+use crate::shard::apply_context::ShardApplyContext;
+use crate::shard::reply::{Effect, Reply};
+use crate::shard::{Error, rows, size};
+
+/// Gives each message its own sequence number. The queue's uid takes the place of bus and target.
+pub(super) fn send(ctx: &mut ShardApplyContext<'_, '_>, send: &SendMessages) -> Result<Reply, Error> {
+    // INVARIANT SH-5: nothing is stored under a uid that has a tombstone.
+    if ctx.has_tombstone(send.queue)? {
+        return Ok(Reply::NoQueue);
+    }
+    let mut sequences = Vec::with_capacity(send.messages.len());
+    for message in &send.messages {
+        let sequence = ctx.meta.next_sequence;
+        ctx.meta.next_sequence += 1;
+        let row = MessageRow {
+            event_id: message.id.clone(),
+            delivery_id: message.id.clone(),
+            bus: send.queue,
+            stamp_hash: Bytes::from_static(&[0; 16]),
+            frame: message.frame.clone(),
+            enqueued_ms: ctx.meta.time_ms,
+            kind: KIND_SENT,
+            ..MessageRow::default()
+        };
+        store(ctx, (send.queue, sequence, send.queue), row, message.delay_s)?;
+        sequences.push(Sequence(sequence));
+    }
+    if let Some((&first, &last)) = sequences.first().zip(sequences.last()) {
+        ctx.effect(Effect::Appended { first, last });
+    }
+    Ok(Reply::Appended(sequences))
+}
+
+/// Stores a new message that becomes visible after `delay_s`.
+pub(super) fn store(
+    ctx: &mut ShardApplyContext<'_, '_>,
+    (queue, sequence, target): (u64, u64, u64),
+    mut row: MessageRow,
+    delay_s: u32,
+) -> Result<(), Error> {
+    row.due_ms = ctx.meta.time_ms.saturating_add(u64::from(delay_s) * 1_000);
+    ctx.put_message(queue, sequence, target, &row);
+    if delay_s > 0 {
+        // Other index rows are empty, so delayed messages can be counted without reading their bodies.
+        ctx.put(rows::visible(queue, row.due_ms, sequence, target), &delay_s);
+    }
+    size::message_added(ctx, (queue, sequence, target), &row)
+}

@@ -1,0 +1,150 @@
+"""`basculed dev` as an emulator: aws.env, test accounts, made-up credentials and the reset call."""
+
+import json
+import os
+import subprocess
+import sys
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import pytest
+
+from harness import policy, refused
+from harness.daemon import ANY_PORT, ISOLATION, Daemon
+
+RESET = "/_bascule/reset"
+MADE_UP = {"AccessKeyId": "test", "SecretAccessKey": "test"}
+OTHER_ACCOUNT = {"AccessKeyId": "111122223333"}
+
+
+@pytest.fixture(scope="module")
+def emulator(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("emulator") / "it's a folder"
+    folder.mkdir()
+    with Daemon(folder, "--emulator", "--set", "node.region=eu-central-1") as running:
+        yield running
+
+
+def test_the_printed_commands_work(emulator):
+    commands = [line for line in emulator.log.read_text().splitlines() if line.startswith(("  . ", "  aws "))]
+    env = ISOLATION | {"PATH": f"{Path(sys.executable).parent}:{os.defpath}", "AWS_ENDPOINT_URL": emulator.endpoint}
+    done = subprocess.run(["sh", "-ec", "\n".join(commands)], env=env, capture_output=True, text=True)
+    assert done.returncode == 0, done.stderr
+    assert json.loads(done.stdout)["FailedEntryCount"] == 0
+    assert (emulator.folder / "aws.env").stat().st_mode & 0o077 == 0
+
+
+def test_made_up_credentials_and_reset_need_the_flag(daemon, emulator):
+    assert emulator.client("sts", MADE_UP).get_caller_identity()["Account"] == emulator.account
+    for keys in (MADE_UP, MADE_UP | OTHER_ACCOUNT):
+        with refused("InvalidClientTokenId"):
+            daemon.client("sts", keys).get_caller_identity()
+    assert daemon.send(b"", {}, RESET).status == 404
+    assert emulator.send(b"", {}, RESET, "GET").status == 403
+    assert emulator.send(b"", {"Origin": "https://example.com"}, RESET).status == 403
+
+
+def test_the_emulator_still_checks_issued_keys(emulator):
+    user = emulator.user()
+    with refused("AccessDeniedException"):
+        emulator.client("events", user).list_rules()
+    emulator.client("iam").delete_access_key(UserName=user["UserName"], AccessKeyId=user["AccessKeyId"])
+    with refused("UnrecognizedClientException"):
+        emulator.client("events", user).list_rules()
+
+
+def test_global_services_accept_us_east_1(emulator):
+    assert emulator.client("sts", region_name="us-east-1").get_caller_identity()["Account"] == emulator.account
+    with refused("InvalidSignatureException", "eu-central-1"):
+        emulator.client("events", region_name="us-east-1").list_rules()
+
+
+def test_accounts_are_created_on_first_use_and_isolated(daemon, events):
+    other = daemon.client("events", daemon.keys | {"AccessKeyId": "555566667777"})
+    with ThreadPoolExecutor(4) as pool:
+        arns = list(pool.map(lambda n: other.create_event_bus(Name=f"isolated-{n}")["EventBusArn"], range(4)))
+    assert all(":555566667777:" in arn for arn in arns)
+    assert events.list_event_buses(NamePrefix="isolated-")["EventBuses"] == []
+
+
+def test_a_production_node_accepts_no_development_keys(tmp_path):
+    with Daemon(tmp_path) as daemon:
+        user = daemon.user()
+    settings = {"node.data": "data", "keys.root": "keys/root.key", "tls.folder": "pki"}
+    settings = {key: str(daemon.folder / path) for key, path in settings.items()}
+    settings |= {"node.region": daemon.region, "node.account": daemon.account}
+    settings |= {f"listen.{name}": ANY_PORT for name in ("grpc", "admin", "peer")}
+    config = tmp_path / "basculed.toml"
+    for aws in ({}, {"listen.aws": ANY_PORT}):
+        config.write_text("".join(f"{key} = {json.dumps(value)}\n" for key, value in (settings | aws).items()))
+        with subprocess.Popen([daemon.command[0], "--config", config], stdout=subprocess.PIPE, env={}) as node:
+            try:
+                ready = json.loads(node.stdout.readline())
+                assert ("aws" in ready) == bool(aws)
+                if aws:
+                    daemon.endpoint = f"https://{ready['aws']}"
+                    assert daemon.client("sts", user).get_caller_identity()["Arn"] == user["Arn"]
+                    assert daemon.send(b"", {}, RESET).status == 404
+                    for keys in (daemon.keys, daemon.keys | OTHER_ACCOUNT, MADE_UP):
+                        with refused("InvalidClientTokenId"):
+                            daemon.client("sts", keys).get_caller_identity()
+            finally:
+                node.kill()
+
+
+def test_the_aws_port_does_not_keep_other_nodes_from_starting(tmp_path):
+    daemon = Daemon(tmp_path)
+    assert daemon.command[-2:] == ["--aws", ANY_PORT]
+    del daemon.command[-2:]
+    with daemon:
+        assert not daemon.endpoint.endswith(":6471")
+        first_keys = daemon.keys
+    with daemon:
+        assert daemon.keys == first_keys
+
+
+def create_everything(emulator, keys):
+    """Creates resources that depend on each other. Most of these calls fail if the resource exists."""
+    events, sqs, iam = (emulator.client(service, keys) for service in ("events", "sqs", "iam"))
+    dead = sqs.create_queue(QueueName="a-dead")["QueueUrl"]
+    queue = sqs.get_queue_attributes(QueueUrl=dead, AttributeNames=["QueueArn"])["Attributes"]["QueueArn"]
+    redrive = json.dumps({"deadLetterTargetArn": queue, "maxReceiveCount": 1})
+    sqs.create_queue(QueueName="b-orders", Attributes={"RedrivePolicy": redrive})
+    assert not sqs.receive_message(QueueUrl=dead).get("Messages")
+    sqs.send_message(QueueUrl=dead, MessageBody="left over")
+    events.create_event_bus(Name="shop")
+    for bus in ("default", "shop"):
+        events.put_rule(Name="all", EventBusName=bus, EventPattern='{"source":["a"]}')
+        events.put_targets(Rule="all", EventBusName=bus, Targets=[{"Id": "queue", "Arn": queue}])
+    events.put_permission(Action="events:PutEvents", Principal="999999999999", StatementId="other")
+    events.update_event_bus(Description="changed", DeadLetterConfig={"Arn": queue})
+    events.tag_resource(ResourceARN=events.describe_event_bus()["Arn"], Tags=[{"Key": "a", "Value": "b"}])
+    auth = {"ApiKeyAuthParameters": {"ApiKeyName": "key", "ApiKeyValue": "value"}}
+    connection = events.create_connection(Name="api", AuthorizationType="API_KEY", AuthParameters=auth)["ConnectionArn"]
+    events.create_api_destination(
+        Name="api", ConnectionArn=connection, InvocationEndpoint=emulator.endpoint, HttpMethod="POST"
+    )
+    document = policy({"Action": "events:*", "Resource": "*"})
+    managed = iam.create_policy(PolicyName="events", PolicyDocument=document)["Policy"]["Arn"]
+    iam.create_policy_version(PolicyArn=managed, PolicyDocument=document)
+    trust = policy({"Principal": {"Service": "events.amazonaws.com"}, "Action": "sts:AssumeRole"})
+    iam.create_role(RoleName="deliver", AssumeRolePolicyDocument=trust)
+    iam.attach_role_policy(RoleName="deliver", PolicyArn=managed)
+    iam.create_user(UserName="alice")
+    iam.create_access_key(UserName="alice")
+    iam.create_open_id_connect_provider(Url=emulator.endpoint, ClientIDList=["bascule"])
+
+
+def test_reset_deletes_the_resources_of_all_accounts(emulator):
+    accounts = [MADE_UP, MADE_UP | OTHER_ACCOUNT]
+    for _ in range(2):
+        for keys in accounts:
+            create_everything(emulator, keys)
+        response = emulator.send(b"", {}, RESET)
+        assert response.status == 200, response.body
+        for keys in accounts:
+            events = emulator.client("events", keys)
+            bus = events.describe_event_bus()
+            assert not bus.keys() & {"Policy", "Description", "DeadLetterConfig"}
+            assert events.list_tags_for_resource(ResourceARN=bus["Arn"])["Tags"] == events.list_rules()["Rules"] == []
+            assert not emulator.client("sqs", keys).list_queues().get("QueueUrls")

@@ -1,0 +1,223 @@
+"""AssumeRoleWithWebIdentity, with an issuer on loopback whose tokens are signed by OpenSSL."""
+
+import base64
+import hmac
+import http.server
+import json
+import ssl
+import subprocess
+import threading
+import time
+
+import pytest
+from botocore.exceptions import ClientError
+from pyasn1.codec.der.decoder import decode as decode_der
+
+from harness import eventually, policy, refused, unique
+
+ALGORITHMS = ["RS256", "RS384", "RS512", "ES256", "ES384"]
+SUBJECT = "system:serviceaccount:shop:checkout"
+
+
+def encode(value):
+    data = value if isinstance(value, bytes) else json.dumps(value).encode()
+    return base64.urlsafe_b64encode(data).rstrip(b"=").decode()
+
+
+def openssl(*arguments, data=b""):
+    return subprocess.run(["openssl", *arguments], input=data, capture_output=True, check=True).stdout
+
+
+class Key:
+    def __init__(self, folder, algorithm):
+        self.path, self.algorithm, self.bits = folder / unique(), algorithm, int(algorithm[2:])
+        self.jwk = {"kid": self.path.name}
+        if algorithm.startswith("RS"):
+            openssl("genrsa", "-out", self.path, "2048")
+            modulus = openssl("rsa", "-in", self.path, "-noout", "-modulus").decode().partition("=")[2]
+            self.jwk |= {"kty": "RSA", "n": encode(bytes.fromhex(modulus)), "e": "AQAB"}
+        else:
+            curve, size = f"P-{self.bits}", self.bits // 8
+            openssl("ecparam", "-genkey", "-name", curve, "-out", self.path)
+            point = openssl("pkey", "-in", self.path, "-pubout", "-outform", "DER")[-2 * size :]
+            self.jwk |= {"kty": "EC", "crv": curve, "x": encode(point[:size]), "y": encode(point[size:])}
+
+    def sign(self, claims, **header):
+        text = encode({"alg": self.algorithm, "kid": self.jwk["kid"]} | header) + "." + encode(claims)
+        signature = openssl("dgst", f"-sha{self.bits}", "-sign", self.path, data=text.encode())
+        if self.algorithm.startswith("ES"):
+            signature = b"".join(int(decode_der(signature)[0][n]).to_bytes(self.bits // 8) for n in (0, 1))
+        return f"{text}.{encode(signature)}"
+
+
+class Documents(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        self.server.requests.append(self.path)
+        body = json.dumps(self.server.documents[self.path]).encode()
+        self.send_response(200)
+        self.send_header("Content-Length", str(len(body)))
+        self.send_header("Connection", "close")
+        self.end_headers()
+        self.wfile.write(body)
+
+
+@pytest.fixture(scope="module")
+def server(daemon):
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    tls.load_cert_chain(daemon.folder / "pki/receiver.pem", daemon.folder / "pki/receiver.key")
+    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Documents) as server:
+        server.socket = tls.wrap_socket(server.socket, server_side=True)
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        yield server
+        server.shutdown()
+
+
+@pytest.fixture(scope="module")
+def keys(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("keys")
+    return {algorithm: Key(folder, algorithm) for algorithm in ALGORITHMS}
+
+
+class Issuer:
+    """A registered provider, and a role that trusts one of its subjects."""
+
+    def __init__(self, iam, sts, server, keys):
+        path = "/" + unique()
+        self.sts, self.key, self.name = sts, keys["RS256"], f"127.0.0.1:{server.server_port}{path}"
+        self.url = f"https://{self.name}"
+        self.jwks = {"keys": [key.jwk for key in keys.values()]}
+        self.discovery = {"issuer": self.url, "jwks_uri": f"{self.url}/keys"}
+        server.documents = {f"{path}/.well-known/openid-configuration": self.discovery, f"{path}/keys": self.jwks}
+        server.requests = []
+        created = iam.create_open_id_connect_provider(Url=self.url, ClientIDList=["bascule", "second"])
+        self.arn, self.role_name = created["OpenIDConnectProviderArn"], unique()
+        condition = {"StringEquals": {f"{self.name}:sub": SUBJECT, f"{self.name}:aud": "bascule"}}
+        self.trust = {
+            "Principal": {"Federated": self.arn},
+            "Action": "sts:AssumeRoleWithWebIdentity",
+            "Condition": condition,
+        }
+        self.role = iam.create_role(RoleName=self.role_name, AssumeRolePolicyDocument=policy(self.trust))["Role"]["Arn"]
+
+    def claims(self, **changes):
+        return {"iss": self.url, "sub": SUBJECT, "aud": "bascule", "exp": int(time.time()) + 600} | changes
+
+    def token(self, **changes):
+        return self.key.sign(self.claims(**changes))
+
+    def assume(self, token, **members):
+        request = {"RoleArn": self.role, "RoleSessionName": "pod", "WebIdentityToken": token}
+        return self.sts.assume_role_with_web_identity(**request | members)
+
+
+@pytest.fixture
+def issuer(iam, sts, server, keys):
+    return Issuer(iam, sts, server, keys)
+
+
+def test_a_token_gives_the_permissions_of_the_role(daemon, iam, issuer):
+    allowed = policy({"Action": "events:*", "Resource": "*"})
+    iam.put_role_policy(RoleName=issuer.role_name, PolicyName="test", PolicyDocument=allowed)
+    only_rules = policy({"Action": "events:ListRules", "Resource": "*"})
+    token = issuer.token(aud=["other", "bascule"])
+    session = issuer.assume(token + "\n", DurationSeconds=900, Policy=only_rules)
+    assert (session["SubjectFromWebIdentityToken"], session["Audience"]) == (SUBJECT, "bascule")
+    assert session["Credentials"]["Expiration"].timestamp() == pytest.approx(time.time() + 900, abs=30)
+    events = daemon.client("events", session["Credentials"])
+    events.list_rules()
+    with refused("AccessDeniedException"):
+        events.list_event_buses()
+    arguments = ["--role-arn", issuer.role, "--role-session-name", "cli", "--web-identity-token", token]
+    assert daemon.aws("sts", "assume-role-with-web-identity", *arguments)["AssumedRoleUser"]["Arn"].endswith("/cli")
+    assert token not in daemon.log.read_text()
+
+
+def test_all_algorithms_work_after_one_download(issuer, keys, server):
+    for key in keys.values():
+        assert issuer.assume(key.sign(issuer.claims()))["Provider"] == issuer.url
+    assert len(server.requests) == 2
+
+
+def test_wrong_claims_are_refused(issuer):
+    for changes, code in [
+        ({"exp": time.time() - 1}, "ExpiredTokenException"),
+        ({"exp": None}, "InvalidIdentityToken"),
+        ({"nbf": time.time() + 300}, "InvalidIdentityToken"),
+        ({"aud": "unregistered"}, "InvalidIdentityToken"),
+        ({"sub": ""}, "InvalidIdentityToken"),
+        ({"iss": f"http://{issuer.name}"}, "InvalidIdentityToken"),
+        ({"https://aws.amazon.com/tags": {}}, "InvalidIdentityToken"),
+        ({"aud": "second"}, "AccessDenied"),
+        ({"sub": "someone-else"}, "AccessDenied"),
+    ]:
+        with refused(code):
+            issuer.assume(issuer.token(**changes))
+
+
+def test_wrong_signatures_are_refused(issuer, keys, tmp_path):
+    claims, foreign = issuer.claims(), Key(tmp_path, "ES256")
+    header, _, signature = issuer.token(sub="someone-else").split(".")
+    symmetric = f"{encode({'alg': 'HS256'})}.{encode(claims)}"
+    for token in [
+        f"{header}.{encode(claims)}.{signature}",
+        f"{encode({'alg': 'none'})}.{encode(claims)}.",
+        f"{symmetric}.{encode(hmac.digest(issuer.key.jwk['n'].encode(), symmetric.encode(), 'sha256'))}",
+        foreign.sign(claims, kid=keys["ES256"].jwk["kid"]),
+        foreign.sign(claims, jwk=foreign.jwk),
+        issuer.key.sign(claims, crit=["unknown"]),
+        f"{encode([])}.{encode(1)}.",
+        "not a token",
+    ]:
+        with refused("InvalidIdentityToken"):
+            issuer.assume(token)
+
+
+def test_the_trust_policy_must_name_the_provider(daemon, iam, issuer):
+    principals = ["*", {"AWS": "*"}, {"AWS": daemon.account}, {"Federated": issuer.arn + "x"}]
+    policies = [policy(issuer.trust | {"Principal": principal}) for principal in principals]
+    policies.append(policy(issuer.trust | {"Action": "sts:AssumeRole"}))
+    policies.append(policy(issuer.trust, issuer.trust | {"Effect": "Deny", "Principal": "*"}))
+    for document in policies:
+        iam.update_assume_role_policy(RoleName=issuer.role_name, PolicyDocument=document)
+        with refused("AccessDenied", "Not authorized"):
+            issuer.assume(issuer.token())
+    with refused("AccessDenied", "Not authorized"):
+        issuer.assume(issuer.token(), RoleArn=issuer.role + "x")
+
+
+def test_only_providers_of_the_roles_account_are_contacted(daemon, iam, issuer, server):
+    with refused("InvalidIdentityToken"):
+        issuer.assume(issuer.token(), RoleArn=issuer.role.replace(daemon.account, "999999999999"))
+    iam.delete_open_id_connect_provider(OpenIDConnectProviderArn=issuer.arn)
+    with refused("InvalidIdentityToken"):
+        issuer.assume(issuer.token())
+    assert server.requests == []
+
+
+def test_discovery_must_name_the_same_issuer(issuer):
+    issuer.discovery["issuer"] += "/other"
+    with refused("IDPCommunicationError"):
+        issuer.assume(issuer.token())
+
+
+def test_rotated_keys_are_downloaded_at_a_limited_rate(issuer, server, tmp_path):
+    issuer.assume(issuer.token())
+    new = Key(tmp_path, "ES256")
+    issuer.jwks["keys"], token = [new.jwk], new.sign(issuer.claims())
+
+    def accepted():
+        try:
+            return issuer.assume(token)
+        except ClientError:
+            return None
+
+    eventually(accepted)
+    with refused("InvalidIdentityToken"):
+        issuer.assume(issuer.token())
+    assert len(server.requests) == 4
+
+
+def test_registered_keys_need_no_download(daemon, issuer, server):
+    daemon.bascule("oidc-provider", "update", issuer.name, "--jwks", json.dumps(issuer.jwks))
+    issuer.assume(issuer.token())
+    assert server.requests == []

@@ -1,0 +1,38 @@
+//! Runs the Python tests in `tests/aws`, which drive the AWS endpoint with boto3 and the AWS CLI.
+
+use std::env;
+use std::path::Path;
+use std::process::Command;
+
+use anyhow::{Context as _, ensure};
+use bascule_tests::binaries::Program;
+use bascule_tests::{Outcome, skip};
+
+#[test]
+fn boto3_and_the_aws_cli_work() -> Outcome {
+    pytest("boto3_and_the_aws_cli_work", &[], &["--check-docs", "-m", "not vectors and not terraform"])
+}
+
+#[test]
+fn patterns_give_the_results_recorded_from_aws() -> Outcome {
+    pytest("patterns_give_the_results_recorded_from_aws", &["BASCULE_VECTORS"], &["-m", "vectors"])
+}
+
+/// Skips the test unless the variables in `needs` are set, and `BASCULE_AWS_PYTHON`, which `./x test` sets.
+fn pytest(test: &str, needs: &[&str], arguments: &[&str]) -> Outcome {
+    const PYTHON_ENV: &str = "BASCULE_AWS_PYTHON";
+    if let Some(missing) = [PYTHON_ENV].iter().chain(needs).find(|name| env::var_os(name).is_none()) {
+        return Ok(skip(&format!("aws::{test}"), &format!("{missing} is not set"))?);
+    }
+    let python = env::var(PYTHON_ENV)?;
+    let output = Command::new(&python)
+        .args(["-B", "-m", "pytest", "-q"])
+        .args(arguments)
+        .current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("aws"))
+        .env("BASCULED", Program::Daemon.find()?)
+        .env("BASCULE", Program::Command.find()?)
+        .output()
+        .with_context(|| format!("cannot run {python}"))?;
+    ensure!(output.status.success(), "{}", String::from_utf8_lossy(&[output.stdout, output.stderr].concat()));
+    Ok(())
+}
